@@ -1,10 +1,10 @@
-//! What messages between workers cost.
+//! Benchmark of encoding and decoding messages between workers.
 //!
 //!     cargo bench -p stormglass-engine --bench wire --profile campaign
 //!
-//! A batch of 250 tuples, each with a word and a number, becomes a frame and a batch again. CPU
-//! time of this thread per tuple, the best of several measurements; where the system does not tell
-//! it, wall time.
+//! A batch of 250 tuples, each with a word and a number, is encoded as a frame and decoded again.
+//! Reports the best of several measurements, in CPU time of this thread per tuple (wall time if
+//! that is unavailable).
 
 #![expect(
     clippy::disallowed_methods,
@@ -21,7 +21,7 @@ use stormglass_engine::api::tuple::{Head, OpenBatch};
 use stormglass_engine::api::value::Value;
 use stormglass_engine::message::{Data, Message};
 use stormglass_engine::model::ids::{Child, Generation, Partition, Root, StreamId, TaskId, Tree};
-use stormglass_engine::wire::frame::{self, Number};
+use stormglass_engine::wire::frame::{self, FrameId};
 use stormglass_engine::wire::settings::{Compression, WireProtocol, WireSettings};
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::node::{Lane, NodeId};
@@ -29,25 +29,24 @@ use stormglass_sim::time::Instant;
 
 mod clock;
 
-use clock::cpu;
+use clock::cpu_time;
 
 const TUPLES: u32 = 250;
-/// Measurements of which the best is taken.
-const TIMES: u32 = 7;
-/// Minimum duration of a measurement: much longer than the clock's step.
-const LONG_ENOUGH: Duration = Duration::from_millis(100);
+/// Number of measurements. The best one is reported.
+const SAMPLES: u32 = 7;
+/// Minimum duration of a measurement, far above the clock's resolution.
+const MIN_DURATION: Duration = Duration::from_millis(100);
 
-/// Nanoseconds per tuple.
-fn nanos(mut once: impl FnMut()) -> f64 {
+fn nanos_per_tuple(mut operation: impl FnMut()) -> f64 {
     let start = Clock::now();
-    let measured = (0..TIMES).map(|_| {
-        let (began, mut batches) = (cpu(start), 0);
+    let measured = (0..SAMPLES).map(|_| {
+        let (began, mut batches) = (cpu_time(start), 0);
         loop {
-            (0..100).for_each(|_| once());
+            (0..100).for_each(|_| operation());
             batches += 100;
-            let taken = cpu(start) - began;
-            if taken >= LONG_ENOUGH {
-                return taken.as_secs_f64() * 1e9 / f64::from(batches * TUPLES);
+            let elapsed = cpu_time(start) - began;
+            if elapsed >= MIN_DURATION {
+                return elapsed.as_secs_f64() * 1e9 / f64::from(batches * TUPLES);
             }
         }
     });
@@ -55,10 +54,10 @@ fn nanos(mut once: impl FnMut()) -> f64 {
 }
 
 fn message() -> Message {
-    let mut draw = RandomStream::new(1, &[]);
+    let mut rng = RandomStream::new(1, &[]);
     let mut batch = OpenBatch::default();
     for offset in 0..TUPLES.into() {
-        let word = draw.below(300);
+        let word = rng.below(300);
         let head = Head {
             root: Root::new(Partition(1), 10_000 + offset),
             child: Child::ROOT.step(0),
@@ -97,14 +96,14 @@ fn main() {
     );
     for (name, settings) in all {
         let write = || {
-            let number = Number { life: 1, count: 1 };
+            let number = FrameId { incarnation: 1, count: 1 };
             frame::write(&message, Instant(1_000_000_000), &settings, &key, (from, number)).0
         };
         let frame = write();
-        let written = nanos(|| {
+        let written = nanos_per_tuple(|| {
             black_box(write());
         });
-        let read = nanos(|| {
+        let read = nanos_per_tuple(|| {
             black_box(frame::read(&frame, &settings, &key, from)).expect("it is sound");
         });
         let bytes = frame.len() as f64 / f64::from(TUPLES);

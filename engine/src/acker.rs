@@ -1,15 +1,14 @@
-//! Acking: the trees of tuples below each record, followed by one word each.
+//! Acking: tracks the tuple tree of each record in a single 64-bit value.
 //!
-//! Rules after Storm's `Acker` and `RotatingMap` (SEMANTICS 1.2). A tuple on its way to a task is
-//! an edge of its record's tree, and has a number that looks random; the exclusive or of the
-//! numbers of all edges that were sent and of all that were acked is 0 when nothing is under way.
-//! Both ends know what an edge's number is made of, so it does not travel.
+//! Follows Storm's `Acker` and `RotatingMap`. Each tuple sent to a task is an edge of its record's
+//! tree and has a pseudo-random id. The XOR of the ids of all sent and all acked edges is 0 when no
+//! tuple is in flight. Sender and receiver both compute an edge's id, so it is not transmitted.
 //!
-//! In reading order: the acker, here; [`pending`], the records of a source task; [`tracker`], what
-//! the source keeps of both.
+//! This file has the acker, [`pending`] has the records of a source task, and [`tracker`] combines
+//! both for the source.
 //!
-//! A record that is read again is a new tree: its try is part of every name. The acker of a tree
-//! lives beside the source task that reads its record.
+//! A replayed record starts a new tree: the attempt number is part of every id. A tree's acker runs
+//! with the source task that read its record.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
@@ -25,20 +24,19 @@ pub mod pending;
 mod tests;
 pub(crate) mod tracker;
 
-/// The number of an edge: that of the tuple at `child`, from one task to another.
+/// Returns the id of the edge that carries tuple `child` from one task to another.
 #[inline]
-pub(crate) fn edge(root: Root, tree: Tree, child: Child, from: TaskId, to: TaskId) -> u64 {
+pub(crate) fn edge_id(root: Root, tree: Tree, child: Child, from: TaskId, to: TaskId) -> u64 {
     let mut mixer = Mixer::new();
     mixer.pair(root.0, u64::from(tree.0) << 32 | u64::from(child.0));
     mixer.word(u64::from(from.0) << 16 | u64::from(to.0));
     mixer.finish64()
 }
 
-/// A map that forgets its oldest entries: each rotation drops those that have been in it for as
-/// many rotations as it has buckets.
+/// A map whose entries expire after as many rotations as it has buckets.
 #[derive(Clone, Debug)]
 pub(crate) struct RotatingMap<K, V> {
-    /// The newest first.
+    /// Newest bucket first.
     buckets: VecDeque<BTreeMap<K, V>>,
 }
 
@@ -46,7 +44,7 @@ impl<K: Ord, V> RotatingMap<K, V> {
     pub(crate) fn new(buckets: usize) -> Self {
         RotatingMap { buckets: (0..buckets).map(|_| BTreeMap::new()).collect() }
     }
-    /// Puts an entry among the newest.
+    /// Inserts an entry into the newest bucket, which restarts its lifetime.
     pub(crate) fn put(&mut self, key: K, value: V) {
         self.remove(&key);
         self.buckets[0].insert(key, value);
@@ -63,11 +61,11 @@ impl<K: Ord, V> RotatingMap<K, V> {
     pub(crate) fn values(&self) -> impl Iterator<Item = &V> {
         self.buckets.iter().flat_map(BTreeMap::values)
     }
-    /// Whether the next turn drops something.
-    pub(crate) fn is_due(&self) -> bool {
+    /// Whether the next rotation drops any entry.
+    pub(crate) fn has_expiring(&self) -> bool {
         self.buckets.back().is_some_and(|oldest| !oldest.is_empty())
     }
-    /// A turn: returns what is too old.
+    /// Rotates the buckets and returns the expired entries.
     pub(crate) fn rotate(&mut self) -> BTreeMap<K, V> {
         let old = self.buckets.pop_back().unwrap_or_default();
         self.buckets.push_front(BTreeMap::new());
@@ -75,28 +73,29 @@ impl<K: Ord, V> RotatingMap<K, V> {
     }
 }
 
-/// A tree at its acker.
+/// State of one tuple tree in the acker.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-struct Entry {
-    val: u64,
-    /// The spout has told of it.
-    begun: bool,
+struct AckerEntry {
+    /// XOR of all edge ids reported so far.
+    ack_val: u64,
+    /// Whether the spout's init message has arrived.
+    has_init: bool,
     failed: bool,
 }
 
-/// What became of a tree.
+/// Outcome of a tuple tree.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum TreeVerdict {
-    /// All of its tuples were acked.
+    /// All tuples were acked.
     Acked,
-    /// One was given up.
+    /// At least one tuple failed.
     Failed,
 }
 
-/// The trees of one source task's records.
+/// Tracks the tuple trees of one source task's records.
 #[derive(Clone, Debug)]
 pub struct Acker {
-    entries: RotatingMap<(Root, u16), Entry>,
+    entries: RotatingMap<(Root, u16), AckerEntry>,
 }
 
 impl Default for Acker {
@@ -106,43 +105,44 @@ impl Default for Acker {
 }
 
 impl Acker {
-    /// An entry is dropped, silently, between two and three turns after its first message.
+    /// Creates an acker. An entry expires silently at the third rotation after its first message.
     pub fn new() -> Self {
         Acker { entries: RotatingMap::new(3) }
     }
 
-    /// The spout has sent a record's first tuples. They may have been acked before.
-    pub fn init(&mut self, root: Root, number: u16, edges: u64) -> Option<TreeVerdict> {
-        self.change((root, number), |entry| {
-            entry.val ^= edges;
-            entry.begun = true;
+    /// Registers the edges that the spout sent for a record. Their acks may already have arrived.
+    pub fn init(&mut self, root: Root, attempt: u16, edges: u64) -> Option<TreeVerdict> {
+        self.update((root, attempt), |entry| {
+            entry.ack_val ^= edges;
+            entry.has_init = true;
         })
     }
 
-    /// A task has done with a tuple: its edge, and the edges that it sent.
-    pub fn ack(&mut self, root: Root, number: u16, edges: u64) -> Option<TreeVerdict> {
-        self.change((root, number), |entry| entry.val ^= edges)
+    /// Acks a tuple. `edges` is the XOR of its own edge id and the ids of the tuples that it
+    /// emitted.
+    pub fn ack(&mut self, root: Root, attempt: u16, edges: u64) -> Option<TreeVerdict> {
+        self.update((root, attempt), |entry| entry.ack_val ^= edges)
     }
 
-    /// A task has given a tuple up. The entry is put anew: that alone restarts its time.
-    pub fn fail(&mut self, root: Root, number: u16) -> Option<TreeVerdict> {
-        let key = (root, number);
+    /// Fails a tuple. This is the only message that restarts the entry's lifetime.
+    pub fn fail(&mut self, root: Root, attempt: u16) -> Option<TreeVerdict> {
+        let key = (root, attempt);
         let entry = self.entries.remove(&key).unwrap_or_default();
-        self.entries.put(key, Entry { failed: true, ..entry });
-        self.change(key, |_| {})
+        self.entries.put(key, AckerEntry { failed: true, ..entry });
+        self.update(key, |_| {})
     }
 
-    fn change(&mut self, key: (Root, u16), f: impl FnOnce(&mut Entry)) -> Option<TreeVerdict> {
+    fn update(&mut self, key: (Root, u16), f: impl FnOnce(&mut AckerEntry)) -> Option<TreeVerdict> {
         if self.entries.get_mut(&key).is_none() {
-            self.entries.put(key, Entry::default());
+            self.entries.put(key, AckerEntry::default());
         }
         let entry = self.entries.get_mut(&key)?;
         f(entry);
-        if !entry.begun {
+        if !entry.has_init {
             return None;
         }
-        // A tree that is whole counts as acked, even if a part of it failed.
-        let verdict = match (entry.val == 0, entry.failed) {
+        // A complete tree counts as acked, even if one of its tuples failed.
+        let verdict = match (entry.ack_val == 0, entry.failed) {
             (true, _) => TreeVerdict::Acked,
             (false, true) => TreeVerdict::Failed,
             (false, false) => return None,
@@ -151,36 +151,36 @@ impl Acker {
         Some(verdict)
     }
 
-    /// A turn of its time.
+    /// Advances time by one rotation and drops the expired entries.
     pub fn rotate(&mut self) {
         self.entries.rotate();
     }
 
-    /// Whether the next turn drops something.
-    pub(crate) fn is_due(&self) -> bool {
-        self.entries.is_due()
+    /// Whether the next rotation drops any entry.
+    pub(crate) fn has_expiring(&self) -> bool {
+        self.entries.has_expiring()
     }
 
-    /// Number of trees that have begun and not ended.
-    pub(crate) fn trees(&self) -> u64 {
-        self.entries.values().filter(|entry| entry.begun).count() as u64
+    /// Returns the number of initialized trees without an outcome.
+    pub(crate) fn pending_trees(&self) -> u64 {
+        self.entries.values().filter(|entry| entry.has_init).count() as u64
     }
 }
 
-/// Acks on their way, by source task.
+/// Acks waiting to be sent, by source task.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Outgoing {
+pub(crate) struct AckBuffer {
     acks: SortedMap<TaskId, Vec<Ack>>,
 }
 
-impl Outgoing {
+impl AckBuffer {
     pub(crate) fn push(&mut self, ack: Ack) {
         self.acks.entry(ack.tree.source()).or_default().push(ack);
     }
     pub(crate) fn is_empty(&self) -> bool {
         self.acks.is_empty()
     }
-    /// Everything, by source task.
+    /// Removes and returns all acks.
     pub(crate) fn take(&mut self) -> SortedMap<TaskId, Vec<Ack>> {
         core::mem::take(&mut self.acks)
     }

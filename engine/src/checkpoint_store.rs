@@ -1,4 +1,4 @@
-//! A store: one of the nodes that keep the files of checkpoints, each on its machine's disk.
+//! A store: one of the nodes that hold checkpoint files, each on its machine's disk.
 //!
 //! A file is named by checkpoint, generation, attempt, task and number. It comes in packets through
 //! a pipeline of stores (see `pipeline_stage`), lies under a temporary name until it is whole and durable,
@@ -23,18 +23,18 @@ use stormglass_sim::node::{
 use stormglass_sim::payload::Payload;
 use stormglass_sim::sorted::SortedMap;
 
-use crate::checkpoint_store::pipeline::Copy;
+use crate::checkpoint_store::pipeline::CopyRequest;
 use crate::cluster::Cluster;
-use crate::connectors::s3::Objects;
+use crate::connectors::s3::ObjectStore;
 use crate::message::{Get, GetDone, Message, not_to};
-use crate::model::files::{Discard, FileId, Flaw, checksum};
+use crate::model::files::{Discard, FileId, FileReadError, checksum};
 use crate::model::ids::{Attempt, CheckpointId, Generation, TaskId};
 use crate::observation::files::FileEvent;
 use crate::observation::{Observation, Resource};
 use crate::planted::RareEvent;
 use crate::protocol::Cx;
 use crate::services::fence::Fence;
-use crate::services::read_retry::{Misread, SecondReading};
+use crate::services::read_retry::{SuspectRead, RereadResult};
 use crate::services::replies::Replies;
 
 mod lookups;
@@ -43,14 +43,14 @@ pub(crate) mod pipeline_stage;
 mod re_replication;
 
 use lookups::Lookups;
-use pipeline_stage::Flows;
+use pipeline_stage::PipelineWrites;
 use re_replication::Copies;
 
 pub(crate) const MAIN: Lane = Lane(0);
-/// Where files lie that are not whole.
-const WRITING: &str = "writing/";
-/// Where whole ones lie.
-const WHOLE: &str = "checkpoint/";
+/// Directory of incomplete files.
+const PARTIAL_DIR: &str = "writing/";
+/// Directory of complete files.
+const CHECKPOINT_DIR: &str = "checkpoint/";
 
 /// The store process.
 #[derive(Clone, Debug)]
@@ -58,53 +58,53 @@ pub struct Store {
     cluster: Arc<Cluster>,
     fence: Fence,
     pub(crate) replies: Replies,
-    /// Connections that it opened to other stores, by their places.
+    /// Outgoing connections to other stores, by store index.
     peers: SortedMap<u16, ConnId>,
-    flows: Flows,
+    writes: PipelineWrites,
     copies: Copies,
     lookups: Lookups,
-    /// What is being read, and what was read before if that was not sound.
-    reading: SortedMap<DiskTicket, (Reading, Option<Misread>)>,
-    listing: SortedMap<DiskTicket, Listing>,
-    /// Blocks of deleted files that are being removed, and who has asked for it.
+    /// Pending disk reads, each with the previous result if that failed its checksum.
+    reading: SortedMap<DiskTicket, (ReadPurpose, Option<SuspectRead>)>,
+    listing: SortedMap<DiskTicket, ListPurpose>,
+    /// Pending removals of freed blocks, each with its requester.
     freeing: SortedMap<DiskTicket, (NodeId, FileId)>,
-    /// If it is an object store.
-    pub(crate) objects: Option<Objects>,
+    /// Object store state, if this is one.
+    pub(crate) objects: Option<ObjectStore>,
 }
 
-/// A file is being read.
+/// Purpose of a file read.
 #[derive(Clone, Debug)]
-enum Reading {
-    /// For a worker.
+enum ReadPurpose {
+    /// A worker's download.
     Get(ConnId, Arc<Get>),
-    /// To be copied.
-    Copy(ConnId, Arc<Copy>),
-    /// For its rows: a file and its checksum.
+    /// A copy to another store.
+    Copy(ConnId, Arc<CopyRequest>),
+    /// Row lookups in the file with this id and checksum.
     Rows(FileId, u64),
 }
 
-impl Reading {
-    /// Which file, and its checksum.
+impl ReadPurpose {
+    /// Returns the file's id and expected checksum.
     fn file(&self) -> (FileId, u64) {
         match self {
-            Reading::Get(_, get) => (get.id, get.print),
-            Reading::Copy(_, copy) => (copy.file.id, copy.file.print),
-            Reading::Rows(id, print) => (*id, *print),
+            ReadPurpose::Get(_, get) => (get.id, get.checksum),
+            ReadPurpose::Copy(_, copy) => (copy.file.id, copy.file.checksum),
+            ReadPurpose::Rows(id, print) => (*id, *print),
         }
     }
 }
 
-/// Names are being listed.
+/// Purpose of a directory listing.
 #[derive(Clone, Debug)]
-enum Listing {
-    /// Partial files of an earlier life.
+enum ListPurpose {
+    /// Removal of the partial files of an earlier incarnation.
     Partial,
-    /// All files, for the coordinator, which does not need all of them.
-    Whole(ConnId, Arc<Discard>),
+    /// A coordinator's order to discard unreferenced files.
+    Discard(ConnId, Arc<Discard>),
 }
 
-/// Where a file lies on the disk. Sorts by checkpoint. Files of the input, which belong to none,
-/// lie apart.
+/// Returns a file's path on disk. Paths sort by checkpoint. Input files belong to no checkpoint and
+/// have their own directory.
 pub fn path_of(id: FileId) -> FileName {
     let FileId { checkpoint, attempt, task, number, .. } = id;
     if checkpoint == CheckpointId(0) {
@@ -113,35 +113,35 @@ pub fn path_of(id: FileId) -> FileName {
             Attempt(lease) => format!("input/{}-{lease}-{number:06}", task.0),
         });
     }
-    file_name(WHOLE, id, &[])
+    file_name(CHECKPOINT_DIR, id, &[])
 }
 
-/// `FOLDER0000000007/g2-a1-t3-0`, then more numbers, each behind its mark. Written by hand, because
-/// `format!` takes several times as long, and each checkpoint needs many names.
-fn file_name(folder: &str, id: FileId, more: &[(&str, u32)]) -> FileName {
+/// Formats `FOLDER0000000007/g2-a1-t3-0`, followed by each suffix as separator and number. Written
+/// by hand because `format!` is several times slower, and each checkpoint needs many names.
+fn file_name(folder: &str, id: FileId, suffixes: &[(&str, u32)]) -> FileName {
     let FileId { checkpoint, generation, attempt, task, number } = id;
     let mut name = String::with_capacity(64);
-    let mut add = |mark: &str, number: u32, places: usize| {
+    let mut add = |separator: &str, number: u32, min_digits: usize| {
         let (mut digits, mut first, mut rest) = ([b'0'; 10], 10, number);
         while rest > 0 {
             first -= 1;
             digits[first] = b'0' + (rest % 10) as u8;
             rest /= 10;
         }
-        name.push_str(mark);
-        name.extend(digits[first.min(10 - places)..].iter().map(|digit| char::from(digit & 0x7f)));
+        name.push_str(separator);
+        name.extend(digits[first.min(10 - min_digits)..].iter().map(|digit| char::from(digit & 0x7f)));
     };
     add(folder, checkpoint.0, 10);
-    let of_id = [("/g", generation.0), ("-a", attempt.0), ("-t", task.0.into()), ("-", number)];
-    of_id.iter().chain(more).for_each(|(mark, number)| add(mark, *number, 1));
+    let fields = [("/g", generation.0), ("-a", attempt.0), ("-t", task.0.into()), ("-", number)];
+    fields.iter().chain(suffixes).for_each(|(mark, number)| add(mark, *number, 1));
     FileName::from(name)
 }
 
-/// Which file lies there.
+/// Parses the path of a complete checkpoint file.
 fn id_of(path: &str) -> Option<FileId> {
-    let mut rest = path.strip_prefix(WHOLE)?.as_bytes();
-    let mut number = |mark: &str| {
-        rest = rest.strip_prefix(mark.as_bytes())?;
+    let mut rest = path.strip_prefix(CHECKPOINT_DIR)?.as_bytes();
+    let mut number = |separator: &str| {
+        rest = rest.strip_prefix(separator.as_bytes())?;
         let (mut number, mut digits) = (0u64, 0);
         // A `u32` has no more than ten digits.
         while let [digit @ b'0'..=b'9', after @ ..] = rest
@@ -162,15 +162,14 @@ fn id_of(path: &str) -> Option<FileId> {
 }
 
 impl Store {
-    /// A store of this cluster.
     pub fn new(cluster: Arc<Cluster>) -> Self {
         Store {
-            objects: cluster.store.objects.map(Objects::new),
+            objects: cluster.store.objects.map(ObjectStore::new),
             cluster,
             fence: Fence::new(Resource::Store),
             replies: Replies::default(),
             peers: SortedMap::new(),
-            flows: Flows::default(),
+            writes: PipelineWrites::default(),
             copies: Copies::default(),
             lookups: Lookups::default(),
             reading: SortedMap::new(),
@@ -179,88 +178,87 @@ impl Store {
         }
     }
 
-    /// Whether the disk has something to do for a file that is being written.
+    /// Whether a pipelined write has pending disk operations.
     pub fn is_writing(&self) -> bool {
-        self.flows.is_writing()
+        self.writes.is_writing()
     }
 
-    /// The uploads to an object store that are not complete, each with its number of parts that
-    /// have come.
+    /// Returns an object store's incomplete uploads, each with its number of received parts.
     pub fn uploads(&self) -> impl Iterator<Item = ((FileId, u32), u32)> {
-        self.objects.iter().flat_map(Objects::uploads)
+        self.objects.iter().flat_map(ObjectStore::uploads)
     }
 
-    /// The number of requests that an object store has taken.
+    /// Returns the number of requests that an object store has admitted.
     pub fn requests(&self) -> u64 {
-        self.objects.as_ref().map_or(0, |objects| objects.taken)
+        self.objects.as_ref().map_or(0, |objects| objects.admitted)
     }
 
-    /// Reacts to one event.
+    /// Handles one event.
     pub fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
         self.replies.on_event(&event, cx);
         match event {
             Event::Start => {
-                self.fence.started(cx);
-                self.list(WRITING, Listing::Partial, cx);
+                self.fence.on_start(cx);
+                self.list(PARTIAL_DIR, ListPurpose::Partial, cx);
             }
             Event::Datagram { from, message } => match message {
-                Message::Free { id } => {
+                Message::DeleteBlock { id } => {
                     cx.disk(MAIN, DiskOp::Remove { file: path_of(id) });
                     self.freeing.insert(cx.disk(MAIN, DiskOp::SyncDir), (from, id));
                 }
                 not_to!(store_socket) => {}
             },
-            Event::Received { conn, message, .. } => self.arrives(conn, message, cx),
+            Event::Received { conn, message, .. } => self.on_message(conn, message, cx),
             Event::Disk { ticket, result } => self.on_disk(ticket, result, cx),
-            Event::Closed { conn, .. } => self.closed(conn, cx),
-            Event::Timer { token, .. } => self.object_timer(token, cx),
+            Event::Closed { conn, .. } => self.on_closed(conn, cx),
+            Event::Timer { token, .. } => self.on_object_timer(token, cx),
             _ => {}
         }
     }
 
-    pub(crate) fn received(&mut self, conn: ConnId, message: Message, cx: &mut Cx) {
+    pub(crate) fn handle_message(&mut self, conn: ConnId, message: Message, cx: &mut Cx) {
         match message {
             Message::Fence { generation } => {
-                self.raise(generation, cx);
+                self.raise_fence(generation, cx);
                 self.replies.write(conn, Message::FenceRaised { generation }, cx);
             }
-            // The next store of a pipeline knows of a newer generation.
-            Message::Stale { generation } => self.raise(generation, cx),
+            // The next store of a pipeline knows a newer generation.
+            Message::StaleGeneration { generation } => self.raise_fence(generation, cx),
             Message::Put(put) => {
                 // The input belongs to no generation.
                 let is_input = put.id.checkpoint == CheckpointId(0);
                 if is_input || self.fence.admits(put.generation, put.id.task, conn, cx) {
                     match self.objects {
-                        Some(_) => self.part(conn, &put, cx),
-                        None => self.put(conn, &put, cx),
+                        Some(_) => self.on_part(conn, &put, cx),
+                        None => self.on_packet(conn, &put, cx),
                     }
                 }
             }
             Message::CompleteUpload { id, pipeline, generation } => {
                 if self.fence.admits(generation, id.task, conn, cx) {
-                    self.complete(conn, (id, pipeline), cx);
+                    self.complete_upload(conn, (id, pipeline), cx);
                 }
             }
-            Message::PutTaken { id, pipeline, packets } => {
-                self.taken((id, pipeline), packets, cx);
+            Message::PutAck { id, pipeline, packets } => {
+                self.on_packets_acked((id, pipeline), packets, cx);
             }
             Message::PutDone { id, pipeline, durable, stores } => {
-                self.done_onward((id, pipeline), durable, stores, cx);
+                self.on_downstream_done((id, pipeline), durable, stores, cx);
             }
             Message::Get(get) if self.fence.admits(get.generation, get.task, conn, cx) => {
-                self.read(Reading::Get(conn, get), None, cx);
+                self.read(ReadPurpose::Get(conn, get), None, cx);
             }
-            Message::Lookup(of) if self.fence.admits(of.generation, of.task, conn, cx) => {
-                self.look_up(conn, of, cx);
+            Message::Lookup(lookup) if self.fence.admits(lookup.generation, lookup.task, conn, cx) => {
+                self.look_up(conn, lookup, cx);
             }
             Message::Copy(copy) if copy.generation >= self.fence.newest() => {
-                self.read(Reading::Copy(conn, copy), None, cx);
+                self.read(ReadPurpose::Copy(conn, copy), None, cx);
             }
             Message::Discard(discard) if discard.generation >= self.fence.newest() => {
-                self.list(WHOLE, Listing::Whole(conn, discard), cx);
+                self.list(CHECKPOINT_DIR, ListPurpose::Discard(conn, discard), cx);
             }
-            // From an older generation. Its coordinator may lead the newer one, too, and would wait
-            // for the copy.
+            // The order is from an older generation. Reply anyway: its coordinator may also lead
+            // the newer one, and would wait for the copy.
             Message::Copy(copy) => {
                 let done = Message::Copied { id: copy.file.id, to: copy.to, durable: false };
                 self.replies.write(conn, done, cx);
@@ -270,98 +268,98 @@ impl Store {
         }
     }
 
-    fn read(&mut self, reading: Reading, before: Option<Misread>, cx: &mut Cx) {
-        let file = path_of(reading.file().0);
-        self.reading.insert(cx.disk(MAIN, DiskOp::Read { file }), (reading, before));
+    fn read(&mut self, purpose: ReadPurpose, before: Option<SuspectRead>, cx: &mut Cx) {
+        let file = path_of(purpose.file().0);
+        self.reading.insert(cx.disk(MAIN, DiskOp::Read { file }), (purpose, before));
     }
 
-    fn list(&mut self, prefix: &str, listing: Listing, cx: &mut Cx) {
+    fn list(&mut self, prefix: &str, listing: ListPurpose, cx: &mut Cx) {
         let prefix = FileName::from(prefix);
         self.listing.insert(cx.disk(MAIN, DiskOp::List { prefix }), listing);
     }
 
-    /// Learns of a generation: what older ones are writing comes to nothing.
-    fn raise(&mut self, generation: Generation, cx: &mut Cx) {
+    /// Raises the fence, and aborts the writes and copies of older generations.
+    fn raise_fence(&mut self, generation: Generation, cx: &mut Cx) {
         if self.fence.raise(generation, cx) {
-            self.end_flows_before(generation, cx);
+            self.abort_writes_before(generation, cx);
         }
-        self.end_copies_before(generation, cx);
+        self.abort_copies_before(generation, cx);
     }
 
-    fn closed(&mut self, conn: ConnId, cx: &mut Cx) {
+    fn on_closed(&mut self, conn: ConnId, cx: &mut Cx) {
         let peer = self.peers.iter().find(|(_, own)| **own == conn).map(|(at, _)| *at);
         if let Some(at) = peer {
             self.peers.remove(&at);
-            self.peer_lost(at, conn, cx);
+            self.on_peer_lost(at, conn, cx);
         }
-        self.writer_lost(conn, cx);
+        self.on_writer_lost(conn, cx);
     }
 
-    /// The connection to another store; it is opened when it is needed first.
-    fn peer(&mut self, at: u16, cx: &mut Cx) -> ConnId {
-        let node = self.cluster.stores[usize::from(at)];
-        *self.peers.entry(at).or_insert_with(|| cx.connect(node))
+    /// Returns the connection to another store, opening it on first use.
+    fn peer(&mut self, index: u16, cx: &mut Cx) -> ConnId {
+        let node = self.cluster.stores[usize::from(index)];
+        *self.peers.entry(index).or_insert_with(|| cx.connect(node))
     }
 
-    /// Its own place among the stores.
-    pub(crate) fn place(&self, cx: &Cx) -> u16 {
-        self.cluster.store_at(cx.me()).expect("a store is one of the stores")
+    /// Returns this store's index in the cluster.
+    pub(crate) fn own_index(&self, cx: &Cx) -> u16 {
+        self.cluster.store_index(cx.me()).expect("a store is one of the stores")
     }
 
     fn on_disk(&mut self, ticket: DiskTicket, result: Result<DiskReply, DiskError>, cx: &mut Cx) {
-        if let Some((reading, before)) = self.reading.remove(&ticket) {
-            let print = reading.file().1;
-            let flawed = match &result {
-                Ok(DiskReply::Data(data)) if checksum(data) != print => Some(data.clone()),
+        if let Some((purpose, before)) = self.reading.remove(&ticket) {
+            let expected = purpose.file().1;
+            let suspect = match &result {
+                Ok(DiskReply::Data(data)) if checksum(data) != expected => Some(data.clone()),
                 _ => None,
             };
-            let result = match flawed.map(|data| Misread::look(before, &data)) {
-                Some(SecondReading::Again(misread)) => {
-                    return self.read(reading, Some(misread), cx);
+            let result = match suspect.map(|data| SuspectRead::check(before, &data)) {
+                Some(RereadResult::Retry(misread)) => {
+                    return self.read(purpose, Some(misread), cx);
                 }
-                Some(SecondReading::Differs) => Err(DiskError::Io),
-                Some(SecondReading::Sure) | None => result,
+                Some(RereadResult::Differs) => Err(DiskError::Io),
+                Some(RereadResult::Confirmed) | None => result,
             };
-            match reading {
-                Reading::Get(conn, get) => {
-                    let refused = cx.rare(RareEvent::ReadRefused).then_some(Err(Flaw::Unknown));
-                    let data = refused.unwrap_or_else(|| sound(result, get.print));
-                    self.give(conn, &get, data, cx);
+            match purpose {
+                ReadPurpose::Get(conn, get) => {
+                    let refused = cx.rare(RareEvent::ReadRefused).then_some(Err(FileReadError::Unknown));
+                    let data = refused.unwrap_or_else(|| verify_read(result, get.checksum));
+                    self.send_file(conn, &get, data, cx);
                 }
-                Reading::Rows(id, print) => {
-                    let refused = cx.rare(RareEvent::ReadRefused).then_some(Err(Flaw::Unknown));
-                    self.rows_read(id, refused.unwrap_or_else(|| sound(result, print)), cx);
+                ReadPurpose::Rows(id, expected) => {
+                    let refused = cx.rare(RareEvent::ReadRefused).then_some(Err(FileReadError::Unknown));
+                    self.on_rows_read(id, refused.unwrap_or_else(|| verify_read(result, expected)), cx);
                 }
-                Reading::Copy(conn, copy) => {
-                    self.copy(conn, &copy, sound(result, copy.file.print), cx);
+                ReadPurpose::Copy(conn, copy) => {
+                    self.on_copy_read(conn, &copy, verify_read(result, copy.file.checksum), cx);
                 }
             }
         } else if let Some(listing) = self.listing.remove(&ticket) {
             let Ok(DiskReply::Names(names)) = result else { return };
             match listing {
-                Listing::Partial => {
+                ListPurpose::Partial => {
                     for file in names {
                         cx.disk(MAIN, DiskOp::Remove { file });
                     }
                 }
-                Listing::Whole(conn, order) => self.listed(conn, names, &order, cx),
+                ListPurpose::Discard(conn, order) => self.discard_listed(conn, names, &order, cx),
             }
         } else if let Some((to, id)) = self.freeing.remove(&ticket) {
             if result.is_ok() {
-                cx.send(to, Message::Freed { id, store: self.place(cx) });
+                cx.send(to, Message::BlockDeleted { id, store: self.own_index(cx) });
             }
-        } else if !self.part_written(ticket, result.is_ok(), cx) {
-            self.written(ticket, result.is_ok(), cx);
+        } else if !self.on_upload_step(ticket, result.is_ok(), cx) {
+            self.on_write_step(ticket, result.is_ok(), cx);
         }
     }
 
-    /// Answers a worker, packet by packet.
-    fn give(&mut self, conn: ConnId, get: &Get, data: Result<Payload, Flaw>, cx: &mut Cx) {
+    /// Sends a worker a file packet by packet, or the read error.
+    fn send_file(&mut self, conn: ConnId, get: &Get, data: Result<Payload, FileReadError>, cx: &mut Cx) {
         let Get { id, task, generation, .. } = *get;
         let size = self.cluster.store.packet.0;
-        let packets = data.as_ref().map_or(1, |data| pipeline::packets(data.size(), size));
+        let packets = data.as_ref().map_or(1, |data| pipeline::packet_count(data.size(), size));
         for packet in 0..packets {
-            let data = data.as_ref().map(|data| pipeline::cut(data, size, packet));
+            let data = data.as_ref().map(|data| pipeline::slice_packet(data, size, packet));
             let data = data.map_err(|flaw| *flaw);
             let done = Message::GetDone(Arc::new(GetDone {
                 task,
@@ -374,15 +372,15 @@ impl Store {
         }
     }
 
-    /// Removes what nobody needs, and tells what is left.
-    fn listed(&mut self, conn: ConnId, files: Vec<FileName>, order: &Discard, cx: &mut Cx) {
+    /// Removes the unreferenced files and, if there are several stores, reports the remaining ones.
+    fn discard_listed(&mut self, conn: ConnId, files: Vec<FileName>, order: &Discard, cx: &mut Cx) {
         let up_to = order.up_to;
-        let needless = |id: &FileId| id.checkpoint <= up_to && !order.keep.contains(id);
-        self.lookups.forget(needless);
+        let is_unreferenced = |id: &FileId| id.checkpoint <= up_to && !order.keep.contains(id);
+        self.lookups.forget(is_unreferenced);
         let (mut kept, mut removed) = (Vec::new(), 0);
         for file in files {
             match id_of(&file) {
-                Some(id) if needless(&id) => {
+                Some(id) if is_unreferenced(&id) => {
                     removed += 1;
                     cx.disk(MAIN, DiskOp::Remove { file });
                 }
@@ -401,13 +399,13 @@ impl Store {
     }
 }
 
-/// What was read, if it is what was written.
-fn sound(result: Result<DiskReply, DiskError>, print: u64) -> Result<Payload, Flaw> {
+/// Returns the data of a read if it matches the expected checksum.
+fn verify_read(result: Result<DiskReply, DiskError>, expected: u64) -> Result<Payload, FileReadError> {
     match result {
-        Ok(DiskReply::Data(data)) if checksum(&data) == print => Ok(data),
-        Ok(DiskReply::Data(_)) => Err(Flaw::Rotten),
-        Err(DiskError::NotFound) => Err(Flaw::Missing),
-        _ => Err(Flaw::Unknown),
+        Ok(DiskReply::Data(data)) if checksum(&data) == expected => Ok(data),
+        Ok(DiskReply::Data(_)) => Err(FileReadError::Rotten),
+        Err(DiskError::NotFound) => Err(FileReadError::Missing),
+        _ => Err(FileReadError::Unknown),
     }
 }
 
@@ -424,11 +422,11 @@ mod tests {
             let (checkpoint, task) = (CheckpointId(checkpoint), TaskId(u16::MAX));
             let id =
                 FileId { checkpoint, generation: Generation(2), attempt: Attempt(0), task, number };
-            assert_eq!(path_of(id).strip_prefix(WHOLE), Some(path));
+            assert_eq!(path_of(id).strip_prefix(CHECKPOINT_DIR), Some(path));
             assert_eq!(id_of(&path_of(id)), Some(id));
         }
         for wrong in ["7/g2-a0-t1-", "7/g2-a0-t1-4294967296", "7/g2-a0-t1-0~1"] {
-            assert_eq!(id_of(&format!("{WHOLE}{wrong}")), None, "{wrong}");
+            assert_eq!(id_of(&format!("{CHECKPOINT_DIR}{wrong}")), None, "{wrong}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What every process of a cluster is told: who is where, what runs, and how it is tuned.
+//! Static configuration that every process of a cluster receives: addresses, topology and settings.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -19,7 +19,7 @@ use crate::coordinator::restart::RestartStrategy;
 use crate::coordinator::schedule::Scheduler;
 use crate::micro_batches::batch_table::TableKind;
 use crate::micro_batches::spouts::SpoutKind;
-use crate::model::checkpoint::{Barriers, Origin};
+use crate::model::checkpoint::{BarrierMode, InitialSavepoint};
 use crate::model::files::Replicas;
 use crate::model::ids::TaskId;
 use crate::model::input_files::InputMedium;
@@ -30,92 +30,91 @@ use crate::wire::settings::WireSettings;
 /// A cluster's members and settings. Immutable; shared by all processes.
 #[derive(Clone, Debug)]
 pub struct Cluster {
-    /// What runs.
     pub topology: Arc<Topology>,
-    /// Partitions of the input log.
+    /// Number of partitions of the input log.
     pub partitions: u16,
-    /// Where sources have their records from.
+    /// Kind of input that sources read.
     pub medium: InputMedium,
-    /// The coordinators: replica `n` of the metadata is the `n`-th of them, from 0.
+    /// Addresses of the coordinators, indexed by metadata replica number.
     pub coordinators: Vec<NodeId>,
-    /// The brokers: each has a copy of the input log.
+    /// Addresses of the brokers; each has a copy of the input log.
     pub brokers: Vec<NodeId>,
-    /// The durable store of checkpoints: store `n` of a file's replicas is the `n`-th of these,
-    /// from 0.
+    /// Addresses of the durable stores for checkpoints, indexed by store number.
     pub stores: Vec<NodeId>,
-    /// The receiving side of the transactional sinks.
+    /// Address of the service that receives the output of the transactional sinks.
     pub receiver: NodeId,
-    /// Whether the receiver is a queue broker. Sinks publish again what that has not confirmed, and
-    /// the job survives a lost connection.
-    pub publishes: bool,
+    /// Whether the receiver is a queue broker. Sinks then republish unconfirmed records, and the
+    /// job survives a lost connection.
+    pub receiver_is_queue: bool,
     /// Whether the receiver is a relational database.
-    pub database: bool,
-    /// The distributed table, if there is one: idempotent sinks write to it instead.
+    pub receiver_is_database: bool,
+    /// The distributed table, if any. Idempotent sinks write to it instead of the receiver.
     pub table: Option<TableCluster>,
-    /// The supervisors that belong to the cluster from the beginning; others may join.
+    /// Initial supervisors of the cluster; others may join later.
     pub supervisors: Vec<NodeId>,
-    /// Worker processes that each supervisor keeps alive, at the ports that follow its own.
+    /// Number of worker processes per supervisor. They use the ports that follow the supervisor's.
     pub slots: u16,
-    /// How the coordinators replicate the metadata.
+    /// Replication of the metadata.
     pub raft: RaftSettings,
     /// Failure detection and restarts.
     pub control: ControlSettings,
-    /// Checkpoints.
     pub checkpoint: CheckpointSettings,
-    /// Where keyed state lies, and what of it a checkpoint saves.
+    /// State backend and checkpointing of keyed state.
     pub state: StateSettings,
-    /// What tasks do with barriers.
-    pub barriers: Barriers,
-    /// How the durable store keeps files.
+    /// Handling of checkpoint barriers in tasks.
+    pub barriers: BarrierMode,
+    /// Replication and transfer of files in the durable store.
     pub store: StoreSettings,
-    /// The savepoint that the job starts from, if it is not its first.
-    pub origin: Option<Arc<Origin>>,
+    /// Savepoint from which the job starts, if any.
+    pub origin: Option<Arc<InitialSavepoint>>,
     /// Batching and flow control.
     pub flow: FlowSettings,
-    /// How workers write messages to each other.
+    /// Wire format of messages between workers.
     pub wire: WireSettings,
-    /// The key of their encryption: a secret that all workers have.
+    /// Encryption key for messages between workers; a secret that all workers share.
     pub wire_key: [u8; 32],
-    /// How a failure is recovered from.
+    /// Recovery mechanism.
     pub recovery: Recovery,
-    /// Whether and when the job restarts after a failure. If absent, it always does, at once.
+    /// Restart strategy. With `None` the job always restarts immediately.
     pub restart: Option<RestartStrategy>,
-    /// The directory for files of its workers, with a `/` at its end. Topologies that share
-    /// machines have different ones; the only topology needs none.
+    /// Directory for the workers' files, ending in `/`. Topologies that share machines have
+    /// different directories; a single topology needs none.
     pub directory: SmolStr,
 }
 
-/// A worker repeats a look-up in a database after this time.
-const DATABASE_WAIT: Span = Span::millis(500);
+/// Time after which a worker retries a lookup in a database.
+const DATABASE_TIMEOUT: Span = Span::millis(500);
 
-/// A distributed table.
+/// Members and settings of a distributed table.
 #[derive(Clone, Debug)]
 pub struct TableCluster {
-    /// Its nodes, each with its zone. A zone is a data centre.
+    /// Table nodes, each with its zone (data centre).
     pub nodes: Vec<(NodeId, u16)>,
-    /// The zones of the workers' machines.
-    pub workers: SortedMap<MachineId, u16>,
-    /// Consistency levels and times.
+    /// Zone of each worker machine.
+    pub worker_zones: SortedMap<MachineId, u16>,
+    /// Consistency levels and timeouts.
     pub settings: TableSettings,
 }
 
 impl TableCluster {
-    /// Whether the nodes that have answered are enough, for one that has asked them.
-    pub(crate) fn is_enough(&self, level: Consistency, answered: Replicas, by: NodeId) -> bool {
-        let zone = self.nodes.iter().find(|(node, _)| *node == by).map(|(_, zone)| *zone);
-        let (mut all, mut have) = (0, 0);
-        for (at, (_, of)) in (0..).zip(&self.nodes) {
-            if level != Consistency::LocalQuorum || Some(*of) == zone {
-                all += 1;
-                have += usize::from(answered.has(at));
+    /// Whether the replies of `replied` satisfy `level`, for a request coordinated by
+    /// `coordinator`.
+    pub(crate) fn meets_consistency(&self, level: Consistency, replied: Replicas, coordinator: NodeId) -> bool {
+        let zone = self.nodes.iter().find(|(node, _)| *node == coordinator).map(|(_, zone)| *zone);
+        let (mut eligible, mut replies) = (0, 0);
+        for (at, (_, node_zone)) in (0..).zip(&self.nodes) {
+            if level != Consistency::LocalQuorum || Some(*node_zone) == zone {
+                eligible += 1;
+                replies += usize::from(replied.contains(at));
             }
         }
-        have >= level.needed(all)
+        replies >= level.needed(eligible)
     }
 
-    /// The node that a worker asks when it has tried this number of times: first those of its zone.
+    /// Returns the node that a worker contacts after `tries` earlier attempts. Nodes in its own
+    /// zone come first.
     pub(crate) fn node_for(&self, worker: NodeId, tries: usize) -> NodeId {
-        let zone = self.workers.get(&worker.machine);
+        let zone = self.worker_zones.get(&worker.machine);
         let nodes = self.nodes.iter().copied();
         let (mut near, far): (Vec<_>, Vec<_>) = nodes.partition(|(_, of)| Some(of) == zone);
         let first = usize::from(worker.machine.0) % near.len().max(1);
@@ -125,28 +124,28 @@ impl TableCluster {
     }
 }
 
-/// How a failure is recovered from: the mechanisms are interchangeable for the same topology.
+/// Recovery mechanism. The mechanisms are interchangeable for the same topology.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Recovery {
-    /// Barriers, consistent cuts and transactional sinks: exactly once.
+    /// Barriers, consistent snapshots and transactional sinks: exactly once.
     Checkpoints,
-    /// The same, with sources that read only when a checkpoint begins: exactly once, unless sinks
-    /// add up what the settings let count twice.
+    /// Checkpoints, with sources that read only when a checkpoint begins: exactly once, unless the
+    /// settings let aggregating sinks count a batch twice.
     MicroBatches(MicroBatchSettings),
     /// Acking, and Storm's commit of stateful bolts through a checkpoint spout: at least once.
     StatefulBolts(AckingSettings),
     /// Acking alone: at least once, with state that is lost with its worker.
     Acking(AckingSettings),
-    /// Positions are committed before their records are emitted, and nobody follows these: at most
+    /// Offsets are committed before their records are emitted, and tuples are not tracked: at most
     /// once.
-    Unfollowed(AckingSettings),
-    /// Topics between tasks, changelogs of their states, and a transaction of each task over both:
+    AtMostOnce(AckingSettings),
+    /// Topics between tasks, changelogs of their states, and one transaction per task across both:
     /// exactly once.
     Changelog(ChangelogSettings),
-    /// The same topics, with several copies of each task at work: exactly once.
+    /// Topics between tasks, with several active copies of each task: exactly once.
     ActiveReplication(ReplicationSettings),
-    /// Acking, and sources that begin before their committed positions, so that bolts regain the
-    /// state of that time: at least once.
+    /// Acking, and sources that restart before their committed offsets, so that bolts rebuild the
+    /// state of that period: at least once.
     Replay(AckingSettings, ReplaySettings),
 }
 
@@ -175,7 +174,7 @@ stormglass_sim::settings! {
         /// ("transactional"), or what there is by then ("opaque"); or its records come in a new
         /// batch ("plain").
         pub spout: SpoutKind = SpoutKind::Opaque,
-        /// What aggregating sinks keep of each row besides its sum: the batch that wrote it
+        /// Data that aggregating sinks store with the sum of each row: the batch that wrote it
         /// ("transactional"), also the sum before that batch ("opaque"), or nothing ("plain").
         pub state: TableKind = TableKind::Opaque,
     }
@@ -215,8 +214,8 @@ stormglass_sim::settings! {
 }
 
 impl Recovery {
-    /// How often a task commits to topics, if what is between tasks lies there. A copy commits each
-    /// batch, so that all copies make the same transactions.
+    /// Interval at which a task commits to topics, if tasks communicate through topics. With active
+    /// replication every batch is committed, so that all copies make the same transactions.
     pub const fn commit_interval(&self) -> Option<Span> {
         match self {
             Recovery::Changelog(settings) => Some(settings.commit_interval),
@@ -234,22 +233,22 @@ impl Recovery {
         }
     }
 
-    /// Whether all copies of a task work, and not only one.
-    pub(crate) const fn all_copies_work(&self) -> bool {
+    /// Whether all copies of a task process input, instead of only one.
+    pub(crate) const fn is_active_replication(&self) -> bool {
         matches!(self, Recovery::ActiveReplication(_))
     }
 
     /// The settings of micro-batches, if they are used.
-    pub(crate) const fn batches(&self) -> Option<&MicroBatchSettings> {
+    pub(crate) const fn micro_batches(&self) -> Option<&MicroBatchSettings> {
         match self {
             Recovery::MicroBatches(settings) => Some(settings),
             _ => None,
         }
     }
 
-    /// Whether a batch that comes again has the same records.
+    /// Whether a replayed batch has the same records.
     pub(crate) fn repeats_batches(&self) -> bool {
-        self.batches().is_some_and(|batches| batches.spout == SpoutKind::Transactional)
+        self.micro_batches().is_some_and(|batches| batches.spout == SpoutKind::Transactional)
     }
 
     /// The settings of acking, if it is used.
@@ -261,37 +260,38 @@ impl Recovery {
             | Recovery::ActiveReplication(_) => None,
             Recovery::StatefulBolts(settings)
             | Recovery::Acking(settings)
-            | Recovery::Unfollowed(settings)
+            | Recovery::AtMostOnce(settings)
             | Recovery::Replay(settings, _) => Some(settings),
         }
     }
 
-    /// How long before their committed positions sources begin.
-    pub(crate) const fn replays(&self) -> Span {
+    /// Distance before their committed offsets at which sources restart.
+    pub(crate) const fn replay_window(&self) -> Span {
         match self {
             Recovery::Replay(_, replay) => replay.window,
             _ => Span::ZERO,
         }
     }
 
-    /// Whether state is committed apart from checkpoints.
-    pub(crate) const fn commits(&self) -> bool {
+    /// Whether state is committed by the stateful-bolt protocol instead of by checkpoints.
+    pub(crate) const fn has_stateful_bolts(&self) -> bool {
         matches!(self, Recovery::StatefulBolts(_))
     }
 
-    /// How a sink delivers: without checkpoints there is nothing that could end a transaction.
-    pub const fn delivers(&self, wanted: Delivery) -> Delivery {
-        if self.acking().is_some() && wanted.waits() { Delivery::Plain } else { wanted }
+    /// Returns the delivery that a sink really uses. With acking, transactional sinks become plain,
+    /// because no checkpoint could commit their transactions.
+    pub const fn effective_delivery(&self, wanted: Delivery) -> Delivery {
+        if self.acking().is_some() && wanted.is_transactional() { Delivery::Plain } else { wanted }
     }
 
-    /// Whether tasks continue in a new generation with what they have, if their worker lives.
+    /// Whether tasks on surviving workers keep their state in a new generation.
     pub(crate) const fn keeps_tasks(&self) -> bool {
-        matches!(self, Recovery::Acking(_) | Recovery::Unfollowed(_))
+        matches!(self, Recovery::Acking(_) | Recovery::AtMostOnce(_))
             || self.commit_interval().is_some()
     }
 
-    /// Whether sources follow what becomes of their records.
-    pub(crate) const fn follows(&self) -> bool {
+    /// Whether sources track the tuple trees of their records.
+    pub(crate) const fn tracks_tuples(&self) -> bool {
         matches!(self, Recovery::StatefulBolts(_) | Recovery::Acking(_) | Recovery::Replay(..))
     }
 }
@@ -299,59 +299,60 @@ impl Recovery {
 /// Failure detection and restarts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ControlSettings {
-    /// How often workers and supervisors say that they live.
+    /// Interval between the heartbeats of workers and supervisors.
     pub heartbeat_interval: Span,
-    /// When silence makes a worker suspect.
+    /// Failure detector for workers.
     pub detector: Detector,
-    /// How often the coordinator looks at its facts.
+    /// Interval at which the coordinator checks for failures.
     pub monitor_interval: Span,
-    /// How long a supervisor waits before it starts a dead worker again.
+    /// Delay before a supervisor restarts a dead worker.
     pub restart_delay: Span,
-    /// How long the coordinator waits for a worker to be started (again).
+    /// Maximum time that the coordinator waits for a worker to start or restart.
     pub worker_start_timeout: Span,
-    /// How long a worker may take to deploy its tasks with restored state.
+    /// Maximum time for a worker to deploy its tasks and restore their state.
     pub deploy_timeout: Span,
-    /// What it takes to replace a worker.
+    /// Policy and cost of replacing a worker.
     pub replacement: ReplacementSettings,
-    /// Which worker gets which task.
+    /// Policy for assigning tasks to workers.
     pub scheduler: Scheduler,
-    /// With [`Scheduler::Load`]: over which time load is measured, and when it is acted on.
+    /// Load measurement and rebalancing, used by [`Scheduler::Load`].
     pub load: LoadSettings,
 }
 
-/// What it takes to replace a lost worker.
+/// Policy and cost of replacing a lost worker.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub struct ReplacementSettings {
-    /// Number of workers that have no tasks until others are lost.
+    /// Number of spare workers, which have no tasks until others are lost.
     pub spares: u16,
-    /// A worker whose connection is lost keeps its slots until this number of heartbeat calls to it
-    /// have failed. A new generation can have tasks there, and fails.
-    pub failed_calls: u16,
+    /// Number of failed heartbeat calls for which a disconnected worker keeps its slots. A new
+    /// generation may be assigned to those slots, and then fails.
+    pub heartbeat_failures: u16,
     /// CPU time of a worker for each deployment.
-    pub deploy: Span,
-    /// CPU time of a worker process for its first deployment, besides.
-    pub load: Span,
-    /// Bytes of state that a task restores in a second, if that takes CPU time.
-    pub restored: Option<u64>,
+    pub deploy_cpu: Span,
+    /// Additional CPU time of a worker process for its first deployment.
+    pub first_deploy_cpu: Span,
+    /// Bytes of state that a task restores per second; `None` if restoring takes no CPU time.
+    pub restore_rate: Option<u64>,
     /// Whether tasks stay where they are when lost workers return. Otherwise the job restarts to
     /// spread them again.
     pub tasks_stay: bool,
 }
 
-/// When load moves tasks.
+/// Settings of load-based rebalancing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LoadSettings {
-    /// Load is measured over this time.
+    /// Period over which load is measured.
     pub window: Span,
-    /// When it is acted on.
-    pub act: rebalance::RebalanceSettings,
+    /// Conditions under which tasks are moved.
+    pub rebalance: rebalance::RebalanceSettings,
 }
 
 impl LoadSettings {
-    /// Over 5 s; if a worker carries 1.3 times the mean and 5 % of a core; every 15 s at most.
+    /// Measures over 5 s, and rebalances at most every 15 s if a worker has 1.3 times the mean load
+    /// and uses 5 % of a core.
     pub const DEFAULT: LoadSettings = LoadSettings {
         window: Span::secs(5),
-        act: rebalance::RebalanceSettings {
+        rebalance: rebalance::RebalanceSettings {
             threshold_permille: 1_300,
             busy_permille: 50,
             cool_down: Span::secs(15),
@@ -359,12 +360,12 @@ impl LoadSettings {
     };
 }
 
-/// How the coordinators replicate the metadata.
+/// Replication of the metadata among the coordinators.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct RaftSettings {
-    /// The protocol's own settings.
+    /// Settings of the Raft protocol.
     pub protocol: raft::ReplicaSettings,
-    /// The log is cut behind a snapshot when it holds so many applied entries.
+    /// Number of applied log entries after which the log is compacted into a snapshot.
     pub snapshot_after: u32,
 }
 
@@ -397,17 +398,16 @@ stormglass_sim::settings! {
     }
 }
 
-/// Where keyed state lies, and what of it a checkpoint saves.
+/// State backend and checkpointing of keyed state.
 #[derive(Clone, Debug)]
 pub struct StateSettings {
-    /// Where it lies.
     pub backend: Backend,
-    /// Whether a checkpoint saves only what has changed since the last one that is complete.
+    /// Whether a checkpoint saves only the changes since the last completed one.
     pub incremental: bool,
-    /// Maximum number of keys whose rows a task has in memory, where others lie in the stores or on
-    /// the machine's disk. If absent, there is none.
+    /// Maximum number of keys that a task caches in memory when the rest is in the stores or on the
+    /// local disk. `None` means no limit.
     pub cache: Option<u32>,
-    /// Maximum number of keys for which a task asks the stores at a time.
+    /// Maximum number of keys that a task requests from the stores concurrently.
     pub in_flight: u32,
 }
 
@@ -438,7 +438,7 @@ stormglass_sim::settings! {
         pub latency: Span = Span::millis(30),
         /// Maximum number of requests in a time. Those beyond it are refused (S3's `503 Slow
         /// Down`): their senders wait longer each time, and ask again.
-        pub requests: Rate = Rate::a_second(3_500),
+        pub requests: Rate = Rate::per_second(3_500),
         /// An upload that is not complete is removed when there was no request for it for this
         /// time.
         pub abandoned_after: Span = Span::secs(60),
@@ -463,40 +463,41 @@ stormglass_sim::settings! {
 }
 
 impl Cluster {
-    /// How many stores must have raised their fence before a generation may run. Every pipeline of
-    /// an older one then has a store that refuses it: none of its files becomes durable any more.
-    pub fn fenced_stores(&self) -> usize {
+    /// Number of stores that must be fenced before a generation may run. Every write pipeline of an
+    /// older generation then contains a store that rejects it, so none of its files becomes
+    /// durable.
+    pub fn fence_quorum(&self) -> usize {
         self.stores.len() + 1 - usize::from(self.store.replication)
     }
 
-    /// Whether the job depends on the broker: for its records, or to keep its positions.
+    /// Whether the job depends on the broker, for its records or to store its offsets.
     pub fn uses_broker(&self) -> bool {
         matches!(self.medium, InputMedium::Topic | InputMedium::GrowingFiles)
             || self.recovery.acking().is_some()
     }
 
-    /// The broker that a worker asks first.
+    /// Returns the broker that a worker contacts first.
     pub fn broker_of(&self, worker: NodeId) -> NodeId {
         self.brokers[usize::from(worker.machine.0) % self.brokers.len()]
     }
 
-    /// The broker that is asked if this one cannot be reached.
+    /// Returns the broker to contact if `after` is unreachable.
     pub fn next_broker(&self, after: NodeId) -> NodeId {
         let at = self.brokers.iter().position(|broker| *broker == after);
         self.brokers[at.map_or(0, |at| (at + 1) % self.brokers.len())]
     }
 
-    /// Where a worker looks a row up when it has asked this number of times, and how long it waits
-    /// for the answer. None if there is no table.
-    pub(crate) fn row_at(&self, worker: NodeId, tries: usize) -> Option<(NodeId, Span)> {
+    /// Returns the node for a worker's row lookup after `tries` earlier attempts, and the timeout
+    /// for the reply. `None` if there is no table.
+    pub(crate) fn lookup_target(&self, worker: NodeId, tries: usize) -> Option<(NodeId, Span)> {
         match &self.table {
             Some(table) => Some((table.node_for(worker, tries), table.settings.timeout)),
-            None => self.database.then_some((self.receiver, DATABASE_WAIT)),
+            None => self.receiver_is_database.then_some((self.receiver, DATABASE_TIMEOUT)),
         }
     }
 
-    /// The place of a store among the stores.
-    pub fn store_at(&self, node: NodeId) -> Option<u16> {
+    /// Returns the index of `node` among the stores.
+    pub fn store_index(&self, node: NodeId) -> Option<u16> {
         self.stores.iter().position(|store| *store == node).map(|at| at as u16)
     }
 

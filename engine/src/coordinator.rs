@@ -8,10 +8,9 @@
 //! are given up until the job restarts. [`file_copies`] knows which store has which file of a
 //! checkpoint.
 //!
-//! **Invariant:** a coordinator has duties only from the moment when it has applied an entry of its
-//! own term to the moment when it learns of a later one, and decides nothing but by committed
-//! entries: one that was deposed and does not know it yet can decide nothing, and what it still
-//! says is of decisions that hold.
+//! **Invariant:** a coordinator acts as leader only from applying an entry of its own term until it
+//! learns of a later term, and decides only through committed entries. A deposed leader that has
+//! not noticed yet can decide nothing, and its messages concern only decisions that remain valid.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -19,24 +18,24 @@ use alloc::sync::Arc;
 use stormglass_sim::node::{Event, NodeId};
 
 use crate::cluster::Cluster;
-use crate::coordinator::env::{Env, Job, Ledger};
-use crate::coordinator::leader::Duties;
-use crate::coordinator::metadata::{Applied, Metadata};
+use crate::coordinator::env::{Env, Job, MetadataLog};
+use crate::coordinator::leader::Leader;
+use crate::coordinator::metadata::{ApplyResult, Metadata};
 use crate::coordinator::metadata_replica::ReplicaOutput;
-use crate::coordinator::reads::{Reads, Wanted};
-use crate::message::{Ask, Asked, Message};
-use crate::model::checkpoint::{CheckpointKind, Completed};
+use crate::coordinator::reads::{PendingReads, ReadTarget};
+use crate::message::{ClientRequest, ClientOperation, Message};
+use crate::model::checkpoint::{CheckpointKind, CompletedCheckpoint};
 use crate::model::codec::Decode;
-use crate::model::command::{Asker, Command, Request, TransactionProgress};
+use crate::model::command::{ClientRequestId, Command, Request, TransactionProgress};
 use crate::model::ids::TaskId;
 use crate::model::state_transaction::{TransactionPhase, TxState};
 use crate::names::Probe;
-use crate::observation::acking::Acking;
-use crate::observation::{Call, Observation};
-use crate::planted::{PlantedBug, RareEvent, Switches};
+use crate::observation::acking::AckingEvent;
+use crate::observation::{RegisterOp, Observation};
+use crate::planted::{PlantedBug, RareEvent, BugSwitches};
 use crate::protocol::Cx;
-use crate::raft::types::Refusal;
-use crate::raft::{self, Body, Entry, RaftSnapshot};
+use crate::raft::types::RaftRefusal;
+use crate::raft::{self, EntryBody, Entry, RaftSnapshot};
 
 mod checkpoint_files;
 pub mod decide;
@@ -56,181 +55,181 @@ mod workers;
 /// The coordinator process.
 #[derive(Clone, Debug)]
 pub struct Coordinator {
-    ledger: Ledger,
-    reads: Reads,
-    /// The job and its duties, while it leads.
-    leading: Option<Box<(Job, Duties)>>,
+    log: MetadataLog,
+    reads: PendingReads,
+    /// Job state and leader state; present only while this coordinator leads.
+    leading: Option<Box<(Job, Leader)>>,
 }
 
 impl Coordinator {
-    /// A coordinator of this cluster.
     pub fn new(cluster: Arc<Cluster>) -> Self {
-        Coordinator { ledger: Ledger::new(cluster), reads: Reads::default(), leading: None }
+        Coordinator { log: MetadataLog::new(cluster), reads: PendingReads::default(), leading: None }
     }
 
-    /// The metadata as this coordinator knows it.
+    /// The metadata that this coordinator has applied.
     pub fn metadata(&self) -> &Metadata {
-        &self.ledger.metadata
+        &self.log.metadata
     }
 
-    /// Who votes, by its log; none while that is being read.
+    /// Raft membership according to the local log; `None` while the log is being loaded.
     pub fn membership(&self) -> Option<&raft::Membership> {
-        self.ledger.replica.membership()
+        self.log.replica.membership()
     }
 
-    /// Reacts to one event.
     pub fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
-        // A leader that stood still for long must find that out before it acts on anything.
-        if self.ledger.replica.tick(cx) {
-            self.settle(cx);
+        // A leader that was paused for long must notice that before it acts on anything.
+        if self.log.replica.tick(cx) {
+            self.drive_replica(cx);
         }
         match event {
-            Event::Start => self.ledger.replica.start(cx),
+            Event::Start => self.log.replica.start(cx),
             Event::Disk { ticket, result } => {
-                if self.ledger.replica.on_disk(ticket, result, cx).is_err() {
+                if self.log.replica.on_disk(ticket, result, cx).is_err() {
                     return cx.exit();
                 }
             }
             Event::Datagram { from, message: Message::Raft(message) } => {
-                self.ledger.replica.receive(from, Arc::unwrap_or_clone(message), cx);
+                self.log.replica.on_message(from, Arc::unwrap_or_clone(message), cx);
             }
-            Event::Datagram { from, message: Message::Ask(ask) } => self.asked(from, &ask, cx),
-            Event::Timer { timer, .. } if self.ledger.replica.takes_timer(timer) => {}
+            Event::Datagram { from, message: Message::ClientRequest(ask) } => self.on_client_request(from, &ask, cx),
+            Event::Timer { timer, .. } if self.log.replica.claim_timer(timer) => {}
             event => {
-                self.duty(event, cx);
-                // Most of what comes are heartbeats, and they decide nothing.
-                if self.ledger.is_settled(cx.now()) {
+                self.on_leader_event(event, cx);
+                // Most events are heartbeats, which lead to no proposal.
+                if self.log.is_idle(cx.now()) {
                     return;
                 }
             }
         }
-        self.settle(cx);
+        self.drive_replica(cx);
     }
 
-    /// What only a leader takes.
-    fn duty(&mut self, event: Event<Message>, cx: &mut Cx) {
-        let Some((job, duties)) = self.leading.as_deref_mut() else {
-            // Whoever comes here with a connection must look elsewhere.
+    /// Passes an event to the leader state, if this coordinator leads.
+    fn on_leader_event(&mut self, event: Event<Message>, cx: &mut Cx) {
+        let Some((job, leader)) = self.leading.as_deref_mut() else {
+            // Close the connection, so that the peer looks for the leader.
             if let Event::Received { conn, .. } = event {
                 cx.close(conn);
             }
             return;
         };
-        duties.on_event(event, &mut Env { cx, ledger: &mut self.ledger, job });
+        leader.on_event(event, &mut Env { cx, log: &mut self.log, job });
     }
 
-    /// Carries out what the replica asks for, until nothing is left; then looks who leads.
-    fn settle(&mut self, cx: &mut Cx) {
-        self.ledger.propose_held(cx);
+    /// Processes the replica's outputs until none is left, takes up leadership if elected, and
+    /// compacts the log if due.
+    fn drive_replica(&mut self, cx: &mut Cx) {
+        self.log.propose_queued(cx);
         loop {
-            while let Some(told) = self.ledger.replica.next(cx) {
-                match told {
+            while let Some(output) = self.log.replica.poll_output(cx) {
+                match output {
                     ReplicaOutput::Apply(entry) => self.apply(&entry, cx),
                     ReplicaOutput::Restore(snapshot) => self.restore(&snapshot),
                     ReplicaOutput::ReadReady(request) => {
-                        self.reads.ready(request, &self.ledger, cx)
+                        self.reads.on_read_ready(request, &self.log, cx)
                     }
-                    ReplicaOutput::ReadLost(request) => self.reads.lost(request, &self.ledger, cx),
+                    ReplicaOutput::ReadLost(request) => self.reads.on_read_lost(request, &self.log, cx),
                     ReplicaOutput::SteppedDown => self.resign(cx),
                 }
             }
-            if self.leading.is_some() || !self.ledger.replica.may_lead() {
+            if self.leading.is_some() || !self.log.replica.may_lead() {
                 break;
             }
-            let term = self.ledger.replica.term();
+            let term = self.log.replica.term();
             cx.observe(Observation::Leads { term });
-            let leading = Duties::begin(&mut self.ledger, cx);
-            let (job, duties) = &mut **self.leading.insert(Box::new(leading));
-            duties.consider(&mut Env { cx, ledger: &mut self.ledger, job });
+            let leading = Leader::start(&mut self.log, cx);
+            let (job, leader) = &mut **self.leading.insert(Box::new(leading));
+            leader.reconcile(&mut Env { cx, log: &mut self.log, job });
         }
-        let Ledger { replica, metadata, .. } = &mut self.ledger;
-        let early = cx.rare(RareEvent::LogCompactedEarly);
-        replica.compact_if_long(early, || metadata.encode().into());
-        // A snapshot is one more thing to write.
-        let told = replica.next(cx);
-        assert!(told.is_none(), "a snapshot of its own changes nothing for the coordinator");
-        replica.settle(cx);
+        let MetadataLog { replica, metadata, .. } = &mut self.log;
+        let compact_early = cx.rare(RareEvent::LogCompactedEarly);
+        replica.compact_if_long(compact_early, || metadata.encode().into());
+        // Poll once more, so that a new snapshot is written.
+        let output = replica.poll_output(cx);
+        assert!(output.is_none(), "a snapshot of its own changes nothing for the coordinator");
+        replica.after_event(cx);
     }
 
     fn resign(&mut self, cx: &mut Cx) {
-        self.ledger.forget_held();
-        if let Some((mut job, duties)) = self.leading.take().map(|leading| *leading) {
-            duties.resign(&mut Env { cx, ledger: &mut self.ledger, job: &mut job });
+        self.log.clear_queued();
+        if let Some((mut job, leader)) = self.leading.take().map(|leading| *leading) {
+            leader.resign(&mut Env { cx, log: &mut self.log, job: &mut job });
         }
     }
 
     fn restore(&mut self, snapshot: &RaftSnapshot) {
         let metadata = Metadata::decode(&snapshot.data);
-        self.ledger.metadata = metadata.expect("a checked snapshot holds metadata");
+        self.log.metadata = metadata.expect("a checked snapshot holds metadata");
     }
 
-    /// A client asks something. Retries are the same operation, and answered as one.
-    fn asked(&mut self, client: NodeId, ask: &Ask, cx: &mut Cx) {
+    /// Handles a client request. A retry is the same operation, and gets the same reply.
+    fn on_client_request(&mut self, client: NodeId, ask: &ClientRequest, cx: &mut Cx) {
         let number = ask.number;
-        if let Asked::Call(key, Call::Read) = ask.what {
-            // Raft knows when a new leader may answer, and who else might.
-            return self.reads.ask(client, number, Wanted::Register(key), &mut self.ledger, cx);
+        if let ClientOperation::Call(key, RegisterOp::Read) = ask.operation {
+            // Raft determines when a new leader may serve reads, and where to redirect.
+            return self.reads.start(client, number, ReadTarget::Register(key), &mut self.log, cx);
         }
-        if let Asked::Placement = ask.what {
-            return self.reads.ask(client, number, Wanted::Placement, &mut self.ledger, cx);
+        if let ClientOperation::Placement = ask.operation {
+            return self.reads.start(client, number, ReadTarget::Placement, &mut self.log, cx);
         }
         if self.leading.is_none() {
-            let leader = self.ledger.replica.leader().filter(|leader| *leader != cx.me());
-            return cx.send(client, Message::Elsewhere { number, leader });
+            let leader = self.log.replica.leader().filter(|leader| *leader != cx.me());
+            return cx.send(client, Message::NotLeader { number, leader });
         }
         let sequence = u64::from(number);
-        let command = match &ask.what {
-            Asked::Savepoint(kind) => {
-                return self.asked_savepoint(*kind, Asker { client, sequence }, cx);
+        let command = match &ask.operation {
+            ClientOperation::Savepoint(kind) => {
+                return self.on_savepoint_request(*kind, ClientRequestId { client, sequence }, cx);
             }
-            Asked::Placement => return,
-            Asked::Call(key, call) => Command::Update { key: *key, call: *call },
-            Asked::Command(command) => command.clone(),
-            Asked::Transfer => {
-                let begun = self.ledger.replica.transfer(cx).map(|()| true);
-                return reply(client, number, begun, cx);
+            ClientOperation::Placement => return,
+            ClientOperation::Call(key, call) => Command::Update { key: *key, call: *call },
+            ClientOperation::Command(command) => command.clone(),
+            ClientOperation::Transfer => {
+                let started = self.log.replica.transfer(cx).map(|()| true);
+                return reply(client, number, started, cx);
             }
-            Asked::Membership { voters, learners } => {
+            ClientOperation::Membership { voters, learners } => {
                 let (voters, learners) = (voters.clone(), learners.clone());
-                let done = self.ledger.replica.change_membership(voters, learners, cx);
+                let done = self.log.replica.change_membership(voters, learners, cx);
                 return reply(client, number, done, cx);
             }
         };
         let request = Request { client, sequence, command };
-        self.ledger.replica.propose(request.encode().into(), cx);
+        self.log.replica.propose(request.encode().into(), cx);
     }
 
-    /// An operator wants a savepoint. Its completion is the request that is decided.
-    fn asked_savepoint(&mut self, kind: CheckpointKind, asker: Asker, cx: &mut Cx) {
-        let Asker { client, sequence } = asker;
-        if let Some(answer) = self.ledger.metadata.answered(client, sequence) {
+    /// Handles a savepoint request. The command that completes the savepoint is logged as this
+    /// request.
+    fn on_savepoint_request(&mut self, kind: CheckpointKind, requester: ClientRequestId, cx: &mut Cx) {
+        let ClientRequestId { client, sequence } = requester;
+        if let Some(answer) = self.log.metadata.cached_answer(client, sequence) {
             return cx.send(client, Message::Answer { number: sequence as u32, answer });
         }
-        if let Some((job, duties)) = self.leading.as_deref_mut() {
-            duties.savepoint(kind, asker, &mut Env { cx, ledger: &mut self.ledger, job });
+        if let Some((job, leader)) = self.leading.as_deref_mut() {
+            leader.on_savepoint_request(kind, requester, &mut Env { cx, log: &mut self.log, job });
         }
     }
 
-    /// An entry is committed: every replica applies it, and tells what it decides.
+    /// Applies a committed entry and reports its outcome. Runs on every replica.
     fn apply(&mut self, entry: &Entry, cx: &mut Cx) {
-        let (index, term, print) = (entry.index, entry.term, raft::print(&entry.body));
-        cx.observe(Observation::Applied { index, term, print });
-        let Body::Command(bytes) = &entry.body else { return };
+        let (index, term, fingerprint) = (entry.index, entry.term, raft::fingerprint(&entry.body));
+        cx.observe(Observation::Applied { index, term, print: fingerprint });
+        let EntryBody::Command(bytes) = &entry.body else { return };
         let request = Request::decode(bytes).expect("a checked entry holds a request");
-        let metadata = &mut self.ledger.metadata;
+        let metadata = &mut self.log.metadata;
         if metadata.is_retry(&request) && cx.bug(PlantedBug::RetryAppliedTwice) {
-            metadata.forget(request.client);
+            metadata.drop_session(request.client);
         }
         if metadata.is_retry(&request) {
             cx.probe(Probe::RetryRecognised);
         }
-        let retained = self.ledger.cluster.checkpoint.retained;
+        let retained = self.log.cluster.checkpoint.retained;
         let switches = switches_for(&request.command, cx);
         let applied = metadata.apply(request.clone(), retained, switches);
-        self.announce(&applied, cx);
-        if let Some((job, duties)) = self.leading.as_deref_mut() {
-            duties.applied(&request, &applied, &mut Env { cx, ledger: &mut self.ledger, job });
-            // Coordinators ask themselves, too, and know already.
+        self.observe_applied(&applied, cx);
+        if let Some((job, leader)) = self.leading.as_deref_mut() {
+            leader.on_applied(&request, &applied, &mut Env { cx, log: &mut self.log, job });
+            // The coordinator's own proposals need no reply.
             if request.client != cx.me() {
                 let (number, answer) = (request.sequence as u32, applied.answer());
                 cx.send(request.client, Message::Answer { number, answer });
@@ -238,12 +237,12 @@ impl Coordinator {
         }
     }
 
-    /// Tells a decision.
-    fn announce(&self, applied: &Applied, cx: &mut Cx) {
+    /// Emits the observations for an applied command.
+    fn observe_applied(&self, applied: &ApplyResult, cx: &mut Cx) {
         match applied {
-            Applied::Granted(assignment) => {
+            ApplyResult::Granted(assignment) => {
                 let generation = assignment.generation;
-                let latest = self.ledger.metadata.latest();
+                let latest = self.log.metadata.latest();
                 if latest.is_some_and(|latest| latest.kind.is_savepoint()) {
                     cx.probe(Probe::SavepointRestored);
                 }
@@ -254,40 +253,40 @@ impl Coordinator {
                     cx.observe(Observation::Assigned { generation, task, node: *node });
                 }
             }
-            Applied::Completed(completed) => {
-                let Completed { checkpoint, kind, generation, .. } = **completed;
+            ApplyResult::Completed(completed) => {
+                let CompletedCheckpoint { checkpoint, kind, generation, .. } = **completed;
                 let bytes = completed.bytes();
                 let done = Observation::CheckpointCompleted { checkpoint, kind, generation, bytes };
                 cx.observe(done);
             }
-            Applied::Stopped(checkpoint) => {
-                let generation = self.ledger.metadata.generation();
+            ApplyResult::Stopped(checkpoint) => {
+                let generation = self.log.metadata.generation();
                 cx.observe(Observation::Stopped { generation, checkpoint: *checkpoint });
             }
-            Applied::Stepped(TransactionProgress { state: TxState { txid, phase }, version }) => {
+            ApplyResult::Stepped(TransactionProgress { state: TxState { txid, phase }, version }) => {
                 let (txid, phase, version) = (*txid, *phase, *version);
-                let generation = self.ledger.metadata.generation();
-                let stepped = Acking::Stepped { generation, txid, phase, version };
+                let generation = self.log.metadata.generation();
+                let stepped = AckingEvent::Stepped { generation, txid, phase, version };
                 cx.observe(Observation::Acking(stepped));
-                // What is prepared everywhere is what a restore takes from now on.
-                let latest = self.ledger.metadata.latest().cloned();
+                // State that all tasks have prepared is the restore point from now on.
+                let latest = self.log.metadata.latest().cloned();
                 if let Some(latest) = latest.filter(|_| phase == TransactionPhase::Committing) {
-                    self.announce(&Applied::Completed(latest), cx);
+                    self.observe_applied(&ApplyResult::Completed(latest), cx);
                 }
             }
-            Applied::Failed(delay) => {
-                let (generation, delay) = (self.ledger.metadata.generation(), *delay);
+            ApplyResult::Failed(delay) => {
+                let (generation, delay) = (self.log.metadata.generation(), *delay);
                 cx.observe(Observation::FailureCounted { generation, delay });
             }
-            Applied::Activated(active) => {
-                let (generation, active) = (self.ledger.metadata.generation(), *active);
+            ApplyResult::Activated(active) => {
+                let (generation, active) = (self.log.metadata.generation(), *active);
                 cx.observe(Observation::Activated { generation, active });
             }
-            Applied::Killed => {
-                let generation = self.ledger.metadata.generation();
+            ApplyResult::Killed => {
+                let generation = self.log.metadata.generation();
                 cx.observe(Observation::Killed { generation });
             }
-            Applied::Condemned(checkpoint) => {
+            ApplyResult::MarkedUnreadable(checkpoint) => {
                 cx.observe(Observation::CheckpointUnreadable { checkpoint: *checkpoint });
             }
             _ => {}
@@ -295,21 +294,21 @@ impl Coordinator {
     }
 }
 
-/// The planted bugs that concern a command.
-fn switches_for(command: &Command, cx: &mut Cx) -> Switches {
+/// Returns the active planted bugs that affect applying `command`.
+fn switches_for(command: &Command, cx: &mut Cx) -> BugSwitches {
     match command {
         Command::Complete(completed) if completed.kind.is_savepoint() => {
-            Switches::of(|bug| bug == PlantedBug::SavepointNotRestored && cx.bug(bug))
+            BugSwitches::from_fn(|bug| bug == PlantedBug::SavepointNotRestored && cx.bug(bug))
         }
-        _ => Switches::NONE,
+        _ => BugSwitches::NONE,
     }
 }
 
-/// Tells a client whether something is done. What is not yet it will ask again.
-fn reply(client: NodeId, number: u32, done: Result<bool, Refusal>, cx: &mut Cx) {
+/// Replies to a client once its request is done or is invalid. Otherwise the client retries.
+fn reply(client: NodeId, number: u32, done: Result<bool, RaftRefusal>, cx: &mut Cx) {
     let answer = match done {
         Ok(true) => Some(0),
-        Err(Refusal::BadMembership) => None,
+        Err(RaftRefusal::BadMembership) => None,
         Ok(false) | Err(_) => return,
     };
     cx.send(client, Message::Answer { number, answer });

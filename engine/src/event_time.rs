@@ -1,5 +1,5 @@
-//! Event time: [`progress`] makes the watermarks of sources, `clock` combines those that a task
-//! gets. What users see of it is in [`api::time`](crate::api::time).
+//! Event time: [`progress`] generates the watermarks of sources, and `clock` combines the
+//! watermarks that a task receives. The user-facing API is in [`api::time`](crate::api::time).
 
 pub(crate) mod alignment;
 pub(crate) mod clock;

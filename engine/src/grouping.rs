@@ -1,10 +1,10 @@
 //! Routing: which tasks get an emitted tuple.
 //!
-//! Rules after Storm's `GrouperFactory` (SEMANTICS 1.1) and Flink's partitioners; keyed tasks by
-//! [key group](crate::api::key_groups::KeyGroups), after Flink: `task = group * tasks / max_parallelism`.
+//! The rules follow Storm's `GrouperFactory` and Flink's partitioners. Keyed tasks are chosen by
+//! [key group](crate::api::keys::KeyGroups), as in Flink: `task = group * tasks / max_parallelism`.
 //!
-//! `ring` has the slots of a load-aware shuffle, `choice` the rules of a partial key, of ranges and
-//! of users.
+//! `load_aware` implements the load-aware shuffle; `choice` implements partial key, range and
+//! custom groupings.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -28,7 +28,7 @@ pub const fn owner(group: u16, tasks: u16, max_parallelism: u16) -> u16 {
     }
 }
 
-/// How near a task is to another, nearest first (Storm's `Scope`).
+/// Distance between two tasks, nearest first (Storm's `Scope`).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Locality {
     /// In the same worker.
@@ -41,46 +41,44 @@ pub enum Locality {
     Everything,
 }
 
-/// A full load, in the unit of loads.
+/// Load value that stands for 100 %.
 pub const FULL_LOAD: u32 = 1_000_000;
 
-/// What routers are told of the emitting task when it is deployed.
-pub struct Emitting<'a> {
-    /// The task.
+/// Information about the emitting task that routers need when it is deployed.
+pub struct RouterContext<'a> {
     pub task: TaskId,
-    /// Its generation.
     pub generation: Generation,
-    /// How near a target is to it.
-    pub near: &'a dyn Fn(TaskId) -> Locality,
-    /// A random word; asked for by groupings that draw, and by no others.
-    pub chance: &'a mut dyn FnMut() -> u64,
+    /// Returns the locality of a target relative to the emitting task.
+    pub locality: &'a dyn Fn(TaskId) -> Locality,
+    /// Returns a random word. Called only by groupings that need randomness.
+    pub rng: &'a mut dyn FnMut() -> u64,
 }
 
 /// The routing state of one subscription, as one emitting task keeps it for one attempt.
 #[derive(Clone, Debug)]
 pub struct Router {
-    /// The stream it listens to.
+    /// The subscribed stream.
     pub stream: StreamId,
-    first: u16,
+    first_task: u16,
     tasks: u16,
-    /// The subscriber's first subscription to the emitter.
+    /// Index of the subscriber's first subscription to the emitting component.
     input: u16,
-    /// Whether several tasks may get one tuple. Not of watermarks: tasks number what they emit for
-    /// one in turns.
-    copies: bool,
+    /// Whether one tuple may go to several tasks and needs a distinct id at each. False for
+    /// watermarks, because tasks take turns to number the tuples that they emit for a watermark.
+    numbers_copies: bool,
     groups: KeyGroups,
     rule: Rule,
 }
 
-/// Where one tuple goes.
+/// Targets of one tuple.
 #[derive(Debug)]
 pub enum Route {
     /// To this task, with the hash of the grouping fields (0 if there are none).
     One(TaskId, i32),
-    /// To this task and index, chosen at random or by load. The choice has to be observed, because
-    /// it follows from nothing else.
-    Drawn(TaskId, u16),
-    /// To each of these.
+    /// To this task, with its index among the targets, chosen at random or by load. The choice must
+    /// be reported as an observation, because checkers cannot derive it.
+    Random(TaskId, u16),
+    /// To each of these tasks.
     Several(Vec<TaskId>),
 }
 
@@ -97,51 +95,51 @@ enum Rule {
     All,
     Global,
     Direct,
-    /// A target is drawn.
-    Draw(java::Random),
-    Ring(Box<Ring>),
+    /// Picks a target at random.
+    Random(java::Random),
+    LoadAware(Box<Ring>),
     PartialKey(Box<PartialKey>),
     Ranges(Box<Ranges>),
     Custom(Box<Custom>),
 }
 
 impl Router {
-    /// The router of `input` of the component `to`, for the task that emits. The order of a shuffle
-    /// is a function of generation, task and stream (see [`shuffle_order`]).
+    /// Creates the emitting task's router for subscription `input` of component `to`. The order of
+    /// a shuffle is a function of generation, task and stream (see [`shuffle_order`]).
     pub fn new(
         topology: &Topology,
         to: &Component,
         input: &Input,
-        emitting: &mut Emitting<'_>,
+        context: &mut RouterContext<'_>,
     ) -> Self {
-        let (tasks, from, generation) = (to.parallelism, emitting.task, emitting.generation);
+        let (tasks, from, generation) = (to.parallelism, context.task, context.generation);
         let all: Vec<u16> = (0..tasks).collect();
         let shuffled = |targets: &[u16]| {
             let order = shuffle_order(targets.len() as u16, generation, from, input.stream);
             let choices = order.iter().map(|at| targets[usize::from(*at)]).collect();
             Rule::Shuffle { choices, current: 0 }
         };
-        let near = || to.tasks().map(|task| (emitting.near)(task));
+        let localities = || to.tasks().map(|task| (context.locality)(task));
         let rule = match &input.grouping {
-            Grouping::Fields(at) => Rule::Fields(at.clone()),
+            Grouping::Fields(fields) => Rule::Fields(fields.clone()),
             Grouping::Shuffle => shuffled(&all),
             Grouping::LocalOrShuffle => {
-                let local = (0..tasks).zip(near()).filter(|(_, near)| *near == Locality::Worker);
+                let local = (0..tasks).zip(localities()).filter(|(_, near)| *near == Locality::Worker);
                 let local: Vec<u16> = local.map(|(index, _)| index).collect();
                 shuffled(if local.is_empty() { &all } else { &local })
             }
             Grouping::LoadAwareShuffle => {
-                let near = near().collect();
-                Rule::Ring(Box::new(Ring::new(near, seeded(emitting))))
+                let near = localities().collect();
+                Rule::LoadAware(Box::new(Ring::new(near, new_rng(context))))
             }
-            Grouping::PartialKey(at) => Rule::PartialKey(Box::new(PartialKey::new(at, tasks))),
+            Grouping::PartialKey(fields) => Rule::PartialKey(Box::new(PartialKey::new(fields, tasks))),
             Grouping::All => Rule::All,
             Grouping::Global => Rule::Global,
             Grouping::Direct => Rule::Direct,
-            Grouping::None | Grouping::Random => Rule::Draw(seeded(emitting)),
-            Grouping::Custom(of_user) => {
-                let of_user = of_user.clone();
-                Rule::Custom(Box::new(Custom::new(of_user, topology, to, input, emitting)))
+            Grouping::None | Grouping::Random => Rule::Random(new_rng(context)),
+            Grouping::Custom(grouping) => {
+                let of_user = grouping.clone();
+                Rule::Custom(Box::new(Custom::new(of_user, topology, to, input, context)))
             }
             Grouping::Range { field, boundaries } => {
                 Rule::Ranges(Box::new(Ranges::new(*field, boundaries)))
@@ -149,38 +147,39 @@ impl Router {
         };
         Router {
             stream: input.stream,
-            first: to.first_task.0,
+            first_task: to.first_task.0,
             tasks,
             input: to.inputs.iter().position(|of| of.from == input.from).unwrap_or(0) as u16,
-            copies: matches!(rule, Rule::All | Rule::Custom(_)) && !topology.is_timed(input),
+            numbers_copies: matches!(rule, Rule::All | Rule::Custom(_)) && !topology.is_watermark_input(input),
             groups: topology.groups(),
             rule,
         }
     }
 
-    /// The number that an emission has at a target.
+    /// Returns the id that an emitted tuple has at the target `to`.
     pub fn child_at(&self, child: Child, to: TaskId) -> Child {
-        child.via(self.input, if self.copies { to.0 - self.first } else { 0 })
+        child.via(self.input, if self.numbers_copies { to.0 - self.first_task } else { 0 })
     }
 
-    /// The same for a tuple of [`Router::route_common`], which has one target.
+    /// Like [`Router::child_at`], for a tuple routed by [`Router::route_common`], which has one
+    /// target.
     #[inline(always)]
     pub(crate) fn common_child(&self, child: Child) -> Child {
         child.via(self.input, 0)
     }
 
-    /// Where a tuple goes.
+    /// Chooses the targets of a tuple.
     ///
     /// # Panics
     /// If a custom grouping chooses no task, one twice, or one that is not a target.
     pub fn route(&mut self, values: &[Value]) -> Route {
         if let Some((index, hash)) = self.route_common(values) {
-            return Route::One(TaskId(self.first + index), hash);
+            return Route::One(TaskId(self.first_task + index), hash);
         }
-        let task = |index: u16| TaskId(self.first + index);
+        let task = |index: u16| TaskId(self.first_task + index);
         let index = match &mut self.rule {
-            Rule::Draw(random) => random.next_int_below(i32::from(self.tasks)) as u16,
-            Rule::Ring(ring) => ring.next(),
+            Rule::Random(random) => random.next_int_below(i32::from(self.tasks)) as u16,
+            Rule::LoadAware(ring) => ring.next(),
             Rule::Global => return Route::One(task(0), 0),
             Rule::PartialKey(partial) => return Route::One(task(partial.choose(values)), 0),
             Rule::Ranges(ranges) => return Route::One(task(ranges.index(values)), 0),
@@ -190,20 +189,20 @@ impl Router {
                 return Route::Several(Vec::new());
             }
         };
-        Route::Drawn(task(index), index)
+        Route::Random(task(index), index)
     }
 
-    /// The index of the target and the hash, by the two groupings that carry most tuples; none by
-    /// any other.
+    /// Fast path for fields and shuffle groupings, which carry most tuples. Returns the target's
+    /// index and the key hash; `None` for other groupings.
     #[inline(always)]
     pub(crate) fn route_common(&mut self, values: &[Value]) -> Option<(u16, i32)> {
         Some(match &mut self.rule {
-            Rule::Fields(at) => {
-                let hash = match at[..] {
+            Rule::Fields(fields) => {
+                let hash = match fields[..] {
                     [at] => java::deep_hash_code(core::iter::once(&values[usize::from(at)])),
-                    _ => hash_of_several(at, values),
+                    _ => hash_of_several(fields, values),
                 };
-                (owner(self.groups.of(hash), self.tasks, self.groups.count), hash)
+                (owner(self.groups.group_of(hash), self.tasks, self.groups.count), hash)
             }
             Rule::Shuffle { choices, current } => {
                 // Storm: c = ++cur; c < n -> choices[c]; c == n -> cur = 0, choices[0].
@@ -215,21 +214,21 @@ impl Router {
     }
 
     /// Whether a direct emission to `task` reaches this subscriber.
-    pub fn takes_direct(&self, task: TaskId) -> bool {
-        let range = self.first..self.first + self.tasks;
+    pub fn accepts_direct(&self, task: TaskId) -> bool {
+        let range = self.first_task..self.first_task + self.tasks;
         matches!(self.rule, Rule::Direct) && range.contains(&task.0)
     }
 
-    /// Whether it wants to know how loaded its targets are.
+    /// Whether the router needs the loads of its targets.
     pub fn is_load_aware(&self) -> bool {
-        matches!(self.rule, Rule::Ring(_))
+        matches!(self.rule, Rule::LoadAware(_))
     }
 
-    /// Takes account of the loads of the targets, in parts of [`FULL_LOAD`]. To be called each
-    /// second or so; for a router that is not load-aware nothing happens.
+    /// Updates the loads of the targets, as fractions of [`FULL_LOAD`]. Call about once per second.
+    /// Does nothing unless the router is load-aware.
     pub fn refresh_load(&mut self, load: impl Fn(TaskId) -> u32) {
-        if let Rule::Ring(ring) = &mut self.rule {
-            ring.refresh(|index| load(TaskId(self.first + index)));
+        if let Rule::LoadAware(ring) = &mut self.rule {
+            ring.refresh(|index| load(TaskId(self.first_task + index)));
         }
     }
 }
@@ -239,14 +238,14 @@ fn hash_of_several(fields: &[u16], values: &[Value]) -> i32 {
     java::deep_hash_code(fields.iter().map(|at| &values[usize::from(*at)]))
 }
 
-/// A generator of the router's own.
-fn seeded(emitting: &mut Emitting<'_>) -> java::Random {
-    java::Random::new((emitting.chance)() as i64)
+/// Creates a random generator for one router.
+fn new_rng(context: &mut RouterContext<'_>) -> java::Random {
+    java::Random::new((context.rng)() as i64)
 }
 
-/// The order in which a shuffle grouping visits its `tasks` targets: Fisher and Yates's shuffle,
-/// from the last place down, by SplitMix64 words reduced with the high half of a product; the seed
-/// is `generation << 32 | from << 16 | stream`.
+/// Returns the order in which a shuffle grouping visits its `tasks` targets. This is a Fisher-Yates
+/// shuffle from the last index down, with SplitMix64 words reduced by multiply-high. The seed is
+/// `generation << 32 | from << 16 | stream`.
 pub fn shuffle_order(
     tasks: u16,
     generation: Generation,

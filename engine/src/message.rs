@@ -1,7 +1,8 @@
-//! What the processes of a cluster say to each other.
+//! Messages between the processes of a cluster.
 //!
-//! Small messages are plain; bulk is behind an `Arc`, immutable, with its fingerprint computed
-//! once. Whatever crosses a failure carries its generation, and its attempt where a task is meant.
+//! Small messages are stored inline. Bulk data is immutable, shared through an `Arc`, and
+//! fingerprinted once. A message that can outlive a failure carries its generation, and its attempt
+//! if it concerns a task.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -13,19 +14,19 @@ use stormglass_sim::time::{Instant, Span};
 
 use crate::api::tuple::Batch;
 use crate::api::value::Value;
-use crate::checkpoint_store::pipeline::{Copy, Put};
+use crate::checkpoint_store::pipeline::{CopyRequest, PutPacket};
 use crate::clients::query::Query;
-use crate::connectors::receiver::log::Output;
-use crate::model::assignment::{Assignment, Load};
-use crate::model::checkpoint::{Barrier, CheckpointKind, Completed};
+use crate::connectors::receiver::log::SinkOutput;
+use crate::model::assignment::{Assignment, LoadReport};
+use crate::model::checkpoint::{Barrier, CheckpointKind, CompletedCheckpoint};
 use crate::model::codec::{Decode, Encode};
 use crate::model::command::{Answer, Command};
-use crate::model::files::{Discard, FileId, Part, Replicas, TransactionId};
+use crate::model::files::{Discard, FileId, SnapshotHandle, Replicas, TransactionId};
 use crate::model::ids::{Attempt, CheckpointId, ComponentId, Generation, TaskId};
 use crate::model::permit::CommitPermit;
 use crate::model::state_transaction::TxState;
 use crate::model::sums::BatchUpdate;
-use crate::observation::{AbortReason, Call};
+use crate::observation::{AbortReason, RegisterOp};
 use crate::raft::{self, ReplicaId, Term};
 
 pub mod acking;
@@ -40,60 +41,60 @@ pub mod topics;
 pub(crate) mod transport;
 
 use acking::{Acks, CheckpointTuple, Emission, Offsets};
-use console::Console;
-use fetch::{Fetch, Records, Replicated};
+use console::ConsoleMessage;
+use fetch::{Fetch, Records, ReplicationBatch};
 use files::{FileAnswer, FileBlocks, FileRequest};
 pub use get::{Get, GetDone};
-use lookup::{Looked, Lookup};
+use lookup::{LookupResponse, Lookup};
 use queue::Settlement;
 use table::{LookUpAnswer, TableCall, TableReply};
-use topics::{Held, TaskTransaction, TopicRead};
+use topics::{RetainedTaskState, TaskTransaction, TopicRead};
 
-/// One message.
+/// A message between processes, or between the threads of a worker.
 #[derive(Clone, Debug, Encode, Handled)]
 #[hot]
 pub enum Message {
-    /// Worker to coordinator: I am up.
+    /// Worker to coordinator: registers after connecting.
     #[to(coordinator)]
     Register {
-        /// Which life of the worker.
         incarnation: u32,
-        /// The generation whose tasks it holds; 0 for none.
+        /// Generation whose tasks the worker holds; 0 for none.
         generation: Generation,
-        /// Whether its sources may run.
+        /// Whether the worker's sources may run.
         running: bool,
     },
-    /// Coordinator to worker: the generation that is current.
+    /// Coordinator to worker: the current generation, in reply to a registration.
     #[to(worker)]
-    Standing {
-        /// It.
+    CurrentGeneration {
         generation: Generation,
-        /// Whether this very incarnation of the worker has tasks in it.
+        /// Whether this incarnation of the worker has tasks in the generation.
         assigned: bool,
     },
-    /// Worker to all coordinators, as a datagram: I live.
+    /// Worker to all coordinators, as a datagram.
     #[to(monitor)]
     Heartbeat {
-        /// The generation whose tasks it holds; 0 for none.
+        /// Generation whose tasks the worker holds; 0 for none.
         generation: Generation,
-        /// The newest generation that it was told it has no tasks in; 0 for none.
+        /// Newest generation in which the worker knows that it has no tasks; 0 for none.
         dismissed: Generation,
-        /// Its wall clock.
+        /// Send time by the worker's wall clock.
         sent: Instant,
     },
-    /// Supervisor to all coordinators, as a datagram: I live, and my workers may be used.
+    /// Supervisor to all coordinators, as a datagram: the supervisor is alive and its workers may
+    /// be used.
     #[to(monitor)]
-    Supervising {
-        /// Its wall clock.
+    SupervisorHeartbeat {
+        /// Send time by the supervisor's wall clock.
         sent: Instant,
     },
-    /// Worker to coordinator: what my tasks did since the last report.
+    /// Worker to coordinator: load of the worker's tasks since the last report.
     #[to(coordinator)]
-    Load(Arc<Load>),
-    /// Coordinator to worker, as a datagram: I lead, connect to me.
+    Load(Arc<LoadReport>),
+    /// Coordinator to worker, as a datagram: the sender is the leader, and the worker should
+    /// connect to it.
     #[to(worker_socket)]
     Leader {
-        /// Its term: a later one counts.
+        /// Raft term of the sender. The highest term wins.
         term: Term,
     },
     /// Coordinator to coordinator, as a datagram.
@@ -101,72 +102,68 @@ pub enum Message {
     Raft(Arc<raft::RaftMessage>),
     /// Client to coordinator, as a datagram.
     #[to(monitor)]
-    Ask(Arc<Ask>),
-    /// Coordinator to client, as a datagram: it is done, or refused if there is no answer.
+    ClientRequest(Arc<ClientRequest>),
+    /// Coordinator to client, as a datagram: the result of an operation.
     #[to(client)]
     Answer {
-        /// The client's number of the operation.
+        /// Operation number from the client's request.
         number: u32,
-        /// The answer.
+        /// Result; `None` if the operation was refused.
         answer: Answer,
     },
-    /// Coordinator to client, as a datagram: I do not lead.
+    /// Coordinator to client, as a datagram: the sender is not the leader.
     #[to(client, query_client)]
-    Elsewhere {
-        /// The client's number of the operation.
+    NotLeader {
+        /// Operation number from the client's request.
         number: u32,
-        /// Who does, as far as I know.
+        /// Current leader, if the sender knows it.
         leader: Option<NodeId>,
     },
-    /// Coordinator to query client, as a datagram: who owns what, as a linearizable read has it.
+    /// Coordinator to query client, as a datagram: the assignment, from a linearizable read.
     #[to(query_client)]
     Placement {
-        /// The client's number of the question.
+        /// Operation number from the client's request.
         number: u32,
         /// The current assignment; none before the first.
         assignment: Option<Arc<Assignment>>,
     },
-    /// Query client or worker to worker, as a datagram: what do you know of this key?
+    /// Query client or worker to worker, as a datagram: reads the state of a key.
     #[to(worker_socket)]
     Query(Arc<Query>),
-    /// Worker to query client, or to a worker whose task asks, as a datagram.
+    /// Worker to query client or querying worker, as a datagram: the reply to a query.
     #[to(query_client, worker_socket)]
-    Queried {
-        /// The client's number of the question.
+    QueryReply {
+        /// Number of the query at its sender.
         number: u32,
-        /// The generation of the worker.
+        /// Generation of the replying worker.
         generation: Generation,
-        /// The key's row, empty if it has none; none if the worker does not own the key in the
-        /// generation that was asked for.
+        /// Row of the key, empty if it has no state; `None` if the worker does not own the key in
+        /// the requested generation.
         row: Option<Arc<[Value]>>,
     },
     /// Coordinator to worker: run these tasks.
     #[to(worker)]
     Deploy(Arc<Deployment>),
-    /// Worker to coordinator: my tasks have their state and their channels.
+    /// Worker to coordinator: the worker's tasks have their state and their channels.
     #[to(coordinator)]
     Deployed {
-        /// The generation.
         generation: Generation,
     },
-    /// Worker to coordinator, as often as a heartbeat: my tasks are reading their state.
+    /// Worker to coordinator, once per heartbeat interval: tasks are still reading their state.
     #[to(coordinator)]
     Restoring {
-        /// The generation.
         generation: Generation,
     },
     /// Coordinator to worker: every task is deployed, sources may run.
     #[to(worker)]
-    Go {
-        /// The generation.
+    StartSources {
         generation: Generation,
     },
-    /// Worker to coordinator: something that I need in this generation is gone.
+    /// Worker to coordinator: a task has failed or a peer was lost in this generation.
     #[to(coordinator)]
-    Broken {
-        /// The generation.
+    FailureReport {
         generation: Generation,
-        /// The process concerned.
+        /// Process that failed or was lost.
         peer: NodeId,
         /// The task that failed, if one did.
         task: Option<TaskId>,
@@ -174,238 +171,215 @@ pub enum Message {
     /// Coordinator to workers with sources, and within a worker to a source: start a checkpoint.
     #[to(worker, participation, barriers_task)]
     Trigger {
-        /// The checkpoint.
         barrier: Barrier,
-        /// The generation that takes it.
+        /// Generation that takes the checkpoint.
         generation: Generation,
-        /// Within a worker: which source.
+        /// Target source task. Only used within a worker.
         task: TaskId,
     },
-    /// Worker to coordinator: a task's part of a checkpoint is durable.
+    /// Worker to coordinator: a task's snapshot for a checkpoint is durable.
     #[to(coordinator, coordination, barriers_coordinator, bolts_coordinator)]
     Acknowledge {
-        /// The checkpoint.
         checkpoint: CheckpointId,
-        /// The generation of the task.
         generation: Generation,
-        /// Its execution attempt.
         attempt: Attempt,
-        /// Where the part is.
-        part: Arc<Part>,
+        /// Handle of the snapshot.
+        part: Arc<SnapshotHandle>,
     },
-    /// Worker to coordinator: a task cannot take part in a checkpoint.
+    /// Worker to coordinator: a task cannot take its snapshot for a checkpoint.
     #[to(coordinator, coordination, barriers_coordinator)]
     Decline {
-        /// The checkpoint.
         checkpoint: CheckpointId,
-        /// The generation of the task.
         generation: Generation,
-        /// The task.
         task: TaskId,
-        /// Its execution attempt.
         attempt: Attempt,
-        /// Why.
         reason: AbortReason,
     },
-    /// Coordinator to workers, and within a worker to a task: forget this checkpoint.
+    /// Coordinator to workers, and within a worker to a task: the checkpoint is aborted.
     #[to(worker, participation, barriers_task)]
     AbortCheckpoint {
-        /// The checkpoint.
         checkpoint: CheckpointId,
-        /// The latest complete one.
+        /// Latest completed checkpoint.
         latest: Option<CheckpointId>,
-        /// The generation that took it.
+        /// Generation that triggered the checkpoint.
         generation: Generation,
-        /// Within a worker: which task.
+        /// Target task. Only used within a worker.
         task: TaskId,
     },
     /// Coordinator to workers, and within a worker to a sink: a checkpoint is complete.
     #[to(worker, participation, barriers_task)]
     Complete {
-        /// The right to commit what it covers.
+        /// Permission to commit the transactions that the checkpoint covers.
         permit: CommitPermit,
-        /// Within a worker: which task.
+        /// Target task. Only used within a worker.
         task: TaskId,
     },
-    /// Worker to coordinator: what a sink had to commit of the savepoint that the job ends with is
-    /// visible.
+    /// Worker to coordinator: a sink has committed all output that the job's final savepoint
+    /// covers.
     #[to(coordinator, coordination, barriers_coordinator)]
-    Finished {
+    SinkFinished {
         /// The savepoint.
         checkpoint: CheckpointId,
-        /// The generation of the sink task.
         generation: Generation,
         /// The sink task.
         task: TaskId,
     },
-    /// Coordinator to a resource: refuse everything older.
+    /// Coordinator to a service: refuse all generations before this one.
     #[to(broker, store, receiver)]
     Fence {
-        /// The new generation.
         generation: Generation,
     },
-    /// Resource to coordinator: I do.
+    /// Service to coordinator: older generations are refused from now on.
     #[to(coordinator)]
     FenceRaised {
-        /// The new generation.
         generation: Generation,
     },
-    /// Resource to worker: you are of an older generation.
+    /// Service to worker: the request was refused because its generation is fenced off.
     #[to(worker, store)]
-    Stale {
-        /// The resource's generation.
+    StaleGeneration {
+        /// Newest generation that the service knows.
         generation: Generation,
     },
     /// Task to task.
     #[to(worker)]
     Data(Arc<Data>),
-    /// Receiving to emitting worker: room for more tuples.
+    /// Receiving worker to emitting worker: flow-control credits for more tuples.
     #[to(worker)]
     Credit(Arc<[Credit]>),
-    /// Within a worker: a task that had run out of credits may go on.
+    /// Within a worker: a task that had run out of credits may continue.
     #[to(worker)]
     Resume {
-        /// The task.
         task: TaskId,
-        /// Its generation.
         generation: Generation,
     },
-    /// Within a worker: a task has something to do, by itself or with a kept batch.
+    /// Within a worker: a task has pending work, either its own or a buffered batch.
     #[to(worker)]
     Wake {
-        /// The task.
         task: TaskId,
-        /// Its generation.
         generation: Generation,
     },
-    /// At the broker's console: something is asked of it, or befalls it.
+    /// To the broker's console: an operator's request or an injected fault.
     #[to(broker)]
-    Console(Console),
+    Console(ConsoleMessage),
     /// Source to broker.
     #[to(broker)]
     Fetch(Arc<Fetch>),
     /// Broker to source.
     #[to(worker)]
     Records(Arc<Records>),
-    /// Task to store, and from store to store down a pipeline: keep this packet of a file.
+    /// Task to store, and store to store down a pipeline: write this packet of a file.
     #[to(store)]
-    Put(Arc<Put>),
-    /// Back up the pipeline: so many packets have come to its end.
+    Put(Arc<PutPacket>),
+    /// Back up the pipeline: acknowledges packets that have reached its end.
     #[to(store, worker, worker_files, file_writer)]
-    PutTaken {
-        /// Of which file.
+    PutAck {
         id: FileId,
-        /// Through which pipeline.
+        /// Number of the write pipeline.
         pipeline: u32,
-        /// How many.
+        /// Number of packets that have reached the end of the pipeline.
         packets: u32,
     },
-    /// Back up the pipeline: the file is durable in all of it, or not for certain.
+    /// Back up the pipeline: the write of a file has ended.
     #[to(store, worker, worker_files, file_writer)]
     PutDone {
-        /// Which.
         id: FileId,
-        /// Through which pipeline.
+        /// Number of the write pipeline.
         pipeline: u32,
-        /// Whether the write succeeded. False means unknown: nothing may be deleted for it.
+        /// Whether the file is durable in the whole pipeline. False means that the outcome is
+        /// unknown, so nothing may be deleted because of it.
         durable: bool,
-        /// Who has it; of a write that did not succeed, who failed.
+        /// Stores that have the file or, if the write did not succeed, stores that failed.
         stores: Replicas,
     },
-    /// Task to store: give me this file.
+    /// Task to store: read a file.
     #[to(store)]
     Get(Arc<Get>),
-    /// Store to task: here it is; none if it cannot be read.
+    /// Store to task: a packet of the requested file, or a read error.
     #[to(worker, worker_files)]
     GetDone(Arc<GetDone>),
-    /// Worker to coordinator: a store has no sound copy of a file, though it should.
+    /// Worker to coordinator: a store's replica of a file is missing or corrupt.
     #[to(coordinator, files)]
-    Flawed {
-        /// The file.
+    ReplicaDamaged {
         id: FileId,
-        /// The store, by its place.
+        /// Index of the store.
         store: u16,
     },
-    /// Worker to coordinator: no store has a sound copy of a file that I need.
+    /// Worker to coordinator: no store has an intact copy of a file that a restore needs.
     #[to(coordinator, files)]
     Unreadable {
-        /// The checkpoint that needs it.
+        /// Checkpoint that is being restored.
         checkpoint: CheckpointId,
-        /// The generation that restores it.
+        /// Generation that is restoring the checkpoint.
         generation: Generation,
-        /// The task whose part it is.
+        /// Task whose snapshot needs the file.
         task: TaskId,
     },
-    /// Store to coordinator: these files I have.
+    /// Store to coordinator: the list of files that the store has.
     #[to(coordinator, files)]
     Inventory {
-        /// It is complete for files of checkpoints up to this one.
+        /// The list is complete for checkpoints up to this one.
         up_to: CheckpointId,
-        /// They.
         files: Arc<[FileId]>,
     },
-    /// Coordinator to store: give another store a copy.
+    /// Coordinator to store: copy a file to another store.
     #[to(store)]
-    Copy(Arc<Copy>),
-    /// Store to coordinator: what became of the copy.
+    Copy(Arc<CopyRequest>),
+    /// Store to coordinator: the result of a copy.
     #[to(coordinator, files)]
     Copied {
-        /// The file.
         id: FileId,
-        /// Who should have it, by its place.
+        /// Index of the target store.
         to: u16,
-        /// Whether it has.
+        /// Whether the copy is durable at the target.
         durable: bool,
     },
-    /// Coordinator to store: of these checkpoints, no other files are needed any more.
+    /// Coordinator to store: delete the files that no checkpoint needs any more.
     #[to(store)]
     Discard(Arc<Discard>),
-    /// The checkpoint spout to the tasks that read from spouts, and from a bolt to all that read
-    /// from it: a checkpoint tuple.
+    /// A checkpoint tuple, from the checkpoint spout to the tasks that read from spouts, or from a
+    /// bolt to its subscribers.
     #[to(worker, participation, bolts_task)]
     Step(CheckpointTuple),
-    /// Task to coordinator: the step of a checkpoint tuple is done; what a keyed bolt prepares is
-    /// acknowledged instead.
+    /// Task to coordinator: the task has finished the step of a checkpoint tuple. A keyed bolt
+    /// answers a prepare step with `Acknowledge` instead.
     #[to(coordinator, coordination, bolts_coordinator)]
-    Stepped {
-        /// The step.
+    StepDone {
+        /// Emission of the checkpoint tuple.
         emission: Emission,
-        /// The generation of the task.
         generation: Generation,
-        /// The task.
         task: TaskId,
-        /// False if the step failed here.
+        /// False if the step failed at this task.
         done: bool,
     },
     /// Tasks to the acker of a source task.
     #[to(worker, participation, bolts_task)]
     Acks(Arc<Acks>),
-    /// Source to broker: these positions are to be kept; none, to ask for what is kept.
+    /// Source to broker: commits offsets, or requests the committed ones.
     #[to(broker)]
     CommitOffsets(Arc<Offsets>),
-    /// Broker to source: the positions that are durable.
+    /// Broker to source: offsets that are durable.
     #[to(worker, participation, bolts_task)]
     Offsets(Arc<Offsets>),
     /// Sink to receiver.
     #[to(receiver)]
-    Transaction(Arc<Transaction>),
-    /// Receiver to sink: the transaction is durable and will be committed when asked; or everything
-    /// is durable that a sink without transactions wrote.
+    Transaction(Arc<ReceiverRequest>),
+    /// Receiver to sink: the transaction is durable and can be committed. For a sink without
+    /// transactions, all of its writes so far are durable.
     #[to(worker, participation, barriers_task, bolts_task)]
     PreCommitted {
-        /// Which transaction, or which writer.
+        /// Id of the transaction, or of the writer if the sink has no transactions.
         id: TransactionId,
-        /// The checkpoint that ends it.
+        /// Checkpoint that ends the transaction.
         checkpoint: CheckpointId,
     },
-    /// Receiver to sink: I have taken so many more of your records, and have room for as many.
+    /// Receiver to sink: acknowledges records and grants credit for the same number.
     #[to(worker)]
-    Taken {
+    RecordsAccepted {
         /// The sink task.
         task: TaskId,
-        /// The generation that sent them.
+        /// Generation that sent the records.
         generation: Generation,
-        /// How many.
+        /// Number of records accepted since the last acknowledgement.
         tuples: u32,
     },
     /// Receiver to sink: everything up to this checkpoint is visible.
@@ -413,51 +387,48 @@ pub enum Message {
     Committed {
         /// The sink task.
         task: TaskId,
-        /// The generation that asked.
+        /// Generation that requested the commit.
         generation: Generation,
-        /// The checkpoint.
         checkpoint: CheckpointId,
     },
-    /// Receiver to sink: I cannot commit at this moment, ask again.
+    /// Receiver to sink: the commit cannot be done now and should be retried.
     #[to(worker)]
-    Busy {
+    CommitBusy {
         /// The sink task.
         task: TaskId,
-        /// The generation that asked.
+        /// Generation that requested the commit.
         generation: Generation,
     },
-    /// Receiver to sink: a transaction that you ask for has timed out.
+    /// Receiver to sink: the requested transaction has timed out.
     #[to(worker)]
-    Gone(Arc<Gone>),
-    /// Receiver to sink: what a restore asked for is done.
+    TransactionExpired(Arc<ExpiredTransaction>),
+    /// Receiver to sink: the recovery of transactions after a restore is done.
     #[to(worker, participation, barriers_task)]
     Recovered {
         /// The sink task.
         task: TaskId,
-        /// The generation that asked.
+        /// Generation that requested the recovery.
         generation: Generation,
     },
-    /// Worker to coordinator: a source has come to this event time. And back: the slowest of them
-    /// has.
+    /// Watermark alignment. Worker to coordinator: the event time of a source task. Coordinator to
+    /// worker: the minimum over all source tasks.
     #[to(coordinator, worker)]
     SourceTime {
-        /// The generation.
         generation: Generation,
-        /// The source task; none on the way back.
+        /// Reporting source task. Unused from coordinator to worker.
         task: TaskId,
-        /// The time.
+        /// Event time in milliseconds.
         time: i64,
     },
-    /// Broker to broker, as a datagram: what I lead, or what I have of it.
+    /// Broker to broker, as a datagram: records from a leader, or log end offsets from a follower.
     #[to(broker)]
-    Replicated(Arc<Replicated>),
-    /// Coordinator to worker: the generation has failed, give up its tasks.
+    Replicated(Arc<ReplicationBatch>),
+    /// Coordinator to worker: the generation has failed, so cancel its tasks.
     #[to(worker)]
     Cancel {
-        /// The generation.
         generation: Generation,
     },
-    /// Receiver to task: what is in its topics.
+    /// Receiver to task: contents of the task's input and changelog topics.
     #[to(worker, participation, changelog_task)]
     Topic(Arc<TopicRead>),
     /// Source to queue broker: these records are done, or have failed.
@@ -466,123 +437,116 @@ pub enum Message {
     /// Worker to a node of the table, and from one node to another, as a datagram.
     #[to(table)]
     TableCall(Arc<TableCall>),
-    /// The answer, as a datagram.
+    /// Reply to a `TableCall`, as a datagram.
     #[to(table, worker_socket)]
     TableReply(Arc<TableReply>),
-    /// Within a worker: a bolt has looked a row up.
+    /// Within a worker: the result of a bolt's table lookup.
     #[to(worker)]
     LookUpAnswer(Arc<LookUpAnswer>),
-    /// Task to object store: all parts of an object have come.
+    /// Task to object store: completes a multipart upload after all parts were received.
     #[to(store)]
     CompleteUpload {
-        /// Of which file.
         id: FileId,
-        /// In which upload.
+        /// Number of the upload.
         pipeline: u32,
-        /// The generation that writes it.
+        /// Generation that writes the file.
         generation: Generation,
     },
-    /// Object store to task: too many requests, send this one again later.
+    /// Object store to task: too many requests, so retry the enclosed one later.
     #[to(worker, worker_files)]
     SlowDown(Arc<Message>),
     /// Writer to name node.
     #[to(broker)]
     File {
-        /// The writer's place among the writers.
+        /// Index of the writer.
         writer: u16,
-        /// What it asks.
         request: Arc<FileRequest>,
     },
     /// Name node to writer.
     #[to(file_writer)]
     FileDone(FileAnswer),
-    /// Name node to source: there the records are.
+    /// Name node to source: the blocks that hold the requested records.
     #[to(worker)]
-    Located(Arc<FileBlocks>),
-    /// Task to store, where keyed state is remote: what is the row of this key?
+    BlockLocations(Arc<FileBlocks>),
+    /// Task to store, with remote keyed state: reads the row of a key.
     #[to(store)]
     Lookup(Arc<Lookup>),
-    /// Store to task.
+    /// Store to task: the reply to a lookup.
     #[to(worker, worker_files)]
-    Looked(Arc<Looked>),
-    /// Coordinator to worker: sources read, or read nothing, until told otherwise.
+    LookupReply(Arc<LookupResponse>),
+    /// Coordinator to worker: resumes or pauses the sources until the next such message.
     #[to(worker)]
     Activate {
-        /// The generation.
         generation: Generation,
-        /// Whether they read.
+        /// Whether the sources read.
         active: bool,
     },
-    /// Coordinator to supervisor, as a datagram: the topology was killed, end its workers.
+    /// Coordinator to supervisor, as a datagram: the topology was killed, so stop its workers.
     #[to(supervisor)]
     Killed,
-    /// Worker to worker: one of the other messages, as bytes.
+    /// Worker to worker: another message, serialized.
     #[to(wire)]
     Frame {
-        /// The thread that takes it.
+        /// Thread that handles the message.
         lane: Lane,
         /// See [`frame`](crate::wire::frame).
         bytes: Payload,
     },
     /// Name node to store, as a datagram: the file of this block was deleted.
     #[to(store_socket)]
-    Free {
-        /// The block.
+    DeleteBlock {
         id: FileId,
     },
-    /// Store to name node, as a datagram: I do not have this block any more.
+    /// Store to name node, as a datagram: the block was deleted.
     #[to(names_socket)]
-    Freed {
-        /// The block.
+    BlockDeleted {
         id: FileId,
-        /// The store, by its place.
+        /// Index of the store.
         store: u16,
     },
 }
 
-/// What a client asks. A retry is equal to what it retries.
+/// A client's request to the coordinator. A retry is identical to the original.
 #[derive(Debug, Encode)]
-pub struct Ask {
-    /// Its number of the operation: later ones have higher numbers, in later lives as well.
+pub struct ClientRequest {
+    /// Operation number. Increases with each operation of the client, also across restarts.
     pub number: u32,
-    /// What it asks.
-    pub what: Asked,
+    pub operation: ClientOperation,
 }
 
-/// What can be asked.
+/// An operation that a client can request of the coordinator.
 #[derive(Clone, PartialEq, Eq, Debug, Encode)]
-pub enum Asked {
-    /// Something of a register.
-    Call(u16, Call),
+pub enum ClientOperation {
+    /// Reads or updates the register with this key.
+    Call(u16, RegisterOp),
     /// A change of the metadata.
     Command(Command),
-    /// A savepoint. It is done when it is complete, and answered with its id.
+    /// Takes a savepoint. Answered with its id when it is complete.
     Savepoint(CheckpointKind),
-    /// Who owns which task now.
+    /// Reads the current assignment.
     Placement,
-    /// To hand leadership to another coordinator.
+    /// Transfers leadership to another coordinator.
     Transfer,
-    /// To change who takes part in the replication of the metadata.
+    /// Changes the Raft membership of the coordinators.
     Membership {
-        /// Who votes.
         voters: Vec<ReplicaId>,
-        /// Who listens.
+        /// Replicas that receive the log but do not vote.
         learners: Vec<ReplicaId>,
     },
 }
 
-/// Which tasks a worker runs, and from which checkpoint they start.
+/// Assignment to deploy, and the checkpoint that its tasks start from.
 #[derive(Debug, Encode)]
 pub struct Deployment {
     /// All tasks of the generation, with their workers.
     pub assignment: Arc<Assignment>,
-    /// The checkpoint to restore, and the permit to commit what it covers.
-    pub restore: Option<(Arc<Completed>, CommitPermit)>,
-    /// What the checkpoint spout stands at; its initial state where there is none.
+    /// Checkpoint to restore, and the permit to commit the transactions that it covers.
+    pub restore: Option<(Arc<CompletedCheckpoint>, CommitPermit)>,
+    /// State of the checkpoint spout; the initial state if there is no checkpoint spout.
     pub transaction: TxState,
 }
 
-/// Tuples of one channel, in order, perhaps closed by a barrier.
+/// A batch of tuples on one channel, optionally followed by a barrier.
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
 #[hot]
 pub struct Data {
@@ -592,17 +556,17 @@ pub struct Data {
     pub from: TaskId,
     /// The receiving task.
     pub to: TaskId,
-    /// The tuples.
     pub batch: Batch,
     /// The barrier that follows the tuples.
     pub barrier: Option<Barrier>,
-    /// Credits that ride along, for channels in the other direction.
+    /// Piggybacked credits for channels in the opposite direction.
     pub credits: Vec<Credit>,
-    /// The thread that takes it: the receiving task's; the main thread where barriers overtake.
+    /// Thread that handles the message: the receiving task's, or the main thread if barriers may
+    /// overtake.
     pub lane: Lane,
 }
 
-/// Room for tuples on a channel.
+/// Flow-control credit: permission to send more tuples on a channel.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
 #[hot]
 pub struct Credit {
@@ -610,167 +574,152 @@ pub struct Credit {
     pub generation: Generation,
     /// The task that may emit.
     pub from: TaskId,
-    /// The task that has room.
+    /// Task that grants the credit.
     pub to: TaskId,
-    /// For how many more tuples.
+    /// Number of additional tuples.
     pub tuples: u32,
 }
 
-/// What a sink task asks of the receiver. `generation` is that of the sink task that asks.
+/// A sink task's request to the receiver. `generation` is always that of the requesting task.
 #[derive(Debug, Encode)]
-pub enum Transaction {
-    /// Add records to an open transaction, opening it if need be.
+pub enum ReceiverRequest {
+    /// Adds records to a transaction, and opens it if necessary.
     Write {
-        /// Which.
         id: TransactionId,
         /// The records, in order.
         batches: Vec<Arc<Data>>,
     },
-    /// End a transaction with a checkpoint, and make it durable.
+    /// Ends a transaction at a checkpoint and makes it durable.
     PreCommit {
-        /// Which.
         id: TransactionId,
-        /// The checkpoint.
         checkpoint: CheckpointId,
         /// The last records, in order.
         batches: Vec<Arc<Data>>,
     },
-    /// Make pre-committed transactions visible.
+    /// Makes pre-committed transactions visible.
     Commit {
         /// The sink task.
         task: TaskId,
-        /// Its generation.
         generation: Generation,
-        /// Which, all of this task.
+        /// Transactions to commit. All belong to `task`.
         ids: Vec<TransactionId>,
-        /// The right to do so.
         permit: CommitPermit,
     },
-    /// After a restore: commit what the checkpoint covers, throw away everything else that older
-    /// generations of this task left.
+    /// After a restore: commits the transactions that the checkpoint covers, and aborts all others
+    /// that older generations of this task left.
     Recover {
         /// The sink task.
         task: TaskId,
-        /// Its new generation.
+        /// Generation that has restored the task.
         generation: Generation,
-        /// What the restored checkpoint covers.
+        /// Transactions that the restored checkpoint covers.
         ids: Vec<TransactionId>,
-        /// The right to commit it; none when starting from nothing.
+        /// Permit to commit them; `None` when starting without a checkpoint.
         permit: Option<CommitPermit>,
     },
-    /// Make records visible at once.
+    /// Makes records visible immediately.
     Append {
         /// The writer, and the number of the first record.
         first: TransactionId,
-        /// The records.
         data: Arc<Data>,
     },
-    /// Make records visible at once, each in the place of what was under its key.
+    /// Makes records visible immediately, each replacing the row with its key.
     Upsert {
         /// The writer, and the number of the first record.
         first: TransactionId,
-        /// The sink whose table it is.
+        /// Sink that owns the table.
         table: ComponentId,
-        /// The key of each record, as a fingerprint.
+        /// Fingerprint of each record's key.
         keys: Vec<u64>,
-        /// The records.
         data: Arc<Data>,
     },
-    /// Say when all is durable that this writer has written so far.
+    /// Requests a reply when all of this writer's records so far are durable.
     Flush {
         /// The writer, and how many records it has written.
         writer: TransactionId,
-        /// The checkpoint that waits for it.
+        /// Checkpoint that waits for the flush.
         checkpoint: CheckpointId,
     },
-    /// With changelogs: a task's next transaction.
-    Task {
-        /// The generation that sends it.
+    /// With changelogs: commits a task's next transaction.
+    CommitTask {
         generation: Generation,
-        /// The transaction.
         transaction: Arc<TaskTransaction>,
     },
-    /// With changelogs: a task reads its topics from now on.
+    /// With changelogs: subscribes a task to its topics.
     Subscribe {
-        /// The task.
         task: TaskId,
-        /// Its generation.
         generation: Generation,
-        /// Its thread.
+        /// Thread of the task.
         lane: Lane,
-        /// What it has, if it continues.
-        held: Option<Held>,
-        /// Whether it only follows what another worker makes of the task.
+        /// State that the task retains from an earlier generation, if any.
+        retained: Option<RetainedTaskState>,
+        /// Whether this is a standby replica, which only follows the active task's changelog.
         standby: bool,
-        /// Whether its machine's disk has its state, too.
+        /// Whether the task's state is also on its machine's disk.
         local: bool,
     },
-    /// With changelogs: a piece of a task's state has come.
-    More {
-        /// The task.
+    /// With changelogs: acknowledges a chunk of a task's state, so that the next one is sent.
+    ChunkReceived {
         task: TaskId,
-        /// Its generation.
         generation: Generation,
     },
-    /// With micro-batches: add what a batch has to the rows of an aggregating sink.
+    /// With micro-batches: adds a batch's sums to the rows of an aggregating sink.
     Aggregate {
-        /// The writer, and how many records it has taken.
+        /// The writer, and the number of records that it has consumed.
         writer: TransactionId,
-        /// What is to be added.
         batch: Arc<BatchUpdate>,
-        /// The records that have come since the last time.
-        records: Vec<Output>,
+        /// Records received since the previous request.
+        records: Vec<SinkOutput>,
     },
 }
 
-/// A transaction that timed out at the receiver, which threw its records away.
+/// A transaction that timed out at the receiver, which discarded its records.
 #[derive(Debug, Encode)]
-pub struct Gone {
-    /// Which.
+pub struct ExpiredTransaction {
     pub id: TransactionId,
-    /// The generation that asks for it.
-    pub asked_in: Generation,
-    /// The checkpoint that ended it; none if it was not pre-committed.
+    /// Generation whose request referred to the transaction.
+    pub requested_in: Generation,
+    /// Checkpoint that ended the transaction; `None` if it was not pre-committed.
     pub checkpoint: Option<CheckpointId>,
-    /// Number of its records.
+    /// Number of discarded records.
     pub records: u32,
-    /// How long ago it began.
+    /// Time since the transaction began.
     pub age: Span,
 }
 
-impl Transaction {
-    /// How many records it brings.
+impl ReceiverRequest {
+    /// Returns the number of records in the request.
     pub fn records(&self) -> u32 {
         match self {
-            Transaction::Write { batches, .. } | Transaction::PreCommit { batches, .. } => {
+            ReceiverRequest::Write { batches, .. } | ReceiverRequest::PreCommit { batches, .. } => {
                 batches.iter().map(|data| data.batch.len() as u32).sum()
             }
-            Transaction::Append { data, .. } | Transaction::Upsert { data, .. } => {
+            ReceiverRequest::Append { data, .. } | ReceiverRequest::Upsert { data, .. } => {
                 data.batch.len() as u32
             }
-            Transaction::Task { transaction, .. } => transaction.records.outputs.len() as u32,
-            Transaction::Aggregate { records, .. } => records.len() as u32,
-            Transaction::Commit { .. }
-            | Transaction::Recover { .. }
-            | Transaction::Subscribe { .. }
-            | Transaction::More { .. }
-            | Transaction::Flush { .. } => 0,
+            ReceiverRequest::CommitTask { transaction, .. } => transaction.records.outputs.len() as u32,
+            ReceiverRequest::Aggregate { records, .. } => records.len() as u32,
+            ReceiverRequest::Commit { .. }
+            | ReceiverRequest::Recover { .. }
+            | ReceiverRequest::Subscribe { .. }
+            | ReceiverRequest::ChunkReceived { .. }
+            | ReceiverRequest::Flush { .. } => 0,
         }
     }
-    /// The sink task that asks, and its generation.
-    pub fn asked_by(&self) -> (TaskId, Generation) {
+    /// Returns the requesting task and its generation.
+    pub fn requester(&self) -> (TaskId, Generation) {
         match self {
-            Transaction::Write { id, .. }
-            | Transaction::PreCommit { id, .. }
-            | Transaction::Append { first: id, .. }
-            | Transaction::Upsert { first: id, .. }
-            | Transaction::Aggregate { writer: id, .. }
-            | Transaction::Flush { writer: id, .. } => (id.task, id.generation),
-            Transaction::Commit { task, generation, .. }
-            | Transaction::Subscribe { task, generation, .. }
-            | Transaction::More { task, generation }
-            | Transaction::Recover { task, generation, .. } => (*task, *generation),
-            Transaction::Task { generation, transaction } => (transaction.task, *generation),
+            ReceiverRequest::Write { id, .. }
+            | ReceiverRequest::PreCommit { id, .. }
+            | ReceiverRequest::Append { first: id, .. }
+            | ReceiverRequest::Upsert { first: id, .. }
+            | ReceiverRequest::Aggregate { writer: id, .. }
+            | ReceiverRequest::Flush { writer: id, .. } => (id.task, id.generation),
+            ReceiverRequest::Commit { task, generation, .. }
+            | ReceiverRequest::Subscribe { task, generation, .. }
+            | ReceiverRequest::ChunkReceived { task, generation }
+            | ReceiverRequest::Recover { task, generation, .. } => (*task, *generation),
+            ReceiverRequest::CommitTask { generation, transaction } => (transaction.task, *generation),
         }
     }
 }

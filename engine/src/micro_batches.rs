@@ -1,7 +1,7 @@
-//! Micro-batches after Trident, as state machines without I/O (SEMANTICS 1.5).
+//! Micro-batches as in Trident, as state machines without I/O.
 //!
-//! Records are read in batches, each with a transaction id. A batch that fails comes again under
-//! the same id. What counts in the end depends on the spout and on the table that keeps the state:
+//! Records are read in batches, each with a transaction id. A failed batch is replayed under the
+//! same id. The guarantee depends on the spout and on the table that stores the state:
 //!
 //! | spout | transactional table | opaque table | plain table |
 //! |---|---|---|---|
@@ -9,15 +9,15 @@
 //! | opaque | can lose records | exactly once | at least once |
 //! | plain | can lose records | at least once | at least once |
 //!
-//! A transactional spout repeats a batch exactly. With an opaque one it can come with other
-//! records, and with a plain one a record can come again in a later batch.
+//! A transactional spout replays a batch exactly. An opaque spout may replay it with other records,
+//! and a plain spout may replay a record in a later batch.
 //!
-//! A cluster takes its checkpoints for the ends of batches, and aggregating sinks have such a table
-//! at the receiver. The transaction id of a batch follows from the completed checkpoint before it,
-//! so that it stays the same. Only a plain spout has a new one each time: it loses nothing.
+//! In a cluster, checkpoints mark the ends of batches, and aggregating sinks keep such a table at
+//! the receiver. A batch's transaction id is derived from the preceding completed checkpoint, so it
+//! is stable across replays. Only a plain spout gets a new id each time, so it loses nothing.
 //!
-//! * [`batches`]: which batch is emitted, and which one may commit. A cluster has one at a time.
-//! * [`spouts`]: which records belong to a batch when it comes again.
+//! * [`batches`]: order in which batches are emitted and committed. A cluster runs one at a time.
+//! * [`spouts`]: records of a batch when it is replayed.
 //! * [`batch_table`]: state outside of the job, which outlives its tasks.
 
 pub(crate) mod aggregating_sink;

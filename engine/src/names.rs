@@ -1,4 +1,4 @@
-//! Names that programs and people share: rare situations, and places that allocate memory.
+//! Names of rare situations and of allocation sites, as used in code and in reports.
 
 use stormglass_sim::names;
 
@@ -151,8 +151,8 @@ names! {
 }
 
 impl Site {
-    /// The situation that a failed allocation leads to.
-    pub fn refused(self) -> Probe {
+    /// Returns the rare situation that a failed allocation at this site counts as.
+    pub fn failure_probe(self) -> Probe {
         match self {
             Site::TaskState => Probe::TaskStateRefused,
             Site::Snapshot => Probe::SnapshotRefused,

@@ -1,4 +1,4 @@
-//! One process of the cluster, whatever its role.
+//! A process of the cluster, in any role.
 
 use alloc::boxed::Box;
 
@@ -15,14 +15,14 @@ use crate::connectors::rabbitmq::broker::QueueBroker;
 use crate::connectors::receiver::Receiver;
 use crate::coordinator::Coordinator;
 use crate::message::Message;
-use crate::protocol::{ClusterProtocol, Cx, WorkerOf};
+use crate::protocol::{ClusterProtocol, Cx, WorkerImage};
 use crate::supervisor::Supervisor;
 use crate::worker::Worker;
 
 /// A process of the cluster.
 #[derive(Clone, Debug)]
 pub enum Node {
-    /// The master.
+    /// Assigns tasks, detects failures and triggers checkpoints.
     Coordinator(Box<Coordinator>),
     /// Keeps workers alive.
     Supervisor(Supervisor),
@@ -32,15 +32,15 @@ pub enum Node {
     Broker(Box<Broker>),
     /// Holds the input in queues.
     QueueBroker(Box<QueueBroker>),
-    /// Knows the files that hold the input.
+    /// Holds the metadata of the input files.
     NameNode(Box<NameNode>),
     /// Holds checkpoints.
     Store(Box<Store>),
     /// Has a replica of the distributed table.
     TableNode(Box<TableNode>),
-    /// Takes what the sinks publish.
+    /// Receives the output of the sinks.
     Receiver(Box<Receiver>),
-    /// Asks the coordinators for something.
+    /// Sends requests to the coordinators.
     Client(Client),
     /// Reads keyed state.
     Query(Box<QueryClient>),
@@ -48,8 +48,8 @@ pub enum Node {
     Writer(Box<FileWriter>),
 }
 
-impl From<WorkerOf> for Node {
-    fn from(WorkerOf(cluster): WorkerOf) -> Self {
+impl From<WorkerImage> for Node {
+    fn from(WorkerImage(cluster): WorkerImage) -> Self {
         Node::Worker(Box::new(Worker::new(cluster)))
     }
 }

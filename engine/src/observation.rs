@@ -1,7 +1,7 @@
-//! What the engine tells about itself: one story, as small typed values.
+//! Observations: the events that the engine reports, as small typed values.
 //!
-//! Checkers, plots, timelines and exports read these and nothing else. An observation carries the
-//! generation of whoever makes it: a zombie's observations are those of its old generation.
+//! Checkers, plots, timelines and exports read only these. An observation carries the generation of
+//! the process that reports it, so a zombie reports its old generation.
 
 use stormglass_derive::{Facts, Words};
 use stormglass_sim::hash::Mixer;
@@ -26,12 +26,12 @@ pub mod queue;
 pub mod table;
 pub mod wire;
 
-use acking::Acking;
+use acking::AckingEvent;
 use files::FileEvent;
 use growing::GrowingFileEvent;
 use input::InputEvent;
-pub use operation::{Call, OperationId};
-use queue::Queueing;
+pub use operation::{RegisterOp, OperationId};
+use queue::QueueBrokerEvent;
 use table::TableEvent;
 
 /// A service that outlives generations and has to fence old ones.
@@ -54,19 +54,19 @@ pub enum Suspicion {
     /// No heartbeat for the timeout.
     #[text = "no heartbeat"]
     HeartbeatTimeout,
-    /// Its connection to the coordinator broke.
+    /// The worker's connection to the coordinator broke.
     ConnectionLost,
     /// A new incarnation registered: the old one must have died.
     #[text = "process restarted"]
     Reincarnated,
-    /// It reported that a task failed.
+    /// The worker reported that a task failed.
     TaskFailed,
-    /// It did not deploy its tasks in time.
+    /// The worker did not deploy its tasks in time.
     #[text = "deployment timed out"]
     DeployTimeout,
 }
 
-/// Why a checkpoint was given up (names after Flink's `CheckpointFailureReason`).
+/// Reason why a checkpoint was aborted (named after Flink's `CheckpointFailureReason`).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Words)]
 pub enum AbortReason {
     /// Not complete within the timeout.
@@ -74,7 +74,7 @@ pub enum AbortReason {
     /// The generation that took it is over.
     #[text = "superseded by a new generation"]
     Superseded,
-    /// A task could not take part.
+    /// A task could not take its snapshot.
     #[text = "a task declined"]
     Declined,
     /// A newer one completed first.
@@ -86,31 +86,31 @@ pub enum AbortReason {
     /// A task could not make its state ready to be written.
     #[text = "a task failed to snapshot its state"]
     Async,
-    /// Completion was refused: a newer decision had come first, or whoever asked for the savepoint
-    /// has gone on.
+    /// Completion was refused: a newer decision came first, or the client no longer waits for the
+    /// savepoint.
     #[text = "its completion was refused"]
     Finalize,
 }
 
-/// Steps of a checkpoint that a task goes through besides its cut. What the step sends has left
-/// when it is told, and nothing that follows has happened.
+/// Steps of a checkpoint at a task, other than taking the snapshot. When a step is reported, its
+/// messages have been sent and nothing later has happened.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Words)]
 pub enum CheckpointStep {
-    /// Its barriers are on their way to the tasks after it.
+    /// The task has sent its barriers downstream.
     #[text = "forwarded the barrier of"]
     BarrierSent,
-    /// The first barrier has come, others are missing.
+    /// The first barrier has arrived, and others are still missing.
     #[text = "started to align the barriers of"]
     Aligning,
-    /// Its part is on its way to the durable store.
+    /// The task is uploading its snapshot to the durable store.
     #[text = "started to upload its snapshot for"]
     Uploading,
-    /// It was told that the checkpoint is complete.
+    /// The task was notified that the checkpoint is complete.
     #[text = "learnt of the completion of"]
     Notified,
 }
 
-/// One thing that the engine tells.
+/// An event that the engine reports.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Facts, Encode)]
 #[hot]
 pub enum Observation {
@@ -126,7 +126,7 @@ pub enum Observation {
         generation: Generation,
         /// The record at the root.
         root: Root,
-        /// The input's place below the root.
+        /// Id of the input within its tuple tree.
         child: Child,
         /// The key group that was updated; none unless the bolt is keyed.
         group: Option<KeyGroup>,
@@ -137,7 +137,7 @@ pub enum Observation {
     Ended {
         /// The task.
         task: TaskId,
-        /// Its generation.
+        /// Generation of the task.
         generation: Generation,
         /// The record at the root.
         root: Root,
@@ -145,27 +145,26 @@ pub enum Observation {
         /// which is set if none of them got one.
         unused: u16,
     },
-    /// While executing the input just observed, a spout or bolt asked for the time or for chance,
-    /// and this was the answer; or chance or load chose a target for what it emitted, and this is
-    /// the target's index.
+    /// While executing the input just observed, a spout or bolt read the clock or a random number,
+    /// or a target was chosen for its tuple at random or by load.
     #[text = "{task} got a nondeterministic value (clock, random or routing): {word} in \
         {generation}"]
     Answered {
         /// The task.
         task: TaskId,
-        /// Its generation.
+        /// Generation of the task.
         generation: Generation,
-        /// The answer.
+        /// The time, the random number, or the index of the target.
         #[hex]
         word: u64,
     },
-    /// A task took its part of a checkpoint: everything it executed before in this generation is
-    /// in, nothing after.
+    /// A task took its snapshot for a checkpoint. The snapshot covers exactly the inputs that the
+    /// task has executed so far.
     #[text = "{task} took its snapshot for {checkpoint} in {generation}"]
     Cut {
         /// The task.
         task: TaskId,
-        /// Its generation.
+        /// Generation of the task.
         generation: Generation,
         /// The checkpoint.
         checkpoint: CheckpointId,
@@ -174,33 +173,33 @@ pub enum Observation {
     #[name = "checkpoint-stepped"]
     #[text = "{task} {step} {checkpoint} in {generation}"]
     Stepped {
-        /// Which.
+        /// The step.
         step: CheckpointStep,
         /// The task.
         task: TaskId,
-        /// Its generation.
+        /// Generation of the task.
         generation: Generation,
         /// The checkpoint.
         checkpoint: CheckpointId,
     },
-    /// The offset that a spout task's cut holds for one of its partitions: the next to read.
+    /// The next offset to read in one partition, as saved in a spout task's snapshot.
     #[text = "{task} saved its next offset, {next}, in {checkpoint} of {generation}"]
     Position {
         /// The task.
         task: TaskId,
-        /// Its generation.
+        /// Generation of the task.
         generation: Generation,
         /// The checkpoint.
         checkpoint: CheckpointId,
         /// The record that will be read next.
         next: Root,
     },
-    /// The contents of one non-empty key group in a task's cut.
+    /// The contents of one non-empty key group in a task's snapshot.
     #[text = "{task} saved {group} with {keys:key} in {checkpoint} of {generation}"]
     GroupCut {
         /// The task.
         task: TaskId,
-        /// Its generation.
+        /// Generation of the task.
         generation: Generation,
         /// The checkpoint.
         checkpoint: CheckpointId,
@@ -212,12 +211,12 @@ pub enum Observation {
         #[hex]
         print: u64,
     },
-    /// The operator and broadcast state in a task's cut.
+    /// The operator and broadcast state in a task's snapshot.
     #[text = "{task} saved its operator state in {checkpoint} of {generation}"]
     OperatorCut {
         /// The task.
         task: TaskId,
-        /// Its generation.
+        /// Generation of the task.
         generation: Generation,
         /// The checkpoint.
         checkpoint: CheckpointId,
@@ -225,13 +224,13 @@ pub enum Observation {
         #[hex]
         print: u64,
     },
-    /// What a task's part of a checkpoint holds of one channel: tuples that its barrier overtook.
+    /// A task saved the in-flight tuples of one channel, which a barrier overtook, in its snapshot.
     #[text = "{task} saved {tuples:tuple} in flight from {from} to {to} in {checkpoint} of \
         {generation}"]
     InFlight {
-        /// The task whose part it is: the receiving one, or the emitting one.
+        /// The task that saved the tuples: the receiving or the emitting one.
         task: TaskId,
-        /// Its generation.
+        /// Generation of the task.
         generation: Generation,
         /// The checkpoint.
         checkpoint: CheckpointId,
@@ -241,9 +240,9 @@ pub enum Observation {
         to: TaskId,
         /// Number of tuples.
         tuples: u32,
-        /// Their size on the wire.
+        /// Size of the tuples on the wire, in bytes.
         bytes: u64,
-        /// Fingerprint of their roots and places, in order (see `snapshot`).
+        /// Fingerprint of the tuples' roots and ids, in order (see `snapshot`).
         #[hex]
         print: u64,
     },
@@ -252,9 +251,9 @@ pub enum Observation {
     Restored {
         /// The task.
         task: TaskId,
-        /// Its generation.
+        /// Generation of the task.
         generation: Generation,
-        /// Its execution attempt.
+        /// Execution attempt of the task.
         attempt: Attempt,
         /// The checkpoint; none for a start from nothing.
         checkpoint: Option<CheckpointId>,
@@ -265,7 +264,7 @@ pub enum Observation {
         /// The worker.
         #[name = "worker"]
         node: NodeId,
-        /// Which life of it.
+        /// Incarnation of the worker.
         incarnation: u32,
     },
     /// The coordinator suspects a worker of the current generation.
@@ -274,7 +273,7 @@ pub enum Observation {
         /// The worker.
         #[name = "worker"]
         node: NodeId,
-        /// Why.
+        /// Reason for the suspicion.
         reason: Suspicion,
     },
     /// A new generation was decided and applied.
@@ -283,7 +282,7 @@ pub enum Observation {
     Granted {
         /// The new generation.
         generation: Generation,
-        /// Number of workers that take part.
+        /// Number of workers that have tasks.
         workers: u16,
         /// The checkpoint to restore from.
         restore: Option<CheckpointId>,
@@ -310,32 +309,32 @@ pub enum Observation {
     CheckpointTriggered {
         /// The checkpoint.
         checkpoint: CheckpointId,
-        /// What it is for.
+        /// Purpose of the checkpoint.
         #[name = "purpose"]
         kind: CheckpointKind,
         /// The generation that takes it.
         generation: Generation,
     },
-    /// The coordinator took a task's acknowledgement: its part is durable.
+    /// The coordinator accepted a task's acknowledgement: its snapshot is durable.
     #[text = "{task} acknowledged {checkpoint}, {bytes:byte}"]
     CheckpointAcked {
         /// The checkpoint.
         checkpoint: CheckpointId,
         /// The task.
         task: TaskId,
-        /// Its execution attempt.
+        /// Execution attempt of the task.
         attempt: Attempt,
         /// Logical size of its state in bytes.
         bytes: u64,
     },
     /// Completion was decided and applied: from now on a restore may choose this checkpoint. A new
-    /// coordinator says so again of the latest one, for its predecessor may not have lived to say
-    /// it.
+    /// coordinator reports the latest one again, because its predecessor may have crashed before
+    /// reporting it.
     #[text = "{purpose} {checkpoint} of {generation} complete, {bytes:byte}"]
     CheckpointCompleted {
         /// The checkpoint.
         checkpoint: CheckpointId,
-        /// What it is for.
+        /// Purpose of the checkpoint.
         #[name = "purpose"]
         kind: CheckpointKind,
         /// The generation that took it.
@@ -356,20 +355,20 @@ pub enum Observation {
         /// The generation.
         generation: Generation,
     },
-    /// A checkpoint was given up.
+    /// A checkpoint was aborted.
     #[text = "{checkpoint} of {generation} aborted: {reason}"]
     CheckpointAborted {
         /// The checkpoint.
         checkpoint: CheckpointId,
         /// The generation that took it.
         generation: Generation,
-        /// Why.
+        /// Reason for the abort.
         reason: AbortReason,
     },
-    /// The interval between checkpoints changed with what was observed of failures and costs.
+    /// The adaptive checkpoint interval changed because of observed failures and checkpoint costs.
     #[text = "the checkpoint interval is now {interval}"]
     IntervalChanged {
-        /// From one trigger to the next, from now on.
+        /// New time between two triggers.
         interval: Span,
     },
     /// A resource learnt of a generation; it must refuse all older ones from now on.
@@ -383,12 +382,12 @@ pub enum Observation {
         /// The generation.
         generation: Generation,
     },
-    /// A resource started again after a crash; it knows what its disk has kept.
+    /// A resource restarted after a crash, with the state that was on its disk.
     #[text = "{resource} started again, process {incarnation}"]
     ServiceReturned {
         /// The kind of service.
         resource: Resource,
-        /// Which life of it.
+        /// Incarnation of the process.
         incarnation: u32,
     },
     /// A resource accepted something that changes it, or served a fetch.
@@ -396,7 +395,7 @@ pub enum Observation {
     Accepted {
         /// The kind of service.
         resource: Resource,
-        /// The generation of whoever asked.
+        /// Generation of the requesting task.
         generation: Generation,
         /// The task that asked.
         task: TaskId,
@@ -406,12 +405,12 @@ pub enum Observation {
     Refused {
         /// The kind of service.
         resource: Resource,
-        /// The generation of whoever asked.
+        /// Generation of the requesting task.
         generation: Generation,
         /// The task that asked.
         task: TaskId,
     },
-    /// An output lies in a transaction at the receiver; nobody can read it yet.
+    /// An output is stored in a transaction at the receiver, and is not visible yet.
     #[text = "an output of {root} by {task} of {generation} waits for {checkpoint}"]
     Staged {
         /// The sink task that wrote it.
@@ -422,7 +421,7 @@ pub enum Observation {
         checkpoint: CheckpointId,
         /// The record at the root.
         root: Root,
-        /// Its place below the root.
+        /// Id of the output within its tuple tree.
         child: Child,
         /// Fingerprint of its values (see `value`).
         #[hex]
@@ -442,15 +441,15 @@ pub enum Observation {
         records: u32,
     },
     /// A transaction became visible to readers of the receiver, all of it at once. A restarted
-    /// receiver may say so again.
+    /// receiver may report it again.
     #[text = "{records:output} by {task} of {generation} became visible with {checkpoint}"]
     Published {
         /// The sink task that wrote it.
         task: TaskId,
         /// The generation that wrote it.
         generation: Generation,
-        /// The checkpoint that ends its transaction. If that one was given up, the next one of the
-        /// same generation to complete covers it.
+        /// The checkpoint that ends the transaction. If it was aborted, the next completed
+        /// checkpoint of the same generation covers the transaction.
         checkpoint: CheckpointId,
         /// Number of records.
         records: u32,
@@ -479,7 +478,7 @@ pub enum Observation {
         checkpoint: Option<CheckpointId>,
         /// Number of records.
         records: u32,
-        /// How long ago it began, by the receiver's clock.
+        /// Time since the transaction began, by the receiver's clock.
         age: Span,
     },
     /// A sink task wanted to commit a transaction and learnt that it had timed out.
@@ -493,7 +492,7 @@ pub enum Observation {
         checkpoint: CheckpointId,
         /// Number of records.
         records: u32,
-        /// How long ago it began, by the receiver's clock.
+        /// Time since the transaction began, by the receiver's clock.
         age: Span,
     },
     /// An output of a plain sink is visible, and durable at the receiver.
@@ -505,28 +504,28 @@ pub enum Observation {
         generation: Generation,
         /// The record at the root.
         root: Root,
-        /// Its place below the root.
+        /// Id of the output within its tuple tree.
         child: Child,
         /// Fingerprint of its values (see `value`).
         #[hex]
         print: u64,
     },
-    /// An output of an idempotent sink is visible under its key, and durable at the receiver. What
-    /// was there before is gone.
+    /// An output of an idempotent sink is visible under its key, and durable at the receiver. It
+    /// replaces the previous row.
     #[text = "output {sequence} by {task} of {generation}, of {root}, became visible"]
     Upserted {
         /// The sink task that wrote it.
         task: TaskId,
         /// The generation that wrote it.
         generation: Generation,
-        /// Which of this generation's outputs of the task it is, counted from 0.
+        /// Index among the task's outputs in this generation, from 0.
         sequence: u32,
         /// Fingerprint of its key.
         #[hex]
         key: u64,
         /// The record at the root.
         root: Root,
-        /// Its place below the root.
+        /// Id of the output within its tuple tree.
         child: Child,
         /// Fingerprint of its values (see `value`).
         #[hex]
@@ -539,7 +538,7 @@ pub enum Observation {
         task: TaskId,
         /// The generation that wrote it.
         generation: Generation,
-        /// Which of that generation's outputs of the task it is, counted from 0.
+        /// Index among the task's outputs in that generation, from 0.
         sequence: u32,
         /// Fingerprint of its key.
         #[hex]
@@ -548,14 +547,14 @@ pub enum Observation {
         #[hex]
         print: u64,
     },
-    /// A receiver that started again has said of all rows that it found.
+    /// A restarted receiver has reported all rows that it recovered.
     #[text = "recovered {rows:row} in all"]
     RowsKept {
-        /// How many.
+        /// Number of recovered rows.
         rows: u64,
     },
     /// Trees of tuples, transactions of stateful bolts, plain outputs.
-    Acking(Acking),
+    Acking(AckingEvent),
     /// Records of the input that are not kept any more.
     Input(InputEvent),
     /// Files of checkpoints that are damaged or not needed any more.
@@ -565,7 +564,7 @@ pub enum Observation {
     TaskFailed {
         /// The task.
         task: TaskId,
-        /// Its generation.
+        /// Generation of the task.
         generation: Generation,
     },
     /// A worker found that it belongs to an older generation, and ends itself.
@@ -583,30 +582,30 @@ pub enum Observation {
         /// The partition.
         partition: Partition,
     },
-    /// A coordinator passed a point of the Raft protocol. What rests on it (messages, disk writes)
-    /// has not been done yet.
+    /// A coordinator passed a point of the Raft protocol. The resulting messages and disk writes
+    /// have not been issued yet.
     Raft(RaftPoint),
     /// A coordinator applies an entry of the metadata log: every replica does so, in order, and
-    /// again after a restart. What the entry decided is observed right after this, by the same
-    /// process: [`Observation::Granted`], [`Observation::Assigned`],
-    /// [`Observation::CheckpointCompleted`]. It is decided once, whoever applies it first.
+    /// again after a restart. The same process then reports the entry's effect:
+    /// [`Observation::Granted`], [`Observation::Assigned`], [`Observation::CheckpointCompleted`].
+    /// The effect counts once, at the first replica that applies the entry.
     #[text = "entry {index} of term {term} applied"]
     Applied {
-        /// The entry's place.
+        /// Index of the entry in the log.
         index: Index,
-        /// Its term.
+        /// Term of the entry.
         term: Term,
         /// Fingerprint of its body.
         #[hex]
         print: u64,
     },
-    /// A coordinator that leads has applied everything of earlier terms, and takes up its duties.
+    /// A leading coordinator has applied all entries of earlier terms, and starts to act as leader.
     #[text = "leads in term {term}"]
     Leads {
-        /// Its term.
+        /// Raft term of the leader.
         term: Term,
     },
-    /// The leading coordinator took a worker's heartbeat.
+    /// The leading coordinator received a worker's heartbeat.
     #[text = "received a heartbeat of {worker} from {generation}"]
     Heard {
         /// The worker.
@@ -614,7 +613,7 @@ pub enum Observation {
         node: NodeId,
         /// The generation whose tasks it holds; 0 for none.
         generation: Generation,
-        /// The newest generation that it was told it has no tasks in; 0 for none.
+        /// Newest generation in which the worker knows that it has no tasks; 0 for none.
         dismissed: Generation,
     },
     /// While tasks are deployed, the leading coordinator learnt that a worker still reads state.
@@ -630,18 +629,18 @@ pub enum Observation {
         /// The coordinator's term.
         term: Term,
     },
-    /// The coordinator gives up a generation that runs, for a new one may fare better.
+    /// The coordinator fails a running generation over because of failed checkpoints.
     #[text = "{generation} failed over after {checkpoint}: {reason}"]
     JobFailed {
         /// The generation.
         generation: Generation,
         /// The checkpoint that failed last.
         checkpoint: CheckpointId,
-        /// Why that failed.
+        /// Reason why that checkpoint failed.
         reason: AbortReason,
     },
     /// The job has ended with a savepoint: what it covers is visible, and nothing runs any more.
-    /// It is decided once, whoever applies it first.
+    /// Counts once, at the first replica that applies it.
     #[text = "the job ended in {generation} with {checkpoint}"]
     Stopped {
         /// The generation.
@@ -649,14 +648,15 @@ pub enum Observation {
         /// The savepoint.
         checkpoint: CheckpointId,
     },
-    /// The owner of a key read its row for a query client: what it had executed before is in.
+    /// The owner of a key read its row for a query client. The row reflects all inputs executed so
+    /// far.
     #[text = "{task} of {generation} read a row for query {operation}"]
     Queried {
-        /// The query: the client and its number of the question.
+        /// The query: the client and its request number.
         operation: OperationId,
         /// The task.
         task: TaskId,
-        /// Its generation.
+        /// Generation of the task.
         generation: Generation,
         /// The hash of the key.
         hash: i32,
@@ -667,12 +667,12 @@ pub enum Observation {
         #[hex]
         row: u64,
     },
-    /// A query client has an answer of which it says that it was current when it was given.
+    /// A query client accepted an answer as current at the time it was given.
     #[text = "query {operation} was answered by {generation}"]
     QueryAnswered {
         /// The query.
         operation: OperationId,
-        /// The client's number of the question that was answered.
+        /// The client's number of the request that was answered.
         question: u32,
         /// The generation of the owner that gave it.
         generation: Generation,
@@ -680,21 +680,21 @@ pub enum Observation {
         #[hex]
         row: u64,
     },
-    /// A query client gave a query up: nobody could be found who owned the key for certain.
+    /// A query client abandoned a query because it found no confirmed owner of the key.
     #[text = "gave up query {operation}: no confirmed owner for the key"]
     QueryRefused {
         /// The query.
         operation: OperationId,
     },
-    /// A client asks something of the metadata.
+    /// A client starts an operation on a register of the metadata.
     #[text = "{operation:by} asks register {key} to {call}, operation {operation:number}"]
     Invoked {
         /// The operation.
         operation: OperationId,
         /// The register it is about.
         key: u16,
-        /// What is asked.
-        call: Call,
+        /// The requested read or update.
+        call: RegisterOp,
     },
     /// A client has its answer: the register's value right after the operation.
     #[text = "{operation:by} got the answer to operation {operation:number}: {value}"]
@@ -705,8 +705,8 @@ pub enum Observation {
         #[hex]
         value: u64,
     },
-    /// A failure of the job counts, and its restart strategy has decided. It is decided once,
-    /// whoever applies it first.
+    /// A failure of the job was counted, and its restart strategy has decided. Counts once, at the
+    /// first replica that applies it.
     #[text = "{generation} failed; the job {delay:restarts after *|gives up}"]
     FailureCounted {
         /// The generation.
@@ -714,7 +714,7 @@ pub enum Observation {
         /// The time until the job restarts; none if it has given up.
         delay: Option<Span>,
     },
-    /// A row of an aggregating sink is visible and durable. A receiver that starts tells of all.
+    /// A row of an aggregating sink is visible and durable. A starting receiver reports all rows.
     #[text = "a sum of {task} is {value}, of {records:record}"]
     Aggregated {
         /// The sink task that has the row.
@@ -724,22 +724,22 @@ pub enum Observation {
         key: u64,
         /// The sum.
         value: i64,
-        /// Number of records in it; none if the row is gone.
+        /// Number of records in the sum; 0 if the row was deleted.
         records: u64,
     },
-    /// A queue broker tells of a record.
-    Queue(Queueing),
-    /// A worker tells of the distributed table.
+    /// A queue broker's event about a record.
+    Queue(QueueBrokerEvent),
+    /// A worker's event about the distributed table.
     Table(TableEvent),
-    /// A name node tells of a file.
+    /// A name node's event about a file.
     GrowingFile(GrowingFileEvent),
-    /// A task whose keyed state is remote saves a row that has changed: what it had executed before
-    /// is in.
+    /// A task whose keyed state is remote saves a changed row. The row reflects all inputs executed
+    /// so far.
     #[text = "{task} of {generation} saved the row of key {key:x}"]
     RowSaved {
         /// The task.
         task: TaskId,
-        /// Its generation.
+        /// Generation of the task.
         generation: Generation,
         /// The hash of the key.
         hash: i32,
@@ -750,7 +750,8 @@ pub enum Observation {
         #[hex]
         row: u64,
     },
-    /// The topology was activated or deactivated, as the first coordinator reports that applies it.
+    /// The topology was activated or deactivated. Reported by the first coordinator that applies
+    /// the change.
     #[text = "the topology is {active:active|inactive}"]
     Activated {
         /// The generation that runs.
@@ -758,22 +759,23 @@ pub enum Observation {
         /// Whether its sources read.
         active: bool,
     },
-    /// The topology was killed: nothing of it runs any more. It is decided once, likewise.
+    /// The topology was killed: nothing of it runs any more. Counts once, at the first replica that
+    /// applies it.
     #[text = "the topology was killed in {generation}"]
     Killed {
         /// The last generation.
         generation: Generation,
     },
-    /// A worker tells of a message that it wrote as bytes.
+    /// A worker's event about a serialized message.
     Wire(wire::WireEvent),
-    /// A task has a row of another component, as the owner of the key gave it.
+    /// A task received a row of another component from the owner of the key.
     #[text = "{task} of {generation} read a row of another component, question {question}"]
     StateRead {
         /// The task that reads.
         task: TaskId,
-        /// Its generation.
+        /// Generation of the task.
         generation: Generation,
-        /// Its worker's number of the question.
+        /// Number of the query at the task's worker.
         question: u32,
         /// Fingerprint of the row, empty if the key has none.
         #[hex]
@@ -786,15 +788,15 @@ impl node::Observation for Observation {
     fn digest(&self, into: &mut Mixer) {
         Encode::digest(self, into);
     }
-    /// What follows from messages: tuples and outputs from those that carried them, heartbeats, and
-    /// what tasks do for a checkpoint from its barriers, files and acknowledgements.
+    /// Whether the observation follows from messages, which the digest already covers: executed
+    /// tuples, staged outputs, heartbeats, and the checkpoint steps of tasks.
     #[inline]
     fn is_implied(&self) -> bool {
         use Observation::{CheckpointAcked, Cut, Executed, GroupCut, Heard, Position};
-        let of_checkpoint = matches!(self, Cut { .. } | Position { .. } | GroupCut { .. });
-        let of_tuples = matches!(self, Executed { .. } | Observation::Staged { .. });
-        of_tuples
-            || of_checkpoint
+        let is_snapshot = matches!(self, Cut { .. } | Position { .. } | GroupCut { .. });
+        let is_per_tuple = matches!(self, Executed { .. } | Observation::Staged { .. });
+        is_per_tuple
+            || is_snapshot
             || matches!(self, Heard { .. } | CheckpointAcked { .. } | Observation::Stepped { .. })
     }
 }

@@ -1,7 +1,7 @@
-//! Planted bugs, by which checkers prove themselves, and rare events.
+//! Planted bugs, which prove that the checkers detect defects, and rare events.
 //!
-//! In the product's path each is one line: `cx.bug(PlantedBug::NAME)` or `cx.rare(RareEvent::NAME)`
-//! is true where it is to act. `grep -rn PlantedBug::NAME engine` finds all that it changes.
+//! Each is one line in the engine: `cx.bug(PlantedBug::NAME)` or `cx.rare(RareEvent::NAME)` returns
+//! true where it takes effect. `grep -rn PlantedBug::NAME engine` finds all of its effects.
 
 use stormglass_sim::names;
 use stormglass_sim::node::Name;
@@ -163,7 +163,7 @@ names! {
     /// A small message overtakes larger ones that wait for room in the connection's buffer
     /// (STORM-996).
     BacklogOvertaken = "backlog-overtaken",
-    /// A source is not told that back-pressure is over, and stops for good (STORM-1949).
+    /// A source is not notified that back-pressure is over, and stops for good (STORM-1949).
     SourceLeftThrottled = "source-left-throttled",
     /// A barrier that overtakes data leaves the batch that is being filled behind: its tuples are
     /// neither before the barrier nor in the checkpoint (Flink finishes its buffers for that).
@@ -265,7 +265,7 @@ names! {
     /// A source that has lost the broker still waits for its answer, and never asks again
     /// (KAFKA-8950).
     FetchAwaitedForever = "fetch-awaited-forever",
-    /// A task is not told of input that arrived while it waited for barriers (FLINK-23223).
+    /// A task is not notified of input that arrived while it waited for barriers (FLINK-23223).
     InputUnnoticed = "input-unnoticed",
     /// A store that verifies a replica looks only whether it is there.
     RotOverlooked = "rot-overlooked",
@@ -330,7 +330,7 @@ names! {
     AcknowledgedUpTo = "acknowledged-up-to",
     /// A queue forgets what a reader held whose connection ends (AMQP's `no-ack`).
     HeldRecordsDropped = "held-records-dropped",
-    /// What comes back to a classic queue waits behind all others.
+    /// A record that is returned to a classic queue waits behind all others.
     ReturnedBehindOthers = "returned-behind-others",
     /// A queue broker that was restarted delivers records again whose acknowledgement is durable.
     AcknowledgementForgotten = "acknowledgement-forgotten",
@@ -459,8 +459,8 @@ names! {
 }
 
 impl RareEvent {
-    /// Probability at each occasion, in millionths.
-    pub const fn rarity(self) -> u32 {
+    /// Returns the probability per opportunity, in millionths.
+    pub const fn probability_ppm(self) -> u32 {
         match self {
             RareEvent::FetchShort | RareEvent::HeartbeatSkipped => 250_000,
             RareEvent::LocalStateForgotten
@@ -478,43 +478,43 @@ impl RareEvent {
 
 /// Set of the planted bugs that are switched on, for code without a context, such as Raft.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Switches {
-    /// One bit each.
+pub struct BugSwitches {
+    /// One bit per planted bug.
     bugs: [u128; 2],
-    /// Whether every place that a planted bug could change is reported.
-    watched: bool,
+    /// Whether the sites of planted bugs are reported even if the bug is off.
+    reports_all: bool,
 }
 
 const _: () = assert!(PlantedBug::ALL.len() <= 256, "one bit each");
 
-impl Switches {
+impl BugSwitches {
     /// No planted bug.
-    pub const NONE: Switches = Switches { bugs: [0; 2], watched: false };
+    pub const NONE: BugSwitches = BugSwitches { bugs: [0; 2], reports_all: false };
 
-    /// The planted bugs for which `on` returns true.
-    pub fn of(mut on: impl FnMut(PlantedBug) -> bool) -> Self {
-        let mut switches = Switches::NONE;
-        for bug in PlantedBug::ALL.iter().filter(|bug| on(**bug)) {
+    /// Returns the set of planted bugs for which `is_on` returns true.
+    pub fn from_fn(mut is_on: impl FnMut(PlantedBug) -> bool) -> Self {
+        let mut switches = BugSwitches::NONE;
+        for bug in PlantedBug::ALL.iter().filter(|bug| is_on(**bug)) {
             switches.bugs[bug.index() / 128] |= 1 << (bug.index() % 128);
         }
         switches
     }
-    /// The same set, with or without the report of all places.
+    /// Sets whether the sites of planted bugs are reported even if the bug is off.
     #[must_use]
-    pub fn watched(self, watched: bool) -> Self {
-        Switches { watched, ..self }
+    pub fn with_reports_all(self, watched: bool) -> Self {
+        BugSwitches { reports_all: watched, ..self }
     }
     /// Whether a planted bug is on.
     #[must_use]
     pub fn has(self, bug: PlantedBug) -> bool {
         self.bugs[bug.index() / 128] >> (bug.index() % 128) & 1 == 1
     }
-    /// Whether the place of a planted bug is reported.
+    /// Whether reaching the site of this planted bug is reported.
     #[must_use]
     pub fn reports(self, bug: PlantedBug) -> bool {
-        self.watched || self.has(bug)
+        self.reports_all || self.has(bug)
     }
-    /// Whether any is on.
+    /// Whether any planted bug is on.
     #[must_use]
     pub fn any(self) -> bool {
         self.bugs != [0; 2]

@@ -1,4 +1,5 @@
-//! What all processes of a cluster share, and what each of them may do. It knows none of them.
+//! Types that all processes of a cluster share, and their interface to the host. Depends on no
+//! specific process.
 
 use alloc::sync::Arc;
 
@@ -21,12 +22,12 @@ impl Protocol for ClusterProtocol {
     type PlantedBug = PlantedBug;
     type RareEvent = RareEvent;
     type Site = Site;
-    type Image = WorkerOf;
+    type Image = WorkerImage;
 }
 
-/// What a supervisor launches: a worker of this cluster.
+/// Process image that a supervisor launches: a worker of this cluster.
 #[derive(Clone, Debug)]
-pub struct WorkerOf(pub Arc<Cluster>);
+pub struct WorkerImage(pub Arc<Cluster>);
 
-/// What a process of a cluster may do.
+/// Interface through which a process acts on its host: network, disk, timers and observations.
 pub type Cx<'a> = dyn Context<ClusterProtocol> + 'a;

@@ -1,24 +1,23 @@
 //! Raft: a replicated log without I/O, in the manner of etcd's.
 //!
-//! Input is a message, the passing of time, a proposal, or word that something is durable. Output
-//! is an ordered list: messages to send, what to persist, entries to apply, and the *points* that
-//! were passed. A driver carries the outputs out in their order; a promise (a vote, an
-//! acknowledgement) leaves only after [`Raft::persisted`] has confirmed what it rests on, and that
-//! is this module's business, not the driver's.
+//! Inputs are messages, ticks, proposals and confirmations of durable writes. The output is an
+//! ordered list of messages to send, writes to persist, entries to apply and protocol *points*
+//! passed. The driver executes the outputs in order. A vote or an acknowledgement is emitted only
+//! after [`Raft::on_persisted`] has confirmed the writes that it depends on; this module enforces
+//! that, not the driver.
 //!
 //! # The modules, in the order of the paper
 //!
-//! * `types` and `replica`: what a replica is and remembers.
-//! * `entry` and `log`: what is replicated; `message`: what replicas say; `output`: what
-//!   they want done; `persistence`: what must be durable before what is said;
-//!   [`storage`]: what a replica's file holds.
-//! * `election` (3.4, 3.6, 9.6): how a leader comes and goes.
-//! * `replication` and `progress` (3.5, 3.6.2, 10.2): entries on their way.
-//! * `transfer` (3.10): leadership handed over.
-//! * `membership` and `reconfiguration` (4): who the members are, what a quorum is, and how both
-//!   change.
-//! * `snapshot` (5): compaction, and snapshots on their way.
-//! * `read` (6.4): reads that write nothing.
+//! * `types` and `replica`: basic types and the state of a replica.
+//! * `entry` and `log`: the replicated log; `message`: messages between replicas; `output`: actions
+//!   for the driver; `persistence`: holding messages until writes are durable; [`storage`]: the
+//!   file format.
+//! * `election` (3.4, 3.6, 9.6): leader election and step-down.
+//! * `replication` and `progress` (3.5, 3.6.2, 10.2): log replication and flow control.
+//! * `transfer` (3.10): leadership transfer.
+//! * `membership` and `reconfiguration` (4): members, quorums and membership changes.
+//! * `snapshot` (5): log compaction and snapshot transfer.
+//! * `read` (6.4): linearizable reads that bypass the log.
 //!
 //! Sections are those of Ongaro's dissertation ("Consensus: Bridging Theory and Practice", 2014).
 
@@ -28,11 +27,11 @@ use alloc::vec::Vec;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Instant;
 
-use crate::planted::{PlantedBug, Switches};
+use crate::planted::{PlantedBug, BugSwitches};
 use crate::raft::log::Log;
-use crate::raft::membership::Memberships;
+use crate::raft::membership::MembershipHistory;
 use crate::raft::output::bug;
-use crate::raft::replica::{Disk, Offer, Part};
+use crate::raft::replica::{DiskState, AppendRequest, SnapshotChunk};
 
 mod election;
 mod entry;
@@ -51,34 +50,34 @@ pub mod storage;
 mod transfer;
 pub(crate) mod types;
 
-pub use entry::{Body, Durable, Entry, RaftSnapshot, print};
+pub use entry::{EntryBody, RaftDurableState, Entry, RaftSnapshot, fingerprint};
 pub use membership::Membership;
 pub use message::{MessageKind, RaftMessage};
-pub use output::{PersistId, RaftOutput, RaftPoint, Write};
+pub use output::{PersistId, RaftOutput, RaftPoint, RaftWrite};
 pub use replica::Raft;
-pub use types::{ClockBound, Index, RaftRole, Refusal, ReplicaId, ReplicaSettings, Term};
+pub use types::{ClockBound, Index, RaftRole, RaftRefusal, ReplicaId, ReplicaSettings, Term};
 
 impl Raft {
-    /// Starts from what is on disk; `bootstrap` is the membership that all replicas with an empty
-    /// disk start with. `random` seeds the election timeouts.
+    /// Creates a replica from its durable state. `bootstrap` is the initial membership of every
+    /// replica with an empty disk. `timeout_seed` seeds the election timeouts.
     #[expect(clippy::too_many_arguments, reason = "each is another kind of thing")]
     pub fn new(
         id: ReplicaId,
         bootstrap: Membership,
         settings: ReplicaSettings,
-        durable: Durable,
-        switches: Switches,
-        random: u64,
+        durable: RaftDurableState,
+        switches: BugSwitches,
+        timeout_seed: u64,
         now: Instant,
         out: &mut Vec<RaftOutput>,
     ) -> Raft {
-        let Durable { term, vote, snapshot, entries } = durable;
+        let RaftDurableState { term, vote, snapshot, entries } = durable;
         let mut memberships = match &snapshot {
-            Some(snapshot) => Memberships::new(snapshot.index, snapshot.membership.clone()),
-            None => Memberships::new(Index(0), bootstrap),
+            Some(snapshot) => MembershipHistory::new(snapshot.index, snapshot.membership.clone()),
+            None => MembershipHistory::new(Index(0), bootstrap),
         };
         for entry in &entries {
-            if let Body::Membership(membership) = &entry.body {
+            if let EntryBody::Membership(membership) = &entry.body {
                 memberships.push(entry.index, membership.clone());
             }
         }
@@ -86,72 +85,72 @@ impl Raft {
         let (last, base) = (log.last(), log.base());
         out.push(RaftOutput::Point(RaftPoint::Recovered { term, last }));
         out.extend(log.snapshot().map(|snapshot| RaftOutput::Restore(snapshot.clone())));
-        // Before it fell it may have answered a leader, whose lease counts on it.
-        let heard = (settings.lease.is_some() && term > Term(0)).then_some(now);
-        let (in_force, membership) = memberships.newest().clone();
+        // Before the crash, this replica may have replied to a leader whose lease relies on that.
+        let leader_seen_at = (settings.lease.is_some() && term > Term(0)).then_some(now);
+        let (membership_index, membership) = memberships.newest().clone();
         let mut raft = Raft {
             id,
             settings,
             switches,
-            random,
-            draws: 0,
+            timeout_seed,
+            timeout_draws: 0,
             term,
             vote,
-            disk: Disk::new(last),
+            disk: DiskState::new(last),
             log,
             commit: base,
             applied: base,
             memberships,
             electorate: membership.clone(),
             membership,
-            in_force,
+            membership_index,
             role: RaftRole::Follower,
             leader: None,
-            heard,
+            leader_seen_at,
             election_at: now,
             votes: SortedMap::new(),
-            receiving: None,
-            early: Vec::new(),
-            leading: None,
+            incoming_snapshot: None,
+            early_appends: Vec::new(),
+            leader_state: None,
         };
-        raft.draw_timeout(now);
+        raft.reset_election_timer(now);
         if raft.membership.voters == [id] && raft.membership.outgoing.is_empty() {
-            // There is nobody to wait for.
+            // A sole voter need not wait for a timeout.
             raft.election_at = now;
         }
-        raft.verify();
+        raft.assert_invariants();
         raft
     }
 
-    /// When [`Raft::tick`] must be called at the latest.
+    /// Returns the latest time at which [`Raft::tick`] must be called.
     #[must_use]
     pub fn deadline(&self) -> Instant {
-        match &self.leading {
+        match &self.leader_state {
             Some(leading) => {
-                let transfer = leading.transfer.map_or(Instant::FAR, |transfer| transfer.until);
-                // Alone it has nobody to be heard by.
+                let transfer = leading.transfer.map_or(Instant::FAR, |transfer| transfer.deadline);
+                // A leader without followers sends no heartbeats.
                 let heartbeat = match leading.progress.is_empty() {
                     true => Instant::FAR,
                     false => leading.heartbeat_at,
                 };
                 heartbeat.min(transfer)
             }
-            None if self.may_stand() => self.election_at,
+            None if self.may_campaign() => self.election_at,
             None => Instant::FAR,
         }
     }
 
-    /// Time has passed.
+    /// Handles the timeouts that are due at `now`.
     pub fn tick(&mut self, now: Instant, out: &mut Vec<RaftOutput>) {
-        if self.leading.is_some() {
+        if self.leader_state.is_some() {
             self.tick_leader(now, out);
         } else if now >= self.election_at {
-            self.time_out(now, out);
+            self.on_election_timeout(now, out);
         }
-        self.verify();
+        self.assert_invariants();
     }
 
-    /// A message has arrived.
+    /// Handles a message from another replica.
     pub fn receive(
         &mut self,
         from: ReplicaId,
@@ -164,11 +163,11 @@ impl Raft {
             return;
         }
         match kind {
-            // These two are about a term that has not begun.
-            MessageKind::PreVote { next, last, last_term } => {
+            // Pre-vote messages refer to a term that has not begun.
+            MessageKind::PreVote { next_term: next, last, last_term } => {
                 self.on_pre_vote(from, next, (last, last_term), now, out);
             }
-            MessageKind::PreVoteReply { next, granted } if term <= self.term => {
+            MessageKind::PreVoteReply { next_term: next, granted } if term <= self.term => {
                 if self.role == RaftRole::PreCandidate && next == Term(self.term.0 + 1) {
                     self.count_vote(from, granted, now, out);
                 }
@@ -176,21 +175,21 @@ impl Raft {
             MessageKind::Vote { transfer, .. } if self.ignores_vote(transfer, now) => {}
             kind => {
                 if term > self.term {
-                    self.adopt(term, now, out);
+                    self.adopt_term(term, now, out);
                 }
                 if term == self.term {
                     self.dispatch(from, kind, now, out);
                 } else {
-                    self.answer_stale(from, &kind, out);
+                    self.reject_stale(from, &kind, out);
                 }
             }
         }
-        self.write_hard(out);
-        self.verify();
+        self.write_hard_state(out);
+        self.assert_invariants();
     }
 
     /// "If a server receives a request with a stale term number, it rejects the request" (3.3).
-    fn answer_stale(&mut self, from: ReplicaId, kind: &MessageKind, out: &mut Vec<RaftOutput>) {
+    fn reject_stale(&mut self, from: ReplicaId, kind: &MessageKind, out: &mut Vec<RaftOutput>) {
         match kind {
             MessageKind::Vote { .. } => {
                 self.reply(from, MessageKind::VoteReply { granted: false }, out)
@@ -204,7 +203,7 @@ impl Raft {
         }
     }
 
-    /// Acts on a message of the current term.
+    /// Handles a message of the current term.
     fn dispatch(
         &mut self,
         from: ReplicaId,
@@ -212,8 +211,8 @@ impl Raft {
         now: Instant,
         out: &mut Vec<RaftOutput>,
     ) {
-        if let Some(progress) = self.leading.as_mut().and_then(|l| l.progress.get_mut(&from)) {
-            progress.heard = now;
+        if let Some(progress) = self.leader_state.as_mut().and_then(|l| l.progress.get_mut(&from)) {
+            progress.last_contact = now;
         }
         let from_leader = matches!(
             kind,
@@ -221,10 +220,10 @@ impl Raft {
         );
         if from_leader {
             if self.role == RaftRole::Leader {
-                // Two leaders in a term: the checkers see it. There is nothing right to do.
+                // Two leaders in one term: no reaction is correct, and the checkers report it.
                 return;
             }
-            self.hear_leader(from, now);
+            self.on_leader_contact(from, now);
         }
         match kind {
             MessageKind::Vote { last, last_term, .. } => {
@@ -234,7 +233,7 @@ impl Raft {
                 self.count_vote(from, granted, now, out);
             }
             MessageKind::Append { prev, prev_term, entries, commit } => {
-                self.on_append(from, Offer { prev, prev_term, entries, commit }, now, out);
+                self.on_append(from, AppendRequest { prev, prev_term, entries, commit }, now, out);
             }
             MessageKind::AppendReply { matched } => self.on_append_reply(from, matched, now, out),
             MessageKind::AppendReject { prev, hint, hint_term } => {
@@ -246,10 +245,10 @@ impl Raft {
             }
             MessageKind::HeartbeatReply { round } => self.on_heartbeat_reply(from, round, now, out),
             MessageKind::Chunk { index, last_term: term, membership, offset, total, data } => {
-                let part = Part { index, term, membership, offset, total, data };
-                self.on_chunk(from, part, now, out);
+                let chunk = SnapshotChunk { index, term, membership, offset, total, data };
+                self.on_chunk(from, chunk, now, out);
             }
-            MessageKind::ChunkReply { index, arrived } => {
+            MessageKind::ChunkReply { index, received: arrived } => {
                 self.on_chunk_reply(from, index, arrived, out)
             }
             MessageKind::TimeoutNow => self.on_timeout_now(now, out),
@@ -260,29 +259,29 @@ impl Raft {
         }
     }
 
-    /// A leader appends commands. Gives back the index of the first, and the term: whether they
-    /// took effect is known when that index is applied, by its term.
+    /// Appends commands to the leader's log and returns the index of the first and the current
+    /// term. A command took effect if the entry applied at its index has that term.
     ///
     /// # Errors
-    /// If it does not lead, or is handing leadership over.
+    /// If this replica is not the leader or is transferring leadership.
     pub fn propose(
         &mut self,
         commands: Vec<Arc<[u8]>>,
         now: Instant,
         out: &mut Vec<RaftOutput>,
-    ) -> Result<(Index, Term), Refusal> {
-        self.accepts()?;
+    ) -> Result<(Index, Term), RaftRefusal> {
+        self.check_can_propose()?;
         let term = self.term;
-        let first = self.append_own(commands.into_iter().map(Body::Command), now, out);
-        self.verify();
+        let first = self.append_as_leader(commands.into_iter().map(EntryBody::Command), now, out);
+        self.assert_invariants();
         Ok((first, term))
     }
 
-    /// Whether new entries may be made here.
-    fn accepts(&self) -> Result<(), Refusal> {
-        match &self.leading {
-            None => Err(Refusal::NotLeader(self.leader)),
-            Some(leading) if leading.transfer.is_some() => Err(Refusal::Transferring),
+    /// Checks that this replica is the leader and is not transferring leadership.
+    fn check_can_propose(&self) -> Result<(), RaftRefusal> {
+        match &self.leader_state {
+            None => Err(RaftRefusal::NotLeader(self.leader)),
+            Some(leading) if leading.transfer.is_some() => Err(RaftRefusal::Transferring),
             Some(_) => Ok(()),
         }
     }
@@ -292,19 +291,18 @@ impl Raft {
     }
 
     /// See [`bug`].
-    fn bug(&self, asked: PlantedBug, differs: bool, out: &mut Vec<RaftOutput>) -> bool {
-        bug(self.switches, asked, differs, out)
+    fn bug(&self, planted_bug: PlantedBug, differs: bool, out: &mut Vec<RaftOutput>) -> bool {
+        bug(self.switches, planted_bug, differs, out)
     }
-    /// Whether any bug is planted: then what must hold may not.
-    fn is_planted(&self) -> bool {
+    /// Whether any bug is planted, in which case the invariants may not hold.
+    fn has_planted_bug(&self) -> bool {
         self.switches.any()
     }
 
-    /// Holds the replica to its invariants.
-    fn verify(&self) {
-        assert_eq!(self.leading.is_some(), self.role == RaftRole::Leader);
+    fn assert_invariants(&self) {
+        assert_eq!(self.leader_state.is_some(), self.role == RaftRole::Leader);
         assert!(!self.disk.dirty, "term and vote are written before a call returns");
-        if self.is_planted() {
+        if self.has_planted_bug() {
             return;
         }
         assert!(self.log.base() <= self.applied);
@@ -313,50 +311,48 @@ impl Raft {
         assert!(self.log.last_term() <= self.term);
     }
 
-    /// Its own number.
     #[must_use]
     pub fn id(&self) -> ReplicaId {
         self.id
     }
-    /// What it is at the moment.
     #[must_use]
     pub fn role(&self) -> RaftRole {
         self.role
     }
-    /// The latest term that it has seen.
+    /// Returns the latest term that this replica has seen.
     #[must_use]
     pub fn term(&self) -> Term {
         self.term
     }
-    /// Who leads, as far as it knows.
+    /// Returns the current leader, if known.
     #[must_use]
     pub fn leader(&self) -> Option<ReplicaId> {
         self.leader
     }
-    /// How far it knows the log to be committed.
+    /// Returns the highest index known to be committed.
     #[must_use]
     pub fn commit(&self) -> Index {
         self.commit
     }
-    /// How far it has handed entries out to be applied.
+    /// Returns the highest index passed to the driver to apply.
     #[must_use]
     pub fn applied(&self) -> Index {
         self.applied
     }
-    /// The last index in its log.
+    /// Returns the index of the last log entry.
     #[must_use]
     pub fn last_index(&self) -> Index {
         self.log.last()
     }
-    /// The membership in force.
+    /// Returns the active membership.
     #[must_use]
     pub fn membership(&self) -> &Membership {
         &self.membership
     }
-    /// Whether it leads and has committed an entry of its term: from then on it knows everything
-    /// that was ever committed (6.4).
+    /// Whether this replica is the leader and has committed an entry of its term. From then on it
+    /// knows every committed entry (6.4).
     #[must_use]
-    pub fn may_lead(&self) -> bool {
-        self.leading.as_ref().is_some_and(|leading| leading.blank <= self.commit)
+    pub fn is_ready_leader(&self) -> bool {
+        self.leader_state.as_ref().is_some_and(|leading| leading.term_start <= self.commit)
     }
 }

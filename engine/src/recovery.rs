@@ -17,7 +17,7 @@ use alloc::boxed::Box;
 use stormglass_sim::time::Instant;
 
 use crate::cluster::{Cluster, Recovery};
-use crate::task::runtime::Body;
+use crate::task::runtime::TaskRuntime;
 
 pub(crate) mod acking;
 pub mod barriers;
@@ -26,37 +26,37 @@ pub(crate) mod interface;
 mod no_commits;
 pub mod stateful_bolts;
 
-pub(crate) use interface::{Coordination, Participation};
+pub(crate) use interface::{CoordinatorRecovery, TaskRecovery};
 
-/// The coordinator's half of the mechanism that a cluster uses.
-pub(crate) fn coordination(cluster: &Cluster, now: Instant) -> Box<dyn Coordination> {
+/// Creates the coordinator half of the cluster's recovery mechanism.
+pub(crate) fn coordinator_recovery(cluster: &Cluster, now: Instant) -> Box<dyn CoordinatorRecovery> {
     match cluster.recovery {
         Recovery::Checkpoints | Recovery::MicroBatches(_) => {
-            Box::new(barriers::coordinator::Rounds::default())
+            Box::new(barriers::coordinator::CheckpointCoordinator::default())
         }
         Recovery::StatefulBolts(acking) => {
-            Box::new(stateful_bolts::coordinator::Commits::new(acking, now))
+            Box::new(stateful_bolts::coordinator::CommitCoordinator::new(acking, now))
         }
         Recovery::Acking(_)
-        | Recovery::Unfollowed(_)
+        | Recovery::AtMostOnce(_)
         | Recovery::Replay(..)
         | Recovery::Changelog(_)
         | Recovery::ActiveReplication(_) => Box::new(no_commits::NoCommits),
     }
 }
 
-/// The task's half.
-pub(crate) fn participation(cluster: &Cluster, body: &Body) -> Box<dyn Participation> {
+/// Creates the task half of the cluster's recovery mechanism.
+pub(crate) fn task_recovery(cluster: &Cluster, body: &TaskRuntime) -> Box<dyn TaskRecovery> {
     match cluster.recovery {
         Recovery::Checkpoints | Recovery::MicroBatches(_) => {
-            Box::new(barriers::task::Snapshots::default())
+            Box::new(barriers::task::TaskCheckpointer::default())
         }
         Recovery::StatefulBolts(_)
         | Recovery::Acking(_)
-        | Recovery::Unfollowed(_)
-        | Recovery::Replay(..) => Box::new(acking::Commits::new(cluster, body)),
+        | Recovery::AtMostOnce(_)
+        | Recovery::Replay(..) => Box::new(acking::AckingTask::new(cluster, body)),
         Recovery::Changelog(_) | Recovery::ActiveReplication(_) => {
-            Box::new(changelog::Transactions::default())
+            Box::new(changelog::ChangelogTask::default())
         }
     }
 }

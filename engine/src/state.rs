@@ -1,19 +1,20 @@
 //! Keyed state, by key group.
 //!
-//! A key's row holds one value for each declared cell. Rows live in one table; only
-//! the groups that changed since the last snapshot are encoded again.
+//! A key's row holds one value for each declared cell. All rows are in one table, and a snapshot
+//! encodes only the groups that changed since the previous one.
 //!
 //! Canonical encoding of a group: the number of keys as `u32`, then for each key in order its
-//! values (`u16` count, then each value's encoding) and its row (likewise, a cell never set is
-//! null). All integers are little-endian. The fingerprint of a group is `hash::checksum` of that
-//! encoding.
+//! values (`u16` count, then each value's encoding) and its row (in the same format, with null for
+//! an unset cell). All integers are little-endian. The fingerprint of a group is `hash::checksum`
+//! of that encoding.
 //!
-//! Its logical size is that of the encoding, unless a cell has a weight: then it is the sum of the
-//! weights of what is set, and of the encodings of cells without one; keys are in the weights.
+//! A group's simulated size is that of its encoding, unless a cell declares a weight. Then it is
+//! the sum of the weights of the set cells, plus the encodings of cells without a weight; the
+//! weights include the keys.
 //!
-//! [`delta`] encodes what changed since another encoding was made; [`operator`] keeps what belongs
-//! to a task instead of a key; [`rows`] has rows one by one; [`schema`] says which states a
-//! snapshot holds, and how they fit the declared ones.
+//! [`delta`] encodes the changes since an earlier encoding, [`operator`] holds state that belongs
+//! to a task instead of a key, and [`rows`] handles individual rows. [`schema`] describes the
+//! states in a snapshot and maps them to the declared ones.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -49,89 +50,88 @@ use timers::Timers;
 /// A key: the values of the grouping fields.
 pub type Key = Vec<Value>;
 
-/// What snapshots have of a key group.
+/// Cached snapshot encoding of a key group.
 #[derive(Clone, Debug, Default)]
-struct Group {
-    /// The last encoding of its rows; none if there were none.
+struct GroupCache {
+    /// Last encoding of the group's rows; `None` if there is none.
     encoded: Option<Payload>,
-    /// They changed since it was made.
+    /// Whether the rows have changed since they were encoded.
     changed: bool,
 }
 
-/// The keyed state of one task: the groups that it owns.
+/// Keyed state of one task: the key groups that it owns.
 #[derive(Clone, Debug)]
 pub struct KeyedState {
-    first: u16,
-    groups: Vec<Group>,
+    first_group: u16,
+    groups: Vec<GroupCache>,
     /// The last snapshot, unless a group was restored since.
-    last: Option<Arc<[GroupSnapshot]>>,
+    last_snapshot: Option<Arc<[GroupSnapshot]>>,
     rows: Table,
-    all: KeyGroups,
+    key_groups: KeyGroups,
     cells: u16,
-    /// The group of the current key, counted from `first`, and the position of its row.
-    at: u16,
+    /// Group of the current key, relative to `first_group`.
+    current_group: u16,
+    /// Position of the current key's row, if it has one.
     position: Option<usize>,
-    /// The current key and its hash, if it has no row.
+    /// The current key, with its hash in `hash`. Valid only if the key has no row.
     key: Key,
     hash: i32,
-    /// What its rows weigh in snapshots.
+    /// Rule for the simulated size of rows in snapshots.
     sizes: RowSizes,
-    /// The keys whose rows changed since they were last asked for; none unless wanted.
+    /// Keys whose rows changed since the last `take_changes`; `None` unless changes are tracked.
     changes: Option<Keys>,
-    /// The current key is among them.
-    noted: bool,
-    /// None unless timers are declared.
+    /// Whether the current key is already in `changes`.
+    is_change_noted: bool,
+    /// `None` unless timers are declared.
     timers: Option<Timers>,
 }
 
-/// The encoded part of one key group in a snapshot.
+/// Snapshot of one key group.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[hot]
 pub struct GroupSnapshot {
-    /// Which group.
     pub group: KeyGroup,
-    /// How many keys it has.
+    /// Number of keys in the group.
     pub keys: u32,
-    /// Its canonical encoding.
+    /// Canonical encoding of the group.
     pub data: Payload,
 }
 
-/// Puts the snapshot of a group among others, which are in the order of their groups.
+/// Inserts a group's snapshot into a list that is sorted by key group.
 pub fn insert_group(groups: &mut Vec<GroupSnapshot>, new: GroupSnapshot) {
     let at = groups.partition_point(|group| group.group < new.group);
     groups.insert(at, new);
 }
 
 impl KeyedState {
-    /// Empty state for the key groups `range` of `all`, with rows of `cells` cells.
-    pub fn new(range: Range<u16>, all: KeyGroups, cells: u16) -> Self {
-        let (first, rows) = (range.start, Table::new(range.len(), cells));
-        let groups = range.map(|_| Group::default()).collect();
-        let (key, hash, at, position) = (Key::new(), 0, 0, None);
-        let (sizes, changes, noted, timers) = (RowSizes::Encoded, None, false, None);
+    /// Creates empty state for `range` of `key_groups`, with rows of `cells` cells.
+    pub fn new(range: Range<u16>, key_groups: KeyGroups, cells: u16) -> Self {
+        let (first_group, rows) = (range.start, Table::new(range.len(), cells));
+        let groups = range.map(|_| GroupCache::default()).collect();
+        let (key, hash, current_group, position) = (Key::new(), 0, 0, None);
+        let (sizes, changes, is_change_noted, timers) = (RowSizes::Encoded, None, false, None);
         KeyedState {
-            first,
+            first_group,
             groups,
-            last: None,
+            last_snapshot: None,
             rows,
-            all,
+            key_groups,
             cells,
             key,
             hash,
-            at,
+            current_group,
             position,
             sizes,
             changes,
-            noted,
+            is_change_noted,
             timers,
         }
     }
 
-    /// Sets the size of its snapshots: `a_key` bytes per key, or else what the cells of its rows
-    /// say.
+    /// Sets the simulated size of snapshots: `bytes_per_key`, or else the weights of the cells.
     #[must_use]
-    pub fn weighing(mut self, a_key: Option<Size>, cells: &[Cell]) -> Self {
-        self.sizes = match a_key {
+    pub fn with_sizes(mut self, bytes_per_key: Option<Size>, cells: &[Cell]) -> Self {
+        self.sizes = match bytes_per_key {
             Some(Size(bytes)) => RowSizes::Key(bytes),
             None if cells.iter().any(|cell| cell.weight.is_some()) => RowSizes::Cells(cells.into()),
             None => RowSizes::Encoded,
@@ -139,44 +139,44 @@ impl KeyedState {
         self
     }
 
-    /// From now on remembers which rows change.
+    /// Starts tracking which rows change.
     pub fn track_changes(&mut self) {
         self.changes = Some(Keys::new());
-        self.noted = false;
+        self.is_change_noted = false;
     }
 
-    /// The keys whose rows changed since the last call, in the order of groups and keys, each once.
-    /// A row that is gone changed, too. Empty unless changes are tracked.
+    /// Returns the keys whose rows changed or were removed since the last call, sorted by group and
+    /// key, without duplicates. Empty unless changes are tracked.
     pub fn take_changes(&mut self) -> Keys {
-        self.noted = false;
+        self.is_change_noted = false;
         self.changes.as_mut().map(core::mem::take).unwrap_or_default()
     }
 
-    /// Number of keys that have a row.
+    /// Returns the number of keys that have a row.
     pub fn keys(&self) -> u64 {
         self.rows.len() as u64
     }
 
-    /// All keys and rows, in any order.
+    /// Returns all keys and rows, in unspecified order.
     pub(crate) fn values(&self) -> impl Iterator<Item = &[Value]> {
         self.rows.entries().flat_map(|(_, key, row)| [key, row])
     }
 
-    /// The row of any key of this task; none if it has none.
+    /// Returns the row of any key of this task, if it has one.
     pub fn row(&self, key: &[Value]) -> Option<&[Value]> {
         Some(self.rows.row(self.rows.find(java::deep_hash_code(key.iter()), key)?))
     }
 
-    /// Reads the rows of the keys with these hashes into the processor's cache. It waits for all of
-    /// them at once, where executing one tuple after the other would wait for each.
+    /// Prefetches the rows of the keys with these hashes into the CPU cache, so that the cache
+    /// misses overlap instead of stalling each tuple.
     #[inline(never)]
     pub(crate) fn prefetch(&self, hashes: impl Iterator<Item = i32>) {
         self.rows.prefetch(hashes);
     }
 
-    /// The group of a hash, counted from the first one of the task; none if it is another task's.
-    fn own_group(&self, hash: i32) -> Option<u16> {
-        self.all.of(hash).checked_sub(self.first).filter(|at| usize::from(*at) < self.groups.len())
+    /// Returns a hash's key group relative to the task's first, or `None` if another task owns it.
+    fn local_group(&self, hash: i32) -> Option<u16> {
+        self.key_groups.group_of(hash).checked_sub(self.first_group).filter(|at| usize::from(*at) < self.groups.len())
     }
 
     /// Makes the key with this hash the current one and returns its group.
@@ -186,36 +186,36 @@ impl KeyedState {
     #[inline(always)]
     pub fn select(&mut self, hash: i32, key: &[Value]) -> KeyGroup {
         self.position = self.rows.find(hash, key);
-        self.noted = false;
-        self.at = match self.position {
+        self.is_change_noted = false;
+        self.current_group = match self.position {
             Some(position) => self.rows.group(position),
-            None => self.keep_key(hash, key),
+            None => self.store_key(hash, key),
         };
-        KeyGroup(self.first + self.at)
+        KeyGroup(self.first_group + self.current_group)
     }
 
-    /// Only a key that has no row yet is needed again. Returns its group.
+    /// Stores the current key, which is needed only because it has no row yet. Returns its group.
     #[inline(never)]
-    fn keep_key(&mut self, hash: i32, key: &[Value]) -> u16 {
+    fn store_key(&mut self, hash: i32, key: &[Value]) -> u16 {
         self.hash = hash;
         self.key.clear();
         self.key.extend_from_slice(key);
-        let foreign = || panic!("key group {} belongs to another task", self.all.of(hash));
-        self.own_group(hash).unwrap_or_else(foreign)
+        let foreign = || panic!("key group {} belongs to another task", self.key_groups.group_of(hash));
+        self.local_group(hash).unwrap_or_else(foreign)
     }
 
-    /// The row of any key, empty if it has none; none if the key belongs to another task. The
-    /// current key stays.
+    /// Returns a key's row without changing the current key. The row is empty if the key has none,
+    /// and `None` if another task owns the key.
     pub fn peek(&self, hash: i32, key: &[Value]) -> Option<&[Value]> {
-        self.own_group(hash)?;
+        self.local_group(hash)?;
         Some(self.rows.find(hash, key).map_or(&[], |position| self.rows.row(position)))
     }
 
-    /// The current key's value of a cell; none if it was never set.
+    /// Returns the current key's value of a cell, or `None` if it is unset.
     #[inline(always)]
     pub fn get(&self, slot: u16) -> Option<&Value> {
         let position = self.position?;
-        self.check(slot);
+        self.check_slot(slot);
         let value = self.rows.cell(position, slot);
         (!matches!(value, Value::Null)).then_some(value)
     }
@@ -226,36 +226,37 @@ impl KeyedState {
     /// If the cell is not declared.
     #[inline(always)]
     pub fn put(&mut self, slot: u16, value: Value) {
-        self.check(slot);
+        self.check_slot(slot);
         let position = match self.position {
             Some(position) if self.changes.is_none() => position,
-            _ => self.row_to_change(),
+            _ => self.prepare_write(),
         };
-        self.groups[usize::from(self.at)].changed = true;
+        self.groups[usize::from(self.current_group)].changed = true;
         self.rows.cell_mut(position, slot).set(value);
     }
 
-    /// Notes that the current key's row changes, and makes it if there is none.
+    /// Records a change of the current key's row, creates the row if necessary, and returns its
+    /// position.
     #[inline(never)]
-    fn row_to_change(&mut self) -> usize {
+    fn prepare_write(&mut self) -> usize {
         self.note_change();
-        *self.position.get_or_insert_with(|| self.rows.insert((self.hash, self.at), &self.key))
+        *self.position.get_or_insert_with(|| self.rows.insert((self.hash, self.current_group), &self.key))
     }
 
     #[inline(always)]
-    fn check(&self, slot: u16) {
+    fn check_slot(&self, slot: u16) {
         if slot >= self.cells {
-            undeclared(slot);
+            panic_undeclared(slot);
         }
     }
 
-    /// Hands out the current key's value of a cell, to be changed in place; null is none. A row of
-    /// which nothing is left is gone.
+    /// Changes the current key's value of a cell in place; null means unset. A row whose cells are
+    /// all null is removed.
     ///
     /// # Panics
     /// If the cell is not declared.
     pub fn update(&mut self, slot: u16, change: &mut dyn FnMut(&mut Value)) {
-        self.check(slot);
+        self.check_slot(slot);
         let Some(position) = self.position else {
             let mut value = Value::Null;
             change(&mut value);
@@ -265,7 +266,7 @@ impl KeyedState {
             return;
         };
         self.note_change();
-        self.groups[usize::from(self.at)].changed = true;
+        self.groups[usize::from(self.current_group)].changed = true;
         let row = self.rows.row_mut(position);
         change(&mut row[usize::from(slot)]);
         if row.iter().all(|value| matches!(value, Value::Null)) {
@@ -273,7 +274,7 @@ impl KeyedState {
         }
     }
 
-    /// Forgets the current key's row, but for its timers.
+    /// Clears the current key's row, except for its timers.
     pub fn clear(&mut self) {
         if self.position.is_none() {
             return;
@@ -284,40 +285,40 @@ impl KeyedState {
             return rest.for_each(|of| self.put(of, Value::Null));
         }
         if let Some(position) = self.position.take() {
-            self.groups[usize::from(self.at)].changed = true;
+            self.groups[usize::from(self.current_group)].changed = true;
             (self.hash, self.key) = self.rows.remove(position);
         }
     }
 
-    /// Notes that the current key's row changes, if somebody wants to know.
+    /// Records a change of the current key's row, if changes are tracked.
     #[inline]
     fn note_change(&mut self) {
-        let Some(changes) = self.changes.as_mut().filter(|_| !self.noted) else { return };
-        self.noted = true;
+        let Some(changes) = self.changes.as_mut().filter(|_| !self.is_change_noted) else { return };
+        self.is_change_noted = true;
         let key = self.position.map_or(&self.key[..], |position| self.rows.key(position));
-        changes.insert((KeyGroup(self.first + self.at), key.to_vec()));
+        changes.insert((KeyGroup(self.first_group + self.current_group), key.to_vec()));
     }
 
-    /// Encodes the groups that are not empty, in order. Groups unchanged since the last call share
-    /// their encoding with it, and so does the list if none has changed.
+    /// Encodes the non-empty groups, in order. Unchanged groups share their encoding with the
+    /// previous snapshot, and the whole list is shared if none has changed.
     pub fn snapshot(&mut self) -> Arc<[GroupSnapshot]> {
-        if let Some(last) = &self.last
+        if let Some(last) = &self.last_snapshot
             && !self.groups.iter().any(|group| group.changed)
         {
             return Arc::clone(last);
         }
-        let (mut all, mut scratch) =
+        let (mut snapshots, mut scratch) =
             (Vec::with_capacity(self.groups.len().min(self.rows.len())), Vec::new());
         for at in 0..self.groups.len() as u16 {
-            match self.rows.keys(at) {
-                0 => self.groups[usize::from(at)] = Group::default(),
+            match self.rows.key_count(at) {
+                0 => self.groups[usize::from(at)] = GroupCache::default(),
                 keys => {
-                    let (group, data) = (KeyGroup(self.first + at), self.encode(at, &mut scratch));
-                    all.push(GroupSnapshot { group, keys, data });
+                    let (group, data) = (KeyGroup(self.first_group + at), self.encode(at, &mut scratch));
+                    snapshots.push(GroupSnapshot { group, keys, data });
                 }
             }
         }
-        Arc::clone(self.last.insert(all.into()))
+        Arc::clone(self.last_snapshot.insert(snapshots.into()))
     }
 
     fn encode(&mut self, at: u16, scratch: &mut Vec<u8>) -> Payload {
@@ -329,71 +330,73 @@ impl KeyedState {
         scratch.clear();
         scratch.reserve(2 * last.len());
         self.rows.encode(at, last, scratch);
-        let encoded = self.weigh(at, Payload::new(&scratch[..]));
-        self.groups[usize::from(at)] = Group { encoded: Some(encoded.clone()), changed: false };
+        let encoded = self.apply_size(at, Payload::new(&scratch[..]));
+        self.groups[usize::from(at)] = GroupCache { encoded: Some(encoded.clone()), changed: false };
         encoded
     }
 
-    /// An encoding of a group that weighs what its rows weigh.
-    fn weigh(&mut self, at: u16, encoding: Payload) -> Payload {
+    /// Gives a group's encoding the simulated size of its rows.
+    fn apply_size(&mut self, at: u16, encoding: Payload) -> Payload {
         match &self.sizes {
             RowSizes::Encoded => encoding,
-            sizes => encoding.weighed(self.rows.rows_of(at).filter_map(|row| sizes.of(row)).sum()),
+            sizes => encoding.with_logical_size(self.rows.rows_of(at).filter_map(|row| sizes.row_size(row)).sum()),
         }
     }
 
-    /// Replaces the contents of a group by a snapshot's, whose rows have the declared cells.
+    /// Replaces the contents of a group with a snapshot whose rows have the declared cells.
     ///
     /// # Errors
-    /// False if the group is not this task's, or its data is not an encoding of such rows.
+    /// Returns false if another task owns the group, or the data is not a valid encoding of such
+    /// rows.
     #[must_use]
     pub fn restore(&mut self, snapshot: &GroupSnapshot) -> bool {
         self.restore_rows(snapshot, None)
     }
 
-    /// As [`KeyedState::restore`], from rows with the cells that the mapping was made for.
+    /// Like [`KeyedState::restore`], for a snapshot whose cells `mapping` converts to the declared
+    /// ones.
     ///
     /// # Errors
-    /// As there.
+    /// Returns false in the same cases as [`KeyedState::restore`].
     #[must_use]
     pub fn restore_mapped(&mut self, snapshot: &GroupSnapshot, mapping: &Mapping) -> bool {
         self.restore_rows(snapshot, Some(mapping).filter(|mapping| !mapping.is_identity()))
     }
 
     fn restore_rows(&mut self, snapshot: &GroupSnapshot, mapping: Option<&Mapping>) -> bool {
-        let at = snapshot.group.0.checked_sub(self.first);
+        let at = snapshot.group.0.checked_sub(self.first_group);
         let Some(at) = at.filter(|at| usize::from(*at) < self.groups.len()) else { return false };
         if !self.rows.decode(at, snapshot.data.bytes(), mapping) {
             return false;
         }
-        let encoded = mapping.is_none().then(|| self.weigh(at, snapshot.data.clone()));
-        self.groups[usize::from(at)] = Group { changed: encoded.is_none(), encoded };
-        (self.position, self.last) = (None, None);
-        self.forget_timers();
+        let encoded = mapping.is_none().then(|| self.apply_size(at, snapshot.data.clone()));
+        self.groups[usize::from(at)] = GroupCache { changed: encoded.is_none(), encoded };
+        (self.position, self.last_snapshot) = (None, None);
+        self.invalidate_timer_index();
         true
     }
 }
 
 #[cold]
 #[inline(never)]
-fn undeclared(slot: u16) -> ! {
+fn panic_undeclared(slot: u16) -> ! {
     panic!("state cell {slot} is not declared")
 }
 
-/// What rows weigh in snapshots.
+/// Rule for the simulated size of rows in snapshots.
 #[derive(Clone, Debug)]
 enum RowSizes {
-    /// Their bytes.
+    /// The size of the encoding.
     Encoded,
-    /// What the declared cells say, of which one has a weight.
+    /// The sizes given by the declared cells, at least one of which has a weight.
     Cells(Arc<[Cell]>),
-    /// Each the same.
+    /// A fixed number of bytes per key.
     Key(u64),
 }
 
 impl RowSizes {
-    /// The weight of a row; none if that is its bytes.
-    fn of(&self, row: &[Value]) -> Option<u64> {
+    /// Returns the simulated size of a row, or `None` if it is the size of the encoding.
+    fn row_size(&self, row: &[Value]) -> Option<u64> {
         match self {
             RowSizes::Encoded => None,
             RowSizes::Cells(cells) => {
@@ -419,7 +422,7 @@ pub(crate) fn decode_values(bytes: &mut &[u8]) -> Option<Vec<Value>> {
     Some(values)
 }
 
-/// Appends the values of a row, and says how many there are.
+/// Decodes a row onto the end of `values`, and returns its number of values.
 #[inline(always)]
 fn decode_onto(values: &mut Vec<Value>, bytes: &mut &[u8]) -> Option<usize> {
     let (count, rest) = bytes.split_first_chunk::<2>()?;

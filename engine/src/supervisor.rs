@@ -9,49 +9,49 @@ use crate::cluster::Cluster;
 use crate::message::Message;
 use crate::names::Probe;
 use crate::planted::PlantedBug;
-use crate::protocol::{Cx, WorkerOf};
+use crate::protocol::{Cx, WorkerImage};
 
 const MAIN: Lane = Lane(0);
 /// Timer tokens; every other token is the port of a worker to start.
 const HEARTBEAT: u64 = 1 << 32;
 const BEGIN: u64 = 2 << 32;
 
-/// A supervisor sends a heartbeat when its workers have sent this many. In Storm it is one every 5
-/// s (`supervisor.heartbeat.frequency.secs`) and one a second (`worker.heartbeat.frequency.secs`).
-const BEATS: u64 = 5;
+/// Number of worker heartbeat intervals per supervisor heartbeat. Storm's defaults are 5 s
+/// (`supervisor.heartbeat.frequency.secs`) and 1 s (`worker.heartbeat.frequency.secs`).
+const HEARTBEAT_RATIO: u64 = 5;
 
-/// A planted bug looks for processes at this number of ports that follow its own.
-const PORTS: u16 = 64;
+/// Number of ports above its own at which the planted bug `OtherWorkersKilled` kills processes.
+const BUG_PORT_RANGE: u16 = 64;
 
 /// Time between two heartbeats of a supervisor.
 pub(crate) fn heartbeat_interval(cluster: &Cluster) -> Span {
-    cluster.control.heartbeat_interval * BEATS
+    cluster.control.heartbeat_interval * HEARTBEAT_RATIO
 }
 
 /// The supervisor process: launches a worker at each of its slots, watches and restarts them.
 #[derive(Clone, Debug)]
 pub struct Supervisor {
     cluster: Arc<Cluster>,
-    begins: Instant,
-    /// The topology was killed: its workers are not needed any more.
-    killed: bool,
+    starts_at: Instant,
+    /// Whether the topology was killed, so that workers are no longer launched.
+    is_killed: bool,
 }
 
 impl Supervisor {
-    /// A supervisor of this cluster, from an instant of its clock on: one that comes later joins.
-    pub fn new(cluster: Arc<Cluster>, begins: Instant) -> Self {
-        Supervisor { cluster, begins, killed: false }
+    /// Creates a supervisor that starts at `starts_at` on its own clock. A late start models a
+    /// machine that joins the cluster.
+    pub fn new(cluster: Arc<Cluster>, starts_at: Instant) -> Self {
+        Supervisor { cluster, starts_at, is_killed: false }
     }
 
-    /// Reacts to one event.
     #[inline(never)]
     pub fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
         match event {
-            Event::Start if cx.now() < self.begins => {
-                cx.set_timer(MAIN, self.begins.since(cx.now()), BEGIN);
+            Event::Start if cx.now() < self.starts_at => {
+                cx.set_timer(MAIN, self.starts_at.since(cx.now()), BEGIN);
             }
             Event::Start | Event::Timer { token: BEGIN, .. } => self.start(cx),
-            Event::Timer { token: HEARTBEAT, .. } => self.heartbeat(cx),
+            Event::Timer { token: HEARTBEAT, .. } => self.send_heartbeat(cx),
             Event::Timer { token: port, .. } => self.launch(port as u16, cx),
             Event::Exited { node, exit } => {
                 if exit == Exit::OutOfMemory {
@@ -59,39 +59,39 @@ impl Supervisor {
                 }
                 self.launch_later(node.port, cx);
             }
-            Event::Datagram { message: Message::Killed, .. } => self.end_workers(cx),
+            Event::Datagram { message: Message::Killed, .. } => self.on_topology_killed(cx),
             _ => {}
         }
     }
 
-    /// Workers that outlived an earlier life of this supervisor are strangers to it: it starts
-    /// anew.
+    /// Launches a worker in each slot. Workers left from an earlier incarnation of the supervisor
+    /// are killed first, because it cannot monitor them.
     fn start(&mut self, cx: &mut Cx) {
-        let own = cx.me().port;
-        for port in own + 1..=own + self.cluster.slots {
+        let own_port = cx.me().port;
+        for port in own_port + 1..=own_port + self.cluster.slots {
             cx.kill(port);
             self.launch(port, cx);
         }
-        self.heartbeat(cx);
+        self.send_heartbeat(cx);
     }
 
-    /// Ends its workers, for good.
-    fn end_workers(&mut self, cx: &mut Cx) {
-        self.killed = true;
-        let (own, slots) = (cx.me().port, self.cluster.slots);
-        let all = cx.bug(PlantedBug::OtherWorkersKilled);
-        let ports = if all { 1..=own + PORTS } else { own + 1..=own + slots };
-        ports.filter(|port| *port != own).for_each(|port| cx.kill(port));
+    /// Kills this supervisor's workers and stops restarting them.
+    fn on_topology_killed(&mut self, cx: &mut Cx) {
+        self.is_killed = true;
+        let (own_port, slots) = (cx.me().port, self.cluster.slots);
+        let kills_all = cx.bug(PlantedBug::OtherWorkersKilled);
+        let ports = if kills_all { 1..=own_port + BUG_PORT_RANGE } else { own_port + 1..=own_port + slots };
+        ports.filter(|port| *port != own_port).for_each(|port| cx.kill(port));
     }
 
-    /// A stranger that was just told to die may still be there, and only its own parent would hear
-    /// of its end: the slot is tried again until it is free.
+    /// Launches a worker, retrying until its slot is free. An orphaned worker that was just killed
+    /// may still occupy the slot, and only its parent would be notified of its exit.
     fn launch(&self, port: u16, cx: &mut Cx) {
-        if self.killed {
+        if self.is_killed {
             return;
         }
-        let taken = !cx.launch(port, WorkerOf(self.cluster.clone()));
-        if taken && !cx.bug(PlantedBug::SlotLeftEmpty) {
+        let is_occupied = !cx.launch(port, WorkerImage(self.cluster.clone()));
+        if is_occupied && !cx.bug(PlantedBug::SlotLeftEmpty) {
             self.launch_later(port, cx);
         }
     }
@@ -100,9 +100,9 @@ impl Supervisor {
         cx.set_timer(MAIN, self.cluster.control.restart_delay, u64::from(port));
     }
 
-    fn heartbeat(&self, cx: &mut Cx) {
+    fn send_heartbeat(&self, cx: &mut Cx) {
         for coordinator in &self.cluster.coordinators {
-            cx.send(*coordinator, Message::Supervising { sent: cx.wall_clock() });
+            cx.send(*coordinator, Message::SupervisorHeartbeat { sent: cx.wall_clock() });
         }
         cx.set_timer(MAIN, heartbeat_interval(&self.cluster), HEARTBEAT);
     }

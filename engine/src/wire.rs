@@ -1,12 +1,12 @@
-//! Messages between workers as bytes: written with Thrift, compressed, encrypted.
+//! Serialization of messages between workers: Thrift encoding, compression and encryption.
 //!
-//! By default workers hand each other values, and their size on links is an estimate. With
-//! `wire.thrift` they send frames: bytes that a program in another language could read, too. Links
-//! are charged the size of these bytes, and workers the CPU time that they cost.
+//! By default workers exchange in-memory values, and their size on a link is estimated. With
+//! `wire.thrift` they send frames, which a program in another language could also read. Links are
+//! then charged the real size, and workers the CPU time for encoding and decoding.
 //!
-//! A frame (`frame`) has a head, a message (`message`) and a seal. What is wrong with a frame is
-//! found by its receiver, which refuses it and closes the connection: from then on the sender is
-//! cut off, and the job restarts from its last checkpoint, as after any lost connection.
+//! A frame (`frame`) has a header, a message (`message`) and a trailer. The receiver rejects an
+//! invalid frame and closes the connection. The job then restarts from its last checkpoint, as
+//! after any lost connection.
 
 pub mod frame;
 pub mod message;

@@ -1,8 +1,9 @@
 //! The worker: a process that runs tasks.
 //!
-//! Lane 0 is its main thread; each task has the lane of its own number. A worker holds the tasks of
-//! one generation at a time. When it is refused as stale it asks the coordinator; if it has no part
-//! in the current generation it ends itself, and the supervisor starts it afresh.
+//! Lane 0 is the worker's main thread; each task runs on the lane with its own number. A worker
+//! holds the tasks of one generation at a time. When a service rejects it as stale, it asks the
+//! coordinator. If it has no tasks in the current generation it exits, and the supervisor restarts
+//! it.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -14,7 +15,7 @@ use stormglass_sim::time::Span;
 use crate::cluster::{Cluster, ReplacementSettings};
 use crate::connectors::cassandra::client;
 use crate::connectors::cassandra::client::TableClient;
-use crate::coordinator::rebalance::Tally;
+use crate::coordinator::rebalance::LoadCounter;
 use crate::coordinator::schedule::Scheduler;
 use crate::event_time::progress::{AlignedPartition, PartitionTime};
 use crate::message::{Credit, Deployment, Message, not_to, to};
@@ -25,7 +26,7 @@ use crate::planted::PlantedBug;
 use crate::protocol::Cx;
 use crate::raft::Term;
 use crate::recovery::acking;
-use crate::task::links::{Env, Failed, Link, Links, Place};
+use crate::task::links::{Env, Failed, Link, Links, TaskLocation};
 use crate::task::runtime::Role;
 use crate::task::sink::Sink;
 use crate::task::store_client::Stores;
@@ -38,32 +39,32 @@ mod queries;
 mod store_replies;
 mod task_driver;
 
-use frames::Heard;
+use frames::InboundConnection;
 use task_driver::Task;
 
 const MAIN: Lane = Lane(0);
-/// How long to wait before connecting again.
-const RECONNECT: Span = Span::millis(200);
+/// Delay before reconnecting.
+const RECONNECT_DELAY: Span = Span::millis(200);
 
 /// The worker process.
 #[derive(Clone, Debug)]
 pub struct Worker {
     cluster: Arc<Cluster>,
-    /// The connection to the coordinator that leads, as far as is known.
+    /// Connection to the last known leader among the coordinators.
     control: Option<Link>,
-    /// The latest term in which a coordinator said that it leads: older ones are deposed.
+    /// Highest term announced by a leading coordinator. Leaders of older terms are ignored.
     term: Term,
-    /// The newest generation that it was told it has no tasks in.
-    dismissed: Generation,
-    /// Whether a search for it is under way: one at a time.
-    seeking: bool,
-    /// Whether it has the code of its tasks.
-    loaded: bool,
-    /// Number of frames that it has sent in this life.
-    frames: u64,
-    /// Number of tasks whose files are being taken into their state. Those of an older generation
-    /// count, too: their work is not interrupted, and newer tasks wait for it.
-    restoring: u32,
+    /// Newest generation in which the coordinator has reported that this worker has no tasks.
+    unassigned_in: Generation,
+    /// Whether the timer for finding the leader is set.
+    is_finding_leader: bool,
+    /// Whether the topology's code has been loaded.
+    is_code_loaded: bool,
+    /// Number of frames sent by this incarnation.
+    frames_sent: u64,
+    /// Number of tasks that are still loading files into their state. Includes tasks of older
+    /// generations: their work is not interrupted, and newer tasks wait for it.
+    restoring_tasks: u32,
     job: Option<Job>,
 }
 
@@ -74,72 +75,73 @@ struct Job {
     generation: Generation,
     attempt: Attempt,
     links: Links,
-    places: Vec<Place>,
+    locations: Vec<TaskLocation>,
     tasks: Vec<Task>,
-    /// The index in `tasks` of each task from 1 on that runs here.
-    local: Vec<Option<u16>>,
-    reported: bool,
-    running: bool,
-    /// What its tasks do, if load decides where they run.
-    tally: Option<Tally>,
-    /// Connections over which frames came.
-    heard: SortedMap<ConnId, Heard>,
-    /// Where observations of tuples are gathered. Empty between events.
-    notes: Vec<Observation>,
+    /// Index in `tasks` of each local task, by task id minus 1.
+    local_index: Vec<Option<u16>>,
+    /// Whether `Deployed` has been sent to the coordinator.
+    is_deploy_reported: bool,
+    is_running: bool,
+    /// Load statistics of the tasks, if the scheduler is load-based.
+    load_stats: Option<LoadCounter>,
+    /// State of each connection on which frames have arrived.
+    inbound: SortedMap<ConnId, InboundConnection>,
+    /// Buffer for observations of tuples. Empty between events.
+    observations: Vec<Observation>,
 }
 
 impl Worker {
-    /// A worker of this cluster.
     pub fn new(cluster: Arc<Cluster>) -> Self {
         Worker {
             cluster,
             control: None,
             term: Term(0),
-            dismissed: Generation(0),
-            seeking: false,
-            loaded: false,
-            frames: 0,
-            restoring: 0,
+            unassigned_in: Generation(0),
+            is_finding_leader: false,
+            is_code_loaded: false,
+            frames_sent: 0,
+            restoring_tasks: 0,
             job: None,
         }
     }
 
-    /// The generation whose tasks it holds; 0 for none.
+    /// Returns the generation of the deployed tasks, or 0 if there are none.
     pub fn generation(&self) -> Generation {
         self.job.as_ref().map_or(Generation(0), |job| job.generation)
     }
 
-    /// Whether the coordinator has started its tasks, and no service has refused them since.
+    /// Whether the coordinator has started the tasks, and no service has rejected them as stale
+    /// since.
     pub fn is_running(&self) -> bool {
-        self.job.as_ref().is_some_and(|job| job.running)
+        self.job.as_ref().is_some_and(|job| job.is_running)
     }
 
-    /// Calls `held_up` for each task under back-pressure, and `waiting` with the number of tuples
-    /// that wait for a task.
-    pub fn pressure(&self, mut held_up: impl FnMut(TaskId), mut waiting: impl FnMut(TaskId, u64)) {
+    /// Calls `on_blocked` for each task under back-pressure, and `on_backlog` with each channel's
+    /// target task and the number of tuples queued for it.
+    pub fn visit_backpressure(&self, mut on_blocked: impl FnMut(TaskId), mut on_backlog: impl FnMut(TaskId, u64)) {
         for task in self.job.iter().flat_map(|job| &job.tasks) {
-            let outbox = &task.body.outbox;
+            let outbox = &task.runtime.outbox;
             if outbox.awaits_credit() {
-                held_up(task.body.id);
+                on_blocked(task.runtime.id);
             }
-            outbox.waiting(self.cluster.flow.credits).for_each(|(to, tuples)| waiting(to, tuples));
+            outbox.backlogs(self.cluster.flow.credits).for_each(|(to, tuples)| on_backlog(to, tuples));
         }
     }
 
-    /// The tasks that could work if their threads have time, with the thread of each. Whether there
-    /// are records for a source only the broker knows.
-    pub fn free_tasks(&self) -> impl Iterator<Item = (TaskId, Lane)> {
+    /// Returns the tasks that could run if their thread were idle, each with its thread. A source
+    /// is included even if the broker has no records for it.
+    pub fn runnable_tasks(&self) -> impl Iterator<Item = (TaskId, Lane)> {
         let recovery = &self.cluster.recovery;
         self.job.iter().flat_map(move |job| {
-            let free = job.tasks.iter().filter(move |task| task.is_free(recovery));
-            free.map(|task| (task.body.id, job.deployment.assignment.lane_of(task.body.id)))
+            let runnable = job.tasks.iter().filter(move |task| task.is_runnable(recovery));
+            runnable.map(|task| (task.runtime.id, job.deployment.assignment.lane_of(task.runtime.id)))
         })
     }
 
-    /// Estimated bytes of real memory for the state of its tasks. Reads all of that state.
+    /// Estimates the real memory in bytes of the tasks' state. Scans all of that state.
     pub fn state_footprint(&self) -> u64 {
         let tasks = self.job.iter().flat_map(|job| &job.tasks);
-        let bytes = tasks.map(|task| match &task.body.role {
+        let bytes = tasks.map(|task| match &task.runtime.role {
             Role::Bolt(bolt) => {
                 let keyed = bolt.states.keyed.iter().flat_map(|state| state.values());
                 let operator = bolt.states.operator.iter().map(|state| state.values());
@@ -150,50 +152,49 @@ impl Worker {
         bytes.sum()
     }
 
-    /// With acking: for each source task, the number of trees that its acker remembers.
-    pub fn trees(&self) -> impl Iterator<Item = (TaskId, u64)> {
+    /// With acking: returns the number of pending tuple trees in the acker of each source task.
+    pub fn pending_trees(&self) -> impl Iterator<Item = (TaskId, u64)> {
         let tasks = self.job.iter().flat_map(|job| &job.tasks);
-        tasks.filter_map(|task| match &task.body.role {
-            Role::Source(source) => Some((task.body.id, source.trees())),
+        tasks.filter_map(|task| match &task.runtime.role {
+            Role::Source(source) => Some((task.runtime.id, source.pending_trees())),
             _ => None,
         })
     }
 
-    /// Event time in the partitions of each source task.
+    /// Returns the event time of each partition, per source task.
     pub fn source_times(&self) -> impl Iterator<Item = (TaskId, &[PartitionTime])> {
         let tasks = self.job.iter().flat_map(|job| &job.tasks);
-        tasks.filter_map(|task| match &task.body.role {
-            Role::Source(source) => Some((task.body.id, source.times())),
+        tasks.filter_map(|task| match &task.runtime.role {
+            Role::Source(source) => Some((task.runtime.id, source.partition_times())),
             _ => None,
         })
     }
 
-    /// The partitions whose watermarks its sources align.
+    /// Returns the partitions that are subject to watermark alignment.
     pub fn aligned_partitions(&self) -> impl Iterator<Item = AlignedPartition> {
         let tasks = self.job.iter().flat_map(|job| &job.tasks);
-        let sources = tasks.filter_map(|task| match &task.body.role {
+        let sources = tasks.filter_map(|task| match &task.runtime.role {
             Role::Source(source) => Some(source),
             _ => None,
         });
         sources.flat_map(|source| source.aligned_partitions())
     }
 
-    /// Reacts to one event.
     pub fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
         match event {
-            Event::Start => self.start(cx),
-            Event::Opened { conn, .. } => self.opened(conn, cx),
+            Event::Start => self.on_start(cx),
+            Event::Opened { conn, .. } => self.on_opened(conn, cx),
             Event::Datagram { from, message } => match message {
-                Message::Leader { term } => self.follow(from, term, cx),
-                Message::Query(query) => self.query(from, &query, cx),
+                Message::Leader { term } => self.on_leader(from, term, cx),
+                Message::Query(query) => self.on_query(from, &query, cx),
                 Message::TableReply(reply) => self.with_tasks(cx, |_, env| {
-                    client::answered(&reply, env);
+                    client::on_reply(&reply, env);
                     Ok(())
                 }),
-                Message::Queried { number, generation, row } => {
-                    let task = foreign_state::asked_by(number);
+                Message::QueryReply { number, generation, row } => {
+                    let task = foreign_state::querying_task(number);
                     self.with_task(task, self.generation(), cx, |task, env| {
-                        task.answered((number, generation), row, env);
+                        task.on_query_reply((number, generation), row, env);
                         Ok(())
                     });
                 }
@@ -201,32 +202,32 @@ impl Worker {
             },
             Event::Received { conn, peer, message: Message::Frame { lane, bytes } } => {
                 let Some(job) = &mut self.job else { return };
-                let (of, frame) = ((conn, peer), (lane, &bytes));
-                if let Some(message) = frames::receive(&mut job.heard, &self.cluster, of, frame, cx)
+                let (origin, frame) = ((conn, peer), (lane, &bytes));
+                if let Some(message) = frames::receive(&mut job.inbound, &self.cluster, origin, frame, cx)
                 {
-                    self.received(message, cx);
+                    self.on_message(message, cx);
                 }
             }
             Event::Received { message, .. } | Event::Posted { message } => {
-                self.received(message, cx);
+                self.on_message(message, cx);
             }
             Event::Writable { conn } => {
                 let control = self.control.as_mut().filter(|control| control.conn == Some(conn));
-                let of_job = self.job.as_mut().and_then(|job| job.links.find(conn));
-                if let Some(link) = control.or(of_job) {
+                let job_link = self.job.as_mut().and_then(|job| job.links.find(conn));
+                if let Some(link) = control.or(job_link) {
                     link.drain(cx);
                 }
             }
-            Event::Closed { conn, peer, .. } => self.closed(conn, peer, cx),
-            Event::Timer { token, .. } => self.timer(timer_tokens::unpack(token), cx),
+            Event::Closed { conn, peer, .. } => self.on_closed(conn, peer, cx),
+            Event::Timer { token, .. } => self.on_timer(timer_tokens::unpack(token), cx),
             _ => {}
         }
     }
 
-    fn start(&mut self, cx: &mut Cx) {
+    fn on_start(&mut self, cx: &mut Cx) {
         let (node, incarnation) = (cx.me(), cx.incarnation());
         cx.observe(Observation::WorkerStarted { node, incarnation });
-        self.seek(cx);
+        self.find_leader(cx);
         cx.set_timer(MAIN, self.cluster.control.heartbeat_interval, timer_tokens::HEARTBEAT);
     }
 
@@ -235,72 +236,72 @@ impl Worker {
         self.control.as_ref().is_some_and(|control| control.conn == Some(conn))
     }
 
-    fn opened(&mut self, conn: ConnId, cx: &mut Cx) {
+    fn on_opened(&mut self, conn: ConnId, cx: &mut Cx) {
         if self.is_control(conn) {
             return self.register(cx);
         }
         let Some(job) = &mut self.job else { return };
         let Some(link) = job.links.find(conn) else { return };
-        link.open = true;
-        let again = link.again;
+        link.is_open = true;
+        let is_reconnect = link.is_reconnect;
         let is_receiver = job.links.receiver.conn == Some(conn);
-        if let Some(store) = job.links.stores.at(conn) {
-            job.links.stores.opened(store, cx);
+        if let Some(store) = job.links.stores.index_of(conn) {
+            job.links.stores.on_store_opened(store, cx);
             self.with_tasks(cx, |tasks, env| {
-                tasks.iter_mut().for_each(|task| task.body.store_opened(env));
+                tasks.iter_mut().for_each(|task| task.runtime.on_store_opened(env));
                 Ok(())
             });
-        } else if again && is_receiver {
+        } else if is_reconnect && is_receiver {
             self.with_tasks(cx, |tasks, env| {
-                tasks.iter_mut().for_each(|task| task.receiver_back(env));
+                tasks.iter_mut().for_each(|task| task.on_receiver_reconnected(env));
                 Ok(())
             });
-        } else if again {
-            self.broker_back(cx);
+        } else if is_reconnect {
+            self.on_broker_reconnected(cx);
         }
         self.report_if_deployed(cx);
     }
 
-    fn broker_back(&mut self, cx: &mut Cx) {
+    fn on_broker_reconnected(&mut self, cx: &mut Cx) {
         self.with_tasks(cx, |tasks, env| {
-            tasks.iter_mut().for_each(|task| task.broker_back(env));
+            tasks.iter_mut().for_each(|task| task.on_broker_reconnected(env));
             Ok(())
         });
     }
 
-    fn closed(&mut self, conn: ConnId, peer: NodeId, cx: &mut Cx) {
+    fn on_closed(&mut self, conn: ConnId, peer: NodeId, cx: &mut Cx) {
         if self.is_control(conn) {
             self.control = None;
-            return self.seek(cx);
+            return self.find_leader(cx);
         }
         let Some(job) = &mut self.job else { return };
         let generation = job.generation;
-        let store = job.links.stores.at(conn);
+        let store = job.links.stores.index_of(conn);
         let Some(link) = job.links.find(conn) else { return };
         link.conn = None;
-        link.open = false;
+        link.is_open = false;
         let broker = self.cluster.brokers.contains(&peer).then_some(Service::Broker);
-        let publishes = self.cluster.publishes && peer == self.cluster.receiver;
+        let publishes = self.cluster.receiver_is_queue && peer == self.cluster.receiver;
         let receiver = publishes.then_some(Service::Receiver);
         match store.map(Service::Store).or(broker).or(receiver) {
             Some(service) => {
-                cx.set_timer(MAIN, RECONNECT, timer_tokens::reconnect(service, generation));
+                cx.set_timer(MAIN, RECONNECT_DELAY, timer_tokens::reconnect(service, generation));
                 if let Service::Store(store) = service {
-                    self.store_lost(store, cx);
+                    self.on_store_lost(store, cx);
                 }
             }
-            // Tuples or transactions may be lost with it: only a new generation can mend that.
+            // Tuples or transactions may have been lost, so a new generation is required.
             None => self.with_tasks(cx, |_, env| {
-                env.broken(peer, None);
+                env.report_broken(peer, None);
                 Ok(())
             }),
         }
     }
 
-    fn timer(&mut self, token: Token, cx: &mut Cx) {
+    fn on_timer(&mut self, token: Token, cx: &mut Cx) {
         match token {
             Token::Heartbeat => {
-                self.heartbeat(cx);
+                self.send_heartbeat(cx);
                 self.report_load(cx);
                 self.report_restore(cx);
                 cx.set_timer(
@@ -310,30 +311,30 @@ impl Worker {
                 );
             }
             Token::Restored => {
-                self.restoring -= 1;
+                self.restoring_tasks -= 1;
                 self.report_if_deployed(cx);
             }
-            Token::Seek => {
-                self.seeking = false;
+            Token::FindLeader => {
+                self.is_finding_leader = false;
                 if self.control.is_none() {
-                    self.seek(cx);
+                    self.find_leader(cx);
                 }
             }
             Token::Flush(task, generation) => {
                 self.with_task(task, generation, cx, |task, env| {
-                    task.body.outbox.flush(env);
+                    task.runtime.outbox.flush(env);
                     Ok(())
                 });
             }
-            Token::Poll(task, generation) => self.with_task(task, generation, cx, Task::rested),
-            Token::Ring(task, generation) => self.with_task(task, generation, cx, Task::ring),
+            Token::Poll(task, generation) => self.with_task(task, generation, cx, Task::on_poll_timer),
+            Token::ProcessingTime(task, generation) => self.with_task(task, generation, cx, Task::on_processing_timer),
             Token::Reconnect(service, generation) if generation == self.generation() => {
                 self.reconnect(service, cx);
             }
             Token::Reconnect(..) => {}
             Token::Table(generation) if generation == self.generation() => {
                 self.with_tasks(cx, |_, env| {
-                    client::repeat(env);
+                    client::retry_timed_out(env);
                     Ok(())
                 });
             }
@@ -341,24 +342,24 @@ impl Worker {
             Token::Resend(generation) => {
                 let job = self.job.as_mut().filter(|job| job.generation == generation);
                 if let Some(job) = job {
-                    job.links.stores.send_again(cx);
+                    job.links.stores.resend_throttled(cx);
                 }
             }
             Token::Reads(task, generation) => {
                 self.with_task(task, generation, cx, |task, env| {
-                    task.body.read_again(env);
+                    task.runtime.retry_state_reads(env);
                     Ok(())
                 });
             }
-            Token::Retry(task, generation) => self.with_sink(task, generation, cx, Sink::retry),
+            Token::RetryCommit(task, generation) => self.with_sink(task, generation, cx, Sink::retry_commit),
             Token::Tick(executor, generation) if generation == self.generation() => {
-                self.with_tasks(cx, |tasks, env| tick(executor, tasks, env));
+                self.with_tasks(cx, |tasks, env| on_timeout_tick(executor, tasks, env));
             }
             Token::Tick(..) => {}
             Token::Alignment(task, generation)
             | Token::Acks(task, generation)
             | Token::Commit(task, generation) => {
-                self.with_task(task, generation, cx, |task, env| task.recover(Err(token), env));
+                self.with_task(task, generation, cx, |task, env| task.on_recovery_event(Err(token), env));
             }
         }
     }
@@ -367,32 +368,32 @@ impl Worker {
         self.with_tasks(cx, |tasks, env| {
             match service {
                 Service::Broker => {
-                    tasks.iter_mut().for_each(|task| task.broker_lost(env));
+                    tasks.iter_mut().for_each(|task| task.on_broker_lost(env));
                     env.links.broker.node = env.cluster.next_broker(env.links.broker.node);
                     env.links.broker.reconnect(env.cx);
                 }
                 Service::Receiver => env.links.receiver.reconnect(env.cx),
                 Service::Store(store) => {
                     env.links.stores.links[usize::from(store)].reconnect(env.cx);
-                    // The only store is asked while the connection to it opens.
-                    tasks.iter_mut().for_each(|task| task.body.store_opened(env));
+                    // A sole store can be sent requests while its connection is still opening.
+                    tasks.iter_mut().for_each(|task| task.runtime.on_store_opened(env));
                 }
             }
             Ok(())
         });
     }
 
-    fn received(&mut self, message: Message, cx: &mut Cx) {
+    fn on_message(&mut self, message: Message, cx: &mut Cx) {
         match message {
-            Message::Stale { generation } => self.refused(generation, cx),
-            Message::Standing { generation, assigned } => {
-                let over = generation > self.generation() && !assigned;
-                if over {
-                    self.dismissed = generation;
+            Message::StaleGeneration { generation } => self.on_stale(generation, cx),
+            Message::CurrentGeneration { generation, assigned } => {
+                let is_unassigned = generation > self.generation() && !assigned;
+                if is_unassigned {
+                    self.unassigned_in = generation;
                 }
-                if over && self.generation() > Generation(0) && !cx.bug(PlantedBug::StaleTasksKept)
+                if is_unassigned && self.generation() > Generation(0) && !cx.bug(PlantedBug::StaleTasksKept)
                 {
-                    self.end_as_zombie(cx);
+                    self.exit_as_zombie(cx);
                 }
             }
             Message::Deploy(deployment) => self.deploy(deployment, cx),
@@ -400,22 +401,22 @@ impl Worker {
                 drop(self.cancel(cx));
             }
             Message::Cancel { .. } => {}
-            Message::Go { generation } => self.go(generation, cx),
-            Message::Credit(credits) => self.credit(&credits, cx),
+            Message::StartSources { generation } => self.on_go(generation, cx),
+            Message::Credit(credits) => self.on_credit(&credits, cx),
             Message::Data(data) => {
                 if !data.credits.is_empty() {
-                    self.credit(&data.credits, cx);
+                    self.on_credit(&data.credits, cx);
                 }
                 let (to, generation) = (data.to, data.generation);
-                self.with_task(to, generation, cx, |task, env| task.data(data, env));
+                self.with_task(to, generation, cx, |task, env| task.on_data(data, env));
             }
             Message::Resume { task, generation } => {
                 self.with_task(task, generation, cx, Task::resume);
             }
-            Message::Wake { task, generation } => self.with_task(task, generation, cx, Task::work),
+            Message::Wake { task, generation } => self.with_task(task, generation, cx, Task::on_wake),
             Message::SourceTime { generation, time, .. } if generation == self.generation() => {
                 self.with_tasks(cx, |tasks, _| {
-                    tasks.iter_mut().for_each(|task| task.align(time));
+                    tasks.iter_mut().for_each(|task| task.set_slowest_time(time));
                     Ok(())
                 });
             }
@@ -429,37 +430,37 @@ impl Worker {
             Message::Activate { .. } => {}
             Message::Records(records) => {
                 let (task, generation) = (records.task, records.generation);
-                self.with_task(task, generation, cx, |task, env| task.records(&records, env));
+                self.with_task(task, generation, cx, |task, env| task.on_records(&records, env));
             }
-            Message::Located(found) => {
+            Message::BlockLocations(found) => {
                 let (task, generation) = (found.records.task, found.records.generation);
                 self.with_task(task, generation, cx, |task, env| {
-                    if let Role::Source(source) = &mut task.body.role {
-                        source.located(&found, env);
+                    if let Role::Source(source) = &mut task.runtime.role {
+                        source.on_blocks_located(&found, env);
                     }
                     Ok(())
                 });
             }
-            Message::Taken { task, generation, tuples } => {
-                self.with_task(task, generation, cx, |task, env| task.taken(tuples, env));
+            Message::RecordsAccepted { task, generation, tuples } => {
+                self.with_task(task, generation, cx, |task, env| task.on_records_acked(tuples, env));
             }
             Message::LookUpAnswer(found) => {
                 let (task, generation) = (found.task, found.generation);
-                self.with_task(task, generation, cx, |task, env| task.found(found, env));
+                self.with_task(task, generation, cx, |task, env| task.on_lookup_reply(found, env));
             }
-            Message::Busy { task, generation } => self.with_sink(task, generation, cx, Sink::busy),
-            Message::Gone(gone) => {
-                let (task, generation) = (gone.id.task, gone.asked_in);
-                self.with_sink(task, generation, cx, |sink, env| sink.gone(&gone, env));
+            Message::CommitBusy { task, generation } => self.with_sink(task, generation, cx, Sink::on_busy),
+            Message::TransactionExpired(gone) => {
+                let (task, generation) = (gone.id.task, gone.requested_in);
+                self.with_sink(task, generation, cx, |sink, env| sink.on_transaction_expired(&gone, env));
             }
-            to!(worker_files) => self.file_message(message, cx),
+            to!(worker_files) => self.on_store_message(message, cx),
             to!(participation) => match message.addressee() {
-                // From the coordinator they name no task: each task takes them on its own lane,
-                // after the work that it has begun.
+                // Messages from the coordinator name no task. Each task handles them on its own
+                // lane, after its current work.
                 Some((TaskId::BROKER, generation)) => self.post_to_tasks(&message, generation, cx),
                 Some((task, generation)) => {
                     self.with_task(task, generation, cx, |task, env| {
-                        task.recover(Ok(message), env)
+                        task.on_recovery_event(Ok(message), env)
                     });
                 }
                 None => {}
@@ -469,64 +470,65 @@ impl Worker {
         self.report_if_deployed(cx);
     }
 
-    /// A resource knows of a newer generation than this worker's. Either the worker has tasks in
-    /// it, and their deployment is on the way, or it is a zombie: the coordinator says which.
-    fn refused(&mut self, current: Generation, cx: &mut Cx) {
-        let Some(job) = self.job.as_mut().filter(|job| job.generation < current && job.running)
+    /// Handles a service's report of a newer generation. Either a deployment for this worker is in
+    /// flight or the worker is a zombie, so it registers again to let the coordinator decide.
+    fn on_stale(&mut self, current: Generation, cx: &mut Cx) {
+        let Some(job) = self.job.as_mut().filter(|job| job.generation < current && job.is_running)
         else {
             return;
         };
-        job.running = false;
+        job.is_running = false;
         self.register(cx);
     }
 
-    /// The generation is over and this worker has no part in the next: its supervisor starts it
-    /// afresh.
-    fn end_as_zombie(&mut self, cx: &mut Cx) {
+    /// Exits because this worker has no tasks in the current generation. The supervisor restarts
+    /// it.
+    fn exit_as_zombie(&mut self, cx: &mut Cx) {
         let generation = self.generation();
         cx.probe(Probe::ZombieExit);
         cx.observe(Observation::ZombieExit { node: cx.me(), generation });
         cx.exit();
     }
 
-    /// Gives up its tasks, if it has any, and gives them back.
+    /// Cancels the current job, releases its connections and memory, and returns its tasks.
     fn cancel(&mut self, cx: &mut Cx) -> Vec<Task> {
         let Some(mut job) = self.job.take() else { return Vec::new() };
         job.links.close(cx);
         for task in &job.tasks {
             for site in Site::ALL {
-                cx.reserve(*site, task.body.id.0.into(), 0);
+                cx.reserve(*site, task.runtime.id.0.into(), 0);
             }
         }
         job.tasks
     }
 
-    /// Takes the tasks of a new generation; those of an older one are gone.
+    /// Replaces the current tasks by those of a newer generation.
     fn deploy(&mut self, deployment: Arc<Deployment>, cx: &mut Cx) {
         let assignment = deployment.assignment.clone();
         if assignment.generation <= self.generation() {
             return;
         }
-        let missed_one = assignment.generation.0 > self.generation().0 + 1;
+        let skipped_generation = assignment.generation.0 > self.generation().0 + 1;
         let mut tasks = self.cancel(cx);
         let recovery = &self.cluster.recovery;
-        if missed_one && recovery.acking().is_some() && !recovery.follows() {
-            // Others may have read on meanwhile. At most once, a source asks where they have come.
-            tasks.retain(|task| !matches!(task.body.role, Role::Source(_)));
+        if skipped_generation && recovery.acking().is_some() && !recovery.tracks_tuples() {
+            // Another worker may have read further in the meantime. With at-most-once delivery, a
+            // source must fetch its positions again.
+            tasks.retain(|task| !matches!(task.runtime.role, Role::Source(_)));
         }
-        let ReplacementSettings { deploy, load, .. } = self.cluster.control.replacement;
-        let load = if core::mem::replace(&mut self.loaded, true) { Span::ZERO } else { load };
+        let ReplacementSettings { deploy_cpu: deploy, first_deploy_cpu: load, .. } = self.cluster.control.replacement;
+        let load = if core::mem::replace(&mut self.is_code_loaded, true) { Span::ZERO } else { load };
         cx.spend(MAIN, deploy + load);
-        let mut before = if self.cluster.recovery.keeps_tasks() { tasks } else { Vec::new() };
+        let mut previous_tasks = if self.cluster.recovery.keeps_tasks() { tasks } else { Vec::new() };
         let me = cx.me();
         let others = assignment.workers.iter().map(|(node, _)| *node).filter(|node| *node != me);
         let peers: Vec<Link> = others.map(|node| Link::connect(node, cx)).collect();
-        let place = |node: &NodeId| {
+        let locate = |node: &NodeId| {
             let peer = peers.iter().position(|link| link.node == *node);
-            peer.map_or(Place::Here, |at| Place::Peer(at as u16))
+            peer.map_or(TaskLocation::Local, |at| TaskLocation::Peer(at as u16))
         };
-        let places = assignment.tasks.iter().map(place).collect();
-        let mine = assignment.copies_at(me, self.cluster.recovery.copies());
+        let places = assignment.tasks.iter().map(locate).collect();
+        let local_tasks = assignment.copies_at(me, self.cluster.recovery.copies());
         let links = Links {
             peers,
             broker: Link::connect(self.cluster.broker_of(me), cx),
@@ -538,40 +540,40 @@ impl Worker {
             generation: assignment.generation,
             attempt: assignment.attempt,
             links,
-            places,
+            locations: places,
             tasks: Vec::new(),
-            local: alloc::vec![None; assignment.tasks.len()],
+            local_index: alloc::vec![None; assignment.tasks.len()],
             deployment: deployment.clone(),
-            reported: false,
-            running: false,
-            heard: SortedMap::new(),
-            tally: (self.cluster.control.scheduler == Scheduler::Load)
-                .then(|| Tally::new(assignment.generation, mine.iter().copied(), cx.now())),
-            notes: Vec::new(),
+            is_deploy_reported: false,
+            is_running: false,
+            inbound: SortedMap::new(),
+            load_stats: (self.cluster.control.scheduler == Scheduler::Load)
+                .then(|| LoadCounter::new(assignment.generation, local_tasks.iter().copied(), cx.now())),
+            observations: Vec::new(),
         });
         self.with_tasks(cx, |tasks, env| {
-            for id in mine {
-                let same = before.iter().position(|task| task.body.id == id);
-                let before = same.map(|at| before.swap_remove(at).body);
-                tasks.push(Task::deploy(id, before, &deployment, env));
+            for id in local_tasks {
+                let same = previous_tasks.iter().position(|task| task.runtime.id == id);
+                let previous = same.map(|at| previous_tasks.swap_remove(at).runtime);
+                tasks.push(Task::deploy(id, previous, &deployment, env));
             }
             Ok(())
         });
         let job = self.job.as_mut().expect("just made");
         for (at, task) in job.tasks.iter().enumerate() {
-            job.local[usize::from(task.body.id.0) - 1] = Some(at as u16);
+            job.local_index[usize::from(task.runtime.id.0) - 1] = Some(at as u16);
         }
     }
 
     fn report_if_deployed(&mut self, cx: &mut Cx) {
         let Some(job) = &mut self.job else { return };
-        if !job.reported
-            && self.restoring == 0
+        if !job.is_deploy_reported
+            && self.restoring_tasks == 0
             && job.links.all_open(&self.cluster)
             && (self.cluster.recovery.commit_interval().is_some()
-                || job.tasks.iter().all(|task| task.body.is_ready()))
+                || job.tasks.iter().all(|task| task.runtime.is_ready()))
         {
-            job.reported = true;
+            job.is_deploy_reported = true;
             let generation = job.generation;
             if let Some(control) = &mut self.control {
                 control.send(Message::Deployed { generation }, cx);
@@ -579,22 +581,22 @@ impl Worker {
         }
     }
 
-    fn go(&mut self, generation: Generation, cx: &mut Cx) {
+    fn on_go(&mut self, generation: Generation, cx: &mut Cx) {
         let Some(job) = self.job.as_mut().filter(|job| job.generation == generation) else {
             return;
         };
-        job.running = true;
+        job.is_running = true;
         self.with_tasks(cx, |tasks, env| {
             tasks.iter_mut().for_each(|task| task.start(env));
             Ok(())
         });
     }
 
-    fn credit(&mut self, credits: &[Credit], cx: &mut Cx) {
+    fn on_credit(&mut self, credits: &[Credit], cx: &mut Cx) {
         for &Credit { generation, from, to, tuples } in credits {
             self.with_task(from, generation, cx, |task, env| {
-                if task.body.outbox.credit(to, tuples) {
-                    // The task may be at work: it goes on on its own lane.
+                if task.runtime.outbox.add_credit(to, tuples) {
+                    // The task may be busy, so resume it on its own lane.
                     let resume = Message::Resume { task: from, generation };
                     let lane = env.lane(from);
                     env.cx.post(lane, resume);
@@ -608,13 +610,13 @@ impl Worker {
         let Some(job) = self.job.as_ref().filter(|job| job.generation == generation) else {
             return;
         };
-        for task in job.tasks.iter().filter(|task| task.takes(message)) {
-            let lane = job.deployment.assignment.lane_of(task.body.id);
-            cx.post(lane, message.for_task(task.body.id, lane));
+        for task in job.tasks.iter().filter(|task| task.handles(message)) {
+            let lane = job.deployment.assignment.lane_of(task.runtime.id);
+            cx.post(lane, message.for_task(task.runtime.id, lane));
         }
     }
 
-    /// Runs something on one sink task.
+    /// Calls `f` on a task, if it is a local sink of this generation.
     fn with_sink(
         &mut self,
         task: TaskId,
@@ -623,14 +625,14 @@ impl Worker {
         f: impl FnOnce(&mut Sink, &mut Env),
     ) {
         self.with_task(task, generation, cx, |task, env| {
-            if let Role::Sink(sink) = &mut task.body.role {
+            if let Role::Sink(sink) = &mut task.runtime.role {
                 f(sink, env);
             }
             Ok(())
         });
     }
 
-    /// Runs something on one task, if it is here and of this generation.
+    /// Calls `f` on a task, if it is local and of this generation.
     fn with_task(
         &mut self,
         task: TaskId,
@@ -638,66 +640,65 @@ impl Worker {
         cx: &mut Cx,
         f: impl FnOnce(&mut Task, &mut Env) -> Result<(), Failed>,
     ) {
-        if let Some(at) = self.position(task, generation) {
+        if let Some(at) = self.task_index(task, generation) {
             self.with_tasks(cx, |tasks, env| f(&mut tasks[at], env));
         }
     }
 
-    /// The position of a task of this generation, if it is here.
-    fn position(&self, task: TaskId, generation: Generation) -> Option<usize> {
+    /// Returns the index of a task, if it is local and of this generation.
+    fn task_index(&self, task: TaskId, generation: Generation) -> Option<usize> {
         let job = self.job.as_ref().filter(|job| job.generation == generation)?;
-        job.local.get(usize::from(task.0).wrapping_sub(1))?.map(usize::from)
+        job.local_index.get(usize::from(task.0).wrapping_sub(1))?.map(usize::from)
     }
 
-    /// Runs something on all tasks. If user code fails, the coordinator is told and the worker
-    /// ends.
+    /// Calls `f` on all tasks. If user code fails, notifies the coordinator and exits.
     fn with_tasks(
         &mut self,
         cx: &mut Cx,
         f: impl FnOnce(&mut Vec<Task>, &mut Env) -> Result<(), Failed>,
     ) {
-        let Some((tasks, mut env)) = self.tasks(cx) else { return };
+        let Some((tasks, mut env)) = self.tasks_and_env(cx) else { return };
         if f(tasks, &mut env).is_err() {
-            let (me, failed) = (env.cx.me(), tasks.first().map(|task| task.body.id));
-            env.broken(me, failed);
+            let (me, failed) = (env.cx.me(), tasks.first().map(|task| task.runtime.id));
+            env.report_broken(me, failed);
             env.cx.exit();
         }
     }
 
-    /// All tasks, and what they need to run.
-    fn tasks<'a, 'b>(&'a mut self, cx: &'a mut Cx<'b>) -> Option<(&'a mut Vec<Task>, Env<'a, 'b>)> {
+    /// Returns all tasks and the environment to run them in.
+    fn tasks_and_env<'a, 'b>(&'a mut self, cx: &'a mut Cx<'b>) -> Option<(&'a mut Vec<Task>, Env<'a, 'b>)> {
         let job = self.job.as_mut()?;
         let env = Env {
             cx,
-            notes: &mut job.notes,
-            mixed: false,
+            observations: &mut job.observations,
+            has_mixed_observations: false,
             links: &mut job.links,
             cluster: &self.cluster,
             control: &mut self.control,
-            tally: &mut job.tally,
+            load_stats: &mut job.load_stats,
             generation: job.generation,
             attempt: job.attempt,
-            running: job.running,
+            is_running: job.is_running,
             restored: job.deployment.restore.as_ref().map(|(_, permit)| permit.checkpoint()),
-            places: &job.places,
+            locations: &job.locations,
             assignment: &job.deployment.assignment,
-            frames: &mut self.frames,
-            restoring: &mut self.restoring,
+            frames_sent: &mut self.frames_sent,
+            restoring_tasks: &mut self.restoring_tasks,
         };
         Some((&mut job.tasks, env))
     }
 }
 
-/// The message timeout of an executor's source tasks makes a turn.
-fn tick(executor: TaskId, tasks: &mut [Task], env: &mut Env) -> Result<(), Failed> {
+/// Advances the message timeout of an executor's source tasks, and schedules the next tick.
+fn on_timeout_tick(executor: TaskId, tasks: &mut [Task], env: &mut Env) -> Result<(), Failed> {
     let lane = env.lane(executor);
-    let mine = |task: &Task, env: &Env| env.lane(task.body.id) == lane;
-    let sources = tasks.iter().filter(|task| mine(task, env)).count();
-    let turns = acking::turns(sources, env);
+    let is_on_lane = |task: &Task, env: &Env| env.lane(task.runtime.id) == lane;
+    let sources = tasks.iter().filter(|task| is_on_lane(task, env)).count();
+    let turns = acking::rotations_per_tick(sources, env);
     let token = Token::Tick(executor, env.generation);
     for task in tasks.iter_mut() {
-        for _ in 0..if mine(task, env) { turns } else { 0 } {
-            task.recover(Err(token), env)?;
+        for _ in 0..if is_on_lane(task, env) { turns } else { 0 } {
+            task.on_recovery_event(Err(token), env)?;
         }
     }
     if let Some(acking) = env.cluster.recovery.acking() {

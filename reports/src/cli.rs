@@ -1,4 +1,4 @@
-//! The command line: arguments, exit codes, and what happens if this program itself fails.
+//! The command line: arguments, exit codes, and handling of internal errors.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -11,7 +11,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
-use stormglass_format::problem::Problem;
+use stormglass_format::problem::Diagnostic;
 use stormglass_format::units::Share;
 use stormglass_scenarios::campaign::Shard;
 use stormglass_scenarios::outcome::Verdict;
@@ -36,29 +36,29 @@ use crate::{command, page};
 mod tests;
 pub(crate) mod values;
 
-/// How the program ends.
+/// Exit status of the program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ExitStatus {
-    /// All invariants hold, or there was nothing to judge.
+    /// All invariants hold, or the command checks none.
     Holds,
     /// An invariant is broken, or a threshold is missed.
     Broken,
     /// There is no verdict on at least one run.
     CouldNotJudge,
-    /// The command, or a file that it reads, is wrong.
+    /// Invalid arguments or input files.
     Usage,
-    /// This program failed: never a verdict.
+    /// A bug in this program. Never a verdict on the run.
     Internal,
     /// A file or standard output could not be written.
     Unwritable,
-    /// Ctrl-C ended it early.
+    /// Stopped by Ctrl-C.
     Interrupted,
-    /// SIGTERM ended it early.
+    /// Stopped by SIGTERM.
     Terminated,
 }
 
 impl ExitStatus {
-    /// The exit code of the process.
+    /// Returns the exit code of the process.
     pub const fn code(self) -> u8 {
         match self {
             ExitStatus::Holds => 0,
@@ -71,7 +71,7 @@ impl ExitStatus {
             ExitStatus::Terminated => 143,
         }
     }
-    /// The exit code of a verdict.
+    /// Returns the exit status for a verdict.
     pub const fn of(verdict: &Verdict) -> ExitStatus {
         match verdict {
             Verdict::Holds => ExitStatus::Holds,
@@ -84,23 +84,23 @@ impl ExitStatus {
 /// The result of a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommandResult {
-    /// For standard output.
+    /// Text for standard output.
     pub text: String,
-    /// How the program ends.
     pub exit: ExitStatus,
-    /// For standard error, after the text.
+    /// Text for standard error, printed after `text`.
     pub notes: String,
 }
 
 impl CommandResult {
-    /// A result without notes.
+    /// Creates a result without notes.
     pub fn new(text: String, exit: ExitStatus) -> CommandResult {
         CommandResult { text, exit, notes: String::new() }
     }
 
-    /// Reports an output that could not be written. A broken invariant still decides the exit code.
-    pub fn unwritten(&mut self, written: Result<(), Problem>) {
-        if let Err(problem) = written {
+    /// Records the error, if any, from writing an output. A broken invariant still determines the
+    /// exit code.
+    pub fn record_write_error(&mut self, result: Result<(), Diagnostic>) {
+        if let Err(problem) = result {
             self.notes.push_str(&format!("{problem}\n"));
             if self.exit != ExitStatus::Broken {
                 self.exit = ExitStatus::Unwritable;
@@ -109,24 +109,22 @@ impl CommandResult {
     }
 }
 
-/// Why a command has no result.
+/// Error that prevents a command from producing a result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Error {
-    /// What is wrong.
-    pub problem: Box<Problem>,
-    /// How the program ends.
+    pub problem: Box<Diagnostic>,
     pub exit: ExitStatus,
 }
 
 impl Error {
-    /// An output could not be written.
-    pub fn unwritable(problem: Problem) -> Error {
+    /// Creates the error for an output that could not be written.
+    pub fn unwritable(problem: Diagnostic) -> Error {
         Error { problem: Box::new(problem), exit: ExitStatus::Unwritable }
     }
 }
 
-impl From<Problem> for Error {
-    fn from(problem: Problem) -> Error {
+impl From<Diagnostic> for Error {
+    fn from(problem: Diagnostic) -> Error {
         Error { problem: Box::new(problem), exit: ExitStatus::Usage }
     }
 }
@@ -137,7 +135,7 @@ impl From<Problem> for Error {
 #[command(name = "stormglass", version, max_term_width = 100, after_help = EXITS)]
 #[command(propagate_version = false)]
 pub struct Cli {
-    /// What to do.
+    /// The subcommand to run.
     #[command(subcommand)]
     pub command: CliCommand,
     /// Show no progress
@@ -209,7 +207,7 @@ listed.
 The whole run is judged, also with --at. If the job fails, standard error says why, and the exit
 code is that of `run`.";
 
-/// What to do.
+/// The subcommands.
 #[derive(Clone, Debug, Subcommand)]
 pub enum CliCommand {
     /// Run a scenario once, check it and report what happened
@@ -438,19 +436,20 @@ pub struct MergeArgs {
 
 /// Runs the program with the arguments of the process.
 pub fn main(registry: &Registry) -> ExitCode {
-    // A panic of the engine or of a user's component is a verdict and reported as such. With
-    // RUST_BACKTRACE=1 its backtrace is shown, too: once, however often the run is repeated.
-    let (default, shown) = (std::panic::take_hook(), Mutex::new(BTreeSet::new()));
+    // A panic in the engine or in a user's component is reported as a verdict. With
+    // RUST_BACKTRACE=1 its backtrace is also printed, once per location, even if the run is
+    // repeated.
+    let (default_hook, printed) = (std::panic::take_hook(), Mutex::new(BTreeSet::new()));
     let backtrace = std::env::var_os("RUST_BACKTRACE").is_some_and(|value| value != "0");
     std::panic::set_hook(Box::new(move |info| {
         if !backtrace {
             *LAST_PANIC.lock().unwrap_or_else(|e| e.into_inner()) = Some(info.to_string());
-        } else if shown
+        } else if printed
             .lock()
             .unwrap_or_else(|e| e.into_inner())
             .insert(info.location().map(ToString::to_string))
         {
-            default(info);
+            default_hook(info);
         }
     }));
     ExitCode::from(with_arguments(registry, std::env::args_os()).code())
@@ -461,12 +460,12 @@ pub fn with_arguments(
     registry: &Registry,
     arguments: impl Iterator<Item = OsString>,
 ) -> ExitStatus {
-    catch_unwind(AssertUnwindSafe(|| go(registry, arguments))).unwrap_or_else(|_| internal())
+    catch_unwind(AssertUnwindSafe(|| parse_and_run(registry, arguments))).unwrap_or_else(|_| report_internal_error())
 }
 
 static LAST_PANIC: Mutex<Option<String>> = Mutex::new(None);
 
-fn internal() -> ExitStatus {
+fn report_internal_error() -> ExitStatus {
     let panic = LAST_PANIC.lock().unwrap_or_else(|e| e.into_inner()).take();
     let panic = panic.map_or(String::new(), |panic| format!("\n{panic}"));
     note!(
@@ -476,48 +475,48 @@ fn internal() -> ExitStatus {
     ExitStatus::Internal
 }
 
-/// The message and place of the last panic, once.
-pub(crate) fn last_panic() -> Option<String> {
+/// Takes the message and location of the last panic.
+pub(crate) fn take_last_panic() -> Option<String> {
     LAST_PANIC.lock().unwrap_or_else(|e| e.into_inner()).take()
 }
 
-fn go(registry: &Registry, arguments: impl Iterator<Item = OsString>) -> ExitStatus {
+fn parse_and_run(registry: &Registry, arguments: impl Iterator<Item = OsString>) -> ExitStatus {
     let cli = match Cli::try_parse_from(arguments) {
         Ok(cli) => cli,
         Err(error) => {
-            // Requested help is no mistake, and a closed pipe is none either.
+            // A request for help is not an error, and neither is a closed pipe.
             let _ = error.print();
             return if error.use_stderr() { ExitStatus::Usage } else { ExitStatus::Holds };
         }
     };
     if cli.quiet {
-        command::progress::be_quiet();
+        command::progress::set_quiet();
     }
-    match answer(&cli.command, registry) {
-        Ok(answer) => print(answer),
+    match execute(&cli.command, registry) {
+        Ok(result) => print_result(result),
         Err(Error { problem, exit }) => {
-            note!("{}", shown(&problem));
+            note!("{}", format_error(&problem));
             exit
         }
     }
 }
 
-fn print(mut answer: CommandResult) -> ExitStatus {
-    match std::io::stdout().lock().write_all(answer.text.as_bytes()) {
+fn print_result(mut result: CommandResult) -> ExitStatus {
+    match std::io::stdout().lock().write_all(result.text.as_bytes()) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => {
             let path = std::path::Path::new("standard output");
-            answer.unwritten(Err(crate::files::unwritable(path, &error)));
+            result.record_write_error(Err(crate::files::unwritable(path, &error)));
         }
         _ => {}
     }
-    stderr::write(format_args!("{}", answer.notes));
-    answer.exit
+    stderr::write(format_args!("{}", result.notes));
+    result.exit
 }
 
-/// A problem with its long lines wrapped. The quoted line of a file stays as it is.
-fn shown(problem: &Problem) -> String {
+/// Formats an error with long lines wrapped. Quoted source lines are not wrapped.
+fn format_error(problem: &Diagnostic) -> String {
     let text = page::printable(&problem.to_string());
-    let width = command::progress::columns();
+    let width = command::progress::terminal_width();
     let lines = text.lines().flat_map(|line| match line.contains(" |") {
         true => vec![line.to_string()],
         false => page::wrap(line, width),
@@ -528,8 +527,8 @@ fn shown(problem: &Problem) -> String {
 /// Runs a command.
 ///
 /// # Errors
-/// What is wrong with the arguments or with a file that they name, or that nothing can be written.
-pub fn answer(command: &CliCommand, registry: &Registry) -> Result<CommandResult, Error> {
+/// If the arguments or an input file are invalid, or an output cannot be written.
+pub fn execute(command: &CliCommand, registry: &Registry) -> Result<CommandResult, Error> {
     match command {
         CliCommand::Run(args) => command::run::run(args, registry),
         CliCommand::Plan(args) => Ok(command::plan::plan(args, registry)?),
@@ -549,7 +548,7 @@ pub fn answer(command: &CliCommand, registry: &Registry) -> Result<CommandResult
         CliCommand::Budget => Ok(command::budget::budget()),
         CliCommand::List(args) => Ok(command::catalog::list(args)),
         CliCommand::Schema { observations: false } => Ok(command::catalog::schema(registry)),
-        CliCommand::Schema { observations: true } => Ok(command::catalog::observations()),
+        CliCommand::Schema { observations: true } => Ok(command::catalog::observation_schema()),
         CliCommand::Completions { shell } => Ok(command::catalog::completions(*shell)),
     }
 }

@@ -1,4 +1,4 @@
-//! The commands, one module each: from arguments to a page of text.
+//! The subcommands, one module each. Each turns its arguments into text output.
 
 pub mod advise;
 pub mod budget;
@@ -24,17 +24,17 @@ pub mod sweep;
 use std::path::Path;
 
 use stormglass_engine::planted::PlantedBug;
-use stormglass_format::problem::Problem;
+use stormglass_format::problem::Diagnostic;
 use stormglass_scenarios::studies::planted_bugs as planted;
 
 use crate::cli::Error;
 use crate::files;
 
-/// Planted bugs by their names, each once.
-fn bugs(names: &[String]) -> Result<Vec<PlantedBug>, Problem> {
+/// Looks up planted bugs by name and removes duplicates.
+fn bugs(names: &[String]) -> Result<Vec<PlantedBug>, Diagnostic> {
     let mut bugs = Vec::new();
     for name in names {
-        let bug = planted::bug(name)?;
+        let bug = planted::find_engine_bug(name)?;
         if !bugs.contains(&bug) {
             bugs.push(bug);
         }
@@ -42,9 +42,9 @@ fn bugs(names: &[String]) -> Result<Vec<PlantedBug>, Problem> {
     Ok(bugs)
 }
 
-/// Makes the folder, before anything runs.
-fn new_folder(folder: &Path) -> Result<(), Error> {
-    let problem = |message: &str| Problem::new(&folder.display().to_string(), message);
+/// Creates an output folder, or checks that an existing one is empty. Called before any run starts.
+fn create_output_folder(folder: &Path) -> Result<(), Error> {
+    let problem = |message: &str| Diagnostic::new(&folder.display().to_string(), message);
     match std::fs::read_dir(folder).map(|mut entries| entries.next().is_some()) {
         Ok(true) => Err(problem("this folder is not empty").help("name a new one").into()),
         Ok(false) => Ok(()),
@@ -53,12 +53,12 @@ fn new_folder(folder: &Path) -> Result<(), Error> {
     }
 }
 
-/// Indented JSON with a line break at its end.
-fn json(value: &impl serde::Serialize) -> String {
+/// Formats a value as indented JSON with a trailing newline.
+fn to_json(value: &impl serde::Serialize) -> String {
     serde_json::to_string_pretty(value).expect("reports are plain data") + "\n"
 }
 
-/// The number of parallel runs.
-fn jobs(wanted: Option<usize>) -> usize {
-    wanted.unwrap_or_else(|| std::thread::available_parallelism().map_or(1, usize::from))
+/// Returns the number of parallel runs: the requested one, or the number of CPUs.
+fn job_count(requested: Option<usize>) -> usize {
+    requested.unwrap_or_else(|| std::thread::available_parallelism().map_or(1, usize::from))
 }

@@ -1,23 +1,23 @@
-//! A run for other programs: JSON lines of what was observed, metrics for Prometheus, a trace for
-//! Perfetto, a log for ShiViz; and the page for a browser.
+//! Exports a run: observations as JSON lines, metrics for Prometheus, a trace for Perfetto, a log
+//! for ShiViz, and an HTML page.
 //!
-//! Observations are written while the run continues: JSON lines need no memory, a trace and a log
-//! keep those of their time window.
+//! JSON lines are streamed during the run. Perfetto and ShiViz exports buffer the observations of
+//! their time window in memory.
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use stormglass_engine::observation::Observation;
-use stormglass_format::problem::Problem;
+use stormglass_format::problem::Diagnostic;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::outcome::rows::{RowRecording, SinkRows};
-use stormglass_scenarios::run::placement::Places;
+use stormglass_scenarios::run::placement::ClusterLayout;
 use stormglass_scenarios::run::{Run, Setup};
 use stormglass_sim::time::Instant;
 use stormglass_sim::watch::Stamp;
 
 use crate::cli::{CommandResult, values};
-use crate::command::progress::Clock;
+use crate::command::progress::VirtualTimeDisplay;
 use crate::files::{Output, STDOUT};
 use crate::summary::Report;
 use crate::words::Names;
@@ -28,7 +28,7 @@ pub mod perfetto;
 pub mod prometheus;
 pub mod shiviz;
 
-/// What a run writes besides its summary.
+/// Files that a run writes besides its summary.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct OutputArgs {
     /// Write the run as a page for a browser: a single file that needs no network
@@ -36,7 +36,7 @@ pub struct OutputArgs {
     pub html: Option<PathBuf>,
     /// Write the run for another program: FORMAT is jsonl, perfetto, prometheus or shiviz; the file
     /// `-` is standard output; may be repeated
-    #[arg(long = "export", value_name = "FORMAT=FILE", value_parser = export)]
+    #[arg(long = "export", value_name = "FORMAT=FILE", value_parser = parse_export)]
     pub exports: Vec<Export>,
     /// Write the rows that sinks made visible as JSON lines: sink, time, kind of change and fields;
     /// the file `-` is standard output
@@ -53,16 +53,14 @@ pub struct OutputArgs {
     pub until: Option<Instant>,
 }
 
-/// A file to be written.
+/// One `--export` request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Export {
-    /// Its format.
     pub format: Format,
-    /// Its path; `-` is standard output.
+    /// Output path; `-` is standard output.
     pub path: PathBuf,
 }
 
-/// The format of an export.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
     /// One JSON object per line, for any program.
@@ -82,7 +80,7 @@ const FORMATS: [(&str, Format); 4] = [
     ("shiviz", Format::Shiviz),
 ];
 
-fn export(text: &str) -> Result<Export, String> {
+fn parse_export(text: &str) -> Result<Export, String> {
     let names = FORMATS.map(|(name, _)| name).join(", ");
     let Some((name, path)) = text.split_once('=').filter(|(_, path)| !path.is_empty()) else {
         return Err(format!("write a format and a file, e.g. jsonl=run.jsonl; formats: {names}"));
@@ -92,40 +90,40 @@ fn export(text: &str) -> Result<Export, String> {
     Ok(Export { format, path: PathBuf::from(path) })
 }
 
-/// The exports of a run, not yet in their places.
+/// Export files that are written but not yet renamed into place.
 #[must_use]
 pub struct Outputs(Vec<(Format, Output)>);
 
 impl OutputArgs {
-    /// Runs to the end, and writes the exports.
+    /// Runs the simulation to its end, and writes the exports.
     ///
     /// # Errors
     /// If the options contradict each other.
-    pub fn run(&self, mut setup: Setup) -> Result<(RunOutcome, Outputs), Problem> {
+    pub fn run(&self, mut setup: Setup) -> Result<(RunOutcome, Outputs), Diagnostic> {
         self.check()?;
         setup.recovery_time = true;
-        let of = |formats: &[Format]| self.exports.iter().any(|e| formats.contains(&e.format));
-        let keeps = of(&[Format::Perfetto, Format::Shiviz]);
+        let exports_any = |formats: &[Format]| self.exports.iter().any(|e| formats.contains(&e.format));
+        let needs_buffer = exports_any(&[Format::Perfetto, Format::Shiviz]);
         if self.html.is_some() {
-            setup.record = true;
+            setup.record_control_events = true;
         }
-        if self.html.is_some() || keeps {
-            setup.past = true;
+        if self.html.is_some() || needs_buffer {
+            setup.record_causes = true;
         }
         setup.rows = setup.rows.max(self.row_recording());
-        setup.brief = self.html.is_none() && !of(&[Format::Perfetto]);
-        setup.chronicle |= !setup.brief;
+        setup.brief_history = self.html.is_none() && !exports_any(&[Format::Perfetto]);
+        setup.record_history |= !setup.brief_history;
         let (scenario, topology) = (setup.scenario.clone(), setup.topology.clone());
-        let names = Names { places: Places::new(&scenario), topology: &topology };
+        let names = Names { places: ClusterLayout::new(&scenario), topology: &topology };
         let exports = self.exports.iter();
         let mut outputs: Vec<_> = exports.map(|e| (e.format, Output::new(&e.path))).collect();
-        let (window, clock, mut kept) = (self.window(), Clock::new(), Vec::new());
-        let tells = keeps || of(&[Format::Jsonl]);
-        let outcome = Run::new(setup).finish_telling(tells, |now, told| {
+        let (window, clock, mut buffered) = (self.window(), VirtualTimeDisplay::new(), Vec::new());
+        let needs_observations = needs_buffer || exports_any(&[Format::Jsonl]);
+        let outcome = Run::new(setup).finish_with_listener(needs_observations, |now, observations| {
             clock.set(now);
-            let told = within(told, &window);
-            if keeps {
-                kept.extend_from_slice(told);
+            let told = slice_window(observations, &window);
+            if needs_buffer {
+                buffered.extend_from_slice(told);
             }
             for (_, output) in outputs.iter_mut().filter(|(of, _)| *of == Format::Jsonl) {
                 told.iter()
@@ -139,11 +137,11 @@ impl OutputArgs {
                 (Format::Perfetto, _) => {
                     let (outcome, names) = (&outcome, &names);
                     let window = window.clone();
-                    let story = perfetto::Story { outcome, names, told: &kept, window };
-                    output.write(&perfetto::trace(&story));
+                    let input = perfetto::TraceInput { outcome, names, observations: &buffered, window };
+                    output.write(&perfetto::trace(&input));
                 }
                 (Format::Shiviz, Some(past)) => {
-                    output.write(shiviz::log(past, &kept, &names).as_bytes());
+                    output.write(shiviz::log(past, &buffered, &names).as_bytes());
                 }
                 (Format::Jsonl | Format::Shiviz, _) => {}
             }
@@ -151,68 +149,67 @@ impl OutputArgs {
         Ok((outcome, Outputs(outputs)))
     }
 
-    /// The rows that the report and `--rows` need.
+    /// Returns which rows must be recorded for the report and for `--rows`.
     pub(crate) fn row_recording(&self) -> RowRecording {
         if self.rows.is_some() { RowRecording::All } else { RowRecording::First }
     }
 
-    /// Number of outputs that go to standard output.
-    fn to_stdout(&self) -> usize {
+    fn stdout_output_count(&self) -> usize {
         let paths =
             self.exports.iter().map(|export| &export.path).chain(&self.rows).chain(&self.html);
         paths.filter(|path| *path == Path::new(STDOUT)).count()
     }
 
-    /// Writes the rows of a run, if they were requested. If they or an export take standard output,
-    /// the text of the answer moves to standard error.
-    pub(crate) fn write_rows(&self, all: &[SinkRows], answer: &mut CommandResult) {
-        if self.to_stdout() > 0 {
-            answer.notes.push_str(&std::mem::take(&mut answer.text));
+    /// Writes the rows of a run, if requested. If any output goes to standard output, the report
+    /// text moves to standard error.
+    pub(crate) fn write_rows(&self, sinks: &[SinkRows], result: &mut CommandResult) {
+        if self.stdout_output_count() > 0 {
+            result.notes.push_str(&std::mem::take(&mut result.text));
         }
         let Some(path) = &self.rows else { return };
         let (mut output, window) = (Output::new(path), self.window());
         if self.final_table {
-            for mut sink in all.iter().cloned() {
+            for mut sink in sinks.iter().cloned() {
                 sink.changes.retain(|change| window.contains(&change.at));
                 let lines = sink.table().into_iter().map(|row| row.table_line(&sink.sink));
                 lines.for_each(|line| output.write(line.as_bytes()));
-                answer.notes.push_str(&rows::unmatched(&sink));
+                result.notes.push_str(&rows::unmatched_note(&sink));
             }
         } else {
-            rows::change_lines(all, &window).for_each(|line| output.write(line.as_bytes()));
+            rows::change_lines(sinks, &window).for_each(|line| output.write(line.as_bytes()));
         }
-        answer.unwritten(output.finish_and_tell());
+        result.record_write_error(output.finish_and_report());
     }
 
-    /// Writes the rows and the page of a run, if they were requested.
-    pub fn finish(&self, report: &Report<'_>, outputs: Outputs, answer: &mut CommandResult) {
-        self.write_rows(&report.outcome.rows, answer);
+    /// Writes the rows and the HTML page, if requested, and renames the exports into place.
+    pub fn finish(&self, report: &Report<'_>, outputs: Outputs, result: &mut CommandResult) {
+        self.write_rows(&report.outcome.rows, result);
         if let Some(path) = &self.html {
             let mut output = Output::new(path);
             let window = self.window();
             let mut outcome = report.outcome.clone();
             outcome.story.retain(|(at, _)| window.contains(&at.time));
             output.write(html::page(&Report { outcome: &outcome, ..*report }).as_bytes());
-            answer.unwritten(output.finish_and_tell());
+            result.record_write_error(output.finish_and_report());
         }
         for (_, output) in outputs.0 {
-            answer.unwritten(output.finish_and_tell());
+            result.record_write_error(output.finish_and_report());
         }
     }
 
-    pub(crate) fn check(&self) -> Result<(), Problem> {
-        if self.to_stdout() > 1 {
-            let problem = Problem::new("", "only one output can go to standard output (`-`)");
+    pub(crate) fn check(&self) -> Result<(), Diagnostic> {
+        if self.stdout_output_count() > 1 {
+            let problem = Diagnostic::new("", "only one output can go to standard output (`-`)");
             return Err(problem.help("write the others to files"));
         }
         let window = self.window();
-        let writes = self.html.is_some() || self.rows.is_some() || !self.exports.is_empty();
-        if !writes && window != (Instant::ZERO..Instant::FAR) {
-            let problem = Problem::new("", "--from and --until limit what is written to a file");
+        let has_output = self.html.is_some() || self.rows.is_some() || !self.exports.is_empty();
+        if !has_output && window != (Instant::ZERO..Instant::FAR) {
+            let problem = Diagnostic::new("", "--from and --until limit what is written to a file");
             return Err(problem.help("add --html FILE, --rows FILE or --export FORMAT=FILE"));
         }
         match window.is_empty() {
-            true => Err(Problem::new("", "--from must be earlier than --until")),
+            true => Err(Diagnostic::new("", "--from must be earlier than --until")),
             false => Ok(()),
         }
     }
@@ -222,12 +219,12 @@ impl OutputArgs {
     }
 }
 
-/// The observations in a time window.
-fn within<'a>(
-    told: &'a [(Stamp, Observation)],
+/// Returns the observations in a time window. The input must be sorted by time.
+fn slice_window<'a>(
+    observations: &'a [(Stamp, Observation)],
     window: &Range<Instant>,
 ) -> &'a [(Stamp, Observation)] {
-    let place = |of: Instant| told.partition_point(|(at, _)| at.time < of);
-    let (from, until) = (place(window.start), place(window.end));
-    &told[from..until.max(from)]
+    let index_at = |time: Instant| observations.partition_point(|(at, _)| at.time < time);
+    let (from, until) = (index_at(window.start), index_at(window.end));
+    &observations[from..until.max(from)]
 }

@@ -1,5 +1,5 @@
-//! Observations as programs read them: a name and named facts, the same in every export. Both come
-//! from the engine's own definition of each observation.
+//! Machine-readable form of observations: a name and named fields ("facts"), identical in every
+//! export. Both come from the engine's definition of each observation.
 
 use serde_json::{Map, Value, json};
 use stormglass_engine::observation::Observation;
@@ -11,24 +11,24 @@ use crate::words::Names;
 #[cfg(test)]
 mod tests;
 
-/// All kinds, in reading order.
+/// Returns all observation kinds, in declaration order.
 pub fn kinds() -> impl Iterator<Item = &'static ObservationKind> {
     Observation::KINDS.iter().chain(Observation::INNER.iter().copied().flatten())
 }
 
-/// The name of an observation.
-pub fn name(what: &Observation) -> &'static str {
-    what.kind().name
+/// Returns the name of an observation's kind.
+pub fn name(observation: &Observation) -> &'static str {
+    observation.kind().name
 }
 
-/// The facts of an observation, in order.
-pub fn facts(what: &Observation, names: &Names<'_>) -> Vec<(&'static str, Value)> {
+/// Returns the fields of an observation as JSON values, in order.
+pub fn facts(observation: &Observation, names: &Names<'_>) -> Vec<(&'static str, Value)> {
     let mut facts = Vec::new();
-    what.facts(&mut |name, fact| facts.push((name, value(fact, names))));
+    observation.facts(&mut |name, fact| facts.push((name, fact_to_json(fact, names))));
     facts
 }
 
-fn value(fact: Fact, names: &Names<'_>) -> Value {
+fn fact_to_json(fact: Fact, names: &Names<'_>) -> Value {
     match fact {
         Fact::Missing => Value::Null,
         Fact::Word(word, _) => word.into(),
@@ -38,13 +38,13 @@ fn value(fact: Fact, names: &Names<'_>) -> Value {
         Fact::Flag(flag) => flag.into(),
         Fact::Duration(span) => span.as_nanos().into(),
         Fact::Operation(of) => format!("{}#{}", names.node(of.client), of.number).into(),
-        other => names.usual(&other).into(),
+        other => names.format_default(&other).into(),
     }
 }
 
-/// The schema of a form of facts.
-fn form(of: &FactKind) -> Value {
-    let (kind, says) = match of.form {
+/// Returns the JSON schema of a field's type.
+fn fact_schema(fact: &FactKind) -> Value {
+    let (kind, description) = match fact.form {
         "task" => ("string", "task: component and index, `count[3]`; records come from `broker`"),
         "component" => ("string", "component of the topology"),
         "process" => ("string", "process, `worker-2`"),
@@ -66,45 +66,45 @@ fn form(of: &FactKind) -> Value {
         "replica" => ("string", "coordinator"),
         "operation" => ("string", "operation: client and number, `client-1#7`"),
         "call" => ("string", "`read`, `set N` or `add N`"),
-        _ if !of.words.is_empty() => return json!({ "enum": of.words }),
+        _ if !fact.words.is_empty() => return json!({ "enum": fact.words }),
         _ => ("integer", "number"),
     };
-    json!({ "type": kind, "description": says })
+    json!({ "type": kind, "description": description })
 }
 
-/// An observation in one JSON object: when (`t`, in ns), where (`node`, and which `life` of it), in
-/// which kernel `event`, `what`, and its facts.
-pub fn object(at: &Stamp, what: &Observation, names: &Names<'_>) -> Map<String, Value> {
+/// Converts an observation to a JSON object with the time (`t`, in ns), the process (`node`), its
+/// incarnation (`life`), the simulator `event`, the kind (`what`), and the observation's fields.
+pub fn to_object(stamp: &Stamp, observation: &Observation, names: &Names<'_>) -> Map<String, Value> {
     let mut object = Map::new();
-    object.insert("t".to_string(), at.time.nanos().into());
-    object.insert("node".to_string(), names.node(at.node).into());
-    object.insert("life".to_string(), at.incarnation.into());
-    object.insert("event".to_string(), at.event.into());
-    object.insert("what".to_string(), name(what).into());
-    for (name, value) in facts(what, names) {
+    object.insert("t".to_string(), stamp.time.nanos().into());
+    object.insert("node".to_string(), names.node(stamp.node).into());
+    object.insert("life".to_string(), stamp.incarnation.into());
+    object.insert("event".to_string(), stamp.event.into());
+    object.insert("what".to_string(), name(observation).into());
+    for (name, value) in facts(observation, names) {
         object.insert(name.to_string(), value);
     }
     object
 }
 
-/// The JSON schema of such an object.
+/// Returns the JSON schema of the objects that [`to_object`] produces.
 pub fn schema() -> Value {
-    let mut forms = Map::new();
+    let mut definitions = Map::new();
     let mut alternatives = Vec::new();
     for kind in kinds() {
         let mut properties = Map::new();
-        for (name, kind, says) in HEAD {
-            properties.insert(name.to_string(), json!({ "type": kind, "description": says }));
+        for (name, kind, description) in COMMON_FIELDS {
+            properties.insert(name.to_string(), json!({ "type": kind, "description": description }));
         }
         properties.insert("what".to_string(), json!({ "const": kind.name }));
         for fact in kind.facts {
-            forms.entry(fact.form).or_insert_with(|| form(fact));
-            let form = json!({ "$ref": format!("#/$defs/{}", fact.form) });
-            let form = match fact.optional {
-                true => json!({ "anyOf": [form, { "type": "null" }] }),
-                false => form,
+            definitions.entry(fact.form).or_insert_with(|| fact_schema(fact));
+            let reference = json!({ "$ref": format!("#/$defs/{}", fact.form) });
+            let property = match fact.optional {
+                true => json!({ "anyOf": [reference, { "type": "null" }] }),
+                false => reference,
             };
-            properties.insert(fact.name.to_string(), form);
+            properties.insert(fact.name.to_string(), property);
         }
         let required: Vec<&String> = properties.keys().collect();
         alternatives.push(json!({
@@ -122,12 +122,12 @@ pub fn schema() -> Value {
         "description": "One line of what --export jsonl=FILE writes. Lines come in the order in \
                         which things happened.",
         "oneOf": alternatives,
-        "$defs": forms,
+        "$defs": definitions,
     })
 }
 
-/// What every observation has.
-const HEAD: [(&str, &str, &str); 4] = [
+/// Name, JSON type and description of the fields that every observation has.
+const COMMON_FIELDS: [(&str, &str, &str); 4] = [
     ("t", "integer", "true time since the start, in ns"),
     ("node", "string", "the process that observed it"),
     ("life", "integer", "number of the process's starts, from 1"),

@@ -1,5 +1,5 @@
-//! Why a run is broken: the invariant, what was found, the few events that matter, the faults and
-//! every option. The command that replays it comes last, at the end of the page.
+//! Report section on a broken run: the invariant, the finding, the relevant events, the faults and
+//! the options.
 
 use stormglass_scenarios::checkers::finding::{Finding, Violation};
 use stormglass_scenarios::failure::shrink::{PlanSize, Shrinkage};
@@ -9,21 +9,21 @@ use crate::rows;
 use crate::summary::Report;
 use crate::words::{self, count, plural};
 
-/// Maximum number of events that are shown, the last ones.
-const EVENTS: usize = 12;
+/// Maximum number of events shown; earlier ones are omitted.
+const MAX_EVENTS: usize = 12;
 
-/// The paragraph.
+/// Renders the section; empty if the run has no violation.
 pub fn page(report: &Report<'_>) -> String {
     let [first, rest @ ..] = report.outcome.violations() else { return String::new() };
     let terminal = report.terminal;
-    let (law, names) = (first.invariant(), report.names());
-    let verdict = if report.misses() { "Missed" } else { "Broken" };
-    let mut out = terminal.text(Style::Red, &format!("{verdict}: {}", law.name())) + "\n";
-    out.push_str(&terminal.paragraph(law.statement()));
+    let (invariant, names) = (first.invariant(), report.names());
+    let verdict = if report.misses_thresholds() { "Missed" } else { "Broken" };
+    let mut out = terminal.styled(Style::Red, &format!("{verdict}: {}", invariant.name())) + "\n";
+    out.push_str(&terminal.paragraph(invariant.statement()));
     out.push('\n');
     let sentence = format!("At {}: {}", words::instant(first.at), names.finding(&first.finding));
     out.push_str(&terminal.paragraph(&sentence));
-    out.push_str(&events(report, first));
+    out.push_str(&witness_events(report, first));
     out.push_str(&wrong_rows(&first.finding));
     out.push('\n');
     for (number, other) in rest.iter().enumerate() {
@@ -36,21 +36,21 @@ pub fn page(report: &Report<'_>) -> String {
     out
 }
 
-/// The rows in which a table differs from the expected one.
+/// Lists the rows in which a table differs from the expected table.
 fn wrong_rows(finding: &Finding) -> String {
     match finding {
         Finding::RowsDiffer { difference, .. } => {
-            format!("\n{}", rows::difference_in_lines(difference))
+            format!("\n{}", rows::list_difference(difference))
         }
         Finding::Submitted { finding, .. } => wrong_rows(finding),
         _ => String::new(),
     }
 }
 
-/// The events that matter, aligned.
-fn events(report: &Report<'_>, violation: &Violation) -> String {
+/// Renders the events that prove a violation, in aligned columns.
+fn witness_events(report: &Report<'_>, violation: &Violation) -> String {
     let names = report.names();
-    let skipped = violation.events.len().saturating_sub(EVENTS);
+    let skipped = violation.events.len().saturating_sub(MAX_EVENTS);
     let shown = &violation.events[skipped..];
     let mut out = String::new();
     if !shown.is_empty() {
@@ -61,28 +61,28 @@ fn events(report: &Report<'_>, violation: &Violation) -> String {
     }
     let width = |texts: &dyn Fn(usize) -> String| (0..shown.len()).map(|n| texts(n).len()).max();
     let at = |n: usize| words::instant(shown[n].at);
-    let who = |n: usize| names.node(shown[n].node);
-    let (at_width, who_width) = (width(&at).unwrap_or(0), width(&who).unwrap_or(0));
+    let process = |n: usize| names.node(shown[n].node);
+    let (at_width, process_width) = (width(&at).unwrap_or(0), width(&process).unwrap_or(0));
     for (number, event) in shown.iter().enumerate() {
-        let what = names.observation_by(event.node, &event.what);
-        let (at, who) = (at(number), who(number));
+        let description = names.observation_by(event.node, &event.observation);
+        let (at, who) = (at(number), process(number));
         let label = format!("{at:>at_width$}  {who}");
-        out.push_str(&labelled(&label, &what, 4, at_width + who_width + 4, report.terminal));
+        out.push_str(&labelled(&label, &description, 4, at_width + process_width + 4, report.terminal));
     }
     out
 }
 
-/// The options of the run.
+/// Renders the options of the run: faults, scenario, settings, planted bugs and rare events.
 fn options(report: &Report<'_>) -> String {
     let outcome = report.outcome;
     let line = |label: &str, text: &str| labelled(label, text, 2, 12, report.terminal);
-    let (effective, all) = (outcome.effective_faults(), outcome.faults.len());
-    let mut out = line("faults", &format!("{effective} of {all} took effect"));
+    let (effective, total) = (outcome.effective_faults(), outcome.faults.len());
+    let mut out = line("faults", &format!("{effective} of {total} took effect"));
     if let Some(shrinkage) = &report.shrunk {
-        out.push_str(&line("shrunk", &shrunk(shrinkage)));
+        out.push_str(&line("shrunk", &describe_shrinkage(shrinkage)));
     }
     out.push_str(&line("scenario", &outcome.scenario));
-    let settings = report.scenario.origin.written().map_or(&[][..], |(_, settings)| settings);
+    let settings = report.scenario.origin.text_and_settings().map_or(&[][..], |(_, settings)| settings);
     if !settings.is_empty() {
         out.push_str(&line("settings", &settings.join(", ")));
     }
@@ -98,11 +98,11 @@ fn options(report: &Report<'_>) -> String {
     out
 }
 
-/// How far a case was shrunk: `21 faults to 2, 60,000 records to 4,000, in 143 runs`.
-pub fn shrunk(shrinkage: &Shrinkage) -> String {
+/// Describes how far a case was shrunk: `21 faults to 2, 60,000 records to 4,000, in 143 runs`.
+pub fn describe_shrinkage(shrinkage: &Shrinkage) -> String {
     let Shrinkage { runs, before, after, ended_early } = shrinkage;
-    type Part = (&'static str, fn(&PlanSize) -> u64);
-    let sizes: [Part; 7] = [
+    type Dimension = (&'static str, fn(&PlanSize) -> u64);
+    let sizes: [Dimension; 7] = [
         ("fault", |size| size.faults),
         ("record", |size| size.records),
         ("machine", |size| size.machines),
@@ -119,6 +119,6 @@ pub fn shrunk(shrinkage: &Shrinkage) -> String {
     if parts.is_empty() {
         parts.push("nothing could be removed".to_string());
     }
-    let early = if *ended_early { " (limit reached)" } else { "" };
-    format!("{}, in {}{early}", parts.join(", "), plural(*runs, "run"))
+    let limit_note = if *ended_early { " (limit reached)" } else { "" };
+    format!("{}, in {}{limit_note}", parts.join(", "), plural(*runs, "run"))
 }

@@ -1,18 +1,19 @@
-//! Figures: each answers a question of operators. Its title is the answer, found from the data.
+//! Figures. Each answers an operational question, and its title states the answer, derived from the
+//! data.
 //!
-//! A figure is data: `reports/figures/*.toml` has its scenario, its grid of settings and its kind
-//! of plot. A [`Plot`] is made from the rows of a sweep alone.
+//! A figure is defined in `reports/figures/*.toml` by a scenario, a grid of settings and a kind of
+//! plot. The [`Plot`] is computed only from the rows of a sweep.
 //!
 //! In reading order: the types here; `lines` (medians against a number, one line per series);
-//! `shape` (how a line runs); `phases` (recovery time in its five phases); `work` (useful work,
-//! compared with the formulas); `titles` (titles of the figures with lines); `table` (rows and
+//! `shape` (classifies the shape of a line); `phases` (recovery time in its five phases); `work`
+//! (useful work, compared with the formulas); `titles` (titles of line figures); `table` (rows and
 //! points as CSV); `page` (HTML).
 
 use serde::{Deserialize, Serialize};
-use stormglass_format::problem::{Problem, suggest};
+use stormglass_format::problem::{Diagnostic, suggest};
 use stormglass_format::scenario::{CalibrationFacts, Scenario};
 use stormglass_format::units::Text;
-use stormglass_scenarios::studies::sweep::Swept;
+use stormglass_scenarios::studies::sweep::SweepResults;
 use stormglass_scenarios::studies::sweep::facts::Measure;
 use stormglass_scenarios::studies::sweep::grid::{Grid, GridAxis, GridPoint, Unit};
 
@@ -29,8 +30,8 @@ mod tests;
 pub mod titles;
 pub mod work;
 
-/// Whether the costs of a cluster are those of a real one: for the small print.
-pub fn calibration(scenario: &Scenario) -> String {
+/// Returns a footnote on whether the cluster's costs are calibrated against a real cluster.
+pub fn calibration_note(scenario: &Scenario) -> String {
     match &scenario.calibration {
         Some(CalibrationFacts { measured, failures, error }) => format!(
             "Costs of workers fitted to {measured}: recovery times of {} differ by {} on average.",
@@ -45,48 +46,48 @@ pub fn calibration(scenario: &Scenario) -> String {
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Preset {
-    /// Its name on the command line.
+    /// Name on the command line.
     pub name: String,
-    /// The question that it answers.
+    /// Question that the figure answers.
     pub asks: String,
-    /// The scenario that runs.
+    /// Name of the scenario to run.
     pub scenario: String,
-    /// Settings of all cells.
+    /// Settings that all cells share.
     #[serde(default)]
     pub set: Vec<String>,
     /// Default number of seeds per cell.
     pub seeds: u64,
-    /// Axes of its grid.
-    pub vary: Vec<Vary>,
-    /// Its kind of plot.
+    /// Axes of the grid.
+    pub vary: Vec<PresetAxis>,
+    /// Kind of plot.
     pub draw: Drawing,
 }
 
 /// An axis of a shipped figure.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub struct Vary {
-    /// Its name in the figure.
+pub struct PresetAxis {
+    /// Name shown in the figure.
     pub name: String,
     /// `KEYS=VALUES`, as on the command line; may be empty.
     #[serde(default)]
     pub values: String,
-    /// The unit of its numbers, where points state them.
+    /// Unit of the numbers that `points` specify.
     pub unit: Option<Unit>,
-    /// More points, after these values.
+    /// Additional points, placed after `values`.
     #[serde(default)]
     pub points: Vec<MultiPoint>,
 }
 
-/// A point with several settings.
+/// An axis point that changes several settings.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MultiPoint {
-    /// Its name in the figure.
+    /// Name shown in the figure.
     pub label: String,
-    /// Its place on the axis.
+    /// Position on the axis.
     pub number: Option<f64>,
-    /// Its settings.
+    /// Settings, as `KEY=VALUE`.
     #[serde(default)]
     pub set: Vec<String>,
 }
@@ -97,31 +98,30 @@ pub struct MultiPoint {
 pub enum Drawing {
     /// Useful work against the checkpoint interval, compared with the formulas.
     Work,
-    /// Recovery time in its phases.
+    /// Recovery time, split into its phases.
     Phases,
-    /// Medians against the numbers of the first axis, a line for each point of the second, a panel
-    /// for each measure and each point of the third.
+    /// Medians against the first axis, with one line per point of the second axis, and one panel
+    /// per measure and point of the third axis.
     Lines {
-        /// Measures, a panel each.
+        /// Measures to plot, each in its own panel.
         measures: Vec<Measure>,
-        /// Subject of its title.
+        /// Subject of the title.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         says: Option<titles::TitleSubject>,
     },
 }
 
-/// Data of a figure.
 #[derive(Clone, Copy, Debug)]
-pub struct Seen<'a> {
-    /// The rows.
-    pub swept: &'a Swept,
-    /// The scenario of the first cell.
+pub struct FigureInput<'a> {
+    /// Results of the sweep.
+    pub swept: &'a SweepResults,
+    /// Scenario of the first cell.
     pub scenario: &'a Scenario,
-    /// Lines below the plot.
+    /// Footnotes below the plot.
     pub notes: &'a [String],
 }
 
-const SHIPPED: &[&str] = &[
+const PRESET_FILES: &[&str] = &[
     include_str!("../figures/work-by-interval.toml"),
     include_str!("../figures/recovery-by-interval.toml"),
     include_str!("../figures/recovery-by-state-size.toml"),
@@ -134,55 +134,55 @@ const SHIPPED: &[&str] = &[
     include_str!("../figures/remote-or-local-state.toml"),
 ];
 
-/// The shipped figures.
+/// Returns the shipped figures.
 pub fn presets() -> Vec<Preset> {
     let read = |text: &&str| toml::from_str(text).expect("a test reads all that are shipped");
-    SHIPPED.iter().map(read).collect()
+    PRESET_FILES.iter().map(read).collect()
 }
 
-/// A shipped figure by its name.
+/// Finds a shipped figure by name.
 ///
 /// # Errors
-/// If there is none.
-pub fn find(name: &str) -> Result<Preset, Problem> {
+/// If no figure has this name.
+pub fn find(name: &str) -> Result<Preset, Diagnostic> {
     let all = presets();
     all.iter().find(|preset| preset.name == name).cloned().ok_or_else(|| {
         let names = all.iter().map(|preset| preset.name.as_str());
-        Problem::new("", format!("unknown figure `{name}`")).help(suggest(name, names, "figures"))
+        Diagnostic::new("", format!("unknown figure `{name}`")).help(suggest(name, names, "figures"))
     })
 }
 
 impl Preset {
-    /// Its grid of settings, with other values: `KEYS=VALUES`, as on the command line. They replace
-    /// those of the axis that varies one of these keys, or else the first axis.
+    /// Builds the figure's grid. Each override is `KEYS=VALUES`, as on the command line. It
+    /// replaces the values of the axis that varies one of these keys, or else the first axis.
     ///
     /// # Errors
     /// If the values of an axis are not valid.
-    pub fn grid(&self, others: &[String]) -> Result<Grid, Problem> {
-        let mut axes = self.vary.iter().map(Vary::axis).collect::<Result<Vec<_>, _>>()?;
-        for text in others {
-            let other = GridAxis::parse(text)?;
+    pub fn grid(&self, overrides: &[String]) -> Result<Grid, Diagnostic> {
+        let mut axes = self.vary.iter().map(PresetAxis::axis).collect::<Result<Vec<_>, _>>()?;
+        for text in overrides {
+            let parsed = GridAxis::parse(text)?;
             let (keys, values) = text.split_once('=').unwrap_or_default();
-            let varies = |vary: &&Vary| {
-                let all = vary.values.split_once('=').unwrap_or_default().0;
-                all.split('+').any(|key| keys.split('+').any(|other| other.trim() == key))
+            let varies = |vary: &&PresetAxis| {
+                let axis_keys = vary.values.split_once('=').unwrap_or_default().0;
+                axis_keys.split('+').any(|key| keys.split('+').any(|other| other.trim() == key))
             };
-            let Some(at) = self.vary.iter().position(|vary| varies(&vary)) else {
-                axes[0] = other;
+            let Some(index) = self.vary.iter().position(|vary| varies(&vary)) else {
+                axes[0] = parsed;
                 continue;
             };
-            // Keys that move together still do, and points of other kinds stay.
-            let (keys, _) = self.vary[at].values.split_once('=').unwrap_or_default();
-            let vary = Vary { values: format!("{keys}={values}"), ..self.vary[at].clone() };
-            axes[at] = vary.axis()?;
+            // Keep the axis's joined keys and its additional points.
+            let (keys, _) = self.vary[index].values.split_once('=').unwrap_or_default();
+            let vary = PresetAxis { values: format!("{keys}={values}"), ..self.vary[index].clone() };
+            axes[index] = vary.axis()?;
         }
         Ok(Grid { axes })
     }
 }
 
-/// An axis with words for its name: `checkpoint interval` for the key `checkpoint.interval`, and
-/// those of the first key if several get the same value.
-fn in_words(axis: &GridAxis) -> GridAxis {
+/// Returns the axis with a readable name, e.g. `checkpoint interval` for `checkpoint.interval`. An
+/// axis with joined keys is named after the first key.
+fn with_readable_name(axis: &GridAxis) -> GridAxis {
     let key = axis.name.split('+').next().unwrap_or_default();
     let name = match key.contains('.') {
         true => key.trim_start_matches("cluster.").replace(['.', '-'], " "),
@@ -191,8 +191,8 @@ fn in_words(axis: &GridAxis) -> GridAxis {
     GridAxis { name, ..axis.clone() }
 }
 
-impl Vary {
-    fn axis(&self) -> Result<GridAxis, Problem> {
+impl PresetAxis {
+    fn axis(&self) -> Result<GridAxis, Diagnostic> {
         let mut axis = match self.values.as_str() {
             "" => GridAxis { name: String::new(), unit: Unit::Number, points: Vec::new() },
             values => GridAxis::parse(values)?,
@@ -209,32 +209,31 @@ impl Vary {
 }
 
 impl Drawing {
-    /// Checks that a grid can be drawn like this.
+    /// Checks that a grid can be plotted.
     ///
     /// # Errors
-    /// If the first axis has no numbers.
-    pub fn check(&self, grid: &Grid) -> Result<(), Problem> {
+    /// If the first axis is missing or not numeric.
+    pub fn check(&self, grid: &Grid) -> Result<(), Diagnostic> {
         match grid.axes.first() {
             Some(axis) if axis.is_numeric() => Ok(()),
             Some(axis) => {
                 let message = format!("`{}` has no numbers, so it cannot be the axis", axis.name);
                 let help = "vary a number first, e.g. checkpoint.interval=500ms..60s:log12; the \
                             second --vary makes lines";
-                Err(Problem::new("--vary", message).help(help))
+                Err(Diagnostic::new("--vary", message).help(help))
             }
             None => {
                 let help = "add one, e.g. --vary checkpoint.interval=500ms..60s:log12";
-                Err(Problem::new("", "a sweep needs a --vary").help(help))
+                Err(Diagnostic::new("", "a sweep needs a --vary").help(help))
             }
         }
     }
 
-    /// The plot.
-    pub fn plot(&self, seen: &Seen<'_>) -> Plot {
+    pub fn plot(&self, input: &FigureInput<'_>) -> Plot {
         match self {
-            Drawing::Work => work::plot(seen),
-            Drawing::Phases => phases::plot(seen),
-            Drawing::Lines { measures, says } => lines::plot(seen, measures, *says),
+            Drawing::Work => work::plot(input),
+            Drawing::Phases => phases::plot(input),
+            Drawing::Lines { measures, says } => lines::plot(input, measures, *says),
         }
     }
 }

@@ -1,11 +1,11 @@
-//! Scenarios, plans and cases on the file system.
+//! Reads and writes scenarios, plans and cases.
 
 use std::borrow::Cow;
 use std::io::ErrorKind;
 use std::path::{Component, Path, PathBuf};
 
 use stormglass_format::catalog;
-use stormglass_format::problem::Problem;
+use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::failure::case::Case;
 use stormglass_scenarios::outcome::RunOutcome;
@@ -17,74 +17,75 @@ mod output;
 pub(crate) use output::{Output, STDOUT, write};
 
 /// Default folder of case files.
-pub const RUNS: &str = "stormglass-runs";
+pub const RUNS_DIR: &str = "stormglass-runs";
 
-/// Where the input files of a scenario are looked up.
+/// Location of a scenario's input files.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Files {
-    /// In the catalog, which is compiled in.
+    /// The compiled-in catalog.
     Shipped,
-    /// In a folder, then in the catalog.
-    Beside(PathBuf),
-    /// Below a folder, and nowhere else: what a case reads, which somebody may have sent.
-    Below(PathBuf),
+    /// A folder, with the catalog as fallback.
+    Folder(PathBuf),
+    /// As `Folder`, but paths must not escape the folder. Used for case files, which may be
+    /// untrusted.
+    Confined(PathBuf),
 }
 
 impl Files {
-    /// The files of a case: those below the folder of its scenario.
+    /// Returns the location of a case's input files, confined to its scenario's folder.
     pub fn of_case(case: &Case) -> Files {
-        match Files::of(&case.source, &case.scenario) {
-            Files::Beside(folder) => Files::Below(folder),
+        match Files::of_scenario(&case.source, &case.scenario) {
+            Files::Folder(folder) => Files::Confined(folder),
             files => files,
         }
     }
 
-    /// The files of a scenario, by what it was read from and its text.
-    pub fn of(source: &str, text: &str) -> Files {
+    /// Returns the location of a scenario's input files, given its source path and its text.
+    pub fn of_scenario(source: &str, text: &str) -> Files {
         let shipped = source.strip_suffix(".toml").and_then(catalog::find);
         match shipped == Some(text) {
             true => Files::Shipped,
-            false => Files::beside(source),
+            false => Files::next_to(source),
         }
     }
 
-    fn beside(scenario: &str) -> Files {
-        Files::Beside(Path::new(scenario).parent().unwrap_or(Path::new("")).to_path_buf())
+    fn next_to(scenario: &str) -> Files {
+        Files::Folder(Path::new(scenario).parent().unwrap_or(Path::new("")).to_path_buf())
     }
 
-    /// The text of a file.
+    /// Reads an input file.
     ///
     /// # Errors
-    /// Why it cannot be read.
+    /// Returns the reason if the file cannot be read.
     pub fn load(&self, name: &str) -> Result<Cow<'static, str>, String> {
         let path = match self {
             Files::Shipped => return catalog::file(name),
-            Files::Beside(folder) => folder.join(name),
-            Files::Below(folder) => below(folder, name)?,
+            Files::Folder(folder) => folder.join(name),
+            Files::Confined(folder) => confined_path(folder, name)?,
         };
         match std::fs::read_to_string(&path) {
             Ok(text) => Ok(Cow::Owned(text)),
             Err(error) => match (error.kind(), catalog::file(name)) {
                 (ErrorKind::NotFound, Ok(text)) => Ok(text),
-                _ => Err(format!("cannot read `{}`: {}", path.display(), reason(&error))),
+                _ => Err(format!("cannot read `{}`: {}", path.display(), describe_io_error(&error))),
             },
         }
     }
 }
 
-/// The path of an ordinary file below a folder. What a case names may be anything: a pipe that
-/// never ends, or a link to what is nobody's business.
-fn below(folder: &Path, name: &str) -> Result<PathBuf, String> {
+/// Resolves `name` to a regular file inside `folder`. A case is untrusted: it could name an endless
+/// pipe, or a symlink to a private file.
+fn confined_path(folder: &Path, name: &str) -> Result<PathBuf, String> {
     let path = folder.join(name);
-    let here = if folder.as_os_str().is_empty() { Path::new(".") } else { folder };
-    let (Ok(root), Ok(real)) = (here.canonicalize(), path.canonicalize()) else { return Ok(path) };
-    let outside = Path::new(name).is_absolute() || !real.starts_with(&root);
-    // A folder elsewhere counts if there is a scenario in it.
-    let elsewhere = folder.is_absolute() || folder.components().any(|c| c == Component::ParentDir);
-    let scenario = |entry: std::fs::DirEntry| entry.path().extension().is_some_and(|e| e == "toml");
-    let stranger =
-        elsewhere && !root.read_dir().is_ok_and(|mut all| all.any(|e| e.is_ok_and(scenario)));
-    if outside || stranger {
+    let base = if folder.as_os_str().is_empty() { Path::new(".") } else { folder };
+    let (Ok(root), Ok(real)) = (base.canonicalize(), path.canonicalize()) else { return Ok(path) };
+    let escapes = Path::new(name).is_absolute() || !real.starts_with(&root);
+    // A folder outside the working directory is accepted only if it contains a scenario.
+    let is_external = folder.is_absolute() || folder.components().any(|c| c == Component::ParentDir);
+    let is_scenario = |entry: std::fs::DirEntry| entry.path().extension().is_some_and(|e| e == "toml");
+    let is_untrusted =
+        is_external && !root.read_dir().is_ok_and(|mut all| all.any(|e| e.is_ok_and(is_scenario)));
+    if escapes || is_untrusted {
         let path = path.display();
         return Err(format!(
             "`{path}` is not below the folder of the case's scenario: a case reads nothing else; \
@@ -97,14 +98,14 @@ fn below(folder: &Path, name: &str) -> Result<PathBuf, String> {
     }
 }
 
-/// Loads a shipped scenario by name, or a `.toml` file by path, and applies settings. One that is
-/// the path of a `.toml` file stands for the lines of that file.
+/// Loads a shipped scenario by name, or a `.toml` file by path, and applies settings. A setting
+/// that is the path of a `.toml` file is replaced by the lines of that file.
 ///
 /// # Errors
-/// If it does not exist, or the scenario or a setting is wrong.
-pub fn scenario(name: &str, settings: &[String]) -> Result<(Scenario, Files), Problem> {
+/// If the scenario does not exist, or it or a setting is invalid.
+pub fn load_scenario(name: &str, settings: &[String]) -> Result<(Scenario, Files), Diagnostic> {
     let settings = settings.iter().map(|setting| match setting.ends_with(".toml") {
-        true if !setting.contains('=') => lines(Path::new(setting)),
+        true if !setting.contains('=') => read_settings(Path::new(setting)),
         _ => Ok(vec![setting.clone()]),
     });
     let settings = settings.collect::<Result<Vec<_>, _>>()?.concat();
@@ -112,11 +113,11 @@ pub fn scenario(name: &str, settings: &[String]) -> Result<(Scenario, Files), Pr
         return Ok((catalog::load(name, &settings)?, Files::Shipped));
     }
     let scenario = Scenario::parse_with(&read(Path::new(name))?, name, &settings)?;
-    Ok((scenario, Files::beside(name)))
+    Ok((scenario, Files::next_to(name)))
 }
 
-/// The settings of a file, one a line.
-fn lines(path: &Path) -> Result<Vec<String>, Problem> {
+/// Reads a file with one setting per line.
+fn read_settings(path: &Path) -> Result<Vec<String>, Diagnostic> {
     let text = read(path)?;
     let lines = text.lines().map(str::trim);
     let settings: Vec<&str> = lines.filter(|l| !l.is_empty() && !l.starts_with('#')).collect();
@@ -124,7 +125,7 @@ fn lines(path: &Path) -> Result<Vec<String>, Problem> {
         Some(line) => {
             let message = format!("`{line}` is no setting");
             let help = "write a setting per line: cluster.deploy-time = \"1s\"";
-            Err(Problem::new(&path.display().to_string(), message).help(help))
+            Err(Diagnostic::new(&path.display().to_string(), message).help(help))
         }
         None => Ok(settings.into_iter().map(String::from).collect()),
     }
@@ -134,34 +135,34 @@ fn lines(path: &Path) -> Result<Vec<String>, Problem> {
 ///
 /// # Errors
 /// If it cannot be read.
-pub fn read(path: &Path) -> Result<String, Problem> {
+pub fn read(path: &Path) -> Result<String, Diagnostic> {
     std::fs::read_to_string(path).map_err(|error| {
-        Problem::new(&path.display().to_string(), format!("cannot be read: {}", reason(&error)))
+        Diagnostic::new(&path.display().to_string(), format!("cannot be read: {}", describe_io_error(&error)))
     })
 }
 
 /// Reads a case file.
 ///
 /// # Errors
-/// If it cannot be read, is something else, or is of a version that this program does not read.
-pub(crate) fn case(path: &Path) -> Result<Case, Problem> {
+/// If the file cannot be read, is not a case, or has an unsupported version.
+pub(crate) fn read_case(path: &Path) -> Result<Case, Diagnostic> {
     let (text, source) = (read(path)?, path.display().to_string());
     if text.trim_start().starts_with('{') {
         return Case::from_json(&text, &source);
     }
     Err(match path.extension().is_some_and(|ending| ending == "toml") {
-        true => Problem::new(&source, "this is a scenario, not a case")
+        true => Diagnostic::new(&source, "this is a scenario, not a case")
             .help(format!("use `run {source}`")),
-        false => Problem::new(&source, "this is not a case file")
+        false => Diagnostic::new(&source, "this is not a case file")
             .help("a failing run writes its case to stormglass-runs/*.case.json"),
     })
 }
 
-/// Writes the case of a run of this program.
+/// Writes a case, stamped with this program's version.
 ///
 /// # Errors
 /// If it cannot be written.
-pub fn write_case(case: &Case, path: &Path) -> Result<(), Problem> {
+pub fn write_case(case: &Case, path: &Path) -> Result<(), Diagnostic> {
     write_as_is(&Case { program: version::program(), ..case.clone() }, path)
 }
 
@@ -169,7 +170,7 @@ pub fn write_case(case: &Case, path: &Path) -> Result<(), Problem> {
 ///
 /// # Errors
 /// If it cannot be written.
-pub(crate) fn write_as_is(case: &Case, path: &Path) -> Result<(), Problem> {
+pub(crate) fn write_as_is(case: &Case, path: &Path) -> Result<(), Diagnostic> {
     let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
     folder
         .map_or(Ok(()), std::fs::create_dir_all)
@@ -177,42 +178,42 @@ pub(crate) fn write_as_is(case: &Case, path: &Path) -> Result<(), Problem> {
         .and_then(|()| write(path, case.to_json().as_bytes()))
 }
 
-/// Default path of a run's case: `stormglass-runs/SCENARIO-SEED.case.json`, with the names of
-/// planted bugs after the seed.
+/// Returns the default path of a run's case: `stormglass-runs/SCENARIO-SEED.case.json`, with the
+/// names of planted bugs after the seed.
 pub fn case_path(outcome: &RunOutcome) -> PathBuf {
-    let safe = |c: char| if c.is_ascii_alphanumeric() || "-_.".contains(c) { c } else { '-' };
-    let name: String = outcome.scenario.chars().map(safe).collect();
+    let sanitize = |c: char| if c.is_ascii_alphanumeric() || "-_.".contains(c) { c } else { '-' };
+    let name: String = outcome.scenario.chars().map(sanitize).collect();
     let bugs: String = outcome.bugs.iter().map(|bug| format!("-{bug}")).collect();
-    Path::new(RUNS).join(format!("{name}-{}{bugs}.case.json", outcome.seed))
+    Path::new(RUNS_DIR).join(format!("{name}-{}{bugs}.case.json", outcome.seed))
 }
 
-/// Default path of a shrunk case: beside the original.
-pub fn small(case: &Path) -> PathBuf {
+/// Returns the default path of a shrunk case, next to the original.
+pub fn shrunk_case_path(case: &Path) -> PathBuf {
     let name = case.file_name().map(|name| name.to_string_lossy().into_owned());
     let name = name.unwrap_or_default();
     let stem = name.strip_suffix(".case.json").or(name.strip_suffix(".json")).unwrap_or(&name);
     case.with_file_name(format!("{stem}.min.case.json"))
 }
 
-/// Adds the file to a problem that names none.
-pub(crate) fn of(problem: Problem, source: &str) -> Problem {
+/// Sets the source file of an error that has none.
+pub(crate) fn with_source(problem: Diagnostic, source: &str) -> Diagnostic {
     match problem.source.is_empty() {
-        true => Problem { source: source.to_string(), ..problem },
+        true => Diagnostic { source: source.to_string(), ..problem },
         false => problem,
     }
 }
 
-/// Why a file cannot be written.
-pub(crate) fn unwritable(path: &Path, error: &std::io::Error) -> Problem {
+/// Builds the error for a file that cannot be written.
+pub(crate) fn unwritable(path: &Path, error: &std::io::Error) -> Diagnostic {
     let reason = match error.kind() {
         ErrorKind::NotFound => "its folder does not exist".to_string(),
-        _ => reason(error),
+        _ => describe_io_error(error),
     };
-    Problem::new(&path.display().to_string(), format!("cannot be written: {reason}"))
+    Diagnostic::new(&path.display().to_string(), format!("cannot be written: {reason}"))
 }
 
-/// An error of the operating system in words, without its number.
-pub(crate) fn reason(error: &std::io::Error) -> String {
+/// Describes an I/O error in plain words, without the OS error number.
+pub(crate) fn describe_io_error(error: &std::io::Error) -> String {
     let reason = match error.kind() {
         ErrorKind::NotFound => "there is no such file",
         ErrorKind::IsADirectory => "it is a folder",

@@ -1,9 +1,9 @@
-//! A run as a page for a browser: one file, no server, no network.
+//! Renders a run as one self-contained HTML file that needs no server or network.
 //!
-//! `page` writes the document: texts and tables in plain HTML. `data` collects what is drawn, as
-//! compact JSON; `causes` the events that caused each observation. `script.js` draws it.
-//! `style.css` has the colours, each with one meaning: those of Okabe and Ito, which colour-blind
-//! people can tell apart, and shades of them where parts belong together.
+//! `page` writes the text and tables as plain HTML. `data` collects the chart data as compact JSON,
+//! and `causes` the events that led to each observation. `script.js` draws the chart. `style.css`
+//! defines the colours, each with one meaning: the colour-blind-safe Okabe-Ito palette, with shades
+//! for related items.
 
 mod causes;
 mod data;

@@ -1,4 +1,4 @@
-//! The program `stormglass`.
+//! Entry point of the `stormglass` binary.
 
 use std::process::ExitCode;
 

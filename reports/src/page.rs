@@ -1,38 +1,37 @@
-//! Pages of text: colours, tables and line breaks. No line is wider than the terminal, nor wider
-//! than [`WIDTH`] columns, where words allow it.
+//! Text layout for terminals: colours, tables and line wrapping. Unless a word is too long, no line
+//! is wider than the terminal or than [`WIDTH`] columns.
 
 use std::io::IsTerminal;
 
 #[cfg(test)]
 mod tests;
 
-/// Maximum number of columns of a page.
+/// Maximum page width, in columns.
 pub const WIDTH: usize = 100;
-/// The narrowest terminal that pages are laid out for, in columns.
-const NARROWEST: usize = 40;
+/// Minimum page width, in columns.
+const MIN_WIDTH: usize = 40;
 
-/// Where a page is shown: whether it has colours, and its width in columns.
+/// Capabilities of the output device: colour support, and width in columns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Terminal {
     colours: bool,
     width: usize,
 }
 
-/// What a text looks like on a terminal.
+/// Text style on a terminal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Style {
-    /// As it is.
     #[default]
     Plain,
     /// Headings.
     Bold,
-    /// What may be passed over.
+    /// Secondary information.
     Dim,
-    /// Good.
+    /// Success.
     Green,
-    /// Bad.
+    /// Failure.
     Red,
-    /// Neither.
+    /// Warning or inconclusive result.
     Yellow,
 }
 
@@ -40,35 +39,36 @@ impl Terminal {
     /// A file or a pipe: no colours, [`WIDTH`] columns.
     pub const NONE: Terminal = Terminal { colours: false, width: WIDTH };
 
-    /// That of standard output. Pipes, `NO_COLOR` and `TERM=dumb` have no colours.
+    /// Detects the capabilities of standard output. Pipes, `NO_COLOR` and `TERM=dumb` disable
+    /// colours.
     pub fn of_stdout() -> Terminal {
-        let objects = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
+        let no_color = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
         let dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
         let size = terminal_size::terminal_size_of(std::io::stdout());
         let width = size.map_or(WIDTH, |(terminal_size::Width(width), _)| width.into());
         Terminal {
-            colours: std::io::stdout().is_terminal() && !objects && !dumb,
-            width: width.clamp(NARROWEST, WIDTH),
+            colours: std::io::stdout().is_terminal() && !no_color && !dumb,
+            width: width.clamp(MIN_WIDTH, WIDTH),
         }
     }
 
-    /// Columns of a line.
+    /// Returns the line width in columns.
     pub fn width(self) -> usize {
         self.width
     }
 
-    /// Columns of a line, if a page does not fit.
-    fn narrow(self) -> Option<usize> {
+    /// Returns the line width if it is less than [`WIDTH`].
+    fn narrow_width(self) -> Option<usize> {
         (self.width < WIDTH).then_some(self.width)
     }
 
-    /// A paragraph, each line indented by 2.
+    /// Wraps a text as a paragraph, with each line indented by 2.
     pub fn paragraph(self, text: &str) -> String {
         wrap(text, self.width - 4).iter().map(|line| format!("  {line}\n")).collect()
     }
 
-    /// A text in a style.
-    pub fn text(self, style: Style, text: &str) -> String {
+    /// Applies a style to a text, if the terminal has colours.
+    pub fn styled(self, style: Style, text: &str) -> String {
         let code = match style {
             Style::Plain => return text.to_string(),
             Style::Bold => "1",
@@ -84,16 +84,16 @@ impl Terminal {
     }
 }
 
-/// On which side the cells of a column stand.
+/// Alignment of a table column.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Align {
-    /// Words.
+    /// For text.
     Left,
-    /// Numbers.
+    /// For numbers.
     Right,
 }
 
-/// A table with a heading, aligned.
+/// A text table with a header row and aligned columns.
 #[derive(Clone, Debug)]
 pub struct Table {
     columns: Vec<(String, Align)>,
@@ -101,7 +101,7 @@ pub struct Table {
 }
 
 impl Table {
-    /// A table with these columns.
+    /// Creates an empty table with the given column names and alignments.
     pub fn new(columns: &[(&str, Align)]) -> Table {
         let columns = columns.iter().map(|(name, side)| (name.to_string(), *side)).collect();
         Table { columns, rows: Vec::new() }
@@ -115,49 +115,49 @@ impl Table {
     /// Adds a row.
     ///
     /// # Panics
-    /// If it has more or fewer cells than there are columns.
+    /// If the number of cells differs from the number of columns.
     pub fn styled_row(&mut self, cells: impl IntoIterator<Item = (String, Style)>) {
         let row: Vec<(String, Style)> = cells.into_iter().collect();
         assert_eq!(row.len(), self.columns.len(), "a cell for each column");
         self.rows.push(row);
     }
 
-    /// The table, indented, its heading dim. On a narrow terminal the last columns stand below the
-    /// first ones.
+    /// Renders the table, indented and with a dim header. On a narrow terminal, the last columns
+    /// wrap onto further lines.
     pub fn render(&self, indent: usize, terminal: Terminal) -> String {
         let width = |column: usize| {
             let cells = self.rows.iter().map(|row| columns(&row[column].0));
             cells.chain([columns(&self.columns[column].0)]).max().unwrap_or(0)
         };
         let widths: Vec<usize> = (0..self.columns.len()).map(width).collect();
-        let (continued, limit) = (indent + 4, terminal.narrow().unwrap_or(usize::MAX));
-        let mut begins = Vec::new();
+        let (wrap_indent, limit) = (indent + 4, terminal.narrow_width().unwrap_or(usize::MAX));
+        let mut line_breaks = Vec::new();
         let mut end = indent;
         for (column, width) in widths.iter().enumerate() {
             let breaks = column > 0 && *width > 0 && end + width > limit;
-            begins.push(breaks);
-            end = if breaks { continued } else { end } + width + 2;
+            line_breaks.push(breaks);
+            end = if breaks { wrap_indent } else { end } + width + 2;
         }
         let heading = self.columns.iter().map(|(name, _)| (name.clone(), Style::Dim)).collect();
         let mut out = String::new();
         for row in std::iter::once(&heading).chain(&self.rows) {
             let mut line = " ".repeat(indent);
-            let mut blank = 0;
-            let cells = row.iter().zip(&self.columns).zip(&widths).zip(&begins);
-            for (((cell, (_, side)), width), begins) in cells {
-                if *begins {
-                    out.push_str(&std::mem::replace(&mut line, " ".repeat(continued)));
+            let mut pending_spaces = 0;
+            let cells = row.iter().zip(&self.columns).zip(&widths).zip(&line_breaks);
+            for (((cell, (_, side)), width), starts_line) in cells {
+                if *starts_line {
+                    out.push_str(&std::mem::replace(&mut line, " ".repeat(wrap_indent)));
                     out.push('\n');
-                    blank = 0;
+                    pending_spaces = 0;
                 }
                 let pad = width - columns(&cell.0);
                 let (before, after) = if *side == Align::Left { (0, pad) } else { (pad, 0) };
                 if !cell.0.is_empty() {
-                    line.push_str(&" ".repeat(blank + before));
-                    line.push_str(&terminal.text(cell.1, &cell.0));
-                    blank = after + 2;
+                    line.push_str(&" ".repeat(pending_spaces + before));
+                    line.push_str(&terminal.styled(cell.1, &cell.0));
+                    pending_spaces = after + 2;
                 } else {
-                    blank += width + 2;
+                    pending_spaces += width + 2;
                 }
             }
             if !line.trim().is_empty() {
@@ -169,8 +169,8 @@ impl Table {
     }
 }
 
-/// Text that may stand between tags and in attributes, of HTML, SVG and XML. Characters that XML
-/// cannot hold are left out.
+/// Escapes a text for HTML, SVG and XML content and attributes. Drops characters that XML cannot
+/// represent.
 pub fn escaped(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {
@@ -186,7 +186,7 @@ pub fn escaped(text: &str) -> String {
     out
 }
 
-/// A text from outside as a terminal may show it: control characters are written out.
+/// Escapes control characters, so that untrusted text is safe to print on a terminal.
 pub fn printable(text: &str) -> String {
     let shown = |c: char| match c.is_control() && !"\n\t".contains(c) {
         true => c.escape_unicode().to_string(),
@@ -195,12 +195,12 @@ pub fn printable(text: &str) -> String {
     text.chars().map(shown).collect()
 }
 
-/// Columns that a text takes: its characters, of which none here is wider than one.
+/// Returns the width of a text in columns, assuming one column per character.
 pub fn columns(text: &str) -> usize {
     text.chars().count()
 }
 
-/// Breaks a text into lines of at most `width` columns, at blanks.
+/// Wraps a text at spaces into lines of at most `width` columns.
 pub fn wrap(text: &str, width: usize) -> Vec<String> {
     let mut lines = vec![String::new()];
     for word in text.split_whitespace() {
@@ -217,7 +217,7 @@ pub fn wrap(text: &str, width: usize) -> Vec<String> {
     lines
 }
 
-/// A text below a label: `label` stands in the first line, the rest is indented to its right.
+/// Renders `label` followed by `text`, which is wrapped with a hanging indent.
 pub fn labelled(
     label: &str,
     text: &str,
@@ -230,7 +230,7 @@ pub fn labelled(
     for (number, line) in wrap(text, terminal.width - left).into_iter().enumerate() {
         let label = if number == 0 { label } else { "" };
         let pad = " ".repeat(label_width.saturating_sub(columns(label)));
-        let label = if label.is_empty() { String::new() } else { terminal.text(Style::Dim, label) };
+        let label = if label.is_empty() { String::new() } else { terminal.styled(Style::Dim, label) };
         out.push_str(&format!("{}{label}{pad}{line}\n", " ".repeat(indent)));
     }
     out

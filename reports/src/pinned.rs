@@ -7,92 +7,91 @@
 //! }
 //! ```
 //!
-//! `stormglass pin CASE` adds a case to the folder. Its path is relative to the folder of the
-//! crate's `Cargo.toml`, where Cargo runs tests. A crate with topologies of its own passes its
-//! registry.
+//! `stormglass pin CASE` adds a case to the folder. The folder's path is relative to the crate's
+//! `Cargo.toml`, where Cargo runs tests. A crate with its own topologies passes its registry.
 
 use std::path::{Path, PathBuf};
 
-use stormglass_format::problem::Problem;
+use stormglass_format::problem::Diagnostic;
 use stormglass_scenarios::failure::case::Case;
 use stormglass_scenarios::failure::regression;
-use stormglass_scenarios::failure::regression::Kept;
-use stormglass_scenarios::run::placement::Places;
+use stormglass_scenarios::failure::regression::RegressionResult;
+use stormglass_scenarios::run::placement::ClusterLayout;
 use stormglass_topologies::Registry;
 
 use crate::files::{self, Files};
 use crate::text;
 use crate::words::Names;
 
-/// The ending of the names of cases.
-const ENDING: &str = ".case.json";
+/// File name suffix of cases.
+const CASE_SUFFIX: &str = ".case.json";
 
-/// Runs every case of a folder, in the order of their names.
+/// Runs every case in a folder, in name order.
 ///
 /// # Errors
-/// If the folder cannot be read, contains no case, or one that this version cannot read.
-pub fn check(folder: &Path, registry: &Registry) -> Result<Vec<(PathBuf, Kept)>, Problem> {
-    let all = all(folder, registry)?.into_iter();
-    Ok(all.map(|(path, _, kept)| (path, kept)).collect())
+/// If the folder cannot be read, contains no case, or contains a case that this version cannot
+/// read.
+pub fn check(folder: &Path, registry: &Registry) -> Result<Vec<(PathBuf, RegressionResult)>, Diagnostic> {
+    let results = run_all(folder, registry)?.into_iter();
+    Ok(results.map(|(path, _, kept)| (path, kept)).collect())
 }
 
-fn all(folder: &Path, registry: &Registry) -> Result<Vec<(PathBuf, Case, Kept)>, Problem> {
-    let mut all = Vec::new();
-    for path in cases(folder)? {
+fn run_all(folder: &Path, registry: &Registry) -> Result<Vec<(PathBuf, Case, RegressionResult)>, Diagnostic> {
+    let mut results = Vec::new();
+    for path in case_paths(folder)? {
         let source = path.display().to_string();
         let case = Case::from_json(&files::read(&path)?, &source)?;
-        let kept = one(&case, registry);
-        let kept = kept.map_err(|problem| files::of(problem, &source))?;
-        all.push((path, case, kept));
+        let result = run_case(&case, registry);
+        let kept = result.map_err(|problem| files::with_source(problem, &source))?;
+        results.push((path, case, kept));
     }
-    Ok(all)
+    Ok(results)
 }
 
-/// Asserts that no case of a folder fails again.
+/// Asserts that every case in a folder still passes.
 ///
 /// # Panics
-/// With a line for each case that does, or that no longer tests anything.
+/// If a case fails again or no longer tests anything, with one line per such case.
 #[track_caller]
 pub fn assert_kept(folder: impl AsRef<Path>, registry: &Registry) {
-    let all = match all(folder.as_ref(), registry) {
+    let results = match run_all(folder.as_ref(), registry) {
         Ok(all) => all,
         Err(problem) => panic!("{problem}"),
     };
-    let complaints: Vec<String> = (all.iter())
-        .filter(|(.., kept)| *kept != Kept::Well)
-        .map(|(path, case, kept)| format!("{}: {}", path.display(), said(case, kept, registry)))
+    let failures: Vec<String> = (results.iter())
+        .filter(|(.., kept)| *kept != RegressionResult::Passed)
+        .map(|(path, case, kept)| format!("{}: {}", path.display(), describe_result(case, kept, registry)))
         .collect();
-    assert!(complaints.is_empty(), "{}", complaints.join("\n"));
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
-/// Runs one case.
-pub(crate) fn one(case: &Case, registry: &Registry) -> Result<Kept, Problem> {
+pub(crate) fn run_case(case: &Case, registry: &Registry) -> Result<RegressionResult, Diagnostic> {
     let files = Files::of_case(case);
     regression::check(case, registry, &|name| files.load(name))
 }
 
-/// What became of a case, in a sentence.
-pub(crate) fn said(case: &Case, kept: &Kept, registry: &Registry) -> String {
+/// Describes the result of a pinned case in one sentence.
+pub(crate) fn describe_result(case: &Case, result: &RegressionResult, registry: &Registry) -> String {
     let scenario = case.scenario().map(|scenario| scenario.drawn(case.plan.seed));
     let scenario = scenario.expect("it has just been run");
     let topology = scenario.topology(registry).expect("it has just been run");
-    text::kept(kept, &Names { places: Places::new(&scenario), topology: &topology })
+    text::describe_pinned(result, &Names { places: ClusterLayout::new(&scenario), topology: &topology })
 }
 
-fn cases(folder: &Path) -> Result<Vec<PathBuf>, Problem> {
-    let wrong = |message: String| Problem::new(&folder.display().to_string(), message);
+fn case_paths(folder: &Path) -> Result<Vec<PathBuf>, Diagnostic> {
+    let problem = |message: String| Diagnostic::new(&folder.display().to_string(), message);
     let entries = std::fs::read_dir(folder)
-        .map_err(|e| wrong(format!("cannot be read: {}", files::reason(&e))))?;
+        .map_err(|e| problem(format!("cannot be read: {}", files::describe_io_error(&e))))?;
     let mut paths = Vec::new();
     for entry in entries {
-        let path = entry.map_err(|error| wrong(files::reason(&error)))?.path();
-        if path.file_name().is_some_and(|name| name.to_string_lossy().ends_with(ENDING)) {
+        let path = entry.map_err(|error| problem(files::describe_io_error(&error)))?.path();
+        if path.file_name().is_some_and(|name| name.to_string_lossy().ends_with(CASE_SUFFIX)) {
             paths.push(path);
         }
     }
     paths.sort();
     match paths.is_empty() {
-        true => Err(wrong(format!("the folder contains no case (*{ENDING})"))
+        true => Err(problem(format!("the folder contains no case (*{CASE_SUFFIX})"))
             .help("`stormglass pin CASE --into` this folder adds one")),
         false => Ok(paths),
     }

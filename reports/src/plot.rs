@@ -1,8 +1,8 @@
-//! Plots as data, and as pictures: SVG and PNG without a system font or a system library.
+//! Plots, and their rendering as SVG and PNG without system fonts or libraries.
 //!
-//! A [`Plot`] has a title with the message, panels with axes, and in each panel layers of lines,
-//! bands, marks and bars. [`svg`] and [`png`] draw the same picture. The same plot gives the same
-//! bytes on any machine.
+//! A [`Plot`] has a title that states its conclusion, and panels with axes. Each panel has layers
+//! of lines, bands, marks and bars. [`svg`] and [`png`] draw the same picture, and their output is
+//! byte-identical on every machine.
 //!
 //! In reading order: the types here; `scale` (ticks, and numbers with their units); `draw` (layout,
 //! by plotters); `canvas` (the list of shapes that plotters draws on); `font` (two
@@ -21,123 +21,105 @@ mod vector;
 
 pub use scale::quantity;
 
-/// A picture with a message.
+/// A figure with a title, one or more panels, and footnotes.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Plot {
-    /// The message, in a sentence.
+    /// Conclusion of the plot, in one sentence.
     pub title: String,
     /// Scenario, axes and statistics, in a line or two.
     pub subtitle: String,
-    /// Names of lines that all panels have; empty if names stand beside the lines.
-    pub legend: Vec<(Look, String)>,
-    /// The panels, row by row.
+    /// Legend shared by all panels; empty if the lines are labelled directly.
+    pub legend: Vec<(SeriesStyle, String)>,
+    /// Panels in row-major order.
     pub panels: Vec<Panel>,
-    /// Number of panels in a row.
+    /// Number of panels per row.
     pub columns: usize,
-    /// Small print: parameters and seeds.
+    /// Footnotes: parameters and seeds.
     pub notes: Vec<String>,
 }
 
-/// One pair of axes.
+/// One pair of axes, with the layers drawn in it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Panel {
-    /// Its title; may be empty.
+    /// Title; may be empty.
     pub title: String,
-    /// The axis from left to right. Without a name it has no ticks.
+    /// Horizontal axis. Has no ticks if its label is empty.
     pub x: Axis,
-    /// The axis from bottom to top.
+    /// Vertical axis.
     pub y: Axis,
-    /// Its layers, from back to front.
+    /// Layers, from back to front.
     pub layers: Vec<Layer>,
 }
 
-/// An axis.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Axis {
-    /// Its name.
     pub label: String,
-    /// Unit of its numbers.
     pub unit: Unit,
-    /// Whether it is logarithmic. Values of zero and below then stand at its low end.
+    /// Whether the scale is logarithmic. Values of zero and below are then drawn at the low end.
     pub log: bool,
-    /// Its low end.
+    /// Lower bound.
     pub from: f64,
-    /// Its high end.
+    /// Upper bound.
     pub to: f64,
 }
 
-/// One kind of drawing in a panel.
+/// One element drawn in a panel.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Layer {
-    /// A line through points, with its name at its right end.
+    /// A line through points, labelled at its right end.
     Line {
-        /// From left to right.
+        /// `(x, y)`, from left to right.
         points: Vec<(f64, f64)>,
-        /// How it looks.
-        look: Look,
-        /// Its name; may be empty.
+        look: SeriesStyle,
+        /// Label; may be empty.
         label: String,
     },
-    /// An area between two lines: x, low, high.
+    /// A shaded area between two lines.
     Band {
-        /// From left to right.
+        /// `(x, low, high)`, from left to right.
         points: Vec<(f64, f64, f64)>,
-        /// How it looks.
-        look: Look,
+        look: SeriesStyle,
     },
-    /// Marks at points, each with a bar from low to high: x, y, low, high.
+    /// Point markers with error bars.
     Marks {
-        /// In any order.
+        /// `(x, y, low, high)`, in any order.
         points: Vec<(f64, f64, f64, f64)>,
-        /// How they look.
-        look: Look,
-        /// Their name, beside the last one; may be empty.
+        look: SeriesStyle,
+        /// Label next to the last marker; may be empty.
         label: String,
     },
-    /// Bars from low to high: x, low, high. Their width is a share of the smallest distance between
-    /// two of them.
+    /// Vertical bars. Their width is a fraction of the smallest distance between two bars.
     Bars {
-        /// From left to right.
+        /// `(x, low, high)`, from left to right.
         points: Vec<(f64, f64, f64)>,
-        /// How they look.
-        look: Look,
-        /// Their name, which stands beside the last one.
+        look: SeriesStyle,
+        /// Label next to the last bar.
         label: String,
     },
-    /// A horizontal line across the panel, with its name above it.
-    Across {
-        /// The height.
+    /// A horizontal line across the panel, labelled at its right end.
+    Horizontal {
         y: f64,
-        /// How it looks.
-        look: Look,
-        /// Its name.
+        look: SeriesStyle,
         label: String,
     },
-    /// A vertical line through the panel, with its name above the panel.
-    Upright {
-        /// The place.
+    /// A vertical line through the panel, labelled above the panel.
+    Vertical {
         x: f64,
-        /// How it looks.
-        look: Look,
-        /// Its name.
+        look: SeriesStyle,
         label: String,
     },
 }
 
-/// Look of a series: a colour, and dashes, marks and hatching for readers without colour.
+/// Style of a series. Dashes, marks and hatching distinguish series without relying on colour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Look {
-    /// Its colour.
+pub struct SeriesStyle {
     pub colour: Colour,
-    /// Dashes of its line.
     pub dash: Dash,
-    /// Its mark.
     pub mark: Mark,
-    /// Hatching of its area.
     pub hatch: Hatch,
 }
 
-/// The colours of Okabe and Ito, which colour-blind people can tell apart, and two greys.
+/// The colour-blind-safe Okabe-Ito palette, and two greys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "colours have names")]
 pub enum Colour {
@@ -151,7 +133,7 @@ pub enum Colour {
     Muted,
 }
 
-/// Dashes of a line.
+/// Dash pattern of a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "they say what they are")]
 pub enum Dash {
@@ -161,7 +143,7 @@ pub enum Dash {
     Dots,
 }
 
-/// A mark at a point.
+/// Shape of a point marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "they say what they are")]
 pub enum Mark {
@@ -172,47 +154,46 @@ pub enum Mark {
     Diamond,
 }
 
-/// Hatching of an area.
+/// Hatch pattern of an area.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "they say what they are")]
 pub enum Hatch {
     Plain,
     Rising,
     Falling,
-    Level,
+    Horizontal,
     Crossed,
 }
 
-impl Look {
-    /// Looks of the first series.
-    pub const SERIES: [Look; 8] = [
-        Look::new(Colour::Blue, Dash::Solid, Mark::Circle, Hatch::Plain),
-        Look::new(Colour::Vermillion, Dash::Long, Mark::Square, Hatch::Rising),
-        Look::new(Colour::Green, Dash::Short, Mark::Triangle, Hatch::Falling),
-        Look::new(Colour::Purple, Dash::Dots, Mark::Diamond, Hatch::Level),
-        Look::new(Colour::Orange, Dash::Solid, Mark::Square, Hatch::Crossed),
-        Look::new(Colour::Sky, Dash::Long, Mark::Circle, Hatch::Plain),
-        Look::new(Colour::Ink, Dash::Short, Mark::Diamond, Hatch::Rising),
-        Look::new(Colour::Muted, Dash::Dots, Mark::Triangle, Hatch::Falling),
+impl SeriesStyle {
+    /// Styles assigned to series, in order.
+    pub const SERIES: [SeriesStyle; 8] = [
+        SeriesStyle::new(Colour::Blue, Dash::Solid, Mark::Circle, Hatch::Plain),
+        SeriesStyle::new(Colour::Vermillion, Dash::Long, Mark::Square, Hatch::Rising),
+        SeriesStyle::new(Colour::Green, Dash::Short, Mark::Triangle, Hatch::Falling),
+        SeriesStyle::new(Colour::Purple, Dash::Dots, Mark::Diamond, Hatch::Horizontal),
+        SeriesStyle::new(Colour::Orange, Dash::Solid, Mark::Square, Hatch::Crossed),
+        SeriesStyle::new(Colour::Sky, Dash::Long, Mark::Circle, Hatch::Plain),
+        SeriesStyle::new(Colour::Ink, Dash::Short, Mark::Diamond, Hatch::Rising),
+        SeriesStyle::new(Colour::Muted, Dash::Dots, Mark::Triangle, Hatch::Falling),
     ];
 
-    /// A look.
-    pub const fn new(colour: Colour, dash: Dash, mark: Mark, hatch: Hatch) -> Look {
-        Look { colour, dash, mark, hatch }
+    pub const fn new(colour: Colour, dash: Dash, mark: Mark, hatch: Hatch) -> SeriesStyle {
+        SeriesStyle { colour, dash, mark, hatch }
     }
-    /// A line without marks.
-    pub const fn line(colour: Colour, dash: Dash) -> Look {
-        Look::new(colour, dash, Mark::None, Hatch::Plain)
+    /// Returns a style for a line without marks.
+    pub const fn line(colour: Colour, dash: Dash) -> SeriesStyle {
+        SeriesStyle::new(colour, dash, Mark::None, Hatch::Plain)
     }
-    /// The look of a series by its number; they repeat.
-    pub fn of(number: usize) -> Look {
-        Look::SERIES[number % Look::SERIES.len()]
+    /// Returns the style of the series at `index`, cycling through [`Self::SERIES`].
+    pub fn nth(index: usize) -> SeriesStyle {
+        SeriesStyle::SERIES[index % SeriesStyle::SERIES.len()]
     }
 }
 
 impl Axis {
-    /// An axis with room for all values.
-    pub fn around(label: &str, unit: Unit, log: bool, values: impl Iterator<Item = f64>) -> Axis {
+    /// Creates an axis whose range covers all values.
+    pub fn covering(label: &str, unit: Unit, log: bool, values: impl Iterator<Item = f64>) -> Axis {
         let values: Vec<f64> =
             values.filter(|value| value.is_finite() && (!log || *value > 0.0)).collect();
         let low = values.iter().copied().fold(f64::INFINITY, f64::min);
@@ -226,21 +207,22 @@ impl Axis {
         Axis { label: label.to_string(), unit, log, from, to }
     }
 
-    /// Lets it begin and end near the values, not at zero. Its room is at least a tenth of the
-    /// greatest, so that noise does not look like a difference.
-    pub fn begin_near(&mut self, values: impl Iterator<Item = f64>) {
+    /// Narrows the range to the values instead of starting at zero. The range spans at least a
+    /// tenth of the largest value, so that noise does not look like a difference.
+    pub fn zoom_to(&mut self, values: impl Iterator<Item = f64>) {
         let (low, high) = values.fold((f64::MAX, f64::MIN), |(l, h), n| (l.min(n), h.max(n)));
         if low > high {
             return;
         }
-        let room = ((high - low) * 0.06).max((high * 0.1 - (high - low)) / 2.0);
-        // What is near zero anyway begins there.
-        let from = if low >= 0.0 { (low - room).max(0.0) } else { low - room };
-        (self.from, self.to) = (from, high + room.max(f64::MIN_POSITIVE));
+        let padding = ((high - low) * 0.06).max((high * 0.1 - (high - low)) / 2.0);
+        // Padding never extends non-negative values below zero.
+        let from = if low >= 0.0 { (low - padding).max(0.0) } else { low - padding };
+        (self.from, self.to) = (from, high + padding.max(f64::MIN_POSITIVE));
     }
 
-    /// Whether a logarithmic axis fits these numbers better.
-    pub fn wants_log(values: impl Iterator<Item = f64>) -> bool {
+    /// Whether the values suit a logarithmic axis: all positive, and spanning a factor of 10 or
+    /// more.
+    pub fn suits_log_scale(values: impl Iterator<Item = f64>) -> bool {
         let (mut low, mut high) = (f64::INFINITY, 0.0f64);
         for value in values {
             (low, high) = (low.min(value), high.max(value));
@@ -250,8 +232,7 @@ impl Axis {
 }
 
 impl Layer {
-    /// All values on the vertical axis.
-    pub fn heights(&self) -> Vec<f64> {
+    pub fn y_values(&self) -> Vec<f64> {
         match self {
             Layer::Line { points, .. } => points.iter().map(|point| point.1).collect(),
             Layer::Band { points, .. } | Layer::Bars { points, .. } => {
@@ -260,18 +241,18 @@ impl Layer {
             Layer::Marks { points, .. } => {
                 points.iter().flat_map(|point| [point.1, point.2, point.3]).collect()
             }
-            Layer::Across { y, .. } => vec![*y],
-            Layer::Upright { .. } => Vec::new(),
+            Layer::Horizontal { y, .. } => vec![*y],
+            Layer::Vertical { .. } => Vec::new(),
         }
     }
 }
 
-/// A plot as SVG: text is outlines, so it looks the same everywhere.
+/// Renders a plot as SVG. Text is drawn as outlines, so it looks the same everywhere.
 pub fn svg(plot: &Plot) -> String {
     vector::svg(&draw::draw(plot), &plot.title)
 }
 
-/// A plot as PNG, with two pixels where the SVG has one.
+/// Renders a plot as PNG, at twice the resolution of the SVG.
 pub fn png(plot: &Plot) -> Vec<u8> {
     raster::png(&draw::draw(plot))
 }

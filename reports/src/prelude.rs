@@ -1,4 +1,4 @@
-//! All that a crate with a topology of its own needs, with one `use` and one dependency:
+//! Everything that a crate with its own topology needs, with one `use` and one dependency:
 //!
 //! ```
 //! use stormglass::prelude::*;
@@ -29,7 +29,7 @@
 //! assert!(builder.build().is_ok());
 //! ```
 //!
-//! A topology can have settings, which scenarios write in `topology.settings`:
+//! A topology can have settings, which scenarios specify in `topology.settings`:
 //!
 //! ```
 //! use stormglass::prelude::*;
@@ -53,8 +53,8 @@
 //! assert_eq!(registry.get("wide").unwrap().build().unwrap().tasks(), 3);
 //! ```
 //!
-//! What is rarer is in [`stormglass::engine`](stormglass_engine) and
-//! [`stormglass::scenarios`](stormglass_scenarios).
+//! Less common items are in [`stormglass::engine`](crate::engine) and
+//! [`stormglass::scenarios`](crate::scenarios).
 
 pub use stormglass_engine::api::builder::TopologyBuilder;
 pub use stormglass_engine::api::cell::Ttl;

@@ -1,4 +1,4 @@
-//! The rows that sinks published: as tables for people, and as JSON lines for programs.
+//! Renders the rows that sinks published, as text tables and as JSON lines.
 
 use std::ops::Range;
 
@@ -14,19 +14,19 @@ use crate::summary::Report;
 use crate::words::{self, count, plural};
 
 /// Maximum width of a value in the report of a run, in columns.
-const VALUE_WIDTH: usize = 32;
-/// Maximum number of missing rows that are listed, and of unexpected ones.
-const LISTED: usize = 10;
+const MAX_VALUE_WIDTH: usize = 32;
+/// Maximum number of rows listed per kind of difference.
+const MAX_LISTED_ROWS: usize = 10;
 
-/// The first rows of each sink that has published any.
-pub fn first(report: &Report<'_>) -> String {
+/// Renders the first rows of each sink that published any.
+pub fn preview(report: &Report<'_>) -> String {
     let sinks = report.outcome.rows.iter().filter(|rows| rows.changes.len() > rows.inherited);
-    sinks.map(|rows| first_of(report, rows)).collect::<Vec<_>>().join("\n")
+    sinks.map(|rows| sink_preview(report, rows)).collect::<Vec<_>>().join("\n")
 }
 
-fn first_of(report: &Report<'_>, rows: &SinkRows) -> String {
-    let own = &rows.changes[rows.inherited..];
-    let shown = &own[..own.len().min(FIRST_ROWS)];
+fn sink_preview(report: &Report<'_>, rows: &SinkRows) -> String {
+    let new_changes = &rows.changes[rows.inherited..];
+    let shown = &new_changes[..new_changes.len().min(FIRST_ROWS)];
     let published = report.outcome.published.get(&rows.sink).copied();
     let is_all = shown.len() < FIRST_ROWS || published == Some(shown.len() as u64);
     let heading = match is_all {
@@ -41,7 +41,7 @@ fn first_of(report: &Report<'_>, rows: &SinkRows) -> String {
         columns.push(Column { name: "change".to_string(), align: Align::Left, cells });
     }
     let values: Vec<PublishedRow> = shown.iter().map(|change| change.row.clone()).collect();
-    columns.extend(rows.fields.iter().map(|field| Column::of(field, &values, VALUE_WIDTH)));
+    columns.extend(rows.fields.iter().map(|field| Column::from_field(field, &values, MAX_VALUE_WIDTH)));
     // Columns that do not fit continue in a table below.
     let (mut out, mut rest) = (report.heading(&heading), &columns[..]);
     while !rest.is_empty() {
@@ -50,19 +50,19 @@ fn first_of(report: &Report<'_>, rows: &SinkRows) -> String {
             end += column.width() + 2;
             indent + end - 2 <= page::WIDTH
         };
-        let (now, later) = rest.split_at(rest.iter().take_while(fits).count().max(1));
-        out.push_str(&render(now, indent, report.terminal));
-        rest = later;
+        let (fitting, overflow) = rest.split_at(rest.iter().take_while(fits).count().max(1));
+        out.push_str(&render(fitting, indent, report.terminal));
+        rest = overflow;
     }
     out
 }
 
-/// Rows as a table with all their fields and whole values. No line begins with padding, so that
-/// scripts can cut it at blanks.
-pub fn table(fields: &[RowField], rows: &[PublishedRow], indent: usize, to: Terminal) -> String {
-    let column = |field| Column { align: Align::Left, ..Column::of(field, rows, usize::MAX) };
+/// Renders rows as a table with all fields and untruncated values. Columns are left-aligned, so
+/// that scripts can split lines at spaces.
+pub fn table(fields: &[RowField], rows: &[PublishedRow], indent: usize, terminal: Terminal) -> String {
+    let column = |field| Column { align: Align::Left, ..Column::from_field(field, rows, usize::MAX) };
     let columns: Vec<_> = fields.iter().map(column).collect();
-    render(&columns, indent, to)
+    render(&columns, indent, terminal)
 }
 
 struct Column {
@@ -72,8 +72,9 @@ struct Column {
 }
 
 impl Column {
-    /// The values of a field, each cut to a width. A row without the field has an empty cell.
-    fn of(field: &RowField, rows: &[PublishedRow], width: usize) -> Column {
+    /// Builds the column of a field, with values truncated to `width`. A row without the field gets
+    /// an empty cell.
+    fn from_field(field: &RowField, rows: &[PublishedRow], width: usize) -> Column {
         let values = || rows.iter().map(|row| row.get(&field.name));
         let cell = |value: Option<&Value>| {
             let text = match value {
@@ -97,28 +98,28 @@ impl Column {
 }
 
 fn render(columns: &[Column], indent: usize, terminal: Terminal) -> String {
-    let heads: Vec<_> = columns.iter().map(|column| (column.name.as_str(), column.align)).collect();
-    let mut table = Table::new(&heads);
+    let headings: Vec<_> = columns.iter().map(|column| (column.name.as_str(), column.align)).collect();
+    let mut table = Table::new(&headings);
     for row in 0..columns.first().map_or(0, |column| column.cells.len()) {
         table.row(columns.iter().map(|column| column.cells[row].clone()));
     }
     table.render(indent, terminal)
 }
 
-/// The changes of all sinks in a time window as JSON lines, in the order of their times.
-pub fn change_lines(all: &[SinkRows], window: &Range<Instant>) -> impl Iterator<Item = String> {
+/// Returns the changes of all sinks in a time window as JSON lines, in time order.
+pub fn change_lines(sinks: &[SinkRows], window: &Range<Instant>) -> impl Iterator<Item = String> {
     let mut changes = Vec::new();
-    for rows in all {
+    for rows in sinks {
         let within = rows.changes.iter().enumerate().filter(|(_, of)| window.contains(&of.at));
         changes.extend(within.map(|(at, change)| (at >= rows.inherited, &rows.sink, change)));
     }
-    // Times begin anew after a savepoint: the earlier run comes first.
+    // Time restarts from zero after a savepoint, so sort the earlier run's changes first.
     changes.sort_by_key(|(is_own, _, change)| (*is_own, change.at));
     changes.into_iter().map(|(_, sink, of)| of.row.change_line(sink, of.at, of.kind))
 }
 
-/// A note if the changes of a sink do not add up to a table.
-pub fn unmatched(rows: &SinkRows) -> String {
+/// Returns a note if a sink retracted rows that its table does not have; otherwise an empty string.
+pub fn unmatched_note(rows: &SinkRows) -> String {
     match rows.unmatched_retractions() {
         0 => String::new(),
         n => format!(
@@ -130,31 +131,31 @@ pub fn unmatched(rows: &SinkRows) -> String {
     }
 }
 
-/// The three kinds of wrong rows, each with its label.
-fn kinds(difference: &RowDifference) -> impl Iterator<Item = (&str, &[(String, u64)])> {
+/// Returns the non-empty groups of missing, unexpected and repeated rows, each with its label.
+fn difference_groups(difference: &RowDifference) -> impl Iterator<Item = (&str, &[(String, u64)])> {
     let RowDifference { missing, unexpected, repeated } = difference;
     let all = [("missing", missing), ("unexpected", unexpected), ("repeated", repeated)];
     all.into_iter().filter(|(_, rows)| !rows.is_empty()).map(|(label, rows)| (label, &rows[..]))
 }
 
-/// The numbers of wrong rows: `2 rows missing, 1 row unexpected`.
-pub fn difference_in_numbers(difference: &RowDifference) -> String {
+/// Summarises a difference: `2 rows missing, 1 row unexpected`.
+pub fn summarise_difference(difference: &RowDifference) -> String {
     let number = |(label, rows): (&str, &[(String, u64)])| {
         format!("{} {label}", plural(rows.iter().map(|(_, times)| times).sum(), "row"))
     };
-    kinds(difference).map(number).collect::<Vec<_>>().join(", ")
+    difference_groups(difference).map(number).collect::<Vec<_>>().join(", ")
 }
 
-/// The first wrong rows of each kind, one per line.
-pub fn difference_in_lines(difference: &RowDifference) -> String {
+/// Lists the first wrong rows of each kind, one per line.
+pub fn list_difference(difference: &RowDifference) -> String {
     let mut out = String::new();
-    for (label, rows) in kinds(difference) {
-        for (row, times) in rows.iter().take(LISTED) {
+    for (label, rows) in difference_groups(difference) {
+        for (row, times) in rows.iter().take(MAX_LISTED_ROWS) {
             let times =
                 if *times > 1 { format!(" ({} times)", count(*times)) } else { String::new() };
             out.push_str(&format!("    {label:<12}{}{times}\n", page::printable(row)));
         }
-        if let Some(more) = rows.len().checked_sub(LISTED).filter(|more| *more > 0) {
+        if let Some(more) = rows.len().checked_sub(MAX_LISTED_ROWS).filter(|more| *more > 0) {
             out.push_str(&format!("    {label:<12}and {} more\n", count(more as u64)));
         }
     }

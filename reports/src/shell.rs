@@ -1,42 +1,42 @@
-//! Commands that a person can type.
+//! Builds shell commands that users can copy.
 
 use std::path::Path;
 
 #[cfg(test)]
 mod tests;
 
-/// How this program was called: the words before its first argument.
+/// Returns the command prefix that invokes this program, e.g. `stormglass` or `cargo run --`.
 pub fn program() -> String {
-    // Set by `cargo run` for what it runs.
+    // `cargo run` sets this variable.
     if std::env::var_os("CARGO_MANIFEST_DIR").is_some() {
-        // Another crate has its own profiles: with the same one, nothing is built again.
+        // In another crate, suggest the profile in use, to avoid a rebuild.
         let package = std::env::var("CARGO_PKG_NAME");
-        let foreign = package.is_ok_and(|name| name != env!("CARGO_PKG_NAME"));
-        let release = if foreign && cfg!(debug_assertions) { "" } else { " --release" };
+        let is_other_crate = package.is_ok_and(|name| name != env!("CARGO_PKG_NAME"));
+        let release = if is_other_crate && cfg!(debug_assertions) { "" } else { " --release" };
         return format!("cargo run{release} --");
     }
-    let called = std::env::args().next().unwrap_or_default();
-    match called.is_empty() {
+    let argv0 = std::env::args().next().unwrap_or_default();
+    match argv0.is_empty() {
         true => "stormglass".to_string(),
-        false => quote(&called),
+        false => quote(&argv0),
     }
 }
 
-/// A command of this program.
+/// Returns the command that invokes this program with the given arguments.
 pub fn command(words: &[String]) -> String {
     let words = words.iter().map(|word| quote(word));
     std::iter::once(program()).chain(words).collect::<Vec<_>>().join(" ")
 }
 
-/// The command that repeats a case.
+/// Returns the command that replays a case.
 pub fn replay(case: &Path) -> String {
     command(&["replay".to_string(), case.display().to_string()])
 }
 
-/// One word for a POSIX shell.
+/// Quotes a word for a POSIX shell, if necessary.
 pub fn quote(word: &str) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "-_./=:,+@%".contains(c);
-    match !word.is_empty() && word.chars().all(plain) {
+    let is_safe = |c: char| c.is_ascii_alphanumeric() || "-_./=:,+@%".contains(c);
+    match !word.is_empty() && word.chars().all(is_safe) {
         true => word.to_string(),
         false => format!("'{}'", word.replace('\'', r"'\''")),
     }

@@ -1,4 +1,4 @@
-//! Spark lines: throughput, latency and lag over time, one line each, with the faults below.
+//! Sparklines of throughput, latency and lag over time, with the faults marked below.
 //!
 //! ```text
 //! line   = label, signs, 2 blanks, "max " the largest value
@@ -7,7 +7,7 @@
 //! faults = "!" where a fault takes effect, "," where it has none, "-" while it lasts
 //! ```
 
-use stormglass_scenarios::outcome::recording::{Bucket, Chronicle, TimeSeries};
+use stormglass_scenarios::outcome::recording::{Bucket, RunHistory, TimeSeries};
 use stormglass_sim::time::{Instant, Span};
 
 use crate::page::Style;
@@ -17,103 +17,103 @@ use crate::words::{self, count};
 #[cfg(test)]
 mod tests;
 
-/// Maximum number of signs of a line.
-const SIGNS: usize = 56;
-/// Columns of the labels.
-const LABEL: usize = 14;
-/// Columns of the largest value, on the right.
-const MOST: usize = 24;
-/// From almost nothing to the most; nothing at all is a blank.
+/// Maximum length of a sparkline, in characters.
+const MAX_LENGTH: usize = 56;
+/// Width of the labels, in columns.
+const LABEL_WIDTH: usize = 14;
+/// Width reserved on the right for the maximum value, in columns.
+const MAX_VALUE_WIDTH: usize = 24;
+/// Blocks from lowest to highest. Zero is drawn as a space.
 const BLOCKS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
-/// The lines of a run that was recorded; nothing for another one.
+/// Renders the sparklines; empty if the run's history was not recorded.
 pub fn page(report: &Report<'_>) -> String {
-    let Some(chronicle) = &report.outcome.chronicle else { return String::new() };
-    let series = &chronicle.series;
-    let room = report.terminal.width().saturating_sub(2 + LABEL + 2 + MOST).max(8);
-    let signs = series.buckets.len().min(SIGNS).min(room);
-    if signs < 2 {
+    let Some(history) = &report.outcome.chronicle else { return String::new() };
+    let series = &history.series;
+    let available = report.terminal.width().saturating_sub(2 + LABEL_WIDTH + 2 + MAX_VALUE_WIDTH).max(8);
+    let length = series.buckets.len().min(MAX_LENGTH).min(available);
+    if length < 2 {
         return String::new();
     }
-    let whole = series.width * series.buckets.len() as u64;
-    let sign = Span::nanos(whole.as_nanos() / signs as u64);
-    let mut out = report.heading(&format!("Over time ({} per column)", words::span(sign)));
-    let mut row = |label: &str, values: &[u64], most: String| {
-        let label = report.terminal.text(Style::Dim, label) + &" ".repeat(LABEL - label.len());
-        out.push_str(&format!("  {label}{}  {most}\n", line(values)));
+    let duration = series.width * series.buckets.len() as u64;
+    let column_span = Span::nanos(duration.as_nanos() / length as u64);
+    let mut out = report.heading(&format!("Over time ({} per column)", words::span(column_span)));
+    let mut row = |label: &str, values: &[u64], max_text: String| {
+        let label = report.terminal.styled(Style::Dim, label) + &" ".repeat(LABEL_WIDTH - label.len());
+        out.push_str(&format!("  {label}{}  {max_text}\n", sparkline(values)));
     };
-    let rate = |of: fn(&Bucket) -> u64| rates(series, signs, of);
-    let most = |values: &[u64]| values.iter().copied().max().unwrap_or(0);
-    let per_second = |values: &[u64], what: &str| {
-        let most = match most(values) {
+    let rate = |metric: fn(&Bucket) -> u64| rates(series, length, metric);
+    let peak = |values: &[u64]| values.iter().copied().max().unwrap_or(0);
+    let per_second = |values: &[u64], unit: &str| {
+        let peak_text = match peak(values) {
             small if small < 1_000_000 => words::thousandths(small),
             large => count(large / 1_000),
         };
-        format!("max {most} {what}/s")
+        format!("max {peak_text} {unit}/s")
     };
-    let read = rate(|bucket| bucket.read + bucket.again);
+    let read = rate(|bucket| bucket.read + bucket.replayed);
     row("read", &read, per_second(&read, "records"));
     let visible = rate(|bucket| bucket.visible);
     row("visible", &visible, per_second(&visible, "outputs"));
-    let latency = peaks(series, signs, |bucket| bucket.latency.p99.as_nanos());
-    row("latency p99", &latency, format!("max {}", words::span(Span::nanos(most(&latency)))));
-    let lag = peaks(series, signs, |bucket| bucket.lag);
-    row("lag", &lag, format!("max {} records", count(most(&lag))));
-    let marks = marks(report, chronicle, signs, whole);
+    let latency = peaks(series, length, |bucket| bucket.latency.p99.as_nanos());
+    row("latency p99", &latency, format!("max {}", words::span(Span::nanos(peak(&latency)))));
+    let lag = peaks(series, length, |bucket| bucket.lag);
+    row("lag", &lag, format!("max {} records", count(peak(&lag))));
+    let marks = fault_marks(report, history, length, duration);
     if !marks.is_empty() {
         let label =
-            report.terminal.text(Style::Dim, "faults") + &" ".repeat(LABEL - "faults".len());
-        out.push_str(&format!("  {label}{}\n", report.terminal.text(Style::Yellow, &marks)));
+            report.terminal.styled(Style::Dim, "faults") + &" ".repeat(LABEL_WIDTH - "faults".len());
+        out.push_str(&format!("  {label}{}\n", report.terminal.styled(Style::Yellow, &marks)));
     }
     out
 }
 
-/// The buckets of each sign.
-fn shares(series: &TimeSeries, signs: usize) -> impl Iterator<Item = &[Bucket]> {
+/// Splits the buckets into `length` groups, one per sparkline column.
+fn column_buckets(series: &TimeSeries, length: usize) -> impl Iterator<Item = &[Bucket]> {
     let buckets = &series.buckets;
-    let at = move |sign: usize| sign * buckets.len() / signs;
-    (0..signs).map(move |sign| &buckets[at(sign)..at(sign + 1)])
+    let start = move |column: usize| column * buckets.len() / length;
+    (0..length).map(move |sign| &buckets[start(sign)..start(sign + 1)])
 }
 
-/// The rate per second, averaged over each sign, in thousandths.
-fn rates(series: &TimeSeries, signs: usize, of: impl Fn(&Bucket) -> u64) -> Vec<u64> {
-    let rate = |share: &[Bucket]| {
-        let sum: u128 = share.iter().map(|bucket| u128::from(of(bucket))).sum();
-        let nanos = u128::from(series.width.as_nanos()) * share.len() as u128;
+/// Returns the average rate of each column, in thousandths per second.
+fn rates(series: &TimeSeries, length: usize, metric: impl Fn(&Bucket) -> u64) -> Vec<u64> {
+    let rate = |buckets: &[Bucket]| {
+        let sum: u128 = buckets.iter().map(|bucket| u128::from(metric(bucket))).sum();
+        let nanos = u128::from(series.width.as_nanos()) * buckets.len() as u128;
         u64::try_from(sum * 1_000_000_000_000 / nanos).unwrap_or(u64::MAX)
     };
-    shares(series, signs).map(rate).collect()
+    column_buckets(series, length).map(rate).collect()
 }
 
-/// The largest value in each sign.
-fn peaks(series: &TimeSeries, signs: usize, of: impl Fn(&Bucket) -> u64) -> Vec<u64> {
-    shares(series, signs).map(|share| share.iter().map(&of).max().unwrap_or(0)).collect()
+/// Returns the maximum of each column.
+fn peaks(series: &TimeSeries, length: usize, metric: impl Fn(&Bucket) -> u64) -> Vec<u64> {
+    column_buckets(series, length).map(|share| share.iter().map(&metric).max().unwrap_or(0)).collect()
 }
 
-/// Values as blocks, by their square roots to the scale of the largest.
-pub fn line(values: &[u64]) -> String {
-    let most = u128::from(values.iter().copied().max().unwrap_or(0).max(1));
+/// Draws values as blocks. Heights are proportional to the square root, scaled to the maximum.
+pub fn sparkline(values: &[u64]) -> String {
+    let max = u128::from(values.iter().copied().max().unwrap_or(0).max(1));
     let block = |value: &u64| match *value {
         0 => ' ',
-        // Eight times the root of the share is the root of 64 times it.
-        value => BLOCKS[((u128::from(value) * 64).div_ceil(most) - 1).isqrt() as usize],
+        // 8 * sqrt(share) = sqrt(64 * share).
+        value => BLOCKS[((u128::from(value) * 64).div_ceil(max) - 1).isqrt() as usize],
     };
     values.iter().map(block).collect()
 }
 
-/// `!` where a fault takes effect, `,` where it has none, `-` while it lasts.
-fn marks(report: &Report<'_>, chronicle: &Chronicle, signs: usize, whole: Span) -> String {
-    let place = |at: Instant| {
-        let place = u128::from(at.nanos()) * signs as u128 / u128::from(whole.as_nanos().max(1));
-        (place as usize).min(signs - 1)
+/// Draws the fault line: `!` where a fault takes effect, `,` where it has none, `-` while it lasts.
+fn fault_marks(report: &Report<'_>, history: &RunHistory, length: usize, duration: Span) -> String {
+    let column_at = |at: Instant| {
+        let column = u128::from(at.nanos()) * length as u128 / u128::from(duration.as_nanos().max(1));
+        (column as usize).min(length - 1)
     };
-    let mut marks = vec![' '; signs];
-    for band in &chronicle.bands {
-        marks[place(band.from)..=place(band.until)].fill('-');
+    let mut marks = vec![' '; length];
+    for band in &history.faults {
+        marks[column_at(band.from)..=column_at(band.until)].fill('-');
     }
     for fault in &report.outcome.faults {
         if let Some(at) = fault.at {
-            let mark = &mut marks[place(at)];
+            let mark = &mut marks[column_at(at)];
             if *mark != '!' {
                 *mark = if fault.took_effect { '!' } else { ',' };
             }

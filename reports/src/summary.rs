@@ -1,5 +1,5 @@
-//! One run on one page: the verdict, the faults, the recoveries, throughput and latency, and the
-//! command that repeats it.
+//! Text report of one run: the verdict, the faults, the recoveries, throughput and latency, and the
+//! command that repeats the run.
 
 use stormglass_engine::api::time::END;
 use stormglass_engine::api::topology::Topology;
@@ -9,10 +9,10 @@ use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::failure::shrink::Shrinkage;
 use stormglass_scenarios::outcome::{
     Cause, CheckKind, ComponentFacts, DEAD_LETTERS, DuplicateFacts, ErrorFacts, FaultOutcome,
-    LateRecord, Quantiles, ReopenedWindow, RunOutcome, SATURATED, Skipped, Unjudged, Verdict,
+    LateRecord, Quantiles, ReopenedWindow, RunOutcome, BOTTLENECK_PPM, Skipped, Unjudged, Verdict,
     abort_name,
 };
-use stormglass_scenarios::run::placement::Places;
+use stormglass_scenarios::run::placement::ClusterLayout;
 use stormglass_sim::time::Span;
 
 use crate::page::{Align, Style, Table, Terminal, labelled, wrap};
@@ -25,8 +25,7 @@ mod tests;
 
 pub use recovery::PHASES;
 
-/// Columns of the table of components.
-pub(crate) const COMPONENTS: [(&str, Align); 7] = [
+pub(crate) const COMPONENT_COLUMNS: [(&str, Align); 7] = [
     ("name", Align::Left),
     ("tasks", Align::Right),
     ("executed", Align::Right),
@@ -36,87 +35,82 @@ pub(crate) const COMPONENTS: [(&str, Align); 7] = [
     ("wait", Align::Right),
 ];
 /// Maximum number of late records that are listed.
-const MOST_LATE: usize = 3;
-/// The most milliseconds that a `Span` holds.
-const MOST_BEHIND: u64 = u64::MAX / 1_000_000;
+const MAX_LATE_LISTED: usize = 3;
+/// Largest number of milliseconds that a `Span` can hold.
+const MAX_SPAN_MILLIS: u64 = u64::MAX / 1_000_000;
 
-/// A run to be shown.
+/// A finished run, with the options for rendering it.
 #[derive(Clone, Copy, Debug)]
 pub struct Report<'a> {
-    /// What was run.
     pub scenario: &'a Scenario,
-    /// Its topology.
     pub topology: &'a Topology,
-    /// Its result.
     pub outcome: &'a RunOutcome,
-    /// The command that repeats it.
-    pub repeat: &'a str,
-    /// Whether to show the timeline.
-    pub timeline: bool,
-    /// Colours.
+    /// Command that repeats the run.
+    pub rerun_command: &'a str,
+    pub show_timeline: bool,
     pub terminal: Terminal,
-    /// How far it was shrunk, if it was.
+    /// Shrink statistics, if the run was shrunk.
     pub shrunk: Option<Shrinkage>,
 }
 
 impl Report<'_> {
-    /// The names of its processes and tasks.
+    /// Returns the name resolver for the run's processes and tasks.
     pub fn names(&self) -> Names<'_> {
-        Names { places: Places::new(self.scenario), topology: self.topology }
+        Names { places: ClusterLayout::new(self.scenario), topology: self.topology }
     }
 
-    /// The page.
+    /// Renders the full report.
     pub fn page(&self) -> String {
         let parts = [
             self.headline(),
-            self.gone(),
-            self.disturbed(),
-            self.asked(),
-            self.submitted(),
-            self.restarts(),
-            self.recoveries(),
-            self.flow(),
-            self.checks(),
-            rows::first(self),
-            self.loaded(),
+            self.loss_evidence_section(),
+            self.faults_section(),
+            self.operations_section(),
+            self.submitted_section(),
+            self.restarts_section(),
+            self.recoveries_section(),
+            self.metrics_section(),
+            self.checks_section(),
+            rows::preview(self),
+            self.components_section(),
             spark::page(self),
-            if self.timeline { timeline::page(self) } else { String::new() },
+            if self.show_timeline { timeline::page(self) } else { String::new() },
             if self.outcome.violations().is_empty() { String::new() } else { failure::page(self) },
-            self.tail(),
+            self.footer(),
         ];
         let parts: Vec<String> = parts.into_iter().filter(|part| !part.is_empty()).collect();
         parts.join("\n")
     }
 
-    /// The verdict in a sentence.
-    pub fn sentence(&self) -> (Style, String) {
+    /// Returns the verdict as one sentence, with its style.
+    pub fn verdict_sentence(&self) -> (Style, String) {
         let RunOutcome { verdict, flow, .. } = self.outcome;
         match verdict {
             Verdict::Holds => {
                 let records = count(flow.records);
-                let claim = self.scenario.guarantee.name();
-                let remarks: String = self.remarks().iter().map(|of| format!("; {of}")).collect();
-                let found = self.found();
-                (Style::Green, format!("{claim}, {records} records checked, {found}{remarks}"))
+                let guarantee = self.scenario.guarantee.name();
+                let remarks: String = self.caveats().iter().map(|of| format!("; {of}")).collect();
+                let strongest = self.strongest_claim();
+                (Style::Green, format!("{guarantee}, {records} records checked, {strongest}{remarks}"))
             }
-            Verdict::Broken { violations } if self.misses() => {
+            Verdict::Broken { violations } if self.misses_thresholds() => {
                 let names = self.names();
                 let missed = violations.iter().map(|missed| names.finding(&missed.finding));
                 (Style::Red, missed.collect::<Vec<_>>().join("; "))
             }
             Verdict::Broken { violations } => {
-                let laws: Vec<&str> = violations.iter().map(|v| v.invariant().name()).collect();
-                (Style::Red, laws.join(", "))
+                let invariants: Vec<&str> = violations.iter().map(|v| v.invariant().name()).collect();
+                (Style::Red, invariants.join(", "))
             }
             Verdict::CouldNotJudge(Unjudged { cause: Cause::OutOfBudget, why, .. }) => {
-                (Style::Yellow, format!("out of budget: {}", self.names().why(why)))
+                (Style::Yellow, format!("out of budget: {}", self.names().unjudged_reason(why)))
             }
-            Verdict::CouldNotJudge(unjudged) => (Style::Yellow, self.names().why(&unjudged.why)),
+            Verdict::CouldNotJudge(unjudged) => (Style::Yellow, self.names().unjudged_reason(&unjudged.why)),
         }
     }
 
-    /// The strongest statement that the checks of a run that holds have shown.
-    fn found(&self) -> &'static str {
+    /// Returns the strongest statement that the checks support, for a run that holds.
+    fn strongest_claim(&self) -> &'static str {
         let outcome = self.outcome;
         match self.scenario.guarantee {
             Guarantee::ExactlyOnce if !outcome.checked(CheckKind::NoLoss) => "none duplicated",
@@ -138,26 +132,27 @@ impl Report<'_> {
         }
     }
 
-    /// The limits of a verdict that holds, for its first line.
-    fn remarks(&self) -> Vec<String> {
+    /// Returns the caveats that the headline adds to a verdict that holds.
+    fn caveats(&self) -> Vec<String> {
         let RunOutcome { flow, warnings, .. } = self.outcome;
-        let mut all = Vec::new();
+        let mut caveats = Vec::new();
         let compared = [CheckKind::Outputs, CheckKind::WholeInput, CheckKind::ExpectedRows];
         let [outputs, whole, expected] = compared.map(|of| self.outcome.checked(of));
-        let is_due = self.scenario.guarantee == Guarantee::ExactlyOnce && !outputs;
+        let expects_comparison = self.scenario.guarantee == Guarantee::ExactlyOnce && !outputs;
         match (self.outcome.uncompared().is_some(), whole || expected) {
-            (true, true) => all.push("a comparison of the result was left out".to_string()),
-            (true, false) => all.push("the result was not compared".to_string()),
-            (false, false) if is_due => all.push("the result was not compared".to_string()),
+            (true, true) => caveats.push("a comparison of the result was left out".to_string()),
+            (true, false) => caveats.push("the result was not compared".to_string()),
+            (false, false) if expects_comparison => caveats.push("the result was not compared".to_string()),
             (false, _) => {}
         }
-        all.extend((flow.late > 0).then(|| plural(flow.late, "late record")));
-        all.extend((!warnings.is_empty()).then(|| plural(warnings.len() as u64, "warning")));
-        all
+        caveats.extend((flow.late > 0).then(|| plural(flow.late, "late record")));
+        caveats.extend((!warnings.is_empty()).then(|| plural(warnings.len() as u64, "warning")));
+        caveats
     }
 
-    /// The checks that ran, those that did not with their reasons, and the warnings, by labels.
-    pub fn checked(&self) -> Vec<(&'static str, String)> {
+    /// Returns labelled lines for the checks that ran, the skipped checks with reasons, and the
+    /// warnings.
+    pub fn check_lines(&self) -> Vec<(&'static str, String)> {
         let (names, checks) = (self.names(), &self.outcome.checks);
         let mut ran: Vec<&str> = Vec::new();
         let mut skipped: Vec<(Vec<String>, &Skipped)> = Vec::new();
@@ -171,40 +166,39 @@ impl Report<'_> {
                 None => facts.check.to_string(),
             };
             match skipped.iter_mut().find(|(_, other)| *other == why) {
-                Some((all, _)) => all.push(name),
+                Some((group, _)) => group.push(name),
                 None => skipped.push((vec![name], why)),
             }
         }
         ran.dedup();
         let mut lines = Vec::new();
         lines.extend((!ran.is_empty()).then(|| ("checked", ran.join(", "))));
-        for (at, (all, why)) in skipped.iter().enumerate() {
-            let label = if at == 0 { "not checked" } else { "" };
-            lines.push((label, format!("{}: {}", all.join(", "), names.skipped(why))));
+        for (index, (group, why)) in skipped.iter().enumerate() {
+            let label = if index == 0 { "not checked" } else { "" };
+            lines.push((label, format!("{}: {}", group.join(", "), names.skip_reason(why))));
         }
         lines.extend(self.outcome.warnings.iter().map(|of| ("warning", names.warning(of))));
         lines
     }
 
-    fn checks(&self) -> String {
-        let lines = self.checked();
+    fn checks_section(&self) -> String {
+        let lines = self.check_lines();
         let lines = lines.iter().map(|(label, text)| labelled(label, text, 2, 14, self.terminal));
         self.heading("Checks") + &lines.collect::<String>()
     }
 
-    /// Whether it fails by its thresholds alone.
-    pub fn misses(&self) -> bool {
+    /// Whether the run fails only because it misses thresholds.
+    pub fn misses_thresholds(&self) -> bool {
         self.outcome
             .violations()
             .first()
             .is_some_and(|first| first.invariant() == Invariant::Threshold)
     }
 
-    /// The verdict as a label.
-    pub fn verdict(&self) -> &'static str {
+    pub fn verdict_label(&self) -> &'static str {
         match self.outcome.verdict {
             Verdict::Holds => "holds",
-            Verdict::Broken { .. } if self.misses() => "missed",
+            Verdict::Broken { .. } if self.misses_thresholds() => "missed",
             Verdict::Broken { .. } => "broken",
             Verdict::CouldNotJudge(_) => "not judged",
         }
@@ -212,13 +206,13 @@ impl Report<'_> {
 
     fn headline(&self) -> String {
         let RunOutcome { scenario, seed, .. } = self.outcome;
-        let (style, sentence) = self.sentence();
-        let name = self.verdict();
+        let (style, sentence) = self.verdict_sentence();
+        let name = self.verdict_label();
         let text = format!("{name}: {sentence}");
         let mut out = String::new();
         for (number, line) in wrap(&text, self.terminal.width() - 2).iter().enumerate() {
             let line = match number {
-                0 => self.terminal.text(style, name) + &line[name.len()..],
+                0 => self.terminal.styled(style, name) + &line[name.len()..],
                 _ => format!("  {line}"),
             };
             out.push_str(&line);
@@ -234,18 +228,17 @@ impl Report<'_> {
         )
     }
 
-    /// What the faults destroyed for good, where that is why the run is not judged.
-    fn gone(&self) -> String {
+    /// Renders the evidence of permanent data loss, if that is why the run is not judged.
+    fn loss_evidence_section(&self) -> String {
         let proofs = self.outcome.unjudged().map_or(&[][..], |unjudged| &unjudged.proofs);
-        let lines: Vec<String> = proofs.iter().map(text::proof).collect();
+        let lines: Vec<String> = proofs.iter().map(text::describe_proof).collect();
         match lines.is_empty() {
             true => String::new(),
-            false => proofs_under(&self.heading("Evidence"), &lines, self.terminal),
+            false => numbered_list(&self.heading("Evidence"), &lines, self.terminal),
         }
     }
 
-    /// The faults.
-    pub(crate) fn disturbed(&self) -> String {
+    pub(crate) fn faults_section(&self) -> String {
         let faults = &self.outcome.faults;
         if faults.is_empty() {
             return self.heading("No faults");
@@ -261,17 +254,17 @@ impl Report<'_> {
             ("records in flight", Align::Right),
             ("effect", Align::Left),
         ]);
-        let mut in_time: Vec<&FaultOutcome> = faults.iter().collect();
-        in_time.sort_by_key(|fault| (fault.at.is_none(), fault.at, fault.number));
-        for fault in in_time {
+        let mut by_time: Vec<&FaultOutcome> = faults.iter().collect();
+        by_time.sort_by_key(|fault| (fault.at.is_none(), fault.at, fault.number));
+        for fault in by_time {
             table.styled_row(fault_row(fault));
         }
         out.push_str(&table.render(2, self.terminal));
         out
     }
 
-    /// The operations that an operator asked for.
-    pub(crate) fn asked(&self) -> String {
+    /// Renders the operations that the cluster's operator requested.
+    pub(crate) fn operations_section(&self) -> String {
         let operations = &self.outcome.plan.operations;
         if operations.is_empty() {
             return String::new();
@@ -279,14 +272,14 @@ impl Report<'_> {
         let mut out = self.heading(&format!("Operations: {}", operations.len()));
         let mut table = Table::new(&[("at", Align::Right), ("operation", Align::Left)]);
         for PlannedOperation { at, operation, .. } in operations {
-            table.row([words::instant(*at), operation.words()]);
+            table.row([words::instant(*at), operation.describe()]);
         }
         out.push_str(&table.render(2, self.terminal));
         out
     }
 
-    /// The topologies that were submitted to the cluster.
-    fn submitted(&self) -> String {
+    /// Renders the topologies that were submitted to the cluster.
+    fn submitted_section(&self) -> String {
         let submitted = &self.outcome.submitted;
         if submitted.is_empty() {
             return String::new();
@@ -300,60 +293,60 @@ impl Report<'_> {
             ("killed", Align::Right),
             ("verdict", Align::Left),
         ]);
-        for of in submitted {
+        for job in submitted {
             table.row([
-                words::instant(of.at),
-                of.topology.clone(),
-                count(of.records),
-                count(of.late.len() as u64),
-                of.restarts.to_string(),
-                of.killed.map_or(String::new(), words::instant),
-                of.verdict.clone(),
+                words::instant(job.at),
+                job.topology.clone(),
+                count(job.records),
+                count(job.late.len() as u64),
+                job.restarts.to_string(),
+                job.killed.map_or(String::new(), words::instant),
+                job.verdict.clone(),
             ]);
         }
         self.heading("Submitted topologies") + &table.render(2, self.terminal)
     }
 
-    fn flow(&self) -> String {
-        let lines = self.went_through();
+    fn metrics_section(&self) -> String {
+        let lines = self.metric_lines();
         let lines = lines.iter().map(|(label, text)| labelled(label, text, 2, 14, self.terminal));
         self.heading("Throughput and latency") + &lines.collect::<String>()
     }
 
-    /// The components, where one of them has much to do.
-    fn loaded(&self) -> String {
-        let all = &self.outcome.components;
-        let held_up = |of: &ComponentFacts| of.all.back_pressured >= SATURATED / 10;
-        if self.outcome.bottleneck().is_none() && !all.iter().any(held_up) {
+    /// Renders the load of each component, if there is a bottleneck or notable back-pressure.
+    fn components_section(&self) -> String {
+        let components = &self.outcome.components;
+        let is_back_pressured = |of: &ComponentFacts| of.all.back_pressured >= BOTTLENECK_PPM / 10;
+        if self.outcome.bottleneck().is_none() && !components.iter().any(is_back_pressured) {
             return String::new();
         }
-        let mut table = Table::new(&COMPONENTS);
-        for row in self.components() {
+        let mut table = Table::new(&COMPONENT_COLUMNS);
+        for row in self.component_rows() {
             table.row(row);
         }
         self.heading("Components") + &table.render(2, self.terminal)
     }
 
-    /// A row for each component, with the columns of [`COMPONENTS`].
-    pub(crate) fn components(&self) -> Vec<[String; 7]> {
+    /// Returns one row per component, with the columns of [`COMPONENT_COLUMNS`].
+    pub(crate) fn component_rows(&self) -> Vec<[String; 7]> {
         let share = |ppm: u64| words::percent(ppm.min(1_000_000), 1_000_000);
-        let row = |of: &ComponentFacts| {
+        let row = |component: &ComponentFacts| {
             [
-                of.component.clone(),
-                of.tasks.to_string(),
-                count(of.all.executed),
-                share(of.busiest),
-                share(of.all.back_pressured),
-                count(of.all.waiting),
-                words::span(of.all.wait),
+                component.component.clone(),
+                component.tasks.to_string(),
+                count(component.all.executed),
+                share(component.busiest),
+                share(component.all.back_pressured),
+                count(component.all.waiting),
+                words::span(component.all.wait),
             ]
         };
         self.outcome.components.iter().map(row).collect()
     }
 
-    /// Throughput, latency, checkpoints and the like, by labels; a line without one continues the
-    /// line before it.
-    pub fn went_through(&self) -> Vec<(&'static str, String)> {
+    /// Returns labelled lines for throughput, latency, checkpoints and other metrics. An empty
+    /// label continues the previous line.
+    pub fn metric_lines(&self) -> Vec<(&'static str, String)> {
         let RunOutcome { input, flow, checkpoints, .. } = self.outcome;
         let mut lines = Vec::new();
         let mut line = |label: &'static str, text: String| lines.push((label, text));
@@ -367,7 +360,7 @@ impl Report<'_> {
             ),
         );
         if let Some(topic) = &self.outcome.topic {
-            text::topic(topic).into_iter().for_each(|text| line("", text));
+            text::describe_topic(topic).into_iter().for_each(|text| line("", text));
         }
         line(
             "throughput",
@@ -379,7 +372,7 @@ impl Report<'_> {
                 count(flow.hops)
             ),
         );
-        line("latency", quantiles(&flow.latency, "from arrival to visible output"));
+        line("latency", format_quantiles(&flow.latency, "from arrival to visible output"));
         line(
             "lag",
             format!(
@@ -388,21 +381,21 @@ impl Report<'_> {
                 count(flow.calm_lag)
             ),
         );
-        self.late(&mut line);
+        self.add_late_records(&mut line);
         let refused = &self.outcome.refused;
         if !refused.is_empty() {
-            let all = plural(refused.values().sum(), "message");
-            let by = refused.iter().map(|(fault, n)| format!("{} {fault}", count(*n)));
-            let by = by.collect::<Vec<_>>().join(", ");
-            line("refused", format!("{all} between workers ({by})"));
+            let total = plural(refused.values().sum(), "message");
+            let by_fault = refused.iter().map(|(fault, n)| format!("{} {fault}", count(*n)));
+            let by = by_fault.collect::<Vec<_>>().join(", ");
+            line("refused", format!("{total} between workers ({by})"));
         }
         if let [first, ..] = &self.outcome.reopened[..] {
-            let all = plural(self.outcome.reopened.len() as u64, "window");
+            let total = plural(self.outcome.reopened.len() as u64, "window");
             let ReopenedWindow { component, key, time } = first;
             line(
                 "reopened",
                 format!(
-                    "{all} opened again, for event time began anew after a restart; the first: \
+                    "{total} opened again, for event time began anew after a restart; the first: \
                      `{component}`, key {key}, at {time}"
                 ),
             );
@@ -422,22 +415,22 @@ impl Report<'_> {
                 words::bytes(checkpoints.last_bytes)
             ),
         );
-        line("", quantiles(&checkpoints.duration, "from trigger to completion"));
+        line("", format_quantiles(&checkpoints.duration, "from trigger to completion"));
         if let Some(last) = checkpoints.intervals.last() {
             let changes = plural(checkpoints.intervals.len() as u64, "change");
             line("", format!("interval {} after {changes}", words::span(last.interval)));
         }
-        if self.outcome.useful_work.ppm >= SATURATED {
+        if self.outcome.useful_work.ppm >= BOTTLENECK_PPM {
             line("useful work", self.useful_work());
         }
         if let Some(busiest) = self.outcome.bottleneck() {
             let share = words::percent(busiest.busiest.min(1_000_000), 1_000_000);
             line("bottleneck", format!("{} (busy {share})", busiest.component));
         }
-        for (at, error) in self.outcome.errors.iter().enumerate() {
+        for (index, error) in self.outcome.errors.iter().enumerate() {
             let ErrorFacts { component, record, text, times, error } = error;
             line(
-                if at == 0 { "errors" } else { "" },
+                if index == 0 { "errors" } else { "" },
                 format!(
                     "{component} fails on {record} ({text:?}), {}: {error}",
                     plural(*times, "time")
@@ -445,38 +438,38 @@ impl Report<'_> {
             );
         }
         line("published", self.published());
-        self.duplicates(&mut line);
-        self.metadata(&mut line);
-        self.dead_letters(&mut line);
-        line("rare events", nonzero(&self.outcome.probes));
+        self.add_duplicates(&mut line);
+        self.add_control_plane(&mut line);
+        self.add_dead_letters(&mut line);
+        line("rare events", format_nonzero(&self.outcome.probes));
         if !self.outcome.rare_events.is_empty() {
-            line("provoked", nonzero(&self.outcome.rare_events));
+            line("provoked", format_nonzero(&self.outcome.rare_events));
         }
         lines
     }
 
-    /// The number of late records, and the first of them.
-    fn late(&self, line: &mut impl FnMut(&'static str, String)) {
+    /// Adds the number of late records, and lists the first few.
+    fn add_late_records(&self, line: &mut impl FnMut(&'static str, String)) {
         let RunOutcome { late, flow, .. } = self.outcome;
         if late.is_empty() {
             return;
         }
         let dropped = late.iter().filter(|of| of.dropped).map(|of| &of.record);
-        let fate = match dropped.collect::<std::collections::BTreeSet<_>>().len() as u64 {
+        let handling = match dropped.collect::<std::collections::BTreeSet<_>>().len() as u64 {
             0 => "joined with the partners that were left".to_string(),
             all if all == flow.late => "dropped".to_string(),
             some => format!("{} of them dropped", count(some)),
         };
-        line("late", format!("{}, {fate}", plural(flow.late, "late record")));
-        for LateRecord { component, record, time, watermark, .. } in late.iter().take(MOST_LATE) {
-            let behind = words::span(Span::millis(watermark.abs_diff(*time).min(MOST_BEHIND)));
-            let how = match *watermark {
+        line("late", format!("{}, {handling}", plural(flow.late, "late record")));
+        for LateRecord { component, record, time, watermark, .. } in late.iter().take(MAX_LATE_LISTED) {
+            let behind = words::span(Span::millis(watermark.abs_diff(*time).min(MAX_SPAN_MILLIS)));
+            let lateness = match *watermark {
                 END => "came after the end of the input".to_string(),
                 _ => format!("was due {behind} before the watermark"),
             };
-            line("", format!("{record} {how} of `{component}`"));
+            line("", format!("{record} {lateness} of `{component}`"));
         }
-        if late.len() > MOST_LATE {
+        if late.len() > MAX_LATE_LISTED {
             line("", "`--json` lists all of them".to_string());
         }
     }
@@ -499,24 +492,24 @@ impl Report<'_> {
         sinks.join(", ")
     }
 
-    /// What took effect more than once, where the claim allows it.
-    fn duplicates(&self, line: &mut impl FnMut(&'static str, String)) {
+    /// Adds the duplicate and lost effects, unless the guarantee is exactly-once.
+    fn add_duplicates(&self, line: &mut impl FnMut(&'static str, String)) {
         let DuplicateFacts { updates, outputs, lost } = self.outcome.duplicates;
         if self.scenario.guarantee != Guarantee::ExactlyOnce {
             let (updates, outputs) = (plural(updates, "update"), plural(outputs, "output"));
             // After a replay, a bolt with state may emit a result again for another record.
             let has_state = self.topology.components().iter().any(|of| of.has_state());
-            let is_bound = has_state && self.outcome.flow.replayed > 0;
-            let least = if is_bound { "at least " } else { "" };
-            line("duplicates", format!("{least}{updates} of state, {least}{outputs}"));
+            let is_lower_bound = has_state && self.outcome.flow.replayed > 0;
+            let prefix = if is_lower_bound { "at least " } else { "" };
+            line("duplicates", format!("{prefix}{updates} of state, {prefix}{outputs}"));
             if lost > 0 {
                 line("lost", plural(lost, "effect"));
             }
         }
     }
 
-    /// Leaders, clients of the metadata and failure detection, where there is something to report.
-    fn metadata(&self, line: &mut impl FnMut(&'static str, String)) {
+    /// Adds elections, metadata operations and failure detection, if there is anything to report.
+    fn add_control_plane(&self, line: &mut impl FnMut(&'static str, String)) {
         let RunOutcome { leaders, detection, .. } = self.outcome;
         if self.outcome.coordinators > 1 {
             let elections = plural(leaders.elections, "election");
@@ -525,7 +518,7 @@ impl Report<'_> {
             if leaders.leaderless.count > 0 {
                 line(
                     "",
-                    quantiles(
+                    format_quantiles(
                         &leaders.leaderless,
                         "from losing a leader to its successor's first commit",
                     ),
@@ -534,21 +527,21 @@ impl Report<'_> {
         }
         if leaders.operations > 0 {
             let answered = count(leaders.answered);
-            let asked = plural(leaders.operations, "client operation");
-            line("metadata", format!("{answered} of {asked} completed"));
-            line("", quantiles(&leaders.response, "from request to response"));
+            let requested = plural(leaders.operations, "client operation");
+            line("metadata", format!("{answered} of {requested} completed"));
+            line("", format_quantiles(&leaders.response, "from request to response"));
         }
         if detection.suspicions > 0 {
             let workers = plural(detection.suspicions, "worker");
             let wrong = plural(detection.wrong, "false positive");
             line("detection", format!("{workers} suspected, {wrong}"));
             if detection.delay.count > 0 {
-                line("", quantiles(&detection.delay, "from the fault to suspicion"));
+                line("", format_quantiles(&detection.delay, "from the fault to suspicion"));
             }
         }
     }
 
-    fn dead_letters(&self, line: &mut impl FnMut(&'static str, String)) {
+    fn add_dead_letters(&self, line: &mut impl FnMut(&'static str, String)) {
         if let Some(&letters) = self.outcome.published.get(DEAD_LETTERS) {
             let text = match letters {
                 0 => "none".to_string(),
@@ -558,34 +551,34 @@ impl Report<'_> {
         }
     }
 
-    /// Digest, seed, and the command that repeats the run.
-    pub(crate) fn tail(&self) -> String {
+    /// Renders the digest, the seed, and the command that repeats the run.
+    pub(crate) fn footer(&self) -> String {
         let mut out = labelled("digest", &self.outcome.digest.to_string(), 0, 8, self.terminal);
         out.push_str(&labelled("seed", &self.outcome.seed.to_string(), 0, 8, self.terminal));
-        // Never broken into lines: it is there to be copied.
-        let repeat = if self.outcome.violations().is_empty() { "rerun" } else { "replay" };
+        // The command is not wrapped, so that it can be copied.
+        let label = if self.outcome.violations().is_empty() { "rerun" } else { "replay" };
         out + &format!(
             "{}{}\n",
-            self.terminal.text(Style::Dim, &format!("{repeat:<8}")),
-            self.repeat
+            self.terminal.styled(Style::Dim, &format!("{label:<8}")),
+            self.rerun_command
         )
     }
 
-    /// The heading of a part.
+    /// Renders a section heading.
     pub fn heading(&self, text: &str) -> String {
-        self.terminal.text(Style::Bold, text) + "\n"
+        self.terminal.styled(Style::Bold, text) + "\n"
     }
 }
 
-fn proofs_under(heading: &str, lines: &[String], terminal: Terminal) -> String {
+fn numbered_list(heading: &str, lines: &[String], terminal: Terminal) -> String {
     let lines = (1..).zip(lines);
     let lines = lines.map(|(number, line)| labelled(&number.to_string(), line, 2, 3, terminal));
     heading.to_string() + &lines.collect::<String>()
 }
 
 fn fault_row(fault: &FaultOutcome) -> [(String, Style); 6] {
-    let struck = fault.at.is_some();
-    let effect = match (struck, fault.took_effect, fault.messages_lost) {
+    let was_injected = fault.at.is_some();
+    let effect = match (was_injected, fault.took_effect, fault.messages_lost) {
         (false, ..) => "never triggered".to_string(),
         (true, false, _) => "none".to_string(),
         (true, true, 0) => "yes".to_string(),
@@ -602,22 +595,22 @@ fn fault_row(fault: &FaultOutcome) -> [(String, Style); 6] {
         plain(fault.at.map_or("-".to_string(), words::instant)),
         plain(fault.planned.action.words()),
         plain(fault.target.to_string()),
-        plain(if struck { count(fault.in_flight) } else { "-".to_string() }),
+        plain(if was_injected { count(fault.in_flight) } else { "-".to_string() }),
         (effect, style),
     ]
 }
 
-fn quantiles(of: &Quantiles, what: &str) -> String {
-    let Quantiles { count, p50, p95, p99, max } = *of;
+fn format_quantiles(quantiles: &Quantiles, description: &str) -> String {
+    let Quantiles { count, p50, p95, p99, max } = *quantiles;
     if count == 0 {
-        return format!("none {what}");
+        return format!("none {description}");
     }
     let [p50, p95, p99, max] = [p50, p95, p99, max].map(words::span);
-    format!("p50 {p50}, p95 {p95}, p99 {p99}, max {max} {what}")
+    format!("p50 {p50}, p95 {p95}, p99 {p99}, max {max} {description}")
 }
 
-/// The events that happened, each with its count.
-fn nonzero(counts: &[(&'static str, u64)]) -> String {
+/// Lists the events that occurred, each with its count.
+fn format_nonzero(counts: &[(&'static str, u64)]) -> String {
     let hit = counts.iter().filter(|(_, times)| *times > 0);
     let hit: Vec<String> = hit.map(|(name, times)| format!("{name} {}", count(*times))).collect();
     if hit.is_empty() { "none".to_string() } else { hit.join(", ") }

@@ -16,7 +16,7 @@
 //! STORMGLASS_REPLAY=stormglass-runs/parcels-13.case.json cargo test parcels_survive_faults
 //! ```
 //!
-//! The replay prints a timeline, too, and writes the run as a page for a browser beside the case.
+//! The replay also prints a timeline, and writes an HTML report next to the case.
 //!
 //! [`Simulation::run`] returns the rows, the measurements and the report of one seed. Assert on its
 //! [rows](TestRun::rows), or keep its results as a snapshot:
@@ -27,7 +27,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use stormglass_format::problem::Problem;
+use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Guarantee, Scenario};
 use stormglass_scenarios::failure::case::Case;
 use stormglass_scenarios::outcome::rows::RowRecording;
@@ -50,25 +50,25 @@ mod tests;
 
 pub use rows::Rows;
 
-/// The environment variable that names a case. A test whose simulation has the scenario of that
-/// case runs it, and no seed.
+/// Environment variable that names a case file. A test that uses the case's scenario replays the
+/// case instead of running its seeds.
 pub const REPLAY: &str = "STORMGLASS_REPLAY";
 
 /// A scenario that can be run in a test.
 ///
-/// A mistake in it fails the test with the message that the command line would print.
+/// An error in the scenario fails the test with the message that the command line would print.
 #[derive(Clone, Debug)]
 pub struct Simulation {
-    /// Name or path, as given.
+    /// Scenario name or path, as given.
     name: String,
     scenario: Arc<Scenario>,
     files: Files,
     registry: Registry,
     bugs: Vec<String>,
-    cases: PathBuf,
+    cases_dir: PathBuf,
 }
 
-/// The old name of [`Simulation`].
+/// Former name of [`Simulation`].
 #[deprecated = "it is called `Simulation` now"]
 pub type Storm = Simulation;
 
@@ -81,7 +81,7 @@ pub struct TestRun {
     pub page: String,
     /// The guarantee that the run was checked for.
     guarantee: Guarantee,
-    /// Sentences by the name of their kind.
+    /// Warning messages, by kind of warning.
     warnings: BTreeMap<String, String>,
 }
 
@@ -90,7 +90,7 @@ impl Simulation {
     /// of the crate's `Cargo.toml`.
     ///
     /// # Panics
-    /// If it does not exist, or has a mistake.
+    /// If the scenario does not exist or is invalid.
     #[track_caller]
     pub fn load(name: &str) -> Simulation {
         Simulation::set(name, &[])
@@ -99,38 +99,39 @@ impl Simulation {
     /// Loads a scenario and changes some of its keys, such as `"input.rate=5k/s"`.
     ///
     /// # Panics
-    /// If it does not exist, or has a mistake with these settings.
+    /// If the scenario does not exist, or is invalid with these settings.
     #[track_caller]
     pub fn set(name: &str, settings: &[&str]) -> Simulation {
         let settings: Vec<String> = settings.iter().map(ToString::to_string).collect();
-        let (scenario, files) = or_panic(files::scenario(name, &settings));
+        let (scenario, files) = or_panic(files::load_scenario(name, &settings));
         Simulation {
             name: name.to_string(),
             scenario: Arc::new(scenario),
             files,
             registry: Registry::default(),
             bugs: Vec::new(),
-            cases: PathBuf::from(files::RUNS),
+            cases_dir: PathBuf::from(files::RUNS_DIR),
         }
     }
 
-    /// Adds topologies of your own.
+    /// Sets the registry, which makes your own topologies available.
     #[must_use]
     pub fn with(self, registry: Registry) -> Simulation {
         Simulation { registry, ..self }
     }
 
-    /// Plants a bug in the engine, to see the test fail; `stormglass bugs` finds all of them.
+    /// Plants a bug in the engine, to check that the test fails. See `stormglass bugs` for all
+    /// bugs.
     #[must_use]
     pub fn planted(mut self, bug: &str) -> Simulation {
         self.bugs.push(bug.to_string());
         self
     }
 
-    /// Sets the folder for cases of failures; `stormglass-runs` by default.
+    /// Sets the folder in which failing cases are saved; `stormglass-runs` by default.
     #[must_use]
     pub fn cases_into(self, folder: impl Into<PathBuf>) -> Simulation {
-        Simulation { cases: folder.into(), ..self }
+        Simulation { cases_dir: folder.into(), ..self }
     }
 
     /// Runs one seed, or the case that [`REPLAY`] names. Saves a case if an invariant is broken.
@@ -144,7 +145,7 @@ impl Simulation {
 
     #[track_caller]
     fn run_with(&self, seed: u64, rows: RowRecording, recovery_time: bool) -> TestRun {
-        or_panic(match or_panic(self.case()) {
+        or_panic(match or_panic(self.replay_case()) {
             Some((path, case)) => self.replay(&path, &case),
             None => self.try_run(seed, rows, recovery_time),
         })
@@ -154,13 +155,13 @@ impl Simulation {
     /// not compared, is written to standard error once, also if the test passes.
     ///
     /// # Panics
-    /// If a seed breaks an invariant: with the report that explains it, and the command that runs
-    /// its case again. Also if no seed could be judged.
+    /// If a seed breaks an invariant, with the report and the command that replays the case. Also
+    /// if no seed could be judged.
     #[track_caller]
     pub fn holds(&self, seeds: Range<u64>) {
-        let replays = or_panic(self.case()).is_some();
-        let mut unjudged = format!("there is no seed in {seeds:?}");
-        let (mut judged, mut warned) = (false, BTreeSet::new());
+        let is_replay = or_panic(self.replay_case()).is_some();
+        let mut unjudged_message = format!("there is no seed in {seeds:?}");
+        let (mut any_judged, mut warned) = (false, BTreeSet::new());
         for seed in seeds {
             let TestRun { outcome, page, warnings, .. } =
                 self.run_with(seed, RowRecording::First, false);
@@ -173,33 +174,33 @@ impl Simulation {
                 Verdict::Broken { .. } => {
                     panic!("seed {} of {} failed\n\n{page}", outcome.seed, self.name)
                 }
-                Verdict::Holds => judged = true,
-                Verdict::CouldNotJudge(_) => unjudged = format!("no seed was judged\n\n{page}"),
+                Verdict::Holds => any_judged = true,
+                Verdict::CouldNotJudge(_) => unjudged_message = format!("no seed was judged\n\n{page}"),
             }
-            if replays {
+            if is_replay {
                 println!("{page}");
                 break;
             }
         }
-        assert!(judged, "{unjudged}");
+        assert!(any_judged, "{unjudged_message}");
     }
 
-    /// The case that [`REPLAY`] names, if it is one of this scenario.
-    fn case(&self) -> Result<Option<(PathBuf, Case)>, Problem> {
+    /// Loads the case that [`REPLAY`] names, if it belongs to this scenario.
+    fn replay_case(&self) -> Result<Option<(PathBuf, Case)>, Diagnostic> {
         let Some(path) = std::env::var_os(REPLAY).map(PathBuf::from) else { return Ok(None) };
         let case = Case::from_json(&files::read(&path)?, &path.display().to_string())?;
-        let same = case.source == self.scenario.origin.source();
-        Ok(same.then_some((path, case)))
+        let is_same_scenario = case.source == self.scenario.origin.source();
+        Ok(is_same_scenario.then_some((path, case)))
     }
 
-    fn replay(&self, path: &Path, case: &Case) -> Result<TestRun, Problem> {
+    fn replay(&self, path: &Path, case: &Case) -> Result<TestRun, Diagnostic> {
         let files = Files::of_case(case);
         let mut setup = case.setup(&self.registry, &|name| files.load(name))?;
-        setup.record = true;
-        setup.chronicle = true;
+        setup.record_control_events = true;
+        setup.record_history = true;
         setup.rows = RowRecording::All;
         let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
-        // Beside the case: `x-7.html` for `x-7.case.json`.
+        // Next to the case: `x-7.html` for `x-7.case.json`.
         let html = path.with_extension("").with_extension("html");
         let outputs = OutputArgs { html: Some(html.clone()), ..OutputArgs::default() };
         let (outcome, files) = outputs.run(setup)?;
@@ -207,15 +208,15 @@ impl Simulation {
             scenario: &scenario,
             topology: &topology,
             outcome: &outcome,
-            repeat: &replay_command(path),
-            timeline: true,
+            rerun_command: &replay_command(path),
+            show_timeline: true,
             shrunk: case.shrunk,
             terminal: Terminal::NONE,
         };
         let page = format!("{}page    {}\n", report.page(), html.display());
-        let mut answer = CommandResult::new(page, ExitStatus::of(&outcome.verdict));
-        outputs.finish(&report, files, &mut answer);
-        let page = answer.text + &answer.notes;
+        let mut result = CommandResult::new(page, ExitStatus::of(&outcome.verdict));
+        outputs.finish(&report, files, &mut result);
+        let page = result.text + &result.notes;
         let warnings = report.names().warnings(&outcome);
         Ok(TestRun { outcome, page, guarantee: scenario.guarantee, warnings })
     }
@@ -225,64 +226,63 @@ impl Simulation {
         seed: u64,
         rows: RowRecording,
         recovery_time: bool,
-    ) -> Result<TestRun, Problem> {
+    ) -> Result<TestRun, Diagnostic> {
         let load = |name: &str| self.files.load(name);
         let mut setup = Setup::new(&self.scenario, &self.registry, &load, seed)?;
         (setup.rows, setup.recovery_time) = (rows, recovery_time);
         setup.bugs =
-            self.bugs.iter().map(|bug| planted_bugs::bug(bug)).collect::<Result<_, _>>()?;
+            self.bugs.iter().map(|bug| planted_bugs::find_engine_bug(bug)).collect::<Result<_, _>>()?;
         let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
-        let (outcome, panic) = panics::quietly(|| setup.run());
-        let repeat = match outcome.violations() {
-            [] => shell::command(&self.words(seed)),
-            _ => replay_command(&self.save(&scenario, &outcome)?),
+        let (outcome, panic) = panics::capture_panics(|| setup.run());
+        let rerun_command = match outcome.violations() {
+            [] => shell::command(&self.rerun_args(seed)),
+            _ => replay_command(&self.save_case(&scenario, &outcome)?),
         };
         let report = Report {
             scenario: &scenario,
             topology: &topology,
             outcome: &outcome,
-            repeat: &repeat,
-            timeline: false,
+            rerun_command: &rerun_command,
+            show_timeline: false,
             shrunk: None,
             terminal: Terminal::NONE,
         };
-        let panic = panic.map_or(String::new(), |panic| format!("panic   {}\n", panic.place));
+        let panic = panic.map_or(String::new(), |panic| format!("panic   {}\n", panic.location));
         let page = report.page() + &panic;
         let warnings = report.names().warnings(&outcome);
         Ok(TestRun { outcome, page, guarantee: scenario.guarantee, warnings })
     }
 
-    /// Writes the case of a failure.
-    fn save(&self, scenario: &Scenario, outcome: &RunOutcome) -> Result<PathBuf, Problem> {
+    fn save_case(&self, scenario: &Scenario, outcome: &RunOutcome) -> Result<PathBuf, Diagnostic> {
         let path = files::case_path(outcome);
-        let path = self.cases.join(path.file_name().unwrap_or_default());
+        let path = self.cases_dir.join(path.file_name().unwrap_or_default());
         files::write_case(&Case::new(scenario, outcome)?, &path)?;
         Ok(path)
     }
 
-    /// The arguments of the command that gives the same run.
-    fn words(&self, seed: u64) -> Vec<String> {
+    /// Returns the command-line arguments that produce the same run.
+    fn rerun_args(&self, seed: u64) -> Vec<String> {
         let mut words = vec!["run".to_string(), self.name.clone()];
         words.extend(["--seed".to_string(), seed.to_string()]);
-        let settings = self.scenario.origin.written().map_or(&[][..], |(_, settings)| settings);
+        let settings = self.scenario.origin.text_and_settings().map_or(&[][..], |(_, settings)| settings);
         words.extend(settings.iter().flat_map(|set| ["--set".to_string(), set.clone()]));
         words.extend(self.bugs.iter().flat_map(|bug| ["--bug".to_string(), bug.clone()]));
         words
     }
 }
 
-/// The command that runs a case again in the test that calls this.
+/// Returns the command that replays a case in the calling test.
 fn replay_command(case: &Path) -> String {
     let case = shell::quote(&case.display().to_string());
     let release = if cfg!(debug_assertions) { "" } else { " --release" };
-    // Cargo names the thread of a test after it; with a single thread there is no name.
+    // The test harness names each thread after its test, except when it runs on a single thread.
     let thread = std::thread::current();
     let test = thread.name().filter(|name| *name != "main").unwrap_or_default();
     format!("{REPLAY}={case} cargo test{release} {test}").trim_end().to_string()
 }
 
 #[track_caller]
-fn or_panic<T>(result: Result<T, Problem>) -> T {
+fn or_panic<T>(result: Result<T, Diagnostic>) -> T {
     match result {
         Ok(value) => value,
         Err(problem) => panic!("{problem}"),

@@ -1,11 +1,12 @@
-//! Sentences about verdicts: what a checker found, why a run is not judged, where its input comes
-//! from, and what became of a pinned case. No other module makes them, and none reads them.
+//! Human-readable messages about verdicts: findings, reasons why a run is not judged, the origin of
+//! a run's input, and results of pinned cases. Only this module produces them, and no code parses
+//! them.
 
 use stormglass_format::plan::PlannedFault;
-use stormglass_scenarios::failure::regression::Kept;
-use stormglass_scenarios::run::placement::Places;
-use stormglass_scenarios::studies::planted_bugs::Noticed;
-use stormglass_scenarios::studies::planted_bugs::fork::ForkDiffers;
+use stormglass_scenarios::failure::regression::RegressionResult;
+use stormglass_scenarios::run::placement::ClusterLayout;
+use stormglass_scenarios::studies::planted_bugs::BugEvidence;
+use stormglass_scenarios::studies::planted_bugs::fork::ForkDivergence;
 
 use crate::words::Names;
 
@@ -17,17 +18,17 @@ mod tests;
 mod topic;
 mod unjudged;
 
-pub use topic::topic;
-pub use unjudged::proof;
+pub use topic::describe_topic;
+pub use unjudged::describe_proof;
 
-/// What was noticed of a planted bug.
-pub fn noticed(what: Noticed<'_>) -> String {
-    match what {
-        Noticed::Broken(violation, scenario, topology) => {
-            let names = Names { places: Places::new(scenario), topology };
+/// Describes how a planted bug was detected.
+pub fn describe_detection(detection: BugEvidence<'_>) -> String {
+    match detection {
+        BugEvidence::Broken(violation, scenario, topology) => {
+            let names = Names { places: ClusterLayout::new(scenario), topology };
             names.finding(&violation.finding)
         }
-        Noticed::Fork(ForkDiffers { at, alone, clone, original }) => format!(
+        BugEvidence::Fork(ForkDivergence { at, baseline: alone, clone, original }) => format!(
             "a run that was cloned at {} ends with digest {original}, its clone with {clone}, and \
              the same run without a clone with {alone}: a spout or bolt shares something between \
              clones, such as an `Arc` with a cell, a static or a lock",
@@ -36,24 +37,24 @@ pub fn noticed(what: Noticed<'_>) -> String {
     }
 }
 
-/// What became of a pinned case.
-pub fn kept(kept: &Kept, names: &Names<'_>) -> String {
+/// Describes the result of a pinned case.
+pub fn describe_pinned(kept: &RegressionResult, names: &Names<'_>) -> String {
     match kept {
-        Kept::Well => "passes".to_string(),
-        Kept::Back { violation } => format!(
+        RegressionResult::Passed => "passes".to_string(),
+        RegressionResult::Regressed { violation } => format!(
             "breaks `{}` without any planted bug: {}",
             violation.invariant().name(),
             names.finding(&violation.finding)
         ),
-        Kept::Missed => {
+        RegressionResult::Missed => {
             "missed: its planted bug was reached, and no invariant was broken".to_string()
         }
-        Kept::Another { recorded, violation } => format!(
+        RegressionResult::OtherInvariant { recorded, violation } => format!(
             "its planted bug broke `{}`, not `{recorded}`: {}",
             violation.invariant().name(),
             names.finding(&violation.finding)
         ),
-        Kept::NotReached { faults, bugs } => {
+        RegressionResult::NotReached { faults, bugs } => {
             let fault = |(number, fault): &(usize, PlannedFault)| {
                 format!("fault {number} ({})", fault.kind())
             };
@@ -61,6 +62,6 @@ pub fn kept(kept: &Kept, names: &Names<'_>) -> String {
             let missing: Vec<String> = faults.iter().map(fault).chain(bugs).collect();
             format!("not reached: {}", missing.join("; "))
         }
-        Kept::Unjudged { why } => format!("not judged: {}", names.why(why)),
+        RegressionResult::Inconclusive { reason: why } => format!("not judged: {}", names.unjudged_reason(why)),
     }
 }

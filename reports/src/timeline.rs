@@ -1,5 +1,5 @@
-//! The timeline: what the control plane did, one event a line, one column a node, one character a
-//! kind.
+//! Text timeline of the control plane: one line per event, one column per node, and one symbol per
+//! kind of event.
 //!
 //! ```text
 //! line    = time, 2 blanks, columns, 2 blanks, words [, " x" times [" until " time]]
@@ -7,9 +7,9 @@
 //! columns = a cell for each node: "." or, in the one that the event happens to, its sign
 //! ```
 //!
-//! Nodes stand in the order of the machines: `c` coordinators, `b` broker, `s` stores, `r`
-//! receiver, `w` workers; supervisors (`u`), clients (`q`), query clients (`k`) and the operator
-//! (`o`) only if something happens to one. Signs:
+//! Nodes are in machine order: `c` coordinators, `b` broker, `s` stores, `r` receiver, `w` workers.
+//! Supervisors (`u`), clients (`q`), query clients (`k`) and the operator (`o`) appear only if they
+//! have an event. Symbols:
 //!
 //! ```text
 //! !  a fault takes effect        ,  a fault has no effect
@@ -24,16 +24,16 @@
 //! $  a transaction steps on      ~  tuples are saved         #  input or outputs are gone
 //! ```
 //!
-//! An event that follows its like (same node, sign and words) makes no line of its own: it is
-//! counted in the line above. Restored tasks of several workers are counted worker by worker.
+//! Consecutive events with the same node, symbol and text share one line, with a count. Task
+//! restores are counted per worker, even if several workers interleave.
 
 use std::collections::BTreeSet;
 
 use stormglass_engine::observation::Observation;
-use stormglass_engine::observation::acking::Acking;
+use stormglass_engine::observation::acking::AckingEvent;
 use stormglass_engine::raft::RaftPoint;
 use stormglass_format::scenario::Role;
-use stormglass_scenarios::run::placement::Places;
+use stormglass_scenarios::run::placement::ClusterLayout;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 
@@ -57,169 +57,167 @@ const LEGEND: [&str; 10] = [
     "$  a transaction steps on      ~  tuples are saved         #  input or outputs are gone",
 ];
 
-/// Something that is told.
+/// An observation or fault, as shown in the timeline.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TimelineEvent {
-    /// When.
     pub at: Instant,
-    /// To whom it happens.
+    /// Node that the event affects.
     pub node: NodeId,
-    /// Its sign.
-    pub sign: char,
-    /// What is said of it.
-    pub words: String,
-    /// The kernel event; none of a fault.
+    /// Symbol from the legend.
+    pub symbol: char,
+    pub description: String,
+    /// Number of the simulator event; `None` for a fault.
     pub event: Option<u64>,
 }
 
-/// One line: something, and how often it was told in a row.
+/// One line of the timeline: an event and its consecutive repetitions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Line {
-    told: TimelineEvent,
-    times: u64,
-    last: Instant,
+    first: TimelineEvent,
+    count: u64,
+    last_at: Instant,
 }
 
-/// The timeline of a run that was recorded.
+/// Renders the timeline of a recorded run.
 pub fn page(report: &Report<'_>) -> String {
     let names = report.names();
-    let told = told(report);
-    let columns = columns(&names.places, &told);
-    let lines = folded(told);
-    let time = lines.iter().map(|line| words::instant(line.told.at).len()).max().unwrap_or(0);
-    let heads: Vec<String> = columns.iter().map(|node| head(&names.places, *node)).collect();
+    let events = collect_events(report);
+    let columns = column_nodes(&names.places, &events);
+    let lines = fold_repeats(events);
+    let time_width = lines.iter().map(|line| words::instant(line.first.at).len()).max().unwrap_or(0);
+    let headings: Vec<String> = columns.iter().map(|node| column_heading(&names.places, *node)).collect();
     let mut out = report.heading(&format!("Timeline: {}", plural(lines.len() as u64, "line")));
-    let dim = |text: &str| report.terminal.text(Style::Dim, text);
+    let dim = |text: &str| report.terminal.styled(Style::Dim, text);
     for line in LEGEND {
         out.push_str(&format!("  {}\n", dim(line)));
     }
-    out.push_str(&format!("\n  {:time$}  {}\n", "", dim(&heads.join(" "))));
+    out.push_str(&format!("\n  {:time_width$}  {}\n", "", dim(&headings.join(" "))));
     for line in &lines {
-        let cells = columns.iter().zip(&heads).map(|(node, head)| {
-            let sign = if *node == line.told.node { line.told.sign } else { '.' };
-            format!("{sign:<width$}", width = head.len())
+        let cells = columns.iter().zip(&headings).map(|(node, head)| {
+            let symbol = if *node == line.first.node { line.first.symbol } else { '.' };
+            format!("{symbol:<width$}", width = head.len())
         });
         let cells = cells.collect::<Vec<_>>().join(" ");
-        let at = words::instant(line.told.at);
-        out.push_str(&format!("  {at:>time$}  {cells}  {}\n", said(line)));
+        let at = words::instant(line.first.at);
+        out.push_str(&format!("  {at:>time_width$}  {cells}  {}\n", line_text(line)));
     }
     out
 }
 
-fn said(line: &Line) -> String {
-    let (first, last) = (words::instant(line.told.at), words::instant(line.last));
-    let words = &line.told.words;
-    match line.times {
-        1 => words.clone(),
-        n if first == last => format!("{words} x{}", count(n)),
-        n => format!("{words} x{} until {last}", count(n)),
+fn line_text(line: &Line) -> String {
+    let (first, last) = (words::instant(line.first.at), words::instant(line.last_at));
+    let description = &line.first.description;
+    match line.count {
+        1 => description.clone(),
+        n if first == last => format!("{description} x{}", count(n)),
+        n => format!("{description} x{} until {last}", count(n)),
     }
 }
 
-/// Faults and observations in the order of time. A fault comes after what was observed at its
-/// instant: that is what it waited for.
-pub fn told(report: &Report<'_>) -> Vec<TimelineEvent> {
+/// Returns faults and observations in time order. A fault follows the observations at the same
+/// instant, because one of them may be its trigger.
+pub fn collect_events(report: &Report<'_>) -> Vec<TimelineEvent> {
     let names = report.names();
-    let mut faults = faults(report, &names);
-    faults.sort_by_key(|told| told.at);
+    let mut faults = fault_events(report, &names);
+    faults.sort_by_key(|event| event.at);
     let mut faults = faults.into_iter().peekable();
-    let mut all: Vec<TimelineEvent> = Vec::new();
-    for (stamp, what) in &report.outcome.story {
+    let mut events: Vec<TimelineEvent> = Vec::new();
+    for (stamp, observation) in &report.outcome.story {
         while let Some(fault) = faults.next_if(|fault| fault.at < stamp.time) {
-            all.push(fault);
+            events.push(fault);
         }
-        let (node, sign, words) = event(stamp.node, what, &names);
-        all.push(TimelineEvent { at: stamp.time, node, sign, words, event: Some(stamp.event) });
+        let (node, symbol, description) = event(stamp.node, observation, &names);
+        events.push(TimelineEvent { at: stamp.time, node, symbol, description, event: Some(stamp.event) });
     }
-    all.extend(faults);
-    all
+    events.extend(faults);
+    events
 }
 
-/// The lines: what is like the one before is counted there.
-fn folded(told: Vec<TimelineEvent>) -> Vec<Line> {
+/// Merges repeated events into one line each.
+fn fold_repeats(events: Vec<TimelineEvent>) -> Vec<Line> {
     let mut lines: Vec<Line> = Vec::new();
-    for told in told {
-        let of = |told: &TimelineEvent| (told.node, told.sign, told.words.clone());
-        let alike = |line: &&mut Line| of(&line.told) == of(&told);
-        let mut back = lines.iter_mut().rev();
-        let known = match told.sign {
-            '^' => back.take_while(|line| line.told.sign == '^').find(alike),
-            _ => back.next().filter(alike),
+    for entry in events {
+        let key = |event: &TimelineEvent| (event.node, event.symbol, event.description.clone());
+        let is_repeat = |line: &&mut Line| key(&line.first) == key(&entry);
+        let mut earlier = lines.iter_mut().rev();
+        let existing = match entry.symbol {
+            '^' => earlier.take_while(|line| line.first.symbol == '^').find(is_repeat),
+            _ => earlier.next().filter(is_repeat),
         };
-        match known {
+        match existing {
             Some(line) => {
-                line.times += 1;
-                line.last = told.at;
+                line.count += 1;
+                line.last_at = entry.at;
             }
-            None => lines.push(Line { times: 1, last: told.at, told }),
+            None => lines.push(Line { count: 1, last_at: entry.at, first: entry }),
         }
     }
     lines
 }
 
-fn faults(report: &Report<'_>, names: &Names<'_>) -> Vec<TimelineEvent> {
-    let nodes = all(&names.places);
-    let struck = report.outcome.faults.iter().filter_map(|fault| {
+fn fault_events(report: &Report<'_>, names: &Names<'_>) -> Vec<TimelineEvent> {
+    let nodes = all_nodes(&names.places);
+    let injected = report.outcome.faults.iter().filter_map(|fault| {
         let at = fault.at?;
         let node = nodes.iter().find(|node| names.node(**node) == fault.target.0);
         let node = *node.or(nodes.first())?;
-        let what = fault.planned.action.words();
-        let sign = if fault.took_effect { '!' } else { ',' };
-        let words = format!("fault {}: {}, {}", fault.number, fault.target, what);
-        Some(TimelineEvent { at, node, sign, words, event: None })
+        let action = fault.planned.action.words();
+        let symbol = if fault.took_effect { '!' } else { ',' };
+        let description = format!("fault {}: {}, {}", fault.number, fault.target, action);
+        Some(TimelineEvent { at, node, symbol, description, event: None })
     });
-    struck.collect()
+    injected.collect()
 }
 
-/// To whom it happens, its sign, and what is said of it.
-fn event(by: NodeId, what: &Observation, names: &Names<'_>) -> (NodeId, char, String) {
+/// Returns the affected node, the symbol and the description of an observation.
+fn event(observer: NodeId, observation: &Observation, names: &Names<'_>) -> (NodeId, char, String) {
     use Observation as O;
-    let words = names.observation(what);
-    match *what {
+    let words = names.observation(observation);
+    match *observation {
         O::WorkerStarted { node, .. } => (node, '+', words),
-        O::ServiceReturned { .. } => (by, '+', words),
+        O::ServiceReturned { .. } => (observer, '+', words),
         O::Suspected { node, .. } => (node, '?', words),
         O::ZombieExit { node, .. } => (node, 'z', words),
-        O::Granted { .. } => (by, 'G', words),
-        O::Running { .. } => (by, 'R', words),
-        O::TaskFailed { .. } => (by, 'F', words),
-        O::CheckpointTriggered { .. } => (by, '(', words),
-        O::CheckpointCompleted { .. } => (by, ')', words),
-        O::CheckpointAborted { .. } => (by, 'x', words),
-        O::IntervalChanged { .. } => (by, 'i', words),
-        O::JobFailed { .. } | O::FailureCounted { .. } => (by, 'f', words),
-        O::Stopped { .. } | O::Killed { .. } | O::Activated { .. } => (by, 'S', words),
-        O::Acking(Acking::Stepped { .. }) => (by, '$', words),
+        O::Granted { .. } => (observer, 'G', words),
+        O::Running { .. } => (observer, 'R', words),
+        O::TaskFailed { .. } => (observer, 'F', words),
+        O::CheckpointTriggered { .. } => (observer, '(', words),
+        O::CheckpointCompleted { .. } => (observer, ')', words),
+        O::CheckpointAborted { .. } => (observer, 'x', words),
+        O::IntervalChanged { .. } => (observer, 'i', words),
+        O::JobFailed { .. } | O::FailureCounted { .. } => (observer, 'f', words),
+        O::Stopped { .. } | O::Killed { .. } | O::Activated { .. } => (observer, 'S', words),
+        O::Acking(AckingEvent::Stepped { .. }) => (observer, '$', words),
         O::InFlight { task, generation, checkpoint, .. } => {
             let task = names.topology.task_name(task);
-            (by, '~', format!("{task} saved tuples in flight in {checkpoint} of {generation}"))
+            (observer, '~', format!("{task} saved tuples in flight in {checkpoint} of {generation}"))
         }
-        O::Input(_) | O::TransactionExpired { .. } | O::TransactionLost { .. } => (by, '#', words),
+        O::Input(_) | O::TransactionExpired { .. } | O::TransactionLost { .. } => (observer, '#', words),
         O::Restored { generation, checkpoint, .. } => {
             let words = match checkpoint {
                 Some(checkpoint) => format!("tasks restored from {checkpoint} in {generation}"),
                 None => format!("tasks started with empty state in {generation}"),
             };
-            (by, '^', words)
+            (observer, '^', words)
         }
         O::Fenced { node, .. } => (node, '|', words),
         O::Refused { resource, generation, .. } => {
-            (by, '-', format!("{} refused {generation}", resource.text()))
+            (observer, '-', format!("{} refused {generation}", resource.text()))
         }
-        O::TransactionAborted { .. } => (by, 't', words),
-        O::PartitionDrained { .. } => (by, 'e', words),
-        O::Leads { .. } => (by, 'L', words),
-        O::Raft(RaftPoint::VoteGranted { .. }) => (by, 'v', words),
-        O::Raft(RaftPoint::Elected { .. }) => (by, 'E', words),
-        O::Raft(RaftPoint::SteppedDown { .. }) => (by, 'd', words),
-        O::Raft(RaftPoint::Recovered { .. }) => (by, '<', words),
-        O::Raft(RaftPoint::MembershipChanged { .. }) => (by, 'm', words),
-        _ => (by, 'o', words),
+        O::TransactionAborted { .. } => (observer, 't', words),
+        O::PartitionDrained { .. } => (observer, 'e', words),
+        O::Leads { .. } => (observer, 'L', words),
+        O::Raft(RaftPoint::VoteGranted { .. }) => (observer, 'v', words),
+        O::Raft(RaftPoint::Elected { .. }) => (observer, 'E', words),
+        O::Raft(RaftPoint::SteppedDown { .. }) => (observer, 'd', words),
+        O::Raft(RaftPoint::Recovered { .. }) => (observer, '<', words),
+        O::Raft(RaftPoint::MembershipChanged { .. }) => (observer, 'm', words),
+        _ => (observer, 'o', words),
     }
 }
 
-/// All processes in the order of the machines, workers last.
-fn all(places: &Places) -> Vec<NodeId> {
+/// Returns all processes in column order.
+fn all_nodes(places: &ClusterLayout) -> Vec<NodeId> {
     let roles = [
         Role::Coordinator,
         Role::Broker,
@@ -237,16 +235,16 @@ fn all(places: &Places) -> Vec<NodeId> {
     roles.into_iter().flat_map(members).collect()
 }
 
-/// The processes that have a column, in order.
-pub fn columns(places: &Places, told: &[TimelineEvent]) -> Vec<NodeId> {
-    let seen: BTreeSet<NodeId> = told.iter().map(|told| told.node).collect();
-    let rarely = [Role::Supervisor, Role::Client, Role::Operator, Role::QueryClient];
-    let always =
-        |node: &NodeId| places.role_of(*node).is_none_or(|(role, _)| !rarely.contains(&role));
-    all(places).into_iter().filter(|node| always(node) || seen.contains(node)).collect()
+/// Returns the processes that get a column, in order.
+pub fn column_nodes(places: &ClusterLayout, events: &[TimelineEvent]) -> Vec<NodeId> {
+    let seen: BTreeSet<NodeId> = events.iter().map(|event| event.node).collect();
+    let optional_roles = [Role::Supervisor, Role::Client, Role::Operator, Role::QueryClient];
+    let is_always_shown =
+        |node: &NodeId| places.role_of(*node).is_none_or(|(role, _)| !optional_roles.contains(&role));
+    all_nodes(places).into_iter().filter(|node| is_always_shown(node) || seen.contains(node)).collect()
 }
 
-fn head(places: &Places, node: NodeId) -> String {
+fn column_heading(places: &ClusterLayout, node: NodeId) -> String {
     match places.role_of(node) {
         Some((Role::Coordinator, number)) => format!("c{number}"),
         Some((Role::Broker, _)) if places.node(Role::Broker, 2).is_none() => "b".to_string(),

@@ -1,16 +1,16 @@
-//! Which Stormglass this is.
+//! Version of this program.
 
 use std::path::{Path, PathBuf};
 
-/// Digits of a commit that are shown.
-const DIGITS: usize = 12;
+/// Number of hex digits of the commit hash that are shown.
+const COMMIT_DIGITS: usize = 12;
 
-/// This program with its version, and its commit where that is known: `stormglass 0.1.0, commit
+/// Returns the program's name, version and, if known, commit: `stormglass 0.1.0, commit
 /// 5812b61d3c0a`.
 ///
-/// A commit is known if the build was told of one in `STORMGLASS_COMMIT`, or if Cargo has just
-/// built and now runs what is checked out. No build script looks for it: that would build
-/// everything again after every commit.
+/// The commit is known if `STORMGLASS_COMMIT` was set at build time, or if Cargo runs the program
+/// from a checkout. No build script looks it up, because that would force a rebuild after every
+/// commit.
 pub fn program() -> String {
     let version = concat!("stormglass ", env!("CARGO_PKG_VERSION"));
     match commit() {
@@ -20,20 +20,20 @@ pub fn program() -> String {
 }
 
 fn commit() -> Option<String> {
-    let told = option_env!("STORMGLASS_COMMIT").map(str::to_string);
-    let commit = told.or_else(|| {
-        // Set by Cargo for what it runs.
+    let from_build = option_env!("STORMGLASS_COMMIT").map(str::to_string);
+    let commit = from_build.or_else(|| {
+        // Cargo sets this variable for the programs that it runs.
         std::env::var_os("CARGO_MANIFEST_DIR")?;
-        head(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../.git"))
+        head_commit(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../.git"))
     })?;
-    let digits = commit.get(..DIGITS).unwrap_or(&commit);
+    let digits = commit.get(..COMMIT_DIGITS).unwrap_or(&commit);
     digits.chars().all(|c| c.is_ascii_hexdigit()).then(|| digits.to_string())
 }
 
-/// The commit that is checked out, by the files of Git.
-pub(crate) fn head(git: &Path) -> Option<String> {
+/// Reads the checked-out commit from the `.git` directory.
+pub(crate) fn head_commit(git: &Path) -> Option<String> {
     let read = |path: PathBuf| std::fs::read_to_string(path).ok();
-    // Of a second checkout it is a file that says where the folder is.
+    // In a linked worktree, `.git` is a file that names the real directory.
     let folder = match read(git.to_path_buf()) {
         Some(text) => PathBuf::from(text.strip_prefix("gitdir:")?.trim()),
         None => git.to_path_buf(),

@@ -1,12 +1,12 @@
-//! Numbers, durations and observations as people read them.
+//! Human-readable formatting of numbers, durations and observations.
 
 use stormglass_engine::api::topology::{ComponentKind, Topology};
 use stormglass_engine::model::ids::{ComponentId, TaskId};
 use stormglass_engine::observation::fact::Fact;
 use stormglass_engine::observation::{Observation, OperationId};
 use stormglass_engine::raft::ReplicaId;
-use stormglass_format::scenario::{Amount, Role};
-use stormglass_scenarios::run::placement::Places;
+use stormglass_format::scenario::{MetricValue, Role};
+use stormglass_scenarios::run::placement::ClusterLayout;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
@@ -15,7 +15,7 @@ use crate::page::printable;
 #[cfg(test)]
 mod tests;
 
-/// A number with separators: `20,000`.
+/// Formats a number with thousands separators: `20,000`.
 pub fn count(n: u64) -> String {
     let digits = n.to_string();
     let mut out = String::with_capacity(digits.len() + digits.len() / 3);
@@ -28,18 +28,18 @@ pub fn count(n: u64) -> String {
     out
 }
 
-/// `1 record`, `3 records`, `3 batches`.
-pub fn plural(n: u64, one: &str) -> String {
+/// Formats a count with its noun: `1 record`, `3 records`, `3 batches`.
+pub fn plural(n: u64, singular: &str) -> String {
     let ending = match n {
         1 => "",
-        _ if one.ends_with("ch") => "es",
+        _ if singular.ends_with("ch") => "es",
         _ => "s",
     };
-    format!("{} {one}{ending}", count(n))
+    format!("{} {singular}{ending}", count(n))
 }
 
-/// A share of a whole to the tenth of a percent: `96.2%`. `100%` is all of it and
-/// `0%` none of it, never nearly so.
+/// Formats a share to a tenth of a percent: `96.2%`. `0%` and `100%` are exact, never the result of
+/// rounding.
 pub fn percent(part: u64, whole: u64) -> String {
     match part {
         0 => "0%".to_string(),
@@ -53,7 +53,7 @@ pub fn percent(part: u64, whole: u64) -> String {
     }
 }
 
-/// A duration in three to four digits: `1.006 s`, `16.9 ms`, `850 us`.
+/// Formats a duration with three to four digits: `1.006 s`, `16.9 ms`, `850 us`.
 pub fn span(span: Span) -> String {
     match span.as_nanos() {
         0 => "0".to_string(),
@@ -65,12 +65,12 @@ pub fn span(span: Span) -> String {
     }
 }
 
-/// A point in time: seconds since the start of the run, to the millisecond.
+/// Formats a time as seconds since the start of the run, to the millisecond.
 pub fn instant(at: Instant) -> String {
     decimal(at.nanos(), 1_000_000_000, 3, "s")
 }
 
-/// A number of bytes: `812 B`, `41.2 kB`; `4 MB` if it is that exactly.
+/// Formats a size: `812 B`, `41.2 kB`. Exact multiples of a unit have no decimals: `4 MB`.
 pub fn bytes(n: u64) -> String {
     match n {
         n if n >= 1_000_000_000 && n % 1_000_000_000 == 0 => {
@@ -85,23 +85,23 @@ pub fn bytes(n: u64) -> String {
     }
 }
 
-/// A number given in thousandths, with one digit after the point: `1,000.0`.
+/// Formats a number given in thousandths, with one decimal: `1,000.0`.
 pub fn thousandths(n: u64) -> String {
     let tenths = (u128::from(n) + 50) / 100;
     let whole = u64::try_from(tenths / 10).unwrap_or(u64::MAX);
     format!("{}.{}", count(whole), tenths % 10)
 }
 
-/// The value of a metric: `2.300 s`, `12,000`, `981.5/s`.
-pub fn amount(amount: Amount) -> String {
+/// Formats the value of a metric: `2.300 s`, `12,000`, `981.5/s`.
+pub fn amount(amount: MetricValue) -> String {
     match amount {
-        Amount::Time(time) => span(time),
-        Amount::Records(records) => count(records),
-        Amount::Rate(rate) => format!("{}/s", thousandths(rate)),
+        MetricValue::Time(time) => span(time),
+        MetricValue::Records(records) => count(records),
+        MetricValue::Rate(rate) => format!("{}/s", thousandths(rate)),
     }
 }
 
-/// `n / unit` with so many digits after the point, rounded.
+/// Formats `n / unit`, rounded to `digits` decimals and followed by `name`.
 fn decimal(n: u64, unit: u64, digits: u32, name: &str) -> String {
     let scale = 10u128.pow(digits);
     let scaled = (u128::from(n) * scale + u128::from(unit) / 2) / u128::from(unit);
@@ -112,22 +112,21 @@ fn decimal(n: u64, unit: u64, digits: u32, name: &str) -> String {
     }
 }
 
-/// The names of processes and tasks in a run.
+/// Resolves the IDs of a run's processes and tasks to names.
 #[derive(Clone, Debug)]
 pub struct Names<'a> {
-    /// The processes.
-    pub places: Places,
-    /// The tasks.
+    pub places: ClusterLayout,
     pub topology: &'a Topology,
 }
 
 impl Names<'_> {
-    /// A process: `worker-2`.
+    /// Returns the name of a process: `worker-2`.
     pub fn node(&self, node: NodeId) -> String {
         self.places.name(node)
     }
 
-    /// A task: `count[2]`. A broken engine may name one that does not exist: `task 77`.
+    /// Returns the name of a task: `count[2]`. A buggy engine may refer to a task that does not
+    /// exist, which gives `task 77`.
     pub fn task(&self, task: TaskId) -> String {
         match task.0 <= self.topology.tasks() {
             true => self.topology.task_name(task),
@@ -135,85 +134,86 @@ impl Names<'_> {
         }
     }
 
-    /// A component.
+    /// Returns the name of a component.
     pub fn component(&self, component: ComponentId) -> &str {
         &self.topology.component(component).name
     }
 
-    /// Whether a component is a sink.
     pub fn is_sink(&self, id: ComponentId) -> bool {
         matches!(self.topology.component(id).kind, ComponentKind::Sink(_))
     }
 
-    /// An observation in a few words, without its process and time.
-    pub fn observation(&self, what: &Observation) -> String {
-        self.tell(what, None)
+    /// Describes an observation briefly, without its process and time.
+    pub fn observation(&self, observation: &Observation) -> String {
+        self.describe(observation, None)
     }
 
-    /// The same beside the name of the process that made it, which is not repeated.
-    pub fn observation_by(&self, by: NodeId, what: &Observation) -> String {
-        self.tell(what, Some(by))
+    /// Describes an observation that is shown next to the name of `observer`, without repeating
+    /// that name.
+    pub fn observation_by(&self, observer: NodeId, observation: &Observation) -> String {
+        self.describe(observation, Some(observer))
     }
 
-    fn tell(&self, what: &Observation, by: Option<NodeId>) -> String {
+    fn describe(&self, observation: &Observation, observer: Option<NodeId>) -> String {
         let mut facts = Vec::new();
-        what.facts(&mut |name, fact| facts.push((name, fact)));
-        self.fill(what.kind().text, &facts, by)
+        observation.facts(&mut |name, fact| facts.push((name, fact)));
+        self.fill(observation.kind().text, &facts, observer)
     }
 
-    /// Fills in a template; the process at its beginning is left out if it is `by`.
+    /// Fills in the `{name:format|fallback}` placeholders of a template. Omits a leading process
+    /// name if it is `observer`.
     pub(crate) fn fill(
         &self,
         template: &str,
         facts: &[(&str, Fact)],
-        by: Option<NodeId>,
+        observer: Option<NodeId>,
     ) -> String {
         let (mut out, mut pieces) = (String::new(), template.split(['{', '}']));
         out += pieces.next().unwrap_or_default();
-        while let (Some(hole), Some(text)) = (pieces.next(), pieces.next()) {
-            let (hole, other) = hole.split_once('|').unwrap_or((hole, ""));
-            let (name, how) = hole.split_once(':').unwrap_or((hole, ""));
+        while let (Some(placeholder), Some(text)) = (pieces.next(), pieces.next()) {
+            let (hole, fallback) = placeholder.split_once('|').unwrap_or((placeholder, ""));
+            let (name, spec) = hole.split_once(':').unwrap_or((hole, ""));
             let (_, fact) = facts.iter().find(|(one, _)| *one == name).expect("a test has it");
-            let about = match fact {
-                Fact::Processes(one) => one.first().copied(),
+            let subject = match fact {
+                Fact::Processes(nodes) => nodes.first().copied(),
                 Fact::Operation(OperationId { client, .. }) => Some(*client),
                 _ => None,
             };
-            let repeats = out.is_empty() && by.is_some() && about == by;
-            let value = if repeats { String::new() } else { self.fact(fact, how, other) };
+            let repeats_observer = out.is_empty() && observer.is_some() && subject == observer;
+            let value = if repeats_observer { String::new() } else { self.format_fact(fact, spec, fallback) };
             out += &value;
             out += if value.is_empty() { text.trim_start() } else { text };
         }
         out
     }
 
-    fn fact(&self, fact: &Fact, how: &str, other: &str) -> String {
+    fn format_fact(&self, fact: &Fact, spec: &str, fallback: &str) -> String {
         let number = match fact {
-            Fact::Missing => return other.to_string(),
-            Fact::Flag(flag) => return if *flag { how } else { other }.to_string(),
-            Fact::Operation(of) if how == "by" => return self.node(of.client),
+            Fact::Missing => return fallback.to_string(),
+            Fact::Flag(flag) => return if *flag { spec } else { fallback }.to_string(),
+            Fact::Operation(of) if spec == "by" => return self.node(of.client),
             Fact::Operation(of) => of.number.into(),
             Fact::Number(n) | Fact::Hex(n) | Fact::Id(n, _) => *n,
             Fact::Partition(partition) => partition.0.into(),
             _ => 0,
         };
-        match (how, fact) {
-            ("", _) => self.usual(fact),
+        match (spec, fact) {
+            ("", _) => self.format_default(fact),
             ("number", _) => number.to_string(),
             ("x", _) => format!("{number:016x}"),
             (",", _) => count(number),
-            (_, Fact::Duration(time)) if how.contains('=') => how.replace('=', &time.to_string()),
+            (_, Fact::Duration(time)) if spec.contains('=') => spec.replace('=', &time.to_string()),
             ("byte", _) => bytes(number),
             ("ppm", _) => format!("{}%", thousandths(number / 10)),
             ("milli", _) => thousandths(number),
-            _ if how.contains('*') => how.replace('*', &self.usual(fact)),
-            _ if how.contains('#') => how.replace('#', &number.to_string()),
-            _ => plural(number, how),
+            _ if spec.contains('*') => spec.replace('*', &self.format_default(fact)),
+            _ if spec.contains('#') => spec.replace('#', &number.to_string()),
+            _ => plural(number, spec),
         }
     }
 
-    /// A fact as it is written without further wishes.
-    pub(crate) fn usual(&self, fact: &Fact) -> String {
+    /// Formats a fact whose placeholder specifies no format.
+    pub(crate) fn format_default(&self, fact: &Fact) -> String {
         match fact {
             Fact::Missing | Fact::Flag(_) => String::new(),
             Fact::Word(_, text) => text.to_string(),
@@ -224,16 +224,16 @@ impl Names<'_> {
             Fact::Component(component) => self.component(*component).to_string(),
             Fact::Partition(partition) => self.topology.partition_name(*partition),
             Fact::Record(root) => self.topology.record_name(*root),
-            Fact::Phrase(parts) => parts.iter().map(|part| self.usual(part)).collect(),
-            Fact::Processes(all) => {
-                all.iter().map(|node| self.node(*node)).collect::<Vec<_>>().join(" and ")
+            Fact::Phrase(parts) => parts.iter().map(|part| self.format_default(part)).collect(),
+            Fact::Processes(nodes) => {
+                nodes.iter().map(|node| self.node(*node)).collect::<Vec<_>>().join(" and ")
             }
             Fact::Replica(id) => self.replica(*id),
             Fact::Operation(of) => format!("{} of {}", of.number, self.node(of.client)),
         }
     }
 
-    /// A coordinator, by its number among them.
+    /// Returns the name of the coordinator that runs a Raft replica.
     pub(crate) fn replica(&self, ReplicaId(number): ReplicaId) -> String {
         let node = self.places.node(Role::Coordinator, u32::from(number) + 1);
         node.map_or_else(|| format!("coordinator-{}", number + 1), |node| self.node(node))

@@ -1,10 +1,10 @@
-//! What a tuple-hop costs, with digest, observations and all judges on.
+//! Benchmark of the cost of one tuple hop, with the digest, observations and all checkers enabled.
 //!
 //!     cargo bench -p stormglass-scenarios [-- --json]
 //!
-//! A hop is the execution of a tuple by a bolt or a sink. Costs are CPU time of this thread, the
-//! median of several measurements of about a third of a second each; where the system does not
-//! tell CPU time, wall time.
+//! A hop is the execution of a tuple by a bolt or a sink. Costs are CPU time of this thread, or
+//! wall time if the system does not report CPU time. Each is the median of several measurements of
+//! about 300 ms.
 
 #![expect(
     clippy::disallowed_methods,
@@ -26,83 +26,83 @@ use stormglass_topologies::Registry;
 #[path = "../../engine/benches/clock/mod.rs"]
 mod clock;
 
-use clock::cpu;
+use clock::cpu_time;
 
-/// Measurements of which the median is taken.
-const TIMES: usize = 7;
-/// Minimum duration of a measurement: much longer than the clock's step.
-const LONG_ENOUGH: Duration = Duration::from_millis(300);
+/// Number of measurements from which the median is taken.
+const SAMPLES: usize = 7;
+/// Minimum duration of a measurement, well above the clock's resolution.
+const MIN_SAMPLE_TIME: Duration = Duration::from_millis(300);
 const FORKS: u32 = 200;
 
-/// The median cost of doing something once, in seconds.
-fn seconds(mut once: impl FnMut()) -> f64 {
+/// Returns the median CPU time of one call of `work`, in seconds.
+fn median_seconds(mut work: impl FnMut()) -> f64 {
     let start = Clock::now();
-    once();
-    let mut measured: Vec<f64> = (0..TIMES)
+    work();
+    let mut samples: Vec<f64> = (0..SAMPLES)
         .map(|_| {
-            let (began, mut times) = (cpu(start), 0);
+            let (began, mut calls) = (cpu_time(start), 0);
             loop {
-                once();
-                times += 1;
-                let taken = cpu(start) - began;
-                if taken >= LONG_ENOUGH {
-                    return taken.as_secs_f64() / f64::from(times);
+                work();
+                calls += 1;
+                let elapsed = cpu_time(start) - began;
+                if elapsed >= MIN_SAMPLE_TIME {
+                    return elapsed.as_secs_f64() / f64::from(calls);
                 }
             }
         })
         .collect();
-    measured.sort_by(f64::total_cmp);
-    measured[TIMES / 2]
+    samples.sort_by(f64::total_cmp);
+    samples[SAMPLES / 2]
 }
 
-fn setup(name: &str, settings: &[&str], calm: bool) -> Setup {
+fn setup(name: &str, settings: &[&str], without_faults: bool) -> Setup {
     let mut scenario = catalog::load(name, settings).expect("a scenario of the catalog");
-    if calm {
+    if without_faults {
         scenario.faults.clear();
     }
     let (scenario, registry) = (Arc::new(scenario), Registry::default());
     Setup::new(&scenario, &registry, &catalog::file, 7).expect("it is well")
 }
 
-fn held(setup: &Setup) -> RunOutcome {
+fn run_checked(setup: &Setup) -> RunOutcome {
     let outcome = setup.clone().run();
     assert!(outcome.verdict.name() == "holds", "{:?}", outcome.verdict);
     outcome
 }
 
-/// A run's name, its outcome, and what it takes.
+/// A benchmarked run with its outcome and CPU time.
 struct Row {
     name: &'static str,
     outcome: RunOutcome,
-    cpu: f64,
+    cpu_seconds: f64,
 }
 
 impl Row {
     fn new(name: &'static str, setup: &Setup) -> Row {
-        let outcome = held(setup);
-        let cpu = seconds(|| {
+        let outcome = run_checked(setup);
+        let cpu = median_seconds(|| {
             black_box(setup.clone().run());
         });
-        Row { name, outcome, cpu }
+        Row { name, outcome, cpu_seconds: cpu }
     }
     fn hops(&self) -> f64 {
         self.outcome.flow.hops as f64
     }
-    fn nanos_a_hop(&self) -> f64 {
-        self.cpu * 1e9 / self.hops()
+    fn nanos_per_hop(&self) -> f64 {
+        self.cpu_seconds * 1e9 / self.hops()
     }
-    fn events_a_hop(&self) -> f64 {
+    fn events_per_hop(&self) -> f64 {
         self.outcome.flow.kernel_events as f64 / self.hops()
     }
-    fn virtual_seconds(&self) -> f64 {
-        self.outcome.ended.nanos() as f64 / 1e9 / self.cpu
+    fn speedup(&self) -> f64 {
+        self.outcome.ended.nanos() as f64 / 1e9 / self.cpu_seconds
     }
 }
 
-/// Microseconds of a clone in the middle of a run, and of a clone that is dropped again.
-fn fork(setup: &Setup) -> (f64, f64) {
+/// Returns the microseconds needed to clone a half-finished run, and to clone and drop it.
+fn fork_micros(setup: &Setup) -> (f64, f64) {
     let mut run = Run::new(setup.clone());
-    let middle = held(setup).ended.nanos() / 2;
+    let middle = run_checked(setup).ended.nanos() / 2;
     assert!(run.advance(Instant(middle)), "the middle is before the end");
     let start = Clock::now();
     let clones: Vec<Run> = (0..FORKS).map(|_| run.clone()).collect();
@@ -120,26 +120,26 @@ fn main() {
         Row::new("reference", &setup("reference", &[], false)),
         Row::new("flight-delays", &setup("flight-delays", &[], false)),
     ];
-    let input = seconds(|| {
+    let input = median_seconds(|| {
         black_box(setup("flight-delays", &[], false));
     });
-    let (clone, whole) = fork(&setup("flight-delays", &[], false));
+    let (clone, clone_and_drop) = fork_micros(&setup("flight-delays", &[], false));
     if std::env::args().any(|argument| argument == "--json") {
         for row in &rows {
             println!(
                 "{{\"run\":\"{}\",\"cpu_seconds\":{:.4},\"hops\":{},\"ns_per_hop\":{:.1},\
                  \"events_per_hop\":{:.3},\"virtual_seconds_per_cpu_second\":{:.0}}}",
                 row.name,
-                row.cpu,
+                row.cpu_seconds,
                 row.outcome.flow.hops,
-                row.nanos_a_hop(),
-                row.events_a_hop(),
-                row.virtual_seconds(),
+                row.nanos_per_hop(),
+                row.events_per_hop(),
+                row.speedup(),
             );
         }
         println!(
             "{{\"input_cpu_seconds\":{input:.4},\"clone_us\":{clone:.1},\
-             \"clone_and_drop_us\":{whole:.1}}}"
+             \"clone_and_drop_us\":{clone_and_drop:.1}}}"
         );
         return;
     }
@@ -151,13 +151,13 @@ fn main() {
         println!(
             "{:<32} {:>8.4} {:>9} {:>7.0} {:>10.3} {:>15.0}",
             row.name,
-            row.cpu,
+            row.cpu_seconds,
             row.outcome.flow.hops,
-            row.nanos_a_hop(),
-            row.events_a_hop(),
-            row.virtual_seconds(),
+            row.nanos_per_hop(),
+            row.events_per_hop(),
+            row.speedup(),
         );
     }
     println!("reading and planning flight-delays takes {input:.4} CPU s more");
-    println!("a fork of flight-delays in mid-run takes {clone:.0} us, {whole:.0} us with its end");
+    println!("a fork of flight-delays in mid-run takes {clone:.0} us, {clone_and_drop:.0} us with its end");
 }

@@ -2,7 +2,7 @@
 //!
 //!     cargo bench -p stormglass-scenarios --bench nexmark
 //!
-//! Query 2 runs a second time with a bolt that is written by hand.
+//! Query 2 runs a second time with a hand-written bolt.
 
 #![expect(
     clippy::disallowed_methods,
@@ -25,11 +25,11 @@ use stormglass_topologies::Registry;
 #[path = "../../engine/benches/clock/mod.rs"]
 mod clock;
 
-use clock::cpu;
+use clock::cpu_time;
 
 const EVENTS: u32 = 50_000;
-/// Measurements of which the median is taken.
-const TIMES: usize = 5;
+/// Number of measurements from which the median is taken.
+const SAMPLES: usize = 5;
 
 const TABLES: &str = "\
 CREATE TABLE person (id INT, name STRING, state STRING, came TIMESTAMP(3),
@@ -38,7 +38,7 @@ CREATE TABLE auction (id INT, reserve INT, opened TIMESTAMP(3), ends TIMESTAMP(3
     category INT, WATERMARK FOR opened AS opened - INTERVAL '4' SECOND);
 CREATE TABLE bid (auction INT, bidder INT, price BIGINT, channel STRING, at TIMESTAMP(3),
     WATERMARK FOR at AS at - INTERVAL '4' SECOND)";
-const PASS: &str = "SELECT auction, bidder, price, at FROM bid";
+const PASS_THROUGH: &str = "SELECT auction, bidder, price, at FROM bid";
 const SELECTION: &str = "SELECT auction, price FROM bid WHERE MOD(auction, 13) = 0";
 const NEW_SELLERS: &str = "\
 SELECT p.id, p.name, p.window_start FROM (
@@ -51,7 +51,7 @@ SELECT p.id, p.name, p.window_start FROM (
     GROUP BY seller, window_start, window_end
 ) AS a ON p.id = a.seller AND p.window_start = a.window_start AND p.window_end = a.window_end";
 
-/// Reads auction and price of bids.
+/// Spout that emits the auction and price of each bid.
 #[derive(Clone, Debug)]
 struct Bids;
 
@@ -70,7 +70,7 @@ impl Spout for Bids {
     }
 }
 
-/// Passes on those for every 13th auction.
+/// Bolt that forwards the bids for every 13th auction.
 #[derive(Clone, Debug)]
 struct Selection;
 
@@ -86,7 +86,7 @@ impl Bolt for Selection {
     }
 }
 
-fn by_hand() -> TopologyBuilder {
+fn handwritten_selection() -> TopologyBuilder {
     let mut builder = TopologyBuilder::new("by-hand");
     builder.spout("bid", Bids, 2);
     builder.bolt("rows", Selection, 2).shuffle("bid");
@@ -95,8 +95,8 @@ fn by_hand() -> TopologyBuilder {
     builder
 }
 
-/// CPU seconds of a run.
-fn seconds(query: Option<&str>) -> f64 {
+/// Returns the median CPU seconds of a run of `query`, or of the hand-written topology if `None`.
+fn median_seconds(query: Option<&str>) -> f64 {
     let limit = format!("input.generator.limit={EVENTS}");
     let mut settings = vec!["input.rate=5k/s", "checkpoint.interval=1s", &limit];
     let line = |key: &str, text: &str| format!("{key}={}", text.replace('\n', " "));
@@ -111,31 +111,31 @@ fn seconds(query: Option<&str>) -> f64 {
         (scenario.topology.sql, scenario.topology.query) = (None, None);
     }
     scenario.faults.clear();
-    let registry = Registry::default().with("by-hand", by_hand);
+    let registry = Registry::default().with("by-hand", handwritten_selection);
     let setup = Setup::new(&Arc::new(scenario), &registry, &catalog::file, 7).expect("it is well");
     let start = Clock::now();
-    let once = || {
-        let began = cpu(start);
+    let measure = || {
+        let began = cpu_time(start);
         let outcome = setup.clone().run();
         assert!(outcome.verdict.name() == "holds", "{:?}", outcome.verdict);
-        (cpu(start) - began).as_secs_f64()
+        (cpu_time(start) - began).as_secs_f64()
     };
-    let mut measured: Vec<f64> = (0..TIMES).map(|_| once()).collect();
-    measured.sort_by(f64::total_cmp);
-    measured[TIMES / 2]
+    let mut samples: Vec<f64> = (0..SAMPLES).map(|_| measure()).collect();
+    samples.sort_by(f64::total_cmp);
+    samples[SAMPLES / 2]
 }
 
 fn main() {
-    let queries = [("query 0", PASS), ("query 2", SELECTION), ("query 8", NEW_SELLERS)];
-    let mut of_selection = 0.0;
+    let queries = [("query 0", PASS_THROUGH), ("query 2", SELECTION), ("query 8", NEW_SELLERS)];
+    let mut selection_seconds = 0.0;
     for (name, query) in queries {
-        let taken = seconds(Some(query));
+        let seconds = median_seconds(Some(query));
         if query == SELECTION {
-            of_selection = taken;
+            selection_seconds = seconds;
         }
-        println!("{name}: {:.0} events per CPU second", f64::from(EVENTS) / taken);
+        println!("{name}: {:.0} events per CPU second", f64::from(EVENTS) / seconds);
     }
-    let taken = seconds(None);
-    println!("query 2, written by hand: {:.0} events per CPU second", f64::from(EVENTS) / taken);
-    println!("SQL takes {:.2} times the CPU time of that", of_selection / taken);
+    let seconds = median_seconds(None);
+    println!("query 2, written by hand: {:.0} events per CPU second", f64::from(EVENTS) / seconds);
+    println!("SQL takes {:.2} times the CPU time of that", selection_seconds / seconds);
 }

@@ -1,9 +1,10 @@
-//! Incremental against full checkpoints: 10 GB of state of which 1 % changes from one to the next.
+//! Compares incremental and full checkpoints of 10 GB of state, of which 1 % changes per
+//! checkpoint.
 //!
 //!     cargo run --release -p stormglass-scenarios --example increments
 //!
-//! 10,000 keys weigh 1 MB each; they lie with four tasks on four workers. 100 of them change in the
-//! 100 s between two checkpoints. Links have 1 Gbit/s, and the durable store's disk 200 MB/s.
+//! Four tasks on four workers hold 10,000 keys of 1 MB each. 100 keys change in the 100 s between
+//! two checkpoints. Links carry 1 Gbit/s, and the durable store's disk 200 MB/s.
 
 #![expect(clippy::disallowed_macros, reason = "an example prints")]
 
@@ -25,14 +26,14 @@ use stormglass_sim::time::{Instant, Span};
 use stormglass_topologies::Registry;
 
 const KEYS: u64 = 10_000;
-/// Keys that change between two checkpoints, one a second.
+/// Number of keys that change between two checkpoints, one per second.
 const CHANGES: u64 = 100;
 const CHECKPOINTS: u64 = 12;
 
-/// What a document weighs.
+/// Edit count of a document, with a simulated size of 1 MB.
 const DOCUMENT: ValueState = ValueState::new(0, "document").weight(1_000_000);
 
-/// The first records make all documents, each of the later ones changes one.
+/// Spout whose first records create all documents. Each later record edits one document.
 #[derive(Clone, Debug)]
 struct Editors;
 
@@ -41,11 +42,11 @@ impl Spout for Editors {
         declarer.stream(&["document"]);
     }
     fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
-        // They arrive one a second, the first one after a second.
+        // Records arrive once per second, starting at 1 s.
         let number = record.arrival.since(Instant::ZERO).as_nanos() / 1_000_000_000 - 1;
-        let each = KEYS / CHANGES;
+        let keys_per_record = KEYS / CHANGES;
         if number < CHANGES {
-            for key in number * each..(number + 1) * each {
+            for key in number * keys_per_record..(number + 1) * keys_per_record {
                 out.emit(&[Value::Int(key as i64)]);
             }
         } else {
@@ -55,11 +56,11 @@ impl Spout for Editors {
     }
 }
 
-/// Keeps the documents.
+/// Bolt that stores the documents in keyed state.
 #[derive(Clone, Debug)]
-struct Shelf;
+struct DocumentStore;
 
-impl Bolt for Shelf {
+impl Bolt for DocumentStore {
     fn declare(&self, declarer: &mut Declarer) {
         declarer.stream(&["document"]).state(DOCUMENT);
     }
@@ -74,13 +75,13 @@ impl Bolt for Shelf {
 fn documents() -> TopologyBuilder {
     let mut builder = TopologyBuilder::new("documents");
     builder.spout("editors", Editors, 1);
-    builder.bolt("shelf", Shelf, 4).fields("editors", &["document"]);
+    builder.bolt("shelf", DocumentStore, 4).fields("editors", &["document"]);
     builder.sink("publish", 1).shuffle("shelf");
     builder
 }
 
-/// What the later half of the checkpoints cost: bytes of state and bytes uploaded, and from the
-/// trigger to the completion, in the median.
+/// Returns the final state size in bytes, the median bytes uploaded per checkpoint in the second
+/// half of the run, and the median checkpoint duration.
 fn measure(backend: StateBackend, incremental: bool) -> (u64, u64, Span) {
     let registry = Registry::default().with("documents", documents);
     let count = CHANGES * CHECKPOINTS;
@@ -97,8 +98,8 @@ fn measure(backend: StateBackend, incremental: bool) -> (u64, u64, Span) {
     scenario.state.incremental = incremental;
     let setup = Setup::new(&Arc::new(scenario), &registry, &catalog::file, 1).expect("it is well");
     let mut run = Run::new(setup);
-    let (mut seen, mut written) = (CheckpointId(0), Vec::new());
-    let mut state = 0;
+    let (mut last_checkpoint, mut written) = (CheckpointId(0), Vec::new());
+    let mut state_bytes = 0;
     for second in 1..=count {
         if !run.advance(Instant::ZERO + Span::secs(second)) {
             break;
@@ -109,18 +110,18 @@ fn measure(backend: StateBackend, incremental: bool) -> (u64, u64, Span) {
             _ => None,
         });
         let latest = coordinators.find_map(|of| of.metadata().latest().cloned());
-        if let Some(latest) = latest.filter(|latest| latest.checkpoint > seen) {
-            seen = latest.checkpoint;
-            state = latest.bytes();
-            written.push(latest.parts.iter().map(|part| part.written(seen)).sum::<u64>());
+        if let Some(latest) = latest.filter(|latest| latest.checkpoint > last_checkpoint) {
+            last_checkpoint = latest.checkpoint;
+            state_bytes = latest.bytes();
+            written.push(latest.parts.iter().map(|part| part.bytes_written(last_checkpoint)).sum::<u64>());
         }
     }
-    let later = written.len() / 2;
-    let mut written = written.split_off(later);
+    let half = written.len() / 2;
+    let mut written = written.split_off(half);
     written.sort_unstable();
     let outcome = run.finish();
     assert!(outcome.verdict.name() == "holds", "{:?}", outcome.verdict);
-    (state, written[written.len() / 2], outcome.checkpoints.duration.p50)
+    (state_bytes, written[written.len() / 2], outcome.checkpoints.duration.p50)
 }
 
 fn main() {

@@ -1,7 +1,7 @@
-//! Many runs: one world a thread, results in the order of their seeds.
+//! Campaigns: many runs in parallel, one world per thread, with results in seed order.
 //!
-//! The only file of this crate with threads. Nothing here reads a clock or prints: whoever calls
-//! hands in what is to happen after each run, and may stop the campaign there.
+//! This is the only file of the crate that uses threads. It reads no clock and prints nothing: the
+//! caller passes a callback that receives each result and can stop the campaign.
 
 #![expect(clippy::disallowed_methods, reason = "one world a thread; no world knows of another")]
 
@@ -13,7 +13,7 @@ use std::sync::{Arc, mpsc};
 
 use stormglass_engine::planted::PlantedBug;
 use stormglass_format::input::Loader;
-use stormglass_format::problem::Problem;
+use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
 use stormglass_topologies::Registry;
 
@@ -25,134 +25,135 @@ pub mod coverage;
 #[cfg(test)]
 mod tests;
 
-/// Seeds of one scenario.
+/// A range of seeds to run for one scenario.
 #[derive(Clone, Debug)]
 pub struct Campaign {
-    /// The scenario.
     pub scenario: Arc<Scenario>,
-    /// Its seeds.
     pub seeds: Range<u64>,
-    /// How many worlds run side by side; at least one.
+    /// Number of parallel runs; at least one.
     pub jobs: usize,
     /// Planted bugs to switch on in every run.
     pub bugs: Vec<PlantedBug>,
 }
 
-/// A part of all seeds, for machines side by side: those that leave the same rest.
+/// One of several disjoint subsets of seeds, for splitting a campaign across machines. A seed is
+/// assigned by its remainder modulo the number of shards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shard {
-    /// Which part, counted from 1.
+    /// Shard number, counted from 1.
     pub number: u64,
-    /// Of how many.
-    pub of: u64,
+    /// Total number of shards.
+    pub total: u64,
 }
 
 impl Shard {
-    /// All seeds.
-    pub const WHOLE: Shard = Shard { number: 1, of: 1 };
+    /// The single shard that contains all seeds.
+    pub const WHOLE: Shard = Shard { number: 1, total: 1 };
 
-    /// Whether it has a seed. Whatever range seeds are of, each is in one part.
-    pub const fn has(self, seed: u64) -> bool {
-        seed % self.of == self.number - 1
+    /// Whether `seed` belongs to this shard. Every seed belongs to exactly one shard.
+    pub const fn contains(self, seed: u64) -> bool {
+        seed % self.total == self.number - 1
     }
 
-    /// How many seeds of a range it has.
+    /// Returns the number of seeds in `seeds` that belong to this shard.
     pub const fn count(self, seeds: &Range<u64>) -> u64 {
-        self.below(seeds.end) - self.below(seeds.start)
+        self.count_below(seeds.end) - self.count_below(seeds.start)
     }
 
-    /// How many seeds it has below one.
-    const fn below(self, end: u64) -> u64 {
-        end / self.of + (end % self.of >= self.number) as u64
+    /// Returns the number of seeds below `end` that belong to this shard.
+    const fn count_below(self, end: u64) -> u64 {
+        end / self.total + (end % self.total >= self.number) as u64
     }
 }
 
-/// Whether a campaign goes on.
+/// A callback's decision to continue or stop a campaign.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Next {
-    /// It does.
     Continue,
-    /// Runs that have begun are finished and handed over; no other one begins.
+    /// Start no more runs. Runs in progress are still finished and delivered.
     Stop,
 }
 
-/// Loads files for all threads.
+/// File loader that is shared by all threads.
 pub type SharedLoader<'a> =
     dyn Fn(&str) -> Result<std::borrow::Cow<'static, str>, String> + Sync + 'a;
 
-/// The first of so many that a test says yes to, `jobs` at a time. The answer does not depend on
-/// how many are tested at a time: those after it may have been tested, all before it have been.
-pub(crate) fn first(
+/// Returns the first index in `0..count` for which `test` is true, testing `jobs` indices in
+/// parallel.
+///
+/// The result does not depend on `jobs`: all earlier indices have been tested, and some later ones
+/// may have been.
+pub(crate) fn find_first(
     count: usize,
     jobs: usize,
     test: &(dyn Fn(usize) -> bool + Sync),
 ) -> Option<usize> {
     let test = |at: u64| Ok::<bool, Infallible>(test(at as usize));
-    let (mut found, mut passed) = (None, 0..count);
-    let Ok(()) = run(&test, jobs, 0..count as u64, &|_| true, |yes| {
-        let at = passed.next();
-        found = found.or(at.filter(|_| yes));
+    let (mut found, mut indices) = (None, 0..count);
+    let Ok(()) = run(&test, jobs, 0..count as u64, &|_| true, |is_match| {
+        let at = indices.next();
+        found = found.or(at.filter(|_| is_match));
         if found.is_some() { Next::Stop } else { Next::Continue }
     });
     found
 }
 
 impl Campaign {
-    /// Runs all seeds; hands each outcome over in the order of seeds, whatever order they end in.
+    /// Runs all seeds and passes each outcome to `on_outcome`, in seed order.
     ///
     /// # Errors
-    /// The first seed's problem with the scenario itself.
+    /// The first error in setting up a run, in seed order.
     pub fn run(
         &self,
         registry: &Registry,
         loader: &SharedLoader<'_>,
-        each: impl FnMut(RunOutcome) -> Next,
-    ) -> Result<(), Problem> {
-        self.run_those(registry, loader, &|_| true, each)
+        on_outcome: impl FnMut(RunOutcome) -> Next,
+    ) -> Result<(), Diagnostic> {
+        self.run_filtered(registry, loader, &|_| true, on_outcome)
     }
 
-    /// Runs those seeds that are wanted, as [`Campaign::run`] does.
+    /// Like [`Campaign::run`], but runs only the seeds that `filter` accepts.
     ///
     /// # Errors
-    /// The first seed's problem with the scenario itself.
-    pub fn run_those(
+    /// The first error in setting up a run, in seed order.
+    pub fn run_filtered(
         &self,
         registry: &Registry,
         loader: &SharedLoader<'_>,
-        wanted: &(dyn Fn(u64) -> bool + Sync),
-        each: impl FnMut(RunOutcome) -> Next,
-    ) -> Result<(), Problem> {
-        let one = |seed: u64| self.one(registry, &|file| loader(file), seed);
-        run(&one, self.jobs, self.seeds.clone(), wanted, each)
+        filter: &(dyn Fn(u64) -> bool + Sync),
+        on_outcome: impl FnMut(RunOutcome) -> Next,
+    ) -> Result<(), Diagnostic> {
+        let run_seed = |seed: u64| self.run_seed(registry, &|file| loader(file), seed);
+        run(&run_seed, self.jobs, self.seeds.clone(), filter, on_outcome)
     }
 
-    fn one(
+    fn run_seed(
         &self,
         registry: &Registry,
         load: &Loader<'_>,
         seed: u64,
-    ) -> Result<RunOutcome, Problem> {
+    ) -> Result<RunOutcome, Diagnostic> {
         let mut setup = Setup::new(&self.scenario, registry, load, seed)?;
         setup.bugs.clone_from(&self.bugs);
         Ok(setup.run())
     }
 }
 
-/// Makes those runs of an experiment that are wanted, so many side by side; hands outcomes over in
-/// the order of their numbers, whatever order they end in.
+/// Executes the runs in `numbers` that `is_selected` accepts, on `jobs` threads. Passes the
+/// outcomes to `on_outcome` in the order of their numbers, regardless of the order of completion.
 ///
 /// # Errors
-/// The first problem.
+/// The error of the lowest-numbered run that returned one.
 pub fn run<X: Experiment>(
     experiment: &X,
     jobs: usize,
     numbers: Range<u64>,
-    wanted: &(dyn Fn(u64) -> bool + Sync),
-    mut each: impl FnMut(X::Outcome) -> Next,
+    is_selected: &(dyn Fn(u64) -> bool + Sync),
+    mut on_outcome: impl FnMut(X::Outcome) -> Next,
 ) -> Result<(), X::Problem> {
     let (next, stopped) = (AtomicU64::new(numbers.start), AtomicBool::new(false));
     let (sender, receiver) = mpsc::channel();
-    let mut wrong = None;
+    let mut first_error = None;
     std::thread::scope(|scope| {
         for _ in 0..jobs.max(1) {
             let (sender, next, stopped, end) = (sender.clone(), &next, &stopped, numbers.end);
@@ -162,24 +163,24 @@ pub fn run<X: Experiment>(
                     if number >= end {
                         break;
                     }
-                    if wanted(number) && sender.send((number, experiment.run(number))).is_err() {
+                    if is_selected(number) && sender.send((number, experiment.run(number))).is_err() {
                         break;
                     }
                 }
             });
         }
         drop(sender);
-        let mut early = BTreeMap::new();
-        let mut due = numbers.clone().filter(|number| wanted(*number)).peekable();
+        let mut out_of_order = BTreeMap::new();
+        let mut expected = numbers.clone().filter(|number| is_selected(*number)).peekable();
         for (number, done) in receiver {
-            early.insert(number, done);
-            while let Some(done) = due.peek().and_then(|number| early.remove(number)) {
-                due.next();
+            out_of_order.insert(number, done);
+            while let Some(done) = expected.peek().and_then(|number| out_of_order.remove(number)) {
+                expected.next();
                 let next = match done {
-                    _ if wrong.is_some() => Next::Stop,
-                    Ok(outcome) => each(outcome),
+                    _ if first_error.is_some() => Next::Stop,
+                    Ok(outcome) => on_outcome(outcome),
                     Err(problem) => {
-                        wrong = Some(problem);
+                        first_error = Some(problem);
                         Next::Stop
                     }
                 };
@@ -189,5 +190,5 @@ pub fn run<X: Experiment>(
             }
         }
     });
-    wrong.map_or(Ok(()), Err)
+    first_error.map_or(Ok(()), Err)
 }

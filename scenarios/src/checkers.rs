@@ -10,7 +10,7 @@
 //! * `data_plane`: tasks, queries and messages between workers.
 //! * `connectors`: the external systems.
 //!
-//! To add a checker, implement `Checker` in a file of its own and add a line to the list below.
+//! To add a checker, implement `Checker` in a new file and add a line to the list below.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use stormglass_engine::model::ids::CheckpointId;
 use stormglass_engine::model::log::InputLog;
 use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::detail::Detail;
-use stormglass_format::budget::Proof;
+use stormglass_format::budget::LossProof;
 use stormglass_format::plan::PlannedAction;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
@@ -47,49 +47,49 @@ pub mod recovery;
 #[cfg(test)]
 mod tests;
 
-use checker::{Checker, Conditions, Findings, Inflicted, Look, Seen};
-use checkpoints::files::{FileLook, Files};
-use data_plane::late_tuples::{Late, LateReports};
+use checker::{Checker, RunDescription, Findings, FaultEffects, ClusterSnapshot, CheckedEvent};
+use checkpoints::files::{FileDefect, DurableFilesChecker};
+use data_plane::late_tuples::{LateEntry, LateReports};
 use finding::{Finding, Subject, Violation, Witness};
-use pending::{Pending, Standstill};
+use pending::{Pending, UnfinishedRun};
 use recovery::Recovery;
 use recovery::barriers::snapshot::CheckerSnapshot;
 
-/// Lists the checkers. They see each observation in this order.
+/// Declares the common checkers. They receive each observation in the listed order.
 macro_rules! checkers {
     ($($name:ident: $checker:ty,)+) => {
-        /// Those that check every run, whatever it recovers by.
+        /// Checkers that apply to every run, regardless of the recovery mechanism.
         #[derive(Clone, Debug)]
         struct Common {
             $($name: $checker,)+
         }
 
         impl Common {
-            /// The invariants of each.
+            /// Invariants of each checker.
             #[cfg(test)]
             const INVARIANTS: &[&[finding::Invariant]] = &[$(<$checker>::INVARIANTS,)+];
 
-            fn new(run: &Conditions) -> Self {
+            fn new(run: &RunDescription) -> Self {
                 Common { $($name: <$checker>::new(run),)+ }
             }
             #[inline]
-            fn executed(&mut self, all: &[Observation]) {
-                $(self.$name.executed(all);)+
+            fn on_executed(&mut self, all: &[Observation]) {
+                $(self.$name.on_executed(all);)+
             }
             #[inline]
-            fn heard(&mut self, seen: &mut Seen<'_>) {
-                $(self.$name.heard(seen);)+
+            fn on_heartbeat(&mut self, seen: &mut CheckedEvent<'_>) {
+                $(self.$name.on_heartbeat(seen);)+
             }
-            fn observed(&mut self, seen: &mut Seen<'_>) {
-                $(self.$name.observed(seen);)+
+            fn on_observation(&mut self, seen: &mut CheckedEvent<'_>) {
+                $(self.$name.on_observation(seen);)+
             }
-            fn looked(&mut self, look: &Look<'_>, findings: &mut Findings) {
-                $(self.$name.looked(look, findings);)+
+            fn on_cluster_snapshot(&mut self, look: &ClusterSnapshot<'_>, findings: &mut Findings) {
+                $(self.$name.on_cluster_snapshot(look, findings);)+
             }
             fn on_detail(&mut self, node: NodeId, detail: &Detail) {
                 $(self.$name.on_detail(node, detail);)+
             }
-            fn on_fault(&mut self, inflicted: &Inflicted) {
+            fn on_fault(&mut self, inflicted: &FaultEffects) {
                 $(self.$name.on_fault(inflicted);)+
             }
             fn finish(&mut self, findings: &mut Findings) {
@@ -103,33 +103,33 @@ macro_rules! checkers {
 }
 
 checkers! {
-    raft: raft::Raft,
-    linear: linearizability::Linear,
-    suspicions: false_suspicion::Suspicions,
-    owners: task_ownership::Owners,
-    tolerance: tolerated_failures::Tolerance,
-    queries: queryable_state::Queries,
-    fencing: fencing::Fencing,
-    poison_input: skipped_records::PoisonInput,
-    excuses: data_loss::Excuses,
-    available: availability::Available,
-    files: files::Files,
-    restarts: restart_reason::Restarts,
-    delays: restart_delay::Delays,
-    silence: missed_failure::Silence,
-    following: leader_term::Following,
-    stall: stall::Stall,
-    memory: store_memory::Memory,
-    members: membership::Members,
-    brokers: kafka::Brokers,
-    queues: rabbitmq_source::Queues,
-    messages: rabbitmq_sink::Messages,
-    tables: lookups::Tables,
-    table_updates: cassandra::TableUpdates,
-    growing_files: hdfs::GrowingFiles,
-    activity: deactivation::Activity,
-    databases: postgres::Databases,
-    nonces: nonces::Nonces,
+    raft: raft::RaftChecker,
+    linear: linearizability::LinearizabilityChecker,
+    suspicions: false_suspicion::SuspicionChecker,
+    owners: task_ownership::SingleOwnerChecker,
+    tolerance: tolerated_failures::ToleranceChecker,
+    queries: queryable_state::QueryChecker,
+    fencing: fencing::FencingChecker,
+    poison_input: skipped_records::PoisonInputChecker,
+    excuses: data_loss::LossProofs,
+    available: availability::AvailabilityChecker,
+    files: files::DurableFilesChecker,
+    restarts: restart_reason::RestartReasonChecker,
+    delays: restart_delay::RestartStrategyChecker,
+    silence: missed_failure::DetectionChecker,
+    following: leader_term::LeaderTermChecker,
+    stall: stall::StallChecker,
+    memory: store_memory::MemoryChecker,
+    members: membership::MembershipChecker,
+    brokers: kafka::BrokerChecker,
+    queues: rabbitmq_source::InputQueueChecker,
+    messages: rabbitmq_sink::OutputQueueChecker,
+    tables: lookups::TableChecker,
+    table_updates: cassandra::TableUpdateChecker,
+    growing_files: hdfs::GrowingFilesChecker,
+    activity: deactivation::ActivityChecker,
+    databases: postgres::DatabaseViewChecker,
+    nonces: nonces::NonceChecker,
 }
 
 /// All checkers of one run.
@@ -140,175 +140,175 @@ pub(crate) struct Checkers {
     pub(crate) recovery: Recovery,
     whole_input: WholeInputCheck,
     late: LateReports,
-    inflicted: Inflicted,
+    injected: FaultEffects,
     findings: Findings,
-    /// What was missing at the end, though nothing more could be done.
-    stuck: Option<Standstill>,
-    /// Why the input kept the run from finishing, if that was proved.
-    excused: Option<Unjudged>,
-    /// Why the job's own settings keep it from reading all of its input.
-    pub(crate) held: Option<Why>,
+    /// Unfinished work at the end of a run that could not make progress for a legitimate reason.
+    standstill: Option<UnfinishedRun>,
+    /// Proof that the input kept the run from finishing, if any.
+    input_excuse: Option<Unjudged>,
+    /// Reason why the job's own settings keep it from reading all of its input.
+    pub(crate) input_blocked: Option<Why>,
 }
 
 impl Checkers {
-    /// Before the first observation of a run.
-    pub(crate) fn new(run: &Conditions) -> Self {
+    pub(crate) fn new(run: &RunDescription) -> Self {
         Checkers {
             dataflow: Arc::clone(&run.dataflow),
             common: Common::new(run),
             recovery: Recovery::new(run),
             whole_input: WholeInputCheck::new(run),
             late: LateReports::default(),
-            inflicted: Inflicted { clock_ppm: run.clock_ppm, ..Inflicted::default() },
+            injected: FaultEffects { clock_ppm: run.clock_ppm, ..FaultEffects::default() },
             findings: Findings::default(),
-            stuck: None,
-            excused: None,
-            held: None,
+            standstill: None,
+            input_excuse: None,
+            input_blocked: None,
         }
     }
 
-    /// The run starts from a savepoint of another run.
+    /// Initializes the checkers for a run that starts from another run's savepoint.
     pub(crate) fn inherit(
         &mut self,
         log: &InputLog,
         savepoint: CheckpointId,
-        known: &CheckerSnapshot,
+        snapshot: &CheckerSnapshot,
     ) {
-        self.recovery.inherit(savepoint, known);
-        self.common.databases.inherit(log, known.positions());
+        self.recovery.inherit(savepoint, snapshot);
+        self.common.databases.inherit(log, snapshot.positions());
     }
 
-    /// Takes note of an observation, which `node` made at the true time `at`.
+    /// Processes an observation that `node` reported at true time `at`.
     #[inline]
-    pub(crate) fn observed(&mut self, at: Instant, node: NodeId, what: &Observation) {
-        let one = std::slice::from_ref(what);
-        match what {
-            Observation::Executed { .. } => self.executed(at, node, one),
-            Observation::Staged { .. } => self.staged(at, one),
-            Observation::Heard { .. } => self.heard(Witness { at, node, what: *what }),
+    pub(crate) fn on_observation(&mut self, at: Instant, node: NodeId, observation: &Observation) {
+        let batch = std::slice::from_ref(observation);
+        match observation {
+            Observation::Executed { .. } => self.on_executed(at, node, batch),
+            Observation::Staged { .. } => self.on_staged(at, batch),
+            Observation::Heard { .. } => self.on_heartbeat(Witness { at, node, observation: *observation }),
             Observation::GroupCut { .. } | Observation::OperatorCut { .. } => {
-                self.cut(at, node, one);
+                self.on_snapshots(at, node, batch);
             }
-            Observation::Stepped { .. } => self.stepped(Witness { at, node, what: *what }),
-            _ => self.seldom(at, node, what),
+            Observation::Stepped { .. } => self.on_checkpoint_step(Witness { at, node, observation: *observation }),
+            _ => self.on_other(at, node, observation),
         }
     }
 
-    /// Takes note of [`Observation::Heard`], which is most of what a cluster at rest does.
+    /// Fast path for [`Observation::Heard`], the most frequent observation of an idle cluster.
     #[inline]
-    pub(crate) fn heard(&mut self, seen: Witness) {
-        self.common.heard(&mut self.findings.at(seen));
+    pub(crate) fn on_heartbeat(&mut self, seen: Witness) {
+        self.common.on_heartbeat(&mut self.findings.begin_event(seen));
     }
 
-    /// Takes note of [`Observation::GroupCut`] and [`Observation::OperatorCut`]: each checkpoint
-    /// makes many of them, and they concern nobody but who follows the records.
+    /// Fast path for [`Observation::GroupCut`] and [`Observation::OperatorCut`]. Each checkpoint
+    /// produces many, and only the recovery checker needs them.
     #[inline]
-    pub(crate) fn cut(&mut self, at: Instant, node: NodeId, all: &[Observation]) {
+    pub(crate) fn on_snapshots(&mut self, at: Instant, node: NodeId, batch: &[Observation]) {
         self.findings.now = at;
-        self.recovery.cut((at, node), all);
+        self.recovery.on_snapshot_state((at, node), batch);
     }
 
-    /// Takes note of [`Observation::Stepped`]: each task makes several for each checkpoint.
+    /// Fast path for [`Observation::Stepped`], which each task reports several times per
+    /// checkpoint.
     #[inline]
-    pub(crate) fn stepped(&mut self, seen: Witness) {
-        self.common.stall.observed(&mut self.findings.at(seen));
+    pub(crate) fn on_checkpoint_step(&mut self, seen: Witness) {
+        self.common.stall.on_observation(&mut self.findings.begin_event(seen));
     }
 
-    /// Takes note of [`Observation::Executed`], which is most of what is observed: all inputs of
+    /// Fast path for [`Observation::Executed`], the most frequent observation. Takes all inputs of
     /// a batch.
     #[inline]
-    pub(crate) fn executed(&mut self, at: Instant, node: NodeId, all: &[Observation]) {
+    pub(crate) fn on_executed(&mut self, at: Instant, node: NodeId, batch: &[Observation]) {
         self.findings.now = at;
-        self.common.executed(all);
-        self.recovery.executed((at, node), all, &mut self.findings);
+        self.common.on_executed(batch);
+        self.recovery.on_executed((at, node), batch, &mut self.findings);
     }
 
-    /// Takes note of [`Observation::Staged`], likewise: outputs of one transaction.
+    /// Fast path for [`Observation::Staged`]. Takes outputs of one transaction.
     #[inline]
-    pub(crate) fn staged(&mut self, at: Instant, all: &[Observation]) {
+    pub(crate) fn on_staged(&mut self, at: Instant, batch: &[Observation]) {
         self.findings.now = at;
-        self.recovery.staged(all);
+        self.recovery.on_staged(batch);
     }
 
     #[inline(never)]
-    fn seldom(&mut self, at: Instant, node: NodeId, what: &Observation) {
-        let mut seen = self.findings.at(Witness { at, node, what: *what });
-        // Each checkpoint makes many of these, and they concern few.
-        match seen.what {
+    fn on_other(&mut self, at: Instant, node: NodeId, observation: &Observation) {
+        let mut seen = self.findings.begin_event(Witness { at, node, observation: *observation });
+        // Each checkpoint produces many of these observations, and few checkers need them.
+        match seen.observation {
             Observation::Position { .. } | Observation::CheckpointAcked { .. } => {}
-            Observation::Cut { .. } => self.common.stall.observed(&mut seen),
-            Observation::Accepted { .. } => self.common.fencing.observed(&mut seen),
-            _ => self.common.observed(&mut seen),
+            Observation::Cut { .. } => self.common.stall.on_observation(&mut seen),
+            Observation::Accepted { .. } => self.common.fencing.on_observation(&mut seen),
+            _ => self.common.on_observation(&mut seen),
         }
-        self.recovery.observed(&mut seen);
+        self.recovery.on_observation(&mut seen);
     }
 
-    /// Takes note of a report that does not fit into an observation.
+    /// Processes a report that does not fit into an observation.
     pub(crate) fn on_detail(&mut self, node: NodeId, detail: &Detail) {
         match detail {
-            // An oracle stops only when the run is broken or not judged.
-            Detail::Late { .. } if self.recovery.evaluated().is_some() => {}
+            // The oracle finds late tuples itself. It stops only if the run is broken or has no
+            // verdict.
+            Detail::Late { .. } if self.recovery.oracle_results().is_some() => {}
             Detail::Late { task, execution, tuple } => self.late.add(*task, *execution, tuple),
             _ => self.common.on_detail(node, detail),
         }
     }
 
-    /// A fault strikes.
+    /// Records an injected fault.
     pub(crate) fn on_fault(&mut self, action: &PlannedAction) {
-        let mut inflicted = self.inflicted;
-        inflicted.add(action);
-        self.inflict(inflicted);
+        let mut injected = self.injected;
+        injected.add(action);
+        self.set_injected(injected);
     }
 
-    fn inflict(&mut self, inflicted: Inflicted) {
-        self.inflicted = inflicted;
-        self.common.on_fault(&inflicted);
-        self.recovery.on_fault(&inflicted);
+    fn set_injected(&mut self, injected: FaultEffects) {
+        self.injected = injected;
+        self.common.on_fault(&injected);
+        self.recovery.on_fault(&injected);
     }
 
-    /// Takes note of a look at the world.
-    pub(crate) fn looked(&mut self, look: &Look<'_>) {
-        self.findings.now = look.now;
-        self.common.looked(look, &mut self.findings);
-        look.files.iter().for_each(|file| self.looked_at(file));
+    /// Checks a snapshot of the cluster.
+    pub(crate) fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>) {
+        self.findings.now = snapshot.now;
+        self.common.on_cluster_snapshot(snapshot, &mut self.findings);
+        snapshot.file_defects.iter().for_each(|file| self.check_file(file));
     }
 
-    /// Takes note of what is wrong with a file.
-    pub(crate) fn looked_at(&mut self, file: &FileLook) {
+    /// Checks a file that is reported as lost or not durable.
+    pub(crate) fn check_file(&mut self, file: &FileDefect) {
         match file {
-            FileLook::Gone(proof) if !self.common.excuses.is_sound(proof) => {
-                Files::gone(proof, &mut self.findings);
+            FileDefect::Lost(proof) if !self.common.excuses.is_sound(proof) => {
+                DurableFilesChecker::report_lost(proof, &mut self.findings);
             }
-            file => Files::not_durable(file, &mut self.findings),
+            file => DurableFilesChecker::report_not_durable(file, &mut self.findings),
         }
     }
 
-    /// Takes note of the rows that a database has in the end, as it would tell them after a
-    /// restart.
-    pub(crate) fn tables(&mut self, rows: &[Witness]) {
-        self.recovery.tables(rows, &mut self.findings);
+    /// Checks the final rows of a database, as it would return them after a restart.
+    pub(crate) fn on_final_rows(&mut self, rows: &[Witness]) {
+        self.recovery.check_final_rows(rows, &mut self.findings);
     }
 
-    /// The end of the run: the checks that need all of it.
+    /// Runs the checks that need the whole run.
     pub(crate) fn finish(&mut self) {
-        if let Some(at) = self.given_up() {
-            self.recovery.abandoned(at, self.findings.now);
+        if let Some(at) = self.aborted_at() {
+            self.recovery.on_abandoned(at, self.findings.now);
         }
         self.common.finish(&mut self.findings);
         let is_complete = self.is_complete() && self.recovery.has_finished();
-        self.common.databases.compare(is_complete && self.given_up().is_none(), &mut self.findings);
+        self.common.databases.compare(is_complete && self.aborted_at().is_none(), &mut self.findings);
         self.recovery.finish(&mut self.findings);
         let undecided = self.common.undecided().map(|_| Skipped::Undecided);
-        self.findings.note(CheckKind::Cluster, undecided.map_or(Ok(()), Err));
+        self.findings.record_check(CheckKind::Cluster, undecided.map_or(Ok(()), Err));
     }
 
-    /// The end of the run: compares the tables of sinks with those of the whole input.
+    /// Compares the sinks' final tables with those computed from the whole input.
     pub(crate) fn compare_tables(&mut self, end: &RunEnd<'_>) {
-        let late = self.recovery.evaluated().map_or(&self.late.all[..], |of| of.late);
+        let late = self.recovery.oracle_results().map_or(&self.late.entries[..], |of| of.late);
         self.whole_input.finish((&*self.recovery, late), end, &mut self.findings);
     }
 
-    /// The checks that ran, and those that did not.
+    /// Returns the checks that ran and those that were skipped.
     pub(crate) fn checks(&self) -> Vec<CheckFacts> {
         if !self.findings.checks.is_empty() {
             return self.findings.checks.clone();
@@ -319,119 +319,119 @@ impl Checkers {
         all.map(|check| CheckFacts::new(check, Err(Skipped::CutShort))).collect()
     }
 
-    /// The records that came too late for a bolt, and the number of different ones.
-    pub(crate) fn late(&self) -> (Vec<LateRecord>, u64) {
-        let all: &[Late] = self.recovery.evaluated().map_or(&self.late.all, |of| of.late);
-        late_tuples::records(all, |root| self.dataflow.topology.record_name(root))
+    /// Returns the records that arrived too late for a bolt, and the number of distinct ones.
+    pub(crate) fn late_records(&self) -> (Vec<LateRecord>, u64) {
+        let all: &[LateEntry] = self.recovery.oracle_results().map_or(&self.late.entries, |of| of.late);
+        late_tuples::late_records(all, |root| self.dataflow.topology.record_name(root))
     }
 
     /// Whether the job has an error that ends the run at once.
     pub(crate) fn has_fatal_error(&self) -> bool {
-        self.common.poison_input.fatal().is_some()
+        self.common.poison_input.fatal_error().is_some()
     }
 
-    /// The first violation of each invariant, in the order of discovery.
+    /// Returns the first violation of each invariant, in the order of discovery.
     pub(crate) fn violations(&self) -> &[Violation] {
-        self.findings.all()
+        self.findings.violations()
     }
 
-    /// Whether the whole input has its effect, or the job has ended, and all outputs are visible or
+    /// Whether the whole input is processed (or the job has ended), and all outputs are visible or
     /// known to be lost.
     pub(crate) fn is_complete(&self) -> bool {
         self.recovery.pending().is_none()
     }
 
-    /// When the job gave up or was killed, if it did or was: nothing will complete it.
-    pub(crate) fn given_up(&self) -> Option<Instant> {
-        self.failure().map(|(at, _)| *at).or(self.killed())
+    /// Returns the time at which the job failed permanently or was killed, if it did.
+    pub(crate) fn aborted_at(&self) -> Option<Instant> {
+        self.failure().map(|(at, _)| *at).or(self.killed_at())
     }
 
-    /// When and why the job failed for good.
+    /// Returns the time and cause of the job's permanent failure.
     fn failure(&self) -> Option<&(Instant, Why)> {
-        self.common.delays.given_up().or(self.common.poison_input.fatal())
+        self.common.delays.permanent_failure().or(self.common.poison_input.fatal_error())
     }
 
-    /// When the topology was killed, if it was.
-    pub(crate) fn killed(&self) -> Option<Instant> {
-        self.common.activity.killed()
+    pub(crate) fn killed_at(&self) -> Option<Instant> {
+        self.common.activity.killed_at()
     }
 
-    /// What is missing for [`Checkers::is_complete`].
+    /// Returns the work that keeps [`Checkers::is_complete`] false.
     pub(crate) fn pending(&self) -> Option<Pending> {
         let pending = self.recovery.pending()?;
-        let of_input = match pending {
+        let input_pending = match pending {
             Pending::Outputs { .. } => None,
-            _ => self.common.poison_input.pending(|partition| self.recovery.passed(partition)),
+            _ => self.common.poison_input.pending(|partition| self.recovery.committed_offset(partition)),
         };
-        Some(of_input.unwrap_or(pending))
+        Some(input_pending.unwrap_or(pending))
     }
 
-    /// The runner proves that something is gone for good. A proof that does not follow from what it
-    /// says was destroyed is none.
-    pub(crate) fn prove(&mut self, proof: Proof) {
+    /// Accepts the runner's proof that data is permanently lost. Ignores a proof whose destroyed
+    /// copies do not support its claim.
+    pub(crate) fn on_loss_proof(&mut self, proof: LossProof) {
         if !self.common.excuses.is_sound(&proof) {
             return;
         }
-        if let Proof::Outputs { log } = &proof {
-            self.recovery.receiver_destroyed(log);
+        if let LossProof::Outputs { log } = &proof {
+            self.recovery.on_receiver_destroyed(log);
         }
         self.common.excuses.accept(proof);
     }
 
-    /// Records on which a spout or bolt returned an error.
+    /// Returns the records on which a spout or bolt returned an error.
     pub(crate) fn errors(&self) -> Vec<ErrorFacts> {
         self.common.poison_input.errors()
     }
 
-    /// The runner says that the run did not finish before the end of the lull.
-    pub(crate) fn progress(&mut self, what: Standstill) {
-        if self.given_up().is_some() {
+    /// Handles a run that did not finish within `phases.lull`. Reports a violation unless the
+    /// standstill has a legitimate cause.
+    pub(crate) fn on_standstill(&mut self, standstill: UnfinishedRun) {
+        if self.aborted_at().is_some() {
             return;
         }
         if self.common.activity.is_inactive() {
-            self.stuck = Some(what);
+            self.standstill = Some(standstill);
             return;
         }
-        // Without a checkpoint to start from, anybody to decide, or input that can be used, there
-        // is no progress to be had.
-        self.excused = self.common.poison_input.proof(|of| self.recovery.passed(of));
-        let why = self.common.excuses.of_standstill(&what).cloned();
-        if let Some(Proof::Quorum { .. }) = why {
-            self.recovery.abandoned(self.findings.now, self.findings.now);
+        // Progress is impossible without a checkpoint to restore, a quorum of coordinators, or
+        // usable input.
+        self.input_excuse = self.common.poison_input.proof(|of| self.recovery.committed_offset(of));
+        let proof = self.common.excuses.for_unfinished_run(&standstill).cloned();
+        if let Some(LossProof::Quorum { .. }) = proof {
+            self.recovery.on_abandoned(self.findings.now, self.findings.now);
         }
-        if why.is_some() || self.recovery.is_lost() || self.excused.is_some() {
-            self.stuck = Some(what);
+        if proof.is_some() || self.recovery.is_state_lost() || self.input_excuse.is_some() {
+            self.standstill = Some(standstill);
             return;
         }
-        let subject = match (what.failing, what.pending) {
+        let subject = match (standstill.crash_loop, standstill.pending) {
             (Some(failing), _) => Subject::Role(failing.role),
             (None, Pending::Outputs { task, .. }) => self.dataflow.subject(task),
             (None, Pending::RecordFails { component, .. }) => self.dataflow.subject_of(component),
             (None, _) => Subject::Cluster,
         };
-        self.findings.report(subject, Finding::Unfinished { what }, []);
+        self.findings.report(subject, Finding::Unfinished { what: standstill }, []);
     }
 
-    /// What nobody can judge, though nothing wrong was found in it.
+    /// Returns the reason why the run has no verdict although no violation was found.
     pub(crate) fn unjudged(&self) -> Option<Unjudged> {
-        if let Some(why) = self.common.undecided().or(self.held.as_ref()) {
+        if let Some(why) = self.common.undecided().or(self.input_blocked.as_ref()) {
             return Some(Unjudged::undecided(why.clone()));
         }
         if let Some((_, why)) = self.failure() {
-            return Some(Unjudged::failed(why.clone()));
+            return Some(Unjudged::job_failed(why.clone()));
         }
-        if self.stuck.is_some() && self.common.activity.is_inactive() {
+        if self.standstill.is_some() && self.common.activity.is_inactive() {
             return Some(Unjudged::undecided(Why::LeftInactive));
         }
         let excuses = &self.common.excuses;
         if let Some(why) = self.recovery.lost_checkpoints() {
-            return Some(Unjudged::beyond(why.clone(), excuses.of_checkpoints()));
+            return Some(Unjudged::out_of_budget(why.clone(), excuses.for_checkpoints()));
         }
-        let first = self.stuck.and_then(|what| {
-            Some((Why::Unfinished { what }, excuses.of_standstill(&what)?.clone()))
+        let loss = self.standstill.and_then(|what| {
+            Some((Why::Unfinished { what }, excuses.for_unfinished_run(&what)?.clone()))
         });
-        let first = first.or_else(|| self.recovery.lost_outputs());
-        let first = first.map(|(why, proof)| Unjudged::beyond(why, vec![proof]));
-        first.or_else(|| self.excused.clone())
+        let first = loss.or_else(|| self.recovery.lost_outputs());
+        let loss = first.map(|(why, proof)| Unjudged::out_of_budget(why, vec![proof]));
+        loss.or_else(|| self.input_excuse.clone())
     }
 }

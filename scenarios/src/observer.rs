@@ -1,5 +1,5 @@
-//! The one listener of a run: hands each observation to the checkers and to the metrics, and fires
-//! the triggers of the plan.
+//! The observer of a run: passes each observation to the checkers and the metrics, and fires the
+//! triggers of the fault plan.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use stormglass_engine::api::topology::Topology;
 use stormglass_engine::message::Message;
 use stormglass_engine::model::ids::{Attempt, CheckpointId, Root, TaskId};
 use stormglass_engine::node::Node;
-use stormglass_engine::observation::acking::Acking;
+use stormglass_engine::observation::acking::AckingEvent;
 use stormglass_engine::observation::files::FileEvent;
 use stormglass_engine::observation::growing::GrowingFileEvent;
 use stormglass_engine::observation::input::InputEvent;
@@ -15,22 +15,22 @@ use stormglass_engine::observation::wire::WireEvent;
 use stormglass_engine::observation::{CheckpointStep, Observation};
 use stormglass_engine::raft::RaftPoint;
 use stormglass_format::plan::{PlannedFault, Resolved, Trigger};
-use stormglass_format::scenario::{EventKind, Moment, Target};
+use stormglass_format::scenario::{EventKind, ProtocolPhases, Target};
 use stormglass_format::units::Between;
 use stormglass_sim::fault::Fault;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedSet;
 use stormglass_sim::time::Instant;
-use stormglass_sim::watch::{Stamp, Watch, Watcher, one_by_one};
+use stormglass_sim::watch::{Stamp, Watch, Watcher, watch_each};
 
 use crate::checkers::Checkers;
-use crate::checkers::checker::Conditions;
+use crate::checkers::checker::RunDescription;
 use crate::checkers::finding::Witness;
 use crate::metrics::Metrics;
-use crate::outcome::recording::{Band, Chronicle};
+use crate::outcome::recording::{FaultInterval, RunHistory};
 use crate::outcome::rows::RowRecorder;
-use crate::protocol_state::Protocols;
-use crate::run::placement::Places;
+use crate::protocol_state::ProtocolTracker;
+use crate::run::placement::ClusterLayout;
 use crate::run::published_topic::TopicReader;
 
 mod echo;
@@ -38,163 +38,169 @@ mod sums;
 pub(crate) mod targets;
 pub(crate) mod trigger;
 
-use echo::Echoes;
-use sums::SummedValues;
+use echo::DecisionDeduplicator;
+use sums::SumValidator;
 use targets::TargetResolver;
-use trigger::{Aim, Seen};
+use trigger::{ConditionalTrigger, TriggerInput};
 
 pub(crate) use crate::observer::targets::TriggerContext;
 
-/// Kinds of observations that triggers wait for.
-const KINDS: usize = EventKind::ALL.len();
-/// No trigger waits.
+/// Number of event kinds that triggers can wait for.
+const EVENT_KINDS: usize = EventKind::ALL.len();
+/// Trigger count that means that no trigger is waiting.
 const NEVER: u64 = u64::MAX;
-/// As many observations are kept for a timeline, the first ones.
-const RECORDED: usize = 100_000;
+/// Maximum number of observations kept for a timeline; later ones are dropped.
+const MAX_CONTROL_EVENTS: usize = 100_000;
 
-/// Listens to a run.
+/// Receives all observations of a run.
 #[derive(Clone, Debug)]
 pub(crate) struct RunObserver {
     pub(crate) checkers: Checkers,
     pub(crate) metrics: Metrics,
-    echoes: Echoes,
-    triggers: Vec<Waiting>,
-    /// Observations so far: all of them, and by kind.
+    decisions: DecisionDeduplicator,
+    triggers: Vec<PendingFault>,
+    /// Total number of observations so far.
     count: u64,
-    counts: [u64; KINDS],
-    /// The counts at which the next trigger fires.
-    next_any: u64,
-    next: [u64; KINDS],
+    /// Number of observations so far, by event kind.
+    counts: [u64; EVENT_KINDS],
+    /// Total count at which the next trigger fires.
+    next_total: u64,
+    /// Count at which the next trigger fires, by event kind.
+    next_by_kind: [u64; EVENT_KINDS],
     /// Whether a trigger waits for a phase.
     awaits_phase: bool,
-    /// How far the protocols have come.
-    pub(crate) protocols: Protocols,
-    places: Places,
+    pub(crate) protocols: ProtocolTracker,
+    layout: ClusterLayout,
     topology: Arc<Topology>,
-    /// Tasks that have written something for a checkpoint that is not complete.
+    /// Tasks that have uploaded files for a pending checkpoint.
     uploads: SortedSet<(CheckpointId, TaskId)>,
-    /// What became of checkpoints in the handler that has just run, if somebody has to look.
-    pub(crate) durable: Vec<Durable>,
-    /// Faults that fired in the handler that has just run.
-    pub(crate) fired: Vec<Fired>,
-    /// Faults whose request to a process had an effect, by their place in the plan.
-    pub(crate) done: SortedSet<u32>,
-    /// What was executed last, and in which kernel event, for the report of a panic.
+    /// Checkpoint events of the last handler for which the driver must inspect the disks.
+    pub(crate) storage_events: Vec<CheckpointStorageEvent>,
+    /// Faults whose triggers fired in the last handler.
+    pub(crate) fired: Vec<FiredFault>,
+    /// Plan indices of the faults whose console request to a process had an effect.
+    pub(crate) effective_requests: SortedSet<u32>,
+    /// Task, record and kernel event of the last execution, for the report of a panic.
     pub(crate) last_executed: Option<(TaskId, Root, u64)>,
-    /// What the control plane did, if somebody asked for it.
-    pub(crate) record: Option<Vec<(Stamp, Observation)>>,
-    /// All that was observed since it was taken away last, if somebody asked for it.
-    pub(crate) told: Option<Vec<(Stamp, Observation)>>,
-    /// Reads what a sink publishes, if another run has it for its input.
+    /// Control-plane observations, if requested.
+    pub(crate) control_events: Option<Vec<(Stamp, Observation)>>,
+    /// All observations since the driver last drained this buffer, if requested.
+    pub(crate) buffered: Option<Vec<(Stamp, Observation)>>,
+    /// Reads the output of a sink, if it is the input of another run.
     pub(crate) topic: Option<Box<TopicReader>>,
-    /// Collects the rows that sinks make visible, if they are wanted.
+    /// Collects the rows that sinks make visible, if requested.
     pub(crate) rows: Option<Box<RowRecorder>>,
     /// Checks the values that aggregating sinks add, if there are such sinks.
-    pub(crate) sums: Option<SummedValues>,
-    /// The observers of submitted topologies: each has what the processes at its places observe.
-    pub(crate) others: Vec<(Places, RunObserver)>,
+    pub(crate) sums: Option<SumValidator>,
+    /// Observers of submitted topologies. Each receives the observations of the processes in its
+    /// layout.
+    pub(crate) submitted: Vec<(ClusterLayout, RunObserver)>,
 }
 
 /// A fault that waits for its trigger.
 #[derive(Clone, Debug)]
-struct Waiting {
-    /// Its place in the plan.
+struct PendingFault {
+    /// Index in the plan.
     fault: usize,
-    at: Count,
-    /// A crash of the process that makes the observation is exact: it stops the handler there.
+    trigger: TriggerCondition,
+    /// Whether the fault kills its target. If the target reports the triggering observation, its
+    /// handler stops right there.
     crashes: bool,
     target: Target,
 }
 
 #[derive(Clone, Debug)]
-enum Count {
+enum TriggerCondition {
+    /// The n-th observation of a kind.
     OfKind(EventKind, u64),
+    /// The n-th observation of the whole run.
     OfAll(u64),
-    /// A count with conditions.
-    Of(Box<Aim>),
+    /// A trigger with further conditions.
+    Conditional(Box<ConditionalTrigger>),
 }
 
-/// What became of a checkpoint.
+/// A checkpoint event after which the driver inspects the stores' disks.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Durable {
-    /// One completed.
+pub(crate) enum CheckpointStorageEvent {
+    /// A checkpoint completed.
     Completed,
-    /// This attempt of a task acknowledged it.
+    /// This attempt of a task acknowledged the checkpoint.
     Acked(CheckpointId, TaskId, Attempt),
     /// A replica of a file was reported as damaged.
-    Flawed,
-    /// This one was given up as unreadable.
+    ReplicaDamaged,
+    /// The checkpoint was declared unreadable.
     Unreadable(CheckpointId),
 }
 
 /// A fault whose trigger fired.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Fired {
-    /// Its place in the plan.
+pub(crate) struct FiredFault {
+    /// Index in the plan.
     pub(crate) fault: usize,
-    /// The process that it strikes, if there is one.
+    /// The process that the target resolved to, if any.
     pub(crate) target: Option<NodeId>,
-    /// The observation that fired it; of a time there is none.
+    /// The observation that fired the trigger; empty for a timed fault.
     pub(crate) context: TriggerContext,
-    /// The number of the observation.
+    /// Number of that observation, from 1; 0 for a timed fault.
     pub(crate) observation: u64,
 }
 
 impl RunObserver {
     pub(crate) fn new(
-        run: &Conditions,
-        places: &Places,
+        run: &RunDescription,
+        layout: &ClusterLayout,
         faults: &[PlannedFault],
-        storm: Between<Instant>,
+        fault_phase: Between<Instant>,
     ) -> Self {
         let topology = &run.dataflow.topology;
         let acking = !run.scenario.recovery.takes_checkpoints();
         let mut observer = RunObserver {
             checkers: Checkers::new(run),
-            metrics: Metrics::new(run, storm),
-            echoes: Echoes::default(),
+            metrics: Metrics::new(run, fault_phase),
+            decisions: DecisionDeduplicator::default(),
             triggers: Vec::new(),
             count: 0,
-            counts: [0; KINDS],
-            next_any: NEVER,
-            next: [NEVER; KINDS],
+            counts: [0; EVENT_KINDS],
+            next_total: NEVER,
+            next_by_kind: [NEVER; EVENT_KINDS],
             awaits_phase: false,
-            protocols: Protocols::new(topology, acking),
-            places: places.clone(),
+            protocols: ProtocolTracker::new(topology, acking),
+            layout: layout.clone(),
             topology: Arc::clone(topology),
             uploads: SortedSet::new(),
-            durable: Vec::new(),
+            storage_events: Vec::new(),
             fired: Vec::new(),
-            done: SortedSet::new(),
+            effective_requests: SortedSet::new(),
             last_executed: None,
-            record: None,
-            told: None,
+            control_events: None,
+            buffered: None,
             topic: None,
             rows: None,
-            sums: SummedValues::of(topology),
-            others: Vec::new(),
+            sums: SumValidator::for_topology(topology),
+            submitted: Vec::new(),
         };
         for (fault, planned) in faults.iter().enumerate() {
-            if let Some(at) = count_of(planned, &observer.targets()) {
+            if let Some(trigger) = trigger_condition(planned, &observer.targets()) {
                 let crashes = planned.action.kind().kills();
-                observer.triggers.push(Waiting { fault, at, crashes, target: planned.whom() });
+                observer.triggers.push(PendingFault { fault, trigger, crashes, target: planned.effective_target() });
             }
         }
-        observer.arm();
+        observer.arm_triggers();
         observer
     }
 
-    /// Finds the counts at which the next triggers fire. One with conditions sees all of a kind.
-    fn arm(&mut self) {
-        self.next_any = NEVER;
-        self.next = [NEVER; KINDS];
+    /// Computes the counts at which the next triggers fire. A conditional trigger must see every
+    /// observation of its kind.
+    fn arm_triggers(&mut self) {
+        self.next_total = NEVER;
+        self.next_by_kind = [NEVER; EVENT_KINDS];
         self.awaits_phase = false;
         for waiting in &self.triggers {
-            let (next, nth) = match &waiting.at {
-                Count::OfAll(nth) => (&mut self.next_any, *nth),
-                Count::OfKind(kind, nth) => (&mut self.next[*kind as usize], *nth),
-                Count::Of(aim) => match aim.kind() {
-                    Some(kind) => (&mut self.next[kind as usize], self.counts[kind as usize] + 1),
+            let (next, nth) = match &waiting.trigger {
+                TriggerCondition::OfAll(nth) => (&mut self.next_total, *nth),
+                TriggerCondition::OfKind(kind, nth) => (&mut self.next_by_kind[*kind as usize], *nth),
+                TriggerCondition::Conditional(trigger) => match trigger.kind() {
+                    Some(kind) => (&mut self.next_by_kind[kind as usize], self.counts[kind as usize] + 1),
                     None => {
                         self.awaits_phase = true;
                         continue;
@@ -205,85 +211,85 @@ impl RunObserver {
         }
     }
 
-    /// What targets mean at this moment.
+    /// Returns a resolver of fault targets for the current state.
     pub(crate) fn targets(&self) -> TargetResolver<'_> {
-        let RunObserver { places, topology, protocols, .. } = self;
-        TargetResolver { places, topology, protocols }
+        let RunObserver { layout: places, topology, protocols, .. } = self;
+        TargetResolver { layout: places, topology, protocols }
     }
 
-    /// The process that a target means at this moment.
+    /// Returns the process that a target currently refers to.
     pub(crate) fn resolve(&self, target: &Target, context: TriggerContext) -> Option<NodeId> {
         self.targets().resolve(target, context)
     }
 
-    /// A fault takes effect.
-    pub(crate) fn injected(&mut self, now: Instant, fault: &Fault) {
-        self.metrics.injected(now, fault, &self.protocols);
+    /// Reports a fault that is being injected to the metrics.
+    pub(crate) fn on_fault(&mut self, now: Instant, fault: &Fault) {
+        self.metrics.on_fault(now, fault, &self.protocols);
     }
 
-    /// From now on, what happens is recorded; checkpoints, unless it is to be `brief`.
-    pub(crate) fn start_recording(&mut self, brief: bool) {
+    /// Starts recording the run's history, with checkpoints unless `skip_checkpoints` is set.
+    pub(crate) fn start_recording(&mut self, skip_checkpoints: bool) {
         self.metrics.recorder = Some(Box::default());
-        if !brief {
-            self.protocols.checkpoints.record();
+        if !skip_checkpoints {
+            self.protocols.checkpoints.start_recording();
         }
     }
 
-    /// The recording, with what the driver knows of the faults.
-    pub(crate) fn chronicle(&self, bands: Vec<Band>) -> Option<Chronicle> {
+    /// Returns the recorded history with the given fault intervals, or `None` if recording is off.
+    pub(crate) fn history(&self, faults: Vec<FaultInterval>) -> Option<RunHistory> {
         let recorder = self.metrics.recorder.as_ref()?;
-        Some(Chronicle {
+        Some(RunHistory {
             series: recorder.series(),
             checkpoints: self.protocols.checkpoints.recorded().to_vec(),
-            generations: self.protocols.generations.all.to_vec(),
-            lives: recorder.lives.to_vec(),
-            bands,
+            generations: self.protocols.generations.history.to_vec(),
+            lifetimes: recorder.lifetimes.to_vec(),
+            faults,
         })
     }
 
-    /// The observer of a process, if that belongs to a submitted topology.
+    /// Returns the observer of the submitted topology to which a process belongs, if any.
     #[inline]
-    fn other(&mut self, node: NodeId) -> Option<&mut RunObserver> {
-        if self.others.is_empty() {
+    fn submitted_observer(&mut self, node: NodeId) -> Option<&mut RunObserver> {
+        if self.submitted.is_empty() {
             return None;
         }
-        self.others.iter_mut().find(|(places, _)| places.has(node)).map(|(_, observer)| observer)
+        self.submitted.iter_mut().find(|(places, _)| places.contains(node)).map(|(_, observer)| observer)
     }
 
-    /// In which phase each protocol is.
-    pub(crate) fn moment(&self, now: Instant) -> Moment {
-        self.protocols.moment(now, self.metrics.restarts.backlog())
+    /// Returns the current phase of each protocol.
+    pub(crate) fn phases(&self, now: Instant) -> ProtocolPhases {
+        self.protocols.phases(now, self.metrics.restarts.backlog())
     }
 
-    /// What became of a checkpoint, for whoever looks at the disks.
-    fn look(&mut self, observation: &Observation) {
+    /// Queues the checkpoint events after which the driver inspects the disks.
+    fn queue_storage_event(&mut self, observation: &Observation) {
         match *observation {
             Observation::CheckpointCompleted { checkpoint, .. } => {
                 self.uploads.retain(|(of, _)| *of > checkpoint);
-                self.durable.push(Durable::Completed);
+                self.storage_events.push(CheckpointStorageEvent::Completed);
             }
             Observation::Stepped { step: CheckpointStep::Uploading, task, checkpoint, .. } => {
                 self.uploads.insert((checkpoint, task));
             }
-            // One that has written nothing shares the files of its part with earlier ones.
+            // A task that uploaded nothing reuses the files of earlier checkpoints.
             Observation::CheckpointAcked { checkpoint, task, attempt, .. }
                 if self.uploads.contains(&(checkpoint, task)) =>
             {
-                self.durable.push(Durable::Acked(checkpoint, task, attempt));
+                self.storage_events.push(CheckpointStorageEvent::Acked(checkpoint, task, attempt));
             }
-            Observation::Files(FileEvent::Flawed { .. }) => self.durable.push(Durable::Flawed),
+            Observation::Files(FileEvent::Flawed { .. }) => self.storage_events.push(CheckpointStorageEvent::ReplicaDamaged),
             Observation::CheckpointUnreadable { checkpoint } => {
-                self.durable.push(Durable::Unreadable(checkpoint));
+                self.storage_events.push(CheckpointStorageEvent::Unreadable(checkpoint));
             }
             _ => {}
         }
     }
 
-    /// Keeps what the control plane did, if somebody asked for it.
+    /// Stores a control-plane observation, if requested.
     #[inline]
-    fn keep(&mut self, at: Stamp, observation: &Observation) {
-        let Some(record) = &mut self.record else { return };
-        let of_data = matches!(
+    fn record_control_event(&mut self, at: Stamp, observation: &Observation) {
+        let Some(events) = &mut self.control_events else { return };
+        let is_high_volume = matches!(
             observation,
             Observation::Ended { .. }
                 | Observation::Answered { .. }
@@ -297,7 +303,7 @@ impl RunObserver {
                 | Observation::RowKept { .. }
                 | Observation::RowsKept { .. }
                 | Observation::Acking(
-                    Acking::Acked { .. } | Acking::Failed { .. } | Acking::Unanchored { .. }
+                    AckingEvent::Acked { .. } | AckingEvent::Failed { .. } | AckingEvent::Unanchored { .. }
                 )
                 | Observation::Queue(_)
                 | Observation::Table(_)
@@ -313,133 +319,133 @@ impl RunObserver {
                         | RaftPoint::Committed { .. }
                 )
         );
-        if !of_data && record.len() < RECORDED {
-            record.push((at, *observation));
+        if !is_high_volume && events.len() < MAX_CONTROL_EVENTS {
+            events.push((at, *observation));
         }
     }
 
-    /// Fires the triggers that an observation makes full. Of an echo only its place among all
-    /// observations counts.
+    /// Fires the triggers whose count this observation reaches. A repeated decision counts only
+    /// toward the total number of observations.
     #[cold]
-    fn fire(&mut self, at: Stamp, what: &Observation, echo: bool) -> Watch {
-        let kind = EventKind::of(what).filter(|_| !echo);
+    fn fire_triggers(&mut self, at: Stamp, observation: &Observation, is_repeat: bool) -> Watch {
+        let kind = EventKind::of(observation).filter(|_| !is_repeat);
         let backlog = self.metrics.restarts.backlog();
-        let RunObserver { places, topology, protocols, triggers, count, counts, .. } = self;
-        let targets = TargetResolver { places, topology, protocols };
-        let seen = Seen { at, what, kind, targets, backlog };
+        let RunObserver { layout: places, topology, protocols, triggers, count, counts, .. } = self;
+        let targets = TargetResolver { layout: places, topology, protocols };
+        let seen = TriggerInput { at, observation, kind, targets, backlog };
         let mut due = Vec::new();
         triggers.retain_mut(|waiting| {
-            let context = match &mut waiting.at {
-                Count::OfAll(nth) => (nth == count).then(|| seen.context()),
-                Count::OfKind(of, nth) => {
-                    let full = Some(*of) == kind && *nth == counts[*of as usize];
-                    full.then(|| seen.context())
+            let context = match &mut waiting.trigger {
+                TriggerCondition::OfAll(nth) => (nth == count).then(|| seen.context()),
+                TriggerCondition::OfKind(of, nth) => {
+                    let is_reached = Some(*of) == kind && *nth == counts[*of as usize];
+                    is_reached.then(|| seen.context())
                 }
-                Count::Of(_) if echo => None,
-                Count::Of(aim) => aim.sees(&seen),
+                TriggerCondition::Conditional(_) if is_repeat => None,
+                TriggerCondition::Conditional(trigger) => trigger.on_observation(&seen),
             };
             due.extend(context.map(|context| (waiting.clone(), context)));
             context.is_none()
         });
-        self.arm();
+        self.arm_triggers();
         let mut answer = Watch::Continue;
-        for (Waiting { fault, crashes, target, .. }, context) in due {
+        for (PendingFault { fault, crashes, target, .. }, context) in due {
             let target = self.resolve(&target, context);
-            self.fired.push(Fired { fault, target, context, observation: self.count });
-            let exact = crashes && target == Some(at.node);
-            answer = if exact || answer == Watch::Stop { Watch::Stop } else { Watch::Yield };
+            self.fired.push(FiredFault { fault, target, context, observation: self.count });
+            let stops_reporter = crashes && target == Some(at.node);
+            answer = if stops_reporter || answer == Watch::Stop { Watch::Stop } else { Watch::Yield };
         }
         answer
     }
 }
 
-/// The observation at which a fault strikes, if it is not a time. A fault that has struck before is
-/// repeated exactly: at the same observation of the whole run.
-fn count_of(planned: &PlannedFault, targets: &TargetResolver<'_>) -> Option<Count> {
+/// Returns the condition on which a fault fires, or `None` for a timed fault. A fault that was
+/// resolved in an earlier run fires at exactly the same observation number.
+fn trigger_condition(planned: &PlannedFault, targets: &TargetResolver<'_>) -> Option<TriggerCondition> {
     match (&planned.resolved, &planned.trigger) {
-        (Some(Resolved { observation, .. }), _) => observation.map(Count::OfAll),
+        (Some(Resolved { observation, .. }), _) => observation.map(TriggerCondition::OfAll),
         (None, Trigger::At(_)) => None,
-        (None, Trigger::On(on)) => Some(match on.plain() {
-            Some(kind) => Count::OfKind(kind, on.nth.into()),
-            None => Count::Of(Box::new(Aim::new(on, targets))),
+        (None, Trigger::On(on)) => Some(match on.unconditional_event() {
+            Some(kind) => TriggerCondition::OfKind(kind, on.nth.into()),
+            None => TriggerCondition::Conditional(Box::new(ConditionalTrigger::new(on, targets))),
         }),
     }
 }
 
 impl Watcher<Node> for RunObserver {
     #[inline]
-    fn observed(&mut self, at: Stamp, observation: &Observation) -> Watch {
-        if let Some(other) = self.other(at.node) {
-            return other.observed(at, observation);
+    fn on_observation(&mut self, at: Stamp, observation: &Observation) -> Watch {
+        if let Some(other) = self.submitted_observer(at.node) {
+            return other.on_observation(at, observation);
         }
         self.count += 1;
-        if let Some(told) = &mut self.told {
+        if let Some(told) = &mut self.buffered {
             told.push((at, *observation));
         }
         let one = std::slice::from_ref(observation);
-        // Most of what is observed comes to few: it is told apart here once, not by each of them.
+        // Dispatch the frequent observations here once, instead of in each consumer.
         let due = match observation {
             Observation::Executed { .. } => {
-                self.executed(at, one);
+                self.on_executed(at, one);
                 let executed = EventKind::Executed as usize;
-                self.counts[executed] == self.next[executed]
+                self.counts[executed] == self.next_by_kind[executed]
             }
             Observation::Staged { .. } => {
-                self.staged(at, one);
+                self.on_staged(at, one);
                 self.awaits_phase
             }
             Observation::Heard { node, generation, .. } => {
                 if *generation == self.protocols.generations.generation {
-                    self.metrics.restarts.heard(at.time, *node);
+                    self.metrics.restarts.on_heartbeat(at.time, *node);
                 }
-                self.checkers.heard(Witness { at: at.time, node: at.node, what: *observation });
+                self.checkers.on_heartbeat(Witness { at: at.time, node: at.node, observation: *observation });
                 let heard = EventKind::Heard as usize;
                 self.counts[heard] += 1;
-                self.counts[heard] == self.next[heard] || self.awaits_phase
+                self.counts[heard] == self.next_by_kind[heard] || self.awaits_phase
             }
             Observation::GroupCut { .. } | Observation::OperatorCut { .. } => {
-                self.checkers.cut(at.time, at.node, one);
+                self.checkers.on_snapshots(at.time, at.node, one);
                 self.awaits_phase
             }
             Observation::Stepped { .. } => {
-                self.checkers.stepped(Witness { at: at.time, node: at.node, what: *observation });
-                return self.follow(at, observation);
+                self.checkers.on_checkpoint_step(Witness { at: at.time, node: at.node, observation: *observation });
+                return self.track_checkpoint(at, observation);
             }
             Observation::Cut { .. }
             | Observation::Position { .. }
-            | Observation::CheckpointAcked { .. } => return self.part(at, observation),
-            _ => return self.seldom(at, observation),
+            | Observation::CheckpointAcked { .. } => return self.on_task_snapshot(at, observation),
+            _ => return self.on_infrequent(at, observation),
         };
-        match due || self.count == self.next_any {
-            true => self.fire(at, observation, false),
+        match due || self.count == self.next_total {
+            true => self.fire_triggers(at, observation, false),
             false => Watch::Continue,
         }
     }
 
     /// Handles observations of one batch together, unless a trigger waits for one of them.
-    fn observed_all(&mut self, at: Stamp, observations: &[Observation]) -> Watch {
-        if let Some(other) = self.other(at.node) {
-            return other.observed_all(at, observations);
+    fn on_observations(&mut self, at: Stamp, observations: &[Observation]) -> Watch {
+        if let Some(other) = self.submitted_observer(at.node) {
+            return other.on_observations(at, observations);
         }
         let (all, executed) = (observations.len() as u64, EventKind::Executed as usize);
-        let awaited = self.count + all >= self.next_any
-            || self.counts[executed] + all >= self.next[executed]
+        let may_fire = self.count + all >= self.next_total
+            || self.counts[executed] + all >= self.next_by_kind[executed]
             || self.awaits_phase;
-        let together = !awaited && self.told.is_none();
+        let can_batch = !may_fire && self.buffered.is_none();
         match observations.first() {
-            Some(Observation::Executed { .. }) if together => self.executed(at, observations),
-            Some(Observation::Staged { .. }) if together => self.staged(at, observations),
-            Some(Observation::GroupCut { .. }) if together => {
-                self.checkers.cut(at.time, at.node, observations);
+            Some(Observation::Executed { .. }) if can_batch => self.on_executed(at, observations),
+            Some(Observation::Staged { .. }) if can_batch => self.on_staged(at, observations),
+            Some(Observation::GroupCut { .. }) if can_batch => {
+                self.checkers.on_snapshots(at.time, at.node, observations);
             }
-            _ => return one_by_one(observations, |one| self.observed(at, one)),
+            _ => return watch_each(observations, |one| self.on_observation(at, one)),
         }
         self.count += all;
         Watch::Continue
     }
 
     fn on_detail(&mut self, at: Stamp, detail: &dyn std::any::Any) {
-        if let Some(other) = self.other(at.node) {
+        if let Some(other) = self.submitted_observer(at.node) {
             return other.on_detail(at, detail);
         }
         if let Some(detail) = detail.downcast_ref() {
@@ -447,9 +453,9 @@ impl Watcher<Node> for RunObserver {
         }
     }
 
-    fn shown(&mut self, at: Stamp, message: &Message) {
-        if let Some(other) = self.other(at.node) {
-            return other.shown(at, message);
+    fn on_message(&mut self, at: Stamp, message: &Message) {
+        if let Some(other) = self.submitted_observer(at.node) {
+            return other.on_message(at, message);
         }
         if let (Some(rows), Message::Data(data)) = (&mut self.rows, message) {
             rows.on_batch(data);
@@ -458,95 +464,96 @@ impl Watcher<Node> for RunObserver {
             sums.on_batch(&self.topology, data);
         }
         if let Some(topic) = &mut self.topic {
-            topic.accepted(at.time, message);
+            topic.on_accepted(at.time, message);
         }
     }
 }
 
 impl RunObserver {
-    /// A task executed inputs.
+    /// Handles the executions of one batch.
     #[inline]
-    fn executed(&mut self, at: Stamp, all: &[Observation]) {
-        self.checkers.executed(at.time, at.node, all);
-        self.metrics.executed(at.time, all, self.protocols.generations.generation);
-        if let Some(Observation::Executed { task, root, .. }) = all.last() {
+    fn on_executed(&mut self, at: Stamp, batch: &[Observation]) {
+        self.checkers.on_executed(at.time, at.node, batch);
+        self.metrics.on_executed(at.time, batch, self.protocols.generations.generation);
+        if let Some(Observation::Executed { task, root, .. }) = batch.last() {
             self.last_executed = Some((*task, *root, at.event));
         }
-        self.counts[EventKind::Executed as usize] += all.len() as u64;
+        self.counts[EventKind::Executed as usize] += batch.len() as u64;
     }
 
-    /// Outputs lie in a transaction.
+    /// Handles outputs that were staged in one transaction.
     #[inline]
-    fn staged(&mut self, at: Stamp, all: &[Observation]) {
-        self.checkers.staged(at.time, all);
-        self.protocols.transactions.staged(all);
+    fn on_staged(&mut self, at: Stamp, batch: &[Observation]) {
+        self.checkers.on_staged(at.time, batch);
+        self.protocols.transactions.on_staged(batch);
         if let Some(rows) = &mut self.rows {
-            rows.on_staged(all);
+            rows.on_staged(batch);
         }
     }
 
-    /// A task does its part for a checkpoint.
+    /// Handles a task's snapshot, source position or checkpoint acknowledgement.
     #[inline(never)]
-    fn part(&mut self, at: Stamp, observation: &Observation) -> Watch {
-        self.checkers.observed(at.time, at.node, observation);
-        self.metrics.observed(at, observation, &self.protocols);
-        self.follow(at, observation)
+    fn on_task_snapshot(&mut self, at: Stamp, observation: &Observation) -> Watch {
+        self.checkers.on_observation(at.time, at.node, observation);
+        self.metrics.on_observation(at, observation, &self.protocols);
+        self.track_checkpoint(at, observation)
     }
 
-    /// Follows how far a checkpoint has come.
+    /// Tracks the progress of a checkpoint.
     #[inline(never)]
-    fn follow(&mut self, at: Stamp, observation: &Observation) -> Watch {
-        self.protocols.checkpoints.observed(at.time, observation);
-        self.look(observation);
-        self.answer(at, observation, self.awaits_phase)
+    fn track_checkpoint(&mut self, at: Stamp, observation: &Observation) -> Watch {
+        self.protocols.checkpoints.on_observation(at.time, observation);
+        self.queue_storage_event(observation);
+        self.count_and_fire(at, observation, self.awaits_phase)
     }
 
-    /// What is observed of anything but the flow of tuples and checkpoints.
+    /// Handles all observations that have no fast path.
     #[inline(never)]
-    fn seldom(&mut self, at: Stamp, observation: &Observation) -> Watch {
-        if self.echoes.is_echo(at.node, observation) {
-            let due = self.count == self.next_any;
-            return if due { self.fire(at, observation, true) } else { Watch::Continue };
+    fn on_infrequent(&mut self, at: Stamp, observation: &Observation) -> Watch {
+        if self.decisions.is_repeat(at.node, observation) {
+            let due = self.count == self.next_total;
+            return if due { self.fire_triggers(at, observation, true) } else { Watch::Continue };
         }
         if let Some(topic) = &mut self.topic {
-            topic.observed(at.time, observation);
+            topic.on_observation(at.time, observation);
         }
         if let Some(rows) = &mut self.rows {
             rows.on_observation(at.time, observation);
         }
-        self.checkers.observed(at.time, at.node, observation);
-        self.protocols.observed(at.time, at.node, observation);
-        self.metrics.observed(at, observation, &self.protocols);
-        let mut may_enter = false;
+        self.checkers.on_observation(at.time, at.node, observation);
+        self.protocols.on_observation(at.time, at.node, observation);
+        self.metrics.on_observation(at, observation, &self.protocols);
+        let mut may_enter_phase = false;
         match *observation {
             Observation::Input(
                 InputEvent::Truncated { request, .. } | InputEvent::Rewound { request },
             ) => {
-                self.done.insert(request);
-                self.keep(at, observation);
+                self.effective_requests.insert(request);
+                self.record_control_event(at, observation);
             }
             _ => {
-                self.keep(at, observation);
-                may_enter = self.awaits_phase;
-                self.look(observation);
+                self.record_control_event(at, observation);
+                may_enter_phase = self.awaits_phase;
+                self.queue_storage_event(observation);
             }
         }
-        self.answer(at, observation, may_enter)
+        self.count_and_fire(at, observation, may_enter_phase)
     }
 
-    /// Counts an observation, and fires what waits for it.
+    /// Counts an observation, fires the triggers that wait for it, and decides whether the run
+    /// pauses.
     #[inline]
-    fn answer(&mut self, at: Stamp, observation: &Observation, may_enter: bool) -> Watch {
+    fn count_and_fire(&mut self, at: Stamp, observation: &Observation, may_enter_phase: bool) -> Watch {
         if let Some(kind) = EventKind::of(observation) {
             let count = &mut self.counts[kind as usize];
             *count += 1;
-            if *count == self.next[kind as usize] {
-                return self.fire(at, observation, false);
+            if *count == self.next_by_kind[kind as usize] {
+                return self.fire_triggers(at, observation, false);
             }
         }
-        let may_fire = self.count == self.next_any || may_enter;
-        match if may_fire { self.fire(at, observation, false) } else { Watch::Continue } {
-            Watch::Continue if !self.durable.is_empty() || self.checkers.has_fatal_error() => {
+        let may_fire = self.count == self.next_total || may_enter_phase;
+        match if may_fire { self.fire_triggers(at, observation, false) } else { Watch::Continue } {
+            Watch::Continue if !self.storage_events.is_empty() || self.checkers.has_fatal_error() => {
                 Watch::Yield
             }
             answer => answer,

@@ -1,7 +1,7 @@
-//! The result of a run: plain data. Nothing here depends on the machine that ran it: equal inputs
-//! give equal outcomes to the byte.
+//! The result of a run, as plain data. It does not depend on the host: equal inputs give
+//! byte-identical outcomes.
 //!
-//! Verdicts, suspicions and faults are typed; `stormglass` makes sentences of them.
+//! Verdicts, suspicions and faults are typed; `stormglass` formats them as text.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,19 +9,19 @@ use std::sync::Arc;
 use serde::{Serialize, Serializer};
 use stormglass_engine::model::ids::{CheckpointId, ComponentId, Partition, Root, TaskId};
 use stormglass_engine::observation::{AbortReason, Observation, Suspicion};
-use stormglass_format::budget::Proof;
+use stormglass_format::budget::LossProof;
 use stormglass_format::plan::{Plan, PlannedFault};
-use stormglass_format::scenario::{Moment, ProtocolRole};
+use stormglass_format::scenario::{ProtocolPhases, ProtocolRole};
 use stormglass_format::units::names;
 use stormglass_sim::hash::Digest;
 use stormglass_sim::node::NodeId;
-use stormglass_sim::past::Past;
+use stormglass_sim::past::CausalLog;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::watch::Stamp;
 
 use crate::checkers::finding::{Name, UserText, Violation, Witness, named};
-use crate::checkers::pending::Standstill;
-use crate::outcome::recording::Chronicle;
+use crate::checkers::pending::UnfinishedRun;
+use crate::outcome::recording::RunHistory;
 use crate::outcome::rows::SinkRows;
 use crate::run::published_topic::TopicFacts;
 
@@ -35,28 +35,28 @@ pub use checks::{CheckFacts, CheckKind, Skipped, Warning};
 pub use recovery::{RecoveryFacts, RecoveryTime, RestartFacts, RestartReason};
 pub use stormglass_format::scenario::UnknownRecovery;
 
-/// From this share of the time on, in millionths, a task has much to do.
-pub const SATURATED: u64 = 500_000;
+/// Share of the time, in millionths, from which a busy task counts as a bottleneck.
+pub const BOTTLENECK_PPM: u64 = 500_000;
 
 /// Name of the sink that gets the records that cannot be parsed.
 pub const DEAD_LETTERS: &str = "dead-letters";
 
-/// One run, judged.
+/// Verdict and measurements of one run.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct RunOutcome {
     /// The scenario's name.
     pub scenario: String,
-    /// The seed. Written as text: JSON has no 64-bit integers.
+    /// The seed. Serialized as text, because JSON has no 64-bit integers.
     #[serde(serialize_with = "as_text")]
     pub seed: u64,
-    /// How many coordinators the seed drew.
+    /// Number of coordinators drawn for this seed.
     pub coordinators: u16,
-    /// What the seed drew of the scenario's alternatives: name and label.
+    /// The scenario's alternatives drawn for this seed: the chosen label, by name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub drew: BTreeMap<String, String>,
-    /// Planted bugs that were switched on, by name.
+    /// Names of the enabled planted bugs.
     pub bugs: Vec<String>,
-    /// The verdict. `reports` adds it to JSON, with its sentences.
+    /// The verdict. `reports` adds it to the JSON, with its messages.
     #[serde(skip)]
     pub verdict: Verdict,
     /// The checks that ran, and those that did not. `reports` adds them and the warnings to JSON.
@@ -68,10 +68,10 @@ pub struct RunOutcome {
     /// The digest of the whole run.
     #[serde(serialize_with = "as_text")]
     pub digest: Digest,
-    /// When the run ended.
+    /// Virtual time at which the run ended.
     #[serde(rename = "ended_ns", serialize_with = "instant")]
     pub ended: Instant,
-    /// The input: records and the time they take to arrive.
+    /// Size and duration of the input.
     pub input: InputFacts,
     /// The topic that the input comes from, if another scenario publishes it.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -88,83 +88,82 @@ pub struct RunOutcome {
     /// The time of the longest recovery.
     #[serde(flatten)]
     pub recovery_time: RecoveryTime,
-    /// Checkpoints.
     pub checkpoints: CheckpointFacts,
-    /// How much went through, and how fast.
+    /// Throughput, latency and lag.
     pub flow: FlowFacts,
-    /// What the cluster used for it.
+    /// CPU, network, disk and memory used by the cluster.
     pub resources: ResourceFacts,
-    /// Of the component that had most to do: how much of its time went into what counts.
+    /// Share of useful work in the busiest component.
     pub useful_work: UsefulWork,
-    /// How busy each component was, in name order.
+    /// Load of each component, in name order.
     pub components: Vec<ComponentFacts>,
     /// Records on which a spout or bolt returned an error, the most frequent first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub errors: Vec<ErrorFacts>,
-    /// What took effect more than once, where the claim allows it.
+    /// Duplicate and lost effects, where the guarantee allows them.
     pub duplicates: DuplicateFacts,
-    /// Windows that opened again after a restart, for event time is no part of checkpoints.
+    /// Windows that reopened after a restart because checkpoints do not include event time.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub reopened: Vec<ReopenedWindow>,
     /// Records that came too late for a bolt, each once per bolt, in the order of discovery.
     pub late: Vec<LateRecord>,
-    /// Who led the metadata, and how its clients fared.
+    /// Leader elections, and response times of metadata clients.
     pub leaders: LeaderFacts,
-    /// Suspicions of workers, right and wrong.
+    /// Accuracy and delay of the failure detector.
     pub detection: DetectionFacts,
-    /// Published outputs by sink component, in name order.
+    /// Number of published outputs, by sink name.
     pub published: BTreeMap<String, u64>,
-    /// The changes that each sink made visible, as far as they were asked for: see
-    /// [`Setup::rows`](crate::run::Setup::rows).
+    /// Changes that each sink made visible, as far as [`Setup::rows`](crate::run::Setup::rows)
+    /// requests them.
     #[serde(skip)]
     pub rows: Vec<SinkRows>,
-    /// Messages that workers refused, by what was wrong with them.
+    /// Number of messages that workers refused, by defect.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub refused: BTreeMap<&'static str, u64>,
-    /// The plan with what became of each fault: a case is made of it.
+    /// The plan with the resolved time and target of each fault. A saved case is built from it.
     pub plan: Plan,
     /// Hits of each probe, in their fixed order.
     pub probes: Vec<(&'static str, u64)>,
-    /// How often each rare event that was switched on happened.
+    /// Number of occurrences of each enabled rare event.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub rare_events: Vec<(&'static str, u64)>,
-    /// How often each planted bug had its occasion, in their fixed order.
+    /// Number of times that each enabled planted bug was reached.
     pub reached: Vec<(&'static str, u64)>,
-    /// How often planted bugs that were off could have acted, if that was asked for: those that
-    /// could.
+    /// Number of times that each disabled planted bug was reached, if requested. Bugs that were
+    /// never reached are omitted.
     #[serde(skip)]
     pub occasions: Vec<(&'static str, u64)>,
-    /// What the control plane did, for a timeline: empty unless asked for, and the first 100,000
-    /// observations at most.
+    /// Control-plane observations for a timeline, at most the first 100,000. Empty unless
+    /// requested.
     #[serde(skip)]
     pub story: Vec<(Stamp, Observation)>,
-    /// What caused what, by the numbers of kernel events: none unless asked for.
+    /// The cause of each kernel event, by event number. `None` unless requested.
     #[serde(skip)]
-    pub past: Option<Arc<Past>>,
-    /// What was written down, for plots and pages: none unless asked for.
+    pub past: Option<Arc<CausalLog>>,
+    /// Recorded history for plots and pages. `None` unless requested.
     #[serde(skip)]
-    pub chronicle: Option<Chronicle>,
+    pub chronicle: Option<RunHistory>,
 }
 
 /// A topology that was submitted to the running cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct SubmittedFacts {
-    /// Its name.
+    /// Name of the topology.
     pub topology: String,
-    /// When it was submitted.
+    /// Time of submission.
     #[serde(rename = "at_ns", serialize_with = "instant")]
     pub at: Instant,
-    /// When it was killed, if it was.
+    /// Time at which it was killed, if it was.
     #[serde(rename = "killed_ns", serialize_with = "optional_instant")]
     pub killed: Option<Instant>,
-    /// Records that it has read.
+    /// Number of records read.
     pub records: u64,
     /// Records that came too late for one of its bolts.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub late: Vec<LateRecord>,
-    /// Number of its restarts.
+    /// Number of restarts.
     pub restarts: usize,
-    /// The verdict on it, with its reason.
+    /// The verdict, with its reason.
     pub verdict: String,
 }
 
@@ -175,22 +174,20 @@ pub enum Verdict {
     Holds,
     /// At least one invariant was broken; the first one found comes first.
     Broken {
-        /// What was found.
         violations: Vec<Violation>,
     },
     /// The run is not judged.
     CouldNotJudge(Unjudged),
 }
 
-/// Why a run is not judged.
+/// The reason why a run is not judged, with evidence.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Unjudged {
-    /// The kind of reason, as campaigns count.
+    /// Category of the reason, by which campaigns count.
     pub cause: Cause,
-    /// The reason.
     pub why: Why,
-    /// What the faults destroyed for good, if that is the reason.
-    pub proofs: Vec<Proof>,
+    /// Proofs of permanent data loss, if that is the reason.
+    pub proofs: Vec<LossProof>,
 }
 
 named! {
@@ -249,7 +246,7 @@ named! {
         "the run reached its limit of {limit:byte} of memory{task: while * was running|}; look \
         for state or output that grows faster than the input, or raise `limits.memory`",
     /// The run did not finish, and could not.
-    Unfinished { what: Standstill } = "unfinished",
+    Unfinished { what: UnfinishedRun } = "unfinished",
     /// Outputs of completed checkpoints were destroyed with the receiver's log.
     OutputsDestroyed { outputs: u64 } = "outputs-destroyed":
         "{outputs:output} of completed checkpoints went with the receiver's log, which a fault \
@@ -298,7 +295,7 @@ named! {
 names! {
     /// Why runs cannot be judged.
     Cause, "a cause", "causes":
-    /// It was to be disturbed and never was.
+    /// Faults were planned, but none took effect.
     Vacuous = "vacuous",
     /// More is gone for good than the budget promises to survive.
     OutOfBudget = "out-of-budget",
@@ -317,23 +314,23 @@ impl Unjudged {
     pub fn vacuous() -> Unjudged {
         Unjudged { cause: Cause::Vacuous, why: Why::NeverDisturbed, proofs: Vec::new() }
     }
-    /// Faults destroyed more than must be survived.
-    pub fn beyond(why: Why, proofs: Vec<Proof>) -> Unjudged {
+    /// Faults destroyed more than the fault budget allows.
+    pub fn out_of_budget(why: Why, proofs: Vec<LossProof>) -> Unjudged {
         Unjudged { cause: Cause::OutOfBudget, why, proofs }
     }
-    /// More work than the cluster can do.
+    /// The load exceeds the capacity of the cluster.
     pub fn overloaded(why: Why) -> Unjudged {
         Unjudged { cause: Cause::Overloaded, why, proofs: Vec::new() }
     }
-    /// The job has given up.
-    pub fn failed(why: Why) -> Unjudged {
+    /// The job failed permanently.
+    pub fn job_failed(why: Why) -> Unjudged {
         Unjudged { cause: Cause::JobFailed, why, proofs: Vec::new() }
     }
-    /// The run reached a limit.
-    pub fn limited(why: Why) -> Unjudged {
+    /// The run reached its limit on events or memory.
+    pub fn limit_reached(why: Why) -> Unjudged {
         Unjudged { cause: Cause::LimitReached, why, proofs: Vec::new() }
     }
-    /// The checkers cannot tell.
+    /// The checkers cannot decide.
     pub fn undecided(why: Why) -> Unjudged {
         Unjudged { cause: Cause::Undecided, why, proofs: Vec::new() }
     }
@@ -344,7 +341,7 @@ impl Unjudged {
 pub struct InputFacts {
     /// Number of records.
     pub records: u64,
-    /// When the last one arrives.
+    /// Time until the last record arrives.
     #[serde(rename = "duration_ns", serialize_with = "span")]
     pub duration: Span,
     /// Number of partitions.
@@ -357,55 +354,55 @@ pub struct InputFacts {
 /// The effect of one fault of the plan.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct FaultOutcome {
-    /// Its place in the plan, counted from 1.
+    /// Number of the fault in the plan, from 1.
     pub number: usize,
     /// The fault as it was planned.
     #[serde(flatten, serialize_with = "planned")]
     pub planned: PlannedFault,
-    /// The process that it struck, `worker-2`; the planned target if it never struck.
+    /// Name of the target process, such as `worker-2`; the planned target if the fault was never
+    /// injected.
     pub target: Name,
-    /// When; none if its trigger never fired.
+    /// Time of injection; `None` if its trigger never fired.
     #[serde(rename = "at_ns", serialize_with = "optional_instant")]
     pub at: Option<Instant>,
-    /// In which phase each protocol was at that moment, before it took effect; none if it never
-    /// struck.
+    /// Phase of each protocol just before the injection; `None` if its trigger never fired.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub phases: Option<Moment>,
-    /// The part that its target played at that moment; none if it had no target.
+    pub phases: Option<ProtocolPhases>,
+    /// Protocol role of the target at the injection; `None` if there was no target.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub part: Option<ProtocolRole>,
-    /// Whether it hit something.
+    /// Whether the fault affected anything.
     pub took_effect: bool,
-    /// Records read by sources and not yet covered by a completed checkpoint at that instant.
+    /// Number of records read but not yet covered by a completed checkpoint at the injection.
     pub in_flight: u64,
-    /// Messages under way that it destroyed or held up.
+    /// Number of in-flight messages that the fault dropped or delayed.
     pub messages_lost: u64,
-    /// Durable files that it damaged or removed.
+    /// Number of durable files that the fault damaged or removed.
     pub files_damaged: u64,
 }
 
 /// Checkpoints of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct CheckpointFacts {
-    /// Triggered.
+    /// Number of triggered checkpoints.
     pub triggered: u64,
-    /// Completed, savepoints among them.
+    /// Number of completed checkpoints, including savepoints.
     pub completed: u64,
-    /// Savepoints completed.
+    /// Number of completed savepoints.
     pub savepoints: u64,
-    /// Generations that started from one.
+    /// Number of generations that restored a checkpoint.
     pub restored: u64,
-    /// Given up, by reason.
+    /// Number of aborted checkpoints, by reason.
     #[serde(serialize_with = "aborted")]
     pub aborted: BTreeMap<AbortReason, u64>,
-    /// From trigger to completion.
+    /// Time from trigger to completion.
     pub duration: Quantiles,
-    /// Logical size of the state in the last completed one in bytes.
+    /// Logical size of the last completed checkpoint, in bytes.
     pub last_bytes: u64,
-    /// In-flight data that all of them hold, on the wire, in bytes: what their barriers overtook.
+    /// Total wire size of the in-flight data in all unaligned checkpoints, in bytes.
     #[serde(skip_serializing_if = "is_zero")]
     pub in_flight_bytes: u64,
-    /// Each change of the interval, if it follows what is observed.
+    /// Each change of the interval, if it is adaptive.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub intervals: Vec<IntervalFact>,
 }
@@ -413,17 +410,17 @@ pub struct CheckpointFacts {
 /// A change of the checkpoint interval.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct IntervalFact {
-    /// From when on.
+    /// Time of the change.
     #[serde(rename = "at_ns", serialize_with = "instant")]
     pub at: Instant,
-    /// From one trigger to the next.
+    /// New time between two triggers.
     #[serde(rename = "interval_ns", serialize_with = "span")]
     pub interval: Span,
 }
 
-/// Useful work of one component while faults strike: CPU time spent on inputs that are counted for
-/// the first time, of the CPU time available. Snapshots, work that a failure undid and had done
-/// again, and downtime are what is missing, and waiting for input where that is scarce.
+/// Useful work of one component during the fault phase: the share of the available CPU time that is
+/// spent on inputs for the first time. The rest goes to snapshots, replay, downtime and waiting for
+/// input.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct UsefulWork {
     /// The component that has the largest share.
@@ -431,7 +428,7 @@ pub struct UsefulWork {
     /// CPU time spent on inputs for the first time.
     #[serde(rename = "useful_ns", serialize_with = "span")]
     pub useful: Span,
-    /// One core for each of its tasks, as long as the storm lasts.
+    /// Available CPU time: one core per task for the duration of the fault phase.
     #[serde(rename = "available_ns", serialize_with = "span")]
     pub available: Span,
     /// The share, in millionths.
@@ -441,27 +438,27 @@ pub struct UsefulWork {
 /// A record on which a spout or bolt returned an error.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct ErrorFacts {
-    /// The component.
+    /// Name of the component.
     pub component: String,
     /// The record: its partition and offset, such as `p0@33`.
     pub record: String,
-    /// Its text, as far as it goes.
+    /// Text of the record, possibly truncated.
     pub text: String,
     /// The error that the component returned last.
     pub error: String,
-    /// How often it failed.
+    /// Number of failures.
     pub times: u64,
 }
 
-/// A window that was closed and opened again after a restart, or another timer that was called
-/// though its time had passed.
+/// A closed window that reopened after a restart, or another timer that fired although its time had
+/// passed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct ReopenedWindow {
-    /// The component.
+    /// Name of the component.
     pub component: String,
     /// The key, its values separated by commas.
     pub key: String,
-    /// Its last millisecond, since 1970.
+    /// Last millisecond of the window, since 1970.
     #[serde(rename = "time_ms")]
     pub time: i64,
 }
@@ -471,27 +468,28 @@ pub struct ReopenedWindow {
 pub struct LateRecord {
     /// The component that found it late.
     pub component: String,
-    /// The record that it is from.
+    /// The source record of the late tuple.
     pub record: String,
-    /// Whether it was dropped or set aside. Otherwise it was joined, but may have missed partners.
+    /// Whether it was dropped or sent to a side output. Otherwise it was joined, but may have
+    /// missed matches.
     pub dropped: bool,
     /// Event time in milliseconds since 1970; in a window of SQL, that of the window.
     #[serde(rename = "time_ms")]
     pub time: i64,
-    /// The watermark that it met.
+    /// The bolt's watermark when the record arrived.
     #[serde(rename = "watermark_ms")]
     pub watermark: i64,
 }
 
-/// How busy one component was, from the first record until there was no more to do.
+/// Load of one component, from the first record to the last execution.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct ComponentFacts {
-    /// Its name.
+    /// Name of the component.
     pub component: String,
-    /// Number of its tasks.
+    /// Number of tasks.
     pub tasks: u16,
-    /// All tasks together: sums of counts, the averages of `busy` and `wait`, and the
-    /// `back_pressured` of the task with the greatest.
+    /// All tasks together: counts are summed, `busy` and `wait` are averaged, and `back_pressured`
+    /// is the maximum.
     #[serde(flatten)]
     pub all: LoadFacts,
     /// `busy` of its busiest task.
@@ -501,25 +499,24 @@ pub struct ComponentFacts {
     pub by_task: Vec<LoadFacts>,
 }
 
-/// How busy a task was, or those of a component.
+/// Load of one task, or of all tasks of a component.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct LoadFacts {
     /// Tuples executed, replays included.
     pub executed: u64,
-    /// The same per second, in thousandths.
+    /// Tuples executed per second, in thousandths.
     #[serde(rename = "executed_per_second_milli")]
     pub throughput: u64,
     /// Share of the time spent on tuples, in millionths.
     #[serde(rename = "busy_ppm")]
     pub busy: u64,
-    /// Share of the time in which it could not send, because those that it sends to had too much to
-    /// do, in millionths.
+    /// Share of the time in which downstream tasks kept it from sending, in millionths.
     #[serde(rename = "back_pressured_ppm")]
     pub back_pressured: u64,
-    /// Average number of tuples that waited for it.
+    /// Average number of queued input tuples.
     pub waiting: u64,
-    /// Average time that a tuple waited. An estimate by Little's law: the number that waited,
-    /// divided by the throughput.
+    /// Average queueing time of a tuple, estimated by Little's law: queue length divided by
+    /// throughput.
     #[serde(rename = "wait_ns", serialize_with = "span")]
     pub wait: Span,
 }
@@ -529,18 +526,18 @@ pub struct LoadFacts {
 pub struct FlowFacts {
     /// Records that sources read, replays included.
     pub read: u64,
-    /// Records that they read for the first time: each counts once, however many spouts read it.
+    /// Distinct records read. Each counts once, however many spouts read it.
     pub records: u64,
     /// Records that sources read again after a restore.
     pub replayed: u64,
     /// Executions of tuples by bolts and sinks, replays and zombies included.
     pub hops: u64,
-    /// Records a virtual second, from the first arrival to the last first-time read, in
-    /// thousandths.
+    /// Records per virtual second, in thousandths, from the first arrival to the last read of a new
+    /// record.
     pub records_per_second_milli: u64,
     /// From a record's arrival to the instant at which its output is visible.
     pub latency: Quantiles,
-    /// The calm 99th percentile of the lag: records arrived but not read.
+    /// 99th percentile of the lag (records arrived but not read) before the fault phase.
     pub calm_lag: u64,
     /// The largest lag.
     pub max_lag: u64,
@@ -550,30 +547,30 @@ pub struct FlowFacts {
     pub kernel_events: u64,
 }
 
-/// What the machines of a run used, those of brokers, coordinators and stores among them.
+/// Resources used by all machines of a run, including those of brokers, coordinators and stores.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct ResourceFacts {
-    /// Time that all cores worked, counted at their usual speed.
+    /// Total CPU time of all cores, at their nominal speed.
     #[serde(rename = "cpu_ns", serialize_with = "span")]
     pub cpu: Span,
     /// Bytes sent from one machine to another.
     pub network_bytes: u64,
     /// Bytes that disks read and wrote.
     pub disk_bytes: u64,
-    /// The most memory that all processes together held for state, snapshots and buffers, in bytes.
-    /// It is looked at ten times per virtual second.
+    /// Peak memory of all processes together for state, snapshots and buffers, in bytes. Sampled
+    /// ten times per virtual second.
     pub peak_memory_bytes: u64,
 }
 
-/// What of a run took effect more than once. A claim of exactly-once is broken by the first one.
+/// Duplicate and lost effects of a run. Any of them violates an exactly-once guarantee.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct DuplicateFacts {
-    /// Updates of keyed state that had counted before.
+    /// Number of duplicate updates of keyed state.
     pub updates: u64,
-    /// Outputs that had been visible before.
+    /// Number of duplicate visible outputs.
     pub outputs: u64,
-    /// Updates of keyed state that are gone with their worker, and records that had no effect in a
-    /// component. Only acking alone allows that.
+    /// Number of keyed-state updates lost with their worker, plus records that had no effect in a
+    /// component. Allowed only with plain acking.
     pub lost: u64,
 }
 
@@ -582,27 +579,28 @@ pub struct DuplicateFacts {
 pub struct LeaderFacts {
     /// Elections won.
     pub elections: u64,
-    /// Leaders that took up their duties after the first one.
+    /// Number of leaders that began to serve after the first one.
     pub changes: u64,
-    /// From the loss of a leader (it crashed, stood still or was cut off, or stepped down) to the
-    /// first entry that its successor committed.
+    /// Time from the loss of a leader (crash, pause, partition or step-down) to the first commit of
+    /// its successor.
     pub leaderless: Quantiles,
-    /// Operations on the metadata that clients asked for.
+    /// Number of metadata operations that clients requested.
     pub operations: u64,
-    /// Those that were answered.
+    /// Number of operations that were answered.
     pub answered: u64,
-    /// From question to answer.
+    /// Time from request to response.
     pub response: Quantiles,
 }
 
 /// The failure detector of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct DetectionFacts {
-    /// Suspicions, for any reason.
+    /// Number of suspicions, for any reason.
     pub suspicions: u64,
-    /// Of processes that were alive, moving and reachable at that moment.
+    /// Number of suspicions of processes that were alive, running and reachable.
     pub wrong: u64,
-    /// Of the others: since they were not.
+    /// Detection delay of the correct suspicions: time since the process failed or became
+    /// unreachable.
     pub delay: Quantiles,
 }
 
@@ -611,64 +609,64 @@ pub struct DetectionFacts {
 pub struct Quantiles {
     /// Number of samples.
     pub count: u64,
-    /// Half of the samples are at most this.
+    /// Median.
     #[serde(rename = "p50_ns", serialize_with = "span")]
     pub p50: Span,
-    /// 95 of 100.
+    /// 95th percentile.
     #[serde(rename = "p95_ns", serialize_with = "span")]
     pub p95: Span,
-    /// 99 of 100.
+    /// 99th percentile.
     #[serde(rename = "p99_ns", serialize_with = "span")]
     pub p99: Span,
-    /// All.
+    /// Maximum.
     #[serde(rename = "max_ns", serialize_with = "span")]
     pub max: Span,
 }
 
 impl RunOutcome {
-    /// The component with the busiest task, if that is busy for half of the time or more.
+    /// Returns the component with the busiest task, if that task is busy at least half of the time.
     pub fn bottleneck(&self) -> Option<&ComponentFacts> {
         let busiest = self.components.iter().max_by_key(|of| of.busiest);
-        busiest.filter(|of| of.busiest >= SATURATED)
+        busiest.filter(|of| of.busiest >= BOTTLENECK_PPM)
     }
-    /// The changes that a sink made visible; none if there is no such sink, or if rows were not
-    /// asked for.
+    /// Returns the changes that a sink made visible; `None` if there is no such sink or rows were
+    /// not requested.
     pub fn rows_of(&self, sink: &str) -> Option<&SinkRows> {
         self.rows.iter().find(|rows| rows.sink == sink)
     }
-    /// How many faults took effect.
+    /// Returns the number of faults that took effect.
     pub fn effective_faults(&self) -> usize {
         self.faults.iter().filter(|fault| fault.took_effect).count()
     }
-    /// How many restarts restored a checkpoint.
+    /// Returns the number of restarts that restored a checkpoint.
     pub fn restored_checkpoints(&self) -> u64 {
         self.restarts.iter().filter(|restart| restart.checkpoint.is_some()).count() as u64
     }
-    /// The restarts after a failure, without the planned ones.
+    /// Returns the restarts that failures caused, without the planned ones.
     pub fn failovers(&self) -> Vec<&RestartFacts> {
         self.restarts.iter().filter(|restart| restart.reason.is_failure()).collect()
     }
-    /// The recovery whose length is the recovery time, if that is known.
+    /// Returns the longest recovery, if the recovery time is known.
     pub fn longest_recovery(&self) -> Option<&RecoveryFacts> {
         let time = self.recovery_time.known()?;
         self.recoveries.iter().find(|recovery| recovery.length() == time)
     }
-    /// How many checkpoints were given up, for whatever reason.
+    /// Returns the number of aborted checkpoints, for any reason.
     pub fn aborted_checkpoints(&self) -> u64 {
         self.checkpoints.aborted.values().sum()
     }
-    /// Why it could not be judged, if that is so.
+    /// Returns the reason if the run could not be judged.
     pub fn unjudged(&self) -> Option<&Unjudged> {
         match &self.verdict {
             Verdict::CouldNotJudge(unjudged) => Some(unjudged),
             _ => None,
         }
     }
-    /// Whether it was to be disturbed and never was.
+    /// Whether faults were planned but none took effect.
     pub fn is_vacuous(&self) -> bool {
         !self.faults.is_empty() && self.effective_faults() == 0
     }
-    /// The violations; none unless broken.
+    /// Returns the violations; empty unless the verdict is `Broken`.
     pub fn violations(&self) -> &[Violation] {
         match &self.verdict {
             Verdict::Broken { violations } => violations,
@@ -678,8 +676,8 @@ impl RunOutcome {
 }
 
 impl Verdict {
-    /// The verdict with its reason, in a few words.
-    pub fn words(&self) -> String {
+    /// Returns the verdict and its reason in a few words.
+    pub fn summary(&self) -> String {
         match self {
             Verdict::Holds => "holds".to_string(),
             Verdict::Broken { violations } => {
@@ -688,7 +686,7 @@ impl Verdict {
             Verdict::CouldNotJudge(unjudged) => format!("not judged ({})", unjudged.why.name()),
         }
     }
-    /// `holds`, `broken` or `could-not-judge`.
+    /// Returns `holds`, `broken` or `could-not-judge`.
     pub const fn name(&self) -> &'static str {
         match self {
             Verdict::Holds => "holds",
@@ -701,7 +699,7 @@ impl Verdict {
 fn is_zero(n: &u64) -> bool {
     *n == 0
 }
-/// The name of a reason to suspect a worker, for programs.
+/// Returns the machine-readable name of a reason to suspect a worker.
 pub const fn suspicion_name(reason: Suspicion) -> &'static str {
     match reason {
         Suspicion::HeartbeatTimeout => "heartbeat-timeout",
@@ -711,7 +709,7 @@ pub const fn suspicion_name(reason: Suspicion) -> &'static str {
         Suspicion::DeployTimeout => "deploy-timeout",
     }
 }
-/// The name of a reason to give up a checkpoint, for programs.
+/// Returns the machine-readable name of a reason to abort a checkpoint.
 pub const fn abort_name(reason: AbortReason) -> &'static str {
     match reason {
         AbortReason::Expired => "expired",
@@ -724,17 +722,17 @@ pub const fn abort_name(reason: AbortReason) -> &'static str {
     }
 }
 
-/// A fault in JSON: its kind, as campaigns count them, and what happened.
-fn planned<S: Serializer>(fault: &PlannedFault, to: S) -> Result<S::Ok, S::Error> {
+/// Serializes a fault as its kind, by which campaigns count, and a description.
+fn planned<S: Serializer>(fault: &PlannedFault, serializer: S) -> Result<S::Ok, S::Error> {
     #[derive(Serialize)]
     struct Planned {
         kind: String,
         what: String,
     }
-    Planned { kind: fault.kind(), what: fault.action.words() }.serialize(to)
+    Planned { kind: fault.kind(), what: fault.action.words() }.serialize(serializer)
 }
-fn aborted<S: Serializer>(by: &BTreeMap<AbortReason, u64>, to: S) -> Result<S::Ok, S::Error> {
-    to.collect_map(by.iter().map(|(reason, times)| (abort_name(*reason), times)))
+fn aborted<S: Serializer>(counts: &BTreeMap<AbortReason, u64>, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_map(counts.iter().map(|(reason, times)| (abort_name(*reason), times)))
 }
 fn as_text<T: ToString, S: Serializer>(value: &T, to: S) -> Result<S::Ok, S::Error> {
     to.serialize_str(&value.to_string())

@@ -1,13 +1,13 @@
-//! In which phase each protocol of the engine is, by what has been observed.
+//! Tracks the phase of each of the engine's protocols from observations.
 //!
-//! It always listens, for the coverage of faults by phase is always told: so it takes note of what
-//! the control plane does and of one task's step at a time, never of a tuple, and each observation
-//! costs it the same however long the run is.
+//! The tracker is always on, because every run reports the phases in which its faults were
+//! injected. So it handles only control-plane events and checkpoint steps, never tuples, and its
+//! cost per observation does not grow with the length of the run.
 
 use stormglass_engine::api::topology::Topology;
 use stormglass_engine::observation::Observation;
-use stormglass_engine::observation::acking::Acking;
-use stormglass_format::scenario::{Moment, Phase};
+use stormglass_engine::observation::acking::AckingEvent;
+use stormglass_format::scenario::{ProtocolPhases, Phase};
 use stormglass_sim::fault::Fault;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
@@ -20,19 +20,19 @@ pub(crate) mod retention;
 mod tests;
 pub(crate) mod transactions;
 
-pub(crate) use leadership::Leadership;
+pub(crate) use leadership::LeaderTracker;
 
-pub(crate) use crate::protocol_state::checkpoints::{Checkpoint, Checkpoints};
-pub(crate) use crate::protocol_state::generations::Generations;
-pub(crate) use crate::protocol_state::transactions::Transactions;
+pub(crate) use crate::protocol_state::checkpoints::{TrackedCheckpoint, CheckpointTracker};
+pub(crate) use crate::protocol_state::generations::GenerationTracker;
+pub(crate) use crate::protocol_state::transactions::TransactionTracker;
 
-/// Follows the protocols.
+/// Tracks checkpoints, sink transactions, generations and leadership.
 #[derive(Clone, Debug)]
-pub(crate) struct Protocols {
-    pub(crate) checkpoints: Checkpoints,
-    pub(crate) transactions: Transactions,
-    pub(crate) generations: Generations,
-    pub(crate) leadership: Leadership,
+pub(crate) struct ProtocolTracker {
+    pub(crate) checkpoints: CheckpointTracker,
+    pub(crate) transactions: TransactionTracker,
+    pub(crate) generations: GenerationTracker,
+    pub(crate) leadership: LeaderTracker,
 }
 
 /// The work that the sources have left after a restart.
@@ -44,22 +44,24 @@ pub(crate) enum Backlog {
     Lag,
 }
 
-impl Protocols {
-    /// `acking` tells that stateful bolts commit in the place of barriers.
-    pub(crate) fn new(topology: &Topology, acking: bool) -> Protocols {
-        Protocols {
-            checkpoints: Checkpoints::new(topology, acking),
-            transactions: Transactions::default(),
-            generations: Generations::new(topology),
-            leadership: Leadership::default(),
+impl ProtocolTracker {
+    /// Creates a tracker. `acking` means that stateful bolts commit their state instead of using
+    /// barriers.
+    pub(crate) fn new(topology: &Topology, acking: bool) -> ProtocolTracker {
+        ProtocolTracker {
+            checkpoints: CheckpointTracker::new(topology, acking),
+            transactions: TransactionTracker::default(),
+            generations: GenerationTracker::new(topology),
+            leadership: LeaderTracker::default(),
         }
     }
 
-    /// Takes note of what is no echo, see `observer::echo`.
+    /// Handles an observation. Repeated reports of a decision must be filtered out first, see
+    /// `observer::dedup`.
     #[inline]
-    pub(crate) fn observed(&mut self, now: Instant, by: NodeId, what: &Observation) {
-        match *what {
-            // Most of what is observed, and none of it changes a phase.
+    pub(crate) fn on_observation(&mut self, now: Instant, node: NodeId, observation: &Observation) {
+        match *observation {
+            // These are most observations, and none of them changes a phase.
             Observation::Executed { .. }
             | Observation::Ended { .. }
             | Observation::Answered { .. }
@@ -70,26 +72,26 @@ impl Protocols {
             | Observation::RowSaved { .. }
             | Observation::Accepted { .. }
             | Observation::Heard { .. }
-            | Observation::Acking(Acking::Acked { .. } | Acking::Failed { .. }) => {}
-            Observation::Raft(point) => self.leadership.passed(by, point),
+            | Observation::Acking(AckingEvent::Acked { .. } | AckingEvent::Failed { .. }) => {}
+            Observation::Raft(point) => self.leadership.on_raft_event(node, point),
             _ => {
-                self.checkpoints.observed(now, what);
-                self.transactions.observed(what);
-                self.generations.observed(now, what);
-                self.leadership.observed(by, what);
+                self.checkpoints.on_observation(now, observation);
+                self.transactions.on_observation(observation);
+                self.generations.on_observation(now, observation);
+                self.leadership.on_observation(node, observation);
             }
         }
     }
 
-    /// A fault took effect.
-    pub(crate) fn struck(&mut self, now: Instant, fault: &Fault) {
-        self.leadership.struck(fault);
-        self.generations.struck(now, fault);
+    /// Handles a fault that took effect.
+    pub(crate) fn on_fault(&mut self, now: Instant, fault: &Fault) {
+        self.leadership.on_fault(fault);
+        self.generations.on_fault(now, fault);
     }
 
-    /// The phases at this moment.
-    pub(crate) fn moment(&self, now: Instant, backlog: Option<Backlog>) -> Moment {
-        Moment::FIRST
+    /// Returns the current phase of each protocol.
+    pub(crate) fn phases(&self, now: Instant, backlog: Option<Backlog>) -> ProtocolPhases {
+        ProtocolPhases::INITIAL
             .with(self.checkpoints.phase())
             .with(self.transactions.phase(None))
             .with(match (self.generations.phase(now), backlog) {

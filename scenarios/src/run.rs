@@ -1,4 +1,5 @@
-//! One run: a scenario, a seed and a plan become a world, are driven to the end and judged.
+//! The driver of one run: builds a world from a scenario, a seed and a plan, runs it to the end and
+//! checks it.
 //!
 //! A [`Run`] is a value: everything that decides its future is in it, `clone` continues the same
 //! future, and it can be sent to another thread between two steps. `inject` does the faults, as
@@ -13,7 +14,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 
 use stormglass_engine::api::topology::Topology;
-use stormglass_engine::model::checkpoint::Completed;
+use stormglass_engine::model::checkpoint::CompletedCheckpoint;
 use stormglass_engine::model::files::FileId;
 use stormglass_engine::model::ids::CheckpointId;
 use stormglass_engine::model::log::InputLog;
@@ -23,7 +24,7 @@ use stormglass_engine::observation::Observation;
 use stormglass_engine::planted::PlantedBug;
 use stormglass_format::input::Loader;
 use stormglass_format::plan::{Fork, Plan, PlannedFault, Resolved, Trigger};
-use stormglass_format::problem::Problem;
+use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{InputSource, Scenario};
 use stormglass_format::units::Between;
 use stormglass_format::{generate, input};
@@ -36,16 +37,16 @@ use stormglass_sim::watch::Stamp;
 use stormglass_sim::world::{Ended, World};
 use stormglass_topologies::Registry;
 
-use crate::checkers::checker::Conditions;
-use crate::checkers::connectors::lookups::patience;
+use crate::checkers::checker::RunDescription;
+use crate::checkers::connectors::lookups::max_replica_lag;
 use crate::checkers::finding::{Finding, Name as Called, Subject, UserText, Violation};
-use crate::checkers::pending::Standstill;
+use crate::checkers::pending::UnfinishedRun;
 use crate::metrics::event_times::EventTimes;
-use crate::metrics::{Load, Measuring, SAMPLE};
-use crate::observer::{Fired, RunObserver, TriggerContext};
+use crate::metrics::{LoadSampler, RecoveryMeasurement, SAMPLE_INTERVAL};
+use crate::observer::{FiredFault, RunObserver, TriggerContext};
 use crate::outcome::rows::{ExpectedRows, RowRecording};
 use crate::outcome::{FaultOutcome, InputFacts, RunOutcome, Unjudged, Verdict, Why};
-use crate::run::placement::{Places, network};
+use crate::run::placement::{ClusterLayout, network_spec};
 use crate::run::published_topic::TopicFacts;
 use crate::run::savepoint::Savepoint;
 
@@ -68,29 +69,27 @@ mod submitted;
 mod upstream;
 mod warnings;
 
-use fault_effects::{Endings, FaultState, Later};
+use fault_effects::{ServiceExits, FaultState, ScheduledStep};
 use limits::Limits;
 pub use state_tables::{ComponentTable, TablesAndRows};
 pub use submitted::Submission;
-use submitted::Submitted;
+use submitted::SubmittedRun;
 
-/// What a panic carries.
-type Panic = Box<dyn std::any::Any + Send>;
+type PanicPayload = Box<dyn std::any::Any + Send>;
 
-/// How long a run goes on after everything is done and healed, so that what comes back late (a
-/// zombie, a lost message) is seen and judged too.
-const AFTERMATH: Span = Span::secs(3);
+/// Time for which a run continues after all work is done and all faults have healed, so that late
+/// effects (a zombie, a delayed message) are checked too.
+const GRACE_PERIOD: Span = Span::secs(3);
 
-/// What a run is made of.
+/// Inputs and options of a run.
 #[derive(Clone, Debug)]
 pub struct Setup {
-    /// The scenario, as the seed has it.
+    /// The scenario, with its random choices drawn for the seed.
     pub scenario: Arc<Scenario>,
-    /// Its topology.
     pub topology: Arc<Topology>,
     /// The input.
     pub log: InputLog,
-    /// All that was published, if a run has compacted the topic that the input comes from.
+    /// All published records, if the input topic was compacted.
     pub published: Option<InputLog>,
     /// The topic that the input comes from, if another scenario publishes it.
     pub topic: Option<TopicFacts>,
@@ -98,50 +97,50 @@ pub struct Setup {
     pub plan: Plan,
     /// Planted bugs to switch on.
     pub bugs: Vec<PlantedBug>,
-    /// Whether the outcome is to tell what the control plane did. It changes nothing else.
-    pub record: bool,
-    /// Whether the outcome has the cause of each kernel event. It changes nothing else.
-    pub past: bool,
-    /// Whether the outcome is to have a chronicle. It changes nothing else.
-    pub chronicle: bool,
-    /// Whether the chronicle leaves checkpoints out: they take memory for as long as the run lasts.
-    pub brief: bool,
-    /// Which of the published rows the outcome has. It changes nothing else.
+    /// Whether the outcome includes control-plane observations. Has no effect on the run.
+    pub record_control_events: bool,
+    /// Whether the outcome includes the cause of each kernel event. Has no effect on the run.
+    pub record_causes: bool,
+    /// Whether the outcome includes the recorded history, for plots. Has no effect on the run.
+    pub record_history: bool,
+    /// Whether the history omits checkpoints, whose memory use grows with the length of the run.
+    pub brief_history: bool,
+    /// Selects the published rows that the outcome includes. Has no effect on the run.
     pub rows: RowRecording,
     /// The rows that sinks must have published in the end.
     pub expected: Arc<[ExpectedRows]>,
-    /// Whether [`Run::retained`] is going to be asked. It changes nothing else.
-    pub retain: bool,
-    /// Whether the outcome is to tell the occasions of planted bugs that are not switched on, too.
-    /// It changes nothing else.
-    pub occasions: bool,
-    /// Whether the run ends soon after the first violation instead of at its end. What is judged at
-    /// the end is judged all the same, and other invariants may be found broken.
-    pub hasty: bool,
-    /// Whether the recovery time is measured, which takes a second run without faults. A threshold
-    /// on it has the same effect. It changes nothing else.
+    /// Whether [`Run::retained`] will be called. Has no effect on the run.
+    pub keep_snapshots: bool,
+    /// Whether the outcome also counts how often disabled planted bugs were reached. Has no effect
+    /// on the run.
+    pub count_disabled_bugs: bool,
+    /// Whether the run ends soon after the first violation. The final checks still run, and may
+    /// find other violations.
+    pub fail_fast: bool,
+    /// Whether the recovery time is measured, which needs a second run without faults. A threshold
+    /// on the recovery time implies it. Has no effect on the run.
     pub recovery_time: bool,
-    /// The savepoint that it starts from, if it is not the first run of its job.
-    pub from: Option<Arc<Savepoint>>,
-    /// With `rescaled-from`: the run that took the savepoint. It is repeated for its rows.
+    /// The savepoint from which the job starts, if any.
+    pub savepoint: Option<Arc<Savepoint>>,
+    /// With `rescaled-from`: the run that took the savepoint. It is repeated to obtain its rows.
     pub predecessor: Option<Arc<Setup>>,
     /// Topologies that are submitted to the running cluster.
     pub submitted: Vec<Submission>,
 }
 
 impl Setup {
-    /// Draws the input and the plan of a seed.
+    /// Generates the input and the fault plan for a seed.
     ///
     /// # Errors
-    /// If the scenario makes no sense, or asks for something that does not exist.
+    /// If the scenario is invalid, or refers to something that does not exist.
     pub fn new(
         scenario: &Arc<Scenario>,
         registry: &Registry,
         loader: &Loader<'_>,
         seed: u64,
-    ) -> Result<Setup, Problem> {
-        Setup::make(scenario, registry, seed, |scenario, topology| {
-            let input = upstream::input(scenario, topology, registry, seed, loader, &[])?;
+    ) -> Result<Setup, Diagnostic> {
+        Setup::build(scenario, registry, seed, |scenario, topology| {
+            let input = upstream::build_input(scenario, topology, registry, seed, loader, &[])?;
             let plan = generate::plan(scenario, seed, input::duration(&input.0))?;
             Ok((input, plan))
         })?
@@ -149,27 +148,28 @@ impl Setup {
         .with_submissions(registry, loader)
     }
 
-    /// A run that goes on where another ended with a savepoint: on the same input, with other
-    /// numbers of tasks if the scenario says so.
+    /// Creates a run that continues from the savepoint of another run, on the same input. The
+    /// scenario may change the parallelism.
     ///
     /// # Errors
-    /// As [`Setup::new`], or if the topology is another one, or has other key groups.
+    /// As [`Setup::new`], or if the topology or its key groups differ from the savepoint's.
     pub fn from_savepoint(
         scenario: &Arc<Scenario>,
         registry: &Registry,
         seed: u64,
         savepoint: &Arc<Savepoint>,
-    ) -> Result<Setup, Problem> {
-        let setup = Setup::make(scenario, registry, seed, |scenario, _| {
+    ) -> Result<Setup, Diagnostic> {
+        let setup = Setup::build(scenario, registry, seed, |scenario, _| {
             let log = savepoint.log.clone();
             let plan = generate::plan(scenario, seed, input::duration(&log))?;
             Ok(((log, None), plan))
         })?;
-        savepoint.fits(&setup.scenario, &setup.topology)?;
-        Ok(Setup { from: Some(Arc::clone(savepoint)), predecessor: None, ..setup })
+        savepoint.check_compatible(&setup.scenario, &setup.topology)?;
+        Ok(Setup { savepoint: Some(Arc::clone(savepoint)), predecessor: None, ..setup })
     }
 
-    /// The same with another plan: one that was read, edited or shrunk. It brings its own seed.
+    /// Creates a run with a given plan, for example one that was loaded, edited or shrunk. The plan
+    /// supplies the seed.
     ///
     /// # Errors
     /// As [`Setup::new`], or if the plan is for another scenario.
@@ -178,32 +178,33 @@ impl Setup {
         registry: &Registry,
         loader: &Loader<'_>,
         plan: Plan,
-    ) -> Result<Setup, Problem> {
+    ) -> Result<Setup, Diagnostic> {
         if plan.scenario != scenario.name {
             let message =
                 format!("the plan is for `{}`, not for `{}`", plan.scenario, scenario.name);
-            return Err(Problem::new("", message));
+            return Err(Diagnostic::new("", message));
         }
         scenario.check()?;
         let mut scenario = scenario.drawn(plan.seed);
-        // Somebody has to ask for what a plan requests.
+        // The cluster has an operator only if the scenario lists operations.
         if scenario.operations.is_empty() {
-            scenario.operations = plan.stated_operations();
+            scenario.operations = plan.operation_specs();
         }
-        Setup::make(&scenario, registry, plan.seed, |scenario, topology| {
-            Ok((upstream::input(scenario, topology, registry, plan.seed, loader, &[])?, plan))
+        Setup::build(&scenario, registry, plan.seed, |scenario, topology| {
+            Ok((upstream::build_input(scenario, topology, registry, plan.seed, loader, &[])?, plan))
         })?
         .with_expected_rows(loader)?
         .with_submissions(registry, loader)
     }
 
-    /// The scenario as the seed has it, with the input and the plan that are made for it.
-    fn make(
+    /// Draws the scenario's random choices for the seed, and calls `input` to create its input and
+    /// plan.
+    fn build(
         scenario: &Scenario,
         registry: &Registry,
         seed: u64,
-        input: impl FnOnce(&Scenario, &Topology) -> Result<(upstream::Input, Plan), Problem>,
-    ) -> Result<Setup, Problem> {
+        input: impl FnOnce(&Scenario, &Topology) -> Result<(upstream::Input, Plan), Diagnostic>,
+    ) -> Result<Setup, Diagnostic> {
         scenario.check()?;
         let scenario = Arc::new(scenario.drawn(seed));
         let topology = scenario.topology(registry)?;
@@ -220,26 +221,26 @@ impl Setup {
             topic,
             plan,
             bugs: Vec::new(),
-            record: false,
-            past: false,
-            chronicle: false,
-            brief: false,
+            record_control_events: false,
+            record_causes: false,
+            record_history: false,
+            brief_history: false,
             rows: RowRecording::None,
             expected: Arc::default(),
-            retain: false,
-            occasions: false,
-            hasty: false,
+            keep_snapshots: false,
+            count_disabled_bugs: false,
+            fail_fast: false,
             recovery_time: false,
-            from,
+            savepoint: from,
             predecessor,
             submitted: Vec::new(),
         })
     }
 
-    /// Digest of the records, unless they were made.
+    /// Returns the digest of the records, unless they were generated.
     pub fn file_digest(&self) -> Option<Digest> {
-        let is_made = matches!(self.scenario.input.source, InputSource::Words { .. });
-        (!is_made).then(|| input::digest(self.published.as_ref().unwrap_or(&self.log)))
+        let is_generated = matches!(self.scenario.input.source, InputSource::Words { .. });
+        (!is_generated).then(|| input::digest(self.published.as_ref().unwrap_or(&self.log)))
     }
 
     /// Runs to the end.
@@ -248,215 +249,219 @@ impl Setup {
     }
 }
 
-/// A run under way.
+/// A run in progress.
 #[derive(Clone, Debug)]
 pub struct Run {
     setup: Arc<Setup>,
-    places: Places,
+    layout: ClusterLayout,
     world: World<Node, RunObserver>,
-    /// Faults that strike at a time and have not struck, by their place in the plan.
-    timed: Vec<(Instant, usize)>,
-    /// What is still to come of faults that have struck.
-    later: Vec<Later>,
-    /// Where it is still to leave the future of its seed.
+    /// Timed faults that are not injected yet: time and plan index, in chronological order.
+    timed_faults: Vec<(Instant, usize)>,
+    /// Remaining steps of injected faults.
+    scheduled_steps: Vec<ScheduledStep>,
+    /// Remaining points at which the run reseeds its random numbers.
     forks: Vec<Fork>,
-    /// Services that ended by themselves, and when they start again.
-    ended: Vec<(Instant, NodeId)>,
-    /// Turnover of the world when all services were up, and when somebody wrote down who is up.
-    served: Option<u64>,
-    looked: Option<u64>,
-    /// The processes that were down when the turnover was last looked at, and that turnover.
+    /// Services that exited by themselves, with the time of their restart.
+    pending_restarts: Vec<(Instant, NodeId)>,
+    /// The world's count of process starts and ends (its turnover) when all services were last seen
+    /// up.
+    all_up_turnover: Option<u64>,
+    /// The world's turnover when process lifetimes were last recorded.
+    recorded_turnover: Option<u64>,
+    /// The world's turnover at the last check, and the processes that were down then.
     down: (u64, Vec<NodeId>),
-    /// How often each of them has, since the last fault healed.
-    endings: Vec<Endings>,
+    /// Exits of each service since the last fault healed.
+    service_exits: Vec<ServiceExits>,
     faults: Vec<FaultState>,
-    /// The checkpoints that coordinators retain, and those that were given up as unreadable.
-    completed: Vec<Arc<Completed>>,
-    condemned: Vec<CheckpointId>,
-    /// When each process was down or struck by a fault last.
+    /// Checkpoints that the coordinators retain.
+    completed: Vec<Arc<CompletedCheckpoint>>,
+    /// Checkpoints that were declared unreadable.
+    unreadable: Vec<CheckpointId>,
+    /// Last time at which each process was down or affected by a fault.
     disturbed: SortedMap<NodeId, Instant>,
-    /// Up to when that is known.
+    /// Time up to which `disturbed` is current.
     disturbed_until: Instant,
-    /// Files that were acknowledged before they were durable, and where they lie.
+    /// Files that were acknowledged before they were durable, with their stores.
     volatile: Vec<(FileId, NodeId)>,
-    /// The number of edits of the stores' disks when checkpoint files were last checked, and those
-    /// that had all replicas.
+    /// Number of edits to the stores' disks at the last check of checkpoint files, and the files
+    /// (id and checksum) that had all replicas.
     intact: (u64, SortedSet<(FileId, u64)>),
-    /// The newest checkpoint when all files of all checkpoints were among those.
+    /// Newest checkpoint at the last check, if all files of all checkpoints were intact.
     all_intact: Option<CheckpointId>,
-    /// When checkers look at the world next, and what had been executed when they looked last.
-    next_look: Instant,
+    /// Time of the next inspection of the world.
+    next_inspection: Instant,
+    /// Number of executions at the last inspection.
     executed: u64,
-    /// When the last fault that struck so far has healed.
-    healed: Instant,
-    duration: Span,
-    /// How long the job may take to finish after that, or after the last fault.
+    /// Time at which all faults injected so far have healed.
+    healed_at: Instant,
+    input_duration: Span,
+    /// Time that the job has to finish after the input has ended and the last fault has healed.
     lull: Span,
     next_sample: Instant,
     complete_at: Option<Instant>,
-    /// How far it had come when somebody looked last, and when that had become more.
-    come: (u64, Instant),
-    /// How often armed faults had hit when somebody looked last.
-    hits: u64,
-    /// What was seen of its tasks and machines.
-    load: Load,
+    /// Progress at the last sample, and when it last rose.
+    last_progress: (u64, Instant),
+    /// Total hits of armed faults at the last sample.
+    armed_hits: u64,
+    load: LoadSampler,
     /// Event time in the partitions of the input.
     event_times: EventTimes,
-    /// What it has to do is more than it can do.
+    /// The reason, if the load exceeds the capacity of the cluster.
     overload: Option<Why>,
-    /// Whether it is over, as the driver saw it when it last had something to do.
-    over: bool,
-    measuring: Measuring,
+    /// Cached result of `is_over` from the driver's last action.
+    has_ended: bool,
+    recovery_measurement: RecoveryMeasurement,
     /// The runs of submitted topologies.
-    submitted: Vec<Submitted>,
-    /// None for a submitted topology: the limits of the first one are those of the whole world.
+    submitted: Vec<SubmittedRun>,
+    /// `None` for a submitted topology, because the first topology's limits cover the whole world.
     limits: Option<Limits>,
 }
 
 impl Run {
-    /// A run at time zero. If its recovery time is measured, the job runs without faults first.
+    /// Creates a run at time zero. If the recovery time is measured, this first runs the job
+    /// without faults.
     pub fn new(setup: Setup) -> Run {
-        if setup.needs_recovery_time() { Run::measured(setup) } else { Run::start(setup) }
+        if setup.needs_recovery_time() { Run::with_baseline(setup) } else { Run::start(setup) }
     }
 
     fn start(mut setup: Setup) -> Run {
         let limits = Limits::new(&setup);
         let mut submitted = std::mem::take(&mut setup.submitted);
         submitted.iter_mut().for_each(|submission| submission.setup.rows = setup.rows);
-        let places = Places::new(&setup.scenario);
-        let mut run = Run::at(setup, places, true);
-        run.world.limit_work(limits.of_world(Instant::ZERO));
+        let places = ClusterLayout::new(&setup.scenario);
+        let mut run = Run::with_layout(setup, places, true);
+        run.world.limit_work(limits.world_limit(Instant::ZERO));
         run.limits = Some(limits);
-        submitted.into_iter().for_each(|submission| run.expect(submission));
+        submitted.into_iter().for_each(|submission| run.prepare_submission(submission));
         run
     }
 
-    /// A run at these places. Unless it is the first one, its world is empty, and its faults are
-    /// done by the first one.
-    fn at(mut setup: Setup, places: Places, is_first: bool) -> Run {
+    /// Creates a run with the given layout. Unless `is_first` is set, its world is empty and the
+    /// first run injects its faults.
+    fn with_layout(mut setup: Setup, layout: ClusterLayout, is_first: bool) -> Run {
         setup.compact();
         let duration = input::duration(&setup.log);
-        let Between { min, max } = setup.scenario.phases.storm(duration);
-        let storm = Between { min: Instant::ZERO + min, max: Instant::ZERO + max };
-        let Setup { scenario, topology, log, plan, bugs, record, past, retain, from, .. } = &setup;
+        let Between { min, max } = setup.scenario.phases.fault_window(duration);
+        let fault_phase = Between { min: Instant::ZERO + min, max: Instant::ZERO + max };
+        let Setup { scenario, topology, log, plan, bugs, record_control_events: record, record_causes: past, keep_snapshots: retain, savepoint: from, .. } = &setup;
         let published = setup.published.clone();
         let conditions =
-            Conditions { published, ..Conditions::new(scenario, topology, log, &places, plan) };
+            RunDescription { uncompacted: published, ..RunDescription::new(scenario, topology, log, &layout, plan) };
         let faults = if is_first { &plan.faults[..] } else { &[] };
-        let mut observer = RunObserver::new(&conditions, &places, faults, storm);
-        observer.record = record.then(Vec::new);
+        let mut observer = RunObserver::new(&conditions, &layout, faults, fault_phase);
+        observer.control_events = record.then(Vec::new);
         observer.rows = setup.row_recorder();
-        if setup.chronicle {
-            observer.start_recording(setup.brief);
+        if setup.record_history {
+            observer.start_recording(setup.brief_history);
         }
         if *retain {
             observer.checkers.recovery.keep_snapshots(scenario.checkpoint.retained);
         }
         let origin = from.as_ref().map(|savepoint| {
-            observer.checkers.inherit(log, savepoint.checkpoint(), &savepoint.known);
-            observer.metrics.inherit(savepoint.checkpoint(), savepoint.known.positions());
+            observer.checkers.inherit(log, savepoint.checkpoint(), &savepoint.checkers);
+            observer.metrics.inherit(savepoint.checkpoint(), savepoint.checkers.positions());
             savepoint.origin(topology)
         });
         let mut world = match is_first {
-            true => places.build(scenario, topology, log, plan, origin, observer),
-            false => World::new(plan.seed, network(scenario), observer),
+            true => layout.build(scenario, topology, log, plan, origin, observer),
+            false => World::new(plan.seed, network_spec(scenario), observer),
         };
         if *past {
-            world.keep_past();
+            world.record_causality();
         }
         bugs.iter().for_each(|bug| world.enable_bug(*bug));
         if setup.published.is_some() {
-            world.note_bug(PlantedBug::NewestRecordCompacted);
+            world.count_bug_occasion(PlantedBug::NewestRecordCompacted);
         }
-        if setup.occasions {
+        if setup.count_disabled_bugs {
             world.watch_bugs();
         }
         for event in &plan.rare_events {
-            world.enable_rare_event(*event, event.rarity());
+            world.enable_rare_event(*event, event.probability_ppm());
         }
         let mut timed: Vec<(Instant, usize)> = Vec::new();
         for (number, fault) in faults.iter().enumerate() {
-            timed.extend(time_of(fault).map(|at| (at, number)));
+            timed.extend(injection_time(fault).map(|at| (at, number)));
         }
         timed.sort();
         Run {
             faults: vec![FaultState::default(); plan.faults.len()],
             completed: Vec::new(),
-            condemned: Vec::new(),
+            unreadable: Vec::new(),
             disturbed: SortedMap::new(),
             disturbed_until: Instant::ZERO,
             volatile: Vec::new(),
             intact: (0, SortedSet::new()),
             all_intact: None,
-            next_look: Instant::ZERO,
+            next_inspection: Instant::ZERO,
             executed: 0,
-            places,
+            layout,
             world,
-            timed,
-            later: Vec::new(),
+            timed_faults: timed,
+            scheduled_steps: Vec::new(),
             forks: plan.forks.clone(),
-            ended: Vec::new(),
-            served: None,
+            pending_restarts: Vec::new(),
+            all_up_turnover: None,
             down: (0, Vec::new()),
-            looked: None,
-            endings: Vec::new(),
-            healed: Instant::ZERO,
-            duration,
-            lull: setup.scenario.lull(),
-            next_sample: Instant::ZERO + SAMPLE,
+            recorded_turnover: None,
+            service_exits: Vec::new(),
+            healed_at: Instant::ZERO,
+            input_duration: duration,
+            lull: setup.scenario.drain_timeout(),
+            next_sample: Instant::ZERO + SAMPLE_INTERVAL,
             complete_at: None,
-            come: (0, Instant::ZERO),
-            hits: 0,
-            load: Load::default(),
+            last_progress: (0, Instant::ZERO),
+            armed_hits: 0,
+            load: LoadSampler::default(),
             event_times: EventTimes::default(),
             overload: None,
-            measuring: Measuring::Off,
-            // Nothing could be said of what it makes of a wrong input.
-            over: setup.topic.as_ref().is_some_and(|topic| !topic.held),
+            recovery_measurement: RecoveryMeasurement::Off,
+            // An input from a failed upstream run cannot be judged.
+            has_ended: setup.topic.as_ref().is_some_and(|topic| !topic.held),
             submitted: Vec::new(),
             limits: None,
             setup: Arc::new(setup),
         }
     }
 
-    /// True time.
+    /// Returns the true virtual time, unaffected by clock faults.
     pub fn now(&self) -> Instant {
         self.world.now()
     }
-    /// The digest so far.
+    /// Returns the digest of the run so far.
     pub fn digest(&self) -> Digest {
         self.world.digest()
     }
-    /// The world, to look into.
+    /// Returns the simulated world, for inspection.
     pub fn world(&self) -> &World<Node, impl stormglass_sim::watch::Watcher<Node> + Clone + use<>> {
         &self.world
     }
 
-    /// Who is where.
-    pub fn places(&self) -> &Places {
-        &self.places
+    /// Returns the layout of the cluster.
+    pub fn layout(&self) -> &ClusterLayout {
+        &self.layout
     }
 
-    /// Does a fault to the world by hand, at this instant and beside those of the plan. The outcome
-    /// does not list it.
+    /// Injects a fault now, in addition to those of the plan. The outcome does not list it.
     ///
     /// # Errors
-    /// If there is nothing that it could strike.
-    pub fn disturb(&mut self, fault: &Fault) -> Result<Effect, FaultError> {
-        self.tell_metrics(fault);
+    /// If the fault's target does not exist.
+    pub fn inject_unplanned(&mut self, fault: &Fault) -> Result<Effect, FaultError> {
+        self.report_fault(fault);
         self.world.inject(fault)
     }
 
-    /// A fault is about to strike.
-    fn tell_metrics(&mut self, fault: &Fault) {
+    /// Reports a fault that is about to be injected to the metrics.
+    fn report_fault(&mut self, fault: &Fault) {
         let now = self.world.now();
-        for fault in self.single(fault) {
-            self.world.watcher_mut().injected(now, &fault);
+        for fault in self.expand_domain(fault) {
+            self.world.watcher_mut().on_fault(now, &fault);
         }
     }
 
-    /// A fault by its machines: who watches the story knows processes and machines, no domains.
-    fn single(&self, fault: &Fault) -> Vec<Fault> {
+    /// Expands a crash of a failure domain into crashes of its machines, because observers do not
+    /// know domains.
+    fn expand_domain(&self, fault: &Fault) -> Vec<Fault> {
         match fault {
             Fault::CrashDomain { domain } => {
                 let machines = self.world.machines_in(*domain);
@@ -466,168 +471,171 @@ impl Run {
         }
     }
 
-    /// The same run up to here, with every draw from here on made anew. `n` tells forks apart.
+    /// Returns a copy of the run whose future random numbers are reseeded. `n` distinguishes forks.
     #[must_use]
     pub fn fork(&self, n: u64) -> Run {
         Run { world: self.world.fork(n), ..self.clone() }
     }
 
-    /// Goes on up to an instant. False if the run is over.
+    /// Runs until `until`. Returns false if the run has ended.
     pub fn advance(&mut self, until: Instant) -> bool {
         let advanced = catch_unwind(AssertUnwindSafe(|| {
             while self.world.now() < until {
-                if self.over {
+                if self.has_ended {
                     return false;
                 }
-                self.slice(until);
+                self.run_slice(until);
             }
             true
         }));
         advanced.unwrap_or_else(|panic| match self.world.exceeded() {
             None => resume_unwind(panic),
             Some(_) => {
-                self.over = true;
+                self.has_ended = true;
                 false
             }
         })
     }
 
-    /// Continues to the end and judges. A panic of the engine or of user code breaks the run.
+    /// Runs to the end and returns the outcome. A panic in the engine or in user code is a
+    /// violation.
     pub fn finish(self) -> RunOutcome {
         self.finish_with_savepoint().0
     }
 
-    /// As [`Run::finish`]; tells the time every virtual second, and, if `all` is to be told, what
-    /// has been observed since. Nothing of it is kept.
-    pub fn finish_telling(
+    /// Like [`Run::finish`], but calls `listen` every virtual second with the current time. If
+    /// `with_observations` is set, it also receives the observations since the last call, which are
+    /// not kept.
+    pub fn finish_with_listener(
         mut self,
-        all: bool,
+        with_observations: bool,
         mut listen: impl FnMut(Instant, &[(Stamp, Observation)]),
     ) -> RunOutcome {
-        self.world.watcher_mut().told = all.then(Vec::new);
-        let mut hand_on = |run: &mut Run| {
-            let told = run.world.watcher_mut().told.as_mut();
-            let told = told.map(std::mem::take).unwrap_or_default();
-            listen(run.now(), &told);
+        self.world.watcher_mut().buffered = with_observations.then(Vec::new);
+        let mut notify = |run: &mut Run| {
+            let buffer = run.world.watcher_mut().buffered.as_mut();
+            let observations = buffer.map(std::mem::take).unwrap_or_default();
+            listen(run.now(), &observations);
         };
         let panicked = catch_unwind(AssertUnwindSafe(|| {
             while self.advance(self.now() + Span::secs(1)) {
-                hand_on(&mut self);
+                notify(&mut self);
             }
         }));
-        hand_on(&mut self);
-        self.ended(panicked.err()).0
+        notify(&mut self);
+        self.conclude(panicked.err()).0
     }
 
-    /// The first violation, if there is one. The run ends soon after it: the whole run may also
-    /// panic later, which its outcome would list first.
+    /// Returns the first violation, and ends the run soon after it. A full run may panic later, and
+    /// would list that panic first.
     pub fn first_violation(mut self) -> Option<Violation> {
-        Arc::make_mut(&mut self.setup).hasty = true;
+        Arc::make_mut(&mut self.setup).fail_fast = true;
         self.finish().violations().first().cloned()
     }
 
-    /// Continues to the end and judges, and keeps the savepoint with which the job ended, if it
-    /// did.
+    /// Like [`Run::finish`], but also returns the savepoint with which the job stopped, if any.
     pub fn finish_with_savepoint(mut self) -> (RunOutcome, Option<Arc<Savepoint>>) {
         let panicked = catch_unwind(AssertUnwindSafe(|| while self.advance(Instant::FAR) {}));
-        self.ended(panicked.err())
+        self.conclude(panicked.err())
     }
 
-    /// Judges a run that has come to its end, or panicked.
-    fn ended(mut self, panicked: Option<Panic>) -> (RunOutcome, Option<Arc<Savepoint>>) {
+    /// Builds the outcome of a run that has ended or panicked.
+    fn conclude(mut self, panicked: Option<PanicPayload>) -> (RunOutcome, Option<Arc<Savepoint>>) {
         let panic = panicked.map(|payload| self.panic_violation(&*payload));
-        let known = |run: &Run| run.world.watcher().checkers.violations().to_vec();
+        let violations_so_far = |run: &Run| run.world.watcher().checkers.violations().to_vec();
         let judged = match panic {
-            // The world has stopped within a handler: the checks of the end would raise alarms.
-            None if self.world.exceeded().is_some() => Ok(self.outcome(known(&self))),
-            None => self.judge_all(),
+            // The world stopped in the middle of a handler, so the final checks would raise false
+            // alarms.
+            None if self.world.exceeded().is_some() => Ok(self.outcome(violations_so_far(&self))),
+            None => self.check_all(),
             Some(panic) => Err(Box::new(panic)),
         };
         let outcome =
-            judged.unwrap_or_else(|panic| self.outcome([vec![*panic], known(&self)].concat()));
-        (outcome, self.savepoint())
+            judged.unwrap_or_else(|panic| self.outcome([vec![*panic], violations_so_far(&self)].concat()));
+        (outcome, self.final_savepoint())
     }
 
-    /// Judges all topologies. The last checks run their code once more, which may panic.
-    fn judge_all(&mut self) -> Result<RunOutcome, Box<Violation>> {
+    /// Runs the final checks of all topologies. These execute user code again, which may panic.
+    fn check_all(&mut self) -> Result<RunOutcome, Box<Violation>> {
         let judged = catch_unwind(AssertUnwindSafe(|| {
-            let mut outcome = self.judge();
-            self.judge_submitted(&mut outcome);
+            let mut outcome = self.final_checks();
+            self.check_submitted(&mut outcome);
             outcome
         }));
         judged.map_err(|payload| {
             let check = Called("a check at the end of the run".to_string());
-            let (message, seed) = (UserText::of_panic(&*payload), self.setup.plan.seed);
+            let (message, seed) = (UserText::from_panic(&*payload), self.setup.plan.seed);
             let finding = Finding::CheckPanicked { check, message, seed };
             let (at, events) = (self.world.now(), Vec::new());
             Box::new(Violation { subject: Subject::Cluster, finding, at, events })
         })
     }
 
-    /// Judges its topology at the end.
-    fn judge(&mut self) -> RunOutcome {
+    /// Runs the final checks of this run's topology.
+    fn final_checks(&mut self) -> RunOutcome {
         if self.complete_at.is_none() {
-            self.prove();
+            self.prove_losses();
         }
-        let failing = self.failing();
-        self.overload = self.overloaded();
+        let failing = self.failing_services();
+        self.overload = self.overload_reason();
         let now = self.world.now();
         let pending =
             self.world.watcher().checkers.pending().filter(|_| self.complete_at.is_none());
         let held = pending.and_then(|pending| self.held_by_alignment(pending));
         let observer = self.world.watcher_mut();
         if let Some(why) = held {
-            observer.checkers.held = Some(why);
+            observer.checkers.input_blocked = Some(why);
         } else if let Some(pending) = pending.filter(|_| self.overload.is_none()) {
             let after = self.lull;
             let obstacle = observer.metrics.obstacle(&self.setup.scenario, &self.load, now);
-            observer.checkers.progress(Standstill { after, pending, failing, obstacle });
+            observer.checkers.on_standstill(UnfinishedRun { after, pending, crash_loop: failing, obstacle });
         }
         if self.complete_at.is_some() {
-            self.look_at_rows();
+            self.inspect_database();
         }
-        self.look_at_watermarks();
+        self.sample_watermarks();
         self.world.watcher_mut().checkers.finish();
         self.compare_with_whole_input();
         self.outcome(self.world.watcher().checkers.violations().to_vec())
     }
 
-    /// The run is over when everything is done and some time has passed since, or when time is up.
+    /// Whether the run should end: the grace period after all work has passed, or the deadline has.
     fn is_over(&self) -> bool {
         let now = self.world.now();
         let observer = self.world.watcher();
-        let mut all = observer.others.iter().map(|(_, other)| other).chain([observer]);
-        if self.setup.hasty && all.any(|of| !of.checkers.violations().is_empty()) {
+        let mut all = observer.submitted.iter().map(|(_, other)| other).chain([observer]);
+        if self.setup.fail_fast && all.any(|of| !of.checkers.violations().is_empty()) {
             return true;
         }
         if self.submitted.iter().any(|other| !other.is_over()) {
             return false;
         }
-        if let Some(at) = self.world.watcher().checkers.given_up() {
-            return observer.checkers.has_fatal_error() || now >= at + self.aftermath();
+        if let Some(at) = self.world.watcher().checkers.aborted_at() {
+            return observer.checkers.has_fatal_error() || now >= at + self.grace_period();
         }
-        let quiet = self.timed.is_empty() && self.later.is_empty();
+        let no_faults_left = self.timed_faults.is_empty() && self.scheduled_steps.is_empty();
         if let Some(complete) = self.complete_at {
-            let aftermath = complete.max(self.healed) + self.aftermath();
-            return quiet && now >= aftermath && !self.world.watcher().metrics.restarts.is_open()
+            let grace_end = complete.max(self.healed_at) + self.grace_period();
+            return no_faults_left && now >= grace_end && !self.world.watcher().metrics.restarts.is_recovering()
                 || now >= self.deadline();
         }
-        // While it gets on, it is given more time, but not to work off what it cannot do.
-        quiet
+        // A job that makes progress gets more time, unless it is overloaded.
+        no_faults_left
             && now >= self.deadline()
-            && (now >= self.come.1 + self.lull || self.overloaded().is_some())
+            && (now >= self.last_progress.1 + self.lull || self.overload_reason().is_some())
     }
 
-    /// How long it goes on after everything is done: the replicas of a table have to agree.
-    fn aftermath(&self) -> Span {
+    /// Returns how long the run continues after all work is done. Table replicas need extra time to
+    /// converge.
+    fn grace_period(&self) -> Span {
         match self.setup.scenario.cluster.table_nodes {
-            0 => AFTERMATH,
-            _ => patience(&self.setup.scenario) + AFTERMATH,
+            0 => GRACE_PERIOD,
+            _ => max_replica_lag(&self.setup.scenario) + GRACE_PERIOD,
         }
     }
 
-    /// Switches rare events off in the middle of the lull. They are no faults, but skipped
-    /// heartbeats or declined checkpoints can keep a correct job from finishing.
+    /// Disables rare events in the middle of the lull. They are not faults, but skipped heartbeats
+    /// or declined checkpoints can keep a correct job from finishing.
     fn end_rare_events(&mut self, now: Instant) {
         if now + self.lull.scale(1, 2) >= self.deadline() {
             for event in &self.setup.plan.rare_events {
@@ -637,49 +645,50 @@ impl Run {
     }
 
     fn deadline(&self) -> Instant {
-        let end_of_input = Instant::ZERO + self.duration;
-        end_of_input.max(self.healed) + self.lull
+        let end_of_input = Instant::ZERO + self.input_duration;
+        end_of_input.max(self.healed_at) + self.lull
     }
 
-    /// Whether its work is more than it can do. Who asks for a lull wants it done then.
-    fn overloaded(&self) -> Option<Why> {
+    /// Returns the reason if the job is overloaded. With an explicit `phases.lull`, a finished job
+    /// is never overloaded.
+    fn overload_reason(&self) -> Option<Why> {
         let finished = self.complete_at.is_some();
         if finished && self.setup.scenario.phases.lull.is_some() {
             return None;
         }
         let metrics = &self.world.watcher().metrics;
         let service = self.setup.scenario.sink.service;
-        let too_slow = metrics.too_slow(self.world.now(), finished, service);
+        let too_slow = metrics.overloaded_component(self.world.now(), finished, service);
         let busy = || {
-            let refused = self.refused_state();
-            let busy = refused.or_else(|| self.busy_machine());
-            busy.or_else(|| self.limited_requests()).or_else(|| self.short_timeout())
+            let refused = self.state_too_large();
+            let busy = refused.or_else(|| self.saturated_machine());
+            busy.or_else(|| self.store_rate_limited()).or_else(|| self.checkpoints_too_slow())
         };
         too_slow.or_else(|| busy().filter(|_| !finished))
     }
 
-    /// Looks whether it gets on, and whether faults that were armed still hit.
-    fn look_on(&mut self, now: Instant) {
+    /// Samples the job's progress, and postpones the healing time while armed faults still hit.
+    fn sample_progress(&mut self, now: Instant) {
         let armed = self.faults.iter().flat_map(|fault| &fault.armed);
         let hits = armed.map(|id| self.world.armed_hits(*id)).sum();
-        if hits > self.hits {
-            (self.hits, self.healed) = (hits, self.healed.max(now));
+        if hits > self.armed_hits {
+            (self.armed_hits, self.healed_at) = (hits, self.healed_at.max(now));
         }
-        if self.complete_at.is_none() && now >= Instant::ZERO + self.duration {
+        if self.complete_at.is_none() && now >= Instant::ZERO + self.input_duration {
             let acking = !self.setup.scenario.recovery.takes_checkpoints();
-            let come = self.world.watcher().metrics.come(acking);
-            if come > self.come.0 {
-                self.come = (come, now);
+            let progress = self.world.watcher().metrics.progress(acking);
+            if progress > self.last_progress.0 {
+                self.last_progress = (progress, now);
             }
         }
     }
 
-    /// Runs to the next moment at which the driver has something to do.
-    fn slice(&mut self, until: Instant) {
-        let next_fault = self.timed.first().map_or(Instant::FAR, |(at, _)| *at);
-        let next_later = self.later.iter().map(|later| later.at).min().unwrap_or(Instant::FAR);
-        let due = next_fault.min(next_later).min(self.next_sample).min(self.next_submission());
-        // Nothing else happens where it forks: it does not show in whoever forks a run by hand.
+    /// Runs until the driver next has something to do, at most until `until`.
+    fn run_slice(&mut self, until: Instant) {
+        let next_fault = self.timed_faults.first().map_or(Instant::FAR, |(at, _)| *at);
+        let next_step = self.scheduled_steps.iter().map(|later| later.at).min().unwrap_or(Instant::FAR);
+        let due = next_fault.min(next_step).min(self.next_sample).min(self.next_submission());
+        // A fork triggers no other action, so that a planned fork equals a call of `Run::fork`.
         let fork = self.forks.first().copied().filter(|fork| fork.at <= until);
         if let Some(Fork { at, n }) = fork.filter(|fork| fork.at <= self.world.now()) {
             assert!(at == self.world.now(), "no instant is passed over");
@@ -690,56 +699,56 @@ impl Run {
         let until = fork.map_or(until, |fork| fork.at);
         match self.world.run_until(until.min(due)) {
             Ended::Yielded | Ended::Stopped(_) => {
-                let durable = std::mem::take(&mut self.world.watcher_mut().durable);
-                durable.into_iter().for_each(|what| self.noted(what));
-                self.note_submitted();
+                let events = std::mem::take(&mut self.world.watcher_mut().storage_events);
+                events.into_iter().for_each(|what| self.on_storage_event(what));
+                self.drain_submitted_events();
                 let fired = std::mem::take(&mut self.world.watcher_mut().fired);
                 if fired.is_empty() && !self.world.watcher().checkers.has_fatal_error() {
                     return;
                 }
-                fired.into_iter().for_each(|fired| self.strike(fired));
+                fired.into_iter().for_each(|fired| self.inject_planned(fired));
             }
-            // Whoever looks in here must not change when the run ends.
+            // Pausing for a caller must not change when the run ends.
             Ended::Reached | Ended::Idle if until < due => return,
-            Ended::Reached | Ended::Idle => self.due(),
+            Ended::Reached | Ended::Idle => self.run_due(),
         }
-        self.over = self.is_over();
+        self.has_ended = self.is_over();
     }
 
-    /// Does what is due at this instant.
-    fn due(&mut self) {
+    /// Performs the fault steps, timed faults, samples and submissions that are due now.
+    fn run_due(&mut self) {
         let now = self.world.now();
-        self.follow_up();
-        while let Some((_, fault)) = self.timed.first().copied().filter(|(at, _)| *at <= now) {
-            self.timed.remove(0);
-            let whom = self.setup.plan.faults[fault].whom();
-            let target = self.world.watcher().resolve(&whom, TriggerContext::default());
+        self.inject_due_steps();
+        while let Some((_, fault)) = self.timed_faults.first().copied().filter(|(at, _)| *at <= now) {
+            self.timed_faults.remove(0);
+            let planned_target = self.setup.plan.faults[fault].effective_target();
+            let target = self.world.watcher().resolve(&planned_target, TriggerContext::default());
             let observation = 0;
-            self.strike(Fired { fault, target, context: TriggerContext::default(), observation });
+            self.inject_planned(FiredFault { fault, target, context: TriggerContext::default(), observation });
         }
         if now >= self.next_sample {
-            self.next_sample += SAMPLE;
+            self.next_sample += SAMPLE_INTERVAL;
             self.sample_limits(now);
             self.end_rare_events(now);
-            self.keep_services();
-            self.look_round();
-            self.look_on(now);
-            self.look_at_load(now);
+            self.restart_services();
+            self.record_lifetimes();
+            self.sample_progress(now);
+            self.sample_load(now);
             self.inspect();
             let suspects = self.world.watcher().metrics.suspects();
-            let deaths: Vec<_> = suspects.map(|node| (node, self.world.died(node))).collect();
+            let deaths: Vec<_> = suspects.map(|node| (node, self.world.died_at(node))).collect();
             let observer = self.world.watcher_mut();
             observer.metrics.sample(now, &deaths);
             if self.complete_at.is_none() && observer.checkers.is_complete() {
                 self.complete_at = Some(now);
             }
-            self.look_at_submitted();
+            self.sample_submitted();
         }
-        self.submit();
+        self.submit_due();
     }
 
     fn panic_violation(&self, payload: &(dyn std::any::Any + Send)) -> Violation {
-        let message = UserText::of_panic(payload);
+        let message = UserText::from_panic(payload);
         let event = self.world.events();
         let last = self.world.watcher().last_executed.filter(|(.., during)| *during == event);
         let executing = last.map(|(task, root, _)| (task, root));
@@ -762,7 +771,7 @@ impl Run {
         }
         let restarts = self.restarts();
         let (recoveries, recovery_time) = self.recoveries(&restarts);
-        let (late, late_records) = observer.checkers.late();
+        let (late, late_records) = observer.checkers.late_records();
         let mut outcome = RunOutcome {
             scenario: scenario.name.clone(),
             seed: plan.seed,
@@ -776,7 +785,7 @@ impl Run {
             ended: now,
             input: InputFacts {
                 records: log.len(),
-                duration: self.duration,
+                duration: self.input_duration,
                 partitions: log.partitions.len() as u16,
                 digest: self.setup.file_digest(),
             },
@@ -793,7 +802,7 @@ impl Run {
             components: observer.metrics.component_facts(&self.load),
             errors: observer.checkers.errors(),
             duplicates: observer.checkers.recovery.duplicates(),
-            reopened: observer.checkers.recovery.reopened(),
+            reopened: observer.checkers.recovery.reopened_windows(),
             late,
             leaders: observer.metrics.leader_facts(&observer.protocols),
             detection: observer.metrics.detection_facts(),
@@ -806,10 +815,10 @@ impl Run {
                 .map(|event| (event.name(), world.rare_event_fired(*event)))
                 .collect(),
             reached: bugs.iter().map(|bug| (bug.name(), world.bug_occasions(*bug))).collect(),
-            occasions: self.occasions(),
-            story: observer.record.clone().unwrap_or_default(),
-            past: world.past().cloned().map(Arc::new),
-            chronicle: observer.chronicle(self.bands()),
+            occasions: self.disabled_bug_counts(),
+            story: observer.control_events.clone().unwrap_or_default(),
+            past: world.causal_log().cloned().map(Arc::new),
+            chronicle: observer.history(self.fault_intervals()),
         };
         let upstream = self.setup.topic.as_ref().filter(|topic| !topic.held);
         if let Some(topic) = upstream {
@@ -820,30 +829,30 @@ impl Run {
         } else if !violations.is_empty() {
             outcome.verdict = Verdict::Broken { violations };
         } else if let Some(why) = self.exceeded_limit() {
-            outcome.verdict = Verdict::CouldNotJudge(Unjudged::limited(why));
+            outcome.verdict = Verdict::CouldNotJudge(Unjudged::limit_reached(why));
         } else if let Some(unjudged) = observer.checkers.unjudged() {
             outcome.verdict = Verdict::CouldNotJudge(unjudged);
         } else if let Some(why) = self.overload.clone() {
             outcome.verdict = Verdict::CouldNotJudge(Unjudged::overloaded(why));
-        } else if let Some(why) = observer.sums.as_ref().and_then(|sums| sums.mistake.clone()) {
-            outcome.verdict = Verdict::CouldNotJudge(Unjudged::failed(why));
+        } else if let Some(why) = observer.sums.as_ref().and_then(|sums| sums.error.clone()) {
+            outcome.verdict = Verdict::CouldNotJudge(Unjudged::job_failed(why));
         } else if let Some(violations) = self.check_expected_rows(&mut outcome) {
             outcome.verdict = Verdict::Broken { violations };
         } else if outcome.is_vacuous() {
             outcome.verdict = Verdict::CouldNotJudge(Unjudged::vacuous());
         } else {
-            outcome.compare(&scenario.thresholds);
+            outcome.check_thresholds(&scenario.thresholds);
         }
-        self.note_expected_rows(&mut outcome);
-        outcome.note_thresholds(&scenario.thresholds);
+        self.add_skipped_row_checks(&mut outcome);
+        outcome.add_threshold_checks(&scenario.thresholds);
         outcome.checks.sort_by_key(|of| of.check);
         outcome.warnings = self.warnings(&outcome);
         outcome
     }
 
-    /// How often each planted bug that is off could have acted, if that was counted.
-    fn occasions(&self) -> Vec<(&'static str, u64)> {
-        let off = |bug: &&PlantedBug| self.setup.occasions && !self.setup.bugs.contains(bug);
+    /// Returns how often each disabled planted bug was reached, if that was counted.
+    fn disabled_bug_counts(&self) -> Vec<(&'static str, u64)> {
+        let off = |bug: &&PlantedBug| self.setup.count_disabled_bugs && !self.setup.bugs.contains(bug);
         let count = |bug: &PlantedBug| (bug.name(), self.world.bug_occasions(*bug));
         PlantedBug::ALL.iter().filter(off).map(count).filter(|(_, times)| *times > 0).collect()
     }
@@ -860,7 +869,7 @@ impl Run {
             at: state.resolved.as_ref().map(|resolved| resolved.at),
             took_effect: self.took_effect(at, state),
             phases: state.phases,
-            part: state.part,
+            part: state.target_role,
             in_flight: state.in_flight,
             messages_lost: state.messages_lost,
             files_damaged: match planned.action.destroys() {
@@ -872,8 +881,8 @@ impl Run {
     }
 }
 
-/// When a fault strikes, if it is at a time.
-fn time_of(fault: &PlannedFault) -> Option<Instant> {
+/// Returns the injection time of a timed fault.
+fn injection_time(fault: &PlannedFault) -> Option<Instant> {
     match (&fault.resolved, &fault.trigger) {
         (Some(Resolved { at, observation: None, .. }), _) => Some(*at),
         (None, Trigger::At(at)) => Some(*at),

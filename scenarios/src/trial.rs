@@ -1,24 +1,24 @@
-//! What campaigns, shrinking and explanation know of the runs that they work on.
+//! Traits through which campaigns, shrinking and explanation access runs.
 //!
-//! None of it is about streams. A run is a pure function of its input: seed, plan, settings.
-//! Whoever implements these traits for a protocol can have many runs of it side by side
-//! ([`campaign::run`](crate::campaign::run)), the smallest input that fails for the same reason
-//! ([`shrink`](crate::failure::shrink)), and how likely a failure was at each moment
-//! ([`explain::fate::curve`](crate::failure::explain::likelihood::curve)). The stream engine is their first user.
+//! The traits are not specific to stream processing. They only require that a run is a pure
+//! function of its input: seed, plan and settings. A protocol that implements them gets parallel
+//! runs ([`campaign::run`](crate::campaign::run)), shrinking of failing inputs
+//! ([`shrink`](crate::shrink)), and the failure probability over time
+//! ([`explain::likelihood::curve`](crate::explain::likelihood::curve)).
 
 use stormglass_sim::time::Instant;
 
-/// Runs by their numbers: seeds, or places in a grid of settings.
+/// A set of runs identified by number, such as seeds or positions in a grid of settings.
 pub trait Experiment: Sync {
     /// The result of a run.
     type Outcome: Send;
-    /// Why there is no such run.
+    /// Error for a run that cannot be set up.
     type Problem: Send;
 
-    /// Makes one run.
+    /// Executes the run with this number.
     ///
     /// # Errors
-    /// If its input makes no sense.
+    /// If the input of the run is invalid.
     fn run(&self, number: u64) -> Result<Self::Outcome, Self::Problem>;
 }
 
@@ -31,28 +31,28 @@ impl<T: Send, E: Send, F: Fn(u64) -> Result<T, E> + Sync> Experiment for F {
     }
 }
 
-/// A failure, and inputs that may reproduce it.
+/// A failure against which candidate inputs can be tested.
 pub trait Failure: Sync {
-    /// Everything that decides a run.
+    /// Everything that determines a run.
     type Input: Clone + PartialEq + Sync;
 
-    /// All of an input as text: equal inputs have equal ones.
+    /// Serializes the whole input for deduplication. Equal inputs have equal keys.
     fn key(&self, input: &Self::Input) -> String;
-    /// Whether an input can be run at all, as far as can be told without running it.
-    fn makes_sense(&self, input: &Self::Input) -> bool;
-    /// Whether it fails for the same reason.
+    /// Whether the input passes the checks that are possible without running it.
+    fn is_valid(&self, input: &Self::Input) -> bool;
+    /// Runs the input and returns whether it fails for the same reason.
     fn is_reproduced(&self, input: &Self::Input) -> bool;
 }
 
-/// A run in progress. It is a value: a clone has the same future.
-pub trait Live: Sized {
-    /// Why a run fails.
+/// A run in progress that can be forked. A clone continues identically.
+pub trait ForkableRun: Sized {
+    /// Cause of a failure.
     type Reason: PartialEq;
 
-    /// Continues up to an instant, unless the run ends before.
+    /// Continues up to time `until`, or to the end of the run if that is earlier.
     fn advance_to(&mut self, until: Instant);
-    /// The same run up to here with another future. `n` tells futures apart.
-    fn with_future(&self, n: u64) -> Self;
-    /// Continues until it fails or ends. Why it failed first; none if it did not.
+    /// Returns a copy with the same past and different future random draws, which `n` selects.
+    fn fork_future(&self, n: u64) -> Self;
+    /// Continues until the run fails or ends. Returns the reason of the first failure, if any.
     fn first_failure(self) -> Option<Self::Reason>;
 }

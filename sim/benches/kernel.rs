@@ -1,7 +1,7 @@
-//! What the parts of the kernel cost, as ratios. `cargo bench -p stormglass-sim`.
+//! Benchmarks the parts of the kernel. Run with `cargo bench -p stormglass-sim`.
 //!
-//! A bare loop is kept here: the same ping-pong over a binary heap, without network, digest,
-//! processes or clones, so that what the world adds is stated beside what any simulation costs.
+//! Costs are printed as ratios to a baseline: the same ping-pong over a plain binary heap, without
+//! network, digest, processes or clones.
 
 #![expect(
     clippy::disallowed_methods,
@@ -28,7 +28,7 @@ const NODES: u64 = 64;
 const CALLS: u64 = 16;
 const ROUNDS: u64 = 500_000;
 
-/// A hundred bytes whose contents the digest reads, or not.
+/// A 100-byte message. The digest covers its contents only if `digested` is set.
 #[derive(Clone, Debug)]
 struct Packet {
     digested: bool,
@@ -46,36 +46,35 @@ impl Message for Packet {
     }
 }
 #[derive(Clone, Debug)]
-enum Nothing {}
-impl Observation for Nothing {
+enum NoObservation {}
+impl Observation for NoObservation {
     fn digest(&self, _: &mut Mixer) {
         match *self {}
     }
 }
 
-/// How a peer talks, or what it does instead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Manner {
+enum PeerMode {
     Datagrams {
         digested: bool,
     },
     Connections,
-    /// Keeps so many timers pending, each up to a second ahead.
+    /// Keeps this number of timers pending, each due within a second.
     Timers(u64),
-    /// As datagrams, with a timer a call that is cancelled by its answer.
-    Cancelled,
+    /// Datagrams, plus one timer per call that the reply cancels.
+    CancelledTimers,
 }
 
 #[derive(Clone, Debug)]
 struct Peer {
-    manner: Manner,
+    mode: PeerMode,
     conn: Option<ConnId>,
     timer: Option<stormglass_sim::node::TimerId>,
 }
 
 impl Peer {
     fn call(&mut self, cx: &mut dyn Context<Self>) {
-        let digested = self.manner != Manner::Datagrams { digested: false };
+        let digested = self.mode != PeerMode::Datagrams { digested: false };
         let packet = Packet { digested, reply: false, bytes: [7; 96] };
         if let Some(conn) = self.conn {
             assert!(cx.write(conn, packet).is_ok());
@@ -83,7 +82,7 @@ impl Peer {
         }
         let pick = cx.below(NODES - 1);
         let to = pick + u64::from(pick >= u64::from(cx.me().machine.0));
-        if self.manner == Manner::Cancelled {
+        if self.mode == PeerMode::CancelledTimers {
             self.timer.take().map(|timer| cx.cancel_timer(timer));
             self.timer = Some(cx.set_timer(Lane(0), Span::secs(30), 0));
         }
@@ -93,7 +92,7 @@ impl Peer {
 
 impl Protocol for Peer {
     type Message = Packet;
-    type Observation = Nothing;
+    type Observation = NoObservation;
     type Probe = NoName;
     type PlantedBug = NoName;
     type RareEvent = NoName;
@@ -104,8 +103,8 @@ impl Protocol for Peer {
 impl Process for Peer {
     type Protocol = Self;
     fn on_event(&mut self, _: Lane, event: Event<Packet>, cx: &mut dyn Context<Self>) {
-        match (event, self.manner) {
-            (Event::Start, Manner::Timers(pending)) => {
+        match (event, self.mode) {
+            (Event::Start, PeerMode::Timers(pending)) => {
                 (0..pending).for_each(|token| {
                     let after = Span(1 + cx.below(1_000_000_000));
                     cx.set_timer(Lane(0), after, token);
@@ -115,7 +114,7 @@ impl Process for Peer {
                 let after = Span(1 + cx.below(1_000_000_000));
                 cx.set_timer(Lane(0), after, token);
             }
-            (Event::Start, Manner::Connections) => {
+            (Event::Start, PeerMode::Connections) => {
                 let next = (u64::from(cx.me().machine.0) + 1) % NODES;
                 cx.connect(NodeId::new(next as u16, 0));
             }
@@ -137,19 +136,19 @@ impl Process for Peer {
     }
 }
 
-fn world(nodes: u64, manner: Manner) -> World<Peer, ()> {
+fn world(nodes: u64, mode: PeerMode) -> World<Peer, ()> {
     let network = NetworkSpec::uniform(Span::millis(1), Span::millis(10));
     let mut world = World::new(1, network, ());
     for machine in 0..nodes {
         world.add_machine(MachineSpec::default());
-        let peer = Peer { manner, conn: None, timer: None };
+        let peer = Peer { mode, conn: None, timer: None };
         world.boot(NodeId::new(machine as u16, 0), peer);
     }
     world.run_until(Instant(20_000_000));
     world
 }
 
-/// Nanoseconds an event, the best of five runs.
+/// Returns nanoseconds per event, the best of five runs.
 fn measure(mut world: World<Peer, ()>) -> f64 {
     let run = |_| {
         let start = Clock::now();
@@ -161,8 +160,9 @@ fn measure(mut world: World<Peer, ()>) -> f64 {
     (0..5).map(run).fold(f64::MAX, f64::min)
 }
 
-/// The bare loop: (time, sequence) in a heap, events of a hundred bytes in a slab.
-fn bare() -> f64 {
+/// Measures the baseline in nanoseconds per event: (time, sequence) keys in a heap, 100-byte events
+/// in a slab.
+fn baseline() -> f64 {
     let mut state = 1u64;
     let mut draw = move |n: u64| {
         state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
@@ -183,12 +183,12 @@ fn bare() -> f64 {
     let mut run = |_| {
         let start = Clock::now();
         for _ in 0..ROUNDS {
-            let Reverse((now, _, at)) = heap.pop().expect("calls never end");
-            let (from, to, bytes) = slab[at];
+            let Reverse((now, _, index)) = heap.pop().expect("calls never end");
+            let (from, to, bytes) = slab[index];
             served[to as usize] += 1;
-            let answer = sequence & 1 == 0;
-            slab[at] = (to, if answer { from } else { draw(NODES) }, bytes);
-            heap.push(Reverse((now + 1_000_000 + draw(9_000_000), sequence, at)));
+            let is_reply = sequence & 1 == 0;
+            slab[index] = (to, if is_reply { from } else { draw(NODES) }, bytes);
+            heap.push(Reverse((now + 1_000_000 + draw(9_000_000), sequence, index)));
             sequence += 1;
         }
         start.elapsed().as_nanos() as f64 / ROUNDS as f64
@@ -199,25 +199,25 @@ fn bare() -> f64 {
 }
 
 fn main() {
-    let base = bare();
+    let base = baseline();
     let row = |name: &str, cost: f64| {
         println!("{name:<44} {cost:>7.1} ns an event  {:>5.2} x bare", cost / base);
     };
     row("bare loop over a binary heap", base);
     row(
         "datagrams, contents not digested",
-        measure(world(NODES, Manner::Datagrams { digested: false })),
+        measure(world(NODES, PeerMode::Datagrams { digested: false })),
     );
     row(
         "datagrams, contents digested",
-        measure(world(NODES, Manner::Datagrams { digested: true })),
+        measure(world(NODES, PeerMode::Datagrams { digested: true })),
     );
-    row("datagrams, a timer set and cancelled a call", measure(world(NODES, Manner::Cancelled)));
-    row("connections", measure(world(NODES, Manner::Connections)));
+    row("datagrams, a timer set and cancelled a call", measure(world(NODES, PeerMode::CancelledTimers)));
+    row("connections", measure(world(NODES, PeerMode::Connections)));
     for pending in [100, 10_000, 1_000_000] {
-        row(&format!("timers, {pending} pending"), measure(world(1, Manner::Timers(pending))));
+        row(&format!("timers, {pending} pending"), measure(world(1, PeerMode::Timers(pending))));
     }
-    let world = world(NODES, Manner::Datagrams { digested: true });
+    let world = world(NODES, PeerMode::Datagrams { digested: true });
     let start = Clock::now();
     for fork in 0..100 {
         black_box(world.fork(fork));

@@ -1,10 +1,12 @@
-//! Ping-pong: N nodes, 16 outstanding 100-byte calls a node to uniformly random peers, 1 to 10 ms
-//! each way, over datagrams, until so many messages (requests and replies) are delivered.
+//! Ping-pong over datagrams. Each of N nodes keeps 16 calls of 100 bytes outstanding to uniformly
+//! random peers, with a one-way latency of 1 to 10 ms. The run ends when `--messages` requests and
+//! replies have been delivered.
 //!
 //!     cargo run --release -p stormglass-sim --example pingpong -- \
 //!         --nodes 64 --messages 1000000 --seed 1
 //!
-//! Prints one JSON line. The whole network model is in the path: links, cuts, digest of contents.
+//! Prints one JSON line. The measurement covers the whole network model: links, cuts, and the
+//! digest of message contents.
 
 #![expect(
     clippy::disallowed_methods,
@@ -28,7 +30,7 @@ use stormglass_sim::world::{World, WorldStep};
 
 const BYTES: usize = 100;
 
-/// A request or a reply: whose call it is, its number, and padding.
+/// A request or a reply. The payload holds the caller's index, the call number, and padding.
 #[derive(Clone, Debug)]
 struct Packet {
     reply: bool,
@@ -36,8 +38,8 @@ struct Packet {
 }
 
 impl Packet {
-    fn word(&self, at: usize) -> u64 {
-        let bytes = &self.payload.bytes()[at * 8..at * 8 + 8];
+    fn word(&self, index: usize) -> u64 {
+        let bytes = &self.payload.bytes()[index * 8..index * 8 + 8];
         u64::from_le_bytes(bytes.try_into().expect("eight bytes"))
     }
 }
@@ -51,10 +53,9 @@ impl Message for Packet {
     }
 }
 
-/// Nothing is observed here.
 #[derive(Clone, Debug)]
-enum Nothing {}
-impl Observation for Nothing {
+enum NoObservation {}
+impl Observation for NoObservation {
     fn digest(&self, _: &mut Mixer) {
         match *self {}
     }
@@ -82,7 +83,7 @@ impl Peer {
 
 impl Protocol for Peer {
     type Message = Packet;
-    type Observation = Nothing;
+    type Observation = NoObservation;
     type Probe = NoName;
     type PlantedBug = NoName;
     type RareEvent = NoName;
@@ -111,7 +112,7 @@ impl Process for Peer {
     }
 }
 
-/// `--key value`, or the default.
+/// Returns the value of the argument `--key value`, or the default.
 fn option(key: &str, default: u64) -> u64 {
     let mut args = std::env::args().skip(1);
     let value = args.find(|a| a == key).and_then(|_| args.next());
@@ -121,9 +122,9 @@ fn option(key: &str, default: u64) -> u64 {
     })
 }
 
-/// What this process has used: CPU nanoseconds, wall nanoseconds.
+/// Returns the CPU time of this process and the wall time since `start`, in nanoseconds.
 fn usage(start: std::time::Instant) -> (u64, u64) {
-    // yielding makes the scheduler bring its account up to date
+    // Yielding makes the scheduler update its statistics.
     std::thread::yield_now();
     let stat = std::fs::read_to_string("/proc/self/schedstat").unwrap_or_default();
     let cpu = stat.split_whitespace().next().and_then(|n| n.parse().ok());
@@ -131,8 +132,8 @@ fn usage(start: std::time::Instant) -> (u64, u64) {
     (cpu.unwrap_or(wall), wall)
 }
 
-/// User and system time in microseconds, in steps of the kernel's clock.
-fn shares() -> (u64, u64) {
+/// Returns user and system time in microseconds, with the resolution of a kernel tick.
+fn user_system_time() -> (u64, u64) {
     let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
     let fields = stat.rsplit(") ").next().unwrap_or_default();
     let mut ticks = fields.split(' ').skip(11).map(|n| n.parse::<u64>().unwrap_or(0) * 10_000);
@@ -160,12 +161,12 @@ fn main() {
         world.boot(NodeId::new(machine as u16, 0), peer);
     }
     let start = std::time::Instant::now();
-    let (before, shares_before) = (usage(start), shares());
-    // nothing is lost here: every event but the starts delivers a message
+    let (before, times_before) = (usage(start), user_system_time());
+    // No message is lost, so every event except the starts delivers one.
     while world.events() < messages + nodes {
         assert_ne!(black_box(world.step()), WorldStep::Idle);
     }
-    let (after, shares_after) = (usage(start), shares());
+    let (after, times_after) = (usage(start), user_system_time());
 
     let delivered = world.events() - nodes;
     let virtual_s = world.now().as_secs_f64();
@@ -175,15 +176,15 @@ fn main() {
         write!(line, ", \"{name}\": {value}").expect("a string takes text");
     };
     key("events", &world.events());
-    key("event_room", &world.event_room());
+    key("event_room", &world.event_capacity());
     key("nodes", &nodes);
     key("outstanding", &outstanding);
     key("seed", &seed);
     key("delivered", &delivered);
     key("virtual_s", &format_args!("{virtual_s:.6}"));
     key("cpu_s", &format_args!("{cpu_s:.6}"));
-    key("user_s", &format_args!("{:.6}", (shares_after.0 - shares_before.0) as f64 / 1e6));
-    key("sys_s", &format_args!("{:.6}", (shares_after.1 - shares_before.1) as f64 / 1e6));
+    key("user_s", &format_args!("{:.6}", (times_after.0 - times_before.0) as f64 / 1e6));
+    key("sys_s", &format_args!("{:.6}", (times_after.1 - times_before.1) as f64 / 1e6));
     key("wall_s", &format_args!("{:.6}", (after.1 - before.1) as f64 / 1e9));
     key("msgs_per_cpu_s", &format_args!("{:.0}", delivered as f64 / cpu_s));
     key("ns_per_msg", &format_args!("{:.1}", cpu_s * 1e9 / delivered as f64));

@@ -1,9 +1,9 @@
-//! A machine's disk: a device that takes time, in front of [`files`].
+//! A machine's disk: a device with latency in front of [`files`].
 //!
-//! Operations run one after the other in the order of submission. Each waits in a log until its
-//! completion instant and changes the files then, so a crash finds the device exactly as it was.
-//! The blocking view cannot wait: it works on a copy that is *ahead* of the device (shared pages,
-//! copied on write) and becomes the truth when the log has run dry.
+//! Operations run one at a time, in submission order. Each waits in a log until its completion time
+//! and changes the files only then, so a crash sees the exact state of the device. The blocking API
+//! cannot wait. It works on a *speculative* copy of the files (shared pages, copied on write),
+//! which replaces the real files when the log is empty.
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 use crate::chance::Draws;
 use crate::disk::content::Content;
 use crate::disk::files::{Action, Files, Losses};
-use crate::disk::strike::{Armed, Fate, Keyed, Strike};
+use crate::disk::strike::{ArmedFailure, Injection, FileDraws, MatchedFailure};
 use crate::fault::{ArmedId, PowerLoss};
 use crate::machine::{DiskSpec, Slowdown, slowest};
 use crate::node::{DiskError, DiskOp, DiskReply, FileName};
@@ -26,85 +26,84 @@ pub(crate) mod strike;
 #[cfg(test)]
 mod tests;
 
-/// What an operation gives back.
-pub(crate) type Outcome = Result<DiskReply, DiskError>;
+pub(crate) type DiskResult = Result<DiskReply, DiskError>;
 
-/// One life of a process.
+/// Identifies one incarnation of a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Owner {
+pub(crate) struct ProcessId {
     pub(crate) slot: u32,
     pub(crate) incarnation: u32,
 }
 
 #[derive(Clone, Debug)]
-struct Entry {
+struct PendingOp {
     completes: Instant,
     departs: Instant,
-    owner: Owner,
-    /// Set if somebody waits for the outcome.
+    owner: ProcessId,
+    /// Set for asynchronous operations, whose result is collected by ticket.
     ticket: Option<u64>,
-    fate: Fate,
+    injection: Injection,
     action: Action,
-    /// What it gave on the copy that is ahead, if there is one, and whether a failure struck.
-    outcome: Option<(Outcome, bool)>,
+    /// Result on the speculative copy, if there is one, and whether an injected failure took
+    /// effect.
+    outcome: Option<(DiskResult, bool)>,
 }
 
-impl Entry {
-    fn perform(&self, files: &mut Files, capacity: u64) -> (Outcome, bool) {
-        let strike = match &self.fate {
-            Fate::Fine => None,
-            Fate::Gone => return (Err(DiskError::Io), false),
-            Fate::Struck(strike) => Some(&**strike),
+impl PendingOp {
+    fn perform(&self, files: &mut Files, capacity: u64) -> (DiskResult, bool) {
+        let failure = match &self.injection {
+            Injection::Healthy => None,
+            Injection::NoDevice => return (Err(DiskError::Io), false),
+            Injection::Failure(strike) => Some(&**strike),
         };
-        files.perform(&self.action, strike, capacity, self.completes)
+        files.perform(&self.action, failure, capacity, self.completes)
     }
 }
 
-/// A read of the blocking view.
+/// A read through the blocking API.
 #[derive(Clone, Copy)]
-struct Look<'a> {
+struct ReadRequest<'a> {
     file: &'a str,
     offset: u64,
     bytes: u64,
 }
 
-/// What became of an asynchronous operation.
+/// State of an asynchronous operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Finish {
-    /// It takes until then.
-    Later(Instant),
-    Done(Outcome),
-    /// Its process died before it was submitted.
+pub(crate) enum OpStatus {
+    /// Completes at this time.
+    Pending(Instant),
+    Done(DiskResult),
+    /// The process died before the operation was submitted.
     Lost,
 }
 
-/// See the module's documentation.
+/// Files, pending operations and active faults of one device.
 #[derive(Clone, Debug)]
 pub(crate) struct Disk {
     spec: DiskSpec,
     files: Arc<Files>,
-    /// `files` with all of `log` done. Invariant: there is none if `log` is empty.
-    ahead: Option<Arc<Files>>,
-    /// Invariant: completion instants rise strictly.
-    log: VecDeque<Entry>,
-    /// Outcomes of operations that were settled before their events came up.
-    finished: Vec<(u64, Outcome)>,
+    /// Copy of `files` with all of `log` applied. Invariant: `None` if `log` is empty.
+    speculative: Option<Arc<Files>>,
+    /// Pending operations. Invariant: completion times ascend strictly.
+    log: VecDeque<PendingOp>,
+    /// Results of completed operations that have not been collected yet, by ticket.
+    finished: Vec<(u64, DiskResult)>,
     free_at: Instant,
-    /// Bytes read and written so far.
-    moved: u64,
-    /// Until then it is busy with what a fault made slower.
+    bytes_transferred: u64,
+    /// Completion time of the last operation that a fault slowed down.
     slowed_until: Instant,
-    /// Who waits in the blocking view, until when.
-    waiting: Vec<(Owner, Instant)>,
+    /// Processes that wait in the blocking API, each with the time at which it resumes.
+    waiting: Vec<(ProcessId, Instant)>,
     slowdowns: Vec<Slowdown>,
-    /// Until when it moves at most so many bytes per second.
+    /// Active throughput limits: end time and bytes per second.
     throttles: Vec<(Instant, u64)>,
-    /// Operations that leave their process before that find no device.
-    gone_until: Instant,
-    armed: Vec<Armed>,
-    /// What the next power loss leaves, if that was said.
+    /// Operations submitted before this time fail because the device is missing.
+    missing_until: Instant,
+    armed: Vec<ArmedFailure>,
+    /// Mode of the next power loss, if a fault overrides the disk's own.
     next_power_loss: Option<(PowerLoss, ArmedId)>,
-    /// Armed faults that have struck, once for each time.
+    /// Armed faults that took effect, one entry per hit.
     hits: Vec<ArmedId>,
     draws: Draws,
 }
@@ -115,16 +114,16 @@ impl Disk {
         Disk {
             spec,
             files: Arc::new(Files::default()),
-            ahead: None,
+            speculative: None,
             log: VecDeque::new(),
             finished: Vec::new(),
             free_at: Instant::ZERO,
-            moved: 0,
+            bytes_transferred: 0,
             slowed_until: Instant::ZERO,
             waiting: Vec::new(),
             slowdowns: Vec::new(),
             throttles: Vec::new(),
-            gone_until: Instant::ZERO,
+            missing_until: Instant::ZERO,
             armed: Vec::new(),
             next_power_loss: None,
             hits: Vec::new(),
@@ -136,9 +135,9 @@ impl Disk {
         self.draws = draws;
     }
 
-    /// The newest view: everything that was submitted is done.
+    /// Returns the files with all submitted operations applied.
     fn newest(&self) -> &Files {
-        self.ahead.as_ref().unwrap_or(&self.files)
+        self.speculative.as_ref().unwrap_or(&self.files)
     }
 
     fn duration(&mut self, from: Instant, action: &Action) -> Span {
@@ -146,18 +145,19 @@ impl Disk {
             Action::Op(DiskOp::Sync { .. } | DiskOp::SyncDir) => self.spec.sync_latency,
             _ => self.spec.latency,
         };
-        self.slowed(from, base, action.cost(self.newest()))
+        self.service_time(from, base, action.transfer_size(self.newest()))
     }
 
-    /// How long it takes to do what takes `base` and moves some bytes.
-    fn slowed(&mut self, from: Instant, base: Span, bytes: u64) -> Span {
-        self.moved += bytes;
+    /// Returns the duration of an operation with latency `base` that transfers `bytes`, under the
+    /// active slowdowns and throttles. Counts the bytes as transferred.
+    fn service_time(&mut self, from: Instant, base: Span, bytes: u64) -> Span {
+        self.bytes_transferred += bytes;
         let throttles = self.throttles.iter().filter(|t| t.0 > from).map(|t| t.1);
         let speed = throttles.fold(self.spec.bytes_per_second, u64::min);
         let transfer = Span::secs(1).scale(bytes, speed);
         let percent = slowest(&self.slowdowns, from);
-        let whole = base + transfer;
-        let whole = if percent == 100 { whole } else { whole.scale(percent, 100) };
+        let total = base + transfer;
+        let whole = if percent == 100 { total } else { total.scale(percent, 100) };
         if percent > 100 || speed < self.spec.bytes_per_second {
             self.slowed_until = from + whole;
         }
@@ -165,218 +165,220 @@ impl Disk {
     }
 
     /// Bytes read and written so far.
-    pub(crate) fn moved(&self) -> u64 {
-        self.moved
+    pub(crate) fn bytes_transferred(&self) -> u64 {
+        self.bytes_transferred
     }
 
-    /// Whether it has something to do, and no fault makes that slower.
+    /// Whether the disk has pending work that no fault has slowed down.
     pub(crate) fn is_busy(&self, now: Instant) -> bool {
         self.free_at > now && !self.is_slowed(now)
     }
 
-    /// Whether it does something that a fault made slower, perhaps long after that has healed.
+    /// Whether the disk still works on an operation that a fault slowed down. The fault may have
+    /// ended long ago.
     pub(crate) fn is_slowed(&self, now: Instant) -> bool {
         self.slowed_until > now
     }
 
-    /// What becomes of the next operation, which leaves its process at `departs` and completes at
-    /// `completes`.
-    fn fate(&mut self, departs: Instant, completes: Instant, action: &Action) -> Fate {
-        if departs < self.gone_until {
-            return Fate::Gone;
+    /// Decides which fault, if any, applies to an operation that is submitted at `departs` and
+    /// completes at `completes`.
+    fn choose_injection(&mut self, departs: Instant, completes: Instant, action: &Action) -> Injection {
+        if departs < self.missing_until {
+            return Injection::NoDevice;
         }
         if self.armed.is_empty() {
-            return Fate::Fine;
+            return Injection::Healthy;
         }
-        let meets =
-            |a: &&mut Armed| a.left > 0 && departs < a.until && action.meets(a.kind, &a.prefix);
-        let Some(armed) = self.armed.iter_mut().find(meets) else { return Fate::Fine };
-        armed.left -= 1;
+        let matches =
+            |a: &&mut ArmedFailure| a.remaining > 0 && departs < a.until && action.matches(a.kind, &a.prefix);
+        let Some(armed) = self.armed.iter_mut().find(matches) else { return Injection::Healthy };
+        armed.remaining -= 1;
         armed.pending += 1;
         let file = action.file().map_or("", |f| f);
-        let draws = Keyed::new(self.draws, completes, file);
+        let draws = FileDraws::new(self.draws, completes, file);
         let (kind, prefix, id) = (armed.kind, armed.prefix.clone(), armed.id);
-        Fate::Struck(Arc::new(Strike { kind, prefix, id, draws }))
+        Injection::Failure(Arc::new(MatchedFailure { kind, prefix, id, draws }))
     }
 
-    /// Enters in the books whether an armed failure struck an operation that it had met.
-    fn account(&mut self, fate: &Fate, struck: bool) {
-        let Fate::Struck(strike) = fate else { return };
-        if struck {
-            self.hits.push(strike.id);
+    /// Counts a hit if the matched failure took effect, and re-arms the failure otherwise.
+    fn record_injection(&mut self, injection: &Injection, took_effect: bool) {
+        let Injection::Failure(failure) = injection else { return };
+        if took_effect {
+            self.hits.push(failure.id);
         }
-        let at = self.armed.iter().position(|a| a.id == strike.id);
+        let at = self.armed.iter().position(|a| a.id == failure.id);
         let at = at.expect("it waits for what has met it");
         let armed = &mut self.armed[at];
         armed.pending -= 1;
-        armed.left += u32::from(!struck);
-        if armed.left == 0 && armed.pending == 0 {
+        armed.remaining += u32::from(!took_effect);
+        if armed.remaining == 0 && armed.pending == 0 {
             self.armed.remove(at);
         }
     }
 
-    /// Failures that were met by operations that will not take place have not struck.
-    fn never_done(&mut self, log: &VecDeque<Entry>) {
-        log.iter().for_each(|entry| self.account(&entry.fate, false));
+    /// Re-arms the failures that matched operations which will never run.
+    fn rearm_failures(&mut self, log: &VecDeque<PendingOp>) {
+        log.iter().for_each(|entry| self.record_injection(&entry.injection, false));
     }
 
-    /// Reserves the device for an operation that leaves its process at `departs`.
+    /// Reserves the device for an operation submitted at `departs`, and returns the completion
+    /// time.
     fn reserve(&mut self, departs: Instant, action: &Action) -> Instant {
         let start = departs.max(self.free_at);
-        let takes = self.duration(start, action);
-        self.occupied(start + takes)
+        let duration = self.duration(start, action);
+        self.occupy_until(start + duration)
     }
 
-    /// The device is busy until then, at least.
-    fn occupied(&mut self, end: Instant) -> Instant {
-        // strictly later than anything before it, so that the order of completion is total
+    /// Keeps the device busy until at least `end`, and returns the time at which it is free.
+    fn occupy_until(&mut self, end: Instant) -> Instant {
+        // Strictly later than all earlier operations, so that completions are totally ordered.
         let last = self.log.back().map_or(Instant::ZERO, |e| e.completes);
         self.free_at = end.max(last + Span(1));
         self.free_at
     }
 
-    /// Submits an asynchronous operation; gives back when it completes.
+    /// Submits an asynchronous operation and returns its completion time.
     pub(crate) fn submit(
         &mut self,
         now: Instant,
         departs: Instant,
-        owner: Owner,
+        owner: ProcessId,
         ticket: u64,
         op: DiskOp,
     ) -> Instant {
         assert!(departs >= now, "nothing leaves before now");
-        self.settle(now);
+        self.advance_to(now);
         let action = Action::Op(op);
         let completes = self.reserve(departs, &action);
-        let fate = self.fate(departs, completes, &action);
+        let injection = self.choose_injection(departs, completes, &action);
         let ticket = Some(ticket);
-        let mut entry = Entry { completes, departs, owner, ticket, fate, action, outcome: None };
-        if self.ahead.is_some() {
-            let _ = self.perform_ahead(&mut entry);
+        let mut entry = PendingOp { completes, departs, owner, ticket, injection, action, outcome: None };
+        if self.speculative.is_some() {
+            let _ = self.perform_speculatively(&mut entry);
         }
         self.log.push_back(entry);
         completes
     }
 
-    /// Does an operation on the copy that is ahead.
-    fn perform_ahead(&mut self, entry: &mut Entry) -> Outcome {
-        let ahead = self.ahead.as_mut().expect("the copy was made");
-        let (outcome, struck) = entry.perform(Arc::make_mut(ahead), self.spec.capacity);
-        entry.outcome = Some((outcome.clone(), struck));
-        if !struck && matches!(entry.fate, Fate::Struck(_)) {
-            // what could not change it may meet the next one
-            self.account(&entry.fate, false);
-            entry.fate = Fate::Fine;
+    fn perform_speculatively(&mut self, entry: &mut PendingOp) -> DiskResult {
+        let speculative = self.speculative.as_mut().expect("the copy was made");
+        let (outcome, took_effect) = entry.perform(Arc::make_mut(speculative), self.spec.capacity);
+        entry.outcome = Some((outcome.clone(), took_effect));
+        if !took_effect && matches!(entry.injection, Injection::Failure(_)) {
+            // The failure had no effect on this operation, so it may match the next one.
+            self.record_injection(&entry.injection, false);
+            entry.injection = Injection::Healthy;
         }
         outcome
     }
 
-    /// Does an operation for the blocking view; gives back its outcome and when it completes.
-    pub(crate) fn block(
+    /// Performs an operation of the blocking API. Returns its result and completion time.
+    pub(crate) fn perform_blocking(
         &mut self,
         now: Instant,
         departs: Instant,
-        owner: Owner,
+        owner: ProcessId,
         action: Action,
-    ) -> (Outcome, Instant) {
-        self.go_ahead(now);
+    ) -> (DiskResult, Instant) {
+        self.begin_speculation(now);
         let completes = self.reserve(departs, &action);
-        let fate = self.fate(departs, completes, &action);
+        let injection = self.choose_injection(departs, completes, &action);
         let mut entry =
-            Entry { completes, departs, owner, ticket: None, fate, action, outcome: None };
-        let outcome = self.perform_ahead(&mut entry);
+            PendingOp { completes, departs, owner, ticket: None, injection, action, outcome: None };
+        let outcome = self.perform_speculatively(&mut entry);
         self.log.push_back(entry);
-        self.waits(now, owner, completes);
+        self.add_waiter(now, owner, completes);
         (outcome, completes)
     }
 
-    /// A process waits in the blocking view.
-    fn waits(&mut self, now: Instant, owner: Owner, until: Instant) {
+    /// Records that a process waits in the blocking API.
+    fn add_waiter(&mut self, now: Instant, owner: ProcessId, until: Instant) {
         self.waiting.retain(|(other, until)| *other != owner && *until > now);
         self.waiting.push((owner, until));
     }
 
-    /// Who waits in the blocking view.
-    pub(crate) fn waiting(&self, now: Instant) -> Vec<Owner> {
+    /// Returns the processes that wait in the blocking API.
+    pub(crate) fn waiting(&self, now: Instant) -> Vec<ProcessId> {
         self.waiting.iter().filter(|(_, until)| *until > now).map(|(owner, _)| *owner).collect()
     }
 
-    /// Tells a file's length through the blocking view, and when the device has done so.
+    /// Reads a file's length for the blocking API. Also returns the completion time.
     pub(crate) fn len(
         &mut self,
         now: Instant,
         departs: Instant,
-        owner: Owner,
+        owner: ProcessId,
         file: &str,
     ) -> (Result<u64, DiskError>, Instant) {
-        let (fate, completes) = self.look(now, departs, owner, Look { file, offset: 0, bytes: 0 });
-        let found = match fate {
-            Fate::Fine => self.newest().content(file).map(Content::len).ok_or(DiskError::NotFound),
-            fate => self.look_struck(fate, completes, file, 0, &mut []).map(|()| 0),
+        let (injection, completes) = self.reserve_read(now, departs, owner, ReadRequest { file, offset: 0, bytes: 0 });
+        let result = match injection {
+            Injection::Healthy => self.newest().content(file).map(Content::len).ok_or(DiskError::NotFound),
+            injection => self.faulty_read(injection, completes, file, 0, &mut []).map(|()| 0),
         };
-        (found, completes)
+        (result, completes)
     }
 
-    /// Fills `out` from a file through the blocking view; tells when the device has done so.
+    /// Fills `out` from a file for the blocking API. Also returns the completion time.
     pub(crate) fn read_at(
         &mut self,
         now: Instant,
         departs: Instant,
-        owner: Owner,
+        owner: ProcessId,
         (file, offset): (&str, u64),
         out: &mut [u8],
     ) -> (Result<(), DiskError>, Instant) {
         let bytes = out.len() as u64;
-        let (fate, completes) = self.look(now, departs, owner, Look { file, offset, bytes });
-        let found = match fate {
-            Fate::Fine => read(self.newest(), file, offset, out),
-            fate => self.look_struck(fate, completes, file, offset, out),
+        let (injection, completes) = self.reserve_read(now, departs, owner, ReadRequest { file, offset, bytes });
+        let result = match injection {
+            Injection::Healthy => read(self.newest(), file, offset, out),
+            injection => self.faulty_read(injection, completes, file, offset, out),
         };
-        (found, completes)
+        (result, completes)
     }
 
-    /// Looks through the blocking view: what becomes of that, and when the device has done it.
-    fn look(
+    /// Reserves the device for a blocking read. Returns the fault that applies and the completion
+    /// time.
+    fn reserve_read(
         &mut self,
         now: Instant,
         departs: Instant,
-        owner: Owner,
-        Look { file, offset, bytes }: Look<'_>,
-    ) -> (Fate, Instant) {
-        self.settle(now);
+        owner: ProcessId,
+        ReadRequest { file, offset, bytes }: ReadRequest<'_>,
+    ) -> (Injection, Instant) {
+        self.advance_to(now);
         if !self.log.is_empty() {
-            self.go_ahead(now);
+            self.begin_speculation(now);
         }
         let start = departs.max(self.free_at);
-        let takes = self.slowed(start, self.spec.latency, bytes);
-        let completes = self.occupied(start + takes);
-        self.waits(now, owner, completes);
-        if self.armed.is_empty() && departs >= self.gone_until {
-            return (Fate::Fine, completes);
+        let duration = self.service_time(start, self.spec.latency, bytes);
+        let completes = self.occupy_until(start + duration);
+        self.add_waiter(now, owner, completes);
+        if self.armed.is_empty() && departs >= self.missing_until {
+            return (Injection::Healthy, completes);
         }
-        let action = Action::Look { file: file.into(), offset, bytes };
-        (self.fate(departs, completes, &action), completes)
+        let action = Action::ReadAt { file: file.into(), offset, bytes };
+        (self.choose_injection(departs, completes, &action), completes)
     }
 
-    /// Does a look that goes wrong.
+    /// Performs a blocking read to which a fault applies.
     #[cold]
-    fn look_struck(
+    fn faulty_read(
         &mut self,
-        fate: Fate,
+        injection: Injection,
         completes: Instant,
         file: &str,
         offset: u64,
         out: &mut [u8],
     ) -> Result<(), DiskError> {
-        let Fate::Struck(strike) = &fate else { return Err(DiskError::Io) };
-        let action = Action::Look { file: file.into(), offset, bytes: out.len() as u64 };
-        let look = |files: &mut Arc<Files>| {
-            Arc::make_mut(files).struck(&action, strike, self.spec.capacity, completes)
+        let Injection::Failure(failure) = &injection else { return Err(DiskError::Io) };
+        let action = Action::ReadAt { file: file.into(), offset, bytes: out.len() as u64 };
+        let inject = |files: &mut Arc<Files>| {
+            Arc::make_mut(files).perform_faulty(&action, failure, self.spec.capacity, completes)
         };
-        // what rots while it is read has rotted in both, as at rest
-        let (there, ahead) = (look(&mut self.files), self.ahead.as_mut().map(look));
-        let outcome = ahead.unwrap_or(there);
-        self.account(&fate, outcome.is_some());
+        // Bit rot during a read affects both copies, as it does at rest.
+        let (on_device, speculative) = (inject(&mut self.files), self.speculative.as_mut().map(inject));
+        let outcome = speculative.unwrap_or(on_device);
+        self.record_injection(&injection, outcome.is_some());
         match outcome {
             Some(Ok(DiskReply::Data(data))) => out.copy_from_slice(data.bytes()),
             Some(Ok(_)) => unreachable!("a read gives data"),
@@ -386,102 +388,103 @@ impl Disk {
         Ok(())
     }
 
-    fn go_ahead(&mut self, now: Instant) {
-        self.settle(now);
-        if self.ahead.is_some() {
+    /// Creates the speculative copy if there is none.
+    fn begin_speculation(&mut self, now: Instant) {
+        self.advance_to(now);
+        if self.speculative.is_some() {
             return;
         }
-        let mut ahead = self.files.clone();
+        let mut speculative = self.files.clone();
         for entry in &mut self.log {
-            entry.outcome = Some(entry.perform(Arc::make_mut(&mut ahead), self.spec.capacity));
+            entry.outcome = Some(entry.perform(Arc::make_mut(&mut speculative), self.spec.capacity));
         }
-        self.ahead = Some(ahead);
+        self.speculative = Some(speculative);
     }
 
-    /// Lets everything happen that completes by `now`.
-    fn settle(&mut self, now: Instant) {
+    /// Applies all operations that complete by `now`.
+    fn advance_to(&mut self, now: Instant) {
         if self.log.back().is_some_and(|e| e.completes <= now)
-            && let Some(ahead) = self.ahead.take()
+            && let Some(speculative) = self.speculative.take()
         {
-            self.files = ahead;
+            self.files = speculative;
             while let Some(mut entry) = self.log.pop_front() {
                 let outcome = entry.outcome.take().expect("everything was done on the copy");
-                self.conclude(&entry, outcome);
+                self.complete(&entry, outcome);
             }
             return;
         }
         while self.log.front().is_some_and(|e| e.completes <= now) {
             let entry = self.log.pop_front().expect("there is a front");
             let outcome = entry.perform(Arc::make_mut(&mut self.files), self.spec.capacity);
-            self.conclude(&entry, outcome);
+            self.complete(&entry, outcome);
         }
         if self.log.is_empty() {
-            self.ahead = None;
+            self.speculative = None;
         }
     }
 
-    /// An operation has taken place.
+    /// Records the result of a completed operation.
     #[inline]
-    fn conclude(&mut self, entry: &Entry, (outcome, struck): (Outcome, bool)) {
-        self.account(&entry.fate, struck);
+    fn complete(&mut self, entry: &PendingOp, (outcome, took_effect): (DiskResult, bool)) {
+        self.record_injection(&entry.injection, took_effect);
         self.finished.extend(entry.ticket.map(|t| (t, outcome)));
     }
 
-    /// What became of an asynchronous operation by `now`.
-    pub(crate) fn finish(&mut self, now: Instant, ticket: u64) -> Finish {
-        self.settle(now);
+    /// Returns the state of an asynchronous operation at `now`. A result is returned only once.
+    pub(crate) fn poll(&mut self, now: Instant, ticket: u64) -> OpStatus {
+        self.advance_to(now);
         if let Some(at) = self.finished.iter().position(|f| f.0 == ticket) {
-            return Finish::Done(self.finished.swap_remove(at).1);
+            return OpStatus::Done(self.finished.swap_remove(at).1);
         }
         match self.log.iter().find(|e| e.ticket == Some(ticket)) {
-            Some(entry) => Finish::Later(entry.completes),
-            None => Finish::Lost,
+            Some(entry) => OpStatus::Pending(entry.completes),
+            None => OpStatus::Lost,
         }
     }
 
-    /// A process died: what it had not submitted is lost, the rest is the kernel's business.
-    pub(crate) fn process_died(&mut self, now: Instant, owner: Owner) {
-        self.settle(now);
-        let sent = |e: &Entry| e.owner != owner || e.departs <= now;
+    /// Drops the operations that a dead process had not submitted yet. Submitted ones still
+    /// complete.
+    pub(crate) fn on_process_death(&mut self, now: Instant, owner: ProcessId) {
+        self.advance_to(now);
+        let sent = |e: &PendingOp| e.owner != owner || e.departs <= now;
         if !self.log.iter().all(sent) {
             let (sent, unsent) = self.log.drain(..).partition(sent);
             self.log = sent;
-            self.never_done(&unsent);
-            self.ahead = None;
+            self.rearm_failures(&unsent);
+            self.speculative = None;
             self.free_at = self.log.back().map_or(now, |e| e.completes);
             self.slowed_until = self.slowed_until.min(self.free_at);
         }
     }
 
-    /// The machine lost power: what is not durable is lost but for a drawn part.
-    pub(crate) fn power_lost(&mut self, now: Instant) -> Losses {
-        self.settle(now);
+    /// Drops all pending operations and, depending on the mode, some or all unsynced data.
+    pub(crate) fn on_power_loss(&mut self, now: Instant) -> Losses {
+        self.advance_to(now);
         let log = core::mem::take(&mut self.log);
-        self.never_done(&log);
+        self.rearm_failures(&log);
         self.finished.clear();
-        self.ahead = None;
+        self.speculative = None;
         (self.free_at, self.slowed_until) = (now, now);
-        let said = self.next_power_loss.take();
-        let mode = said.map_or(self.spec.power_loss, |(mode, _)| mode);
+        let forced = self.next_power_loss.take();
+        let mode = forced.map_or(self.spec.power_loss, |(mode, _)| mode);
         let losses = Arc::make_mut(&mut self.files).lose_power(mode, self.draws, now);
-        self.hits.extend(said.filter(|_| losses.met_something).map(|(_, id)| id));
+        self.hits.extend(forced.filter(|_| losses.had_unsynced).map(|(_, id)| id));
         losses
     }
 
-    /// Says what the next power loss leaves.
-    pub(crate) fn at_power_loss(&mut self, leaves: PowerLoss, id: ArmedId) {
-        self.next_power_loss = Some((leaves, id));
+    /// Overrides the mode of the next power loss.
+    pub(crate) fn arm_power_loss(&mut self, mode: PowerLoss, id: ArmedId) {
+        self.next_power_loss = Some((mode, id));
     }
 
-    /// Operations submitted until then take `percent` of their time; of several slownesses
-    /// the slowest holds.
+    /// Adds a slowdown. If several overlap, the slowest applies.
     pub(crate) fn slow_down(&mut self, now: Instant, slowdown: Slowdown) {
         self.slowdowns.retain(|s| s.until > now);
         self.slowdowns.push(slowdown);
     }
 
-    /// Operations submitted until then move at most so many bytes per second. True if that is less
-    /// than the disk can.
+    /// Limits the throughput of operations that start before `until`. Returns whether the limit is
+    /// below the disk's own speed.
     pub(crate) fn throttle(&mut self, now: Instant, until: Instant, bytes_per_second: u64) -> bool {
         assert!(bytes_per_second > 0, "a disk has some speed");
         self.throttles.retain(|t| t.0 > now);
@@ -489,10 +492,10 @@ impl Disk {
         until > now && bytes_per_second < self.spec.bytes_per_second
     }
 
-    /// Does nothing for a while. Gives back who waits for it in the blocking view: what such a
-    /// process does next comes as much later.
-    pub(crate) fn stall(&mut self, now: Instant, duration: Span) -> Vec<Owner> {
-        self.settle(now);
+    /// Suspends the device for `duration`. Returns the processes that wait in the blocking API;
+    /// their later effects must be delayed by the same time.
+    pub(crate) fn stall(&mut self, now: Instant, duration: Span) -> Vec<ProcessId> {
+        self.advance_to(now);
         let waiting = self.waiting(now);
         self.free_at = self.free_at.max(now) + duration;
         self.slowed_until = self.slowed_until.max(now) + duration;
@@ -506,10 +509,11 @@ impl Disk {
         waiting
     }
 
-    /// What a process had not submitted yet leaves it later, and what comes behind that waits.
-    pub(crate) fn postpone(&mut self, now: Instant, owner: Owner, duration: Span) {
-        self.settle(now);
-        let unsent = |e: &Entry| e.owner == owner && e.departs > now;
+    /// Delays the operations that a process has not submitted yet, and all that are queued behind
+    /// them.
+    pub(crate) fn postpone(&mut self, now: Instant, owner: ProcessId, duration: Span) {
+        self.advance_to(now);
+        let unsent = |e: &PendingOp| e.owner == owner && e.departs > now;
         let Some(first) = self.log.iter().position(unsent) else { return };
         for entry in self.log.iter_mut().skip(first) {
             if unsent(entry) {
@@ -520,13 +524,13 @@ impl Disk {
         self.free_at += duration;
     }
 
-    pub(crate) fn arm(&mut self, now: Instant, armed: Armed) {
-        assert!(armed.left > 0, "an armed failure has something left");
+    pub(crate) fn arm(&mut self, now: Instant, armed: ArmedFailure) {
+        assert!(armed.remaining > 0, "an armed failure has something left");
         self.armed.retain(|a| a.until > now || a.pending > 0);
         self.armed.push(armed);
     }
 
-    /// A file that was there before the first operation.
+    /// Creates a durable file instantly, as if it had existed before the run.
     pub(crate) fn put(&mut self, file: FileName, data: Payload) {
         let files = Arc::make_mut(&mut self.files);
         let sync = DiskOp::Sync { file: file.clone() };
@@ -536,52 +540,53 @@ impl Disk {
         }
     }
 
-    /// Loses everything; gives back how many bytes that were.
+    /// Erases all files and returns the number of bytes lost.
     pub(crate) fn wipe(&mut self, now: Instant) -> u64 {
-        self.settle(now);
+        self.advance_to(now);
         for at in 0..self.log.len() {
-            let fate = core::mem::replace(&mut self.log[at].fate, Fate::Gone);
-            self.account(&fate, false);
+            let injection = core::mem::replace(&mut self.log[at].injection, Injection::NoDevice);
+            self.record_injection(&injection, false);
         }
-        self.ahead = None;
+        self.speculative = None;
         let lost = self.files.used();
         self.files = Arc::new(self.files.wiped(now));
         lost
     }
 
-    /// The device is gone, and an empty one there from then on; gives back how many bytes are lost.
+    /// Removes the device, and replaces it with an empty one at `until`. Returns the number of
+    /// bytes lost.
     pub(crate) fn lose(&mut self, now: Instant, until: Instant) -> u64 {
-        self.gone_until = self.gone_until.max(until);
+        self.missing_until = self.missing_until.max(until);
         self.wipe(now)
     }
 
-    /// Flips a bit of a file at rest. False if there is no such file with a byte in it.
+    /// Flips a bit of a file at rest. Returns false if no file matches or the chosen file is empty.
     pub(crate) fn rot(&mut self, now: Instant, prefix: &str, file: u64, bit: u64) -> bool {
-        self.settle(now);
-        if let Some(ahead) = &mut self.ahead {
-            Arc::make_mut(ahead).rot(prefix, file, bit, now);
+        self.advance_to(now);
+        if let Some(speculative) = &mut self.speculative {
+            Arc::make_mut(speculative).rot(prefix, file, bit, now);
         }
         Arc::make_mut(&mut self.files).rot(prefix, file, bit, now)
     }
 
-    /// How often an armed fault has struck by an instant that is not in the past.
+    /// Returns the number of hits of an armed fault by `now`, which must not be in the past.
     pub(crate) fn hits_at(&self, now: Instant, id: ArmedId) -> u64 {
         let count = |hits: &[ArmedId]| hits.iter().filter(|hit| **hit == id).count() as u64;
         if self.armed.iter().all(|a| a.id != id || a.pending == 0) {
             return count(&self.hits);
         }
         let mut settled = self.clone();
-        settled.settle(now);
+        settled.advance_to(now);
         count(&settled.hits)
     }
 
-    /// The files as they are at an instant, for drivers and tests.
+    /// Returns the files as of `now`, for drivers and tests.
     pub(crate) fn files_at(&self, now: Instant) -> Arc<Files> {
         if self.log.front().is_none_or(|e| e.completes > now) {
             return self.files.clone();
         }
         let mut settled = self.clone();
-        settled.settle(now);
+        settled.advance_to(now);
         settled.files
     }
 }

@@ -1,4 +1,4 @@
-//! Where two runs part: the first event that differs.
+//! Finds the first event in which two runs differ.
 
 use alloc::string::{String, ToString};
 
@@ -7,29 +7,29 @@ use crate::time::Instant;
 use crate::watch::Watcher;
 use crate::world::{World, WorldStep};
 
-/// One side of a divergence.
+/// The event that one of the two runs handled at a divergence.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Side {
-    /// When the event happened; the last instant, if there was none.
+pub struct DivergentEvent {
+    /// Time of the event, or the run's current time if it was idle.
     pub time: Instant,
-    /// The event with its process, as text; none if this run had no event left.
+    /// Description of the event and its process; `None` if the run was idle.
     pub text: Option<String>,
 }
 
 /// The first event in which two runs differ.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Divergence {
-    /// Its number, counted from 1 in each run's whole history.
+    /// Number of the event, counted from 1 since the start of the run.
     pub event: u64,
-    /// What the first run did.
-    pub left: Side,
-    /// What the second run did.
-    pub right: Side,
+    /// Event of the first run.
+    pub left: DivergentEvent,
+    /// Event of the second run.
+    pub right: DivergentEvent,
 }
 
 /// Runs two worlds side by side, without injections, until they differ or both are idle.
 ///
-/// A world in which timers are set for ever never comes to rest: use [`first_divergence_before`].
+/// A world with periodic timers never becomes idle: use [`first_divergence_before`] for it.
 pub fn first_divergence<P: Process, W: Watcher<P>>(
     left: World<P, W>,
     right: World<P, W>,
@@ -37,7 +37,7 @@ pub fn first_divergence<P: Process, W: Watcher<P>>(
     first_divergence_before(left, right, Instant::FAR)
 }
 
-/// As [`first_divergence`], and not beyond an instant.
+/// Like [`first_divergence`], but stops after the first event later than `until`.
 pub fn first_divergence_before<P: Process, W: Watcher<P>>(
     mut left: World<P, W>,
     mut right: World<P, W>,
@@ -51,7 +51,7 @@ pub fn first_divergence_before<P: Process, W: Watcher<P>>(
             || (steps.0 == WorldStep::Idle) != (steps.1 == WorldStep::Idle)
         {
             let event = left.events().max(right.events());
-            let (left, right) = (side(&left, steps.0), side(&right, steps.1));
+            let (left, right) = (describe_step(&left, steps.0), describe_step(&right, steps.1));
             return Some(Divergence { event, left, right });
         }
         if steps == (WorldStep::Idle, WorldStep::Idle) || left.now() > until {
@@ -60,7 +60,7 @@ pub fn first_divergence_before<P: Process, W: Watcher<P>>(
     }
 }
 
-fn side<P: Process, W: Watcher<P>>(world: &World<P, W>, step: WorldStep) -> Side {
+fn describe_step<P: Process, W: Watcher<P>>(world: &World<P, W>, step: WorldStep) -> DivergentEvent {
     let text = world.last_event().filter(|_| step != WorldStep::Idle).map(ToString::to_string);
-    Side { time: world.now(), text }
+    DivergentEvent { time: world.now(), text }
 }

@@ -9,13 +9,13 @@ use rand_chacha::ChaCha8Rng;
 use crate::hash::Mixer;
 use crate::time::Span;
 
-/// A random stream.
+/// A seeded ChaCha8 generator.
 #[derive(Clone, Debug)]
 pub struct RandomStream(ChaCha8Rng);
 
 impl RandomStream {
-    /// The stream of a seed and a purpose: equal words give equal streams, different words
-    /// independent ones.
+    /// Creates the stream for a seed and a purpose. Equal arguments give equal streams; different
+    /// arguments give independent ones.
     pub fn new(seed: u64, purpose: &[u64]) -> Self {
         let mut mixer = Mixer::new();
         mixer.pair(seed, purpose.len() as u64);
@@ -34,7 +34,7 @@ impl SeedableRng for RandomStream {
     }
 }
 
-// Written out, so that the generator is compiled here, with the optimisation of this crate.
+// Implemented by hand so that the generator is compiled with this crate's optimisation level.
 impl TryRng for RandomStream {
     type Error = Infallible;
     fn try_next_u32(&mut self) -> Result<u32, Infallible> {
@@ -49,16 +49,16 @@ impl TryRng for RandomStream {
     }
 }
 
-/// What is drawn from a generator. The distributions are ours, for those of `rand` may give other
-/// values in its next version.
+/// Distributions over a random generator. They are implemented here because those of `rand` may
+/// return different values in a later version.
 pub trait Draw: Rng {
-    /// A number below `n`, all equally likely.
+    /// Returns a uniformly distributed number in `0..n`.
     ///
     /// # Panics
     /// If `n` is zero.
     fn below(&mut self, n: u64) -> u64 {
         assert!(n > 0, "nothing is below zero");
-        // Lemire's: the high half of the product, without the few products that are too many.
+        // Lemire's method: take the high half of the product, and reject the biased products.
         let excess = n.wrapping_neg() % n;
         loop {
             let wide = u128::from(self.next_u64()) * u128::from(n);
@@ -67,16 +67,16 @@ pub trait Draw: Rng {
             }
         }
     }
-    /// The time until the next event of a Poisson process with this mean time between events.
+    /// Returns an exponentially distributed time: the gap between two events of a Poisson process.
     fn exponential(&mut self, mean: Span) -> Span {
-        // 53 bits, never zero: the longest is 36.7 times the mean.
+        // 53 bits, never zero, so the result is at most 36.7 times the mean.
         let uniform = ((self.next_u64() >> 11) + 1) as f64 / (1u64 << 53) as f64;
         Span::nanos((-libm::log(uniform) * mean.as_nanos() as f64) as u64)
     }
-    /// A number of a closed range, all equally likely.
+    /// Returns a uniformly distributed number in `min..=max`.
     ///
     /// # Panics
-    /// If the range is empty or everything.
+    /// If the range is empty or covers all of `u64`.
     fn between(&mut self, min: u64, max: u64) -> u64 {
         min + self.below(max - min + 1)
     }

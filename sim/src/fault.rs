@@ -1,8 +1,9 @@
-//! Faults are data: what a driver can do to a world at an instant.
+//! Faults as data: everything that a driver can inject into a world.
 //!
-//! A [`Fault`] is plain data that can be printed, edited and replayed; [`World::inject`] is the
-//! mechanism. When, where and how often is the business of whoever writes plans. Durations start at
-//! the instant of injection; a fault that heals does so by itself.
+//! A [`Fault`] can be printed, edited and replayed, and [`World::inject`] applies it. Fault plans
+//! decide when, where and how often. Durations start at the time of injection, and a fault with a
+//! duration ends by itself. An *armed* fault waits for matching messages or operations and counts
+//! each one that it affects as a *hit*.
 //!
 //! [`World::inject`]: crate::world::World::inject
 
@@ -15,336 +16,283 @@ use crate::time::{Instant, Span};
 mod network;
 pub mod partition;
 
-pub use network::{Break, Links, Party, Weather};
+pub use network::{Break, Links, Party, Impairment};
 
-/// Something bad, or its repair, that happens to a world at one instant.
+/// A failure, or the repair of one, that is injected into a world at one instant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// A process dies. The page cache stays; peers get resets after a link delay; its parent gets
-    /// [`Exited`](crate::node::Event::Exited).
+    /// Crashes a process. The page cache survives, peers receive resets after a link delay, and the
+    /// parent receives [`Exited`](crate::node::Event::Exited).
     Crash {
-        /// Which process.
         node: NodeId,
     },
-    /// A booted process that is down starts again, if its machine is up.
+    /// Restarts a booted process that is down. Its machine must be up.
     Start {
-        /// Which process.
         node: NodeId,
     },
-    /// A process dies so-and-so long from now, and then as long after each start, whoever starts
-    /// it, `times` times in all; a life that ends in another way does not count. Armed: each such
-    /// death is a hit.
+    /// Crashes a process `after` from now and again `after` each start, `times` times in total. An
+    /// incarnation that ends in another way does not count. Armed: each crash is a hit.
     CrashLoop {
-        /// Which process.
         node: NodeId,
-        /// How often it dies.
+        /// Number of crashes.
         times: u32,
-        /// How long it lives each time, in true time.
+        /// Lifetime of each incarnation, in true time.
         after: Span,
-        /// How long after each of these deaths, the last one too, the init system starts it again
-        /// if it was booted; whether one that was launched starts again is up to its parent.
+        /// Delay after each crash, including the last, until the init system restarts a booted
+        /// process. Restarting a launched process is up to its parent.
         restart: Span,
     },
-    /// A process stands still: its events wait, work and effects under way resume later. Of several
-    /// pauses at a time the longest holds.
+    /// Suspends a process: its events wait, and its pending work and effects are delayed.
+    /// Overlapping pauses end with the latest one.
     Pause {
-        /// Which process.
         node: NodeId,
-        /// For how long.
         duration: Span,
     },
-    /// CPU work begun meanwhile takes `factor_percent` percent of its usual time; of several such
-    /// times the slowest holds.
+    /// Scales the duration of CPU work that starts during the fault. If several overlap, the
+    /// slowest applies.
     SlowCpu {
-        /// Which machine.
         machine: MachineId,
-        /// 200 is half as fast; below 100 is faster.
+        /// Percentage of the usual duration: 200 is half the speed, and less than 100 is faster.
         factor_percent: u32,
-        /// For how long.
         duration: Span,
     },
-    /// A machine loses power: its processes die silently, unsynced data is lost but for a drawn
-    /// part. If it was about to start, it does not.
+    /// Cuts a machine's power. Its processes die without notifying peers, unsynced data may be lost
+    /// (see [`PowerLoss`]), and a scheduled start is cancelled.
     CrashMachine {
-        /// Which machine.
         machine: MachineId,
     },
-    /// A machine that is down starts; its booted processes start with it.
+    /// Starts a machine that is down, together with its booted processes.
     StartMachine {
-        /// Which machine.
         machine: MachineId,
     },
-    /// All machines of a failure domain lose power, at the same instant; those that were about to
-    /// start do not.
+    /// Cuts the power of all machines in a failure domain at once, and cancels their scheduled
+    /// starts.
     CrashDomain {
-        /// Which domain.
         domain: Domain,
     },
-    /// The machines of a failure domain that are down start, in the order of their numbers: the
-    /// first now.
+    /// Starts the machines of a failure domain that are down, in order of their ids. The first
+    /// starts now.
     StartDomain {
-        /// Which domain.
         domain: Domain,
-        /// Each next one so long after the one before; nothing starts all at once.
+        /// Delay between consecutive starts; zero starts all at once.
         stagger: Span,
     },
-    /// A machine's wall clock jumps. Its monotonic clock does not.
+    /// Steps a machine's wall clock. The monotonic clock is not affected.
     StepClock {
-        /// Which machine.
         machine: MachineId,
-        /// By how much.
         step: ClockStep,
     },
-    /// A machine's wall clock is set: from now on it differs from true time by this much, and runs
-    /// on at its rate. No difference is what a time service does.
+    /// Sets a machine's wall clock to true time plus `offset`; the clock keeps its rate. A zero
+    /// offset models a correction by a time service.
     SetClock {
-        /// Which machine.
         machine: MachineId,
-        /// How far it is ahead (forward) or behind (back).
         offset: ClockStep,
     },
-    /// A machine's clocks, both of them, run faster or slower than true time; afterwards they run
-    /// at their usual rate again, from where they are then. They never jump, and a timer goes off
-    /// when the clock shows its time, whenever it was set. A drift takes the place of one that is
-    /// under way.
+    /// Makes both clocks of a machine run faster or slower than true time, and then return to their
+    /// usual rate. The clocks never jump, and every timer fires when the clock reaches its
+    /// deadline, even if it was set earlier. A drift replaces an active one.
     DriftClock {
-        /// Which machine.
         machine: MachineId,
-        /// By how much faster than true time, in millionths; below zero is slower.
+        /// Rate relative to true time, in parts per million; negative is slower.
         ppm: i32,
-        /// For how long, in true time.
+        /// Measured in true time.
         duration: Span,
     },
-    /// A machine's wall clock stands still for a while. Steps move it all the same. A freeze takes
-    /// the place of one that is under way, which ends first, in its own way.
+    /// Stops a machine's wall clock. Steps still move it. A new freeze first ends an active one,
+    /// according to that one's [`Thaw`].
     FreezeClock {
-        /// Which machine.
         machine: MachineId,
-        /// For how long, in true time.
+        /// Measured in true time.
         duration: Span,
-        /// How it goes on.
+        /// Behaviour of the clock when the freeze ends.
         then: Thaw,
     },
-    /// A machine's wall clock is stepped little by little, evenly over a time, as time services
-    /// smear leap seconds. Smears, strobes and steps of a clock add up.
+    /// Spreads a step of a machine's wall clock evenly over a duration, as time services smear leap
+    /// seconds. Smears, strobes and steps add up.
     SmearClock {
-        /// Which machine.
         machine: MachineId,
-        /// By how much in all; back by less than the duration, for it runs on all the while.
+        /// Total step. A backward step must be shorter than `duration`, so that the clock keeps
+        /// advancing.
         step: ClockStep,
-        /// Over how long, in true time.
+        /// Measured in true time.
         duration: Span,
     },
-    /// A machine's wall clock jumps forward at once, back after a period, forward again after the
-    /// next, and so on for a while; then it is where it would have been.
+    /// Steps a machine's wall clock forward now, and then back and forward in turn after each
+    /// period. No offset remains at the end.
     StrobeClock {
-        /// Which machine.
         machine: MachineId,
-        /// By how much it jumps.
+        /// Size of each step.
         delta: Span,
-        /// How long it stays on each side, in true time.
+        /// Time between steps, in true time.
         period: Span,
-        /// For how long, in true time.
+        /// Measured in true time.
         duration: Span,
     },
-    /// A process's next requests for more memory at a site are refused; armed until used up,
-    /// through all its lives.
+    /// Refuses a process's next requests for more memory at a site. Armed until used up, across
+    /// restarts.
     RefuseMemory {
-        /// Which process.
         node: NodeId,
         /// The index of the site among the [`Site`](crate::node::Protocol::Site)s.
         site: u16,
-        /// How many requests.
+        /// Number of requests to refuse.
         count: u32,
     },
-    /// A process may hold so much memory and no more, through all its lives: if it holds more
-    /// already it dies now, else when it wants more; its parent gets
-    /// [`OutOfMemory`](crate::node::Exit::OutOfMemory). Of several limits the tightest holds.
-    /// Armed: each death is a hit.
+    /// Limits a process's memory, across restarts. The process dies now if it is above the limit,
+    /// or else when a request exceeds it. Its parent receives
+    /// [`OutOfMemory`](crate::node::Exit::OutOfMemory). If several limits overlap, the lowest
+    /// applies. Armed: each death is a hit.
     LimitMemory {
-        /// Which process.
         node: NodeId,
-        /// Bytes, over all sites.
+        /// Maximum total over all sites.
         bytes: u64,
-        /// For how long.
         duration: Span,
     },
-    /// No packet passes over these links: what is under way meets the cut, and what is sent to it
-    /// is lost (a datagram) or waits (a connection). Cuts of a link add up: it is whole when the
-    /// last has healed. Armed: each packet that meets the cut is a hit.
+    /// Blocks all packets on the links, including those in flight. Datagrams are lost, and messages
+    /// of connections wait. A link with overlapping cuts works again when the last one ends. Armed:
+    /// each blocked packet is a hit.
     Cut {
-        /// Which links.
         links: Links,
-        /// For how long.
         duration: Span,
     },
-    /// A weather of its own on some links, for packets that leave meanwhile. It hits with every
-    /// packet that it does something to; ask
+    /// Delays, drops, duplicates, reorders or corrupts packets that are sent on the links during
+    /// the fault. Each affected packet is a hit; see
     /// [`World::armed_hits`](crate::world::World::armed_hits).
-    Weather {
-        /// Which links.
+    Impair {
         links: Links,
-        /// What it does.
-        weather: Weather,
-        /// For how long.
+        impairment: Impairment,
         duration: Span,
     },
-    /// Cuts and weathers of these links end now. What a weather has delayed stays delayed.
+    /// Ends all cuts and impairments of the links now. Packets that are already delayed stay
+    /// delayed.
     Heal {
-        /// Which links.
         links: Links,
     },
-    /// A machine's network card carries less, in each direction, for messages that come to it
-    /// meanwhile; what still waits at the end goes on at the usual speed. The slowest of several
-    /// counts. It hits with every message that goes through it.
+    /// Limits the bandwidth of a machine's network card in each direction. Data that is still
+    /// queued at the end continues at the usual speed. If several limits overlap, the lowest
+    /// applies. Each message that passes the card is a hit.
     SlowCard {
-        /// Which machine.
         machine: MachineId,
-        /// How much, in bytes per second. Zero: everything waits for the end.
+        /// Bytes per second. Zero holds all messages until the fault ends.
         speed: u64,
-        /// For how long.
         duration: Span,
     },
-    /// Connections between two parties break although nobody died.
+    /// Breaks the connections between two parties without crashing either.
     Break {
-        /// One party: with [`Break::HalfOpen`] the one that knows nothing any more.
+        /// With [`Break::HalfOpen`], the party that forgets the connections.
         one: Party,
-        /// The other.
         other: Party,
-        /// How they break.
         how: Break,
     },
-    /// Something happens to one message between two processes; armed until that message.
+    /// Applies an action to one message between two processes. Armed until that message is sent.
     Message {
-        /// Sender.
         from: NodeId,
-        /// Receiver.
         to: NodeId,
-        /// Which one from now on: 1 is the next. Datagrams and messages of connections count.
+        /// Position of the message, where 1 is the next. Both datagrams and messages of connections
+        /// count.
         nth: u64,
-        /// What happens to it.
         action: MessageAction,
     },
-    /// A machine's disk takes `factor` times as long for operations submitted meanwhile; of several
-    /// such times the slowest holds.
+    /// Multiplies the duration of disk operations that start during the fault by `factor`. If
+    /// several overlap, the slowest applies.
     SlowDisk {
-        /// Which machine.
         machine: MachineId,
-        /// How many times as long.
         factor: u32,
-        /// For how long.
         duration: Span,
     },
-    /// A machine's disk moves at most so many bytes per second for operations submitted meanwhile:
-    /// large ones take long, small ones do not. Of several throttles the tightest holds.
+    /// Limits the throughput of disk operations that start during the fault, which mainly delays
+    /// large ones. If several limits overlap, the lowest applies.
     ThrottleDisk {
-        /// Which machine.
         machine: MachineId,
-        /// The most that it moves.
         bytes_per_second: u64,
-        /// For how long.
         duration: Span,
     },
-    /// A machine's disk does nothing for a while; operations under way take that much longer, and
-    /// what a process does that waits for one in the blocking view comes as much later.
+    /// Suspends a machine's disk. Pending operations are delayed by `duration`, and so are the
+    /// later effects of a process that waits for one in the blocking API.
     StallDisk {
-        /// Which machine.
         machine: MachineId,
-        /// For how long.
         duration: Span,
     },
-    /// The next operations of a kind go wrong on a machine's disk; armed until used up. An
-    /// operation that the failure could not change uses nothing up and is no hit.
+    /// Makes the next matching operations on a machine's disk fail. Armed until used up. An
+    /// operation on which the failure has no effect does not count and is not a hit.
     FailDisk {
-        /// Which machine.
         machine: MachineId,
-        /// Which operations, and how.
         kind: DiskFailure,
-        /// Only operations on files whose names start with this. A failed or lying sync of the
-        /// directory is met if names that start with it have changed; a listing, if its own
-        /// prefix starts with it.
+        /// Restricts the failure to files whose names start with this prefix. A directory sync
+        /// matches if such a name has changed. A listing matches if its own prefix starts with this
+        /// one.
         prefix: FileName,
-        /// How many.
+        /// Number of operations.
         count: u32,
-        /// Only operations submitted in this time from now on; without it there is no hurry.
+        /// Time from now after which the failure expires; `None` for never.
         within: Option<Span>,
     },
-    /// A machine's disk is gone, with all that was on it: every operation fails with an I/O error,
-    /// those under way too; a process that waits for one in the blocking view dies of it. After a
-    /// while an empty one is in its place.
+    /// Removes a machine's disk with all its data, and installs an empty one after `duration`.
+    /// Until then all operations fail with an I/O error, including pending ones. A process that
+    /// waits in the blocking API crashes.
     LoseDisk {
-        /// Which machine.
         machine: MachineId,
-        /// For how long.
         duration: Span,
     },
-    /// A machine's disk is empty: no name, no content, cached or durable. Operations under way
-    /// fail, and a process that waits for one in the blocking view dies of it.
+    /// Erases all files of a machine, cached and durable. Pending operations fail, and a process
+    /// that waits in the blocking API crashes.
     WipeDisk {
-        /// Which machine.
         machine: MachineId,
     },
-    /// A bit of a file at rest flips, in the page cache and on the device.
+    /// Flips a bit of a file at rest, in the page cache and on the device.
     RotFile {
-        /// Which machine.
         machine: MachineId,
-        /// Of the files whose names start with this, in order,
+        /// Name prefix of the candidate files.
         prefix: FileName,
-        /// the one with this number, counted round from 0.
+        /// Index among the candidates in name order, modulo their number.
         file: u64,
-        /// Which of its bits, counted round from 0.
+        /// Index of the bit, modulo the file's length.
         bit: u64,
     },
-    /// Says what a machine's next power loss leaves of what is not synced, instead of what its
-    /// [`DiskSpec`](crate::machine::DiskSpec) says; armed until then. The last one said counts. It
-    /// has hit if there was something not synced.
+    /// Overrides the [`DiskSpec`](crate::machine::DiskSpec)'s mode for a machine's next power loss.
+    /// The latest override wins. Armed: the power loss is a hit if there was unsynced data.
     NextPowerLoss {
-        /// Which machine.
         machine: MachineId,
-        /// What it leaves.
-        leaves: PowerLoss,
+        mode: PowerLoss,
     },
 }
 
-/// Which disk operations go wrong, and how.
+/// The kind of disk operation that fails, and the way it fails.
 ///
-/// Lost and stray writes are those of a device without a cache of its own: what a process reads
-/// back is what is really there.
+/// Lost and misdirected writes model a device without its own cache: a process reads back what is
+/// really stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DiskFailure {
     /// Reads and listings fail with an I/O error.
     Reads,
     /// Writes, appends, renames and removals fail with an I/O error and change nothing.
     Writes,
-    /// Syncs fail, and nothing they should have made durable is; a later sync makes it so.
+    /// Syncs fail and make nothing durable. A later sync still can.
     Syncs,
-    /// Syncs claim success, and nothing they should have made durable is; a later sync makes it so.
+    /// Syncs report success but make nothing durable. A later sync still can.
     LyingSyncs,
-    /// Syncs of files fail, and what they should have made durable never will be: the page cache
-    /// drops it, as Linux's does ("fsyncgate"), so a later sync succeeds, without it.
+    /// File syncs fail and the page cache drops the unsynced data, as on Linux ("fsyncgate"). A
+    /// later sync succeeds without that data.
     ForgetfulSyncs,
-    /// Writes and appends fail for want of space and change nothing.
+    /// Writes and appends fail for lack of space and change nothing.
     Full,
-    /// Reads give what is there but for one bit, drawn; read again, it is right.
+    /// Reads return data with one random bit flipped. The stored data is intact.
     CorruptReads,
-    /// A drawn bit of what is read has rotted, on the device and in the page cache: it is as wrong
-    /// when read again.
+    /// Reads flip one random bit on the device and in the page cache, so later reads are wrong too.
     RottenReads,
-    /// Reads give what is at another place: at the same offset of another file, or in another
-    /// sector of the same one; as many bytes as asked for, with zeros where that has no more. Only
-    /// files whose names start with the failure's prefix are confused with each other.
+    /// Reads return data from the same offset of another file, or from another sector, padded with
+    /// zeros to the requested length. Only files that match the failure's prefix are mixed up.
     MisdirectedReads,
-    /// Writes and appends claim success and do not take place. A file grows as it should, but has
-    /// in the place of the data what it had before: its old bytes, zeros where there were none.
+    /// Writes and appends report success but are lost. The file grows as expected, but keeps its
+    /// old bytes, or zeros where it had none.
     PhantomWrites,
-    /// As `PhantomWrites`, and the data lands elsewhere: at the same offset of another file, or in
-    /// another sector of the same one, of what is durable there; no file grows. Only files whose
-    /// names start with the failure's prefix are confused with each other.
+    /// Like `PhantomWrites`, but the data also overwrites durable contents at the same offset of
+    /// another file, or in another sector. The overwritten file does not grow. Only files that
+    /// match the failure's prefix are mixed up.
     MisdirectedWrites,
 }
 
 crate::names! {
-    /// What a power loss leaves of file contents and changes of names that are not synced.
+    /// The unsynced file contents and directory changes that survive a power loss.
     #[derive(Default)]
     PowerLoss, "a remainder", "remainders":
     /// Each sector and each change of a name survives or not, by a draw of its own, and so does a
@@ -373,7 +321,7 @@ pub enum ClockStep {
 }
 
 impl ClockStep {
-    /// Nanoseconds; into the past they are below zero.
+    /// Returns the step in nanoseconds, negative for a backward step.
     pub fn nanos(self) -> i128 {
         match self {
             ClockStep::Forward(span) => i128::from(span.0),
@@ -385,124 +333,122 @@ impl ClockStep {
 crate::names! {
     /// How a frozen wall clock continues.
     Thaw, "a way to go on", "ways to go on":
-    /// It jumps to what it would have shown.
+    /// The clock jumps to the time that it would have shown.
     Jumps = "jumps",
-    /// It goes on from where it stood, and is late from then on.
+    /// The clock resumes where it stopped, and stays behind.
     Resumes = "resumes",
 }
 
-/// What happens to one message.
+/// Effect of a fault on a single message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MessageAction {
     /// A datagram is lost; a message of a connection is retransmitted.
     Drop,
-    /// It takes longer.
+    /// The message is delayed by this time.
     Delay(Span),
     /// A datagram arrives twice, the copy with a latency of its own. A connection drops the copy.
     Duplicate,
-    /// A datagram arrives, and an old copy of it once more, so much later, whatever became of its
-    /// sender. A connection drops the copy.
+    /// A datagram arrives normally, and a copy is sent after this time, even if the sender has
+    /// died. A connection drops the copy.
     Replay(Span),
-    /// The bit with this number flips, counted round. With checksums that is [`Drop`](Self::Drop).
+    /// Flips the bit with this index, modulo the message's length. With checksums this equals
+    /// [`Drop`](Self::Drop).
     Corrupt(u64),
-    /// It arrives, but the answer does not: the next datagram back is lost, or the connection is
-    /// reset at both ends instead of carrying the next message back.
+    /// The message arrives but the reply does not. The next datagram in the opposite direction is
+    /// lost; a connection is reset at both ends instead of carrying the reply.
     LoseReply,
-    /// Somebody on the way changes a message of a connection, and neither the network nor the
-    /// connection notices. Only byte strings can be changed: messages that
-    /// [`Message::corrupt`](crate::node::Message::corrupt) knows.
+    /// A man in the middle alters a message of a connection, undetected by the network and the
+    /// transport. Applies only to byte strings: messages that implement
+    /// [`Message::corrupt`](crate::node::Message::corrupt).
     Tamper {
-        /// What is changed.
         how: Tampering,
-        /// Which bit, or how many bytes, counted round.
+        /// Index of the bit to flip, or number of bytes to cut off, modulo the message's length.
         at: u64,
     },
 }
 
 crate::names! {
-    /// What somebody on the way does to a message.
+    /// The change that a man in the middle makes to a message.
     Tampering, "a way to tamper", "ways to tamper":
     /// One bit flips.
     Flip = "flip",
-    /// Its end is missing.
+    /// The end of the message is missing.
     Truncate = "truncate",
-    /// It arrives twice.
+    /// The message arrives twice.
     Replay = "replay",
 }
 
-/// What a fault did when it was injected.
+/// Immediate effect of injecting a fault.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Effect {
-    /// Whether it hit something: a crash of what is down does not, nor does a cut between nobody.
-    /// Armed faults have not hit yet.
+    /// Whether the fault changed anything. False, for example, for a crash of a process that is
+    /// down, and for an armed fault that has not hit yet.
     pub took_effect: bool,
-    /// Set for a fault that waits for its occasions; ask
-    /// [`World::armed_hits`](crate::world::World::armed_hits) whether they came. A weather took
-    /// effect when it began, and its hits tell whether a packet met it.
+    /// Set for an armed fault; [`World::armed_hits`](crate::world::World::armed_hits) counts its
+    /// hits. An impairment takes effect when it begins, and its hits show whether it affected a
+    /// packet.
     pub armed: Option<ArmedId>,
-    /// Processes that died.
+    /// Number of processes that died.
     pub processes_lost: u64,
-    /// Messages that were under way and met the fault: lost datagrams, and messages of connections
-    /// that have to be sent again or never will be.
+    /// Number of affected messages in flight: lost datagrams, and messages of connections that must
+    /// be retransmitted or will never arrive.
     pub messages_lost: u64,
     /// Bytes of unsynced file contents that were lost.
     pub bytes_lost: u64,
-    /// Changes of file names that were lost.
+    /// Number of directory changes that were lost.
     pub names_lost: u64,
 }
 
-/// What became of file contents that were durable, or had been acknowledged to be.
+/// Damage to file contents that were durable, or were acknowledged as durable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Damage {
-    /// The file, by its present name, or the last it had.
+    /// Current name of the file, or its last name if it was removed.
     pub file: FileName,
-    /// What happened to it.
     pub kind: DamageKind,
-    /// When. For what was acknowledged without being true: when it was acknowledged, but for a
-    /// lying sync, which does damage at the power loss.
+    /// Time of the damage. For a lost write this is the sync that acknowledged it; for a lying
+    /// sync, the power loss.
     pub at: Instant,
 }
 
-/// How durable contents were damaged.
+/// Cause of a [`Damage`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum DamageKind {
-    /// A bit of them flipped.
+    /// A bit flipped.
     Rotted,
-    /// A write to another place has struck them.
+    /// A misdirected write overwrote the contents.
     Overwritten,
-    /// A sync succeeded, but a write before it had not taken place, or elsewhere.
+    /// A sync succeeded although an earlier write was lost or misdirected.
     NeverWritten,
-    /// A sync had lied, and a power loss has taken what it should have made durable.
+    /// A power loss destroyed data that a lying sync had reported as durable.
     NeverSynced,
     /// The disk was wiped, or lost.
     Wiped,
 }
 
-/// An armed fault, numbered in the order of injection.
+/// Id of an armed fault. Ids are assigned in order of injection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ArmedId(pub u32);
 
-/// Why a fault cannot be injected.
+/// Reason why a fault cannot be injected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FaultError {
-    /// No such machine.
     UnknownMachine(MachineId),
     /// Nothing was ever started at this address.
     UnknownNode(NodeId),
-    /// [`Fault::Start`] of a process that was launched, not booted: its parent starts it.
+    /// [`Fault::Start`] of a launched process, which only its parent can start.
     NotBooted(NodeId),
     /// [`Fault::Start`] on a machine that is down.
     MachineDown(MachineId),
-    /// No machine stands there.
+    /// The domain contains no machine.
     UnknownDomain(Domain),
-    /// Processes ask for memory at no site with this index.
+    /// The protocol has no memory site with this index.
     UnknownSite(u16),
-    /// `nth` counts from one; factors are not zero.
+    /// A count, factor, speed or period is zero.
     Zero,
-    /// A clock's rate is such that it stands still or runs backwards.
-    Backwards,
-    /// A distribution of latencies that has no member, or no lower bound.
-    NoLatency,
+    /// The clock would stand still or run backwards.
+    InvalidClockRate,
+    /// The latency distribution fails [`Latency::is_valid`](crate::net::Latency::is_valid).
+    InvalidLatency,
 }
 
 impl fmt::Display for FaultError {
@@ -515,8 +461,8 @@ impl fmt::Display for FaultError {
             FaultError::UnknownDomain(domain) => write!(f, "no machine stands in {domain}"),
             FaultError::UnknownSite(site) => write!(f, "there is no memory site {site}"),
             FaultError::Zero => f.write_str("a count or factor of zero has no meaning"),
-            FaultError::NoLatency => f.write_str("no latency is in that range"),
-            FaultError::Backwards => f.write_str("a clock runs on, and not backwards"),
+            FaultError::InvalidLatency => f.write_str("no latency is in that range"),
+            FaultError::InvalidClockRate => f.write_str("a clock runs on, and not backwards"),
         }
     }
 }

@@ -1,8 +1,8 @@
-//! The pinned hash of the house: a 128-bit mixer for digests, and a 64-bit one for contents.
+//! Stable hash functions: a 128-bit hash for digests and a 64-bit hash for contents.
 //!
-//! Fixed widths, little-endian, no per-process key: the same words give the same result on every
-//! machine and in every release of this crate (a test pins vectors). It guards against accidents,
-//! not against adversaries.
+//! Widths are fixed, words are little-endian, and there is no per-process key. Equal input gives
+//! equal output on every machine and in every release of this crate; a test pins vectors. The
+//! hashes are not cryptographic.
 
 #[cfg(test)]
 mod tests;
@@ -10,10 +10,10 @@ mod tests;
 const K0: u64 = 0x9e37_79b9_7f4a_7c15;
 const K1: u64 = 0xd1b5_4a32_d192_ed03;
 
-/// A running 128-bit mix of words.
+/// An incremental 128-bit hash of 64-bit words.
 ///
-/// Invariant: for a fixed sequence before it, `b` is a bijection of the next word, so no single
-/// word is ever absorbed by an unlucky state.
+/// Invariant: for any fixed prefix, `b` is a bijection of the next word, so no state can cancel a
+/// single word.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Mixer {
     a: u64,
@@ -34,48 +34,47 @@ const fn fold(x: u64, y: u64) -> u64 {
 }
 
 impl Mixer {
-    /// The empty mix.
     pub const fn new() -> Self {
         Mixer { a: 0x243f_6a88_85a3_08d3, b: 0x1319_8a2e_0370_7344 }
     }
 
-    /// Mixes one word in.
+    /// Hashes one word.
     #[inline(always)]
     pub const fn word(&mut self, x: u64) {
         self.a = fold(self.a ^ x, K0) ^ self.b.rotate_left(17);
         self.b = (self.b.rotate_left(29) ^ x).wrapping_mul(K1);
     }
 
-    /// Mixes two words in; the order matters.
+    /// Hashes two words; the order matters.
     #[inline(always)]
     pub const fn pair(&mut self, x: u64, y: u64) {
         self.word(x);
         self.word(y);
     }
 
-    /// Mixes two words in for little more than the price of one; the order matters. For what is
-    /// mixed per tuple or byte.
+    /// Hashes two words at nearly the cost of one; the order matters. Meant for per-tuple and
+    /// per-byte paths.
     #[inline(always)]
-    pub const fn both(&mut self, x: u64, y: u64) {
+    pub const fn fast_pair(&mut self, x: u64, y: u64) {
         self.a = fold(self.a ^ x, K0 ^ y) ^ self.b.rotate_left(17);
         self.b = (self.b.rotate_left(29) ^ x).wrapping_mul(K1) ^ y;
     }
 
-    /// Mixes a 128-bit value in, low half first.
+    /// Hashes a 128-bit value, low half first.
     #[inline(always)]
     pub const fn wide(&mut self, x: u128) {
         self.word(x as u64);
         self.word((x >> 64) as u64);
     }
 
-    /// Mixes a byte string in: its length, then its bytes in little-endian words.
+    /// Hashes a byte string: its length, then its bytes as little-endian words.
     ///
-    /// The words of a long string are dealt out to four mixes, whose states are joined in the end:
-    /// four short chains take less time than a long one.
+    /// A long string is split over four lanes that are combined at the end, because four short
+    /// dependency chains run faster than one long chain.
     #[inline]
-    pub fn bytes(&mut self, all: &[u8]) {
-        self.word(all.len() as u64);
-        let mut bytes = all;
+    pub fn bytes(&mut self, input: &[u8]) {
+        self.word(input.len() as u64);
+        let mut bytes = input;
         if bytes.len() >= 64 {
             let mut others = [Mixer::new(); 3];
             let (rounds, rest) = bytes.as_chunks::<32>();
@@ -94,49 +93,49 @@ impl Mixer {
         let (words, rest) = bytes.as_chunks();
         words.iter().for_each(|word| self.word(u64::from_le_bytes(*word)));
         if !rest.is_empty() {
-            // Where there are eight bytes, the last of them hold the rest at their end.
+            // If the input has at least eight bytes, its last word ends with the remainder.
             let byte_by_byte =
                 || rest.iter().rev().fold(0, |word, byte| word << 8 | u64::from(*byte));
-            self.word(all.last_chunk().map_or_else(byte_by_byte, |last| {
+            self.word(input.last_chunk().map_or_else(byte_by_byte, |last| {
                 u64::from_le_bytes(*last) >> (64 - 8 * rest.len())
             }));
         }
     }
 
-    /// Mixes the contents of a file or a message in: its length, then its bytes. Several times
-    /// as fast as [`Mixer::bytes`], which has to stay as it is: random draws depend on it.
-    pub fn contents(&mut self, all: &[u8]) {
-        self.word(all.len() as u64);
+    /// Hashes the contents of a file or a message: the length, then the bytes. Several times faster
+    /// than [`Mixer::bytes`], which cannot change because random draws depend on it.
+    pub fn contents(&mut self, input: &[u8]) {
+        self.word(input.len() as u64);
         let mut lanes = [QuickMixer::new(0), QuickMixer::new(1)];
-        let (rounds, rest) = all.as_chunks::<32>();
+        let (rounds, rest) = input.as_chunks::<32>();
         for round in rounds {
             let (words, _) = round.as_chunks();
             let [a, b, c, d] = [0, 1, 2, 3].map(|at| u64::from_le_bytes(words[at]));
             lanes[0].add(a, b);
             lanes[1].add(c, d);
         }
-        self.both(lanes[0].0, lanes[1].0);
+        self.fast_pair(lanes[0].0, lanes[1].0);
         self.tail(0, rest);
     }
 
-    /// Mixes a short string in, after a tag of at most 8 bits. Tag and length are in the first
-    /// word, so strings of different lengths or tags never agree.
+    /// Hashes a short string with a tag. The first word holds the tag and the length, so strings
+    /// that differ in either have different encodings.
     #[inline(always)]
     pub fn text(&mut self, tag: u8, bytes: &[u8]) {
         self.tail(u64::from(tag) | (bytes.len() as u64) << 8, bytes);
     }
 
-    /// Mixes a word and some bytes in, whose number is known.
+    /// Hashes a word and some bytes whose length the caller has already hashed.
     #[inline(always)]
     fn tail(&mut self, mut word: u64, mut rest: &[u8]) {
         while let Some((head, tail)) = rest.split_first_chunk::<8>() {
-            self.both(word, u64::from_le_bytes(*head));
+            self.fast_pair(word, u64::from_le_bytes(*head));
             (word, rest) = (0, tail);
         }
-        self.both(word, short(rest));
+        self.fast_pair(word, pack_short(rest));
     }
 
-    /// The 128-bit value of all that was mixed in so far.
+    /// Returns the 128-bit hash of the input so far.
     pub const fn finish(self) -> u128 {
         let lo = fold(self.a ^ self.b.rotate_left(32), K1);
         let hi = fold(self.b ^ K0, K1 ^ self.a.rotate_left(11)) ^ self.b;
@@ -149,10 +148,10 @@ impl Mixer {
     }
 }
 
-/// Up to seven bytes as a word, which tells them from others of their length.
+/// Packs up to seven bytes into a word that is unique among inputs of the same length.
 #[inline(always)]
-fn short(bytes: &[u8]) -> u64 {
-    // Four to seven bytes by two words that may overlap, one to three byte by byte.
+fn pack_short(bytes: &[u8]) -> u64 {
+    // Read four to seven bytes as two possibly overlapping halves, and fewer byte by byte.
     match (bytes.first_chunk::<4>(), bytes.last_chunk::<4>()) {
         (Some(first), Some(last)) => {
             let (first, last) = (u32::from_le_bytes(*first), u32::from_le_bytes(*last));
@@ -168,48 +167,48 @@ fn short(bytes: &[u8]) -> u64 {
     }
 }
 
-/// A running 64-bit mix with one multiplication per step, for what is mixed per tuple or byte.
+/// An incremental 64-bit hash with one multiplication per step, for per-tuple and per-byte paths.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QuickMixer(u64);
 
 impl QuickMixer {
-    /// The mix of one word.
+    /// Starts a hash with one word.
     pub const fn new(first: u64) -> Self {
         QuickMixer(first ^ K1)
     }
 
-    /// Mixes two words in; the order matters.
+    /// Hashes two words; the order matters.
     #[inline(always)]
     pub const fn add(&mut self, x: u64, y: u64) {
-        // Added, so that a factor of zero does not erase what came before.
+        // Add the old state, so that a zero factor does not erase it.
         let before = self.0 ^ x;
         self.0 = fold(before, K0 ^ y).wrapping_add(before);
     }
 
-    /// Mixes a word and a string in.
+    /// Hashes a word and a string.
     #[inline(always)]
     pub fn text(&mut self, word: u64, bytes: &[u8]) {
         let (words, rest) = bytes.as_chunks();
         for word in words {
             self.add(u64::from_le_bytes(*word), 0);
         }
-        self.add(word ^ (bytes.len() as u64).rotate_right(16), short(rest));
+        self.add(word ^ (bytes.len() as u64).rotate_right(16), pack_short(rest));
     }
 
-    /// The value of all that was mixed in so far.
+    /// Returns the hash of the input so far.
     pub const fn finish(self) -> u64 {
         self.0
     }
 }
 
-/// The fingerprint of contents of any length.
+/// Returns a 64-bit checksum of contents of any length.
 pub fn checksum(contents: &[u8]) -> u64 {
     let mut mixer = Mixer::new();
     mixer.contents(contents);
     mixer.finish64()
 }
 
-/// The fingerprint of a name, which random draws may depend on.
+/// Returns the fingerprint of a name. Random draws depend on the value.
 pub fn fingerprint(bytes: &[u8]) -> u64 {
     let mut mixer = Mixer::new();
     mixer.bytes(bytes);

@@ -6,8 +6,8 @@
 //!
 //! * **A run is a pure function** of its seed, what is booted and what is injected when: the same
 //!   trace and [`Digest`](hash::Digest) on any machine, in debug and release.
-//! * **A run is a value.** A world can be cloned between any two events; both go on alike. A
-//!   [`fork`](world::World::fork) shares the past and has a future of its own.
+//! * **A run is a value.** A world can be cloned between any two events, and both copies continue
+//!   identically. A [`fork`](world::World::fork) shares the history but draws new random numbers.
 //! * **Faults strike exactly.** Effects leave a handler at their instants; a crash loses what had
 //!   not left, a power loss leaves the disk as it was at that instant, a cut meets what is in
 //!   flight.

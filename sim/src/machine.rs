@@ -1,4 +1,4 @@
-//! Machines: cores, clocks and what they are made of.
+//! Simulated machines: their specifications, cores, clocks and devices.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -15,42 +15,38 @@ pub(crate) mod memory;
 
 use clock::Clock;
 
-/// Each work on a core ends here before the next one begins. Schedulers take turns instead, so that
-/// a thread which has slept for longer than this gets a core within this time, for work that takes
-/// no longer.
-const TURN: Span = Span::millis(100);
+/// Maximum wait for a core for short work of a thread that has been idle. The model runs work on a
+/// core to completion, whereas real schedulers use time slices. To approximate them, work of at
+/// most this duration starts within this time if its thread has been idle for longer.
+const TIME_SLICE: Span = Span::millis(100);
 
-/// What a machine is made of, and where it stands.
+/// Hardware and location of a machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MachineSpec {
-    /// Cores that [`spend`](crate::node::Context::spend) occupies; at least one.
+    /// Number of cores that [`spend`](crate::node::Context::spend) occupies; at least one.
     pub cores: u16,
     /// The failure domain above racks.
     pub zone: u16,
-    /// The failure domain above machines; racks are numbered through all zones.
+    /// The failure domain above machines. Rack numbers are unique across zones.
     pub rack: u16,
-    /// Its disk.
     pub disk: DiskSpec,
-    /// Its network card's speed in each direction, bytes per second; none is unlimited.
+    /// Bandwidth of the network card in each direction, in bytes per second; `None` is unlimited.
     pub nic: Option<u64>,
-    /// How much faster than true time its clocks run, in millionths; above -1,000,000.
+    /// Rate of the clocks relative to true time, in parts per million; above -1,000,000.
     pub clock_ppm: i32,
-    /// What its wall clock shows at time zero.
+    /// Reading of the wall clock at time zero.
     pub wall_offset: Span,
 }
 
-/// Machines that share a power supply.
+/// A failure domain: machines that share a power supply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Domain {
-    /// Those of a rack.
     Rack(u16),
-    /// Those of all racks of a zone.
     Zone(u16),
 }
 
 impl Domain {
-    /// Whether a machine stands there.
-    pub fn holds(self, machine: &MachineSpec) -> bool {
+    pub fn contains(self, machine: &MachineSpec) -> bool {
         match self {
             Domain::Rack(rack) => machine.rack == rack,
             Domain::Zone(zone) => machine.zone == zone,
@@ -66,23 +62,23 @@ impl fmt::Display for Domain {
     }
 }
 
-/// What a disk is made of.
+/// Performance, capacity and crash behaviour of a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DiskSpec {
-    /// Time of any operation that is not a sync.
+    /// Latency of every operation except syncs.
     pub latency: Span,
-    /// Time of a sync, of a file or of the directory.
+    /// Latency of a file or directory sync.
     pub sync_latency: Span,
-    /// Bytes per second that are read or written; logical sizes count.
+    /// Throughput of reads and writes, by logical size.
     pub bytes_per_second: u64,
-    /// Bytes that fit, by logical size.
+    /// Capacity in bytes, by logical size.
     pub capacity: u64,
-    /// What a power loss leaves of what is not synced.
+    /// Effect of a power loss on unsynced data.
     pub power_loss: PowerLoss,
 }
 
 impl Default for DiskSpec {
-    /// A common solid-state disk: 20 us, 500 us a sync, 500 MB/s, 10 TB.
+    /// A typical SSD: 20 us per operation, 500 us per sync, 500 MB/s, 10 TB.
     fn default() -> Self {
         DiskSpec {
             latency: Span::micros(20),
@@ -95,7 +91,7 @@ impl Default for DiskSpec {
 }
 
 impl Default for MachineSpec {
-    /// Four cores, a common disk, an unlimited card, true clocks.
+    /// Four cores, the default disk, an unlimited network card, and exact clocks.
     fn default() -> Self {
         MachineSpec {
             cores: 4,
@@ -109,60 +105,57 @@ impl Default for MachineSpec {
     }
 }
 
-/// What a machine has done since the start of the world.
+/// Resource usage of a machine since the start of the run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Usage {
-    /// Time that its cores worked, counted at their usual speed.
+    /// CPU time over all cores, excluding the effect of slowdowns.
     pub cpu: Span,
-    /// Bytes that its disk has read and written; logical sizes count.
+    /// Logical bytes read from and written to the disk.
     pub disk: u64,
-    /// Bytes that it has sent to other machines.
+    /// Bytes sent to other machines.
     pub network: u64,
 }
 
-/// What of a machine does one thing after another, so that work queues for it.
+/// A resource of a machine for which work queues.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Device {
     /// All cores together.
     Cpu,
-    /// The disk.
     Disk,
-    /// The network card, in the direction with more to do.
+    /// The network card, in its busier direction.
     Network,
 }
 
 impl Device {
-    /// All devices.
     pub const ALL: [Device; 3] = [Device::Cpu, Device::Disk, Device::Network];
 }
 
-/// A percentage that holds until an instant.
+/// Scales durations to `percent` percent until a given time.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Slowdown {
     pub(crate) until: Instant,
     pub(crate) percent: u64,
 }
 
-/// What holds at an instant: of several the slowest, for work is not the slower for two reasons to
-/// be slow. 100 without any.
+/// Returns the highest percentage that is active at `at`, or 100 if none is. Slowdowns do not
+/// multiply.
 pub(crate) fn slowest(slowdowns: &[Slowdown], at: Instant) -> u64 {
-    let hold = slowdowns.iter().filter(|slow| slow.until > at);
-    hold.map(|slow| slow.percent).max().unwrap_or(100)
+    let active = slowdowns.iter().filter(|slow| slow.until > at);
+    active.map(|slow| slow.percent).max().unwrap_or(100)
 }
 
-/// A machine of a world.
+/// Runtime state of a machine.
 #[derive(Clone, Debug)]
 pub(crate) struct Machine {
     pub(crate) spec: MachineSpec,
     pub(crate) up: bool,
-    /// The event that will start it, if one is due.
-    pub(crate) starts: Option<Handle>,
-    /// When each core is free.
+    /// Scheduled power-on event.
+    pub(crate) pending_start: Option<Handle>,
+    /// Time at which each core becomes free.
     cores: Vec<Instant>,
     slowdowns: Vec<Slowdown>,
-    /// Time that its cores worked, and bytes that left its card.
-    worked: Span,
-    pub(crate) sent: u64,
+    cpu_time: Span,
+    pub(crate) bytes_sent: u64,
     pub(crate) clock: Clock,
     pub(crate) card: Card,
     pub(crate) disk: Disk,
@@ -175,11 +168,11 @@ impl Machine {
         assert!(spec.cores > 0, "a machine has a core");
         Machine {
             up: true,
-            starts: None,
+            pending_start: None,
             cores: vec![Instant::ZERO; usize::from(spec.cores)],
             slowdowns: Vec::new(),
-            worked: Span::ZERO,
-            sent: 0,
+            cpu_time: Span::ZERO,
+            bytes_sent: 0,
             clock: Clock::new(spec.clock_ppm, spec.wall_offset),
             card: Card::new(spec.nic),
             disk,
@@ -188,9 +181,9 @@ impl Machine {
         }
     }
 
-    /// The process at a port.
+    /// Returns the slot of the process at `port`.
     #[inline]
-    pub(crate) fn port(&self, port: u16) -> Option<u32> {
+    pub(crate) fn slot_at(&self, port: u16) -> Option<u32> {
         if let [(only, slot)] = self.ports[..] {
             return (only == port).then_some(slot);
         }
@@ -198,28 +191,29 @@ impl Machine {
         Some(self.ports[at].1)
     }
 
-    /// Occupies the core that is free first, from `from` on; gives back the end of the work.
-    /// `slept` is how long the thread has done nothing.
-    pub(crate) fn work(&mut self, slept: Span, from: Instant, duration: Span) -> Instant {
+    /// Schedules work on the core that is free first, no earlier than `from`, and returns its end
+    /// time. `idle` is the time for which the thread has been idle.
+    pub(crate) fn schedule_work(&mut self, idle: Span, from: Instant, duration: Span) -> Instant {
         if duration.is_zero() {
             return from;
         }
         let core = self.cores.iter_mut().min_by_key(|c| **c).expect("a machine has a core");
         let free = from.max(*core);
-        let is_short = duration <= TURN && slept > TURN;
-        let start = if is_short { free.min(from + TURN) } else { free };
+        let is_short = duration <= TIME_SLICE && idle > TIME_SLICE;
+        let start = if is_short { free.min(from + TIME_SLICE) } else { free };
         let percent = slowest(&self.slowdowns, start);
-        let takes = if percent == 100 { duration } else { duration.scale(percent, 100) };
-        *core = free + takes;
-        self.worked += duration;
-        start + takes
+        let scaled = if percent == 100 { duration } else { duration.scale(percent, 100) };
+        *core = free + scaled;
+        self.cpu_time += duration;
+        start + scaled
     }
 
     pub(crate) fn usage(&self) -> Usage {
-        Usage { cpu: self.worked, disk: self.disk.moved(), network: self.sent }
+        Usage { cpu: self.cpu_time, disk: self.disk.bytes_transferred(), network: self.bytes_sent }
     }
 
-    /// Whether a device has more to do, and does it at its usual speed.
+    /// Whether a device has pending work. The CPU counts only if all cores are busy, and the disk
+    /// and the network card only if no fault slows them down.
     pub(crate) fn is_busy(&self, now: Instant, device: Device) -> bool {
         match device {
             Device::Cpu => self.cores.iter().all(|free| *free > now),
@@ -228,18 +222,18 @@ impl Machine {
         }
     }
 
-    /// Whether any core has something to do.
+    /// Whether any core is busy.
     pub(crate) fn is_working(&self, now: Instant) -> bool {
         self.cores.iter().any(|free| *free > now)
     }
 
-    /// Slows the CPU down; of several slowdowns the slowest holds.
+    /// Adds a CPU slowdown. If several overlap, the slowest applies.
     pub(crate) fn slow_cpu(&mut self, now: Instant, slowdown: Slowdown) {
         self.slowdowns.retain(|s| s.until > now);
         self.slowdowns.push(slowdown);
     }
 
-    /// Nobody works on a machine without power.
+    /// Marks the machine as down, and drops the work of its cores and network card.
     pub(crate) fn power_off(&mut self, now: Instant) {
         self.up = false;
         self.cores.fill(now);

@@ -1,14 +1,14 @@
-//! The network's weather: what a link does to a packet.
+//! The network model: latency, loss and cuts of links.
 //!
-//! A link is an ordered pair of machines, made when first used: its cost grows with the links in
-//! use, not with the square of the machines. Datagrams and connections both travel over links;
-//! what connections add is in `conn`.
+//! A link is an ordered pair of machines. Links are created on first use, so the cost grows with
+//! the links in use and not with the square of the machines. Datagrams and connections both travel
+//! over links; `conn` holds the state of connections.
 
 use alloc::collections::BTreeMap;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use crate::chance::{Chance, Draws, Purpose};
+use crate::chance::{RngRoot, Draws, Purpose};
 use crate::fault::ArmedId;
 use crate::node::MachineId;
 use crate::time::{Instant, Span};
@@ -20,44 +20,46 @@ pub(crate) mod storm;
 mod tests;
 
 pub use latency::Latency;
-use storm::{ATTEMPTS, Storm};
+use storm::{MAX_ATTEMPTS, ActiveImpairment};
 
-/// What all links of a world have in common.
+/// Parameters shared by all links of a world. Probabilities are in parts per million.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NetworkSpec {
-    /// One-way time between two machines.
+    /// One-way latency between two machines.
     pub latency: Latency,
-    /// One-way time within a machine.
+    /// One-way latency within a machine.
     pub loopback: Span,
-    /// What a packet from one zone to another takes besides.
+    /// Additional latency between machines in different zones.
     pub between_zones: Span,
-    /// Datagrams lost, in millionths; for connections, transmissions that have to be repeated.
+    /// Probability that a datagram is lost, or that a message of a connection must be
+    /// retransmitted.
     pub loss_ppm: u32,
-    /// Datagrams that arrive twice, in millionths.
+    /// Probability that a datagram arrives twice.
     pub duplicate_ppm: u32,
-    /// Datagrams held back by up to `reorder_extra`, in millionths.
+    /// Probability that a datagram is held back by up to `reorder_extra`.
     pub reorder_ppm: u32,
     /// The longest time a reordered datagram is held back.
     pub reorder_extra: Span,
-    /// Packets of which a bit flips, in millionths.
+    /// Probability that a bit of a packet flips.
     pub corrupt_ppm: u32,
-    /// Whether a flipped bit is found out: the datagram is dropped, the message of a connection is
-    /// sent again. Without, it is delivered as [`Message::corrupt`](crate::node::Message::corrupt)
-    /// leaves it.
+    /// Whether flipped bits are detected, so that a datagram is dropped and a message of a
+    /// connection is retransmitted. Otherwise the receiver gets the result of
+    /// [`Message::corrupt`](crate::node::Message::corrupt).
     pub checksums: bool,
     /// Bytes of unacknowledged data that a connection accepts in each direction.
     pub send_buffer: u64,
     /// A connection's first retransmission timeout; it doubles with each loss of the same message.
     pub retransmit: Span,
-    /// How long data may stay unacknowledged before a connection times out.
-    pub patience: Span,
-    /// How long an end that has nothing unacknowledged goes on without an answer to its probes: it
-    /// is how a process that only reads learns that nothing more can come. None sends no probes.
+    /// Maximum time for which data may stay unacknowledged before a connection times out.
+    pub ack_timeout: Span,
+    /// Time after which an end without unacknowledged data times out if its keep-alive probes get
+    /// no reply. This is how a process that only reads detects a dead connection. `None` disables
+    /// probes.
     pub keepalive: Option<Span>,
 }
 
 impl Default for NetworkSpec {
-    /// A calm data centre: 100 to 300 us, nothing lost, 15 s of patience, no keep-alives.
+    /// A healthy data centre: 100 to 300 us of latency, no loss, a 15 s timeout, no keep-alives.
     fn default() -> Self {
         NetworkSpec {
             latency: Latency::Uniform { min: Span::micros(100), max: Span::micros(300) },
@@ -71,7 +73,7 @@ impl Default for NetworkSpec {
             checksums: true,
             send_buffer: 256 << 10,
             retransmit: Span::millis(200),
-            patience: Span::secs(15),
+            ack_timeout: Span::secs(15),
             keepalive: None,
         }
     }
@@ -85,22 +87,22 @@ impl NetworkSpec {
     }
 }
 
-// Aspects of the draws about one packet.
+// Aspects of the random draws for one packet.
 const LATENCY: u64 = 0;
 const LOSS: u64 = 1;
 const DUPLICATE: u64 = 2;
 const REORDER: u64 = 3;
-const HELD_BACK: u64 = 4;
+const REORDER_DELAY: u64 = 4;
 const COPY_LATENCY: u64 = 5;
-const STREAM_LOSS: u64 = 8; // and the numbers after it, for each attempt
+const STREAM_LOSS: u64 = 8; // plus the attempt number
 const TAIL: u64 = 16;
 const TAIL_LENGTH: u64 = 17;
-const CORRUPT: u64 = 18; // for later attempts, that many times 256 more
+const CORRUPT: u64 = 18; // plus 256 times the attempt number
 const CORRUPT_BIT: u64 = 19;
-const COPY_LATE: u64 = 20;
-const RUN_LOSS: u64 = 24; // and the numbers after it, for each attempt
+const COPY_DELAY: u64 = 20;
+const BURST_LOSS: u64 = 24; // plus the attempt number
 
-/// The link of a packet that stays on its machine.
+/// Link id for packets within one machine.
 pub(crate) const LOOPBACK: u32 = u32::MAX;
 
 /// An ordered pair of machines.
@@ -108,64 +110,68 @@ pub(crate) const LOOPBACK: u32 = u32::MAX;
 pub(crate) struct Link {
     pub(crate) from: MachineId,
     pub(crate) to: MachineId,
-    /// Cuts that have not healed.
+    /// Number of active cuts.
     pub(crate) cuts: u16,
-    /// How often all its cuts were healed before their time: those do not heal again.
-    pub(crate) rescued: u16,
-    /// The faults that cut it, until it is whole again: each packet that meets a cut is a hit.
+    /// Number of times that all cuts were healed early. A scheduled heal from an earlier epoch is
+    /// ignored.
+    pub(crate) heal_epoch: u16,
+    /// Faults that have cut the link since it last worked. Each blocked packet is a hit for all of
+    /// them.
     cut_by: Vec<ArmedId>,
-    /// When the last cut healed; a packet that left before has met it.
-    pub(crate) healed: Instant,
+    /// Time at which the last cut healed. A packet that departed earlier is lost.
+    pub(crate) healed_at: Instant,
     draws: Draws,
     /// Packets sent so far: the number of the next draw.
     sent: u64,
-    /// What each packet takes besides its latency.
-    far: Span,
+    /// Additional latency if the machines are in different zones.
+    zone_latency: Span,
 }
 
-/// Packets of which a bit flipped.
+/// Numbers of packets with a flipped bit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Corrupted {
-    /// Found out by a checksum, or because the receiver could make no sense of them: datagrams that
-    /// were dropped, and messages of connections that were sent again.
-    pub noticed: u64,
-    /// Handed to a process as if nothing had happened.
+pub struct CorruptionStats {
+    /// Packets that a checksum or the receiver's decoder rejected: dropped datagrams and
+    /// retransmitted messages of connections.
+    pub detected: u64,
+    /// Packets that were delivered to a process undetected.
     pub delivered: u64,
 }
 
-/// Times of a datagram's arrivals, measured from its departure: lost, once or twice.
+/// Latencies of a datagram and of its duplicate. `None` means lost, or not duplicated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Flight {
+pub(crate) struct Arrivals {
     pub(crate) first: Option<Span>,
     pub(crate) copy: Option<Span>,
 }
 
-/// All links, and what slows them.
+/// All links of a world, with their active cuts and impairments.
 #[derive(Clone, Debug)]
 pub(crate) struct Net {
     pub(crate) spec: NetworkSpec,
     /// The zone of each machine.
     pub(crate) zones: Vec<u16>,
     pub(crate) links: Vec<Link>,
-    /// Open addressing over `links`: (pair of machines, place in `links`), never iterated.
+    /// Open-addressing hash table of (machine pair, index into `links`). Never iterated.
     index: Vec<(u32, u32)>,
-    /// Cuts of all links that have not healed, and when the last one did: a shortcut for packets
-    /// that no cut can have met.
+    /// Number of active cuts over all links. With `healed_at`, lets most packets skip the check of
+    /// their link.
     cuts: u32,
-    healed: Instant,
-    storms: Vec<Storm>,
-    /// When the last packet is through that a weather's speed slowed, for links that have, or had,
-    /// one lately.
-    queues: BTreeMap<u32, Instant>,
-    /// A shortcut for packets that leave later: they meet no weather.
-    pub(crate) rough_until: Instant,
-    pub(crate) corrupted: Corrupted,
+    /// Latest time at which any link healed.
+    healed_at: Instant,
+    impairments: Vec<ActiveImpairment>,
+    /// Time at which the queue of a link drains, for links with a current or recent bandwidth
+    /// limit.
+    queue_ends: BTreeMap<u32, Instant>,
+    /// Packets that depart at or after this time are neither impaired nor corrupted, and take the
+    /// fast path.
+    pub(crate) impaired_until: Instant,
+    pub(crate) corrupted: CorruptionStats,
 }
 
-/// An empty place of the index; no link leads from a machine to itself.
+/// An empty entry of the index. No link leads from a machine to itself, so the key is unused.
 const EMPTY: (u32, u32) = (u32::MAX, u32::MAX);
 
-const fn pair(from: MachineId, to: MachineId) -> u32 {
+const fn link_key(from: MachineId, to: MachineId) -> u32 {
     ((from.0 as u32) << 16) | to.0 as u32
 }
 
@@ -175,36 +181,36 @@ const fn hash(pair: u32) -> usize {
 
 impl Net {
     pub(crate) fn new(spec: NetworkSpec) -> Self {
-        assert!(spec.latency.is_sound(), "a range of latencies is not empty");
+        assert!(spec.latency.is_valid(), "a range of latencies is not empty");
         assert!(!spec.retransmit.is_zero(), "retransmission takes time");
-        let rough_until = if spec.corrupt_ppm > 0 { Instant::FAR } else { Instant::ZERO };
+        let impaired_until = if spec.corrupt_ppm > 0 { Instant::FAR } else { Instant::ZERO };
         Net {
             spec,
             zones: Vec::new(),
             links: Vec::new(),
             index: vec![EMPTY; 16],
             cuts: 0,
-            healed: Instant::ZERO,
-            storms: Vec::new(),
-            queues: BTreeMap::new(),
-            rough_until,
-            corrupted: Corrupted::default(),
+            healed_at: Instant::ZERO,
+            impairments: Vec::new(),
+            queue_ends: BTreeMap::new(),
+            impaired_until,
+            corrupted: CorruptionStats::default(),
         }
     }
 
-    /// Gives every link new draws.
-    pub(crate) fn reseed(&mut self, chance: &Chance) {
+    /// Derives a new random stream for every link.
+    pub(crate) fn reseed(&mut self, rng: &RngRoot) {
         for link in &mut self.links {
-            link.draws = chance.draws(Purpose::Link, u64::from(pair(link.from, link.to)));
+            link.draws = rng.draws(Purpose::Link, u64::from(link_key(link.from, link.to)));
         }
     }
 
-    /// The link between two machines, if it was ever used.
-    pub(crate) fn known_link(&self, from: MachineId, to: MachineId) -> Option<u32> {
-        let (mask, name) = (self.index.len() - 1, pair(from, to));
-        let mut at = hash(name) & mask;
+    /// Returns the link between two machines if it has been created.
+    pub(crate) fn find_link(&self, from: MachineId, to: MachineId) -> Option<u32> {
+        let (mask, key) = (self.index.len() - 1, link_key(from, to));
+        let mut at = hash(key) & mask;
         while self.index[at] != EMPTY {
-            if self.index[at].0 == name {
+            if self.index[at].0 == key {
                 return Some(self.index[at].1);
             }
             at = (at + 1) & mask;
@@ -212,61 +218,61 @@ impl Net {
         None
     }
 
-    /// What a packet from one machine to another takes besides its latency.
-    pub(crate) fn far(&self, from: MachineId, to: MachineId) -> Span {
-        let zone = |of: MachineId| self.zones.get(usize::from(of.0));
+    /// Returns the additional latency between two machines: zero within a zone.
+    pub(crate) fn zone_latency(&self, from: MachineId, to: MachineId) -> Span {
+        let zone = |machine: MachineId| self.zones.get(usize::from(machine.0));
         if zone(from) == zone(to) { Span::ZERO } else { self.spec.between_zones }
     }
 
-    /// The link between two machines, made if it is new.
+    /// Returns the link between two machines, creating it if necessary.
     #[inline]
-    pub(crate) fn link(&mut self, from: MachineId, to: MachineId, chance: &Chance) -> u32 {
-        let (mask, name) = (self.index.len() - 1, pair(from, to));
-        let mut at = hash(name) & mask;
+    pub(crate) fn link(&mut self, from: MachineId, to: MachineId, rng: &RngRoot) -> u32 {
+        let (mask, key) = (self.index.len() - 1, link_key(from, to));
+        let mut at = hash(key) & mask;
         loop {
             match self.index[at] {
-                (found, id) if found == name => return id,
-                EMPTY => return self.make_link(from, to, chance),
+                (found, id) if found == key => return id,
+                EMPTY => return self.make_link(from, to, rng),
                 _ => at = (at + 1) & mask,
             }
         }
     }
 
     #[cold]
-    fn make_link(&mut self, from: MachineId, to: MachineId, chance: &Chance) -> u32 {
+    fn make_link(&mut self, from: MachineId, to: MachineId, rng: &RngRoot) -> u32 {
         assert!(from != to, "a machine needs no link to itself");
         let id = self.links.len() as u32;
-        let far = self.far(from, to);
+        let zone_latency = self.zone_latency(from, to);
         self.links.push(Link {
             from,
             to,
             cuts: 0,
-            healed: Instant::ZERO,
-            rescued: 0,
+            healed_at: Instant::ZERO,
+            heal_epoch: 0,
             cut_by: Vec::new(),
-            draws: chance.draws(Purpose::Link, u64::from(pair(from, to))),
+            draws: rng.draws(Purpose::Link, u64::from(link_key(from, to))),
             sent: 0,
-            far,
+            zone_latency,
         });
         if self.links.len() * 3 > self.index.len() * 2 {
             self.index = vec![EMPTY; self.index.len() * 2];
             for old in 0..=id {
-                self.enter(old);
+                self.add_to_index(old);
             }
         } else {
-            self.enter(id);
+            self.add_to_index(id);
         }
         id
     }
 
-    fn enter(&mut self, id: u32) {
+    fn add_to_index(&mut self, id: u32) {
         let link = &self.links[id as usize];
-        let (mask, name) = (self.index.len() - 1, pair(link.from, link.to));
-        let mut at = hash(name) & mask;
+        let (mask, key) = (self.index.len() - 1, link_key(link.from, link.to));
+        let mut at = hash(key) & mask;
         while self.index[at] != EMPTY {
             at = (at + 1) & mask;
         }
-        self.index[at] = (name, id);
+        self.index[at] = (key, id);
     }
 
     /// Adds a cut to a link.
@@ -276,38 +282,38 @@ impl Net {
         self.cuts += 1;
     }
 
-    /// Takes a cut from a link; true if it is whole again.
+    /// Removes one cut from a link. Returns true if it was the last.
     pub(crate) fn heal(&mut self, id: u32, now: Instant) -> bool {
         let link = &mut self.links[id as usize];
         assert!(link.cuts > 0, "what heals was cut");
         link.cuts -= 1;
         self.cuts -= 1;
         if link.cuts == 0 {
-            link.healed = now;
+            link.healed_at = now;
             link.cut_by.clear();
-            self.healed = now;
+            self.healed_at = now;
         }
         link.cuts == 0
     }
 
-    /// Heals all cuts of a link before their time; true if there were any.
-    pub(crate) fn rescue(&mut self, id: u32, now: Instant) -> bool {
+    /// Heals all cuts of a link early. Returns true if there were any.
+    pub(crate) fn heal_early(&mut self, id: u32, now: Instant) -> bool {
         let link = &mut self.links[id as usize];
         let cuts = core::mem::take(&mut link.cuts);
         if cuts > 0 {
-            link.rescued = link.rescued.wrapping_add(1);
-            link.healed = now;
+            link.heal_epoch = link.heal_epoch.wrapping_add(1);
+            link.healed_at = now;
             link.cut_by.clear();
             self.cuts -= u32::from(cuts);
-            self.healed = now;
+            self.healed_at = now;
         }
         cuts > 0
     }
 
-    /// Whether no link has ever been cut: nobody needs to ask about a single one.
+    /// Whether no link has ever been cut, so that per-link checks can be skipped.
     #[inline(always)]
-    pub(crate) fn is_unscathed(&self) -> bool {
-        self.cuts == 0 && self.healed == Instant::ZERO
+    pub(crate) fn was_never_cut(&self) -> bool {
+        self.cuts == 0 && self.healed_at == Instant::ZERO
     }
 
     #[inline(always)]
@@ -315,65 +321,66 @@ impl Net {
         self.cuts > 0 && self.links[id as usize].cuts > 0
     }
 
-    /// A cut keeps a packet from passing.
+    /// Counts a blocked packet as a hit for each fault that cuts the link.
     #[cold]
-    pub(crate) fn blocks(&self, id: u32, armed: &mut [u64]) {
+    pub(crate) fn count_blocked(&self, id: u32, hits: &mut [u64]) {
         for ArmedId(fault) in &self.links[id as usize].cut_by {
-            armed[*fault as usize] += 1;
+            hits[*fault as usize] += 1;
         }
     }
 
-    /// Whether a packet that left at `departs` and would arrive now has met a cut.
+    /// Whether the link was cut at any time between `departs` and now.
     #[inline(always)]
-    pub(crate) fn met_cut(&self, id: u32, departs: Instant) -> bool {
-        if self.cuts == 0 && self.healed <= departs {
+    pub(crate) fn was_cut_since(&self, id: u32, departs: Instant) -> bool {
+        if self.cuts == 0 && self.healed_at <= departs {
             return false;
         }
         let link = &self.links[id as usize];
-        link.cuts > 0 || link.healed > departs
+        link.cuts > 0 || link.healed_at > departs
     }
 
-    /// Whether a packet that leaves then may meet a weather.
+    /// Whether a packet that departs at this time may be impaired or corrupted.
     #[inline(always)]
-    pub(crate) fn is_rough(&self, departs: Instant) -> bool {
-        departs < self.rough_until
+    pub(crate) fn may_be_impaired(&self, departs: Instant) -> bool {
+        departs < self.impaired_until
     }
 
-    /// What the network does to the next datagram of a link, weathers apart.
+    /// Draws the latency, loss and duplication of a link's next datagram, ignoring impairments.
     #[inline]
-    pub(crate) fn datagram(&mut self, link: u32) -> Flight {
+    pub(crate) fn sample_datagram(&mut self, link: u32) -> Arrivals {
         let spec = &self.spec;
         let link = &mut self.links[link as usize];
         let number = link.sent;
         link.sent += 1;
         let draws = link.draws;
-        let mut first = spec.latency.draw(draws, number, LATENCY) + link.far;
+        let mut first = spec.latency.draw(draws, number, LATENCY) + link.zone_latency;
         if draws.ppm(number, REORDER, spec.reorder_ppm) {
-            first += Span(draws.below(number, HELD_BACK, spec.reorder_extra.0 + 1));
+            first += Span(draws.below(number, REORDER_DELAY, spec.reorder_extra.0 + 1));
         }
         let copy = draws
             .ppm(number, DUPLICATE, spec.duplicate_ppm)
-            .then(|| spec.latency.draw(draws, number, COPY_LATENCY) + link.far);
+            .then(|| spec.latency.draw(draws, number, COPY_LATENCY) + link.zone_latency);
         let lost = draws.ppm(number, LOSS, spec.loss_ppm);
-        Flight { first: (!lost).then_some(first), copy }
+        Arrivals { first: (!lost).then_some(first), copy }
     }
 
-    /// How long a link takes for another copy of the datagram it took last.
+    /// Returns the latency of an additional copy of the link's last datagram.
     pub(crate) fn copy_latency(&self, link: u32, departs: Instant) -> Span {
         let link = &self.links[link as usize];
         let number = link.sent.saturating_sub(1);
         let latency = self.spec.latency.draw(link.draws, number, COPY_LATENCY);
-        latency + link.far + self.extra(link, departs)
+        latency + link.zone_latency + self.extra_latency(link, departs)
     }
 
-    /// How long the next message of a connection takes, with its retransmissions, weathers apart.
-    pub(crate) fn segment(&mut self, link: u32) -> Span {
+    /// Draws the latency of a connection's next message, including retransmissions and ignoring
+    /// impairments.
+    pub(crate) fn sample_segment(&mut self, link: u32) -> Span {
         let link = &mut self.links[link as usize];
         let number = link.sent;
         link.sent += 1;
-        let mut time = self.spec.latency.draw(link.draws, number, LATENCY) + link.far;
+        let mut time = self.spec.latency.draw(link.draws, number, LATENCY) + link.zone_latency;
         let mut timeout = self.spec.retransmit;
-        for attempt in 0..ATTEMPTS {
+        for attempt in 0..MAX_ATTEMPTS {
             if !link.draws.ppm(number, STREAM_LOSS + attempt, self.spec.loss_ppm) {
                 break;
             }

@@ -1,16 +1,15 @@
-//! The vocabulary of nodes: everything a process may know of its host.
+//! The interface between a process and its host.
 //!
 //! A node is one operating-system process without I/O: it reacts to one [`Event`] at a time and
-//! acts only through its [`Context`]. This module does not import the world. Whoever implements
-//! [`Context`] can host a [`Process`]: the simulated [`World`](crate::world::World) is the first
-//! host, a hundred-line harness in the tests is the second.
+//! acts only through its [`Context`]. This module does not import the world. Any implementation of
+//! [`Context`] can host a [`Process`]: the simulated [`World`](crate::world::World) does, and so
+//! does a small harness in the tests.
 //!
-//! # The instants inside a handler
+//! # Time inside a handler
 //!
-//! A handler is atomic. Its state changes and observations carry the instant at which it runs. Each
-//! [`Context::spend`] moves the instant of what *follows* in the handler (sends, writes, timers,
-//! disk operations, launches) to the end of the work; a crash before that instant loses what had
-//! not left.
+//! A handler is atomic: its state changes and observations happen at the instant at which it runs.
+//! Each [`Context::spend`] delays the effects that *follow* in the handler (sends, writes, timers,
+//! disk operations, launches) until the work ends. A crash before then loses those effects.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -21,19 +20,17 @@ use crate::hash::Mixer;
 use crate::payload::Payload;
 use crate::time::{Instant, Span};
 
-/// A machine: it owns a disk, a network card, cores and clocks. Numbered from zero.
+/// Id of a machine, counted from zero. A machine owns a disk, a network card, cores and clocks.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MachineId(pub u16);
 
-/// The address of a process: a port of a machine. A process that crashes and is started again at
-/// the same place has the same id and a higher incarnation.
+/// Address of a process: a machine and a port. A restarted process has the same id and a higher
+/// incarnation.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-// In this order both are read as one word where ids are compared, which happens all the time.
+// This field order lets the frequent comparisons of ids read both fields as one word.
 #[repr(C)]
 pub struct NodeId {
-    /// Which of the machine's processes it is.
     pub port: u16,
-    /// Where the process runs.
     pub machine: MachineId,
 }
 
@@ -53,38 +50,39 @@ pub struct ConnId(pub u64);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct DiskTicket(pub u64);
 
-/// What processes say to each other: an immutable value with a size on the wire.
+/// A message between processes: an immutable value with a size on the wire.
 ///
 /// Sharing inside (an `Arc`) is fine as long as nothing reachable can change.
 pub trait Message: Clone + fmt::Debug + Send + Sync + 'static {
     /// Bytes on the wire, headers included.
     fn wire_size(&self) -> u64;
-    /// Mixes the contents into a digest; bulk by a fingerprint that was computed once.
+    /// Hashes the contents into a digest. Bulk data should contribute a precomputed fingerprint.
     fn digest(&self, into: &mut Mixer);
     /// The lane of the receiving process that handles it.
     fn lane(&self) -> Lane {
         Lane(0)
     }
-    /// What is left of it after a bit flipped on a wire without checksums; `bit` is any number,
-    /// counted round. None if the receiver cannot make sense of it and drops it, as by default.
+    /// Returns the message with one bit flipped, for a network without checksums. `bit` is taken
+    /// modulo the length. Returns `None`, the default, if the receiver cannot decode the result.
     fn corrupt(&self, bit: u64) -> Option<Self> {
         let _ = bit;
         None
     }
-    /// What is left of it after its last bytes were cut off, and one more at least; `by` is any
-    /// number, counted round. None if it is no byte string, as by default.
+    /// Returns the message with at least one byte cut off its end. `by` is taken modulo the length.
+    /// Returns `None`, the default, if the message is not a byte string.
     fn truncate(&self, by: u64) -> Option<Self> {
         let _ = by;
         None
     }
 }
 
-/// What a process tells about itself: a small typed value, always made, never formatted unless
-/// somebody asks.
+/// A typed event that a process reports. Observations are always created but formatted only on
+/// demand, so they should be small.
 pub trait Observation: Clone + fmt::Debug + Send + Sync + 'static {
-    /// Mixes the contents into a digest.
+    /// Hashes the contents into a digest.
     fn digest(&self, into: &mut Mixer);
-    /// Whether it follows from the events that the digest has already: then it is left out.
+    /// Whether the observation follows from events that are already in the digest, and is left out
+    /// of it.
     fn is_implied(&self) -> bool {
         false
     }
@@ -96,11 +94,11 @@ pub trait Name: Copy + fmt::Debug + Eq + Send + Sync + 'static {
     const ALL: &'static [Self];
     /// The position in [`Name::ALL`].
     fn index(self) -> usize;
-    /// Kebab-case, as people type and read it.
+    /// Returns the kebab-case name that users type and read.
     fn name(self) -> &'static str;
 }
 
-/// For processes without probes, planted bugs, rare events or sites.
+/// The empty set of names, for protocols without probes, planted bugs, rare events or sites.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NoName {}
 impl Name for NoName {
@@ -115,28 +113,26 @@ impl Name for NoName {
 
 /// The types that the processes of a cluster share.
 pub trait Protocol: 'static {
-    /// What they send.
     type Message: Message;
-    /// What they observe.
     type Observation: Observation;
-    /// Rare situations that they can mark.
+    /// Rare situations that a process can report having reached.
     type Probe: Name;
     /// Defects that a test world may switch on.
     type PlantedBug: Name;
     /// Legal but rare paths that a test world may make likely.
     type RareEvent: Name;
-    /// The places at which they ask for memory.
+    /// Allocation sites at which processes reserve memory.
     type Site: Name;
-    /// What they can launch on their own machine.
+    /// Initial state of a child process, see [`Context::launch`].
     type Image;
 }
 
 /// A sans-I/O process: a plain value that reacts to events.
 ///
-/// The value handed to a host is the *pristine image*: after every crash the process is a clone of
-/// it plus [`Event::Start`], and whatever it wants to remember it reads from its machine's disk.
+/// The value handed to a host is the *pristine image*. After every crash the process restarts as a
+/// clone of it and receives [`Event::Start`]. Only data on the machine's disk survives.
 pub trait Process: Clone + fmt::Debug + Send + Sync + 'static {
-    /// The protocol that it speaks: `Self`, if there is no other process in it.
+    /// The shared protocol; can be `Self` if there is only one type of process.
     type Protocol: Protocol<Image: Into<Self>>;
 
     /// Reacts to one event. `lane` is the thread that handles it.
@@ -148,49 +144,43 @@ pub trait Process: Clone + fmt::Debug + Send + Sync + 'static {
     );
 }
 
-/// What a process sends.
 pub type MessageOf<P> = <<P as Process>::Protocol as Protocol>::Message;
-/// What a process observes.
 pub type ObservationOf<P> = <<P as Process>::Protocol as Protocol>::Observation;
-/// Rare situations that a process can mark.
 pub type ProbeOf<P> = <<P as Process>::Protocol as Protocol>::Probe;
-/// The planted bugs of a process.
 pub type BugOf<P> = <<P as Process>::Protocol as Protocol>::PlantedBug;
-/// The rare events of a process.
 pub type RareEventOf<P> = <<P as Process>::Protocol as Protocol>::RareEvent;
-/// The places at which a process asks for memory.
 pub type SiteOf<P> = <<P as Process>::Protocol as Protocol>::Site;
 
-/// Why a connection is gone.
+/// Reason why a connection closed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum CloseReason {
-    /// Nobody listens at the address.
+    /// No process listens at the address.
     Refused,
-    /// The peer closed it in good order: everything that it had written arrived before.
+    /// The peer closed the connection gracefully, and all its writes have arrived.
     Closed,
-    /// The peer's process died, or knows nothing of the connection.
+    /// The peer died or does not know the connection.
     Reset,
-    /// Data stayed unacknowledged for the network's patience (the transport gave up).
+    /// Data or keep-alive probes stayed unacknowledged for too long.
     TimedOut,
 }
 
-/// How a child process ended.
+/// Reason why a child process ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Exit {
-    /// It asked for its own end with [`Context::exit`].
+    /// The process called [`Context::exit`].
     Finished,
-    /// A fault, or an error of its own, took it down.
+    /// The process crashed because of a fault or an error of its own.
     Crashed,
-    /// A process of the same machine killed it.
+    /// Another process on the same machine called [`Context::kill`].
     Killed,
-    /// It held more memory than it may.
+    /// The process exceeded its memory limit.
     OutOfMemory,
 }
 
-/// Something that happened to a process.
+/// An input to a process.
 #[derive(Clone, Debug)]
-// A tag of a whole word keeps the fields aligned, so that moving an event copies words: with a byte
-// for a tag the copies straddle what was stored before them, and every move waits for the stores.
+// A word-sized tag keeps the fields aligned, so that moving an event copies whole words. With a
+// one-byte tag the copies straddle earlier stores, and every move stalls on store forwarding.
 #[repr(u64)]
 pub enum Event<M> {
     /// The first event of every incarnation.
@@ -199,80 +189,62 @@ pub enum Event<M> {
     Datagram {
         /// The sender's address; it may have died since.
         from: NodeId,
-        /// What it sent.
         message: M,
     },
-    /// A connection that this process asked for is open.
+    /// A connection that this process initiated is open.
     Opened {
-        /// The connection.
         conn: ConnId,
-        /// The other end.
         peer: NodeId,
     },
     /// Another process opened a connection to this one.
     Accepted {
-        /// The connection.
         conn: ConnId,
-        /// The other end.
         peer: NodeId,
     },
     /// The next message of a connection, in the order it was written.
     Received {
-        /// The connection.
         conn: ConnId,
-        /// The other end.
         peer: NodeId,
-        /// What it wrote.
         message: M,
     },
-    /// A connection that had refused a write has room again.
+    /// A connection that refused a write has buffer space again.
     Writable {
-        /// The connection.
         conn: ConnId,
     },
     /// A connection is gone; its id will not be seen again.
     Closed {
-        /// The connection.
         conn: ConnId,
-        /// The other end.
         peer: NodeId,
-        /// Why.
         reason: CloseReason,
     },
     /// A message that this process posted to one of its own lanes.
     Posted {
-        /// What it posted.
         message: M,
     },
     /// A timer fired.
     Timer {
-        /// Which one.
         timer: TimerId,
-        /// The word given to [`Context::set_timer`].
+        /// The value passed to [`Context::set_timer`].
         token: u64,
     },
-    /// A disk operation is done.
+    /// A disk operation completed.
     Disk {
-        /// Which one.
         ticket: DiskTicket,
-        /// Its result.
         result: Result<DiskReply, DiskError>,
     },
-    /// A process that this one launched is gone.
+    /// A child of this process ended.
     Exited {
-        /// Which one.
         node: NodeId,
-        /// How it ended.
         exit: Exit,
     },
 }
 
-/// A write was not accepted; the message comes back.
+/// A refused write, with the message that was not sent.
 #[derive(Clone, Debug)]
 pub enum WriteError<M> {
     /// The buffer is full; [`Event::Writable`] follows.
     Full(M),
-    /// The connection is not, or no longer, known.
+    /// The connection is unknown or closed.
     Gone(M),
 }
 
@@ -284,53 +256,43 @@ pub type FileName = Arc<str>;
 pub enum DiskOp {
     /// Reads a whole file; [`DiskReply::Data`].
     Read {
-        /// Which file.
         file: FileName,
     },
-    /// Replaces a file's contents in the page cache, creating it if need be.
+    /// Replaces a file's contents in the page cache, creating the file if necessary.
     Write {
-        /// Which file.
         file: FileName,
-        /// Its new contents.
         data: Payload,
     },
-    /// Adds to a file's end in the page cache, creating it if need be.
+    /// Appends to a file in the page cache, creating the file if necessary.
     Append {
-        /// Which file.
         file: FileName,
-        /// What to add.
         data: Payload,
     },
     /// Makes a file's contents durable. Its *name* needs [`DiskOp::SyncDir`] if it is new.
     Sync {
-        /// Which file.
         file: FileName,
     },
-    /// Gives a file another name, replacing what had it; durable after [`DiskOp::SyncDir`].
+    /// Renames a file, replacing any file named `to`; durable after [`DiskOp::SyncDir`].
     Rename {
-        /// The old name.
         from: FileName,
-        /// The new name.
         to: FileName,
     },
     /// Removes a file; durable after [`DiskOp::SyncDir`].
     Remove {
-        /// Which file.
         file: FileName,
     },
     /// Makes the names of all files durable: creations, renames and removals.
     SyncDir,
     /// Lists the files whose names start with a prefix, in order; [`DiskReply::Names`].
     List {
-        /// The prefix.
         prefix: FileName,
     },
 }
 
-/// What a disk operation gives back.
+/// Result of a successful disk operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DiskReply {
-    /// It is done.
+    /// The operation returns no data.
     Done,
     /// A file's contents.
     Data(Payload),
@@ -338,12 +300,11 @@ pub enum DiskReply {
     Names(Vec<FileName>),
 }
 
-/// Why a disk operation failed.
+/// Reason why a disk operation failed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum DiskError {
-    /// There is no such file.
     NotFound,
-    /// The device failed; for a sync, what is durable is unknown.
+    /// The device failed. After a failed sync, the durable contents are unknown.
     Io,
     /// No space is left.
     Full,
@@ -351,18 +312,18 @@ pub enum DiskError {
     PastEnd,
 }
 
-/// The blocking view of the machine's disk, for embedded storage engines.
+/// Blocking API of the machine's disk, for embedded storage engines.
 ///
-/// Each call is done at once; its device time delays the effects that follow in the handler, and
-/// occupies the lane, like [`Context::spend`] without a core.
+/// Each call returns at once in the simulation. Its device time occupies the lane and delays the
+/// effects that follow in the handler, like [`Context::spend`] but without using a core.
 pub trait BlockingDisk {
     /// Length in bytes.
     fn len(&mut self, file: &str) -> Result<u64, DiskError>;
     /// Fills `out` from `offset`.
     fn read_at(&mut self, file: &str, offset: u64, out: &mut [u8]) -> Result<(), DiskError>;
-    /// Writes at `offset`, creating or extending the file (with zeros) if need be.
+    /// Writes at `offset`, creating the file or extending it with zeros if necessary.
     fn write_at(&mut self, file: &str, offset: u64, data: &[u8]) -> Result<(), DiskError>;
-    /// Cuts or extends (with zeros) to `len` bytes.
+    /// Truncates the file, or extends it with zeros, to `len` bytes.
     fn set_len(&mut self, file: &str, len: u64) -> Result<(), DiskError>;
     /// As [`DiskOp::Sync`].
     fn sync(&mut self, file: &str) -> Result<(), DiskError>;
@@ -374,50 +335,51 @@ pub trait BlockingDisk {
     fn sync_dir(&mut self) -> Result<(), DiskError>;
 }
 
-/// What a process can do: its whole view of the host. Object-safe.
+/// The host's API for a process while it handles an event. Object-safe.
 pub trait Context<P: Protocol> {
     /// The process's own address.
     fn me(&self) -> NodeId;
-    /// Which life of this address it is: 1 for the first.
+    /// Number of times that a process has started at this address, including this one.
     fn incarnation(&self) -> u32;
-    /// The machine's monotonic clock, at the instant of the handler. It begins anew when the
-    /// machine boots.
+    /// Reads the machine's monotonic clock at the instant of the handler. The clock restarts at
+    /// zero when the machine boots.
     fn now(&self) -> Instant;
-    /// The same clock, counted from the start of the run, however often the machine booted since:
-    /// for what stands for the world outside, such as an input that arrives by itself.
+    /// Reads the monotonic clock counted from the start of the run, across reboots. Meant for
+    /// models of the outside world, such as input that arrives at a fixed rate.
     fn elapsed(&self) -> Instant {
         self.now()
     }
-    /// The machine's wall clock: it may be skewed, stepped or frozen. Never decide safety by it.
+    /// Reads the machine's wall clock, which may be skewed, stepped or frozen. Safety must never
+    /// depend on it.
     fn wall_clock(&self) -> Instant;
 
-    /// Sends a datagram: it may be lost, doubled, delayed and overtaken.
+    /// Sends a datagram, which may be lost, duplicated, delayed or reordered.
     fn send(&mut self, to: NodeId, message: P::Message);
-    /// Opens a connection; answered by [`Event::Opened`] or [`Event::Closed`]. Writes are accepted
-    /// at once and leave when it is open.
+    /// Opens a connection; [`Event::Opened`] or [`Event::Closed`] follows. Writes are accepted at
+    /// once and are sent when the connection is open.
     fn connect(&mut self, to: NodeId) -> ConnId;
     /// Writes into a connection's bounded buffer.
     fn write(&mut self, conn: ConnId, message: P::Message) -> Result<(), WriteError<P::Message>>;
-    /// Closes in good order: what was written still arrives, the peer then sees
-    /// [`CloseReason::Closed`]. This end hears nothing more of it.
+    /// Closes a connection gracefully. Earlier writes still arrive, and then the peer receives
+    /// [`CloseReason::Closed`]. This end receives no further events for the connection.
     fn close(&mut self, conn: ConnId);
-    /// Hands a message to one of the process's own lanes, in order, at no cost.
+    /// Posts a message to one of the process's own lanes, in order and at no cost.
     fn post(&mut self, lane: Lane, message: P::Message);
 
     /// Sets a timer on the machine's monotonic clock; it fires on `lane` with `token`.
     fn set_timer(&mut self, lane: Lane, after: Span, token: u64) -> TimerId;
-    /// Cancels a timer in O(1). False if it has fired or was cancelled before; a timer that is
-    /// cancelled is never seen, even if it was waiting for its lane.
+    /// Cancels a timer in O(1). Returns false if it has already fired or been cancelled. A
+    /// cancelled timer is never delivered, even if it was waiting for its lane.
     fn cancel_timer(&mut self, timer: TimerId) -> bool;
 
     /// Submits a disk operation; [`Event::Disk`] follows on `lane`.
     fn disk(&mut self, lane: Lane, op: DiskOp) -> DiskTicket;
-    /// The disk's blocking view, working for `lane`.
+    /// Returns the blocking API of the disk. Its calls occupy `lane`.
     fn blocking_disk(&mut self, lane: Lane) -> &mut dyn BlockingDisk;
 
-    /// The next word of the process's own random stream.
+    /// Returns the next word of the process's own random stream.
     fn random(&mut self) -> u64;
-    /// A draw in `0..n` from the process's own random stream.
+    /// Returns a number in `0..n` from the process's own random stream.
     ///
     /// # Panics
     /// If `n` is zero.
@@ -426,15 +388,15 @@ pub trait Context<P: Protocol> {
         ((u128::from(self.random()) * u128::from(n)) >> 64) as u64
     }
 
-    /// Works for `duration` of CPU time on `lane`: what follows in the handler leaves when the work
-    /// is done, and the lane takes its next event then.
+    /// Uses `duration` of CPU time on `lane`. Later effects of the handler, and the lane's next
+    /// event, wait until the work ends.
     fn spend(&mut self, lane: Lane, duration: Span);
 
-    /// Says how many bytes of memory a part of the process (a task, a connection) needs at a site
-    /// from now on, in place of what it needed there before. False if it wants more than before
-    /// and is refused: then it has what it had. A process that holds more than it may in all, over
-    /// all sites and parts, dies on the spot; nothing that follows in the handler happens. Every
-    /// host but a test world grants all.
+    /// Sets the memory reservation of a part of the process (a task, a connection) at a site.
+    /// Returns false, and keeps the old reservation, if an increase is refused.
+    ///
+    /// A process whose total exceeds its memory limit dies at once, and the rest of the handler has
+    /// no effect. Hosts other than a test world grant every request.
     fn reserve(&mut self, site: P::Site, part: u32, bytes: u64) -> bool;
 
     /// Counts work that a part of the process (a task, a connection) does within this handler
@@ -446,43 +408,44 @@ pub trait Context<P: Protocol> {
         let _ = (part, work);
     }
 
-    /// Starts a process on the same machine from a pristine image. Its exit will be an event.
-    /// False, and nothing happens, if the port is taken.
+    /// Starts a child process on the same machine from a pristine image; [`Event::Exited`] reports
+    /// its end. Does nothing and returns false if the port is taken.
     fn launch(&mut self, port: u16, image: P::Image) -> bool;
     /// Kills a process of the same machine. Its parent sees [`Exit::Killed`].
     fn kill(&mut self, port: u16);
     /// Ends this process after the handler.
     fn exit(&mut self);
 
-    /// Tells something. Costs no virtual time.
+    /// Reports an observation. Takes no virtual time.
     fn observe(&mut self, observation: P::Observation);
-    /// Reports several observations of one kind, in order. Of these, either all or none are
+    /// Reports several observations of one kind, in order. Either all or none of them must be
     /// [implied](Observation::is_implied).
     fn observe_all(&mut self, observations: &[P::Observation]) {
         observations.iter().for_each(|one| self.observe(one.clone()));
     }
-    /// Shows a message that was accepted, for watchers that want more than observations hold. It is
-    /// no part of the run's digest.
+    /// Passes an accepted message to watchers that need more than observations hold. The message is
+    /// not part of the run's digest.
     fn show(&mut self, message: &P::Message) {
         let _ = message;
     }
-    /// Reports a value that does not fit into an observation, such as a text or a row. It is no
-    /// part of the run's digest, and no trigger can wait for it.
+    /// Reports a value that does not fit into an observation, such as a text or a row. The value is
+    /// not part of the run's digest, and no trigger can wait for it.
     fn detail(&mut self, detail: &dyn core::any::Any) {
         let _ = detail;
     }
     /// Marks that a rare situation was reached.
     fn probe(&mut self, probe: P::Probe);
-    /// Asks whether a rare event is to happen here. Every host but a test world answers no.
+    /// Returns whether a rare event happens here. Always false outside a test world.
     fn rare(&mut self, event: P::RareEvent) -> bool;
-    /// Asks whether a planted bug is to act here. Every host but a test world answers no.
+    /// Returns whether a planted bug acts here, and counts the occasion. Always false outside a
+    /// test world.
     fn bug(&mut self, bug: P::PlantedBug) -> bool;
-    /// Asks whether a planted bug is switched on, without reaching its place: for parts that know
-    /// no context and get their switches as a value. They report what they reach, and their driver
-    /// then asks [`Context::bug`].
+    /// Returns whether a planted bug is enabled, without counting an occasion. Meant for components
+    /// that have no context and receive their switches as a value. Such a component reports the
+    /// bugs that it reaches, and its driver then calls [`Context::bug`].
     fn bug_is_on(&self, bug: P::PlantedBug) -> bool;
-    /// Whether such parts are to report the places of planted bugs that are off, too: somebody
-    /// counts occasions.
+    /// Whether components without a context should also report reaching disabled planted bugs,
+    /// because occasions are being counted.
     fn bugs_are_watched(&self) -> bool {
         false
     }
@@ -502,12 +465,12 @@ impl NodeId {
     pub const fn new(machine: u16, port: u16) -> Self {
         NodeId { machine: MachineId(machine), port }
     }
-    /// Both parts in one word, for digests.
+    /// Packs the machine and the port into one word, for digests.
     pub const fn word(self) -> u64 {
         ((self.machine.0 as u64) << 16) | self.port as u64
     }
 }
-/// By machine, then port; many maps have processes as keys.
+/// Orders by machine, then port, in one comparison, because many maps are keyed by process.
 impl Ord for NodeId {
     fn cmp(&self, other: &Self) -> Ordering {
         self.word().cmp(&other.word())

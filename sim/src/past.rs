@@ -1,8 +1,8 @@
-//! What caused what: of each kernel event when and where it happened, and which earlier event asked
-//! for it. A world keeps it if it is asked to, and runs the same either way.
+//! Causality of kernel events: the time, process and cause of each. Recording is optional and does
+//! not change the run.
 //!
-//! An event happens after its cause, and after whatever its process handled before: these two
-//! relations make Lamport's *happened before* (Time, Clocks, and the Ordering of Events, 1978).
+//! An event happens after its cause, and after all earlier events of its process. These two
+//! relations form Lamport's *happened before* (Time, Clocks, and the Ordering of Events, 1978).
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -13,145 +13,143 @@ use crate::time::Instant;
 
 /// One kernel event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Happening {
+pub struct CausalEvent {
     /// True time.
     pub time: Instant,
-    /// Whose handler ran; none if no process noticed.
+    /// Process that handled the event; `None` if only the kernel did.
     pub node: Option<NodeId>,
-    /// What came to the process.
-    pub way: Way,
-    /// The event that asked for it: whose handler sent the message, set the timer, asked the disk.
-    /// Some process handled it. None if it came from outside: a boot, a fault, somebody at the
-    /// console.
+    pub kind: CausalKind,
+    /// Number of the event whose handler sent the message, set the timer or submitted the disk
+    /// operation. `None` for an external cause: a boot, a fault or console input.
     pub cause: Option<u64>,
-    /// Place of its message's name in [`Past`], counted from 1; 0 if it is no message.
+    /// One-based index of the message's name in [`CausalLog`]; 0 if the event is not a message.
     name: u16,
 }
 
-/// What an event brings.
+/// Kind of input that an event delivers to a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Way {
-    /// Nothing to any process.
+pub enum CausalKind {
+    /// No process handled the event.
     Kernel,
-    /// It starts.
+    /// The process started.
     Start,
-    /// A message of another process.
+    /// A message from another process.
     Message,
-    /// News of a connection.
+    /// A connection opened, closed or became writable.
     Connection,
-    /// A message of its own.
+    /// A message that the process posted to itself.
     Posted,
-    /// Its timer.
     Timer,
-    /// Its disk's answer.
+    /// A disk operation completed.
     Disk,
-    /// Its child's end.
+    /// A child process ended.
     Exit,
 }
 
-/// What has happened since it was asked for.
+/// All kernel events since recording began, with their causes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Past {
-    /// Events that were handled before.
-    before: u64,
-    happenings: Vec<Happening>,
-    /// Names of messages, each once.
+pub struct CausalLog {
+    /// Number of events handled before recording began.
+    skipped: u64,
+    events: Vec<CausalEvent>,
+    /// Interned message names.
     names: Vec<String>,
 }
 
-impl Past {
-    pub(crate) fn since(before: u64) -> Self {
-        Past { before, ..Past::default() }
+impl CausalLog {
+    pub(crate) fn since(skipped: u64) -> Self {
+        CausalLog { skipped, ..CausalLog::default() }
     }
 
-    /// An event by its number, as in [`Stamp::event`](crate::watch::Stamp::event).
-    pub fn get(&self, event: u64) -> Option<&Happening> {
-        let at = event.checked_sub(self.before + 1)?;
-        self.happenings.get(usize::try_from(at).ok()?)
+    /// Returns an event by its number, as in [`Stamp::event`](crate::watch::Stamp::event).
+    pub fn get(&self, event: u64) -> Option<&CausalEvent> {
+        let at = event.checked_sub(self.skipped + 1)?;
+        self.events.get(usize::try_from(at).ok()?)
     }
 
-    /// All of it, in order, with the numbers.
-    pub fn all(&self) -> impl Iterator<Item = (u64, &Happening)> {
-        (self.before + 1..).zip(&self.happenings)
+    /// Iterates over all events in order, with their numbers.
+    pub fn all(&self) -> impl Iterator<Item = (u64, &CausalEvent)> {
+        (self.skipped + 1..).zip(&self.events)
     }
 
-    /// Name of the message that an event brought: its variant, and the variant inside of it if that
-    /// is all it holds, such as `Fence` or `Raft Append`.
+    /// Returns the name of the message that an event delivered: its variant, followed by the inner
+    /// variant if it only wraps one, as in `Fence` or `Raft Append`.
     pub fn message(&self, event: u64) -> Option<&str> {
-        let place = usize::from(self.get(event)?.name).checked_sub(1)?;
-        self.names.get(place).map(String::as_str)
+        let index = usize::from(self.get(event)?.name).checked_sub(1)?;
+        self.names.get(index).map(String::as_str)
     }
 
-    /// The next event happens.
-    pub(crate) fn happens(&mut self, time: Instant, cause: u64) {
-        let cause = self.handled(cause);
-        self.happenings.push(Happening { time, node: None, way: Way::Kernel, cause, name: 0 });
+    /// Appends the next event.
+    pub(crate) fn record(&mut self, time: Instant, cause: u64) {
+        let cause = self.resolve_cause(cause);
+        self.events.push(CausalEvent { time, node: None, kind: CausalKind::Kernel, cause, name: 0 });
     }
 
-    /// It waited for a busy lane: who asked for it is not who woke the lane.
-    pub(crate) fn was_asked_by(&mut self, cause: u64) {
-        let cause = self.handled(cause);
-        if let Some(last) = self.happenings.last_mut() {
+    /// Corrects the cause of the last event, which waited for a busy lane and was not caused by the
+    /// wake-up.
+    pub(crate) fn set_last_cause(&mut self, cause: u64) {
+        let cause = self.resolve_cause(cause);
+        if let Some(last) = self.events.last_mut() {
             last.cause = cause;
         }
     }
 
-    /// The event itself if a process handled it, or else its cause: an arrival that found a busy
-    /// lane asks for the event that the lane takes later.
-    fn handled(&self, event: u64) -> Option<u64> {
+    /// Returns `event` if a process handled it, and otherwise its cause. This skips kernel-only
+    /// events, such as an arrival at a busy lane.
+    fn resolve_cause(&self, event: u64) -> Option<u64> {
         match self.get(event) {
-            Some(Happening { node: None, cause, .. }) => *cause,
+            Some(CausalEvent { node: None, cause, .. }) => *cause,
             Some(_) => Some(event),
             None => None,
         }
     }
 
-    /// It comes to a process.
-    pub(crate) fn reaches<M: Debug>(&mut self, node: NodeId, event: &Event<M>) {
+    /// Records that the last event was delivered to `node`.
+    pub(crate) fn record_delivery<M: Debug>(&mut self, node: NodeId, event: &Event<M>) {
         let name = match event {
-            Event::Datagram { message, .. } | Event::Received { message, .. } => self.name(message),
+            Event::Datagram { message, .. } | Event::Received { message, .. } => self.intern_name(message),
             _ => 0,
         };
-        let Some(last) = self.happenings.last_mut() else { return };
+        let Some(last) = self.events.last_mut() else { return };
         (last.node, last.name) = (Some(node), name);
-        last.way = match event {
-            Event::Start => Way::Start,
-            Event::Datagram { .. } | Event::Received { .. } => Way::Message,
+        last.kind = match event {
+            Event::Start => CausalKind::Start,
+            Event::Datagram { .. } | Event::Received { .. } => CausalKind::Message,
             Event::Opened { .. }
             | Event::Accepted { .. }
             | Event::Writable { .. }
-            | Event::Closed { .. } => Way::Connection,
-            Event::Posted { .. } => Way::Posted,
-            Event::Timer { .. } => Way::Timer,
-            Event::Disk { .. } => Way::Disk,
-            Event::Exited { .. } => Way::Exit,
+            | Event::Closed { .. } => CausalKind::Connection,
+            Event::Posted { .. } => CausalKind::Posted,
+            Event::Timer { .. } => CausalKind::Timer,
+            Event::Disk { .. } => CausalKind::Disk,
+            Event::Exited { .. } => CausalKind::Exit,
         };
     }
 
-    fn name(&mut self, message: &impl Debug) -> u16 {
-        let mut start = Start(String::new());
-        // It ends in an error as soon as it has enough.
-        let _ = write!(start, "{message:?}");
-        let name = name(&start.0);
-        let known = self.names.iter().position(|known| *known == name).unwrap_or_else(|| {
+    fn intern_name(&mut self, message: &impl Debug) -> u16 {
+        let mut prefix = PrefixWriter(String::new());
+        // The writer returns an error to stop formatting once it has enough text.
+        let _ = write!(prefix, "{message:?}");
+        let name = variant_name(&prefix.0);
+        let index = self.names.iter().position(|known| *known == name).unwrap_or_else(|| {
             self.names.push(name);
             self.names.len() - 1
         });
-        u16::try_from(known + 1).unwrap_or(0)
+        u16::try_from(index + 1).unwrap_or(0)
     }
 }
 
-/// The start of a text. Messages may be large, and their names stand in front.
-struct Start(String);
+/// Collects the start of a message's debug text. Messages may be large, and the name comes first.
+struct PrefixWriter(String);
 
-impl Write for Start {
+impl Write for PrefixWriter {
     fn write_str(&mut self, text: &str) -> Result<(), Error> {
         self.0.push_str(text);
         if self.0.len() < 64 { Ok(()) } else { Err(Error) }
     }
 }
 
-fn name(text: &str) -> String {
+fn variant_name(text: &str) -> String {
     let word = |text: &str| -> String {
         text.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect()
     };

@@ -1,4 +1,4 @@
-//! Bulk data: immutable, shared, with its bytes and its logical size apart.
+//! Immutable, shared bulk data whose logical size is independent of its length.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -7,119 +7,116 @@ use core::ops::Range;
 
 use crate::hash::checksum;
 
-/// An immutable byte string that costs wires and disks its *logical* size.
+/// An immutable byte string for which networks and disks charge its *logical* size.
 ///
-/// Cloning shares the bytes. The fingerprint of the contents is computed once, when the payload is
-/// made, so that a digest over many hops stays cheap. The logical size is what is charged, whatever
-/// the bytes are: a terabyte of state is simulated in megabytes, and state that a compact system
-/// would keep in 4 bytes weighs 4 although it takes 9 here.
+/// Cloning shares the bytes. The fingerprint is computed once, at creation, so that digesting the
+/// payload on every hop is cheap. The logical size may be larger or smaller than the length:
+/// megabytes can simulate a terabyte of state, and a 9-byte encoding can stand for a 4-byte one.
 #[derive(Clone)]
 pub struct Payload {
     contents: Arc<Contents>,
-    logical: u64,
+    logical_size: u64,
 }
 
 struct Contents {
     bytes: Bytes,
-    print: u64,
-    /// The checksum of the bytes, if somebody has computed it.
-    sum: Option<u64>,
+    fingerprint: u64,
+    /// Checksum of the bytes, if it has been computed.
+    checksum: Option<u64>,
 }
 
 enum Bytes {
-    /// Not a slice: to make one of a vector would copy it.
-    All(Vec<u8>),
-    Part(Arc<Contents>, Range<usize>),
+    /// A `Vec` and not a boxed slice, because the conversion could copy the bytes.
+    Owned(Vec<u8>),
+    Slice(Arc<Contents>, Range<usize>),
 }
 
 impl Contents {
     fn bytes(&self) -> &[u8] {
         match &self.bytes {
-            Bytes::All(bytes) => bytes,
-            Bytes::Part(of, range) => &of.bytes()[range.clone()],
+            Bytes::Owned(bytes) => bytes,
+            Bytes::Slice(parent, range) => &parent.bytes()[range.clone()],
         }
     }
 }
 
 impl Payload {
-    fn made(bytes: Bytes, print: u64, sum: Option<u64>) -> Self {
-        let contents = Arc::new(Contents { bytes, print, sum });
-        Payload { logical: contents.bytes().len() as u64, contents }
+    fn from_parts(bytes: Bytes, fingerprint: u64, checksum: Option<u64>) -> Self {
+        let contents = Arc::new(Contents { bytes, fingerprint, checksum });
+        Payload { logical_size: contents.bytes().len() as u64, contents }
     }
 
-    /// A payload whose logical size is its length.
+    /// Creates a payload whose logical size is its length.
     pub fn new(bytes: impl Into<Vec<u8>>) -> Self {
         let bytes = bytes.into();
-        let print = checksum(&bytes);
-        Payload::made(Bytes::All(bytes), print, Some(print))
+        let fingerprint = checksum(&bytes);
+        Payload::from_parts(Bytes::Owned(bytes), fingerprint, Some(fingerprint))
     }
 
-    /// A payload whose contents the caller has digested before: equal prints have to mean equal
-    /// bytes, as they do when the print mixes the fingerprints of all parts.
-    pub fn vouched(bytes: impl Into<Vec<u8>>, print: u64) -> Self {
-        Payload::made(Bytes::All(bytes.into()), print, None)
+    /// Creates a payload with a precomputed fingerprint. Equal fingerprints must imply equal bytes,
+    /// which holds for a hash of the fingerprints of all parts.
+    pub fn with_fingerprint(bytes: impl Into<Vec<u8>>, fingerprint: u64) -> Self {
+        Payload::from_parts(Bytes::Owned(bytes.into()), fingerprint, None)
     }
 
-    /// A payload that weighs `logical` bytes, however many it has.
-    pub fn weighing(bytes: impl Into<Vec<u8>>, logical: u64) -> Self {
-        Payload::new(bytes).weighed(logical)
+    /// Creates a payload with a logical size that is independent of its length.
+    pub fn with_size(bytes: impl Into<Vec<u8>>, logical_size: u64) -> Self {
+        Payload::new(bytes).with_logical_size(logical_size)
     }
 
-    /// The same bytes, weighing `logical`.
+    /// Sets the logical size and keeps the bytes.
     #[must_use]
-    pub fn weighed(self, logical: u64) -> Self {
-        Payload { logical, ..self }
+    pub fn with_logical_size(self, logical_size: u64) -> Self {
+        Payload { logical_size, ..self }
     }
 
-    /// Some of the bytes, which it shares.
+    /// Returns a payload that shares a range of the bytes.
     ///
     /// # Panics
-    /// If the range goes beyond them.
+    /// If the range is out of bounds.
     #[must_use]
-    pub fn part(&self, range: Range<usize>) -> Self {
-        let print = checksum(&self.bytes()[range.clone()]);
-        Payload::made(Bytes::Part(self.contents.clone(), range), print, Some(print))
+    pub fn slice(&self, range: Range<usize>) -> Self {
+        let fingerprint = checksum(&self.bytes()[range.clone()]);
+        Payload::from_parts(Bytes::Slice(self.contents.clone(), range), fingerprint, Some(fingerprint))
     }
 
-    /// No bytes.
     pub fn empty() -> Self {
         Payload::new(Vec::new())
     }
 
-    /// The bytes.
     pub fn bytes(&self) -> &[u8] {
         self.contents.bytes()
     }
-    /// Logical size in bytes: what a wire or a disk is charged.
+    /// Logical size in bytes, which networks and disks charge.
     pub fn size(&self) -> u64 {
-        self.logical
+        self.logical_size
     }
-    /// The fingerprint of bytes; the logical size is not part of it.
+    /// Returns the fingerprint of the bytes. The logical size is not part of it.
     pub fn fingerprint(&self) -> u64 {
-        self.contents.print
+        self.contents.fingerprint
     }
-    /// The checksum of the bytes, whatever the caller vouched for.
+    /// Returns the checksum of the bytes, even if the fingerprint was supplied by the caller.
     pub fn checksum(&self) -> u64 {
-        self.contents.sum.unwrap_or_else(|| checksum(self.bytes()))
+        self.contents.checksum.unwrap_or_else(|| checksum(self.bytes()))
     }
-    /// The same payload, which knows its checksum, as do all that are cloned from it.
+    /// Computes the checksum once and stores it for this payload and its clones.
     #[must_use]
-    pub fn summed(self) -> Self {
-        let all = Bytes::Part(self.contents.clone(), 0..self.bytes().len());
-        let summed = Payload::made(all, self.fingerprint(), Some(self.checksum()));
-        summed.weighed(self.logical)
+    pub fn cache_checksum(self) -> Self {
+        let all = Bytes::Slice(self.contents.clone(), 0..self.bytes().len());
+        let cached = Payload::from_parts(all, self.fingerprint(), Some(self.checksum()));
+        cached.with_logical_size(self.logical_size)
     }
 }
 
 impl PartialEq for Payload {
     fn eq(&self, other: &Self) -> bool {
-        self.logical == other.logical && self.bytes() == other.bytes()
+        self.logical_size == other.logical_size && self.bytes() == other.bytes()
     }
 }
 impl Eq for Payload {}
 
 impl fmt::Debug for Payload {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Payload({} B, {:016x})", self.logical, self.fingerprint())
+        write!(f, "Payload({} B, {:016x})", self.logical_size, self.fingerprint())
     }
 }

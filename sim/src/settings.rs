@@ -1,9 +1,9 @@
 //! Settings as data: structs whose fields can be read, written and described one by one.
 //!
 //! A struct that is declared with [`settings!`](crate::settings!) lists each field once, with its
-//! documentation and its default. From that list follow the struct, `Default`, the keys of a text,
-//! their schema, and the way back to a text. The reader, the writer and the description are each
-//! one function for all structs.
+//! documentation and its default. The macro derives the struct, `Default`, the keys, the schema and
+//! the serialisation from that list. Reading, writing and describing are each one function shared
+//! by all structs.
 //!
 //! ```
 //! use stormglass_sim::settings::{SettingsValue, TreeEntry, TreeNode};
@@ -30,8 +30,8 @@
 //! assert_eq!(mistake.help, "did you mean `flush`?");
 //! ```
 //!
-//! Where the keys of a text are not the fields of a struct, [`SettingsValue`] is implemented by
-//! hand on top of [`read_table`], [`write_table`] and [`describe`].
+//! If the keys do not match the fields of a struct, implement [`SettingsValue`] by hand with
+//! [`read_table`], [`write_table`] and [`describe`].
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -48,53 +48,51 @@ mod tree;
 
 #[doc(hidden)]
 pub use macros::{kebab, parts};
-pub use schema::{Known, Schema, describe};
+pub use schema::{KeySchema, Schema, describe};
 pub use spelling::{nearest, suggest};
-pub use tree::{Mistake, SettingsTree, TreeEntry, TreeKey, TreeNode};
+pub use tree::{SettingsError, SettingsTree, TreeEntry, TreeKey, TreeNode};
 
-/// A value that can be read from a text, written to one, and described.
+/// A value that can be read from a settings tree, written to one, and described by a schema.
 pub trait SettingsValue {
-    /// A value to read into; only a default if its type says so.
+    /// Returns an initial value to read into. It is not necessarily a meaningful default.
     fn blank() -> Self
     where
         Self: Sized;
-    /// Takes what a text says. Of a table, keys that are missing leave their values as they are.
+    /// Updates the value from a tree. Keys that are missing from a table keep their values.
     ///
     /// # Errors
-    /// The first mistake. The value may have changed.
-    fn read(&mut self, from: &TreeNode) -> Result<(), Mistake>;
-    /// Writes it so that [`SettingsValue::read`] reads the same value.
+    /// Returns the first error. The value may be partly updated.
+    fn read(&mut self, from: &TreeNode) -> Result<(), SettingsError>;
+    /// Returns a tree from which [`SettingsValue::read`] reads the same value.
     fn write(&self) -> TreeNode;
-    /// What a text may hold.
+    /// Returns the schema of the accepted values.
     fn schema(&self) -> Schema;
-    /// Whether a text need not mention it.
+    /// Whether the value can be omitted on writing.
     fn is_absent(&self) -> bool {
         false
     }
 }
 
-/// A key of a table.
+/// A key of a table, bound to the storage of its value.
 pub struct Field<'a> {
-    /// The key. An empty one stands for the table as a whole.
+    /// An empty key stands for the whole table.
     pub key: &'static str,
-    /// What it means; if empty, the description of its type says so.
+    /// Description of the key. If empty, the description of its type applies.
     pub doc: &'static str,
-    /// Whether it must be there.
     pub required: bool,
-    /// Where its value is kept.
     pub slot: Slot<'a>,
 }
 
-/// Where the value of a key is kept.
+/// Storage for the value of a key.
 pub enum Slot<'a> {
-    /// In one value.
+    /// A single value.
     Value(&'a mut dyn SettingsValue),
-    /// In several: a table, described so, whose values are kept in different structs.
+    /// A nested table with its description and fields, which may belong to different structs.
     Table(&'static str, Vec<Field<'a>>),
 }
 
 impl<'a> Field<'a> {
-    /// A key that may be left out.
+    /// Creates an optional key.
     pub fn new(
         key: &'static str,
         doc: &'static str,
@@ -102,7 +100,7 @@ impl<'a> Field<'a> {
     ) -> Field<'a> {
         Field { key, doc, required: false, slot: Slot::Value(value) }
     }
-    /// A key that must be there.
+    /// Creates a required key.
     pub fn required(
         key: &'static str,
         doc: &'static str,
@@ -113,7 +111,7 @@ impl<'a> Field<'a> {
 }
 
 impl Slot<'_> {
-    fn read(&mut self, from: &TreeNode) -> Result<(), Mistake> {
+    fn read(&mut self, from: &TreeNode) -> Result<(), SettingsError> {
         match self {
             Slot::Value(value) => value.read(from),
             Slot::Table(_, fields) => read_table(fields, from),
@@ -124,12 +122,12 @@ impl Slot<'_> {
 /// Reads a table: each key into its field.
 ///
 /// # Errors
-/// If it is no table, a key is unknown, missing, or has a wrong value.
-pub fn read_table(fields: &mut [Field<'_>], from: &TreeNode) -> Result<(), Mistake> {
+/// If the node is not a table, or a key is unknown, missing, or has an invalid value.
+pub fn read_table(fields: &mut [Field<'_>], from: &TreeNode) -> Result<(), SettingsError> {
     read_others(fields, &[], from).map(|_| ())
 }
 
-/// Reads a table that has other keys besides its fields: returns those of `others` that are there.
+/// Reads a table that may also contain the keys in `others`, and returns the entries of those keys.
 ///
 /// # Errors
 /// As [`read_table`].
@@ -137,12 +135,12 @@ pub fn read_others<'n>(
     fields: &mut [Field<'_>],
     others: &[&str],
     from: &'n TreeNode,
-) -> Result<Vec<&'n TreeEntry>, Mistake> {
+) -> Result<Vec<&'n TreeEntry>, SettingsError> {
     if let [Field { key: "", slot, .. }] = fields {
         return slot.read(from).map(|()| Vec::new());
     }
     let SettingsTree::Table(entries) = &from.tree else {
-        return Err(no_table(fields, from));
+        return Err(expected_table(fields, from));
     };
     let mut found = Vec::new();
     for entry in entries {
@@ -155,41 +153,42 @@ pub fn read_others<'n>(
             let keys: Vec<&str> = keys.collect();
             return Err(entry.unknown(&keys));
         };
-        field.slot.read(&entry.value).map_err(|mistake| mistake.below(&entry.key))?;
+        field.slot.read(&entry.value).map_err(|mistake| mistake.prefix_key(&entry.key))?;
     }
     let is_missing = |field: &&Field<'_>| field.required && from.get(field.key).is_none();
     match fields.iter().find(is_missing) {
-        Some(field) => Err(from.mistake(format!("the key `{}` is missing", field.key), "")),
+        Some(field) => Err(from.error(format!("the key `{}` is missing", field.key), "")),
         None => Ok(found),
     }
 }
 
-/// The one entry of a table whose key is one of these names.
+/// Returns the single entry of a table, whose key must be one of `names`.
 ///
 /// # Errors
-/// If there is none, or more than one.
-pub fn only<'n>(from: &'n TreeNode, names: &[&str]) -> Result<&'n TreeEntry, Mistake> {
+/// If the table has no entry, more than one, or an unknown key.
+pub fn only<'n>(from: &'n TreeNode, names: &[&str]) -> Result<&'n TreeEntry, SettingsError> {
     match read_others(&mut [], names, from)?.as_slice() {
         [entry] => Ok(entry),
-        [] => Err(from.mistake("a key is missing", format!("write one of {}", names.join(", ")))),
+        [] => Err(from.error("a key is missing", format!("write one of {}", names.join(", ")))),
         [_, second, ..] => {
-            Err(Mistake::new(second.at.clone(), "only one of these keys is allowed", ""))
+            Err(SettingsError::new(second.key_span.clone(), "only one of these keys is allowed", ""))
         }
     }
 }
 
-/// Something else in the place of a table: perhaps the value of one of its keys.
-fn no_table(fields: &mut [Field<'_>], from: &TreeNode) -> Mistake {
-    let mut mistake = from.mistake(format!("expected a table, found {}", from.words()), "");
-    let mut takes = fields.iter_mut().filter_map(|field| {
+/// Builds the error for a value that should be a table, and suggests a key that would accept the
+/// value.
+fn expected_table(fields: &mut [Field<'_>], from: &TreeNode) -> SettingsError {
+    let mut error = from.error(format!("expected a table, found {}", from.describe()), "");
+    let mut accepting_keys = fields.iter_mut().filter_map(|field| {
         let read = field.slot.read(from);
         read.is_ok().then_some(field.key)
     });
-    mistake.meant = takes.next().unwrap_or_default().to_string();
-    mistake
+    error.suggested_key = accepting_keys.next().unwrap_or_default().to_string();
+    error
 }
 
-/// Writes a table: each field under its key, but for those that need no mention.
+/// Writes each field under its key, omitting optional fields that are absent.
 pub fn write_table(fields: Vec<Field<'_>>) -> TreeNode {
     let mut entries = Vec::new();
     for Field { key, required, slot, .. } in fields {
@@ -206,24 +205,24 @@ pub fn write_table(fields: Vec<Field<'_>>) -> TreeNode {
     TreeNode::table(entries)
 }
 
-/// What is not the value that was expected.
-fn unfit(from: &TreeNode, what: &str, example: &str, most: Option<u64>) -> Mistake {
-    let what = match most {
-        Some(most) => format!("{what} from 0 to {most}"),
-        None => what.to_string(),
+/// Builds the error for a value of the wrong type or out of range.
+fn invalid_value(from: &TreeNode, expected: &str, example: &str, max: Option<u64>) -> SettingsError {
+    let what = match max {
+        Some(most) => format!("{expected} from 0 to {most}"),
+        None => expected.to_string(),
     };
     match &from.tree {
         SettingsTree::Whole(_) | SettingsTree::Real(_) => {
-            let help = match most {
+            let help = match max {
                 Some(_) => String::new(),
                 None => format!("write {what} such as \"{example}\""),
             };
-            from.mistake(format!("`{from}` is not {what}"), help)
+            from.error(format!("`{from}` is not {what}"), help)
         }
-        _ if most.is_some() => from.mistake(format!("expected {what}, found {}", from.words()), ""),
+        _ if max.is_some() => from.error(format!("expected {what}, found {}", from.describe()), ""),
         _ => {
-            let message = format!("expected {what} such as \"{example}\", found {}", from.words());
-            from.mistake(message, "")
+            let message = format!("expected {what} such as \"{example}\", found {}", from.describe());
+            from.error(message, "")
         }
     }
 }
@@ -232,16 +231,16 @@ impl<T: Text> SettingsValue for T {
     fn blank() -> T {
         T::parse(T::EXAMPLE).unwrap_or_else(|error| panic!("{}: {}", T::WHAT, error.message))
     }
-    fn read(&mut self, from: &TreeNode) -> Result<(), Mistake> {
+    fn read(&mut self, from: &TreeNode) -> Result<(), SettingsError> {
         let read = match &from.tree {
             SettingsTree::Text(text) => {
-                let read = T::parse(text).map_err(|error| from.mistake(error.message, error.help));
+                let read = T::parse(text).map_err(|error| from.error(error.message, error.help));
                 Some(read?)
             }
             SettingsTree::Whole(number) => u64::try_from(*number).ok().and_then(T::from_number),
             _ => None,
         };
-        *self = read.ok_or_else(|| unfit(from, T::WHAT, T::EXAMPLE, T::WHOLE))?;
+        *self = read.ok_or_else(|| invalid_value(from, T::WHAT, T::EXAMPLE, T::WHOLE))?;
         Ok(())
     }
     fn write(&self) -> TreeNode {
@@ -259,9 +258,9 @@ impl SettingsValue for bool {
     fn blank() -> bool {
         false
     }
-    fn read(&mut self, from: &TreeNode) -> Result<(), Mistake> {
+    fn read(&mut self, from: &TreeNode) -> Result<(), SettingsError> {
         let SettingsTree::Flag(flag) = from.tree else {
-            return Err(from.mistake(format!("expected true or false, found {}", from.words()), ""));
+            return Err(from.error(format!("expected true or false, found {}", from.describe()), ""));
         };
         *self = flag;
         Ok(())
@@ -278,13 +277,13 @@ impl SettingsValue for f64 {
     fn blank() -> f64 {
         0.0
     }
-    fn read(&mut self, from: &TreeNode) -> Result<(), Mistake> {
+    fn read(&mut self, from: &TreeNode) -> Result<(), SettingsError> {
         *self = match from.tree {
             SettingsTree::Real(number) => number,
             SettingsTree::Whole(number) => number as f64,
             _ => {
-                let message = format!("expected a number, found {}", from.words());
-                return Err(from.mistake(message, ""));
+                let message = format!("expected a number, found {}", from.describe());
+                return Err(from.error(message, ""));
             }
         };
         Ok(())
@@ -297,12 +296,12 @@ impl SettingsValue for f64 {
     }
 }
 
-/// Any value, as it stands.
+/// Accepts any value and keeps it unparsed.
 impl SettingsValue for TreeNode {
     fn blank() -> TreeNode {
         TreeNode::table(Vec::new())
     }
-    fn read(&mut self, from: &TreeNode) -> Result<(), Mistake> {
+    fn read(&mut self, from: &TreeNode) -> Result<(), SettingsError> {
         *self = from.clone();
         Ok(())
     }
@@ -318,7 +317,7 @@ impl<T: SettingsValue> SettingsValue for Option<T> {
     fn blank() -> Option<T> {
         None
     }
-    fn read(&mut self, from: &TreeNode) -> Result<(), Mistake> {
+    fn read(&mut self, from: &TreeNode) -> Result<(), SettingsError> {
         let mut value = T::blank();
         value.read(from)?;
         *self = Some(value);
@@ -339,9 +338,9 @@ impl<T: SettingsValue> SettingsValue for Vec<T> {
     fn blank() -> Vec<T> {
         Vec::new()
     }
-    fn read(&mut self, from: &TreeNode) -> Result<(), Mistake> {
+    fn read(&mut self, from: &TreeNode) -> Result<(), SettingsError> {
         let SettingsTree::List(list) = &from.tree else {
-            return Err(from.mistake(format!("expected a list, found {}", from.words()), ""));
+            return Err(from.error(format!("expected a list, found {}", from.describe()), ""));
         };
         self.clear();
         for node in list {
@@ -366,13 +365,13 @@ impl<K: Text + Ord, V: SettingsValue> SettingsValue for BTreeMap<K, V> {
     fn blank() -> Self {
         BTreeMap::new()
     }
-    fn read(&mut self, from: &TreeNode) -> Result<(), Mistake> {
+    fn read(&mut self, from: &TreeNode) -> Result<(), SettingsError> {
         let SettingsTree::Table(entries) = &from.tree else {
-            return Err(from.mistake(format!("expected a table, found {}", from.words()), ""));
+            return Err(from.error(format!("expected a table, found {}", from.describe()), ""));
         };
         for entry in entries {
             let key = K::parse(&entry.key)
-                .map_err(|error| Mistake::new(entry.at.clone(), error.message, error.help))?;
+                .map_err(|error| SettingsError::new(entry.key_span.clone(), error.message, error.help))?;
             let mut value = V::blank();
             value.read(&entry.value)?;
             self.insert(key, value);

@@ -1,10 +1,9 @@
 //! Small ordered maps and sets: sorted vectors with the part of `BTreeMap`'s and `BTreeSet`'s
 //! interface that is used.
 //!
-//! They exist for the sake of compile time: for each pair of types a B-tree adds 6,000 lines of
-//! LLVM IR to a build, a sorted vector 1,000. Lookups take O(log n). Inserting takes O(1) behind
-//! the last key and O(n) elsewhere, and removing takes O(n): use a B-tree for what grows with the
-//! input.
+//! These types reduce compile time: for each pair of types a B-tree adds 6,000 lines of LLVM IR to
+//! a build, a sorted vector 1,000. Lookups take O(log n). Inserting takes O(1) after the last key
+//! and O(n) elsewhere, and removing takes O(n). Use a B-tree for data that grows with the input.
 
 use alloc::vec::Vec;
 use core::cmp::Ordering;
@@ -12,7 +11,7 @@ use core::cmp::Ordering;
 #[cfg(test)]
 mod tests;
 
-/// How many of the last entries of a map are searched before all others.
+/// Number of entries at the end of a map that a lookup tries first.
 const NEWEST: usize = 32;
 
 /// An ordered map for few entries, or for keys that arrive in ascending order.
@@ -22,13 +21,13 @@ pub struct SortedMap<K, V> {
     entries: Vec<(K, V)>,
 }
 
-/// The place of a key in a map, to be filled if it is vacant.
+/// An occupied or vacant entry of a [`SortedMap`].
 #[derive(Debug)]
 pub struct MapEntry<'a, K, V> {
     entries: &'a mut Vec<(K, V)>,
     key: K,
-    /// Where the key is, or where it belongs.
-    at: Result<usize, usize>,
+    /// Index of the key, or its insertion point.
+    position: Result<usize, usize>,
 }
 
 impl<K, V> Default for SortedMap<K, V> {
@@ -38,19 +37,16 @@ impl<K, V> Default for SortedMap<K, V> {
 }
 
 impl<K, V> SortedMap<K, V> {
-    /// A map without entries; it allocates nothing.
+    /// Creates an empty map without allocating.
     pub const fn new() -> Self {
         SortedMap { entries: Vec::new() }
     }
-    /// Number of entries.
     pub fn len(&self) -> usize {
         self.entries.len()
     }
-    /// Whether there is no entry.
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
-    /// Removes all entries.
     pub fn clear(&mut self) {
         self.entries.clear();
     }
@@ -58,7 +54,7 @@ impl<K, V> SortedMap<K, V> {
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&K, &V)> + DoubleEndedIterator {
         self.entries.iter().map(|(key, value)| (key, value))
     }
-    /// The entries in ascending order of their keys, with values that can be changed.
+    /// The entries in ascending order of their keys, with mutable values.
     pub fn iter_mut(&mut self) -> impl Iterator<Item = (&K, &mut V)> {
         self.entries.iter_mut().map(|(key, value)| (&*key, value))
     }
@@ -70,7 +66,7 @@ impl<K, V> SortedMap<K, V> {
     pub fn values(&self) -> impl Iterator<Item = &V> {
         self.entries.iter().map(|(_, value)| value)
     }
-    /// The values in ascending order of their keys, to be changed.
+    /// The mutable values in ascending order of their keys.
     pub fn values_mut(&mut self) -> impl Iterator<Item = &mut V> {
         self.entries.iter_mut().map(|(_, value)| value)
     }
@@ -85,15 +81,15 @@ impl<K, V> SortedMap<K, V> {
 }
 
 impl<K: Ord, V> SortedMap<K, V> {
-    /// Where a key is, or where it belongs.
+    /// Returns the index of a key, or its insertion point.
     fn find(&self, key: &K) -> Result<usize, usize> {
-        // Most keys are inserted in ascending order, and the last one is looked for most often.
+        // Most keys are inserted in ascending order, and the last key is looked up most often.
         match self.entries.last().map(|(last, _)| last.cmp(key)) {
             Some(Ordering::Greater) => {}
             Some(Ordering::Equal) => return Ok(self.entries.len() - 1),
             Some(Ordering::Less) | None => return Err(self.entries.len()),
         }
-        // In a map that grows with a run, most are looked for soon after.
+        // In a map that grows during a run, most lookups are for recent keys.
         let newest = self.entries.len().saturating_sub(NEWEST);
         if newest > 0 && self.entries[newest].0 <= *key {
             let at = self.entries[newest..].binary_search_by(|(k, _)| k.cmp(key));
@@ -101,15 +97,12 @@ impl<K: Ord, V> SortedMap<K, V> {
         }
         self.entries.binary_search_by(|(k, _)| k.cmp(key))
     }
-    /// The value of a key.
     pub fn get(&self, key: &K) -> Option<&V> {
         self.find(key).ok().map(|at| &self.entries[at].1)
     }
-    /// The value of a key, to be changed.
     pub fn get_mut(&mut self, key: &K) -> Option<&mut V> {
         self.find(key).ok().map(|at| &mut self.entries[at].1)
     }
-    /// Whether the map has a key.
     pub fn contains_key(&self, key: &K) -> bool {
         self.find(key).is_ok()
     }
@@ -127,10 +120,9 @@ impl<K: Ord, V> SortedMap<K, V> {
     pub fn remove(&mut self, key: &K) -> Option<V> {
         self.find(key).ok().map(|at| self.entries.remove(at).1)
     }
-    /// The place of a key.
     pub fn entry(&mut self, key: K) -> MapEntry<'_, K, V> {
-        let at = self.find(&key);
-        MapEntry { entries: &mut self.entries, key, at }
+        let position = self.find(&key);
+        MapEntry { entries: &mut self.entries, key, position }
     }
 }
 
@@ -143,9 +135,9 @@ impl<K: Ord, V> core::ops::Index<&K> for SortedMap<K, V> {
 }
 
 impl<'a, K, V> MapEntry<'a, K, V> {
-    /// The value of the key, which `make` returns if there is none yet.
+    /// Returns the value, first inserting the result of `make` if the entry is vacant.
     pub fn or_insert_with(self, make: impl FnOnce() -> V) -> &'a mut V {
-        let at = match self.at {
+        let at = match self.position {
             Ok(at) => at,
             Err(at) => {
                 self.entries.insert(at, (self.key, make()));
@@ -154,11 +146,11 @@ impl<'a, K, V> MapEntry<'a, K, V> {
         };
         &mut self.entries[at].1
     }
-    /// The value of the key, which is `value` if there is none yet.
+    /// Returns the value, first inserting `value` if the entry is vacant.
     pub fn or_insert(self, value: V) -> &'a mut V {
         self.or_insert_with(|| value)
     }
-    /// The value of the key, which is the default if there is none yet.
+    /// Returns the value, first inserting the default if the entry is vacant.
     pub fn or_default(self) -> &'a mut V
     where
         V: Default,
@@ -207,22 +199,20 @@ impl<T> Default for SortedSet<T> {
 }
 
 impl<T> SortedSet<T> {
-    /// A set without elements; it allocates nothing.
+    /// Creates an empty set without allocating.
     pub const fn new() -> Self {
         SortedSet { elements: Vec::new() }
     }
-    /// Removes all elements.
     pub fn clear(&mut self) {
         self.elements.clear();
     }
 }
 
 impl<T: Ord> SortedSet<T> {
-    /// Whether an element is in the set.
     pub fn contains(&self, element: &T) -> bool {
         self.elements.binary_search(element).is_ok()
     }
-    /// Adds an element. False if it was in the set before.
+    /// Adds an element. Returns false if it was already present.
     pub fn insert(&mut self, element: T) -> bool {
         let at = match self.elements.last() {
             Some(last) if *last >= element => self.elements.binary_search(&element),
@@ -230,7 +220,7 @@ impl<T: Ord> SortedSet<T> {
         };
         at.map_err(|at| self.elements.insert(at, element)).is_err()
     }
-    /// Removes an element. False if it was not in the set.
+    /// Removes an element. Returns false if it was not present.
     pub fn remove(&mut self, element: &T) -> bool {
         self.elements.binary_search(element).map(|at| self.elements.remove(at)).is_ok()
     }
@@ -252,7 +242,7 @@ impl<T> core::ops::Deref for SortedSet<T> {
     }
 }
 
-/// These elements in ascending order, each once.
+/// Returns the elements in ascending order, without duplicates.
 pub fn ascending<T: Ord>(elements: impl IntoIterator<Item = T>) -> Vec<T> {
     elements.into_iter().collect::<SortedSet<T>>().elements
 }

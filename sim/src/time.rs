@@ -1,8 +1,8 @@
-//! Virtual time: integer nanoseconds, nothing else.
+//! Virtual time in integer nanoseconds.
 //!
-//! [`Instant`] is a point on some clock (the world's true time, or a machine's monotonic clock:
-//! which one is said where it is handed out), [`Span`] is a length of time. Arithmetic that would
-//! overflow panics in every profile; five centuries fit.
+//! [`Instant`] is a point on a clock, and [`Span`] is a duration. Each API states which clock it
+//! uses: the world's true time or a machine's clock. The range covers five centuries. Addition and
+//! multiplication saturate; subtraction must not underflow.
 
 use core::fmt;
 use core::ops::{Add, AddAssign, Mul, Sub};
@@ -29,41 +29,33 @@ impl Instant {
     pub const fn nanos(self) -> u64 {
         self.0
     }
-    /// Seconds since the origin, for people and plots; never for decisions.
+    /// Seconds since the origin. For display only, never for simulation logic.
     pub fn as_secs_f64(self) -> f64 {
         self.0 as f64 / 1e9
     }
 }
 
 impl Span {
-    /// No time at all.
     pub const ZERO: Span = Span(0);
 
-    /// `n` nanoseconds.
     pub const fn nanos(n: u64) -> Span {
         Span(n)
     }
-    /// `n` microseconds.
     pub const fn micros(n: u64) -> Span {
         Span(n * 1_000)
     }
-    /// `n` milliseconds.
     pub const fn millis(n: u64) -> Span {
         Span(n * 1_000_000)
     }
-    /// `n` seconds.
     pub const fn secs(n: u64) -> Span {
         Span(n * 1_000_000_000)
     }
-    /// A number of minutes.
     pub const fn mins(n: u64) -> Span {
         Span::secs(n * 60)
     }
-    /// A number of hours.
     pub const fn hours(n: u64) -> Span {
         Span::mins(n * 60)
     }
-    /// Nanoseconds.
     pub const fn as_nanos(self) -> u64 {
         self.0
     }
@@ -71,15 +63,14 @@ impl Span {
     pub const fn as_millis(self) -> i64 {
         (self.0 / 1_000_000) as i64
     }
-    /// Seconds, for people and plots; never for decisions.
+    /// Seconds. For display only, never for simulation logic.
     pub fn as_secs_f64(self) -> f64 {
         self.0 as f64 / 1e9
     }
-    /// True for the empty span.
     pub const fn is_zero(self) -> bool {
         self.0 == 0
     }
-    /// `self * num / den` in 128-bit arithmetic, rounded down.
+    /// Returns `self * num / den`, computed in 128 bits, rounded down and saturating.
     ///
     /// # Panics
     /// If `den` is zero.
@@ -131,7 +122,8 @@ impl Mul<u64> for Span {
 }
 
 impl fmt::Display for Span {
-    /// The shortest exact decimal in the largest unit that gives at least one: `1.5s`, `20ms`.
+    /// Prints the shortest exact decimal, in the largest unit that gives at least 1: `1.5s`,
+    /// `20ms`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (unit, name) = match self.0 {
             0 => return f.write_str("0s"),

@@ -1,24 +1,23 @@
-//! The running digest of a run, with marks along the way.
+//! The running digest of a run, with periodic samples of it (marks).
 
 use alloc::vec::Vec;
 
 use crate::hash::{Digest, Mixer};
 use crate::node::{CloseReason, ConnId, DiskError, DiskReply, Event, Exit, Message, NodeId};
 
-/// Marks kept at most; then every second is dropped and they are made half as often.
-const MARKS: usize = 4096;
-const SPACING: u64 = 4096;
+/// Maximum number of marks. On reaching it, every second mark is dropped and the spacing doubles.
+const MAX_MARKS: usize = 4096;
+const INITIAL_SPACING: u64 = 4096;
 
-/// The digest after so many kernel events.
+/// The digest of a run after a number of kernel events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TraceMark {
-    /// Kernel events handled before.
+    /// Number of kernel events handled so far.
     pub events: u64,
-    /// The digest then.
     pub digest: Digest,
 }
 
-/// Mixes everything that happens.
+/// Hash of all events and observations of a run.
 #[derive(Clone, Debug)]
 pub(crate) struct Trace {
     pub(crate) mixer: Mixer,
@@ -31,7 +30,7 @@ impl Trace {
     pub(crate) fn new(seed: u64) -> Self {
         let mut mixer = Mixer::new();
         mixer.word(seed);
-        Trace { mixer, marks: Vec::new(), spacing: SPACING, next_mark: SPACING }
+        Trace { mixer, marks: Vec::new(), spacing: INITIAL_SPACING, next_mark: INITIAL_SPACING }
     }
 
     pub(crate) fn digest(&self) -> Digest {
@@ -42,12 +41,12 @@ impl Trace {
         &self.marks
     }
 
-    /// Makes a mark, now that `events` have been handled.
+    /// Records a mark after `events` kernel events.
     #[cold]
     pub(crate) fn mark(&mut self, events: u64) {
         assert!(events == self.next_mark, "marks come at their numbers");
         self.marks.push(TraceMark { events, digest: self.digest() });
-        if self.marks.len() == MARKS {
+        if self.marks.len() == MAX_MARKS {
             self.spacing *= 2;
             let spacing = self.spacing;
             self.marks.retain(|m| m.events.is_multiple_of(spacing));
@@ -56,11 +55,11 @@ impl Trace {
     }
 }
 
-fn conn_word(conn: ConnId, peer: NodeId, mixer: &mut Mixer) {
-    mixer.both(conn.0, peer.word());
+fn hash_conn(conn: ConnId, peer: NodeId, mixer: &mut Mixer) {
+    mixer.fast_pair(conn.0, peer.word());
 }
 
-/// A number for each kind of event. Part of every digest: never renumber.
+/// Returns the tag of an event's kind. Part of every digest: never renumber.
 #[inline]
 pub(crate) fn kind<M>(event: &Event<M>) -> u64 {
     match event {
@@ -78,9 +77,8 @@ pub(crate) fn kind<M>(event: &Event<M>) -> u64 {
     }
 }
 
-/// Mixes an event's contents in.
 #[inline(always)]
-pub(crate) fn contents<M: Message>(event: &Event<M>, mixer: &mut Mixer) {
+pub(crate) fn hash_event<M: Message>(event: &Event<M>, mixer: &mut Mixer) {
     match event {
         Event::Start => {}
         Event::Datagram { from, message } => {
@@ -88,15 +86,15 @@ pub(crate) fn contents<M: Message>(event: &Event<M>, mixer: &mut Mixer) {
             message.digest(mixer);
         }
         Event::Opened { conn, peer } | Event::Accepted { conn, peer } => {
-            conn_word(*conn, *peer, mixer);
+            hash_conn(*conn, *peer, mixer);
         }
         Event::Received { conn, peer, message } => {
-            conn_word(*conn, *peer, mixer);
+            hash_conn(*conn, *peer, mixer);
             message.digest(mixer);
         }
         Event::Writable { conn } => mixer.word(conn.0),
         Event::Closed { conn, peer, reason } => {
-            conn_word(*conn, *peer, mixer);
+            hash_conn(*conn, *peer, mixer);
             mixer.word(match reason {
                 CloseReason::Refused => 1,
                 CloseReason::Closed => 2,
@@ -105,10 +103,10 @@ pub(crate) fn contents<M: Message>(event: &Event<M>, mixer: &mut Mixer) {
             });
         }
         Event::Posted { message } => message.digest(mixer),
-        Event::Timer { timer, token } => mixer.both(timer.0, *token),
+        Event::Timer { timer, token } => mixer.fast_pair(timer.0, *token),
         Event::Disk { ticket, result } => {
             mixer.word(ticket.0);
-            disk_result(result, mixer);
+            hash_disk_result(result, mixer);
         }
         Event::Exited { node, exit } => mixer.pair(
             node.word(),
@@ -123,7 +121,7 @@ pub(crate) fn contents<M: Message>(event: &Event<M>, mixer: &mut Mixer) {
 }
 
 #[inline(never)]
-fn disk_result(result: &Result<DiskReply, DiskError>, mixer: &mut Mixer) {
+fn hash_disk_result(result: &Result<DiskReply, DiskError>, mixer: &mut Mixer) {
     match result {
         Ok(DiskReply::Done) => mixer.word(1),
         Ok(DiskReply::Data(data)) => {

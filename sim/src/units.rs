@@ -1,8 +1,7 @@
-//! Numbers with units, as people write them in scenarios: `"2s"`, `"1Gbit/s"`, `"5k/s"`, `"0.1%"`.
+//! Numbers with units, as written in scenarios: `"2s"`, `"1Gbit/s"`, `"5k/s"`, `"0.1%"`.
 //!
-//! Every quantity is exact: what does not fit a whole number of nanoseconds, bytes or millionths is
-//! refused, not rounded. [`Text`] is the one interface: a type that is written as text, with the
-//! sentence that a wrong text deserves.
+//! Every quantity is exact: a value that is not a whole number of nanoseconds, bytes or millionths
+//! is rejected, not rounded. All quantities implement [`Text`], which parses and prints them.
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -14,69 +13,66 @@ mod signed;
 
 pub use signed::{Drift, SignedSpan};
 
-/// Why a text is not the quantity that was expected.
+/// An error in parsing a quantity.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnitError {
-    /// What is wrong.
     pub message: String,
-    /// What would be right.
+    /// Suggested fix.
     pub help: String,
 }
 
 impl UnitError {
-    /// A mistake and its remedy.
     pub fn new(message: impl Into<String>, help: impl Into<String>) -> Self {
         UnitError { message: message.into(), help: help.into() }
     }
 }
 
-/// A value that people write as text.
+/// A value that is written as a string in settings files.
 pub trait Text: Sized {
-    /// What it is, with its article: `a duration`.
+    /// Name of the type for error messages, with its article: `a duration`.
     const WHAT: &'static str;
-    /// A text that is right.
+    /// An example of a valid string.
     const EXAMPLE: &'static str;
-    /// A regular expression that every right text matches; empty if it is always a number.
+    /// A regular expression that every valid string matches; empty for plain numbers.
     const PATTERN: &'static str;
-    /// All texts that are right, if they are few.
+    /// All valid strings, if the type is an enumeration.
     const NAMES: &'static [&'static str] = &[];
-    /// The greatest bare number, where numbers need no unit.
+    /// Maximum value, if the type accepts integers without a unit.
     const WHOLE: Option<u64> = None;
 
-    /// Reads it.
+    /// Parses a string.
     ///
     /// # Errors
-    /// If the text is not one; the error says what would be.
+    /// If the string is invalid. The error describes the valid form.
     fn parse(text: &str) -> Result<Self, UnitError>;
-    /// Writes it so that [`Text::parse`] reads the same value.
+    /// Formats the value so that [`Text::parse`] reads it back.
     fn print(&self) -> String;
-    /// The value of a bare number, where that needs no unit.
+    /// Converts an integer without a unit, if the type accepts one.
     fn from_number(_number: u64) -> Option<Self> {
         None
     }
-    /// The bare number that JSON holds in the place of the text.
+    /// Returns the integer to write instead of a string, if the type is a plain number.
     fn as_number(&self) -> Option<u64> {
         None
     }
 }
 
-/// A closed range of which a seed draws one value; a single value if both ends are equal.
+/// A closed range from which each run draws one value; a constant if both ends are equal.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Between<T> {
-    /// The least value.
     pub min: T,
-    /// The greatest value. Invariant: not less than `min`.
+    /// Invariant: not less than `min`.
     pub max: T,
 }
 
 impl<T: Copy> Between<T> {
-    /// Always this value.
+    /// Creates a range that contains only `value`.
     pub const fn just(value: T) -> Self {
         Between { min: value, max: value }
     }
 }
 impl Between<u32> {
-    /// Any number.
+    /// The range of all `u32` values.
     pub const ANY: Self = Between { min: 0, max: u32::MAX };
 }
 impl<T> From<core::ops::RangeInclusive<T>> for Between<T> {
@@ -86,27 +82,27 @@ impl<T> From<core::ops::RangeInclusive<T>> for Between<T> {
     }
 }
 
-/// A rate of records: a number in each span of time, exact.
+/// An exact rate: a number of records per period.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Rate {
-    /// How many records. Invariant: at least 1.
+    /// Number of records per period. Invariant: at least 1.
     pub records: u64,
-    /// In how long: a second, a minute or an hour.
+    /// The period: a second, a minute or an hour.
     pub per: Span,
 }
 
 impl Rate {
-    /// `records` a virtual second.
-    pub const fn a_second(records: u64) -> Self {
+    /// Creates a rate of `records` per virtual second.
+    pub const fn per_second(records: u64) -> Self {
         Rate { records, per: Span::secs(1) }
     }
-    /// How long `records` records take.
+    /// Returns the time that `records` records take at this rate.
     pub fn time_for(self, records: u64) -> Span {
         self.per.scale(records, self.records)
     }
 }
 
-/// Bytes a second.
+/// Bytes per second.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Bandwidth(pub u64);
 
@@ -114,7 +110,7 @@ pub struct Bandwidth(pub u64);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Size(pub u64);
 
-/// A share of a whole in millionths.
+/// A fraction in parts per million.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Share(pub u32);
 
@@ -135,7 +131,7 @@ const TIME: &[(&str, u128)] = &[
     ("h", 3_600_000_000_000),
     ("d", 86_400_000_000_000),
 ];
-/// In bits a second.
+/// Factors in bits per second.
 const BANDWIDTH: &[(&str, u128)] = &[
     ("bit/s", 1),
     ("kbit/s", 1_000),
@@ -160,7 +156,7 @@ const SIZE: &[(&str, u128)] = &[
     ("GiB", 1 << 30),
     ("TiB", 1 << 40),
 ];
-/// In records an hour.
+/// Factors in records per hour.
 const RATE: &[(&str, u128)] = &[
     ("/s", 3_600),
     ("k/s", 3_600_000),
@@ -172,19 +168,19 @@ const RATE: &[(&str, u128)] = &[
 ];
 const SHARE: &[(&str, u128)] = &[("%", 10_000), ("ppm", 1)];
 
-/// Reads a decimal number and its unit, exactly: `number * factor(unit) / divisor`.
-fn measure<T: Text>(
+/// Parses a decimal number with a unit, and returns exactly `number * factor(unit) / divisor`.
+fn parse_quantity<T: Text>(
     text: &str,
     units: &[(&str, u128)],
     divisor: u128,
-    finest: &str,
+    base_unit: &str,
 ) -> Result<u64, UnitError> {
     let names = || units.iter().map(|(name, _)| *name);
-    let list = || {
+    let usage = || {
         let names: Vec<&str> = names().collect();
         format!("write {} such as \"{}\"; units are {}", T::WHAT, T::EXAMPLE, names.join(", "))
     };
-    let wrong = |message: String| UnitError::new(message, list());
+    let invalid = |message: String| UnitError::new(message, usage());
     let text = text.trim();
     let unit_at = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
     let (number, unit) = (&text[..unit_at], text[unit_at..].trim_start());
@@ -192,32 +188,33 @@ fn measure<T: Text>(
     let digits = |part: &str| part.bytes().all(|b| b.is_ascii_digit());
     let bad_point = number.contains('.') && decimals.is_empty();
     if whole.is_empty() || bad_point || !digits(whole) || !digits(decimals) {
-        return Err(wrong(format!("`{text}` is not {}", T::WHAT)));
+        return Err(invalid(format!("`{text}` is not {}", T::WHAT)));
     }
     if unit.is_empty() {
-        return Err(wrong(format!("`{text}` has no unit")));
+        return Err(invalid(format!("`{text}` has no unit")));
     }
     let Some((_, factor)) = units.iter().find(|(name, _)| *name == unit) else {
         let message = format!("`{unit}` is not a unit of {}", T::WHAT.trim_start_matches("a "));
-        // Bits and bytes are near as words and far as units: only the case may differ.
+        // Suggest only units that differ in case: bits and bytes have similar names but different
+        // values.
         let near = names().find(|name| name.eq_ignore_ascii_case(unit));
-        let help = near.map_or_else(list, |near| format!("did you mean `{near}`?"));
+        let help = near.map_or_else(usage, |near| format!("did you mean `{near}`?"));
         return Err(UnitError::new(message, help));
     };
-    let too_large = || wrong(format!("`{text}` is too large"));
+    let too_large = || invalid(format!("`{text}` is too large"));
     if whole.len() + decimals.len() > 20 {
         return Err(too_large());
     }
     let mantissa: u128 = format!("{whole}{decimals}").parse().map_err(|_| too_large())?;
-    let below = divisor * 10u128.pow(decimals.len() as u32);
-    let above = mantissa * factor;
-    if !above.is_multiple_of(below) {
-        return Err(wrong(format!("`{text}` is not a whole number of {finest}")));
+    let denominator = divisor * 10u128.pow(decimals.len() as u32);
+    let numerator = mantissa * factor;
+    if !numerator.is_multiple_of(denominator) {
+        return Err(invalid(format!("`{text}` is not a whole number of {base_unit}")));
     }
-    u64::try_from(above / below).map_err(|_| too_large())
+    u64::try_from(numerator / denominator).map_err(|_| too_large())
 }
 
-/// Writes `value` in the largest unit that divides it.
+/// Formats `value` in the largest unit that divides it.
 fn in_units(value: u64, units: &[(&str, u128)]) -> String {
     let value = u128::from(value);
     let fits = units.iter().filter(|(_, factor)| value % factor == 0 && value >= *factor);
@@ -227,9 +224,9 @@ fn in_units(value: u64, units: &[(&str, u128)]) -> String {
     }
 }
 
-/// The longest duration that can be written.
-const LONGEST_DAYS: u64 = 3_650;
-const LONGEST: Span = Span::secs(LONGEST_DAYS * 86_400);
+/// Maximum duration that the parser accepts.
+const MAX_DAYS: u64 = 3_650;
+const MAX_SPAN: Span = Span::secs(MAX_DAYS * 86_400);
 
 impl Text for Span {
     const WHAT: &'static str = "a duration";
@@ -237,11 +234,11 @@ impl Text for Span {
     const PATTERN: &'static str = r"^[0-9]+(\.[0-9]+)? *(ns|us|ms|s|m|min|h|d)$";
 
     fn parse(text: &str) -> Result<Self, UnitError> {
-        let span = measure::<Self>(text, TIME, 1, "nanoseconds").map(Span::nanos)?;
-        match span > LONGEST {
+        let span = parse_quantity::<Self>(text, TIME, 1, "nanoseconds").map(Span::nanos)?;
+        match span > MAX_SPAN {
             true => Err(UnitError::new(
                 format!("`{text}` is too long: a run takes minutes or days"),
-                format!("write at most \"{LONGEST_DAYS}d\", which no run outlasts"),
+                format!("write at most \"{MAX_DAYS}d\", which no run outlasts"),
             )),
             false => Ok(span),
         }
@@ -271,7 +268,7 @@ impl Text for Bandwidth {
     const PATTERN: &'static str = r"^[0-9]+(\.[0-9]+)? *([kMG]?bit/s|[kMG]?B/s|[KMG]iB/s)$";
 
     fn parse(text: &str) -> Result<Self, UnitError> {
-        measure::<Self>(text, BANDWIDTH, 8, "bytes a second").map(Bandwidth)
+        parse_quantity::<Self>(text, BANDWIDTH, 8, "bytes a second").map(Bandwidth)
     }
     fn print(&self) -> String {
         in_units(self.0, &[("B/s", 1), ("kB/s", 1_000), ("MB/s", 1_000_000)])
@@ -284,7 +281,7 @@ impl Text for Size {
     const PATTERN: &'static str = r"^[0-9]+(\.[0-9]+)? *([kMGT]?B|[KMGT]iB)$";
 
     fn parse(text: &str) -> Result<Self, UnitError> {
-        measure::<Self>(text, SIZE, 1, "bytes").map(Size)
+        parse_quantity::<Self>(text, SIZE, 1, "bytes").map(Size)
     }
     fn print(&self) -> String {
         in_units(self.0, SIZE)
@@ -297,12 +294,12 @@ impl Text for Rate {
     const PATTERN: &'static str = r"^[0-9]+(\.[0-9]+)? *([kM]?/s|k?/min|k?/h)$";
 
     fn parse(text: &str) -> Result<Self, UnitError> {
-        match measure::<Self>(text, RATE, 1, "records per hour")? {
+        match parse_quantity::<Self>(text, RATE, 1, "records per hour")? {
             0 => Err(UnitError::new(
                 format!("`{text}` is a rate of 0: no record would ever arrive"),
                 "write a rate above zero, such as \"200/s\"",
             )),
-            n if n % 3_600 == 0 => Ok(Rate::a_second(n / 3_600)),
+            n if n % 3_600 == 0 => Ok(Rate::per_second(n / 3_600)),
             n if n % 60 == 0 => Ok(Rate { records: n / 60, per: Span::secs(60) }),
             n => Ok(Rate { records: n, per: Span::secs(3_600) }),
         }
@@ -323,7 +320,7 @@ impl Text for Share {
     const PATTERN: &'static str = r"^[0-9]+(\.[0-9]+)? *(%|ppm)$";
 
     fn parse(text: &str) -> Result<Self, UnitError> {
-        let ppm = measure::<Self>(text, SHARE, 1, "millionths")?;
+        let ppm = parse_quantity::<Self>(text, SHARE, 1, "millionths")?;
         match u32::try_from(ppm) {
             Ok(ppm) if ppm <= 1_000_000 => Ok(Share(ppm)),
             _ => Err(UnitError::new(format!("`{text}` is over 100%"), "write at most \"100%\"")),
@@ -338,7 +335,8 @@ impl Text for Share {
     }
 }
 
-/// Whole numbers without a unit. A number in quotes is read, too: plans hold some like that.
+/// Implements [`Text`] for integer types. Quoted numbers are accepted too, because fault plans
+/// contain them.
 macro_rules! whole {
     ($($number:ident)*) => {$(
         impl Text for $number {
@@ -368,14 +366,14 @@ macro_rules! whole {
 }
 whole!(u16 u32 u64);
 
-/// Any text.
+/// Any string without control characters, except newline and tab.
 impl Text for String {
     const WHAT: &'static str = "a text";
     const EXAMPLE: &'static str = "";
     const PATTERN: &'static str = "^";
 
     fn parse(text: &str) -> Result<Self, UnitError> {
-        // On a terminal they would move the cursor and change colours.
+        // Control characters could move the cursor or change colours in a terminal.
         match text.chars().find(|c| c.is_control() && !"\n\t".contains(*c)) {
             Some(control) => Err(UnitError::new(
                 format!("the text has the control character {}", control.escape_unicode()),
@@ -428,9 +426,9 @@ macro_rules! names {
             $($(#[$variant_doc])* $variant,)+
         }
         impl $name {
-            /// Every one.
+            /// All variants, in declaration order.
             pub const ALL: &'static [$name] = &[$($name::$variant,)+];
-            /// Its name, as people write it.
+            /// Returns the kebab-case name.
             pub const fn name(self) -> &'static str {
                 match self {
                     $($name::$variant => $text,)+

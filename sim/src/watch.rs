@@ -1,70 +1,68 @@
-//! Watchers: whoever listens to the one stream of observations.
+//! Watchers, which receive the observations of a world.
 
 use crate::node::{MessageOf, NodeId, ObservationOf, Process};
 use crate::time::Instant;
 
-/// When and where something was observed.
+/// Time and origin of an observation.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Stamp {
     /// True time, not any machine's clock.
     pub time: Instant,
-    /// Who observed it.
+    /// Process that reported the observation.
     pub node: NodeId,
-    /// Which life of that process, 1 for the first.
+    /// Incarnation of that process, counted from 1.
     pub incarnation: u32,
     /// The number of the kernel event that was being handled, counted from 1.
     pub event: u64,
 }
 
-/// What the run does after an observation.
+/// A watcher's response to an observation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Watch {
-    /// It goes on.
     Continue,
-    /// It finishes this handler and then pauses, so that the driver can act at this very instant.
+    /// Finishes the handler and then pauses the run, so that the driver can act at this instant.
     Yield,
-    /// The process has crashed at this instant: no later effect or observation of the handler
-    /// happens, nor do effects that would have left later; then the run pauses.
+    /// Crashes the process at this instant and then pauses the run. The rest of the handler has no
+    /// effect, and delayed effects are lost.
     Stop,
 }
 
-/// Sees every observation of a world while the handler that makes it runs.
+/// Receives every observation of a world, while the reporting handler runs.
 ///
-/// What a watcher keeps never changes the run; only its answers do.
+/// A watcher influences the run only through its return values.
 pub trait Watcher<P: Process> {
-    /// Sees one observation.
-    fn observed(&mut self, at: Stamp, observation: &ObservationOf<P>) -> Watch;
-    /// Sees several of one kind, in order, up to the first that it answers with [`Watch::Stop`].
-    fn observed_all(&mut self, at: Stamp, observations: &[ObservationOf<P>]) -> Watch {
-        one_by_one(observations, |one| self.observed(at, one))
+    fn on_observation(&mut self, at: Stamp, observation: &ObservationOf<P>) -> Watch;
+    /// Receives several observations of one kind, in order, up to the first [`Watch::Stop`].
+    fn on_observations(&mut self, at: Stamp, observations: &[ObservationOf<P>]) -> Watch {
+        watch_each(observations, |one| self.on_observation(at, one))
     }
-    /// Sees a message that a process has accepted and [shows](crate::node::Context::show).
-    fn shown(&mut self, at: Stamp, message: &MessageOf<P>) {
+    /// Receives a message that a process has accepted and [shows](crate::node::Context::show).
+    fn on_message(&mut self, at: Stamp, message: &MessageOf<P>) {
         let _ = (at, message);
     }
-    /// Sees a [detail](crate::node::Context::detail) that a process reports.
+    /// Receives a [detail](crate::node::Context::detail) that a process reports.
     fn on_detail(&mut self, at: Stamp, detail: &dyn core::any::Any) {
         let _ = (at, detail);
     }
 }
 
-/// Shows observations in order, up to the first that is answered with [`Watch::Stop`]. Returns the
-/// strongest answer.
-pub fn one_by_one<O>(observations: &[O], mut see: impl FnMut(&O) -> Watch) -> Watch {
-    let mut answer = Watch::Continue;
-    for one in observations {
-        match see(one) {
+/// Calls `watch` for each observation, up to the first [`Watch::Stop`]. Returns the strongest
+/// response.
+pub fn watch_each<O>(observations: &[O], mut watch: impl FnMut(&O) -> Watch) -> Watch {
+    let mut response = Watch::Continue;
+    for observation in observations {
+        match watch(observation) {
             Watch::Continue => {}
-            Watch::Yield => answer = Watch::Yield,
+            Watch::Yield => response = Watch::Yield,
             Watch::Stop => return Watch::Stop,
         }
     }
-    answer
+    response
 }
 
-/// Nobody listens.
+/// Ignores all observations.
 impl<P: Process> Watcher<P> for () {
-    fn observed(&mut self, _: Stamp, _: &ObservationOf<P>) -> Watch {
+    fn on_observation(&mut self, _: Stamp, _: &ObservationOf<P>) -> Watch {
         Watch::Continue
     }
 }

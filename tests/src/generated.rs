@@ -4,8 +4,8 @@
 //! therefore a defect of the engine or a false alarm of a checker.
 //!
 //! [`GeneratedJob::draw`] chooses one alternative of each *dimension* in turn. If the scenario is
-//! refused with an alternative, it takes another one. The generator has no list of the pairs that
-//! are refused, so it crosses two features as soon as Stormglass accepts them together.
+//! refused with an alternative, it tries another. The generator has no list of incompatible pairs,
+//! so it combines two features as soon as Stormglass accepts them together.
 //!
 //! To add a feature, add an alternative or a dimension to `cluster`, an operator to `topology`, or
 //! a clause to `query`. [`campaign`] notices the new alternative, and fails if it never ran.
@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use stormglass_engine::api::topology::Topology;
 use stormglass_format::catalog;
-use stormglass_format::problem::Problem;
+use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::draw::{Draw, RandomStream};
@@ -36,38 +36,40 @@ mod topology;
 /// A dimension and one of its alternatives, such as `("recovery", "changelog")`.
 pub type Feature = (&'static str, &'static str);
 
-/// The shipped topologies, the topology `generated`, and the inputs of generated jobs.
+/// Returns a registry with the shipped topologies, the topology `generated`, and its input
+/// generators.
 pub fn registry() -> Registry {
     records::register(Registry::default()).with_settings("generated", topology::build)
 }
 
-/// A scenario that Stormglass accepts. Its input has about 200 records a topic, and lasts 6 s.
+/// Randomly generated scenario that Stormglass accepts. Its input has at most about 200 records per
+/// topic and lasts 6 s.
 #[derive(Clone, Debug)]
 pub struct GeneratedJob {
-    /// The seed of the job and of its run.
+    /// Seed of the job and of its run.
     pub seed: u64,
-    /// The alternatives that it has.
+    /// Chosen alternatives.
     pub features: BTreeSet<Feature>,
     /// All alternatives of the dimensions that were drawn for it.
     pub offered: BTreeSet<Feature>,
-    /// Number of draws that were refused on the way.
+    /// Number of draws that were refused while generating the job.
     pub refused: u32,
     settings: Settings,
 }
 
-/// The keys of a scenario, each with its value in TOML.
+/// Keys of a scenario, each with its value in TOML.
 type Settings = BTreeMap<String, String>;
 
 impl GeneratedJob {
-    /// The job of a seed.
+    /// Generates the job for a seed.
     pub fn draw(seed: u64) -> GeneratedJob {
         GeneratedJob::draw_among(seed, &|_| true)
     }
 
-    /// The job of a seed that has only alternatives for which `allowed` holds.
+    /// Generates the job for a seed, using only alternatives for which `allowed` holds.
     ///
     /// # Panics
-    /// If Stormglass refuses all that is allowed.
+    /// If Stormglass refuses every allowed combination that is drawn.
     pub fn draw_among(seed: u64, allowed: &dyn Fn(Feature) -> bool) -> GeneratedJob {
         let (registry, mut refused, mut last) = (registry(), 0, None);
         for attempt in 0..100 {
@@ -96,29 +98,29 @@ impl GeneratedJob {
         panic!("seed {seed}: every draw is refused, the last one with {}", last.unwrap())
     }
 
-    /// The scenario file.
+    /// Returns the scenario as TOML.
     pub fn text(&self) -> String {
         self.settings.iter().map(|(key, value)| format!("{key} = {value}\n")).collect()
     }
 
-    /// The scenario, with settings such as `checkpoint.interval=1h` laid over it.
+    /// Parses the scenario, with overrides such as `checkpoint.interval=1h`.
     ///
     /// # Errors
-    /// If the settings do not fit it.
-    pub fn scenario(&self, settings: &[&str]) -> Result<Arc<Scenario>, Problem> {
+    /// If an override is invalid.
+    pub fn scenario(&self, settings: &[&str]) -> Result<Arc<Scenario>, Diagnostic> {
         Scenario::parse_with(&self.text(), "generated.toml", settings).map(Arc::new)
     }
 
-    /// Its run, likewise.
+    /// Prepares a run of the scenario, with overrides.
     ///
     /// # Errors
-    /// If the settings do not fit it.
-    pub fn setup(&self, settings: &[&str]) -> Result<Setup, Problem> {
+    /// If an override is invalid.
+    pub fn setup(&self, settings: &[&str]) -> Result<Setup, Diagnostic> {
         Setup::new(&self.scenario(settings)?, &registry(), &catalog::file, self.seed)
     }
 }
 
-/// A job that is being drawn.
+/// Job under construction.
 struct Draft<'a> {
     job: GeneratedJob,
     random: RandomStream,
@@ -131,7 +133,8 @@ struct Draft<'a> {
     repeats_keys: bool,
 }
 
-/// An alternative of the cluster: its name, its weight, and the settings that it makes.
+/// Alternative of a cluster dimension: its name, its weight, and a function that applies its
+/// settings.
 type Alternative = (&'static str, u64, fn(&mut Draft<'_>));
 
 impl Draft<'_> {
@@ -151,35 +154,35 @@ impl Draft<'_> {
         self.job.features.contains(&feature)
     }
 
-    /// A number from `min` to `max`, both included.
+    /// Draws a number in `min..=max`.
     fn between(&mut self, min: u64, max: u64) -> u64 {
         self.random.between(min, max)
     }
 
-    /// One of some values that are no dimension.
-    fn any<'v, T>(&mut self, values: &'v [T]) -> &'v T {
+    /// Draws one of `values`, without recording it as a feature.
+    fn pick<'v, T>(&mut self, values: &'v [T]) -> &'v T {
         &values[self.random.below(values.len() as u64) as usize]
     }
 
-    /// Chooses an alternative of a dimension by its name.
+    /// Draws one of the named alternatives of a dimension, with equal weights.
     fn choose(&mut self, dimension: &'static str, names: &[&'static str]) -> &'static str {
         let all: Vec<_> = names.iter().map(|name| (*name, 1, *name)).collect();
         self.weighted(dimension, &all)
     }
 
-    /// Chooses an alternative of a dimension by its weight.
+    /// Draws an alternative of a dimension by weight, and records it as a feature.
     fn weighted<T: Copy>(&mut self, dimension: &'static str, all: &[(&'static str, u64, T)]) -> T {
-        let mut left = self.offer(dimension, all);
-        let (name, _, value) = self.take(&mut left).expect("an alternative is allowed");
+        let mut remaining = self.offer(dimension, all);
+        let (name, _, value) = self.take(&mut remaining).expect("an alternative is allowed");
         self.job.features.insert((dimension, name));
         value
     }
 
-    /// Applies an alternative with which the scenario is accepted.
-    fn cross(&mut self, dimension: &'static str, all: &[Alternative]) -> Result<(), Problem> {
-        let mut left = self.offer(dimension, all);
-        let mut last = Problem::new("", format!("no alternative of `{dimension}` is allowed"));
-        while let Some((name, _, apply)) = self.take(&mut left) {
+    /// Draws and applies alternatives of a dimension until the scenario is accepted with one.
+    fn apply_accepted(&mut self, dimension: &'static str, all: &[Alternative]) -> Result<(), Diagnostic> {
+        let mut remaining = self.offer(dimension, all);
+        let mut last = Diagnostic::new("", format!("no alternative of `{dimension}` is allowed"));
+        while let Some((name, _, apply)) = self.take(&mut remaining) {
             let (settings, features) = (self.job.settings.clone(), self.job.features.clone());
             self.job.features.insert((dimension, name));
             apply(self);
@@ -199,7 +202,7 @@ impl Draft<'_> {
         Err(last)
     }
 
-    /// The alternatives that are allowed.
+    /// Returns the allowed alternatives, and records them as offered.
     fn offer<T: Copy>(
         &mut self,
         dimension: &'static str,
@@ -211,18 +214,18 @@ impl Draft<'_> {
         all
     }
 
-    /// Removes an alternative, drawn by its weight.
+    /// Draws an alternative by weight and removes it from `remaining`.
     fn take<T>(
         &mut self,
-        left: &mut Vec<(&'static str, u64, T)>,
+        remaining: &mut Vec<(&'static str, u64, T)>,
     ) -> Option<(&'static str, u64, T)> {
-        let total: u64 = left.iter().map(|(_, weight, _)| weight).sum();
+        let total: u64 = remaining.iter().map(|(_, weight, _)| weight).sum();
         let mut rest = self.random.below(total.max(1));
-        let at = left.iter().position(|(_, weight, _)| {
-            let is_it = rest < *weight;
+        let at = remaining.iter().position(|(_, weight, _)| {
+            let is_chosen = rest < *weight;
             rest = rest.saturating_sub(*weight);
-            is_it
+            is_chosen
         })?;
-        Some(left.remove(at))
+        Some(remaining.remove(at))
     }
 }

@@ -1,5 +1,5 @@
-//! The command line of Stormglass with the topologies and inputs of generated jobs: it runs,
-//! shrinks and explains the scenario that a failure of the generator prints.
+//! The Stormglass command line with the topologies and inputs of generated jobs. Use it to run,
+//! shrink and explain the scenario that a failed generated job prints.
 
 fn main() -> std::process::ExitCode {
     stormglass::cli::main(&stormglass_tests::generated::registry())

@@ -1,32 +1,31 @@
-//! Where two runs part, for the message of a test that found that they do.
+//! Finds where two runs diverge, for the failure message of a determinism test.
 
 use std::fmt::Write as _;
 
 use stormglass_scenarios::run::Run;
 use stormglass_sim::time::{Instant, Span};
 
-/// How far two runs are driven side by side.
+/// Virtual time up to which two runs are compared.
 const HORIZON: Instant = Instant(600_000_000_000);
 
-/// A paragraph that says when two runs part, in which event, and whose state differs then.
+/// Describes when two runs diverge, at which event, and which processes differ then.
 ///
-/// Runs are values: the instant is found by halving the time in which they part, each time from
-/// clones of both at its beginning.
-pub fn parting(left: &Run, right: &Run) -> String {
+/// The instant is found by bisection, each step starting from clones of the last equal states.
+pub fn describe_divergence(left: &Run, right: &Run) -> String {
     let (mut left, mut right) = (left.clone(), right.clone());
     let start = left.now().max(right.now());
-    let reached = |run: &Run, at: Instant| {
+    let advanced_to = |run: &Run, at: Instant| {
         let mut run = run.clone();
         run.advance(at.max(run.now()));
         run
     };
-    left = reached(&left, start);
-    right = reached(&right, start);
-    let mut ahead = Span::secs(1);
-    // In growing steps up to the first that ends in a difference,
+    left = advanced_to(&left, start);
+    right = advanced_to(&right, start);
+    let mut step = Span::secs(1);
+    // Advance in steps of one second until the digests differ.
     loop {
-        let at = left.now().max(right.now()) + ahead;
-        let (l, r) = (reached(&left, at), reached(&right, at));
+        let at = left.now().max(right.now()) + step;
+        let (l, r) = (advanced_to(&left, at), advanced_to(&right, at));
         if l.digest() != r.digest() {
             break;
         }
@@ -35,17 +34,17 @@ pub fn parting(left: &Run, right: &Run) -> String {
         }
         (left, right) = (l, r);
     }
-    // then by halves.
-    while ahead > Span::nanos(1) {
-        ahead = Span::nanos(ahead.as_nanos().div_ceil(2));
-        let at = left.now() + ahead;
-        let (l, r) = (reached(&left, at), reached(&right, at));
+    // Bisect the last step.
+    while step > Span::nanos(1) {
+        step = Span::nanos(step.as_nanos().div_ceil(2));
+        let at = left.now() + step;
+        let (l, r) = (advanced_to(&left, at), advanced_to(&right, at));
         if l.digest() == r.digest() {
             (left, right) = (l, r);
         }
     }
     let (same, at) = (left.now(), left.now() + Span::nanos(1));
-    let (l, r) = (reached(&left, at), reached(&right, at));
+    let (l, r) = (advanced_to(&left, at), advanced_to(&right, at));
     let mut text = format!("they are the same until {same}");
     let (before, events) = (left.world().events(), (l.world().events(), r.world().events()));
     write!(text, ", event {before}, and part at {at}, by event {} and {}", events.0, events.1)

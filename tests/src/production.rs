@@ -1,5 +1,5 @@
-//! Scenarios with the numbers of production: slow bolts, rare heartbeats, large state, long
-//! checkpoint intervals, many workers.
+//! Scenarios at production scale: slow bolts, infrequent heartbeats, large state, long checkpoint
+//! intervals and many workers.
 
 use std::sync::Arc;
 
@@ -15,34 +15,35 @@ use crate::runs::setup;
 /// Maximum number of records.
 const RECORDS: u64 = 200_000;
 
-/// A number from `min` to `max`, each order of magnitude as likely as the next.
-fn magnitude(draw: &mut RandomStream, min: u64, max: u64) -> u64 {
+/// Draws a number in `min..=max`, with each order of magnitude equally likely.
+fn log_uniform(rng: &mut RandomStream, min: u64, max: u64) -> u64 {
     let doublings = u64::from((max / min).ilog2()) + 1;
-    let low = min << draw.below(doublings);
-    draw.between(low, (2 * low).min(max)).min(max)
+    let low = min << rng.below(doublings);
+    rng.between(low, (2 * low).min(max)).min(max)
 }
 
-/// A word count without faults. Its busiest task, one of `count`, is busy for a percentage of the
-/// time from the range `busy`. All timeouts are longer than what they wait for.
+/// Generates word count number `number`, with the TOML text `faults` appended. The utilization of
+/// its busiest `count` task is a percentage drawn from the range `busy`. All timeouts are longer
+/// than the operations that they guard.
 pub fn scenario(number: u64, busy: (u64, u64), faults: &str) -> Arc<Scenario> {
-    let mut draw = RandomStream::new(number, &[busy.0, busy.1]);
-    let busy = draw.between(busy.0, busy.1);
-    let rate = magnitude(&mut draw, 1, 50_000);
-    let lasts = magnitude(&mut draw, 10, 4 * 3_600);
-    let records = (rate * lasts).clamp(500, RECORDS);
-    let workers = magnitude(&mut draw, 1, 400);
+    let mut rng = RandomStream::new(number, &[busy.0, busy.1]);
+    let busy = rng.between(busy.0, busy.1);
+    let rate = log_uniform(&mut rng, 1, 50_000);
+    let seconds = log_uniform(&mut rng, 10, 4 * 3_600);
+    let records = (rate * seconds).clamp(500, RECORDS);
+    let workers = log_uniform(&mut rng, 1, 400);
     // With more tasks one tuple would need more than two seconds.
-    let most = (workers).min(128).min(1 + rate * 100 / busy);
-    let tasks = magnitude(&mut draw, 1, most);
-    let others = magnitude(&mut draw, 1, workers.min(8));
-    let words = magnitude(&mut draw, (40 * tasks).min(5_000), 10_000);
-    let state = magnitude(&mut draw, 1_000_000, 1_000_000_000_000);
+    let max_tasks = (workers).min(128).min(1 + rate * 100 / busy);
+    let tasks = log_uniform(&mut rng, 1, max_tasks);
+    let others = log_uniform(&mut rng, 1, workers.min(8));
+    let words = log_uniform(&mut rng, (40 * tasks).min(5_000), 10_000);
+    let state = log_uniform(&mut rng, 1_000_000, 1_000_000_000_000);
     let bandwidth = (state / 600).max(200_000_000);
-    let interval = Span::secs(magnitude(&mut draw, 1, 3_600));
-    let silence = Span::secs(magnitude(&mut draw, 5, 600));
-    let beats = Span::secs((silence.as_nanos() / 10_000_000_000).max(1));
-    let checkpoint = Span::secs(60 + 4 * state / bandwidth) + silence * 4;
-    let transaction = (interval + checkpoint + silence) * 10;
+    let interval = Span::secs(log_uniform(&mut rng, 1, 3_600));
+    let heartbeat_timeout = Span::secs(log_uniform(&mut rng, 5, 600));
+    let heartbeat_interval = Span::secs((heartbeat_timeout.as_nanos() / 10_000_000_000).max(1));
+    let checkpoint = Span::secs(60 + 4 * state / bandwidth) + heartbeat_timeout * 4;
+    let transaction = (interval + checkpoint + heartbeat_timeout) * 10;
     let text = format!(
         r#"name = "production-{number}"
 [topology]
@@ -54,8 +55,8 @@ rate = "{rate}/s"
 words = {{ count = {records}, vocabulary = {words}, skew = 0.0 }}
 [cluster]
 workers = {workers}
-heartbeat-interval = "{beats}"
-heartbeat-timeout = "{silence}"
+heartbeat-interval = "{heartbeat_interval}"
+heartbeat-timeout = "{heartbeat_timeout}"
 [checkpoint]
 interval = "{interval}"
 timeout = "{checkpoint}"
@@ -73,23 +74,23 @@ transaction-timeout = "{transaction}"
         Arc::new(scenario.unwrap_or_else(|problem| panic!("{problem}\n{text}")))
     };
     let scenario = parsed(&[]);
-    let cpu = share(&scenario, number, busy).max(Span::micros(1)).min(Span::secs(2));
+    let cpu = cpu_per_tuple(&scenario, number, busy).max(Span::micros(1)).min(Span::secs(2));
     parsed(&[format!("topology.cpu.count={cpu}")])
 }
 
-/// CPU time per tuple at which the busiest task of `count` is busy for `busy` percent of the time
-/// in which its input arrives.
-fn share(scenario: &Arc<Scenario>, seed: u64, busy: u64) -> Span {
+/// Returns the CPU time per tuple at which the busiest `count` task is busy for `busy` percent of
+/// the input's duration.
+fn cpu_per_tuple(scenario: &Arc<Scenario>, seed: u64, busy: u64) -> Span {
     let setup = setup(scenario, seed);
     let (topology, groups) = (&setup.topology, setup.topology.groups());
     let tasks = topology.find("count").expect("it counts").parallelism;
     let mut tuples = vec![0; usize::from(tasks)];
     let records = setup.log.partitions.iter().flat_map(|partition| partition.records());
-    let mut ends = Span::ZERO;
+    let mut last_arrival = Span::ZERO;
     for record in records {
         let hash = java::deep_hash_code([Value::Str(record.text.clone())].iter());
-        tuples[usize::from(grouping::owner(groups.of(hash), tasks, groups.count))] += 1;
-        ends = ends.max(record.arrival.since(stormglass_sim::time::Instant::ZERO));
+        tuples[usize::from(grouping::owner(groups.group_of(hash), tasks, groups.count))] += 1;
+        last_arrival = last_arrival.max(record.arrival.since(stormglass_sim::time::Instant::ZERO));
     }
-    ends.scale(busy, 100 * tuples.iter().max().copied().unwrap_or(1))
+    last_arrival.scale(busy, 100 * tuples.iter().max().copied().unwrap_or(1))
 }

@@ -1,4 +1,4 @@
-//! Runs, made in a line.
+//! Helpers that set up and check a run in one line.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -11,8 +11,8 @@ use stormglass_sim::hash::Mixer;
 use stormglass_sim::time::Instant;
 use stormglass_topologies::Registry;
 
-/// Settings that make a catalog scenario short enough to be run often. Faults keep their shares of
-/// the input; what lasts longer than the run is healed by its end.
+/// Returns overrides that make a catalog scenario short enough to run often. Faults keep their
+/// relative position in the input, and any that would outlast the run are healed at its end.
 pub fn short(name: &str) -> &'static [&'static str] {
     match name {
         "flight-delays" => &["input.csv.limit=4000"],
@@ -25,35 +25,35 @@ pub fn short(name: &str) -> &'static [&'static str] {
     }
 }
 
-/// A catalog scenario with settings laid over it.
+/// Loads a catalog scenario with overrides.
 ///
 /// # Panics
-/// If there is none, or a setting is a mistake.
+/// If the scenario does not exist or an override is invalid.
 pub fn scenario(name: &str, settings: &[&str]) -> Arc<Scenario> {
     Arc::new(catalog::load(name, settings).unwrap_or_else(|problem| panic!("{problem}")))
 }
 
-/// A scenario and a seed, ready to run with the shipped topologies and files.
+/// Prepares a run of a scenario with the shipped topologies and files.
 ///
 /// # Panics
-/// If the scenario asks for something that does not exist.
+/// If the scenario refers to something that does not exist.
 pub fn setup(scenario: &Arc<Scenario>, seed: u64) -> Setup {
     setup_with(scenario, &Registry::default(), seed)
 }
 
-/// As [`setup`], with topologies of one's own.
+/// Like [`setup`], with a custom registry of topologies.
 ///
 /// # Panics
-/// If the scenario asks for something that does not exist.
+/// If the scenario refers to something that does not exist.
 pub fn setup_with(scenario: &Arc<Scenario>, registry: &Registry, seed: u64) -> Setup {
     let setup = Setup::new(scenario, registry, &catalog::file, seed);
     setup.unwrap_or_else(|problem| panic!("{problem}"))
 }
 
-/// Demands that every law held.
+/// Asserts that every invariant held.
 ///
 /// # Panics
-/// If one did not, with what was broken and what to type.
+/// If the verdict is not "holds". The message has the scenario, the seed and the verdict.
 pub fn assert_holds(outcome: &RunOutcome) {
     assert!(
         outcome.verdict.name() == "holds",
@@ -65,15 +65,15 @@ pub fn assert_holds(outcome: &RunOutcome) {
     );
 }
 
-/// Demands that a run holds, and that a clone has the future of its original, whoever goes first:
-/// it is cloned at twenty instants.
+/// Asserts that a run holds, and that clones taken at twenty instants finish exactly like the
+/// original, whichever of the two runs first.
 ///
 /// # Panics
-/// If a law is broken, or two futures differ.
+/// If an invariant is broken, or two outcomes differ.
 pub fn assert_clones_share_its_future(setup: &Setup) {
-    let alone = setup.clone().run();
-    assert_holds(&alone);
-    let end = alone.ended.since(Instant::ZERO).as_nanos();
+    let expected = setup.clone().run();
+    assert_holds(&expected);
+    let end = expected.ended.since(Instant::ZERO).as_nanos();
     let mut instants: Vec<u64> = (0..20).map(|n| draw("clones", n, end)).collect();
     instants.sort_unstable();
     let mut original = Run::new(setup.clone());
@@ -82,29 +82,29 @@ pub fn assert_clones_share_its_future(setup: &Setup) {
         let clone = original.clone();
         assert_eq!(clone.digest(), original.digest());
         if n % 2 == 0 {
-            assert_eq!(clone.finish(), alone, "a clone at {instant} ns that went first");
+            assert_eq!(clone.finish(), expected, "a clone at {instant} ns that went first");
         } else {
-            // The original goes first, to its end; the clone takes its place.
-            assert_eq!(original.finish(), alone, "an original cloned at {instant} ns");
+            // The original finishes first, and the clone replaces it.
+            assert_eq!(original.finish(), expected, "an original cloned at {instant} ns");
             original = clone;
         }
     }
-    assert_eq!(original.finish(), alone, "a run that was cloned twenty times");
+    assert_eq!(original.finish(), expected, "a run that was cloned twenty times");
 }
 
-/// Which of its random inputs a test tries: the `usual` few, or those that a variable of the
-/// environment asks for, such as `1000` or `300..301`.
+/// Returns the range of random inputs that a test should try: `usual`, unless the environment
+/// variable gives one, such as `1000` or `300..301`.
 ///
 /// # Panics
-/// If the variable says something else.
-pub fn numbers(variable: &str, usual: Range<u64>) -> Range<u64> {
+/// If the variable is neither a number nor a range.
+pub fn range_from_env(variable: &str, usual: Range<u64>) -> Range<u64> {
     let Ok(text) = std::env::var(variable) else { return usual };
     let (from, to) = text.split_once("..").unwrap_or(("0", &text));
     let number = |text: &str| text.parse().unwrap_or_else(|_| panic!("{variable}={text:?}"));
     number(from)..number(to)
 }
 
-/// The `n`-th number below `bound` that a test draws under a name.
+/// Returns the `n`-th pseudo-random number below `bound` of the stream `name`.
 pub fn draw(name: &str, n: u64, bound: u64) -> u64 {
     let mut mixer = Mixer::new();
     mixer.bytes(name.as_bytes());

@@ -1,23 +1,22 @@
-//! The tree as text, and Rust with its comments and strings blanked out.
+//! Reads the source tree as text, and blanks out comments and strings in Rust code.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// A file of the tree.
+/// Text file of the source tree.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Source {
-    /// Where it is, from the root of the tree, with slashes.
+    /// Path from the workspace root, with forward slashes.
     pub path: String,
-    /// What it says.
     pub text: String,
 }
 
-/// The folder that holds the workspace.
+/// Returns the workspace root.
 pub fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the rooms share a folder").to_path_buf()
 }
 
-/// All text files, by path. What a build or a run leaves behind is no part of the tree.
+/// Returns all text files, sorted by path. Skips build and run artifacts.
 ///
 /// # Panics
 /// If the tree cannot be read.
@@ -33,9 +32,9 @@ fn walk(folder: &Path, path: &str, found: &mut Vec<Source>) {
     for entry in fs::read_dir(folder).expect("the folders of the tree can be read") {
         let entry = entry.expect("and so can their entries");
         let name = entry.file_name().to_string_lossy().into_owned();
-        let left_behind = name == ".git" || name.starts_with("target") || name == "stormglass-runs";
+        let is_artifact = name == ".git" || name.starts_with("target") || name == "stormglass-runs";
         let inner = if path.is_empty() { name.clone() } else { format!("{path}/{name}") };
-        if left_behind {
+        if is_artifact {
             continue;
         }
         if entry.path().is_dir() {
@@ -49,55 +48,54 @@ fn walk(folder: &Path, path: &str, found: &mut Vec<Source>) {
 }
 
 impl Source {
-    /// A file made up by a test.
+    /// Creates an in-memory file for a test.
     pub fn new(path: &str, text: &str) -> Source {
         Source { path: path.to_string(), text: text.to_string() }
     }
-    /// Whether it is Rust.
     pub fn is_rust(&self) -> bool {
         self.path.ends_with(".rs")
     }
-    /// The first folder of its path: a room, as a rule.
-    pub fn room(&self) -> &str {
+    /// Returns the first folder of the path, which is usually a crate.
+    pub fn top_folder(&self) -> &str {
         self.path.split('/').next().unwrap_or_default()
     }
-    /// Whether it is compiled into a room, and not only into its tests, benches and examples.
+    /// Returns whether the file is production code, as opposed to a test, benchmark or example.
     pub fn is_product(&self) -> bool {
         let mut parts = self.path.split('/').skip(1);
-        // A room may hold crates in folders of its own.
+        // A top-level folder may contain nested crates.
         let in_src = self.is_rust() && parts.any(|part| part == "src");
         in_src && !parts.any(|part| part == "tests" || part == "tests.rs")
     }
-    /// Its lines, numbered from 1.
+    /// Returns the lines, numbered from 1.
     pub fn lines(&self) -> impl Iterator<Item = (usize, &str)> {
         (1..).zip(self.text.lines())
     }
-    /// Its lines without comments and without what strings say, numbered from 1.
+    /// Returns the lines with comments and string contents blanked out, numbered from 1.
     pub fn code(&self) -> Vec<(usize, String)> {
         (1..).zip(code(&self.text).lines().map(str::to_string)).collect()
     }
 }
 
-/// Rust with everything inside comments and string literals blanked out, line by line.
+/// Blanks out comments and the contents of literals in Rust code, keeping all line breaks.
 pub fn code(text: &str) -> String {
-    let letters: Vec<char> = text.chars().collect();
+    let chars: Vec<char> = text.chars().collect();
     let mut out = String::with_capacity(text.len());
     let mut at = 0;
-    while at < letters.len() {
-        let end = match letters[at] {
-            '/' if letters.get(at + 1) == Some(&'/') => line_end(&letters, at),
-            '/' if letters.get(at + 1) == Some(&'*') => block_end(&letters, at),
-            '"' => string_end(&letters, at, hashes_before(&letters, at)),
-            '\'' => char_end(&letters, at),
+    while at < chars.len() {
+        let end = match chars[at] {
+            '/' if chars.get(at + 1) == Some(&'/') => line_end(&chars, at),
+            '/' if chars.get(at + 1) == Some(&'*') => block_end(&chars, at),
+            '"' => string_end(&chars, at, hashes_before(&chars, at)),
+            '\'' => char_end(&chars, at),
             _ => at,
         };
         if end == at {
-            out.push(letters[at]);
+            out.push(chars[at]);
             at += 1;
             continue;
         }
-        let quote = matches!(letters[at], '"' | '\'');
-        for (position, letter) in letters.iter().enumerate().take(end).skip(at) {
+        let quote = matches!(chars[at], '"' | '\'');
+        for (position, letter) in chars.iter().enumerate().take(end).skip(at) {
             let edge = quote && (position == at || position + 1 == end);
             out.push(if *letter == '\n' || edge { *letter } else { ' ' });
         }
@@ -106,66 +104,66 @@ pub fn code(text: &str) -> String {
     out
 }
 
-fn line_end(letters: &[char], at: usize) -> usize {
-    letters[at..].iter().position(|l| *l == '\n').map_or(letters.len(), |length| at + length)
+fn line_end(chars: &[char], at: usize) -> usize {
+    chars[at..].iter().position(|l| *l == '\n').map_or(chars.len(), |length| at + length)
 }
 
-fn block_end(letters: &[char], at: usize) -> usize {
-    let (mut depth, mut now) = (0, at);
-    while now + 1 < letters.len() {
-        match (letters[now], letters[now + 1]) {
+fn block_end(chars: &[char], at: usize) -> usize {
+    let (mut depth, mut position) = (0, at);
+    while position + 1 < chars.len() {
+        match (chars[position], chars[position + 1]) {
             ('/', '*') => depth += 1,
             ('*', '/') => depth -= 1,
             _ => {
-                now += 1;
+                position += 1;
                 continue;
             }
         }
-        now += 2;
+        position += 2;
         if depth == 0 {
-            return now;
+            return position;
         }
     }
-    letters.len()
+    chars.len()
 }
 
-/// The number of `#` of a raw string that opens here; none if it is not raw.
-fn hashes_before(letters: &[char], quote: usize) -> Option<usize> {
-    let hashes = letters[..quote].iter().rev().take_while(|l| **l == '#').count();
+/// Returns the number of `#` of the raw string that opens at `quote`, or `None` if it is not raw.
+fn hashes_before(chars: &[char], quote: usize) -> Option<usize> {
+    let hashes = chars[..quote].iter().rev().take_while(|l| **l == '#').count();
     let r = quote.checked_sub(hashes + 1)?;
-    let word_before = |at: usize| letters[at].is_alphanumeric() || letters[at] == '_';
-    let prefix = letters[r] == 'r'
-        && (r == 0 || !word_before(r - 1) || letters[r - 1] == 'b' || letters[r - 1] == 'c');
+    let word_before = |at: usize| chars[at].is_alphanumeric() || chars[at] == '_';
+    let prefix = chars[r] == 'r'
+        && (r == 0 || !word_before(r - 1) || chars[r - 1] == 'b' || chars[r - 1] == 'c');
     prefix.then_some(hashes)
 }
 
-fn string_end(letters: &[char], at: usize, raw: Option<usize>) -> usize {
-    let mut now = at + 1;
-    while now < letters.len() {
-        match (letters[now], raw) {
-            ('\\', None) => now += 1,
-            ('"', None) => return now + 1,
+fn string_end(chars: &[char], at: usize, raw: Option<usize>) -> usize {
+    let mut position = at + 1;
+    while position < chars.len() {
+        match (chars[position], raw) {
+            ('\\', None) => position += 1,
+            ('"', None) => return position + 1,
             ('"', Some(hashes)) => {
-                let closing = letters[now + 1..].iter().take_while(|l| **l == '#').count();
+                let closing = chars[position + 1..].iter().take_while(|l| **l == '#').count();
                 if closing >= hashes {
-                    return now + 1;
+                    return position + 1;
                 }
             }
             _ => {}
         }
-        now += 1;
+        position += 1;
     }
-    letters.len()
+    chars.len()
 }
 
-/// The end of a character literal; `at` if this is a lifetime.
-fn char_end(letters: &[char], at: usize) -> usize {
-    match letters.get(at + 1) {
+/// Returns the end of a character literal, or `at` for a lifetime.
+fn char_end(chars: &[char], at: usize) -> usize {
+    match chars.get(at + 1) {
         Some('\\') => {
-            let close = letters[at + 3..].iter().position(|l| *l == '\'');
-            close.map_or(letters.len(), |length| at + 3 + length + 1)
+            let close = chars[at + 3..].iter().position(|l| *l == '\'');
+            close.map_or(chars.len(), |length| at + 3 + length + 1)
         }
-        Some(_) if letters.get(at + 2) == Some(&'\'') => at + 3,
+        Some(_) if chars.get(at + 2) == Some(&'\'') => at + 3,
         _ => at,
     }
 }

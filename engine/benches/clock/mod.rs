@@ -1,10 +1,10 @@
-//! The clock of all benchmarks: CPU time, so that other programs do not count.
+//! Clock of all benchmarks. Measures CPU time, so that other programs do not affect the results.
 
 use std::fs;
 use std::time::{Duration, Instant};
 
-/// CPU time of this thread so far; the time since `start` where the system does not tell it.
-pub(crate) fn cpu(start: Instant) -> Duration {
+/// Returns the CPU time of this thread, or the wall time since `start` if that is unavailable.
+pub(crate) fn cpu_time(start: Instant) -> Duration {
     let nanos = fs::read_to_string("/proc/thread-self/schedstat")
         .ok()
         .and_then(|text| text.split(' ').next().and_then(|first| first.parse().ok()))

@@ -1,10 +1,10 @@
-//! What saving and restoring a key costs, for each state backend.
+//! Benchmark of the cost of saving and restoring a key, for each state backend.
 //!
 //!     cargo bench -p stormglass-embedded
 //!
-//! CPU time of this thread in nanoseconds a key; where the system does not tell CPU time, wall
-//! time. A task has 10,000 keys in 32 groups. A full checkpoint saves all of them, and every group
-//! has changed; an increment saves the hundredth part of the keys that has changed.
+//! Reports this thread's CPU time in nanoseconds per key (wall time if that is unavailable). A task
+//! has 10,000 keys in 32 key groups. A full checkpoint saves all keys, with changes in every group.
+//! An incremental checkpoint saves the 1 % of keys that changed.
 
 #![expect(
     clippy::disallowed_methods,
@@ -23,56 +23,56 @@ use stormglass_engine::api::value::Value;
 use stormglass_engine::grouping::java;
 use stormglass_engine::model::ids::{CheckpointId, KeyGroup};
 use stormglass_engine::state::KeyedState;
-use stormglass_engine::state::backend::log::{Log, Wanted, recover};
-use stormglass_engine::state::backend::{CutMark, EntryChange, StorageEngine, StoredEntry};
-use stormglass_engine::state::delta::{Keys, Layers, range_of};
+use stormglass_engine::state::backend::log::{Log, ReplayTarget, recover};
+use stormglass_engine::state::backend::{CheckpointMarker, EntryChange, StorageEngine, StoredEntry};
+use stormglass_engine::state::delta::{Keys, GroupMerger, range_of};
 use stormglass_engine::state::snapshot::{Increment, Snapshot};
 use stormglass_sim::node::{BlockingDisk, DiskError};
 
 #[path = "../../benches/clock/mod.rs"]
 mod clock;
 
-use clock::cpu;
+use clock::cpu_time;
 
 const KEYS: i64 = 10_000;
 const CHANGED: i64 = KEYS / 100;
 const GROUPS: u16 = 32;
-/// Minimum duration of a measurement, and the number of which the median is taken.
-const LONG_ENOUGH: Duration = Duration::from_millis(100);
-const TIMES: usize = 5;
+/// Minimum duration of a measurement.
+const MIN_DURATION: Duration = Duration::from_millis(100);
+const SAMPLES: usize = 5;
 const FILE: &str = "state/c1-t1/g1";
 
-/// The median cost of doing something once, in nanoseconds; what comes before it does not count.
-fn nanos<T>(mut before: impl FnMut() -> T, mut once: impl FnMut(&mut T)) -> f64 {
+/// Returns the median cost of `operation` in nanoseconds, excluding `setup`.
+fn median_nanos<T>(mut setup: impl FnMut() -> T, mut operation: impl FnMut(&mut T)) -> f64 {
     let start = Clock::now();
-    let mut measured: Vec<f64> = (0..TIMES)
+    let mut measured: Vec<f64> = (0..SAMPLES)
         .map(|_| {
-            let (mut taken, mut times) = (Duration::ZERO, 0);
-            while taken < LONG_ENOUGH {
-                let mut prepared = before();
-                let began = cpu(start);
-                once(&mut prepared);
-                taken += cpu(start) - began;
+            let (mut elapsed, mut times) = (Duration::ZERO, 0);
+            while elapsed < MIN_DURATION {
+                let mut prepared = setup();
+                let began = cpu_time(start);
+                operation(&mut prepared);
+                elapsed += cpu_time(start) - began;
                 times += 1;
             }
-            taken.as_secs_f64() * 1e9 / f64::from(times)
+            elapsed.as_secs_f64() * 1e9 / f64::from(times)
         })
         .collect();
     measured.sort_by(f64::total_cmp);
-    measured[TIMES / 2]
+    measured[SAMPLES / 2]
 }
 
-/// A disk that takes no time.
+/// In-memory disk without latency.
 #[derive(Clone, Default)]
-struct Plain(BTreeMap<String, Vec<u8>>);
+struct MemoryDisk(BTreeMap<String, Vec<u8>>);
 
-impl Plain {
+impl MemoryDisk {
     fn file(&mut self, name: &str) -> &mut Vec<u8> {
         self.0.entry(name.to_string()).or_default()
     }
 }
 
-impl BlockingDisk for Plain {
+impl BlockingDisk for MemoryDisk {
     fn len(&mut self, file: &str) -> Result<u64, DiskError> {
         self.0.get(file).map(|bytes| bytes.len() as u64).ok_or(DiskError::NotFound)
     }
@@ -121,7 +121,7 @@ fn empty() -> KeyedState {
     KeyedState::new(0..GROUPS, KeyGroups::plain(GROUPS), 1)
 }
 
-/// The state, whose encodings are made, and which knows of no change.
+/// Returns a state with all keys, cached encodings and no pending changes.
 fn full() -> KeyedState {
     let mut state = empty();
     state.track_changes();
@@ -131,7 +131,7 @@ fn full() -> KeyedState {
     state
 }
 
-/// The same after each hundredth key has changed.
+/// Returns a copy of `state` with every hundredth key changed, and the changed keys.
 fn changed(state: &KeyedState) -> (KeyedState, Keys) {
     let mut state = state.clone();
     touch(&mut state, (0..KEYS).step_by((KEYS / CHANGED) as usize));
@@ -139,27 +139,28 @@ fn changed(state: &KeyedState) -> (KeyedState, Keys) {
     (state, keys)
 }
 
-fn line(backend: &str, what: &str, nanos: f64, keys: i64) {
-    println!("{backend:<10} {what:<34} {:>9.0} ns a key", nanos / keys as f64);
+fn print_row(backend: &str, operation: &str, nanos: f64, keys: i64) {
+    println!("{backend:<10} {operation:<34} {:>9.0} ns a key", nanos / keys as f64);
 }
 
-/// What memory and file save: the whole state, or an increment.
-fn whole(state: &KeyedState) -> (Snapshot, Snapshot) {
+/// Measures full and incremental snapshots, as the memory and file backends take them. Returns one
+/// of each.
+fn bench_snapshots(state: &KeyedState) -> (Snapshot, Snapshot) {
     let groups = || Snapshot { groups: state.clone().snapshot(), ..Snapshot::default() };
-    let nanos_full = nanos(
+    let nanos_full = median_nanos(
         || changed(state).0,
         |state| {
             let snapshot = Snapshot { groups: state.snapshot(), ..Snapshot::default() };
             black_box(snapshot.encode());
         },
     );
-    line("file", "snapshot, full", nanos_full, KEYS);
+    print_row("file", "snapshot, full", nanos_full, KEYS);
     let increment = |(state, keys): &(KeyedState, Keys)| Snapshot {
         increment: Some(Increment { changed: state.delta(keys), ..Increment::default() }),
         ..Snapshot::default()
     };
-    let taken = nanos(|| changed(state), |of| drop(black_box(increment(of).encode())));
-    line("file", "snapshot, increment", taken, CHANGED);
+    let taken = median_nanos(|| changed(state), |of| drop(black_box(increment(of).encode())));
+    print_row("file", "snapshot, increment", taken, CHANGED);
     (groups(), increment(&changed(state)))
 }
 
@@ -169,82 +170,82 @@ fn restore(snapshot: &Snapshot) {
     black_box(state);
 }
 
-fn restores(base: &Snapshot, increment: &Snapshot) {
+fn bench_restores(base: &Snapshot, increment: &Snapshot) {
     let (base, increment) = (base.encode(), increment.encode());
-    let taken = nanos(|| (), |()| restore(&Snapshot::decode(&base).expect("it is well")));
-    line("file", "restore, full", taken, KEYS);
-    let taken = nanos(
+    let taken = median_nanos(|| (), |()| restore(&Snapshot::decode(&base).expect("it is well")));
+    print_row("file", "restore, full", taken, KEYS);
+    let taken = median_nanos(
         || (),
         |()| {
             let files = [&base, &increment, &increment, &increment];
             let files = files.map(|file| Snapshot::decode(file).expect("it is well"));
-            restore(&Snapshot::over(files.into()).expect("they fit"));
+            restore(&Snapshot::merge(files.into()).expect("they fit"));
         },
     );
-    line("file", "restore, base and 3 increments", taken, KEYS);
+    print_row("file", "restore, base and 3 increments", taken, KEYS);
 }
 
-fn from_entries(entries: &[StoredEntry]) {
-    let mut layers = Layers::default();
-    layers.lay_entries(entries).expect("they are rows");
+fn restore_entries(entries: &[StoredEntry]) {
+    let mut layers = GroupMerger::default();
+    layers.apply_entries(entries).expect("they are rows");
     restore(&Snapshot { groups: layers.finish().into(), ..Snapshot::default() });
 }
 
-fn log(state: &KeyedState) {
-    let mark = CutMark { checkpoint: CheckpointId(1), ..CutMark::default() };
+fn bench_log(state: &KeyedState) {
+    let mark = CheckpointMarker { checkpoint: CheckpointId(1), ..CheckpointMarker::default() };
     let (entries, weight) = state.entries();
     let (log, base) = Log::begin(FILE, None, entries, weight);
     let frames = |(log, state, keys): &mut (Log, KeyedState, Keys)| {
         let (changes, weight) = state.changed_entries(keys);
-        [log.changes(changes, weight), log.mark((mark, Vec::new()))]
+        [log.changes_frame(changes, weight), log.marker_frame((mark, Vec::new()))]
     };
     let before = || {
         let (state, keys) = changed(state);
         (log, state, keys)
     };
-    let taken = nanos(before, |of| drop(black_box(frames(of))));
-    line("log", "changes written to the log", taken, CHANGED);
+    let taken = median_nanos(before, |of| drop(black_box(frames(of))));
+    print_row("log", "changes written to the log", taken, CHANGED);
     let mut file = base.bytes().to_vec();
     frames(&mut before()).iter().for_each(|frame| file.extend_from_slice(frame.bytes()));
-    let taken = nanos(
+    let taken = median_nanos(
         || (),
-        |()| from_entries(&recover(FILE, &file, Wanted::At(mark)).expect("it is marked").0),
+        |()| restore_entries(&recover(FILE, &file, ReplayTarget::At(mark)).expect("it is marked").0),
     );
-    line("log", "restore from the local log", taken, KEYS);
+    print_row("log", "restore from the local log", taken, KEYS);
 }
 
-fn embedded(state: &KeyedState) {
+fn bench_embedded(state: &KeyedState) {
     let (entries, _) = state.entries();
-    let taken = nanos(Plain::default, |disk| {
+    let taken = median_nanos(MemoryDisk::default, |disk| {
         Redb.create(disk, FILE, &entries).expect("a disk without faults");
     });
-    line("embedded", "store made with all keys", taken, KEYS);
-    let mut disk = Plain::default();
+    print_row("embedded", "store made with all keys", taken, KEYS);
+    let mut disk = MemoryDisk::default();
     Redb.create(&mut disk, FILE, &entries).expect("a disk without faults");
-    let commit = |disk: &mut Plain, changes: &[EntryChange]| {
+    let commit = |disk: &mut MemoryDisk, changes: &[EntryChange]| {
         let all: Vec<_> = (0..GROUPS).map(|group| range_of(KeyGroup(group))).collect();
         let stored =
             Redb.commit(disk, FILE, &entries[0], changes, &all).expect("a disk without faults");
-        let mut layers = Layers::default();
-        layers.lay_entries(&stored).expect("they are rows");
+        let mut layers = GroupMerger::default();
+        layers.apply_entries(&stored).expect("they are rows");
         black_box(layers.finish());
     };
     let before = |(state, keys): (KeyedState, Keys)| (disk.clone(), state.changed_entries(&keys).0);
-    let taken = nanos(|| before(changed(state)), |(disk, changes)| commit(disk, changes));
-    line("embedded", "cut: 1 % committed, all read back", taken, KEYS);
+    let taken = median_nanos(|| before(changed(state)), |(disk, changes)| commit(disk, changes));
+    print_row("embedded", "cut: 1 % committed, all read back", taken, KEYS);
     let everything = Vec::new()..vec![0xff; 5];
-    let scan = |disk: &mut Plain| {
+    let scan = |disk: &mut MemoryDisk| {
         let entries = Redb.scan(disk, FILE, &everything).expect("a disk without faults");
-        from_entries(&entries);
+        restore_entries(&entries);
     };
-    let taken = nanos(|| disk.clone(), scan);
-    line("embedded", "restore from the local store", taken, KEYS);
+    let taken = median_nanos(|| disk.clone(), scan);
+    print_row("embedded", "restore from the local store", taken, KEYS);
 }
 
 fn main() {
     let state = full();
-    let (base, increment) = whole(&state);
-    restores(&base, &increment);
-    log(&state);
-    embedded(&state);
+    let (base, increment) = bench_snapshots(&state);
+    bench_restores(&base, &increment);
+    bench_log(&state);
+    bench_embedded(&state);
 }

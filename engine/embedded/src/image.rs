@@ -1,9 +1,9 @@
-//! A file in memory that records what is done to it, to be done again on a disk.
+//! In-memory file that records its writes and syncs, for replay on a simulated disk.
 //!
-//! redb wants a file that it owns and shares; a handler lends its disk for one call only. So redb
-//! works on an image of the file, and what it wrote and synced is then done on the disk, step by
-//! step and each with its device time: a crash at any instant leaves what a crash would have left
-//! had redb worked there itself. Steps behind one that fails are not done.
+//! redb needs a file that it can own and share, but a handler lends its disk for one call only. So
+//! redb works on an image of the file, and its operations are then replayed on the disk one by one,
+//! each with its device time. A crash at any instant leaves the same state as if redb had used the
+//! disk directly. Replay stops at the first operation that fails.
 
 use std::io;
 use std::sync::Arc;
@@ -21,40 +21,39 @@ pub(crate) struct Image(Arc<Shared<File>>);
 #[derive(Debug, Default)]
 struct File {
     bytes: Vec<u8>,
-    steps: Vec<Step>,
+    ops: Vec<FileOp>,
 }
 
-/// What was done to it.
+/// Recorded file operation.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum Step {
+pub(crate) enum FileOp {
     Write { offset: u64, data: Vec<u8> },
     SetLen(u64),
     Sync,
 }
 
 impl Image {
-    /// The image of a file as it is.
+    /// Reads a whole file from disk.
     pub(crate) fn load(disk: &mut dyn BlockingDisk, file: &str) -> Result<Self, DiskError> {
         let len = disk.len(file)?;
         let mut bytes = vec![0; usize::try_from(len).map_err(|_| DiskError::Io)?];
         disk.read_at(file, 0, &mut bytes)?;
-        Ok(Image(Arc::new(Shared::new(File { bytes, steps: Vec::new() }))))
+        Ok(Image(Arc::new(Shared::new(File { bytes, ops: Vec::new() }))))
     }
 
-    /// Another one with the same bytes.
-    pub(crate) fn copy(&self) -> Self {
+    /// Returns an independent image with the same bytes and no recorded operations.
+    pub(crate) fn deep_copy(&self) -> Self {
         let bytes = self.with(|file| file.bytes.clone());
-        Image(Arc::new(Shared::new(File { bytes, steps: Vec::new() })))
+        Image(Arc::new(Shared::new(File { bytes, ops: Vec::new() })))
     }
 
-    /// Whether there is nothing in it.
     pub(crate) fn is_empty(&self) -> bool {
         self.with(|file| file.bytes.is_empty())
     }
 
-    /// What was done to it since it was loaded, or last asked.
-    pub(crate) fn take_steps(&self) -> Vec<Step> {
-        self.with(|file| std::mem::take(&mut file.steps))
+    /// Removes and returns the operations recorded so far.
+    pub(crate) fn take_ops(&self) -> Vec<FileOp> {
+        self.with(|file| std::mem::take(&mut file.ops))
     }
 
     fn with<R>(&self, f: impl FnOnce(&mut File) -> R) -> R {
@@ -62,17 +61,17 @@ impl Image {
     }
 }
 
-/// Does on a disk what was done to an image of the file.
+/// Applies recorded operations to the file `name` on a disk.
 pub(crate) fn replay(
-    steps: Vec<Step>,
+    ops: Vec<FileOp>,
     disk: &mut dyn BlockingDisk,
     name: &str,
 ) -> Result<(), DiskError> {
-    for step in steps {
-        match step {
-            Step::Write { offset, data } => disk.write_at(name, offset, &data)?,
-            Step::SetLen(len) => disk.set_len(name, len)?,
-            Step::Sync => disk.sync(name)?,
+    for op in ops {
+        match op {
+            FileOp::Write { offset, data } => disk.write_at(name, offset, &data)?,
+            FileOp::SetLen(len) => disk.set_len(name, len)?,
+            FileOp::Sync => disk.sync(name)?,
         }
     }
     Ok(())
@@ -84,36 +83,36 @@ impl StorageBackend for Image {
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), io::Error> {
-        let past = || io::Error::from(io::ErrorKind::UnexpectedEof);
+        let eof = || io::Error::from(io::ErrorKind::UnexpectedEof);
         self.with(|file| {
-            let from = usize::try_from(offset).map_err(|_| past())?;
-            let to = from.checked_add(out.len()).ok_or_else(past)?;
-            out.copy_from_slice(file.bytes.get(from..to).ok_or_else(past)?);
+            let from = usize::try_from(offset).map_err(|_| eof())?;
+            let to = from.checked_add(out.len()).ok_or_else(eof)?;
+            out.copy_from_slice(file.bytes.get(from..to).ok_or_else(eof)?);
             Ok(())
         })
     }
 
     fn set_len(&self, len: u64) -> Result<(), io::Error> {
-        let fits = usize::try_from(len).map_err(|_| io::Error::from(io::ErrorKind::OutOfMemory))?;
+        let new_len = usize::try_from(len).map_err(|_| io::Error::from(io::ErrorKind::OutOfMemory))?;
         self.with(|file| {
-            file.bytes.resize(fits, 0);
-            file.steps.push(Step::SetLen(len));
+            file.bytes.resize(new_len, 0);
+            file.ops.push(FileOp::SetLen(len));
         });
         Ok(())
     }
 
     fn sync_data(&self) -> Result<(), io::Error> {
-        self.with(|file| file.steps.push(Step::Sync));
+        self.with(|file| file.ops.push(FileOp::Sync));
         Ok(())
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> Result<(), io::Error> {
-        let past = || io::Error::from(io::ErrorKind::UnexpectedEof);
+        let eof = || io::Error::from(io::ErrorKind::UnexpectedEof);
         self.with(|file| {
-            let from = usize::try_from(offset).map_err(|_| past())?;
-            let to = from.checked_add(data.len()).ok_or_else(past)?;
-            file.bytes.get_mut(from..to).ok_or_else(past)?.copy_from_slice(data);
-            file.steps.push(Step::Write { offset, data: data.to_vec() });
+            let from = usize::try_from(offset).map_err(|_| eof())?;
+            let to = from.checked_add(data.len()).ok_or_else(eof)?;
+            file.bytes.get_mut(from..to).ok_or_else(eof)?.copy_from_slice(data);
+            file.ops.push(FileOp::Write { offset, data: data.to_vec() });
             Ok(())
         })
     }

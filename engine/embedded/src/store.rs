@@ -1,8 +1,8 @@
-//! The engine's calls as transactions of redb.
+//! Implementation of the engine's storage calls as redb transactions.
 //!
-//! Each call opens the file anew, and what redb would do to close it is not done: in life a store
-//! stays open from its first use to its process's end. So every opening finds a file that was not
-//! closed in good order. Commits leave behind what a quick repair needs.
+//! Each call reopens the file and skips redb's shutdown writes, because a real store stays open
+//! until its process ends. Every open therefore finds a file that was not closed cleanly. Commits
+//! store the metadata that redb needs for a quick repair.
 
 use redb::{Builder, Database, ReadableDatabase, TableDefinition};
 use stormglass_engine::state::backend::{
@@ -10,19 +10,20 @@ use stormglass_engine::state::backend::{
 };
 use stormglass_sim::node::{BlockingDisk, DiskError};
 
-use crate::image::{Image, Step, replay};
+use crate::image::{Image, FileOp, replay};
 
-/// The one table of a store.
+/// The only table of a store.
 const TABLE: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("state");
-/// What redb may keep of a file while it is open: it is open for one call only.
-const CACHE: usize = 1 << 20;
+/// Size of redb's page cache. Small, because a file is open for one call only.
+const CACHE_BYTES: usize = 1 << 20;
 
-/// The embedded engine. It has no state: stores are files.
+/// Storage engine backed by redb. Stateless: each store is a file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Redb;
 
-/// Where a store grows up: a cut while redb makes its file leaves one that it refuses to open.
-fn nursery(file: &str) -> String {
+/// Returns the temporary name under which a store is created. A power loss during creation leaves a
+/// file that redb refuses to open.
+fn temp_name(file: &str) -> String {
     format!("{file}.new")
 }
 
@@ -33,16 +34,16 @@ impl StorageEngine for Redb {
         file: &str,
         entries: &[StoredEntry],
     ) -> Result<(), StorageError> {
-        let unknown = StorageError::Unknown;
+        let unknown = StorageError::Disk;
         let image = Image::default();
         let puts = entries.iter().map(|(key, value)| (&key[..], Some(&value[..])));
-        let steps = fill(&image, puts).expect("an image has no faults");
-        let new = nursery(file);
-        // One that a crash has left there would show through.
-        disk.set_len(&new, 0).map_err(unknown)?;
-        replay(steps, disk, &new).map_err(unknown)?;
-        disk.sync(&new).map_err(unknown)?;
-        disk.rename(&new, file).map_err(unknown)?;
+        let ops = create_image(&image, puts).expect("an image has no faults");
+        let temp = temp_name(file);
+        // Truncate any file left by a crash, so that none of its bytes remain.
+        disk.set_len(&temp, 0).map_err(unknown)?;
+        replay(ops, disk, &temp).map_err(unknown)?;
+        disk.sync(&temp).map_err(unknown)?;
+        disk.rename(&temp, file).map_err(unknown)?;
         disk.sync_dir().map_err(unknown)
     }
 
@@ -50,15 +51,15 @@ impl StorageEngine for Redb {
         &self,
         disk: &mut dyn BlockingDisk,
         file: &str,
-        held: &StoredEntry,
+        expected: &StoredEntry,
         changes: &[EntryChange],
         read: &[KeyRange],
     ) -> Result<Vec<StoredEntry>, StorageError> {
         let image = load(disk, file)?;
         let puts = changes.iter().map(|change| (&change.key[..], change.value.as_deref()));
-        let done = change(&image, held, puts, read).map_err(refused)?;
-        let (steps, entries) = done.ok_or(StorageError::Refused)?;
-        replay(steps, disk, file).map_err(StorageError::Unknown)?;
+        let done = commit_image(&image, expected, puts, read).map_err(refused)?;
+        let (ops, entries) = done.ok_or(StorageError::Corrupt)?;
+        replay(ops, disk, file).map_err(StorageError::Disk)?;
         Ok(entries)
     }
 
@@ -69,61 +70,62 @@ impl StorageEngine for Redb {
         read: &KeyRange,
     ) -> Result<Vec<StoredEntry>, StorageError> {
         let image = load(disk, file)?;
-        look(&image, read).map_err(refused)
+        scan_image(&image, read).map_err(refused)
     }
 }
 
 fn load(disk: &mut dyn BlockingDisk, file: &str) -> Result<Image, StorageError> {
     let image = Image::load(disk, file).map_err(|error| match error {
         DiskError::NotFound => StorageError::Missing,
-        other => StorageError::Unknown(other),
+        other => StorageError::Disk(other),
     })?;
-    // redb would take an empty file for one that it is to make.
-    if image.is_empty() { Err(StorageError::Refused) } else { Ok(image) }
+    // redb would treat an empty file as a request to create a database.
+    if image.is_empty() { Err(StorageError::Corrupt) } else { Ok(image) }
 }
 
-/// An image never fails: if redb does, the file's contents are to blame.
+/// Maps any redb error to `Refused`: an image never fails, so the file's contents must be invalid.
 fn refused(_: redb::Error) -> StorageError {
-    StorageError::Refused
+    StorageError::Corrupt
 }
 
-/// Opens a file that is not empty. What redb opens plainly it trusts, and on rot it may panic: so a
-/// copy is checked first, page by page.
+/// Opens a non-empty file. redb trusts a file that it opens normally and may panic on corruption,
+/// so a copy is first checked page by page.
 fn open(image: &Image) -> Result<Database, redb::Error> {
-    drop(checked(image)?);
+    drop(open_checked_copy(image)?);
     Ok(builder().create_with_backend(image.clone())?)
 }
 
-/// Opens a copy, which takes what redb writes while it checks and repairs.
-fn checked(image: &Image) -> Result<Database, redb::Error> {
-    Ok(builder().set_check_integrity_on_open(true).create_with_backend(image.copy())?)
+/// Opens a copy with an integrity check. The copy absorbs redb's writes during check and repair.
+fn open_checked_copy(image: &Image) -> Result<Database, redb::Error> {
+    Ok(builder().set_check_integrity_on_open(true).create_with_backend(image.deep_copy())?)
 }
 
 fn builder() -> Builder {
     let mut builder = Builder::new();
-    builder.set_cache_size(CACHE);
+    builder.set_cache_size(CACHE_BYTES);
     builder
 }
 
-/// What becomes of a key, by reference.
+/// Key and its new value, or `None` to delete the key.
 type Put<'a> = (&'a [u8], Option<&'a [u8]>);
 
-/// What was done to the file, and what was read.
-type Done = (Vec<Step>, Vec<StoredEntry>);
+/// Recorded file operations, and the entries read.
+type CommitOutput = (Vec<FileOp>, Vec<StoredEntry>);
 
-fn fill<'a>(image: &Image, puts: impl Iterator<Item = Put<'a>>) -> Result<Vec<Step>, redb::Error> {
+fn create_image<'a>(image: &Image, puts: impl Iterator<Item = Put<'a>>) -> Result<Vec<FileOp>, redb::Error> {
     let database = builder().create_with_backend(image.clone())?;
     write(&database, puts)?;
-    Ok(image.take_steps())
+    Ok(image.take_ops())
 }
 
-/// None, and nothing is changed, if the store does not hold an entry.
-fn change<'a>(
+/// Applies `puts` and reads `ranges`. Returns `None` without changes if the store does not contain
+/// the entry `(key, value)`.
+fn commit_image<'a>(
     image: &Image,
     (key, value): &StoredEntry,
     puts: impl Iterator<Item = Put<'a>>,
     ranges: &[KeyRange],
-) -> Result<Option<Done>, redb::Error> {
+) -> Result<Option<CommitOutput>, redb::Error> {
     let database = open(image)?;
     let table = database.begin_read()?.open_table(TABLE)?;
     if table.get(&key[..])?.is_none_or(|found| found.value() != &value[..]) {
@@ -132,11 +134,11 @@ fn change<'a>(
     drop(table);
     write(&database, puts)?;
     let entries = read(&database, ranges)?;
-    Ok(Some((image.take_steps(), entries)))
+    Ok(Some((image.take_ops(), entries)))
 }
 
-fn look(image: &Image, range: &KeyRange) -> Result<Vec<StoredEntry>, redb::Error> {
-    read(&checked(image)?, std::slice::from_ref(range))
+fn scan_image(image: &Image, range: &KeyRange) -> Result<Vec<StoredEntry>, redb::Error> {
+    read(&open_checked_copy(image)?, std::slice::from_ref(range))
 }
 
 fn write<'a>(database: &Database, puts: impl Iterator<Item = Put<'a>>) -> Result<(), redb::Error> {

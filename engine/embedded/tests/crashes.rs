@@ -1,7 +1,7 @@
-//! Power cuts at random instants: a store is before a commit or after it, and nothing else.
+//! Tests that commits are atomic under power cuts at random instants.
 //!
-//! One process keeps a store and commits again and again; whatever it finds after a cut has to be
-//! what some commit left, and no commit is lost that was reported as done, unless the disk lied.
+//! One process commits to a store in a loop. After a cut, it must find the state of some commit. No
+//! acknowledged commit may be lost, unless the disk lied about a sync.
 
 use std::collections::BTreeMap;
 
@@ -19,14 +19,14 @@ use stormglass_sim::world::World;
 
 mod host;
 
-const KEEPER: NodeId = NodeId::new(0, 1);
+const WRITER: NodeId = NodeId::new(0, 1);
 const MACHINE: MachineId = MachineId(0);
 const FILE: &str = "state/kv";
 
-/// "Commit n is durable", said by the process to itself.
+/// Message that the process posts to itself when the commit with this number is durable.
 #[derive(Clone, Debug)]
-struct Done(u64);
-impl Message for Done {
+struct Committed(u64);
+impl Message for Committed {
     fn wire_size(&self) -> u64 {
         8
     }
@@ -34,34 +34,34 @@ impl Message for Done {
         into.word(self.0);
     }
 }
-impl Observation for Done {
+impl Observation for Committed {
     fn digest(&self, into: &mut Mixer) {
         into.word(self.0);
     }
 }
 
 #[derive(Clone, Debug, Default)]
-struct Keeper {
-    /// What it found when it started.
-    found: Option<Result<u64, StorageError>>,
-    /// The newest commit that is durable.
-    done: Option<u64>,
-    /// Commits of which it does not know whether they happened.
+struct Writer {
+    /// Commit found in the store at startup.
+    recovered: Option<Result<u64, StorageError>>,
+    /// Newest durable commit.
+    durable: Option<u64>,
+    /// Number of commits with an unknown outcome.
     unknown: u32,
 }
 
-impl Keeper {
-    fn make(&mut self, at: u64, cx: &mut dyn Context<Self>) {
-        match Redb.create(cx.blocking_disk(Lane(0)), FILE, &host::model(at)) {
-            Ok(()) => cx.post(Lane(0), Done(at)),
+impl Writer {
+    fn create_store(&mut self, commit: u64, cx: &mut dyn Context<Self>) {
+        match Redb.create(cx.blocking_disk(Lane(0)), FILE, &host::model(commit)) {
+            Ok(()) => cx.post(Lane(0), Committed(commit)),
             Err(_) => cx.exit(),
         }
     }
 }
 
-impl Protocol for Keeper {
-    type Message = Done;
-    type Observation = Done;
+impl Protocol for Writer {
+    type Message = Committed;
+    type Observation = Committed;
     type Probe = NoName;
     type PlantedBug = NoName;
     type RareEvent = NoName;
@@ -69,33 +69,33 @@ impl Protocol for Keeper {
     type Image = Self;
 }
 
-impl Process for Keeper {
+impl Process for Writer {
     type Protocol = Self;
 
-    fn on_event(&mut self, lane: Lane, event: Event<Done>, cx: &mut dyn Context<Self>) {
+    fn on_event(&mut self, lane: Lane, event: Event<Committed>, cx: &mut dyn Context<Self>) {
         match event {
             Event::Start => {
                 let disk = cx.blocking_disk(lane);
                 let found = Redb.scan(disk, FILE, &host::everything());
                 let found = found.map(|entries| host::commit_of(&entries));
-                self.found = Some(found);
+                self.recovered = Some(found);
                 match found {
-                    Ok(n) => cx.post(lane, Done(n)),
-                    Err(_) => self.make(0, cx),
+                    Ok(n) => cx.post(lane, Committed(n)),
+                    Err(_) => self.create_store(0, cx),
                 }
             }
-            Event::Posted { message: Done(n) } => {
-                self.done = Some(n);
+            Event::Posted { message: Committed(n) } => {
+                self.durable = Some(n);
                 let (next, all) = (n + 1, [host::everything()]);
                 let (held, changes) = (host::mark(n), host::changes(next));
                 match Redb.commit(cx.blocking_disk(lane), FILE, &held, &changes, &all) {
                     Ok(entries) => {
                         assert_eq!(host::commit_of(&entries), next);
-                        cx.post(lane, Done(next));
+                        cx.post(lane, Committed(next));
                     }
                     Err(_) => {
                         self.unknown += 1;
-                        self.make(n, cx);
+                        self.create_store(n, cx);
                     }
                 }
             }
@@ -104,45 +104,45 @@ impl Process for Keeper {
     }
 }
 
-fn world(seed: u64) -> World<Keeper, ()> {
+fn world(seed: u64) -> World<Writer, ()> {
     let mut world = World::new(seed, NetworkSpec::default(), ());
     world.add_machine(MachineSpec::default());
-    world.boot(KEEPER, Keeper::default());
+    world.boot(WRITER, Writer::default());
     world
 }
 
-/// A draw in `0..below`.
+/// Returns a pseudo-random number in `0..below`.
 fn draw(seed: u64, number: u64, below: u64) -> u64 {
     let mut mixer = Mixer::new();
     mixer.pair(seed, number);
     mixer.finish64() % below
 }
 
-/// What was durable before a cut, and what was found after it.
+/// Commit that was durable before a power cut, and the commit recovered after it.
 type Outcome = (Option<u64>, Result<u64, StorageError>);
 
-/// So long before a cut something may be done to the disk: two commits.
-const LATE: u64 = 6_000_000;
+/// Nanoseconds before a cut at which a disk fault may be injected: about two commits.
+const FAULT_LEAD: u64 = 6_000_000;
 
-/// Cuts the power again and again at random instants, a third of them while the store recovers.
-fn cut_often(seed: u64, cuts: u64, mut before: impl FnMut(&mut World<Keeper, ()>)) -> Vec<Outcome> {
+/// Cuts the power `cuts` times at random instants, a third of them while the store recovers.
+fn cut_often(seed: u64, cuts: u64, mut before: impl FnMut(&mut World<Writer, ()>)) -> Vec<Outcome> {
     let (mut world, mut now) = (world(seed), 0);
     let mut outcomes = Vec::new();
     for cut in 0..cuts {
         let soon = draw(seed, cut, 3) == 0;
         now += 1 + draw(seed, cut + 1_000, if soon { 2_000_000 } else { 40_000_000 });
-        world.run_until(world.now().max(Instant(now.saturating_sub(LATE))));
+        world.run_until(world.now().max(Instant(now.saturating_sub(FAULT_LEAD))));
         before(&mut world);
         world.run_until(Instant(now));
-        let keeper = world.process(KEEPER);
-        // Nothing is durable yet that it has found only: it says so when it has read it.
-        let done = keeper.and_then(|keeper| keeper.done);
-        let earlier = keeper.and_then(|keeper| keeper.found?.ok());
+        let writer = world.process(WRITER);
+        // A recovered commit is marked durable only after the read completes.
+        let done = writer.and_then(|keeper| keeper.durable);
+        let earlier = writer.and_then(|keeper| keeper.recovered?.ok());
         world.inject(&Fault::CrashMachine { machine: MACHINE }).expect("it runs");
         world.inject(&Fault::StartMachine { machine: MACHINE }).expect("it is down");
         now += 1;
         world.run_until(Instant(now));
-        let found = world.process(KEEPER).and_then(|keeper| keeper.found);
+        let found = world.process(WRITER).and_then(|keeper| keeper.recovered);
         outcomes.push((done.or(earlier), found.expect("it has looked")));
     }
     outcomes
@@ -150,7 +150,7 @@ fn cut_often(seed: u64, cuts: u64, mut before: impl FnMut(&mut World<Keeper, ()>
 
 #[test]
 fn a_cut_leaves_what_was_before_a_commit_or_after_it() {
-    let (mut after, mut young) = (0, 0);
+    let (mut after, mut during_creation) = (0, 0);
     for seed in 0..6 {
         for (done, found) in cut_often(seed, 50, |_| {}) {
             match (done, found) {
@@ -158,15 +158,15 @@ fn a_cut_leaves_what_was_before_a_commit_or_after_it() {
                     assert!(found == done || found == done + 1, "{done} became {found}");
                     after += u32::from(found > done);
                 }
-                (None, Ok(0)) => young += 1,
-                // It was cut while it was made: nobody was told of it.
-                (None, Err(StorageError::Missing)) => young += 1,
+                (None, Ok(0)) => during_creation += 1,
+                // The cut came during creation, before any acknowledgement.
+                (None, Err(StorageError::Missing)) => during_creation += 1,
                 other => panic!("{other:?}"),
             }
         }
     }
     assert!(after > 3, "{after} cuts fell behind the commit and before its end");
-    assert!(young > 0, "no cut fell into the creation");
+    assert!(during_creation > 0, "no cut fell into the creation");
 }
 
 fn failing(kind: DiskFailure, count: u32) -> Fault {
@@ -207,23 +207,22 @@ fn a_failing_disk_makes_a_commit_unknown_and_the_store_new() {
         for kind in [DiskFailure::Writes, DiskFailure::Syncs, DiskFailure::Reads] {
             let mut world = world(seed);
             world.run_until(Instant(20_000_000 + draw(seed, 7, 20_000_000)));
-            let done = world.process(KEEPER).and_then(|keeper| keeper.done);
+            let done = world.process(WRITER).and_then(|keeper| keeper.durable);
             world.inject(&failing(kind, 1)).expect("it runs");
             world.run_until(Instant(80_000_000));
-            let keeper = world.process(KEEPER).expect("one failure does not end it");
-            assert!(keeper.done > done);
-            unknown += keeper.unknown;
+            let writer = world.process(WRITER).expect("one failure does not end it");
+            assert!(writer.durable > done);
+            unknown += writer.unknown;
         }
     }
     assert_eq!(unknown, 12);
 }
 
-/// The disk did not do what it was asked for a while, and said it did: the file was as an older
-/// commit had left it, and nothing in it was wrong. The next commit built on that, and read back
-/// what nobody had written: the changes of the lost one were missing. Now a commit says which one
-/// it follows on.
+/// Regression test. Phantom writes left the file in the valid state of an older commit. The next
+/// commit built on that state, and the changes of the lost commit were missing. A commit now names
+/// its predecessor.
 #[test]
-fn a_store_that_has_gone_back_is_not_gone_on_with() {
+fn a_rolled_back_store_is_not_committed_to() {
     let mut unknown = BTreeMap::new();
     for seed in 0..12 {
         for kind in [
@@ -248,9 +247,9 @@ fn a_store_that_has_gone_back_is_not_gone_on_with() {
             world.run_until(Instant(80_000_000));
             let hits = armed.map_or(0, |id| world.armed_hits(id));
             assert!(hits > 0, "{kind:?}, seed {seed}");
-            // The keeper compares all that is read back with what it should be.
-            let keeper = world.process(KEEPER).expect("no failure ends it");
-            *unknown.entry(format!("{kind:?}")).or_insert(0) += keeper.unknown;
+            // The writer compares everything it reads back with the model.
+            let writer = world.process(WRITER).expect("no failure ends it");
+            *unknown.entry(format!("{kind:?}")).or_insert(0) += writer.unknown;
         }
     }
     let noticed = unknown.values().all(|n| *n >= 3);

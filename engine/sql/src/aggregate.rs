@@ -1,15 +1,15 @@
-//! Aggregate functions, which can take rows back.
+//! Aggregate functions, with support for retraction.
 
 use std::sync::Arc;
 
 use stormglass_engine::api::component::ComponentError;
 use stormglass_engine::api::value::Value;
 
-use crate::expression::{Expression, arithmetic};
+use crate::expression::{Expression, eval_arithmetic};
 use crate::types::{Arithmetic, STRING, SqlType};
 use crate::{cast, decimal};
 
-/// An aggregate function, or one that only `OVER` has.
+/// An aggregate function, or a ranking function that requires `OVER`.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub(crate) enum Aggregate {
     Count,
@@ -17,36 +17,35 @@ pub(crate) enum Aggregate {
     Average,
     Minimum,
     Maximum,
-    First,
-    Last,
-    /// All texts, with a separator between them.
-    Listing,
-    /// Variance, or its root.
+    FirstValue,
+    LastValue,
+    /// `LISTAGG`: concatenates all values with a separator.
+    ListAgg,
+    /// Variance, or standard deviation if `root` is set.
     Variance {
         root: bool,
-        /// Divides by one less than the number of values.
+        /// Whether to divide by `n - 1` instead of `n`.
         sample: bool,
     },
     RowNumber,
     Rank,
     DenseRank,
-    /// The value of an earlier row: this number of rows before.
+    /// The value from this number of rows earlier.
     Lag(usize),
 }
 
-/// A call of an aggregate function.
 #[derive(Clone, PartialEq, Debug)]
-pub(crate) struct Call {
+pub(crate) struct AggregateCall {
     pub(crate) function: Aggregate,
-    /// Of `LISTAGG` also the separator.
-    pub(crate) of: Vec<Expression>,
+    /// The arguments. For `LISTAGG`, the second is the separator.
+    pub(crate) args: Vec<Expression>,
     pub(crate) distinct: bool,
     pub(crate) filter: Option<Expression>,
     pub(crate) ty: SqlType,
 }
 
 impl Aggregate {
-    /// The function of this name, with the least and the most number of its arguments.
+    /// Returns the function with this name, and its minimum and maximum number of arguments.
     pub(crate) fn find(name: &str) -> Option<(Aggregate, usize, usize)> {
         let variance = |root, sample| Aggregate::Variance { root, sample };
         Some(match name.to_ascii_uppercase().as_str() {
@@ -55,9 +54,9 @@ impl Aggregate {
             "AVG" => (Aggregate::Average, 1, 1),
             "MIN" => (Aggregate::Minimum, 1, 1),
             "MAX" => (Aggregate::Maximum, 1, 1),
-            "FIRST_VALUE" => (Aggregate::First, 1, 1),
-            "LAST_VALUE" => (Aggregate::Last, 1, 1),
-            "LISTAGG" => (Aggregate::Listing, 1, 2),
+            "FIRST_VALUE" => (Aggregate::FirstValue, 1, 1),
+            "LAST_VALUE" => (Aggregate::LastValue, 1, 1),
+            "LISTAGG" => (Aggregate::ListAgg, 1, 2),
             "STDDEV_POP" => (variance(true, false), 1, 1),
             "STDDEV_SAMP" | "STDDEV" => (variance(true, true), 1, 1),
             "VAR_POP" => (variance(false, false), 1, 1),
@@ -70,7 +69,7 @@ impl Aggregate {
         })
     }
 
-    /// Whether it needs the order of `OVER`.
+    /// Whether the function is valid only with `OVER`.
     pub(crate) fn is_ranking(self) -> bool {
         matches!(
             self,
@@ -78,9 +77,9 @@ impl Aggregate {
         )
     }
 
-    /// The type of its result; none if it does not take the argument.
-    pub(crate) fn gives(self, of: Option<SqlType>) -> Option<SqlType> {
-        match (self, of) {
+    /// Returns the result type, or `None` if the function does not accept the argument type.
+    pub(crate) fn result_type(self, arg: Option<SqlType>) -> Option<SqlType> {
+        match (self, arg) {
             (Aggregate::Count, _) => Some(SqlType::BigInt),
             (Aggregate::RowNumber | Aggregate::Rank | Aggregate::DenseRank, _) => {
                 Some(SqlType::BigInt)
@@ -93,22 +92,23 @@ impl Aggregate {
             (Aggregate::Sum | Aggregate::Average | Aggregate::Variance { .. }, Some(ty)) => {
                 Some(ty).filter(|ty| ty.is_number())
             }
-            (Aggregate::Listing, Some(ty)) => ty.is_text().then_some(STRING),
+            (Aggregate::ListAgg, Some(ty)) => ty.is_text().then_some(STRING),
             (_, ty) => ty,
         }
     }
 }
 
-/// The calls of an operator, and how their state looks.
+/// The aggregate calls of an operator, with the logic that updates their state.
 #[derive(Clone, Debug)]
 pub(crate) struct Accumulators {
-    pub(crate) calls: Arc<[Call]>,
-    /// Whether rows are taken back: then all values are kept.
-    pub(crate) retracts: bool,
+    pub(crate) calls: Arc<[AggregateCall]>,
+    /// Whether the input has retractions. If so, `MIN`, `MAX`, `FIRST_VALUE`, `LAST_VALUE` and
+    /// `LISTAGG` store all values.
+    pub(crate) has_retractions: bool,
 }
 
-/// The list in a state, which is made if there is none.
-pub(crate) fn items(state: &mut Value) -> &mut Vec<Value> {
+/// Returns the list in `state`, first replacing any other value with an empty list.
+pub(crate) fn list_mut(state: &mut Value) -> &mut Vec<Value> {
     if !matches!(state, Value::List(_)) {
         *state = Value::List(Arc::default());
     }
@@ -118,40 +118,40 @@ pub(crate) fn items(state: &mut Value) -> &mut Vec<Value> {
     }
 }
 
-/// Counts a value in a list of values and their numbers, in the order of the values. Returns the
-/// new number.
-fn tally(all: &mut Vec<Value>, value: &Value, ty: SqlType, by: i64) -> i64 {
-    let (mut low, mut high) = (0, all.len() / 2);
+/// Adds `delta` to the count of `value` in a flat list of (value, count) pairs sorted by value.
+/// Returns the new count.
+fn update_count(counts: &mut Vec<Value>, value: &Value, ty: SqlType, delta: i64) -> i64 {
+    let (mut low, mut high) = (0, counts.len() / 2);
     while low < high {
         let middle = low.midpoint(high);
-        if cast::compare(&all[2 * middle], value, ty).is_lt() {
+        if cast::compare(&counts[2 * middle], value, ty).is_lt() {
             low = middle + 1;
         } else {
             high = middle;
         }
     }
     let at = 2 * low;
-    if all.get(at).is_none_or(|found| cast::compare(found, value, ty).is_ne()) {
-        all.splice(at..at, [value.clone(), by.into()]);
-        return by;
+    if counts.get(at).is_none_or(|found| cast::compare(found, value, ty).is_ne()) {
+        counts.splice(at..at, [value.clone(), delta.into()]);
+        return delta;
     }
-    let count = all[at + 1].as_int().unwrap_or(0) + by;
+    let count = counts[at + 1].as_int().unwrap_or(0) + delta;
     if count == 0 {
-        all.drain(at..at + 2);
+        counts.drain(at..at + 2);
     } else {
-        all[at + 1] = count.into();
+        counts[at + 1] = count.into();
     }
     count
 }
 
 impl Accumulators {
-    /// The state before the first row.
-    pub(crate) fn start(&self) -> Vec<Value> {
+    /// Returns the accumulator states before the first row.
+    pub(crate) fn initial_states(&self) -> Vec<Value> {
         vec![Value::Null; self.calls.len()]
     }
 
-    /// Adds a row, or takes it back.
-    pub(crate) fn change(
+    /// Accumulates a row, or retracts it if `adds` is false.
+    pub(crate) fn update(
         &self,
         states: &mut [Value],
         row: &[Value],
@@ -163,82 +163,82 @@ impl Accumulators {
             {
                 continue;
             }
-            let value = match call.of.first() {
-                Some(of) => of.value(row)?,
+            let value = match call.args.first() {
+                Some(of) => of.eval(row)?,
                 None => Value::Bool(true),
             };
             if value == Value::Null {
                 continue;
             }
-            let by = if adds { 1 } else { -1 };
+            let delta = if adds { 1 } else { -1 };
             if !call.distinct {
-                self.one(call, state, value, by)?;
+                self.update_call(call, state, value, delta)?;
                 continue;
             }
-            let both = items(state);
-            both.resize(2, Value::Null);
-            let count = tally(items(&mut both[1]), &value, call.of[0].ty, by);
+            let distinct_state = list_mut(state);
+            distinct_state.resize(2, Value::Null);
+            let count = update_count(list_mut(&mut distinct_state[1]), &value, call.args[0].ty, delta);
             if count == i64::from(adds) {
-                self.one(call, &mut both[0], value, by)?;
+                self.update_call(call, &mut distinct_state[0], value, delta)?;
             }
         }
         Ok(())
     }
 
-    fn one(
+    fn update_call(
         &self,
-        call: &Call,
+        call: &AggregateCall,
         state: &mut Value,
         value: Value,
-        by: i64,
+        delta: i64,
     ) -> Result<(), ComponentError> {
-        let from = call.of.first().map_or(SqlType::Null, |of| of.ty);
+        let arg_type = call.args.first().map_or(SqlType::Null, |of| of.ty);
         match call.function {
-            Aggregate::Count => *state = (state.as_int().unwrap_or(0) + by).into(),
+            Aggregate::Count => *state = (state.as_int().unwrap_or(0) + delta).into(),
             Aggregate::Sum | Aggregate::Average => {
-                let ty = call.sums();
-                let op = if by > 0 { Arithmetic::Plus } else { Arithmetic::Minus };
-                let all = items(state);
-                if all.is_empty() {
-                    all.extend([0.into(), cast::from_float(0.0, ty)]);
+                let ty = call.sum_type();
+                let op = if delta > 0 { Arithmetic::Plus } else { Arithmetic::Minus };
+                let fields = list_mut(state);
+                if fields.is_empty() {
+                    fields.extend([0.into(), cast::from_float(0.0, ty)]);
                 }
-                all[0] = (all[0].as_int().unwrap_or(0) + by).into();
-                all[1] = arithmetic(op, (&all[1], ty), (&value, from), ty)?;
+                fields[0] = (fields[0].as_int().unwrap_or(0) + delta).into();
+                fields[1] = eval_arithmetic(op, (&fields[1], ty), (&value, arg_type), ty)?;
             }
             Aggregate::Variance { .. } => {
-                // Welford's way: the mean, and the sum of the squares of what differs from it.
-                let (value, by) = (cast::float(&value, from), by as f64);
-                let all = items(state);
-                all.resize(3, 0.0.into());
-                let number = |at: usize| all[at].as_float().unwrap_or(0.0);
+                // Welford's algorithm: count, mean, and sum of squared deviations from the mean.
+                let (value, by) = (cast::to_float(&value, arg_type), delta as f64);
+                let fields = list_mut(state);
+                fields.resize(3, 0.0.into());
+                let number = |at: usize| fields[at].as_float().unwrap_or(0.0);
                 let count = number(0) + by;
                 let difference = value - number(1);
                 let mean = if count == 0.0 { 0.0 } else { number(1) + by * difference / count };
                 let squares = number(2) + by * difference * (value - mean);
-                *all = vec![count.into(), mean.into(), squares.into()];
+                *fields = vec![count.into(), mean.into(), squares.into()];
             }
-            Aggregate::Minimum | Aggregate::Maximum if self.retracts => {
-                tally(items(state), &value, from, by);
+            Aggregate::Minimum | Aggregate::Maximum if self.has_retractions => {
+                update_count(list_mut(state), &value, arg_type, delta);
             }
             Aggregate::Minimum | Aggregate::Maximum => {
-                let order = cast::compare(&value, state, from);
+                let order = cast::compare(&value, state, arg_type);
                 let wanted = if call.function == Aggregate::Minimum { -1 } else { 1 };
                 if *state == Value::Null || order as i8 == wanted {
                     *state = value;
                 }
             }
-            _ if self.retracts => {
-                let all = items(state);
-                if by > 0 {
-                    all.push(value);
-                } else if let Some(at) = all.iter().position(|other| *other == value) {
-                    all.remove(at);
+            _ if self.has_retractions => {
+                let values = list_mut(state);
+                if delta > 0 {
+                    values.push(value);
+                } else if let Some(at) = values.iter().position(|other| *other == value) {
+                    values.remove(at);
                 }
             }
-            Aggregate::First if *state != Value::Null => {}
-            Aggregate::Listing => match state {
+            Aggregate::FirstValue if *state != Value::Null => {}
+            Aggregate::ListAgg => match state {
                 Value::Str(before) => {
-                    let text = format!("{before}{}{}", call.separator(), cast::text(&value, from));
+                    let text = format!("{before}{}{}", call.separator(), cast::to_text(&value, arg_type));
                     *state = text.into();
                 }
                 _ => *state = value,
@@ -248,29 +248,29 @@ impl Accumulators {
         Ok(())
     }
 
-    /// The results.
+    /// Returns the current result of each call.
     pub(crate) fn results(&self, states: &[Value]) -> Vec<Value> {
-        let result = |(call, state): (&Call, &Value)| match state {
+        let result = |(call, state): (&AggregateCall, &Value)| match state {
             Value::List(both) if call.distinct => self.result(call, &both[0]),
             state => self.result(call, state),
         };
         self.calls.iter().zip(states).map(result).collect()
     }
 
-    fn result(&self, call: &Call, state: &Value) -> Value {
-        let all: &[Value] = match state {
+    fn result(&self, call: &AggregateCall, state: &Value) -> Value {
+        let values: &[Value] = match state {
             Value::List(all) => all,
             _ => &[],
         };
         match call.function {
             Aggregate::Count => state.as_int().unwrap_or(0).into(),
-            Aggregate::Sum | Aggregate::Average => match all.first().and_then(Value::as_int) {
+            Aggregate::Sum | Aggregate::Average => match values.first().and_then(Value::as_int) {
                 None | Some(0) => Value::Null,
-                Some(_) if call.function == Aggregate::Sum => all[1].clone(),
-                Some(count) => call.mean(count, &all[1]),
+                Some(_) if call.function == Aggregate::Sum => values[1].clone(),
+                Some(count) => call.mean(count, &values[1]),
             },
             Aggregate::Variance { root, sample } => {
-                let number = |at: usize| all.get(at).and_then(Value::as_float).unwrap_or(0.0);
+                let number = |at: usize| values.get(at).and_then(Value::as_float).unwrap_or(0.0);
                 let divisor = number(0) - f64::from(u8::from(sample));
                 if divisor <= 0.0 {
                     return Value::Null;
@@ -278,18 +278,18 @@ impl Accumulators {
                 let variance = number(2) / divisor;
                 cast::from_float(if root { variance.sqrt() } else { variance }, call.ty)
             }
-            Aggregate::Minimum | Aggregate::Maximum if self.retracts => {
-                let mut there = all.chunks_exact(2).filter(|pair| pair[1] > Value::Int(0));
+            Aggregate::Minimum | Aggregate::Maximum if self.has_retractions => {
+                let mut present = values.chunks_exact(2).filter(|pair| pair[1] > Value::Int(0));
                 let found = match call.function {
-                    Aggregate::Minimum => there.next(),
-                    _ => there.next_back(),
+                    Aggregate::Minimum => present.next(),
+                    _ => present.next_back(),
                 };
                 found.map_or(Value::Null, |pair| pair[0].clone())
             }
-            Aggregate::First if self.retracts => all.first().cloned().unwrap_or(Value::Null),
-            Aggregate::Last if self.retracts => all.last().cloned().unwrap_or(Value::Null),
-            Aggregate::Listing if self.retracts => {
-                let texts: Vec<&str> = all.iter().filter_map(Value::as_str).collect();
+            Aggregate::FirstValue if self.has_retractions => values.first().cloned().unwrap_or(Value::Null),
+            Aggregate::LastValue if self.has_retractions => values.last().cloned().unwrap_or(Value::Null),
+            Aggregate::ListAgg if self.has_retractions => {
+                let texts: Vec<&str> = values.iter().filter_map(Value::as_str).collect();
                 if texts.is_empty() { Value::Null } else { texts.join(&call.separator()).into() }
             }
             _ => state.clone(),
@@ -297,19 +297,19 @@ impl Accumulators {
     }
 }
 
-impl Call {
-    /// Whether its result is the same in whichever order rows come.
-    pub(crate) fn is_order_free(&self) -> bool {
+impl AggregateCall {
+    /// Whether the result is independent of the order of rows.
+    pub(crate) fn is_commutative(&self) -> bool {
         match self.function {
             Aggregate::Count | Aggregate::Minimum | Aggregate::Maximum => true,
-            Aggregate::Sum | Aggregate::Average => !self.of[0].ty.is_float(),
+            Aggregate::Sum | Aggregate::Average => !self.args[0].ty.is_float(),
             _ => false,
         }
     }
 
-    /// The type in which values are added up.
-    fn sums(&self) -> SqlType {
-        match (self.function, self.of[0].ty) {
+    /// Returns the type in which values are summed.
+    fn sum_type(&self) -> SqlType {
+        match (self.function, self.args[0].ty) {
             (Aggregate::Average, ty) if ty.is_integer() => SqlType::BigInt,
             (Aggregate::Average, SqlType::Decimal(_, scale)) => SqlType::Decimal(38, scale),
             (Aggregate::Average, _) => SqlType::Double,
@@ -318,23 +318,22 @@ impl Call {
     }
 
     fn separator(&self) -> String {
-        let given = self.of.get(1).and_then(Expression::as_literal).and_then(Value::as_str);
+        let given = self.args.get(1).and_then(Expression::as_literal).and_then(Value::as_str);
         given.unwrap_or(",").to_string()
     }
 
-    /// The average of a number of values, from their sum. That of integers is one, too: what is
-    /// behind the point is cut.
+    /// Computes the average from count and sum. The average of integers is truncated to an integer.
     fn mean(&self, count: i64, sum: &Value) -> Value {
         let ty = self.ty;
-        match (self.sums(), ty) {
+        match (self.sum_type(), ty) {
             (SqlType::Decimal(_, from), SqlType::Decimal(_, to)) => {
                 let mean = decimal::divide(decimal::unpack(sum), count.into(), to - from);
-                mean.map_or(Value::Null, |units| cast::exact(units, to, ty))
+                mean.map_or(Value::Null, |units| cast::from_exact(units, to, ty))
             }
             (from, _) if from.is_integer() => {
                 ty.wrap(sum.as_int().unwrap_or(0).wrapping_div(count)).into()
             }
-            (from, _) => cast::from_float(cast::float(sum, from) / count as f64, ty),
+            (from, _) => cast::from_float(cast::to_float(sum, from) / count as f64, ty),
         }
     }
 }

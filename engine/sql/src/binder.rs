@@ -1,34 +1,35 @@
-//! From what is written to expressions with types.
+//! Name resolution and type checking: turns syntax trees into typed expressions.
 
 use stormglass_engine::api::value::Value;
-use stormglass_sim::settings::{Mistake, suggest};
+use stormglass_sim::settings::{SettingsError, suggest};
 
 use crate::aggregate::Aggregate;
 use crate::datetime::{DAY, Unit};
 use crate::expression::{EQUAL, Expression, Node, Operation};
 use crate::relation::{Column, Role};
-use crate::syntax::{Expr, Function, Ident, Place, Syntax, mistake};
-use crate::types::{Arithmetic, DIGITS, SqlType};
+use crate::syntax::{Expr, FunctionCall, Ident, TextRange, ExprKind, error_at};
+use crate::types::{Arithmetic, MAX_PRECISION, SqlType};
 use crate::{cast, decimal, functions};
 
-/// The columns that an expression can name, each with its table.
+/// The columns visible to an expression, each with the name of its table.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Scope(pub(crate) Vec<(Option<String>, Column)>);
 
-/// An expression that the surroundings have an answer for, such as an aggregate.
-pub(crate) type Special<'a> = dyn Fn(&Expr) -> Option<Result<Expression, Mistake>> + 'a;
+/// Callback that binds context-dependent expressions, such as aggregate calls. Returns `None` to
+/// leave an expression to the binder.
+pub(crate) type BindHook<'a> = dyn Fn(&Expr) -> Option<Result<Expression, SettingsError>> + 'a;
 
-/// Reads the expressions of a part of a query.
+/// Binds the expressions of one clause of a query.
 #[derive(Clone, Copy)]
 pub(crate) struct Binder<'a> {
     pub(crate) scope: &'a Scope,
-    /// The columns of the query around.
+    /// The columns of the outer query.
     pub(crate) outer: Option<&'a Scope>,
-    pub(crate) special: &'a Special<'a>,
+    pub(crate) hook: &'a BindHook<'a>,
 }
 
-/// Functions that depend on the clock or on chance.
-const CHANGING: [&str; 11] = [
+/// Functions that depend on the wall clock or on randomness.
+const NONDETERMINISTIC_FUNCTIONS: [&str; 11] = [
     "NOW",
     "CURRENT_TIMESTAMP",
     "LOCALTIMESTAMP",
@@ -41,27 +42,27 @@ const CHANGING: [&str; 11] = [
     "UUID",
     "CURRENT_ROW_TIMESTAMP",
 ];
-const CHANGES: &str = "is not supported: it gives something else in each run";
+const NONDETERMINISTIC_ERROR: &str = "is not supported: it gives something else in each run";
 
-/// The remedy where two types do not fit.
-const CAST: &str = "use CAST(... AS ...)";
+/// Help text for type mismatches.
+const CAST_HELP: &str = "use CAST(... AS ...)";
 
-const UNITS: &str = "units are SECOND, MINUTE, HOUR, DAY, WEEK, MONTH, QUARTER and YEAR";
+const UNITS_HELP: &str = "units are SECOND, MINUTE, HOUR, DAY, WEEK, MONTH, QUARTER and YEAR";
 
 /// Maximum length of an interval in years, as in Flink.
-const MOST_YEARS: i64 = 10_000;
+const MAX_YEARS: i64 = 10_000;
 
-/// Maximum delay of a watermark and duration of a pattern in milliseconds: a hundred years. The
-/// engine counts them in nanoseconds.
-pub(crate) const LONGEST_WAIT: i64 = 36_525 * DAY;
+/// Maximum watermark delay and pattern duration in milliseconds: a hundred years. The engine stores
+/// both in nanoseconds.
+pub(crate) const MAX_DELAY_MS: i64 = 36_525 * DAY;
 
 impl Scope {
-    /// The place of a column, or why there is none.
+    /// Returns the index of a column, if it exists. Fails if the name is ambiguous.
     fn find(&self, table: Option<&str>, name: &str) -> Result<Option<usize>, String> {
-        let fits = |(of, column): &(Option<String>, Column)| {
+        let is_match = |(of, column): &(Option<String>, Column)| {
             column.name == name && table.is_none_or(|table| of.as_deref() == Some(table))
         };
-        let mut found = self.0.iter().enumerate().filter(|(_, column)| fits(column));
+        let mut found = self.0.iter().enumerate().filter(|(_, column)| is_match(column));
         match (found.next(), found.next()) {
             (Some(_), Some(_)) => Err(format!("`{name}` is a column of several tables")),
             (found, _) => Ok(found.map(|(at, _)| at)),
@@ -70,18 +71,18 @@ impl Scope {
 }
 
 impl Binder<'_> {
-    fn name(&self, parts: &[Ident], place: &Place) -> Result<Expression, Mistake> {
-        let [before @ .., last] = parts else {
-            return Err(mistake(place, "a name is missing", "write the name of a column"));
+    fn bind_column(&self, parts: &[Ident], location: &TextRange) -> Result<Expression, SettingsError> {
+        let [qualifiers @ .., last] = parts else {
+            return Err(error_at(location, "a name is missing", "write the name of a column"));
         };
-        if before.len() > 1 {
+        if qualifiers.len() > 1 {
             let message = "a column has one name before it: that of its table";
-            return Err(mistake(place, message, format!("write TABLE.{}", last.name)));
+            return Err(error_at(location, message, format!("write TABLE.{}", last.name)));
         }
-        let (last, table) = (&last.name, before.last().map(|table| table.name.as_str()));
+        let (last, table) = (&last.name, qualifiers.last().map(|table| table.name.as_str()));
         let find = |scope: &Scope| {
             let help = format!("name the table, too: TABLE.{last}");
-            scope.find(table, last).map_err(|why| mistake(place, why, help))
+            scope.find(table, last).map_err(|why| error_at(location, why, help))
         };
         if let Some(at) = find(self.scope)? {
             return Ok(Expression::column(at, self.scope.0[at].1.ty));
@@ -91,8 +92,8 @@ impl Binder<'_> {
         {
             return Ok(Expression::new(Node::Outer(at), outer.0[at].1.ty));
         }
-        if CHANGING.contains(&last.to_ascii_uppercase().as_str()) {
-            return Err(mistake(place, format!("{last} {CHANGES}"), "use event time"));
+        if NONDETERMINISTIC_FUNCTIONS.contains(&last.to_ascii_uppercase().as_str()) {
+            return Err(error_at(location, format!("{last} {NONDETERMINISTIC_ERROR}"), "use event time"));
         }
         let columns = self.scope.0.iter().chain(self.outer.iter().flat_map(|outer| &outer.0));
         let mut tables: Vec<&str> = columns.filter_map(|(table, _)| table.as_deref()).collect();
@@ -102,266 +103,267 @@ impl Binder<'_> {
                 true => format!("write `{last}` alone"),
                 false => suggest(table, tables, "tables"),
             };
-            return Err(mistake(place, format!("there is no table `{table}` here"), help));
+            return Err(error_at(location, format!("there is no table `{table}` here"), help));
         }
-        let own = |(of, _): &&(Option<String>, Column)| table.is_none() || of.as_deref() == table;
-        let names = self.scope.0.iter().filter(own).map(|(_, column)| column.name.as_str());
+        let in_table = |(of, _): &&(Option<String>, Column)| table.is_none() || of.as_deref() == table;
+        let names = self.scope.0.iter().filter(in_table).map(|(_, column)| column.name.as_str());
         let names: Vec<&str> = names.filter(|name| !name.is_empty()).collect();
         let help = suggest(last, names, "columns");
-        Err(mistake(place, format!("unknown column `{last}`"), help))
+        Err(error_at(location, format!("unknown column `{last}`"), help))
     }
 
-    /// The role of the column that an expression names.
-    pub(crate) fn role(&self, of: &Expression) -> Role {
-        let column = of.as_column().and_then(|at| self.scope.0.get(at));
+    /// Returns the role of the column that `expr` refers to; plain for any other expression.
+    pub(crate) fn role(&self, expr: &Expression) -> Role {
+        let column = expr.as_column().and_then(|at| self.scope.0.get(at));
         column.map_or(Role::Plain, |(_, column)| column.role)
     }
 
-    fn all(&self, all: &[Expr]) -> Result<Vec<Expression>, Mistake> {
-        all.iter().map(|one| self.read(one)).collect()
+    fn bind_all(&self, all: &[Expr]) -> Result<Vec<Expression>, SettingsError> {
+        all.iter().map(|one| self.bind_expr(one)).collect()
     }
 
-    /// Reads an expression that has a value.
-    pub(crate) fn read(&self, expr: &Expr) -> Result<Expression, Mistake> {
-        let read = self.read_or_clock(expr)?;
-        let role = match (&read.node, self.outer) {
+    /// Binds an expression whose value is used. Rejects processing-time columns.
+    pub(crate) fn bind_expr(&self, expr: &Expr) -> Result<Expression, SettingsError> {
+        let bound = self.bind_or_proctime(expr)?;
+        let role = match (&bound.node, self.outer) {
             (Node::Outer(at), Some(outer)) => outer.0[*at].1.role,
-            _ => self.role(&read),
+            _ => self.role(&bound),
         };
         if role == Role::Proctime {
             let help = "use event time; processing time can only order the rows of OVER and LIMIT";
-            return Err(mistake(
-                &expr.place,
-                format!("processing time as a value {CHANGES}"),
+            return Err(error_at(
+                &expr.location,
+                format!("processing time as a value {NONDETERMINISTIC_ERROR}"),
                 help,
             ));
         }
-        Ok(read)
+        Ok(bound)
     }
 
-    /// Reads an expression, or the name of a column with processing time.
-    pub(crate) fn read_or_clock(&self, expr: &Expr) -> Result<Expression, Mistake> {
-        match (self.special)(expr) {
+    /// Binds an expression that may also be a processing-time column.
+    pub(crate) fn bind_or_proctime(&self, expr: &Expr) -> Result<Expression, SettingsError> {
+        match (self.hook)(expr) {
             Some(answer) => answer,
-            None => folded(self.bind(expr)?, &expr.place),
+            None => fold_constants(self.bind_syntax(expr)?, &expr.location),
         }
     }
 
-    fn bind(&self, expr: &Expr) -> Result<Expression, Mistake> {
-        let place = &expr.place;
-        let test = |operation, of| Ok(Expression::test(operation, of));
-        match &expr.what {
-            Syntax::Name(parts) => self.name(parts, place),
-            Syntax::Null => Ok(Expression::literal(Value::Null, SqlType::Null)),
-            Syntax::Bool(is) => Ok(Expression::literal(*is, SqlType::Boolean)),
-            Syntax::Text(text) => {
+    fn bind_syntax(&self, expr: &Expr) -> Result<Expression, SettingsError> {
+        let location = &expr.location;
+        let predicate = |operation, of| Ok(Expression::predicate(operation, of));
+        match &expr.kind {
+            ExprKind::Name(parts) => self.bind_column(parts, location),
+            ExprKind::Null => Ok(Expression::literal(Value::Null, SqlType::Null)),
+            ExprKind::Bool(is) => Ok(Expression::literal(*is, SqlType::Boolean)),
+            ExprKind::Text(text) => {
                 let length = text.chars().count() as u32;
                 Ok(Expression::literal(text.as_str(), SqlType::Char(length)))
             }
-            Syntax::Number(text) => number(text, place),
-            Syntax::Typed(ty, text) => match cast::read(text, *ty) {
+            ExprKind::Number(text) => number_literal(text, location),
+            ExprKind::Typed(ty, text) => match cast::parse(text, *ty) {
                 Some(value) => Ok(Expression::literal(value, *ty)),
                 None => {
                     let help = "write 2026-01-31, 12:30:00 or 2026-01-31 12:30:00";
-                    Err(mistake(place, format!("'{text}' is no {ty}"), help))
+                    Err(error_at(location, format!("'{text}' is no {ty}"), help))
                 }
             },
-            Syntax::Interval(text, unit) => interval(text, unit, place),
-            Syntax::Not(of) => test(Operation::Not, vec![self.condition(of)?]),
-            Syntax::Negative(of) => {
-                if let Syntax::Number(text) = &of.what {
-                    return number(&format!("-{text}"), place);
+            ExprKind::Interval(text, unit) => interval_literal(text, unit, location),
+            ExprKind::Not(of) => predicate(Operation::Not, vec![self.bind_condition(of)?]),
+            ExprKind::Negative(of) => {
+                if let ExprKind::Number(text) = &of.kind {
+                    return number_literal(&format!("-{text}"), location);
                 }
-                let of = self.read(of)?;
-                let ty = of.ty;
-                let is_length = matches!(ty, SqlType::Interval | SqlType::Months);
-                if !(ty.is_number() || is_length || ty == SqlType::Null) {
-                    return Err(mistake(place, format!("{ty} has no sign"), CAST));
+                let operand = self.bind_expr(of)?;
+                let ty = operand.ty;
+                let is_interval = matches!(ty, SqlType::Interval | SqlType::Months);
+                if !(ty.is_number() || is_interval || ty == SqlType::Null) {
+                    return Err(error_at(location, format!("{ty} has no sign"), CAST_HELP));
                 }
-                Ok(Expression::call(Operation::Negate, vec![of], ty))
+                Ok(Expression::call(Operation::Negate, vec![operand], ty))
             }
-            Syntax::And(both) | Syntax::Or(both) => {
-                let is_and = matches!(expr.what, Syntax::And(_));
+            ExprKind::And(operands) | ExprKind::Or(operands) => {
+                let is_and = matches!(expr.kind, ExprKind::And(_));
                 let operation = if is_and { Operation::And } else { Operation::Or };
-                test(operation, vec![self.condition(&both[0])?, self.condition(&both[1])?])
+                predicate(operation, vec![self.bind_condition(&operands[0])?, self.bind_condition(&operands[1])?])
             }
-            Syntax::Compare(orders, both) => {
-                test(Operation::Compare(*orders), self.alike(&[&both[0], &both[1]], place)?)
+            ExprKind::Compare(orders, both) => {
+                predicate(Operation::Compare(*orders), self.bind_coerced(&[&both[0], &both[1]], location)?)
             }
-            Syntax::IsDistinct(both) => {
-                test(Operation::IsDistinct, self.alike(&[&both[0], &both[1]], place)?)
+            ExprKind::IsDistinct(both) => {
+                predicate(Operation::IsDistinct, self.bind_coerced(&[&both[0], &both[1]], location)?)
             }
-            Syntax::Arithmetic(op, both) => {
-                self.arithmetic(*op, self.read(&both[0])?, self.read(&both[1])?, place)
+            ExprKind::Arithmetic(op, both) => {
+                self.build_arithmetic(*op, self.bind_expr(&both[0])?, self.bind_expr(&both[1])?, location)
             }
-            Syntax::IsNull(of) => test(Operation::IsNull, vec![self.read(of)?]),
-            Syntax::Is(what, of) => test(Operation::Is(*what), vec![self.condition(of)?]),
-            Syntax::Like(all) => {
-                let all = self.all(all)?;
-                match all.iter().find(|one| !one.ty.is_text() && one.ty != SqlType::Null) {
-                    Some(one) => Err(mistake(place, format!("LIKE cannot take {}", one.ty), CAST)),
-                    None => test(Operation::Like, all),
+            ExprKind::IsNull(of) => predicate(Operation::IsNull, vec![self.bind_expr(of)?]),
+            ExprKind::Is(what, of) => predicate(Operation::Is(*what), vec![self.bind_condition(of)?]),
+            ExprKind::Like(all) => {
+                let args = self.bind_all(all)?;
+                match args.iter().find(|one| !one.ty.is_text() && one.ty != SqlType::Null) {
+                    Some(one) => Err(error_at(location, format!("LIKE cannot take {}", one.ty), CAST_HELP)),
+                    None => predicate(Operation::Like, args),
                 }
             }
-            Syntax::Between(all) => {
-                let [of, low, high] = &**all;
+            ExprKind::Between(all) => {
+                let [value, low, high] = &**all;
                 let at_least = Operation::Compare([false, true, true]);
                 let at_most = Operation::Compare([true, true, false]);
                 let both = vec![
-                    Expression::test(at_least, self.alike(&[of, low], place)?),
-                    Expression::test(at_most, self.alike(&[of, high], place)?),
+                    Expression::predicate(at_least, self.bind_coerced(&[value, low], location)?),
+                    Expression::predicate(at_most, self.bind_coerced(&[value, high], location)?),
                 ];
-                test(Operation::And, both)
+                predicate(Operation::And, both)
             }
-            Syntax::In(of, list) => {
-                let one =
-                    |other: &Expr| Ok(Expression::test(EQUAL, self.alike(&[of, other], place)?));
-                let all = list.iter().map(one).collect::<Result<Vec<_>, Mistake>>()?;
-                test(Operation::Or, all)
+            ExprKind::In(of, list) => {
+                let equals =
+                    |other: &Expr| Ok(Expression::predicate(EQUAL, self.bind_coerced(&[of, other], location)?));
+                let all = list.iter().map(equals).collect::<Result<Vec<_>, SettingsError>>()?;
+                predicate(Operation::Or, all)
             }
-            Syntax::InQuery(..) | Syntax::Exists(_) => {
+            ExprKind::InQuery(..) | ExprKind::Exists(_) => {
                 let help = "connect it with others by AND, in WHERE";
-                Err(mistake(place, "IN and EXISTS with a query have to stand alone", help))
+                Err(error_at(location, "IN and EXISTS with a query have to stand alone", help))
             }
-            Syntax::Query(_) => {
+            ExprKind::Query(_) => {
                 let help = "join the query instead";
-                Err(mistake(place, "a query is no value here", help))
+                Err(error_at(location, "a query is no value here", help))
             }
-            Syntax::Cast { of, to, tries } => {
-                let of = self.read(of)?;
-                if !cast::is_possible(of.ty, *to) {
-                    let message = format!("{} cannot become {to}", of.ty);
-                    return Err(mistake(place, message, "cast it to STRING first"));
+            ExprKind::Cast { operand: of, to, is_try: tries } => {
+                let operand = self.bind_expr(of)?;
+                if !cast::can_cast(operand.ty, *to) {
+                    let message = format!("{} cannot become {to}", operand.ty);
+                    return Err(error_at(location, message, "cast it to STRING first"));
                 }
-                if of.ty == SqlType::Null {
-                    return Ok(of.cast(*to));
+                if operand.ty == SqlType::Null {
+                    return Ok(operand.cast(*to));
                 }
-                Ok(Expression::call(Operation::Cast { tries: *tries }, vec![of], *to))
+                Ok(Expression::call(Operation::Cast { is_try: *tries }, vec![operand], *to))
             }
-            Syntax::Case { operand, when, other } => {
-                let mut all = Vec::new();
+            ExprKind::Case { operand, when, otherwise: other } => {
+                let mut args = Vec::new();
                 for (condition, result) in when {
-                    all.push(match operand {
-                        Some(of) => Expression::test(EQUAL, self.alike(&[of, condition], place)?),
-                        None => self.condition(condition)?,
+                    args.push(match operand {
+                        Some(of) => Expression::predicate(EQUAL, self.bind_coerced(&[of, condition], location)?),
+                        None => self.bind_condition(condition)?,
                     });
-                    all.push(self.read(result)?);
+                    args.push(self.bind_expr(result)?);
                 }
-                all.push(match other {
-                    Some(of) => self.read(of)?,
+                args.push(match other {
+                    Some(of) => self.bind_expr(of)?,
                     None => Expression::literal(Value::Null, SqlType::Null),
                 });
-                self.case(all, place)
+                self.build_case(args, location)
             }
-            Syntax::Call(function) => self.call(function, place),
+            ExprKind::Call(function) => self.bind_call(function, location),
         }
     }
 
-    /// Reads something that is true or false.
-    pub(crate) fn condition(&self, expr: &Expr) -> Result<Expression, Mistake> {
-        let read = self.read(expr)?;
-        match read.ty {
-            SqlType::Boolean | SqlType::Null => Ok(read.cast(SqlType::Boolean)),
+    /// Binds a boolean expression.
+    pub(crate) fn bind_condition(&self, expr: &Expr) -> Result<Expression, SettingsError> {
+        let bound = self.bind_expr(expr)?;
+        match bound.ty {
+            SqlType::Boolean | SqlType::Null => Ok(bound.cast(SqlType::Boolean)),
             ty => {
                 let message = format!("expected a condition, found {ty}");
-                Err(mistake(&expr.place, message, "compare it with something"))
+                Err(error_at(&expr.location, message, "compare it with something"))
             }
         }
     }
 
-    /// Reads expressions, and brings them to one type.
-    fn alike(&self, all: &[&Expr], place: &Place) -> Result<Vec<Expression>, Mistake> {
-        let all = all.iter().map(|one| self.read(one)).collect::<Result<Vec<_>, _>>()?;
-        self.unite(all, place)
+    /// Binds expressions and casts them to their common type.
+    fn bind_coerced(&self, exprs: &[&Expr], location: &TextRange) -> Result<Vec<Expression>, SettingsError> {
+        let all = exprs.iter().map(|one| self.bind_expr(one)).collect::<Result<Vec<_>, _>>()?;
+        self.coerce(all, location)
     }
 
-    fn unite(&self, all: Vec<Expression>, place: &Place) -> Result<Vec<Expression>, Mistake> {
+    fn coerce(&self, exprs: Vec<Expression>, location: &TextRange) -> Result<Vec<Expression>, SettingsError> {
         let mut ty = SqlType::Null;
-        // A text that is written down becomes what it is compared with.
-        let is_text = |one: &Expression| one.ty.is_text() && one.as_literal().is_some();
-        for one in
-            all.iter().filter(|one| !is_text(one)).chain(all.iter().filter(|one| is_text(one)))
+        // A string literal adopts the type of the other operands.
+        let is_text_literal = |one: &Expression| one.ty.is_text() && one.as_literal().is_some();
+        for expr in
+            exprs.iter().filter(|one| !is_text_literal(one)).chain(exprs.iter().filter(|one| is_text_literal(one)))
         {
-            ty = match ty.common(one.ty) {
+            ty = match ty.common_type(expr.ty) {
                 Some(ty) => ty,
-                None if is_text(one) && cast::is_possible(one.ty, ty) => ty,
+                None if is_text_literal(expr) && cast::can_cast(expr.ty, ty) => ty,
                 None => {
-                    let message = format!("{ty} and {} have no common type", one.ty);
-                    return Err(mistake(place, message, CAST));
+                    let message = format!("{ty} and {} have no common type", expr.ty);
+                    return Err(error_at(location, message, CAST_HELP));
                 }
             };
         }
-        // A literal keeps the digits of its seconds.
+        // Keep the fractional seconds of a literal.
         let ty = match ty {
-            SqlType::Timestamp(..3) if all.iter().any(is_text) => SqlType::Timestamp(3),
-            SqlType::TimestampLtz(..3) if all.iter().any(is_text) => SqlType::TimestampLtz(3),
+            SqlType::Timestamp(..3) if exprs.iter().any(is_text_literal) => SqlType::Timestamp(3),
+            SqlType::TimestampLtz(..3) if exprs.iter().any(is_text_literal) => SqlType::TimestampLtz(3),
             ty => ty,
         };
-        all.into_iter().map(|one| folded(one.cast(ty), place)).collect()
+        exprs.into_iter().map(|one| fold_constants(one.cast(ty), location)).collect()
     }
 
-    /// Conditions with their results, and the last result, in one type.
-    fn case(&self, all: Vec<Expression>, place: &Place) -> Result<Expression, Mistake> {
-        let last = all.len() - 1;
+    /// Builds a `CASE` from (condition, result) pairs and a final `ELSE` result, casting the
+    /// results to their common type.
+    fn build_case(&self, args: Vec<Expression>, location: &TextRange) -> Result<Expression, SettingsError> {
+        let last = args.len() - 1;
         let is_result = |at: usize| at % 2 == 1 || at == last;
-        let results = all.iter().enumerate().filter(|(at, _)| is_result(*at));
-        let results = self.unite(results.map(|(_, one)| one.clone()).collect(), place)?;
+        let results = args.iter().enumerate().filter(|(at, _)| is_result(*at));
+        let results = self.coerce(results.map(|(_, one)| one.clone()).collect(), location)?;
         let ty = results[0].ty;
         let mut results = results.into_iter();
-        let all = all.into_iter().enumerate().map(|(at, one)| match is_result(at) {
+        let all = args.into_iter().enumerate().map(|(at, one)| match is_result(at) {
             true => results.next().unwrap_or(one),
             false => one,
         });
         Ok(Expression::call(Operation::Case, all.collect(), ty))
     }
 
-    fn arithmetic(
+    fn build_arithmetic(
         &self,
         op: Arithmetic,
         a: Expression,
         b: Expression,
-        place: &Place,
-    ) -> Result<Expression, Mistake> {
+        location: &TextRange,
+    ) -> Result<Expression, SettingsError> {
         let operation = Operation::Arithmetic(op);
-        let sums = matches!(op, Arithmetic::Plus | Arithmetic::Minus);
+        let is_additive = matches!(op, Arithmetic::Plus | Arithmetic::Minus);
         let ty = match (a.ty, b.ty) {
             (SqlType::Null, ty) | (ty, SqlType::Null) => Some(ty),
-            (SqlType::Interval, SqlType::Interval) if sums => Some(SqlType::Interval),
-            (SqlType::Interval, ty) if ty.is_moment() && op == Arithmetic::Plus => Some(ty),
-            (ty, SqlType::Interval) if ty.is_moment() && sums => Some(ty),
-            (SqlType::Date, SqlType::Interval) if sums => {
+            (SqlType::Interval, SqlType::Interval) if is_additive => Some(SqlType::Interval),
+            (SqlType::Interval, ty) if ty.is_timestamp() && op == Arithmetic::Plus => Some(ty),
+            (ty, SqlType::Interval) if ty.is_timestamp() && is_additive => Some(ty),
+            (SqlType::Date, SqlType::Interval) if is_additive => {
                 let days = b.as_literal().and_then(Value::as_int).filter(|ms| ms % DAY == 0);
                 let Some(ms) = days else {
                     let help = "cast the date to TIMESTAMP(3)";
-                    return Err(mistake(place, "a date has whole days", help));
+                    return Err(error_at(location, "a date has whole days", help));
                 };
                 let days = Expression::literal(ms / DAY, SqlType::Interval);
                 return Ok(Expression::call(operation, vec![a, days], SqlType::Date));
             }
-            (ty, SqlType::Months) if sums && (ty.is_moment() || ty == SqlType::Date) => {
+            (ty, SqlType::Months) if is_additive && (ty.is_timestamp() || ty == SqlType::Date) => {
                 let months = match op {
                     Arithmetic::Plus => b,
                     _ => Expression::call(Operation::Negate, vec![b], SqlType::Months),
                 };
                 return Ok(Expression::call(Operation::AddMonths, vec![a, months], ty));
             }
-            (a, b) => a.arithmetic(op, b),
+            (a, b) => a.arithmetic_type(op, b),
         };
         let Some(ty) = ty else {
             let message = format!("{} and {} cannot be calculated with", a.ty, b.ty);
-            let help = match a.ty.is_moment() && b.ty.is_moment() {
+            let help = match a.ty.is_timestamp() && b.ty.is_timestamp() {
                 true => "use TIMESTAMPDIFF(SECOND, ..., ...)",
-                false => CAST,
+                false => CAST_HELP,
             };
-            return Err(mistake(place, message, help));
+            return Err(error_at(location, message, help));
         };
         Ok(Expression::call(operation, vec![a, b], ty))
     }
 
-    fn call(&self, call: &Function, place: &Place) -> Result<Expression, Mistake> {
+    fn bind_call(&self, call: &FunctionCall, location: &TextRange) -> Result<Expression, SettingsError> {
         let name = call.name.name.to_ascii_uppercase();
         let refuse =
-            |message: &str, help: &str| Err(mistake(place, format!("{name} {message}"), help));
+            |message: &str, help: &str| Err(error_at(location, format!("{name} {message}"), help));
         if let Some((function, ..)) = Aggregate::find(&name) {
             return match (&call.over, function.is_ranking()) {
                 (Some(_), _) => refuse(
@@ -378,59 +380,59 @@ impl Binder<'_> {
         if call.over.is_some() || call.filter.is_some() || call.distinct {
             return refuse("is not an aggregate function", "remove OVER, FILTER and DISTINCT");
         }
-        let unit = |of: &Expr| match &of.what {
-            Syntax::Name(parts) if parts.len() == 1 => Unit::parse(&parts[0].name),
+        let unit = |of: &Expr| match &of.kind {
+            ExprKind::Name(parts) if parts.len() == 1 => Unit::parse(&parts[0].name),
             _ => None,
         };
-        let time = |of: &Expr| {
-            let read = self.read(of)?;
-            match read.ty.is_moment() || read.ty == SqlType::Date {
-                true => Ok(read),
+        let bind_time = |expr: &Expr| {
+            let bound = self.bind_expr(expr)?;
+            match bound.ty.is_timestamp() || bound.ty == SqlType::Date {
+                true => Ok(bound),
                 false => {
-                    let message = format!("{name} takes a TIMESTAMP or a DATE, not {}", read.ty);
-                    Err(mistake(&of.place, message, CAST))
+                    let message = format!("{name} takes a TIMESTAMP or a DATE, not {}", bound.ty);
+                    Err(error_at(&expr.location, message, CAST_HELP))
                 }
             }
         };
         match (name.as_str(), &call.args[..]) {
             ("TIMESTAMPDIFF" | "TIMESTAMPADD", [of, a, b]) => {
-                let Some(unit) = unit(of) else { return refuse("begins with a unit", UNITS) };
+                let Some(unit) = unit(of) else { return refuse("begins with a unit", UNITS_HELP) };
                 if name == "TIMESTAMPDIFF" {
-                    return Ok(units_between(unit, time(a)?, time(b)?));
+                    return Ok(timestamp_diff(unit, bind_time(a)?, bind_time(b)?));
                 }
-                let count = self.read(a)?;
+                let count = self.bind_expr(a)?;
                 if !count.ty.is_integer() {
-                    return refuse(&format!("adds a whole number, not {}", count.ty), CAST);
+                    return refuse(&format!("adds a whole number, not {}", count.ty), CAST_HELP);
                 }
-                return add_units(unit, count, time(b)?, place);
+                return timestamp_add(unit, count, bind_time(b)?, location);
             }
             ("TIMESTAMPDIFF" | "TIMESTAMPADD", _) => {
                 return refuse("takes 3 arguments", "write TIMESTAMPDIFF(SECOND, from, to)");
             }
             ("FLOOR" | "CEIL" | "CEILING", [of, to]) => {
-                let Some(unit) = unit(to) else { return refuse("rounds a time to a unit", UNITS) };
-                let of = time(of)?;
+                let Some(unit) = unit(to) else { return refuse("rounds a time to a unit", UNITS_HELP) };
+                let of = bind_time(of)?;
                 let (ty, round) = (of.ty, Operation::RoundTime { unit, up: name != "FLOOR" });
                 let of = if ty == SqlType::Date { of.cast(SqlType::Timestamp(3)) } else { of };
-                let moment = of.ty;
-                return Ok(Expression::call(round, vec![of], moment).cast(ty));
+                let timestamp_type = of.ty;
+                return Ok(Expression::call(round, vec![of], timestamp_type).cast(ty));
             }
             ("IF", [condition, yes, no]) => {
-                let all = vec![self.condition(condition)?, self.read(yes)?, self.read(no)?];
-                return self.case(all, place);
+                let all = vec![self.bind_condition(condition)?, self.bind_expr(yes)?, self.bind_expr(no)?];
+                return self.build_case(all, location);
             }
             _ => {}
         }
-        let all = self.all(&call.args)?;
+        let args = self.bind_all(&call.args)?;
         let null = || Expression::literal(Value::Null, SqlType::Null);
-        match (name.as_str(), &all[..]) {
-            ("MOD", [a, b]) => self.arithmetic(Arithmetic::Remainder, a.clone(), b.clone(), place),
+        match (name.as_str(), &args[..]) {
+            ("MOD", [a, b]) => self.build_arithmetic(Arithmetic::Remainder, a.clone(), b.clone(), location),
             ("NULLIF", [a, b]) => {
-                let same = Expression::test(EQUAL, self.unite(vec![a.clone(), b.clone()], place)?);
-                self.case(vec![same, null(), a.clone()], place)
+                let same = Expression::predicate(EQUAL, self.coerce(vec![a.clone(), b.clone()], location)?);
+                self.build_case(vec![same, null(), a.clone()], location)
             }
             ("COALESCE", [_, ..]) | ("IFNULL", [_, _]) => {
-                let all = self.unite(all, place)?;
+                let all = self.coerce(args, location)?;
                 let ty = all[0].ty;
                 Ok(Expression::call(Operation::Coalesce, all, ty))
             }
@@ -440,20 +442,20 @@ impl Binder<'_> {
                     "COALESCE" => "it takes at least 1",
                     _ => "it takes 2",
                 };
-                refuse(&format!("has {} arguments", all.len()), takes)
+                refuse(&format!("has {} arguments", args.len()), takes)
             }
-            (name, _) if CHANGING.contains(&name) => refuse(CHANGES, "use event time"),
-            _ => self.function(&name, all, place),
+            (name, _) if NONDETERMINISTIC_FUNCTIONS.contains(&name) => refuse(NONDETERMINISTIC_ERROR, "use event time"),
+            _ => self.build_scalar_call(&name, args, location),
         }
     }
 
-    /// Calls a scalar function.
-    fn function(
+    /// Resolves a scalar function and checks its arguments.
+    fn build_scalar_call(
         &self,
         name: &str,
-        all: Vec<Expression>,
-        place: &Place,
-    ) -> Result<Expression, Mistake> {
+        args: Vec<Expression>,
+        location: &TextRange,
+    ) -> Result<Expression, SettingsError> {
         let Some(function) = functions::find(name) else {
             let help = match name {
                 "TUMBLE" | "HOP" | "SESSION" | "CUMULATE" => {
@@ -462,24 +464,23 @@ impl Binder<'_> {
                 }
                 _ => suggest(name, functions::names(), "functions"),
             };
-            return Err(mistake(place, format!("the function {name} is not supported"), help));
+            return Err(error_at(location, format!("the function {name} is not supported"), help));
         };
-        let (least, most) = function.takes;
-        if !(least..=most).contains(&all.len()) {
-            let message = format!("{name} has {} arguments", all.len());
-            let help = match least == most {
-                true => format!("it takes {least}"),
-                false => format!("it takes {least} to {most}"),
+        let (min, max) = function.arity;
+        if !(min..=max).contains(&args.len()) {
+            let message = format!("{name} has {} arguments", args.len());
+            let help = match min == max {
+                true => format!("it takes {min}"),
+                false => format!("it takes {min} to {max}"),
             };
-            return Err(mistake(place, message, help));
+            return Err(error_at(location, message, help));
         }
-        let all = if function.alike { self.unite(all, place)? } else { all };
-        // Null has whatever type is asked for.
+        let all = if function.coerces_args { self.coerce(args, location)? } else { args };
         let types: Vec<SqlType> = all.iter().map(|one| one.ty).collect();
-        let Some(mut ty) = (function.gives)(&types) else {
+        let Some(mut ty) = (function.result_type)(&types) else {
             let types: Vec<String> = types.iter().map(ToString::to_string).collect();
             let message = format!("{name} cannot take ({})", types.join(", "));
-            return Err(mistake(place, message, CAST));
+            return Err(error_at(location, message, CAST_HELP));
         };
         let digits_wanted = all.get(1).and_then(Expression::as_literal).and_then(Value::as_int);
         match (name, types[0], digits_wanted) {
@@ -487,7 +488,7 @@ impl Binder<'_> {
                 if places < i64::from(scale) =>
             {
                 let places = places.max(0) as u8;
-                ty = SqlType::Decimal((digits - scale + places + 1).min(DIGITS), places);
+                ty = SqlType::Decimal((digits - scale + places + 1).min(MAX_PRECISION), places);
             }
             ("TO_TIMESTAMP_LTZ", _, Some(digits @ 4..=9)) => {
                 ty = SqlType::TimestampLtz(digits as u8);
@@ -498,31 +499,31 @@ impl Binder<'_> {
     }
 }
 
-/// Calculates what literals decide, so that a wrong one is refused before the run.
-fn folded(expression: Expression, place: &Place) -> Result<Expression, Mistake> {
+/// Folds constants, so that an invalid literal is rejected before the run.
+fn fold_constants(expression: Expression, location: &TextRange) -> Result<Expression, SettingsError> {
     let help = "correct the value that is written here: it would fail the job";
-    expression.folded().map_err(|error| mistake(place, error.0, help))
+    expression.fold_constants().map_err(|error| error_at(location, error.0, help))
 }
 
-/// `TIMESTAMPDIFF`.
-fn units_between(unit: Unit, from: Expression, to: Expression) -> Expression {
+/// Builds `TIMESTAMPDIFF`.
+fn timestamp_diff(unit: Unit, from: Expression, to: Expression) -> Expression {
     let (from, to) = (from.cast(SqlType::Timestamp(3)), to.cast(SqlType::Timestamp(3)));
-    let (operation, of, length) = match unit.length() {
+    let (operation, args, length) = match unit.length() {
         Some(length) => (Operation::Arithmetic(Arithmetic::Minus), vec![to, from], length),
         None => (Operation::MonthsBetween, vec![from, to], unit.months().unwrap_or(1)),
     };
-    let between = Expression::call(operation, of, SqlType::BigInt);
+    let between = Expression::call(operation, args, SqlType::BigInt);
     let parts = vec![between, Expression::literal(length, SqlType::BigInt)];
     Expression::call(Operation::Arithmetic(Arithmetic::Divide), parts, SqlType::Int)
 }
 
-/// `TIMESTAMPADD`. A date becomes a timestamp if the unit is shorter than a day.
-fn add_units(
+/// Builds `TIMESTAMPADD`. A date becomes a timestamp if the unit is shorter than a day.
+fn timestamp_add(
     unit: Unit,
     count: Expression,
     mut time: Expression,
-    place: &Place,
-) -> Result<Expression, Mistake> {
+    location: &TextRange,
+) -> Result<Expression, SettingsError> {
     let plus = Operation::Arithmetic(Arithmetic::Plus);
     let (operation, length, ty) = match (unit.length(), time.ty) {
         (None, _) => (Operation::AddMonths, unit.months().unwrap_or(1), SqlType::Months),
@@ -533,24 +534,24 @@ fn add_units(
         }
     };
     let factors = vec![count, Expression::literal(length, SqlType::BigInt)];
-    let by = Expression::call(Operation::Arithmetic(Arithmetic::Times), factors, ty);
+    let offset = Expression::call(Operation::Arithmetic(Arithmetic::Times), factors, ty);
     let ty = time.ty;
-    Ok(Expression::call(operation, vec![time, folded(by, place)?], ty))
+    Ok(Expression::call(operation, vec![time, fold_constants(offset, location)?], ty))
 }
 
-/// A number, which has the narrowest type that holds it.
-fn number(text: &str, place: &Place) -> Result<Expression, Mistake> {
-    let wrong = |help: &str| Err(mistake(place, format!("`{text}` is no number"), help));
+/// Binds a numeric literal with the narrowest type that holds it.
+fn number_literal(text: &str, location: &TextRange) -> Result<Expression, SettingsError> {
+    let invalid = |help: &str| Err(error_at(location, format!("`{text}` is no number"), help));
     if text.contains(['e', 'E']) {
         return match text.parse::<f64>() {
             Ok(number) if number.is_finite() => Ok(Expression::literal(number, SqlType::Double)),
-            _ => wrong("a DOUBLE has one point, and is at most 1.7e308"),
+            _ => invalid("a DOUBLE has one point, and is at most 1.7e308"),
         };
     }
-    // A zero before the point counts.
+    // A leading zero counts as a digit.
     let digits = text.bytes().filter(u8::is_ascii_digit).count();
-    let Some((units, scale)) = decimal::parse(text).filter(|_| digits <= DIGITS.into()) else {
-        return wrong("a number has at most 38 digits and one point");
+    let Some((units, scale)) = decimal::parse(text).filter(|_| digits <= MAX_PRECISION.into()) else {
+        return invalid("a number has at most 38 digits and one point");
     };
     let ty = match (i32::try_from(units), i64::try_from(units)) {
         (Ok(_), _) if scale == 0 => SqlType::Int,
@@ -560,27 +561,27 @@ fn number(text: &str, place: &Place) -> Result<Expression, Mistake> {
     Ok(Expression::literal(decimal::pack(units), ty))
 }
 
-fn interval(text: &str, name: &Ident, place: &Place) -> Result<Expression, Mistake> {
+fn interval_literal(text: &str, name: &Ident, location: &TextRange) -> Result<Expression, SettingsError> {
     let Some((units, scale)) = decimal::parse(text) else {
         let help = "write a number and a unit, such as INTERVAL '10' SECOND";
-        return Err(mistake(place, format!("'{text}' is no number"), help));
+        return Err(error_at(location, format!("'{text}' is no number"), help));
     };
     let Some(unit) = Unit::parse(&name.name) else {
-        return Err(mistake(&name.place, format!("`{}` is no unit of time", name.name), UNITS));
+        return Err(error_at(&name.location, format!("`{}` is no unit of time", name.name), UNITS_HELP));
     };
-    let (length, ty, most, smallest) = match (unit.length(), unit.months()) {
-        (Some(length), _) => (length, SqlType::Interval, MOST_YEARS * 366 * DAY, "milliseconds"),
-        (None, months) => (months.unwrap_or(1), SqlType::Months, MOST_YEARS * 12, "months"),
+    let (length, ty, max, smallest) = match (unit.length(), unit.months()) {
+        (Some(length), _) => (length, SqlType::Interval, MAX_YEARS * 366 * DAY, "milliseconds"),
+        (None, months) => (months.unwrap_or(1), SqlType::Months, MAX_YEARS * 12, "months"),
     };
-    let one = decimal::power(scale).unwrap_or(i128::MAX);
-    let all = units.checked_mul(length.into());
-    let Some(all) = all.filter(|all| (all / one).unsigned_abs() <= most as u128) else {
+    let divisor = decimal::pow10(scale).unwrap_or(i128::MAX);
+    let scaled = units.checked_mul(length.into());
+    let Some(all) = scaled.filter(|all| (all / divisor).unsigned_abs() <= max as u128) else {
         let message = format!("the interval of {text} {} is too long", name.name);
-        return Err(mistake(place, message, format!("write at most {MOST_YEARS} years")));
+        return Err(error_at(location, message, format!("write at most {MAX_YEARS} years")));
     };
-    if all % one != 0 {
+    if all % divisor != 0 {
         let message = format!("{text} {} is no whole number of {smallest}", name.name);
-        return Err(mistake(place, message, "write fewer digits after the point"));
+        return Err(error_at(location, message, "write fewer digits after the point"));
     }
-    Ok(Expression::literal((all / one) as i64, ty))
+    Ok(Expression::literal((all / divisor) as i64, ty))
 }

@@ -1,40 +1,39 @@
-//! Values from one type to another, and in order.
+//! Casts and comparisons of SQL values.
 
 use std::cmp::Ordering;
 
 use stormglass_engine::api::value::Value;
 
-use crate::types::{LONGEST, SqlType};
+use crate::types::{MAX_VARCHAR, SqlType};
 use crate::{datetime, decimal};
 
-/// Whether values of a type can become those of another.
-pub(crate) fn is_possible(from: SqlType, to: SqlType) -> bool {
-    let is_time = |ty: SqlType| ty.is_moment() || matches!(ty, SqlType::Date | SqlType::Time(_));
-    let is_plain = |ty: SqlType| ty.is_number() || ty == SqlType::Boolean;
+pub(crate) fn can_cast(from: SqlType, to: SqlType) -> bool {
+    let is_time = |ty: SqlType| ty.is_timestamp() || matches!(ty, SqlType::Date | SqlType::Time(_));
+    let is_number_or_bool = |ty: SqlType| ty.is_number() || ty == SqlType::Boolean;
     from == to
         || from == SqlType::Null
-        || from.is_text() && (is_time(to) || is_plain(to) || to.is_text())
-        || to.is_text() && (is_time(from) || is_plain(from))
-        || is_plain(from) && is_plain(to)
-        || from.is_moment() && is_time(to)
-        || from == SqlType::Date && to.is_moment()
+        || from.is_text() && (is_time(to) || is_number_or_bool(to) || to.is_text())
+        || to.is_text() && (is_time(from) || is_number_or_bool(from))
+        || is_number_or_bool(from) && is_number_or_bool(to)
+        || from.is_timestamp() && is_time(to)
+        || from == SqlType::Date && to.is_timestamp()
         || matches!((from, to), (SqlType::Time(_), SqlType::Time(_)))
 }
 
-/// A number as a double.
-pub(crate) fn float(value: &Value, ty: SqlType) -> f64 {
+/// Converts a number to a double.
+pub(crate) fn to_float(value: &Value, ty: SqlType) -> f64 {
     match (value, ty) {
         (Value::Float(number), _) => *number,
-        // Reading the text rounds only once.
+        // Going through text rounds only once.
         (_, SqlType::Decimal(_, scale)) => {
-            decimal::text(decimal::unpack(value), scale).parse().unwrap_or(f64::NAN)
+            decimal::to_text(decimal::unpack(value), scale).parse().unwrap_or(f64::NAN)
         }
         (Value::Int(number), _) => *number as f64,
         _ => f64::NAN,
     }
 }
 
-/// A double as a value of a type.
+/// Converts a double to a value of type `ty`.
 pub(crate) fn from_float(number: f64, ty: SqlType) -> Value {
     match ty {
         SqlType::BigInt => Value::Int(number as i64),
@@ -43,26 +42,26 @@ pub(crate) fn from_float(number: f64, ty: SqlType) -> Value {
         SqlType::Decimal(..) => {
             // Smaller numbers are 0 at any scale.
             let number = if number.abs() < 1e-40 { 0.0 } else { number };
-            let read = decimal::parse(&float_text(number));
-            read.map_or(Value::Null, |(units, scale)| exact(units, scale, ty))
+            let parsed = decimal::parse(&float_text(number));
+            parsed.map_or(Value::Null, |(units, scale)| from_exact(units, scale, ty))
         }
         _ => Value::Float(number),
     }
 }
 
-/// An exact number as a value of an exact type. A decimal that does not fit is null, an integer
-/// wraps around.
-pub(crate) fn exact(units: i128, scale: u8, ty: SqlType) -> Value {
+/// Converts `units` with this scale to an integer or decimal type. On overflow a decimal becomes
+/// null and an integer wraps around.
+pub(crate) fn from_exact(units: i128, scale: u8, ty: SqlType) -> Value {
     match ty {
         SqlType::Decimal(digits, to) => {
             let units = decimal::rescale(units, scale, to);
             units.filter(|units| decimal::fits(*units, digits)).map_or(Value::Null, decimal::pack)
         }
-        ty => Value::Int(ty.wrap((units / decimal::power(scale).unwrap_or(1)) as i64)),
+        ty => Value::Int(ty.wrap((units / decimal::pow10(scale).unwrap_or(1)) as i64)),
     }
 }
 
-/// A double as Java writes it.
+/// Formats a double like Java's `Double.toString`.
 fn float_text(number: f64) -> String {
     if !number.is_finite() {
         return if number.is_nan() {
@@ -81,8 +80,8 @@ fn float_text(number: f64) -> String {
     format!("{digits}{point}E{exponent}")
 }
 
-/// A value as a text.
-pub(crate) fn text(value: &Value, ty: SqlType) -> String {
+/// Formats a value as `CAST(... AS STRING)` does.
+pub(crate) fn to_text(value: &Value, ty: SqlType) -> String {
     match (value, ty) {
         (Value::Str(text), _) => text.to_string(),
         (Value::Bool(flag), _) => if *flag { "TRUE" } else { "FALSE" }.to_string(),
@@ -91,65 +90,65 @@ pub(crate) fn text(value: &Value, ty: SqlType) -> String {
             short.parse().map_or(short, float_text)
         }
         (Value::Float(number), _) => float_text(*number),
-        (_, SqlType::Decimal(_, scale)) => decimal::text(decimal::unpack(value), scale),
+        (_, SqlType::Decimal(_, scale)) => decimal::to_text(decimal::unpack(value), scale),
         (Value::Int(number), ty) if ty.is_integer() => number.to_string(),
-        (Value::Int(number), ty) => datetime::text(*number, ty),
+        (Value::Int(number), ty) => datetime::to_text(*number, ty),
         _ => String::new(),
     }
 }
 
-/// Reads a text; none if it is no value of the type.
-pub(crate) fn read(text: &str, ty: SqlType) -> Option<Value> {
-    let plain = text.trim();
+/// Parses text as a value of type `ty`. Returns `None` if the text is invalid.
+pub(crate) fn parse(text: &str, ty: SqlType) -> Option<Value> {
+    let trimmed = text.trim();
     Some(match ty {
-        SqlType::Boolean => match plain.to_ascii_lowercase().as_str() {
+        SqlType::Boolean => match trimmed.to_ascii_lowercase().as_str() {
             "t" | "true" | "y" | "yes" | "1" => Value::Bool(true),
             "f" | "false" | "n" | "no" | "0" => Value::Bool(false),
             _ => return None,
         },
         ty if ty.is_integer() => {
-            let (whole, rest) = plain.split_once('.').unwrap_or((plain, ""));
+            let (whole, fraction) = trimmed.split_once('.').unwrap_or((trimmed, ""));
             let number: i64 = whole.parse().ok()?;
-            let fits = rest.bytes().all(|byte| byte.is_ascii_digit()) && ty.wrap(number) == number;
+            let fits = fraction.bytes().all(|byte| byte.is_ascii_digit()) && ty.wrap(number) == number;
             return fits.then_some(Value::Int(number));
         }
-        ty if ty.is_float() => from_float(plain.parse().ok()?, ty),
+        ty if ty.is_float() => from_float(trimmed.parse().ok()?, ty),
         SqlType::Decimal(..) => {
-            let (units, scale) = decimal::parse(plain)?;
-            exact(units, scale, ty)
+            let (units, scale) = decimal::parse(trimmed)?;
+            from_exact(units, scale, ty)
         }
-        SqlType::Date => Value::Int(datetime::read_date(plain)?),
-        SqlType::Time(_) => Value::Int(datetime::read_time(plain)?),
-        ty if ty.is_moment() => Value::Int(datetime::read_moment(plain)?),
+        SqlType::Date => Value::Int(datetime::parse_date(trimmed)?),
+        SqlType::Time(_) => Value::Int(datetime::parse_time(trimmed)?),
+        ty if ty.is_timestamp() => Value::Int(datetime::parse_timestamp(trimmed)?),
         SqlType::Char(length) => {
             let padded = text.chars().chain(std::iter::repeat(' '));
             Value::from(padded.take(length as usize).collect::<String>())
         }
-        SqlType::Varchar(length) if length < LONGEST => {
+        SqlType::Varchar(length) if length < MAX_VARCHAR => {
             Value::from(text.chars().take(length as usize).collect::<String>())
         }
         _ => Value::from(text),
     })
 }
 
-/// The value in another type. Numbers wrap around, and texts have to fit: none if one does not.
+/// Casts a value. Integers wrap around. Returns `None` if a string cannot be parsed.
 pub(crate) fn cast(value: &Value, from: SqlType, to: SqlType) -> Option<Value> {
     Some(match (value, to) {
         (Value::Null, _) => Value::Null,
         (value, to) if from == to => value.clone(),
-        (Value::Str(text), to) => match read(text, to)? {
+        (Value::Str(text), to) => match parse(text, to)? {
             Value::Int(time) => Value::Int(to_precision(time, to)),
             other => other,
         },
-        (value, to) if to.is_text() => return read(&text(value, from), to),
+        (value, to) if to.is_text() => return parse(&to_text(value, from), to),
         (Value::Bool(flag), to) if to.is_float() => Value::Float(u8::from(*flag).into()),
-        (Value::Bool(flag), to) => exact(i128::from(*flag), 0, to),
-        (value, SqlType::Boolean) => Value::Bool(float(value, from) != 0.0),
+        (Value::Bool(flag), to) => from_exact(i128::from(*flag), 0, to),
+        (value, SqlType::Boolean) => Value::Bool(to_float(value, from) != 0.0),
         (Value::Float(number), to) => from_float(*number, to),
-        (value, to) if to.is_float() => from_float(float(value, from), to),
+        (value, to) if to.is_float() => from_float(to_float(value, from), to),
         (value, to) if to.is_number() => {
-            let (_, scale) = from.exact().unwrap_or((0, 0));
-            exact(decimal::unpack(value), scale, to)
+            let (_, scale) = from.precision_scale().unwrap_or((0, 0));
+            from_exact(decimal::unpack(value), scale, to)
         }
         (Value::Int(moment), to) => {
             let day = datetime::DAY;
@@ -165,7 +164,7 @@ pub(crate) fn cast(value: &Value, from: SqlType, to: SqlType) -> Option<Value> {
     })
 }
 
-/// Cuts the digits of a second that a type of times does not have.
+/// Truncates fractional seconds to the precision of a time type.
 fn to_precision(time: i64, ty: SqlType) -> i64 {
     match ty {
         SqlType::Time(digits) | SqlType::Timestamp(digits) | SqlType::TimestampLtz(digits) => {
@@ -175,7 +174,7 @@ fn to_precision(time: i64, ty: SqlType) -> i64 {
     }
 }
 
-/// The order of two values of a type; null is the smallest.
+/// Compares two values of type `ty`. Null sorts first.
 pub(crate) fn compare(a: &Value, b: &Value, ty: SqlType) -> Ordering {
     match (a, b, ty) {
         (Value::Null, _, _) | (_, Value::Null, _) => a.cmp(b),

@@ -1,4 +1,4 @@
-//! Expressions over the columns of a row, with their types.
+//! Typed expressions over the columns of a row, and their evaluation.
 
 use std::cmp::Ordering;
 
@@ -6,11 +6,11 @@ use stormglass_engine::api::component::ComponentError;
 use stormglass_engine::api::value::Value;
 
 use crate::datetime::Unit;
-use crate::functions::Function;
+use crate::functions::ScalarFunction;
 use crate::types::{Arithmetic, SqlType};
 use crate::{cast, datetime, decimal};
 
-/// An expression whose names and types are known.
+/// An expression with resolved names and types.
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct Expression {
     pub(crate) node: Node,
@@ -20,7 +20,7 @@ pub(crate) struct Expression {
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) enum Node {
     Column(usize),
-    /// A column of the query around this one.
+    /// A column of the outer query.
     Outer(usize),
     Literal(Value),
     Call(Operation, Vec<Expression>),
@@ -34,30 +34,30 @@ pub(crate) enum Operation {
     IsNull,
     /// `IS TRUE` or `IS FALSE`.
     Is(bool),
-    /// Whether two values of one type are in one of these orders: less, equal, greater.
+    /// Comparison of two values of one type. The flags are its result for less, equal and greater.
     Compare([bool; 3]),
     IsDistinct,
     Arithmetic(Arithmetic),
     Negate,
-    /// A moment and a duration in months.
+    /// Adds an interval in months to a date or timestamp.
     AddMonths,
-    /// Whole months from one moment to another.
+    /// Whole months between two timestamps.
     MonthsBetween,
-    /// `FLOOR` or `CEIL` of a moment.
+    /// `FLOOR` or `CEIL` of a timestamp.
     RoundTime {
         unit: Unit,
         up: bool,
     },
     Cast {
-        /// What does not fit is null instead of an error.
-        tries: bool,
+        /// Whether this is `TRY_CAST`, which returns null instead of failing.
+        is_try: bool,
     },
-    /// Conditions, each with its result, then the result of all other cases.
+    /// Arguments are (condition, result) pairs followed by the `ELSE` result.
     Case,
     Coalesce,
-    /// A text, a pattern, and perhaps what escapes its wildcards.
+    /// Arguments are the string, the pattern and an optional escape character.
     Like,
-    Function(&'static Function),
+    Function(&'static ScalarFunction),
 }
 
 pub(crate) const EQUAL: Operation = Operation::Compare([false, true, false]);
@@ -74,32 +74,32 @@ impl Expression {
     pub(crate) fn new(node: Node, ty: SqlType) -> Expression {
         Expression { node, ty }
     }
-    pub(crate) fn column(at: usize, ty: SqlType) -> Expression {
-        Expression::new(Node::Column(at), ty)
+    pub(crate) fn column(index: usize, ty: SqlType) -> Expression {
+        Expression::new(Node::Column(index), ty)
     }
     pub(crate) fn literal(value: impl Into<Value>, ty: SqlType) -> Expression {
         Expression::new(Node::Literal(value.into()), ty)
     }
-    pub(crate) fn call(operation: Operation, of: Vec<Expression>, ty: SqlType) -> Expression {
-        Expression::new(Node::Call(operation, of), ty)
+    pub(crate) fn call(operation: Operation, args: Vec<Expression>, ty: SqlType) -> Expression {
+        Expression::new(Node::Call(operation, args), ty)
     }
-    /// A condition.
-    pub(crate) fn test(operation: Operation, of: Vec<Expression>) -> Expression {
-        Expression::call(operation, of, SqlType::Boolean)
+    /// Builds a boolean call.
+    pub(crate) fn predicate(operation: Operation, args: Vec<Expression>) -> Expression {
+        Expression::call(operation, args, SqlType::Boolean)
     }
-    /// The same in another type.
+    /// Casts the expression to `to`, if its type differs.
     pub(crate) fn cast(self, to: SqlType) -> Expression {
         if self.ty == to {
             return self;
         }
-        // Texts are not padded unless somebody asks for it.
+        // Implicit casts do not pad strings.
         if self.ty.is_text() && to.is_text() {
             return Expression::call(Operation::Coalesce, vec![self], to);
         }
         if self.ty == SqlType::Null {
             return Expression { ty: to, ..self };
         }
-        Expression::call(Operation::Cast { tries: false }, vec![self], to)
+        Expression::call(Operation::Cast { is_try: false }, vec![self], to)
     }
 
     pub(crate) fn as_column(&self) -> Option<usize> {
@@ -115,72 +115,72 @@ impl Expression {
         }
     }
 
-    /// The parts that have to be true at the same time.
-    pub(crate) fn conditions(self) -> Vec<Expression> {
+    /// Splits a condition into the operands of its top-level `AND`s.
+    pub(crate) fn conjuncts(self) -> Vec<Expression> {
         match self.node {
             Node::Call(Operation::And, of) => {
-                of.into_iter().flat_map(Expression::conditions).collect()
+                of.into_iter().flat_map(Expression::conjuncts).collect()
             }
             _ => vec![self],
         }
     }
-    /// A condition that holds if all of these do; none if there are none.
-    pub(crate) fn all(conditions: Vec<Expression>) -> Option<Expression> {
+    /// Combines conditions with `AND`. Returns `None` if there are none.
+    pub(crate) fn conjunction(conditions: Vec<Expression>) -> Option<Expression> {
         match conditions.len() {
             0 | 1 => conditions.into_iter().next(),
-            _ => Some(Expression::test(Operation::And, conditions)),
+            _ => Some(Expression::predicate(Operation::And, conditions)),
         }
     }
 
-    /// Puts something else in the place of columns.
-    pub(crate) fn map(&self, change: &dyn Fn(&Node, SqlType) -> Option<Expression>) -> Expression {
-        if let Some(changed) = change(&self.node, self.ty) {
+    /// Replaces, top-down, each node for which `replace` returns an expression.
+    pub(crate) fn transform(&self, replace: &dyn Fn(&Node, SqlType) -> Option<Expression>) -> Expression {
+        if let Some(changed) = replace(&self.node, self.ty) {
             return changed;
         }
         let node = match &self.node {
             Node::Call(operation, of) => {
-                Node::Call(*operation, of.iter().map(|one| one.map(change)).collect())
+                Node::Call(*operation, of.iter().map(|one| one.transform(replace)).collect())
             }
             other => other.clone(),
         };
         Expression { node, ty: self.ty }
     }
-    /// The same over a row in which these expressions stand.
-    pub(crate) fn over(&self, row: &[Expression]) -> Expression {
-        self.map(&|node, _| match node {
+    /// Replaces each column reference with the expression at its index in `row`.
+    pub(crate) fn substitute(&self, row: &[Expression]) -> Expression {
+        self.transform(&|node, _| match node {
             Node::Column(at) => Some(row[*at].clone()),
             _ => None,
         })
     }
-    /// The same over a row in which columns are elsewhere.
-    pub(crate) fn moved(&self, to: &dyn Fn(usize) -> usize) -> Expression {
-        self.map(&|node, ty| match node {
-            Node::Column(at) => Some(Expression::column(to(*at), ty)),
+    /// Renumbers the column references.
+    pub(crate) fn remap_columns(&self, new_index: &dyn Fn(usize) -> usize) -> Expression {
+        self.transform(&|node, ty| match node {
+            Node::Column(at) => Some(Expression::column(new_index(*at), ty)),
             _ => None,
         })
     }
-    /// Whether this holds for any of its columns and those of the query around it.
-    pub(crate) fn any(&self, is: &dyn Fn(&Node) -> bool) -> bool {
+    /// Whether `predicate` holds for any column reference or literal in the expression.
+    pub(crate) fn any_leaf(&self, predicate: &dyn Fn(&Node) -> bool) -> bool {
         match &self.node {
-            Node::Call(_, of) => of.iter().any(|one| one.any(is)),
-            node => is(node),
+            Node::Call(_, of) => of.iter().any(|one| one.any_leaf(predicate)),
+            node => predicate(node),
         }
     }
-    /// Whether it reads a column of the query around it.
+    /// Whether the expression reads a column of the outer query.
     pub(crate) fn is_correlated(&self) -> bool {
-        self.any(&|node| matches!(node, Node::Outer(_)))
+        self.any_leaf(&|node| matches!(node, Node::Outer(_)))
     }
 
-    /// Whether it is certainly null when the columns of a kind are null.
-    fn is_null_without(&self, columns: &dyn Fn(usize) -> bool) -> bool {
-        let Node::Call(operation, of) = &self.node else {
-            return self.as_column().is_some_and(columns);
+    /// Whether the expression is always null when the columns selected by `null_columns` are null.
+    fn is_null_given(&self, null_columns: &dyn Fn(usize) -> bool) -> bool {
+        let Node::Call(operation, args) = &self.node else {
+            return self.as_column().is_some_and(null_columns);
         };
-        let mut nulls = of.iter().map(|one| one.is_null_without(columns));
+        let mut nulls = args.iter().map(|one| one.is_null_given(null_columns));
         match operation {
             Operation::And | Operation::Or | Operation::Coalesce => nulls.all(|is| is),
             Operation::IsNull | Operation::Is(_) | Operation::IsDistinct | Operation::Case => false,
-            Operation::Function(function) if !function.strict => false,
+            Operation::Function(function) if !function.is_strict => false,
             Operation::Not
             | Operation::Compare(_)
             | Operation::Arithmetic(_)
@@ -194,34 +194,34 @@ impl Expression {
         }
     }
 
-    /// Whether a condition certainly does not have this truth value when the columns of a kind are
-    /// null. It is then the other truth value, or null.
-    pub(crate) fn cannot_be(&self, truth: bool, columns: &dyn Fn(usize) -> bool) -> bool {
+    /// Whether a condition never evaluates to `truth` when the columns selected by `null_columns`
+    /// are null.
+    pub(crate) fn cannot_be(&self, truth: bool, null_columns: &dyn Fn(usize) -> bool) -> bool {
         match &self.node {
-            Node::Call(Operation::Not, of) => of[0].cannot_be(!truth, columns),
-            Node::Call(Operation::IsNull, of) => !truth && of[0].is_null_without(columns),
-            Node::Call(Operation::Is(what), of) => truth && of[0].cannot_be(*what, columns),
+            Node::Call(Operation::Not, of) => of[0].cannot_be(!truth, null_columns),
+            Node::Call(Operation::IsNull, of) => !truth && of[0].is_null_given(null_columns),
+            Node::Call(Operation::Is(what), of) => truth && of[0].cannot_be(*what, null_columns),
             Node::Call(operation @ (Operation::And | Operation::Or), of) => {
-                let mut parts = of.iter().map(|one| one.cannot_be(truth, columns));
+                let mut parts = of.iter().map(|one| one.cannot_be(truth, null_columns));
                 match (*operation == Operation::And) == truth {
                     true => parts.any(|is| is),
                     false => parts.all(|is| is),
                 }
             }
-            _ => self.is_null_without(columns),
+            _ => self.is_null_given(null_columns),
         }
     }
 
-    /// Calculates an operation whose arguments are all literals. If only some are, it is tried with
-    /// harmless values for the others.
+    /// Evaluates a call whose arguments are all literals. If only some are, the call is tried with
+    /// harmless values for the others, to detect errors early.
     ///
     /// # Errors
-    /// If a literal makes it fail for every row.
-    pub(crate) fn folded(self) -> Result<Expression, ComponentError> {
-        let Node::Call(operation, of) = &self.node else { return Ok(self) };
-        let literals = of.iter().filter(|one| one.as_literal().is_some()).count();
-        if literals == of.len() {
-            return Ok(Expression::literal(self.value(&[])?, self.ty));
+    /// If a literal makes the call fail for every row.
+    pub(crate) fn fold_constants(self) -> Result<Expression, ComponentError> {
+        let Node::Call(operation, args) = &self.node else { return Ok(self) };
+        let literals = args.iter().filter(|one| one.as_literal().is_some()).count();
+        if literals == args.len() {
+            return Ok(Expression::literal(self.eval(&[])?, self.ty));
         }
         let can_fail = matches!(
             operation,
@@ -231,28 +231,28 @@ impl Expression {
                 | Operation::Like
         );
         if can_fail && literals > 0 {
-            let sample = |one: &Expression| match one.ty {
-                _ if one.as_literal().is_some() => one.clone(),
+            let sample = |arg: &Expression| match arg.ty {
+                _ if arg.as_literal().is_some() => arg.clone(),
                 ty if ty.is_text() => Expression::literal("1", ty),
                 ty if ty.is_float() => Expression::literal(1.0, ty),
                 ty => Expression::literal(1_i64, ty),
             };
-            Expression::call(*operation, of.iter().map(sample).collect(), self.ty).value(&[])?;
+            Expression::call(*operation, args.iter().map(sample).collect(), self.ty).eval(&[])?;
         }
         Ok(self)
     }
 
-    /// Whether it is true for a row.
+    /// Whether the condition is true for a row. Null counts as false.
     pub(crate) fn holds(&self, row: &[Value]) -> Result<bool, ComponentError> {
-        Ok(self.value(row)? == Value::Bool(true))
+        Ok(self.eval(row)? == Value::Bool(true))
     }
 
-    /// Its value for a row.
+    /// Evaluates the expression for a row.
     ///
     /// # Errors
-    /// If a text cannot become what it is cast to, or something is divided by zero.
-    pub(crate) fn value(&self, row: &[Value]) -> Result<Value, ComponentError> {
-        let (operation, of) = match &self.node {
+    /// If a cast or a function fails, on division by zero, or if a time is out of range.
+    pub(crate) fn eval(&self, row: &[Value]) -> Result<Value, ComponentError> {
+        let (operation, args) = match &self.node {
             Node::Column(at) => return Ok(row[*at].clone()),
             Node::Literal(value) => return Ok(value.clone()),
             Node::Outer(_) => return Err(error("a column of another query")),
@@ -260,37 +260,37 @@ impl Expression {
         };
         Ok(match operation {
             Operation::And | Operation::Or => {
-                let decides = *operation == Operation::Or;
-                let mut result = Value::Bool(!decides);
-                for one in of {
-                    match one.value(row)? {
-                        Value::Bool(is) if is == decides => return Ok(is.into()),
+                let short_circuit = *operation == Operation::Or;
+                let mut result = Value::Bool(!short_circuit);
+                for arg in args {
+                    match arg.eval(row)? {
+                        Value::Bool(is) if is == short_circuit => return Ok(is.into()),
                         Value::Null => result = Value::Null,
                         _ => {}
                     }
                 }
                 result
             }
-            Operation::Not => match of[0].value(row)? {
+            Operation::Not => match args[0].eval(row)? {
                 Value::Bool(is) => Value::Bool(!is),
                 other => other,
             },
-            Operation::IsNull => Value::Bool(of[0].value(row)? == Value::Null),
-            Operation::Is(what) => Value::Bool(of[0].value(row)? == Value::Bool(*what)),
+            Operation::IsNull => Value::Bool(args[0].eval(row)? == Value::Null),
+            Operation::Is(what) => Value::Bool(args[0].eval(row)? == Value::Bool(*what)),
             Operation::Compare(_) | Operation::IsDistinct | Operation::Arithmetic(_) => {
-                let (a, b) = (of[0].value(row)?, of[1].value(row)?);
-                let order = || cast::compare(&a, &b, of[0].ty);
+                let (a, b) = (args[0].eval(row)?, args[1].eval(row)?);
+                let order = || cast::compare(&a, &b, args[0].ty);
                 match operation {
                     Operation::IsDistinct => Value::Bool(order() != Ordering::Equal),
                     _ if a == Value::Null || b == Value::Null => Value::Null,
                     Operation::Compare(orders) => Value::Bool(orders[(order() as i8 + 1) as usize]),
                     Operation::Arithmetic(op) => {
-                        arithmetic(*op, (&a, of[0].ty), (&b, of[1].ty), self.ty)?
+                        eval_arithmetic(*op, (&a, args[0].ty), (&b, args[1].ty), self.ty)?
                     }
                     _ => Value::Null,
                 }
             }
-            Operation::Negate => match of[0].value(row)? {
+            Operation::Negate => match args[0].eval(row)? {
                 Value::Int(number) if self.ty.is_integer() => {
                     Value::Int(self.ty.wrap(number.wrapping_neg()))
                 }
@@ -298,7 +298,7 @@ impl Expression {
                 Value::Null => Value::Null,
                 other => decimal::pack(-decimal::unpack(&other)),
             },
-            Operation::AddMonths => match (of[0].value(row)?, of[1].value(row)?) {
+            Operation::AddMonths => match (args[0].eval(row)?, args[1].eval(row)?) {
                 (Value::Int(time), Value::Int(months)) => {
                     let unit = if self.ty == SqlType::Date { datetime::DAY } else { 1 };
                     let later = datetime::add_months(time * unit, months);
@@ -306,38 +306,38 @@ impl Expression {
                 }
                 _ => Value::Null,
             },
-            Operation::MonthsBetween => match (of[0].value(row)?, of[1].value(row)?) {
+            Operation::MonthsBetween => match (args[0].eval(row)?, args[1].eval(row)?) {
                 (Value::Int(from), Value::Int(to)) => {
                     datetime::months_between(from, to).ok_or_else(out_of_range)?.into()
                 }
                 _ => Value::Null,
             },
-            Operation::RoundTime { unit, up } => match of[0].value(row)? {
+            Operation::RoundTime { unit, up } => match args[0].eval(row)? {
                 Value::Int(moment) => unit.round(moment, *up).ok_or_else(out_of_range)?.into(),
                 _ => Value::Null,
             },
-            Operation::Cast { tries } => {
-                let value = of[0].value(row)?;
-                match cast::cast(&value, of[0].ty, self.ty) {
+            Operation::Cast { is_try: tries } => {
+                let value = args[0].eval(row)?;
+                match cast::cast(&value, args[0].ty, self.ty) {
                     Some(value) => value,
                     None if *tries => Value::Null,
                     None => {
-                        let text = cast::text(&value, of[0].ty);
+                        let text = cast::to_text(&value, args[0].ty);
                         return Err(error(format!("'{text}' is no {}", self.ty)));
                     }
                 }
             }
             Operation::Case => {
-                for pair in of.chunks_exact(2) {
+                for pair in args.chunks_exact(2) {
                     if pair[0].holds(row)? {
-                        return pair[1].value(row);
+                        return pair[1].eval(row);
                     }
                 }
-                of[of.len() - 1].value(row)?
+                args[args.len() - 1].eval(row)?
             }
             Operation::Coalesce => {
-                for one in of {
-                    let value = one.value(row)?;
+                for arg in args {
+                    let value = arg.eval(row)?;
                     if value != Value::Null {
                         return Ok(value);
                     }
@@ -345,7 +345,7 @@ impl Expression {
                 Value::Null
             }
             Operation::Like => {
-                let values = of.iter().map(|one| one.value(row)).collect::<Result<Vec<_>, _>>()?;
+                let values = args.iter().map(|one| one.eval(row)).collect::<Result<Vec<_>, _>>()?;
                 let text = |at: usize| values.get(at).and_then(Value::as_str);
                 if let Some(escape) = text(2).filter(|escape| escape.chars().count() != 1) {
                     return Err(error(format!("ESCAPE takes one character, not '{escape}'")));
@@ -354,49 +354,50 @@ impl Expression {
                 match (text(0), text(1)) {
                     (Some(text), Some(pattern)) if !values.contains(&Value::Null) => {
                         let pattern: Vec<char> = pattern.chars().collect();
-                        Value::Bool(is_like(&text.chars().collect::<Vec<_>>(), &pattern, escape))
+                        Value::Bool(matches_like(&text.chars().collect::<Vec<_>>(), &pattern, escape))
                     }
                     _ => Value::Null,
                 }
             }
             Operation::Function(function) => {
-                let mut values = Vec::with_capacity(of.len());
-                for one in of {
-                    let value = one.value(row)?;
-                    if function.strict && value == Value::Null {
+                let mut values = Vec::with_capacity(args.len());
+                for arg in args {
+                    let value = arg.eval(row)?;
+                    if function.is_strict && value == Value::Null {
                         return Ok(Value::Null);
                     }
-                    values.push((value, one.ty));
+                    values.push((value, arg.ty));
                 }
-                (function.run)(&values, self.ty).map_err(error)?
+                (function.eval)(&values, self.ty).map_err(error)?
             }
         })
     }
 }
 
-/// Whether a text is like a pattern with the wildcards `%` and `_`.
-fn is_like(text: &[char], pattern: &[char], escape: Option<char>) -> bool {
+/// Whether `text` matches a `LIKE` pattern with the wildcards `%` and `_`.
+fn matches_like(text: &[char], pattern: &[char], escape: Option<char>) -> bool {
     let Some((first, rest)) = pattern.split_first() else { return text.is_empty() };
     match first {
         letter if escape == Some(*letter) && !rest.is_empty() => {
-            text.first() == rest.first() && is_like(&text[1..], &rest[1..], escape)
+            text.first() == rest.first() && matches_like(&text[1..], &rest[1..], escape)
         }
-        '%' => (0..=text.len()).any(|at| is_like(&text[at..], rest, escape)),
-        '_' => !text.is_empty() && is_like(&text[1..], rest, escape),
-        letter => text.first() == Some(letter) && is_like(&text[1..], rest, escape),
+        '%' => (0..=text.len()).any(|at| matches_like(&text[at..], rest, escape)),
+        '_' => !text.is_empty() && matches_like(&text[1..], rest, escape),
+        letter => text.first() == Some(letter) && matches_like(&text[1..], rest, escape),
     }
 }
 
-/// An operation on two values that are not null. Integers wrap around, times do not.
-pub(crate) fn arithmetic(
+/// Applies an arithmetic operator to two non-null values. Integers wrap around; a time out of range
+/// is an error.
+pub(crate) fn eval_arithmetic(
     op: Arithmetic,
-    (a, from): (&Value, SqlType),
-    (b, of): (&Value, SqlType),
+    (a, a_type): (&Value, SqlType),
+    (b, b_type): (&Value, SqlType),
     ty: SqlType,
 ) -> Result<Value, ComponentError> {
     let by_zero = || error("division by zero");
     if ty.is_float() {
-        let (a, b) = (cast::float(a, from), cast::float(b, of));
+        let (a, b) = (cast::to_float(a, a_type), cast::to_float(b, b_type));
         let result = match op {
             Arithmetic::Plus => a + b,
             Arithmetic::Minus => a - b,
@@ -412,8 +413,8 @@ pub(crate) fn arithmetic(
             Arithmetic::Minus => a.checked_sub(*b),
             _ => a.checked_mul(*b),
         };
-        let most = datetime::FARTHEST / if ty == SqlType::Date { datetime::DAY } else { 1 };
-        let result = result.filter(|time| (-most..=most).contains(time));
+        let max = datetime::MAX_TIME_MS / if ty == SqlType::Date { datetime::DAY } else { 1 };
+        let result = result.filter(|time| (-max..=max).contains(time));
         return result.map(Value::Int).ok_or_else(out_of_range);
     }
     if let (Value::Int(a), Value::Int(b), false) = (a, b, matches!(ty, SqlType::Decimal(..))) {
@@ -426,18 +427,18 @@ pub(crate) fn arithmetic(
             _ => return Err(by_zero()),
         })));
     }
-    let scale = |ty: SqlType| ty.exact().map_or(0, |(_, scale)| scale);
-    let (s, t, to) = (scale(from), scale(of), scale(ty));
+    let scale = |ty: SqlType| ty.precision_scale().map_or(0, |(_, scale)| scale);
+    let (a_scale, b_scale, result_scale) = (scale(a_type), scale(b_type), scale(ty));
     let (a, b) = (decimal::unpack(a), decimal::unpack(b));
-    let common = s.max(t);
-    let both = decimal::rescale(a, s, common).zip(decimal::rescale(b, t, common));
+    let common = a_scale.max(b_scale);
+    let aligned = decimal::rescale(a, a_scale, common).zip(decimal::rescale(b, b_scale, common));
     let (units, scale) = match op {
-        Arithmetic::Plus => (both.and_then(|(a, b)| a.checked_add(b)), common),
-        Arithmetic::Minus => (both.and_then(|(a, b)| a.checked_sub(b)), common),
-        Arithmetic::Times => (a.checked_mul(b), s + t),
+        Arithmetic::Plus => (aligned.and_then(|(a, b)| a.checked_add(b)), common),
+        Arithmetic::Minus => (aligned.and_then(|(a, b)| a.checked_sub(b)), common),
+        Arithmetic::Times => (a.checked_mul(b), a_scale + b_scale),
         _ if b == 0 => return Err(by_zero()),
-        Arithmetic::Divide => (decimal::divide(a, b, (to + t).saturating_sub(s)), to),
-        Arithmetic::Remainder => (both.map(|(a, b)| a % b), common),
+        Arithmetic::Divide => (decimal::divide(a, b, (result_scale + b_scale).saturating_sub(a_scale)), result_scale),
+        Arithmetic::Remainder => (aligned.map(|(a, b)| a % b), common),
     };
-    Ok(units.map_or(Value::Null, |units| cast::exact(units, scale, ty)))
+    Ok(units.map_or(Value::Null, |units| cast::from_exact(units, scale, ty)))
 }

@@ -1,7 +1,7 @@
-//! Late rows: how operators report them, and how the evaluation of a whole query leaves them out.
+//! Late rows: how operators report them, and how the batch evaluation excludes them.
 //!
-//! The watermark that a row meets depends on the run, so the evaluation cannot compute which rows
-//! are late. It takes the reports of the operators, but only those of rows whose time really is
+//! The watermark at a row's arrival depends on the run, so the batch evaluation cannot compute
+//! which rows are late. It trusts the operators' reports, but only for rows whose time really is
 //! behind the watermark.
 
 use std::cell::RefCell;
@@ -11,7 +11,7 @@ use stormglass_engine::api::time::{LateKind, LateTuple};
 use stormglass_engine::api::value::Value;
 use stormglass_engine::operators::changes::RowKind;
 
-use crate::operators::{Context, coded, kind_of, packed, row};
+use crate::operators::{OperatorContext, encode_kind, decode_kind, pack_row, unpack_row};
 use crate::oracle::Row;
 use crate::relation::{Column, Relation, Role};
 
@@ -19,42 +19,42 @@ use crate::relation::{Column, Relation, Role};
 #[derive(Clone, Debug)]
 pub(crate) struct LateRow {
     pub(crate) kind: LateKind,
-    /// The input of the operator.
+    /// Index of the operator's input.
     pub(crate) side: usize,
     pub(crate) change: RowKind,
-    /// The watermark of the operator.
-    pub(crate) now: i64,
+    /// The operator's watermark when the row arrived.
+    pub(crate) watermark: i64,
     pub(crate) row: Row,
-    /// Of a join: the partners whose presence depended on the order of arrival. None if they are
-    /// not all known.
-    pub(crate) partners: Option<Vec<Row>>,
-    /// Of an interval join: the column with the time of partners.
-    pub(crate) partner_time: usize,
+    /// For a join: the matching rows whose presence in state depended on arrival order. `None` if
+    /// they are not all known.
+    pub(crate) matches: Option<Vec<Row>>,
+    /// For an interval join: the event-time column of the other input.
+    pub(crate) other_time_column: usize,
 }
 
 impl LateRow {
     pub(crate) fn new(kind: LateKind, side: usize, change: RowKind, row: &[Value]) -> LateRow {
-        let (row, partners) = (row.to_vec(), Some(Vec::new()));
-        LateRow { kind, side, change, now: 0, row, partners, partner_time: 0 }
+        let (row, matches) = (row.to_vec(), Some(Vec::new()));
+        LateRow { kind, side, change, watermark: 0, row, matches, other_time_column: 0 }
     }
 
-    /// Reports the row, which has this time.
-    pub(crate) fn report(self, time: i64, cx: &mut Context<'_>) {
-        let list = |all: Vec<Row>| packed(&all.iter().map(|one| packed(one)).collect::<Vec<_>>());
+    /// Reports the row as late, with event time `time`.
+    pub(crate) fn report(self, time: i64, cx: &mut OperatorContext<'_>) {
+        let list = |all: Vec<Row>| pack_row(&all.iter().map(|one| pack_row(one)).collect::<Vec<_>>());
         let values = [
             Value::Int(self.side as i64),
-            coded(self.change),
-            cx.now().into(),
-            packed(&self.row),
-            self.partners.map_or(Value::Null, list),
-            Value::Int(self.partner_time as i64),
+            encode_kind(self.change),
+            cx.watermark().into(),
+            pack_row(&self.row),
+            self.matches.map_or(Value::Null, list),
+            Value::Int(self.other_time_column as i64),
         ];
         cx.bolt.late(self.kind, time, &values);
     }
 
-    /// Reads a report of this operator. None if the row is not late.
-    fn read(tuple: &LateTuple, operator: &Relation) -> Option<LateRow> {
-        let [side, change, now, one, partners, partner_time] = &tuple.values[..] else {
+    /// Decodes a report of `operator`. Returns `None` if the row is not actually late.
+    fn decode(tuple: &LateTuple, operator: &Relation) -> Option<LateRow> {
+        let [side, change, watermark, late_row, matches, partner_time] = &tuple.values[..] else {
             return None;
         };
         let side = side.as_int()? as usize;
@@ -64,63 +64,63 @@ impl LateRow {
             (Role::WindowEnd, Some(end)) => end - 1 <= tuple.watermark,
             _ => false,
         };
-        // A join appends the columns of its key.
-        let cut = |one: &Value, side: usize| {
-            row(one).iter().take(operator.inputs[side].width()).cloned().collect()
+        // Strip the key columns that a join appends.
+        let strip_keys = |one: &Value, side: usize| {
+            unpack_row(one).iter().take(operator.inputs[side].width()).cloned().collect()
         };
-        let partners = Some(partners).filter(|all| **all != Value::Null);
-        columns.iter().zip(row(one)).any(is_behind).then_some(LateRow {
+        let partners = Some(matches).filter(|all| **all != Value::Null);
+        columns.iter().zip(unpack_row(late_row)).any(is_behind).then_some(LateRow {
             kind: tuple.kind,
             side,
-            change: kind_of(change),
-            now: now.as_int()?,
-            row: cut(one, side),
-            partners: partners.map(|all| row(all).iter().map(|of| cut(of, 1 - side)).collect()),
-            partner_time: partner_time.as_int()? as usize,
+            change: decode_kind(change),
+            watermark: watermark.as_int()?,
+            row: strip_keys(late_row, side),
+            matches: partners.map(|all| unpack_row(all).iter().map(|of| strip_keys(of, 1 - side)).collect()),
+            other_time_column: partner_time.as_int()? as usize,
         })
     }
 }
 
-impl Context<'_> {
-    /// Reports a row of an input that is dropped, because event time has passed `time`.
+impl OperatorContext<'_> {
+    /// Reports a row of input `side` as dropped, because the watermark has passed `time`.
     pub(crate) fn drop_late(&mut self, side: usize, change: RowKind, row: &[Value], time: i64) {
         LateRow::new(LateKind::Dropped, side, change, row).report(time, self);
     }
 }
 
-/// The late rows of a run, by operator. Of equal operators, the left one comes first.
+/// The late rows of a run, per operator. Equal operators are listed left to right.
 #[derive(Debug)]
 pub(crate) struct LateRows(RefCell<Vec<(Relation, Vec<LateRow>)>>);
 
 impl LateRows {
-    /// `bolts` has each operator with the name of its bolt.
+    /// Decodes the reports in `late`. `bolts` pairs each operator with the name of its bolt.
     pub(crate) fn new(bolts: &[(Relation, String)], late: &[&LateTuple]) -> LateRows {
-        let of_bolt = |(operator, bolt): &(Relation, String)| {
+        let rows_of_bolt = |(operator, bolt): &(Relation, String)| {
             let reports = late.iter().filter(|tuple| tuple.bolt == **bolt);
-            (operator.clone(), reports.filter_map(|tuple| LateRow::read(tuple, operator)).collect())
+            (operator.clone(), reports.filter_map(|tuple| LateRow::decode(tuple, operator)).collect())
         };
-        LateRows(RefCell::new(bolts.iter().map(of_bolt).collect()))
+        LateRows(RefCell::new(bolts.iter().map(rows_of_bolt).collect()))
     }
 
     /// Removes and returns the late rows of an operator.
     pub(crate) fn take(&self, operator: &Relation) -> Vec<LateRow> {
-        let mut all = self.0.borrow_mut();
-        let at = all.iter().position(|(other, _)| other == operator);
-        at.map_or_else(Vec::new, |at| all.remove(at).1)
+        let mut entries = self.0.borrow_mut();
+        let at = entries.iter().position(|(other, _)| other == operator);
+        at.map_or_else(Vec::new, |at| entries.remove(at).1)
     }
 }
 
-/// The rows of an input as they would be without these changes.
-pub(crate) fn without<'a>(mut rows: Vec<Row>, late: impl Iterator<Item = &'a LateRow>) -> Vec<Row> {
+/// Returns `rows` with the effect of the `late` changes undone.
+pub(crate) fn undo_changes<'a>(mut rows: Vec<Row>, late: impl Iterator<Item = &'a LateRow>) -> Vec<Row> {
     let mut surplus: BTreeMap<&Row, i64> = BTreeMap::new();
-    for one in late {
-        *surplus.entry(&one.row).or_default() += if one.change.adds() { 1 } else { -1 };
+    for late_row in late {
+        *surplus.entry(&late_row.row).or_default() += if late_row.change.adds() { 1 } else { -1 };
     }
     rows.retain(|row| {
         let times = surplus.get_mut(row).filter(|times| **times > 0);
         times.map(|times| *times -= 1).is_none()
     });
-    // A retraction that was dropped leaves its row.
+    // A dropped retraction leaves its row in place.
     rows.extend(surplus.into_iter().flat_map(|(row, times)| (times..0).map(|_| row.clone())));
     rows
 }

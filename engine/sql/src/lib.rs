@@ -25,12 +25,12 @@
 use std::collections::BTreeMap;
 
 use stormglass_engine::api::builder::TopologyBuilder;
-use stormglass_sim::settings::Mistake;
+use stormglass_sim::settings::SettingsError;
 
 use crate::catalog::Table;
 use crate::query::Planner;
-use crate::relation::{Relation, Role, trim};
-pub use crate::select::{GivenTable, select};
+use crate::relation::{Relation, Role, prune_columns};
+pub use crate::select::{StaticTable, select};
 use crate::syntax::{Ident, Statement};
 
 mod aggregate;
@@ -54,80 +54,80 @@ mod select;
 mod syntax;
 mod types;
 
-/// An event time as SQL writes it: `2026-01-31 12:00:00.000`.
+/// Formats an event time as a SQL timestamp: `2026-01-31 12:00:00.000`.
 pub fn timestamp_text(milliseconds: i64) -> String {
-    cast::text(&milliseconds.into(), types::SqlType::Timestamp(3))
+    cast::to_text(&milliseconds.into(), types::SqlType::Timestamp(3))
 }
 
-/// A query that was checked against its tables.
+/// A query that has been validated against its tables.
 #[derive(Clone, Debug)]
 pub struct SqlPlan {
     tables: Vec<Table>,
     query: Relation,
 }
 
-/// Refuses the name of a new table or view if one has it already.
-fn unique(
+/// Checks that no table or view has this name yet.
+fn check_unique(
     name: &Ident,
     tables: &[Table],
     views: &BTreeMap<String, Relation>,
-) -> Result<(), Mistake> {
+) -> Result<(), SettingsError> {
     if views.contains_key(&name.name) || tables.iter().any(|table| table.name == name.name) {
         let message = format!("there is a table or view `{}` already", name.name);
-        return Err(Mistake::new(name.place.clone(), message, "names are unique"));
+        return Err(SettingsError::new(name.location.clone(), message, "names are unique"));
     }
     Ok(())
 }
 
 impl SqlPlan {
-    /// Reads a script: tables, views, and one query.
+    /// Parses and plans a script of tables, views and one query.
     ///
     /// # Errors
-    /// The first mistake, with its place in the text.
-    pub fn read(script: &str) -> Result<SqlPlan, Mistake> {
-        let (mut tables, mut named, mut query) = (Vec::<Table>::new(), BTreeMap::new(), None);
-        for statement in syntax::read(script)? {
+    /// The first error, with its location in the script.
+    pub fn read(script: &str) -> Result<SqlPlan, SettingsError> {
+        let (mut tables, mut views, mut query) = (Vec::<Table>::new(), BTreeMap::new(), None);
+        for statement in syntax::parse(script)? {
             match statement {
                 Statement::Table(definition) => {
                     let table = Table::declare(&definition)?;
-                    unique(&definition.name, &tables, &named)?;
+                    check_unique(&definition.name, &tables, &views)?;
                     tables.push(table);
                 }
-                Statement::View(name, of) => {
-                    unique(&name, &tables, &named)?;
-                    let planner = Planner { tables: &tables, named: &named, ends: false };
-                    let relation = planner.query(&of)?;
-                    named.insert(name.name, relation);
+                Statement::View(name, view_query) => {
+                    check_unique(&name, &tables, &views)?;
+                    let planner = Planner { tables: &tables, views: &views, is_bounded: false };
+                    let relation = planner.plan_query(&view_query)?;
+                    views.insert(name.name, relation);
                 }
-                Statement::Query(of) => {
-                    let planner = Planner { tables: &tables, named: &named, ends: false };
-                    if query.replace(planner.query(&of)?).is_some() {
-                        let place = 0..script.len();
+                Statement::Query(parsed) => {
+                    let planner = Planner { tables: &tables, views: &views, is_bounded: false };
+                    if query.replace(planner.plan_query(&parsed)?).is_some() {
+                        let location = 0..script.len();
                         let help = "use UNION ALL, or one scenario for each";
-                        return Err(Mistake::new(place, "there are several queries", help));
+                        return Err(SettingsError::new(location, "there are several queries", help));
                     }
                 }
             }
         }
         let Some(mut query) = query else {
             let help = "end with SELECT ... FROM ...";
-            return Err(Mistake::new(0..script.len(), "there is no query", help));
+            return Err(SettingsError::new(0..script.len(), "there is no query", help));
         };
         if let Some(column) = query.columns.iter().find(|column| column.role == Role::Proctime) {
             let message = format!("`{}` is different in each run", column.name);
-            return Err(Mistake::new(0..script.len(), message, "use it only to sort rows"));
+            return Err(SettingsError::new(0..script.len(), message, "use it only to sort rows"));
         }
-        if !query.is_timed() {
+        if !query.uses_event_time() {
             tables.iter_mut().for_each(|table| table.watermark = None);
         }
         let columns = tables.iter().map(|table| vec![false; table.columns.len()]);
-        let (mut read, needed) = (columns.collect::<Vec<_>>(), vec![true; query.width()]);
-        trim(&mut query, &needed, &mut read);
-        tables.iter_mut().zip(read).for_each(|(table, needed)| table.need(needed));
+        let (mut used_columns, needed) = (columns.collect::<Vec<_>>(), vec![true; query.width()]);
+        prune_columns(&mut query, &needed, &mut used_columns);
+        tables.iter_mut().zip(used_columns).for_each(|(table, needed)| table.set_used_columns(needed));
         for at in 0..tables.len() {
             let others = || tables.iter().enumerate().filter(|(other, _)| *other != at);
             let shares = others().any(|(_, other)| other.topic == tables[at].topic);
-            tables[at].shared = shares;
+            tables[at].shares_topic = shares;
         }
         Ok(SqlPlan { tables, query })
     }
@@ -138,19 +138,19 @@ impl SqlPlan {
         columns.map(|column| (column.name.clone(), column.ty.to_string())).collect()
     }
 
-    /// By how many milliseconds the watermark of a table is behind the time of its rows; none if it
-    /// has no watermark, or the query needs none.
+    /// Returns the watermark delay of a table in milliseconds, or `None` if the table has no
+    /// watermark or the query needs none.
     pub fn watermark(&self, table: &str) -> Option<i64> {
         let table = self.tables.iter().find(|other| other.name == table)?;
         table.watermark.map(|(_, behind)| behind)
     }
 
-    /// The topology that runs the query: a spout for each table, which has its name, and the sink
+    /// Builds the topology that runs the query: one spout per table, named after it, and the sink
     /// `publish`.
     ///
     /// # Errors
-    /// If an operator cannot work on these inputs.
-    pub fn topology(&self, name: &str) -> Result<TopologyBuilder, Mistake> {
-        physical::topology(name, &self.tables, &self.query)
+    /// If an operator does not support its inputs.
+    pub fn topology(&self, name: &str) -> Result<TopologyBuilder, SettingsError> {
+        physical::build_topology(name, &self.tables, &self.query)
     }
 }

@@ -1,7 +1,7 @@
 //! Operators as bolts.
 //!
-//! A tuple is a change: its first value is the kind, the others are the row. Each bolt does one
-//! stateful piece of [`Work`], and then the steps behind it that need no state.
+//! A tuple is a change: the row kind followed by the row. Each bolt runs one [`StreamOperator`],
+//! followed by the stateless steps chained to it.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -28,86 +28,86 @@ pub(crate) mod rank;
 pub(crate) mod sorted;
 pub(crate) mod temporal_join;
 
-/// The kind of a change as the first value of a tuple between operators.
-pub(crate) fn coded(kind: RowKind) -> Value {
+/// Encodes a row kind as the first value of a tuple between operators.
+pub(crate) fn encode_kind(kind: RowKind) -> Value {
     Value::Int(kind as i64)
 }
 
-/// The kind of a change in a tuple.
-pub(crate) fn kind_of(value: &Value) -> RowKind {
+/// Decodes the first value of a tuple between operators.
+pub(crate) fn decode_kind(value: &Value) -> RowKind {
     let at = value.as_int().and_then(|at| usize::try_from(at).ok()).unwrap_or(0);
     RowKind::ALL.get(at).copied().unwrap_or(RowKind::Insert)
 }
 
-/// What an operator does with the changes of its inputs.
-pub(crate) trait Work: Clone + Debug + Send + Sync + 'static {
+/// A SQL operator that processes the changes of its inputs.
+pub(crate) trait StreamOperator: Clone + Debug + Send + Sync + 'static {
     /// Declares states and timers.
     fn declare(&self, _declarer: &mut Declarer) {}
-    /// A row of an input has changed.
-    fn change(&self, side: usize, change: RowKind, row: &[Value], cx: &mut Context<'_>) -> Outcome;
-    /// Event time has reached a timer.
-    fn time(&self, _at: i64, _key: &[Value], _cx: &mut Context<'_>) -> Outcome {
+    /// Processes a change on input `side`.
+    fn on_row(&self, side: usize, change: RowKind, row: &[Value], cx: &mut OperatorContext<'_>) -> Outcome;
+    /// Called when the watermark reaches a timer.
+    fn on_timer(&self, _at: i64, _key: &[Value], _cx: &mut OperatorContext<'_>) -> Outcome {
         Ok(())
     }
 }
 
-/// Passes all changes on.
+/// Forwards all changes unmodified.
 #[derive(Clone, Debug)]
-pub(crate) struct Pass;
+pub(crate) struct PassThrough;
 
-impl Work for Pass {
-    fn change(&self, _: usize, change: RowKind, row: &[Value], cx: &mut Context<'_>) -> Outcome {
+impl StreamOperator for PassThrough {
+    fn on_row(&self, _: usize, change: RowKind, row: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
         cx.emit(change, row.to_vec())
     }
 }
 
-/// A bolt that does one piece of work.
+/// A bolt that runs one operator and its chained steps.
 #[derive(Clone, Debug)]
 pub(crate) struct SqlBolt<W> {
-    pub(crate) work: W,
-    /// The side of each subscription.
+    pub(crate) operator: W,
+    /// The operator input that each subscription feeds.
     pub(crate) sides: Arc<[usize]>,
-    /// By how many milliseconds rows can be behind the watermark without being late: joins by
-    /// interval give out older rows.
+    /// Milliseconds by which rows can be behind the watermark without being late, because an
+    /// upstream interval join emits older rows.
     pub(crate) delay: i64,
     pub(crate) steps: Arc<[Step]>,
     pub(crate) fields: Arc<[String]>,
 }
 
-impl<W: Work> Bolt for SqlBolt<W> {
+impl<W: StreamOperator> Bolt for SqlBolt<W> {
     fn declare(&self, declarer: &mut Declarer) {
         let fields: Vec<&str> = self.fields.iter().map(String::as_str).collect();
-        self.work.declare(declarer.stream(&fields));
+        self.operator.declare(declarer.stream(&fields));
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let Some((kind, row)) = tuple.values.split_first() else { return Ok(()) };
-        let mut cx = Context { bolt: cx, steps: &self.steps, delay: self.delay };
-        self.work.change(self.sides[tuple.input], kind_of(kind), row, &mut cx)
+        let mut cx = OperatorContext { bolt: cx, steps: &self.steps, delay: self.delay };
+        self.operator.on_row(self.sides[tuple.input], decode_kind(kind), row, &mut cx)
     }
     fn timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        let mut cx = Context { bolt: cx, steps: &self.steps, delay: self.delay };
-        self.work.time(timer.at.saturating_sub(self.delay), timer.key, &mut cx)
+        let mut cx = OperatorContext { bolt: cx, steps: &self.steps, delay: self.delay };
+        self.operator.on_timer(timer.at.saturating_sub(self.delay), timer.key, &mut cx)
     }
 }
 
 /// State, time and output of an operator.
-pub(crate) struct Context<'a> {
+pub(crate) struct OperatorContext<'a> {
     pub(crate) bolt: &'a mut dyn BoltContext,
     steps: &'a [Step],
     delay: i64,
 }
 
-impl Context<'_> {
-    /// Does the steps behind the operator, and emits what is left.
+impl OperatorContext<'_> {
+    /// Applies the chained steps to a row and emits the results.
     pub(crate) fn emit(&mut self, change: RowKind, row: Vec<Value>) -> Outcome {
-        run(self.steps, change, row, &mut |row| {
+        apply_steps(self.steps, change, row, &mut |row| {
             self.bolt.emit(row);
             Ok(())
         })
     }
 
-    /// The watermark: rows with a time up to it are late.
-    pub(crate) fn now(&self) -> i64 {
+    /// Returns the watermark minus `delay`. Rows with a time at or before it are late.
+    pub(crate) fn watermark(&self) -> i64 {
         match self.bolt.watermark() {
             END => END,
             now => now.saturating_sub(self.delay),
@@ -120,8 +120,8 @@ impl Context<'_> {
         self.bolt.delete_timer(at.saturating_add(self.delay));
     }
 
-    /// Takes a list out of the state of the current key; empty if there is none.
-    pub(crate) fn take(&mut self, cell: &Cell) -> Vec<Value> {
+    /// Removes and returns the list in the current key's state; empty if there is none.
+    pub(crate) fn take_list(&mut self, cell: &Cell) -> Vec<Value> {
         let mut taken = Value::Null;
         self.bolt.update(cell, &mut |value| taken = std::mem::replace(value, Value::Null));
         match taken {
@@ -129,37 +129,37 @@ impl Context<'_> {
             _ => Vec::new(),
         }
     }
-    /// Puts a list into the state of the current key.
-    pub(crate) fn put(&mut self, cell: &Cell, all: Vec<Value>) {
-        if all.is_empty() {
+    /// Stores a list in the current key's state. Does nothing if the list is empty.
+    pub(crate) fn put_list(&mut self, cell: &Cell, items: Vec<Value>) {
+        if items.is_empty() {
             return;
         }
-        let mut all = Value::List(Arc::new(all));
-        self.bolt.update(cell, &mut |value| std::mem::swap(value, &mut all));
+        let mut list = Value::List(Arc::new(items));
+        self.bolt.update(cell, &mut |value| std::mem::swap(value, &mut list));
     }
 }
 
-/// A row as one value.
-pub(crate) fn packed(row: &[Value]) -> Value {
+/// Wraps a row in a list value.
+pub(crate) fn pack_row(row: &[Value]) -> Value {
     Value::List(Arc::new(row.to_vec()))
 }
 
-/// The row in a value.
-pub(crate) fn row(value: &Value) -> &[Value] {
+/// Returns the row in a list value; empty for any other value.
+pub(crate) fn unpack_row(value: &Value) -> &[Value] {
     match value {
         Value::List(row) => row,
         _ => &[],
     }
 }
 
-/// Does steps to a row, and gives out what is left: the kind of the change, then the row.
-pub(crate) fn run(
+/// Applies steps to a row, and passes each result to `emit` as the row kind followed by the row.
+pub(crate) fn apply_steps(
     steps: &[Step],
     change: RowKind,
     mut row: Vec<Value>,
-    to: &mut dyn FnMut(&[Value]) -> Outcome,
+    emit: &mut dyn FnMut(&[Value]) -> Outcome,
 ) -> Outcome {
-    let mut kind = coded(change);
+    let mut kind = encode_kind(change);
     for (at, step) in steps.iter().enumerate() {
         let rest = &steps[at + 1..];
         match step {
@@ -169,40 +169,40 @@ pub(crate) fn run(
                 }
             }
             Step::Project(all) => {
-                row = all.iter().map(|one| one.value(&row)).collect::<Result<_, _>>()?;
+                row = all.iter().map(|one| one.eval(&row)).collect::<Result<_, _>>()?;
             }
             Step::Extend(more) => {
-                let more = more.iter().map(|one| one.value(&row)).collect::<Result<Vec<_>, _>>()?;
+                let more = more.iter().map(|one| one.eval(&row)).collect::<Result<Vec<_>, _>>()?;
                 row.extend(more);
             }
             Step::Windows(time, windows) => {
                 let Some(time) = row[*time].as_int() else { return Ok(()) };
-                for (start, end) in windows.of(time) {
+                for (start, end) in windows.assign(time) {
                     let mut row = row.clone();
                     row.extend([start, end, end - 1].map(Value::Int));
-                    run(rest, change, row, to)?;
+                    apply_steps(rest, change, row, emit)?;
                 }
                 return Ok(());
             }
             Step::Repeat(times) => {
-                for _ in 0..times.value(&row)?.as_int().unwrap_or(0) {
-                    run(rest, change, row.clone(), to)?;
+                for _ in 0..times.eval(&row)?.as_int().unwrap_or(0) {
+                    apply_steps(rest, change, row.clone(), emit)?;
                 }
                 return Ok(());
             }
-            Step::LookUp { rows, on, how, width } => {
+            Step::LookUp { rows, on, join_type: how, width } => {
                 let mut found = 0;
                 for other in rows.iter() {
-                    let both = [&row[..], other].concat();
-                    if on.as_ref().map_or(Ok(true), |on| on.holds(&both))? {
+                    let joined_row = [&row[..], other].concat();
+                    if on.as_ref().map_or(Ok(true), |on| on.holds(&joined_row))? {
                         found += 1;
-                        if matches!(how, JoinType::Both(_)) {
-                            run(rest, change, both, to)?;
+                        if matches!(how, JoinType::InnerOrOuter(_)) {
+                            apply_steps(rest, change, joined_row, emit)?;
                         }
                     }
                 }
                 match how {
-                    JoinType::Both([true, _]) if found == 0 => {
+                    JoinType::InnerOrOuter([true, _]) if found == 0 => {
                         row.resize(row.len() + width, Value::Null);
                     }
                     JoinType::Semi if found > 0 => {}
@@ -210,28 +210,28 @@ pub(crate) fn run(
                     _ => return Ok(()),
                 }
             }
-            Step::Present(types) => {
+            Step::Format(types) => {
                 kind = Value::from(change.name());
                 let values = row.iter().zip(types);
-                row = values.map(|(value, (_, ty))| present(value, *ty)).collect();
+                row = values.map(|(value, (_, ty))| display_value(value, *ty)).collect();
             }
         }
     }
     row.insert(0, kind);
-    to(&row)
+    emit(&row)
 }
 
-/// A value as people read it: decimals and times are texts.
-fn present(value: &Value, ty: SqlType) -> Value {
+/// Formats a value for display. Decimals and times become strings.
+fn display_value(value: &Value, ty: SqlType) -> Value {
     match value {
         Value::Null => Value::Null,
-        Value::Float(number) if !number.is_finite() => cast::text(value, ty).into(),
+        Value::Float(number) if !number.is_finite() => cast::to_text(value, ty).into(),
         Value::Float(_) if ty == SqlType::Float => {
-            cast::text(value, ty).parse().map_or(Value::Null, Value::Float)
+            cast::to_text(value, ty).parse().map_or(Value::Null, Value::Float)
         }
         Value::Int(_) | Value::Bytes(_) if !ty.is_integer() => {
             let zone = if matches!(ty, SqlType::TimestampLtz(_)) { "Z" } else { "" };
-            Value::from(cast::text(value, ty) + zone)
+            Value::from(cast::to_text(value, ty) + zone)
         }
         value => value.clone(),
     }

@@ -1,5 +1,4 @@
-//! From relations to topologies: which bolt does the work of an operator, and how its inputs are
-//! grouped.
+//! Physical planning: chooses the bolt for each operator and the grouping of its inputs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -7,145 +6,145 @@ use std::sync::Arc;
 use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::api::time::WatermarkStrategy;
 use stormglass_engine::api::value::Value;
-use stormglass_sim::settings::Mistake;
+use stormglass_sim::settings::SettingsError;
 use stormglass_sim::time::Span;
 
-use crate::aggregate::{Accumulators, Aggregate, Call};
-use crate::catalog::{Mode, Table};
+use crate::aggregate::{Accumulators, Aggregate, AggregateCall};
+use crate::catalog::{ChangelogMode, Table};
 use crate::expression::{Expression, Node, Operation};
-use crate::operators::deduplicate::{First, Latest};
-use crate::operators::group::Grouping;
+use crate::operators::deduplicate::{KeepFirstRow, KeepLastRow};
+use crate::operators::group::GroupAggregate;
 use crate::operators::interval_join::IntervalJoin;
-use crate::operators::join::{Matching, RegularJoin, SemiJoin, WindowJoin};
-use crate::operators::match_recognize::Measuring;
+use crate::operators::join::{JoinSpec, RegularJoin, SemiJoin, WindowJoin};
+use crate::operators::match_recognize::MatchMeasures;
 use crate::operators::over::{OverTime, OverValue};
-use crate::operators::rank::{Ranking, Top};
-use crate::operators::sorted::{Sessions, Sorting};
-use crate::operators::temporal_join::VersionedJoin;
-use crate::operators::{Pass, SqlBolt, Work};
-use crate::oracle::{WholeQuery, constant};
-use crate::recognition::Recognition;
+use crate::operators::rank::{TopN, RankStrategy};
+use crate::operators::sorted::{SessionWindows, EventTimeSort};
+use crate::operators::temporal_join::TemporalJoin;
+use crate::operators::{PassThrough, SqlBolt, StreamOperator};
+use crate::oracle::{QueryOracle, constant_rows};
+use crate::recognition::MatchSpec;
 use crate::records::TableSpout;
 use crate::relation::{
-    AsOf, Changes, Column, Frame, JoinType, Operator, Order, Relation, Role, Step, Trend,
-    after_steps, equality, of_window,
+    AsOf, ChangelogTraits, Column, Frame, JoinType, Operator, Order, Relation, Role, Step, Monotonicity,
+    traits_after, as_equi_join, has_window,
 };
-use crate::syntax::Place;
+use crate::syntax::TextRange;
 use crate::types::{Arithmetic, SqlType};
 
 /// Name of the sink.
 const SINK: &str = "publish";
-/// Tasks of a bolt that has keys.
-const TASKS: u16 = 2;
+/// Parallelism of a bolt, unless it needs a single task to preserve order.
+const PARALLELISM: u16 = 2;
 
-/// The mistake of an operator that needs event time behind one that gives it up, and the remedy.
-const UNTIMELY: &str = "has no event time after a ranking or a join without a limit of time";
-const IN_TIME: &str = "join by an interval, in windows, or with FOR SYSTEM_TIME AS OF";
+/// Error text for an operator that needs event time downstream of an operator that loses it.
+const NO_EVENT_TIME: &str = "has no event time after a ranking or a join without a limit of time";
+const NO_EVENT_TIME_HELP: &str = "join by an interval, in windows, or with FOR SYSTEM_TIME AS OF";
 
-/// What an operator gives to the next one.
+/// The output of a planned operator.
 #[derive(Clone, Debug)]
 struct Stream {
-    /// The components that emit it.
-    from: Vec<String>,
-    /// By how much its rows can be older than the watermark.
+    /// Names of the components that emit the stream.
+    emitters: Vec<String>,
+    /// Milliseconds by which rows can be behind the watermark without being late.
     delay: i64,
-    changes: Changes,
+    changes: ChangelogTraits,
 }
 
 /// Builds the topology of a query.
-pub(crate) struct Builder<'a> {
+pub(crate) struct PhysicalPlanner<'a> {
     tables: &'a [Table],
     topology: TopologyBuilder,
-    /// The fields of each component.
+    /// Output fields of each component, by name.
     fields: BTreeMap<String, Vec<String>>,
     spouts: BTreeSet<usize>,
-    /// By table: whether the query reads it once.
-    once: Vec<bool>,
-    /// Whether the results depend on which of two rows came first.
-    ordered: bool,
-    /// The operators that can meet late rows, each with the name of its bolt.
-    timed: Vec<(Relation, String)>,
+    /// Per table: whether the query scans it exactly once.
+    scanned_once: Vec<bool>,
+    /// Whether the results depend on the arrival order of rows.
+    is_order_sensitive: bool,
+    /// The operators that can receive late rows, each with the name of its bolt.
+    event_time_operators: Vec<(Relation, String)>,
 }
 
-/// The topology that gives the rows of a relation to a sink.
-pub(crate) fn topology(
+/// Builds the topology that computes a relation and sends its changes to a sink.
+pub(crate) fn build_topology(
     name: &str,
     tables: &[Table],
     relation: &Relation,
-) -> Result<TopologyBuilder, Mistake> {
-    let mut builder = Builder {
+) -> Result<TopologyBuilder, SettingsError> {
+    let mut builder = PhysicalPlanner {
         tables,
         topology: TopologyBuilder::new(name),
         fields: BTreeMap::new(),
         spouts: BTreeSet::new(),
-        once: (0..tables.len()).map(|at| uses(relation, at) == 1).collect(),
-        ordered: false,
-        timed: Vec::new(),
+        scanned_once: (0..tables.len()).map(|at| count_scans(relation, at) == 1).collect(),
+        is_order_sensitive: false,
+        event_time_operators: Vec::new(),
     };
-    let shown = field_names(&relation.columns).into_iter().zip(&relation.columns);
-    let shown = shown.map(|(name, column)| (name, column.ty)).collect();
-    let shown = relation.clone().step(Step::Present(shown), relation.columns.clone());
-    let stream = builder.place(&shown, Vec::new())?;
+    let output_fields = field_names(&relation.columns).into_iter().zip(&relation.columns);
+    let shown = output_fields.map(|(name, column)| (name, column.ty)).collect();
+    let output = relation.clone().step(Step::Format(shown), relation.columns.clone());
+    let stream = builder.plan(&output, Vec::new())?;
     let sink = builder.topology.sink(SINK, 1);
-    for from in &stream.from {
+    for from in &stream.emitters {
         sink.shuffle(from);
     }
-    // With event time, only the comparison with the whole input knows which rows were dropped.
-    if !stream.changes.updates && !builder.ordered && builder.timed.is_empty() {
+    // With event time, only the batch evaluation can account for dropped late rows.
+    if !stream.changes.has_updates && !builder.is_order_sensitive && builder.event_time_operators.is_empty() {
         builder.topology.commutative_outputs();
     }
-    let whole = WholeQuery { tables: tables.into(), relation: shown, timed: builder.timed };
-    builder.topology.whole_input(Arc::new(whole));
+    let oracle = QueryOracle { tables: tables.into(), relation: output, event_time_operators: builder.event_time_operators };
+    builder.topology.whole_input(Arc::new(oracle));
     Ok(builder.topology)
 }
 
-/// Names for columns as the fields of a tuple: they differ from each other and from `change`.
+/// Returns tuple field names for columns, made distinct from each other and from `change`.
 fn field_names(columns: &[Column]) -> Vec<String> {
-    let mut all = Vec::new();
+    let mut fields = Vec::new();
     for column in columns {
         let numbered = (2..).map(|number| format!("{}-{number}", column.name));
         let mut names = [column.name.clone()].into_iter().chain(numbered);
-        all.extend(names.find(|name| name != "change" && !all.contains(name)));
+        fields.extend(names.find(|name| name != "change" && !fields.contains(name)));
     }
-    all
+    fields
 }
 
-fn mistake<T>(place: &Place, message: &str, help: &str) -> Result<T, Mistake> {
-    Err(Mistake::new(place.clone(), message, help))
+fn fail_at<T>(location: &TextRange, message: &str, help: &str) -> Result<T, SettingsError> {
+    Err(SettingsError::new(location.clone(), message, help))
 }
 
-/// The columns of a window's start and end among these.
-fn window(columns: &[Column], among: &[usize]) -> Option<usize> {
+/// Returns the window-end column, if `among` contains both the start and the end of a window.
+fn window_end_column(columns: &[Column], among: &[usize]) -> Option<usize> {
     let has = |role| among.iter().copied().find(|at| columns[*at].role == role);
     has(Role::WindowStart).and(has(Role::WindowEnd))
 }
 
-/// The names of the fields of a tuple after some steps.
-fn fields(width: usize, steps: &[Step]) -> Vec<String> {
+/// Returns the tuple field names after `steps` are applied to rows of `width` columns.
+fn output_fields_after(width: usize, steps: &[Step]) -> Vec<String> {
     let width = steps.iter().fold(width, |width, step| match step {
         Step::Project(all) => all.len(),
         Step::Extend(more) => width + more.len(),
         Step::Windows(..) => width + 3,
-        Step::LookUp { how: JoinType::Both(_), width: more, .. } => width + more,
+        Step::LookUp { join_type: JoinType::InnerOrOuter(_), width: more, .. } => width + more,
         _ => width,
     });
     let mut fields = vec!["change".to_string()];
     match steps.last() {
-        Some(Step::Present(all)) => fields.extend(all.iter().map(|(name, _)| name.clone())),
+        Some(Step::Format(all)) => fields.extend(all.iter().map(|(name, _)| name.clone())),
         _ => fields.extend((1..=width).map(|at| format!("column-{at}"))),
     }
     fields
 }
 
-/// How often a query reads a table.
-fn uses(relation: &Relation, table: usize) -> usize {
+/// Counts how often a query scans a table.
+fn count_scans(relation: &Relation, table: usize) -> usize {
     let own = usize::from(relation.operator == Operator::Table(table));
-    own + relation.inputs.iter().map(|input| uses(input, table)).sum::<usize>()
+    own + relation.inputs.iter().map(|input| count_scans(input, table)).sum::<usize>()
 }
 
-impl Builder<'_> {
-    /// A name that no component has.
-    fn free(&self, name: &str) -> String {
+impl PhysicalPlanner<'_> {
+    /// Returns `name`, with a numeric suffix if a component or table already has it.
+    fn unique_name(&self, name: &str) -> String {
         let taken = |name: &String| {
             self.fields.contains_key(name) || self.tables.iter().any(|table| table.name == *name)
         };
@@ -154,82 +153,83 @@ impl Builder<'_> {
         names.find(|name| !taken(name)).unwrap_or_default()
     }
 
-    /// Adds a bolt that does some work and then these steps. Each input comes with the columns by
-    /// which it is grouped.
-    fn bolt<W: Work>(
+    /// Adds a bolt that runs `operator` followed by `steps`, and returns its name. Each input comes
+    /// with its grouping columns.
+    fn add_bolt<W: StreamOperator>(
         &mut self,
         name: &str,
-        work: W,
+        operator: W,
         inputs: &[(&Stream, &[usize])],
         (columns, steps): (&[Column], Vec<Step>),
     ) -> String {
-        let own = self.free(name);
-        let fields = fields(columns.len(), &steps);
+        let bolt_name = self.unique_name(name);
+        let fields = output_fields_after(columns.len(), &steps);
         let mut sides = Vec::new();
-        let mut from = Vec::new();
+        let mut subscriptions = Vec::new();
         for (side, (stream, keys)) in inputs.iter().enumerate() {
-            for emitter in &stream.from {
-                // A bolt can read each stream once.
-                let emitter = match from.iter().any(|(other, _)| other == emitter) {
-                    true => self.again(emitter),
+            for emitter in &stream.emitters {
+                // A bolt can subscribe to each stream only once.
+                let emitter = match subscriptions.iter().any(|(other, _)| other == emitter) {
+                    true => self.add_relay(emitter),
                     false => emitter.clone(),
                 };
-                from.push((emitter, *keys));
+                subscriptions.push((emitter, *keys));
                 sides.push(side);
             }
         }
         let delay = inputs.iter().map(|(stream, _)| stream.delay).max().unwrap_or(0);
         let bolt = SqlBolt {
-            work,
+            operator,
             sides: sides.into(),
             delay,
             steps: steps.into(),
             fields: fields.clone().into(),
         };
         let is_keyed = inputs.iter().any(|(_, keys)| !keys.is_empty());
-        // The order of changes must not get lost between tasks.
-        let tasks = if is_keyed || !inputs[0].0.changes.updates { TASKS } else { 1 };
-        let component = self.topology.bolt(&own, bolt, tasks);
-        for (emitter, keys) in from {
-            let of = &self.fields[&emitter];
-            let keys: Vec<&str> = keys.iter().map(|at| of[at + 1].as_str()).collect();
+        // An unkeyed changelog needs a single task to preserve the order of changes.
+        let tasks = if is_keyed || !inputs[0].0.changes.has_updates { PARALLELISM } else { 1 };
+        let component = self.topology.bolt(&bolt_name, bolt, tasks);
+        for (emitter, keys) in subscriptions {
+            let emitter_fields = &self.fields[&emitter];
+            let keys: Vec<&str> = keys.iter().map(|at| emitter_fields[at + 1].as_str()).collect();
             if keys.is_empty() {
                 component.shuffle(&emitter);
             } else {
                 component.fields(&emitter, &keys);
             }
         }
-        self.fields.insert(own.clone(), fields);
-        own
+        self.fields.insert(bolt_name.clone(), fields);
+        bolt_name
     }
 
-    /// The same tuples as those of a component, from another one.
-    fn again(&mut self, from: &str) -> String {
+    /// Adds a pass-through bolt that re-emits a component's tuples, and returns its name.
+    fn add_relay(&mut self, from: &str) -> String {
         let width = self.fields[from].len() - 1;
-        let changes = Changes::unknown(width, true, true);
-        let stream = Stream { from: vec![from.to_string()], delay: 0, changes };
+        let changes = ChangelogTraits::unknown(width, true, true);
+        let stream = Stream { emitters: vec![from.to_string()], delay: 0, changes };
         let columns = vec![Column::new("", SqlType::Null); width];
-        self.bolt("again", Pass, &[(&stream, &[])], (&columns, Vec::new()))
+        self.add_bolt("again", PassThrough, &[(&stream, &[])], (&columns, Vec::new()))
     }
 
-    /// The spout of a table, which does these steps if it is read for the first time.
-    fn spout(&mut self, at: usize, steps: Vec<Step>) -> String {
-        let table = &self.tables[at];
-        if self.spouts.insert(at) {
-            let mut fields = fields(table.columns.len(), &steps);
+    /// Returns the name of a table's spout. The first call adds the spout, with `steps` chained to
+    /// it.
+    fn add_spout(&mut self, table_index: usize, steps: Vec<Step>) -> String {
+        let table = &self.tables[table_index];
+        if self.spouts.insert(table_index) {
+            let mut fields = output_fields_after(table.columns.len(), &steps);
             if steps.is_empty() {
                 fields.splice(1.., field_names(&table.columns));
             }
             self.fields.insert(table.name.clone(), fields.clone());
             let (table, steps) = (Arc::new(table.clone()), steps.into());
             let spout = TableSpout { table, steps, fields: fields.into() };
-            let table = &self.tables[at];
+            let table = &self.tables[table_index];
             let component = self.topology.spout(&table.name, spout, 2);
-            if let Some((time, behind)) = table.watermark {
+            if let Some((time, delay)) = table.watermark {
                 // The engine subtracts a millisecond by itself.
-                let disorder = Span::millis(behind.saturating_sub(1).max(0) as u64);
+                let disorder = Span::millis(delay.saturating_sub(1).max(0) as u64);
                 let mut strategy = WatermarkStrategy::bounded(disorder);
-                strategy.idle = table.idle;
+                strategy.idle = table.idle_timeout;
                 component.watermarks(&self.fields[&table.name][time + 1], strategy);
             }
             if let Some(topic) = &table.topic {
@@ -239,438 +239,439 @@ impl Builder<'_> {
         table.name.clone()
     }
 
-    /// The changes of a table as its records have them, after these steps.
-    fn records(&mut self, at: usize, steps: Vec<Step>) -> Stream {
-        let table = &self.tables[at];
-        let mut changes = Changes::unknown(table.columns.len(), table.mode != Mode::Insert, true);
+    /// Plans a scan of a table's raw changes, followed by `steps`.
+    fn plan_scan(&mut self, table_index: usize, steps: Vec<Step>) -> Stream {
+        let table = &self.tables[table_index];
+        let mut changes = ChangelogTraits::unknown(table.columns.len(), table.mode != ChangelogMode::Insert, true);
         changes.key = Some(table.key.clone()).filter(|key| !key.is_empty());
-        let after = after_steps(changes.clone(), &steps);
-        // What needs no state and no event time is done where records are read.
-        let name = if steps.is_empty() || self.once[at] && table.watermark.is_none() {
-            self.spout(at, steps)
+        let after = traits_after(changes.clone(), &steps);
+        // Chain the steps to the spout if the table is scanned once and has no watermark.
+        let name = if steps.is_empty() || self.scanned_once[table_index] && table.watermark.is_none() {
+            self.add_spout(table_index, steps)
         } else {
-            let input = Stream { from: vec![self.spout(at, Vec::new())], delay: 0, changes };
-            self.bolt("rows", Pass, &[(&input, &[])], (&table.columns, steps))
+            let input = Stream { emitters: vec![self.add_spout(table_index, Vec::new())], delay: 0, changes };
+            self.add_bolt("rows", PassThrough, &[(&input, &[])], (&table.columns, steps))
         };
-        Stream { from: vec![name], delay: 0, changes: after }
+        Stream { emitters: vec![name], delay: 0, changes: after }
     }
 
-    /// The versions on the right side of a temporal join. Upserts come as they are: a deletion ends
-    /// a version at its own time, not at that of the row which it deletes.
-    fn versions(&mut self, relation: &Relation, steps: Vec<Step>) -> Result<Stream, Mistake> {
+    /// Plans the versioned (right) side of a temporal join. Upserts are not normalized: a delete
+    /// ends a version at its own time, not at the time of the deleted row.
+    fn plan_versions(&mut self, relation: &Relation, steps: Vec<Step>) -> Result<Stream, SettingsError> {
         match &relation.operator {
-            Operator::Table(at) => Ok(self.records(*at, steps)),
+            Operator::Table(at) => Ok(self.plan_scan(*at, steps)),
             Operator::Step(step) => {
-                self.versions(&relation.inputs[0], [vec![step.clone()], steps].concat())
+                self.plan_versions(&relation.inputs[0], [vec![step.clone()], steps].concat())
             }
-            _ => self.place(relation, steps),
+            _ => self.plan(relation, steps),
         }
     }
 
-    /// Adds what gives the rows of a relation, and does these steps to them.
-    fn place(&mut self, relation: &Relation, steps: Vec<Step>) -> Result<Stream, Mistake> {
-        let stream = self.place_operator(relation, steps)?;
-        let is_untimed = matches!(
+    /// Adds the components that compute a relation, followed by `steps`.
+    fn plan(&mut self, relation: &Relation, steps: Vec<Step>) -> Result<Stream, SettingsError> {
+        let stream = self.plan_operator(relation, steps)?;
+        let ignores_late_rows = matches!(
             relation.operator,
             Operator::Table(_) | Operator::Step(_) | Operator::Union | Operator::Match(_)
         );
-        // A join with constant rows is a step in the bolt of its other input.
-        let is_new = self.timed.iter().all(|(_, bolt)| *bolt != stream.from[0]);
-        if !is_untimed && is_new && self.tables.iter().any(|table| table.watermark.is_some()) {
-            self.timed.push((relation.clone(), stream.from[0].clone()));
+        // A join with constant rows runs as a step in the bolt of its other input.
+        let is_new = self.event_time_operators.iter().all(|(_, bolt)| *bolt != stream.emitters[0]);
+        if !ignores_late_rows && is_new && self.tables.iter().any(|table| table.watermark.is_some()) {
+            self.event_time_operators.push((relation.clone(), stream.emitters[0].clone()));
         }
         Ok(stream)
     }
 
-    fn place_operator(&mut self, relation: &Relation, steps: Vec<Step>) -> Result<Stream, Mistake> {
+    fn plan_operator(&mut self, relation: &Relation, steps: Vec<Step>) -> Result<Stream, SettingsError> {
         let width = relation.width();
-        let unknown = |updates| Changes::unknown(width, updates, true);
+        let unknown = |updates| ChangelogTraits::unknown(width, updates, true);
         let (name, delay, changes) = match &relation.operator {
             Operator::Step(step) => {
                 let steps = [step.clone()].into_iter().chain(steps).collect();
-                return self.place(&relation.inputs[0], steps);
+                return self.plan(&relation.inputs[0], steps);
             }
             Operator::Union => {
-                let mut all = Stream { from: Vec::new(), delay: 0, changes: unknown(false) };
+                let mut merged = Stream { emitters: Vec::new(), delay: 0, changes: unknown(false) };
                 for input in &relation.inputs {
-                    let stream = self.place(input, steps.clone())?;
-                    for emitter in stream.from {
-                        let is_known = all.from.contains(&emitter);
-                        all.from.push(if is_known { self.again(&emitter) } else { emitter });
+                    let stream = self.plan(input, steps.clone())?;
+                    for emitter in stream.emitters {
+                        let is_known = merged.emitters.contains(&emitter);
+                        merged.emitters.push(if is_known { self.add_relay(&emitter) } else { emitter });
                     }
-                    all.delay = all.delay.max(stream.delay);
-                    all.changes.updates |= stream.changes.updates;
-                    all.changes.timely &= stream.changes.timely;
+                    merged.delay = merged.delay.max(stream.delay);
+                    merged.changes.has_updates |= stream.changes.has_updates;
+                    merged.changes.follows_watermark &= stream.changes.follows_watermark;
                 }
-                all.changes = after_steps(all.changes, &steps);
-                return Ok(all);
+                merged.changes = traits_after(merged.changes, &steps);
+                return Ok(merged);
             }
             Operator::Values(_) => {
                 let help = "join them with a table";
-                return mistake(&(0..0), "rows that are written down are no stream", help);
+                return fail_at(&(0..0), "rows that are written down are no stream", help);
             }
-            Operator::Table(at) if self.tables[*at].mode == Mode::Upsert => {
-                let (input, key) = (self.records(*at, Vec::new()), self.tables[*at].key.clone());
+            Operator::Table(at) if self.tables[*at].mode == ChangelogMode::Upsert => {
+                let (input, key) = (self.plan_scan(*at, Vec::new()), self.tables[*at].key.clone());
                 let output = (&relation.columns[..], steps.clone());
-                let name = self.bolt("latest", Latest { time: None }, &[(&input, &key)], output);
+                let name = self.add_bolt("latest", KeepLastRow { time: None }, &[(&input, &key)], output);
                 (name, 0, input.changes)
             }
-            Operator::Table(at) => return Ok(self.records(*at, steps)),
+            Operator::Table(at) => return Ok(self.plan_scan(*at, steps)),
             Operator::Group { keys, calls } => {
-                let input = self.place(&relation.inputs[0], Vec::new())?;
+                let input = self.plan(&relation.inputs[0], Vec::new())?;
                 let is_windowed =
-                    input.changes.timely && of_window(&relation.columns[..keys.len()]);
-                let end = window(&relation.inputs[0].columns, keys).filter(|_| is_windowed);
-                let retracts = input.changes.updates;
-                self.ordered |= !calls.iter().all(Call::is_order_free);
-                let trend = |call: &Call| match call.function {
-                    _ if retracts => Trend::Unknown,
-                    Aggregate::Count => Trend::Counts,
-                    Aggregate::Maximum => Trend::Rises,
-                    Aggregate::Minimum => Trend::Falls,
-                    _ => Trend::Unknown,
+                    input.changes.follows_watermark && has_window(&relation.columns[..keys.len()]);
+                let window_end = window_end_column(&relation.inputs[0].columns, keys).filter(|_| is_windowed);
+                let retracts = input.changes.has_updates;
+                self.is_order_sensitive |= !calls.iter().all(AggregateCall::is_commutative);
+                let trend = |call: &AggregateCall| match call.function {
+                    _ if retracts => Monotonicity::Unknown,
+                    Aggregate::Count => Monotonicity::Count,
+                    Aggregate::Maximum => Monotonicity::Increasing,
+                    Aggregate::Minimum => Monotonicity::Decreasing,
+                    _ => Monotonicity::Unknown,
                 };
-                let trends = vec![Trend::Constant; keys.len()];
-                let changes = Changes {
-                    updates: end.is_none() && (retracts || !calls.is_empty()),
-                    deletes: end.is_none() && retracts,
-                    timely: end.is_some(),
+                let trends = vec![Monotonicity::Constant; keys.len()];
+                let changes = ChangelogTraits {
+                    has_updates: window_end.is_none() && (retracts || !calls.is_empty()),
+                    has_deletes: window_end.is_none() && retracts,
+                    follows_watermark: window_end.is_some(),
                     key: Some((0..keys.len()).collect()),
-                    trends: trends.into_iter().chain(calls.iter().map(trend)).collect(),
+                    monotonicity: trends.into_iter().chain(calls.iter().map(trend)).collect(),
                 };
-                let calls = Accumulators { calls: calls.clone().into(), retracts };
-                let work = Grouping { keys: keys.clone(), calls, end };
+                let calls = Accumulators { calls: calls.clone().into(), has_retractions: retracts };
+                let operator = GroupAggregate { keys: keys.clone(), calls, window_end };
                 let output = (&relation.columns[..], steps.clone());
-                (self.bolt("group", work, &[(&input, keys)], output), input.delay, changes)
+                (self.add_bolt("group", operator, &[(&input, keys)], output), input.delay, changes)
             }
-            Operator::Match(of) => {
-                let (name, delay) = (self.recognize(of, relation, steps.clone())?, 0);
+            Operator::Match(pattern) => {
+                let (name, delay) = (self.plan_match(pattern, relation, steps.clone())?, 0);
                 (name, delay, unknown(false))
             }
-            Operator::Join { how, on, as_of: None, .. }
-                if let Some((stream, more)) = self.looked_up(relation, *how, on) =>
+            Operator::Join { join_type: how, on, as_of: None, .. }
+                if let Some((stream, lookup_steps)) = self.as_lookup_join(relation, *how, on) =>
             {
-                return self.place(stream, [more, steps].concat());
+                return self.plan(stream, [lookup_steps, steps].concat());
             }
-            Operator::Join { how, on, as_of, place } => {
-                return self.join(relation, (*how, on, as_of.as_ref(), place), &steps);
+            Operator::Join { join_type: how, on, as_of, location: place } => {
+                return self.plan_join(relation, (*how, on, as_of.as_ref(), place), &steps);
             }
-            Operator::Over { partition, order, calls, frame, place } => {
-                let input = self.place(&relation.inputs[0], Vec::new())?;
+            Operator::Over { partition, order, calls, frame, location: place } => {
+                let input = self.plan(&relation.inputs[0], Vec::new())?;
                 let columns = &relation.inputs[0].columns;
-                let retracts = input.changes.updates;
-                self.ordered = true;
+                let retracts = input.changes.has_updates;
+                self.is_order_sensitive = true;
                 let role = match order[..] {
                     [Order { column, descending: false, .. }] => columns[column].role,
                     _ => Role::Plain,
                 };
-                let calls = Accumulators { calls: calls.clone().into(), retracts };
+                let calls = Accumulators { calls: calls.clone().into(), has_retractions: retracts };
                 let output = (&relation.columns[..], steps.clone());
                 let inputs = [(&input, &partition[..])];
-                let timely = input.changes.timely;
+                let timely = input.changes.follows_watermark;
                 if (role == Role::Proctime || role == Role::Rowtime && timely) && !retracts {
                     let time = (role == Role::Rowtime).then(|| order[0].column);
-                    if time.is_none() && matches!(frame, Frame { rows: false, before: Some(_) }) {
+                    if time.is_none() && matches!(frame, Frame { by_rows: false, preceding: Some(_) }) {
                         let help = "use ROWS BETWEEN, or event time";
-                        return mistake(place, "RANGE BETWEEN needs event time", help);
+                        return fail_at(place, "RANGE BETWEEN needs event time", help);
                     }
-                    let work = OverTime { time, calls, frame: *frame };
-                    let changes = Changes::unknown(width, false, timely);
-                    (self.bolt("over", work, &inputs, output), input.delay, changes)
+                    let operator = OverTime { time, calls, frame: *frame };
+                    let changes = ChangelogTraits::unknown(width, false, timely);
+                    (self.add_bolt("over", operator, &inputs, output), input.delay, changes)
                 } else {
                     if order
                         .iter()
                         .any(|by| by.descending && columns[by.column].role == Role::Proctime)
                     {
                         let help = "sort ascending, or limit ROW_NUMBER in a query around";
-                        return mistake(place, "OVER cannot go back in processing time", help);
+                        return fail_at(place, "OVER cannot go back in processing time", help);
                     }
-                    if frame.before.is_some() {
+                    if frame.preceding.is_some() {
                         let help = "sort by event time, or begin with UNBOUNDED PRECEDING";
-                        return mistake(place, "this window needs an order by time", help);
+                        return fail_at(place, "this window needs an order by time", help);
                     }
-                    let work = OverValue { order: order.clone(), calls, rows: frame.rows };
-                    let changes = Changes::unknown(width, true, false);
-                    (self.bolt("over", work, &inputs, output), input.delay, changes)
+                    let operator = OverValue { order: order.clone(), calls, by_rows: frame.by_rows };
+                    let changes = ChangelogTraits::unknown(width, true, false);
+                    (self.add_bolt("over", operator, &inputs, output), input.delay, changes)
                 }
             }
-            Operator::Rank { partition, order, from, to, numbered } => {
-                return self.rank(relation, (partition, order), (*from, *to, *numbered), steps);
+            Operator::Rank { partition, order, from, to, needs_row_number: numbered } => {
+                return self.plan_rank(relation, (partition, order), (*from, *to, *numbered), steps);
             }
             Operator::Sort(order) => {
-                let input = self.place(&relation.inputs[0], Vec::new())?;
-                if input.changes.updates || !input.changes.timely {
+                let input = self.plan(&relation.inputs[0], Vec::new())?;
+                if input.changes.has_updates || !input.changes.follows_watermark {
                     let message = "rows that are updated or joined cannot be sorted by event time";
-                    return mistake(&(0..0), message, "add LIMIT, or remove ORDER BY");
+                    return fail_at(&(0..0), message, "add LIMIT, or remove ORDER BY");
                 }
-                self.ordered = true;
+                self.is_order_sensitive = true;
                 let key = [relation.inputs[0].width() - 1];
-                let work = Sorting { order: order.clone() };
+                let operator = EventTimeSort { order: order.clone() };
                 let output = (&relation.columns[..], steps.clone());
-                (self.bolt("sort", work, &[(&input, &key)], output), input.delay, unknown(false))
+                (self.add_bolt("sort", operator, &[(&input, &key)], output), input.delay, unknown(false))
             }
             Operator::Sessions { partition, time, gap } => {
-                let input = self.place(&relation.inputs[0], Vec::new())?;
-                if !input.changes.timely {
-                    return mistake(&(0..0), &format!("the input of SESSION {UNTIMELY}"), IN_TIME);
+                let input = self.plan(&relation.inputs[0], Vec::new())?;
+                if !input.changes.follows_watermark {
+                    return fail_at(&(0..0), &format!("the input of SESSION {NO_EVENT_TIME}"), NO_EVENT_TIME_HELP);
                 }
-                // Whether a session ends at the moment of the next row depends on the watermark.
-                self.ordered = true;
-                let work = Sessions { time: *time, gap: *gap };
+                // Whether a row exactly at a session's end extends it depends on the watermark.
+                self.is_order_sensitive = true;
+                let operator = SessionWindows { time: *time, gap: *gap };
                 let output = (&relation.columns[..], steps.clone());
-                let changes = unknown(input.changes.updates);
-                (self.bolt("sessions", work, &[(&input, partition)], output), input.delay, changes)
+                let changes = unknown(input.changes.has_updates);
+                (self.add_bolt("sessions", operator, &[(&input, partition)], output), input.delay, changes)
             }
         };
-        Ok(Stream { from: vec![name], delay, changes: after_steps(changes, &steps) })
+        Ok(Stream { emitters: vec![name], delay, changes: traits_after(changes, &steps) })
     }
 
-    /// The first rows in an order. One row by time is only kept, not ranked.
-    fn rank(
+    /// Plans a top-N. A top-1 ordered by time becomes a deduplication.
+    fn plan_rank(
         &mut self,
         relation: &Relation,
         (partition, order): (&[usize], &[Order]),
         (from, to, numbered): (i64, i64, bool),
         steps: Vec<Step>,
-    ) -> Result<Stream, Mistake> {
-        let below = &relation.inputs[0];
-        let input = self.place(below, Vec::new())?;
-        self.ordered = true;
+    ) -> Result<Stream, SettingsError> {
+        let child = &relation.inputs[0];
+        let input = self.plan(child, Vec::new())?;
+        self.is_order_sensitive = true;
         let inputs = [(&input, partition)];
-        let (updates, delay) = (input.changes.updates, input.delay);
-        let timely = input.changes.timely;
-        let end = window(&below.columns, partition).filter(|_| !updates && timely);
-        // No two rows are processed at the same time: nothing after it decides.
-        let clock = order.iter().position(|by| below.columns[by.column].role == Role::Proctime);
-        let order = &order[..clock.map_or(order.len(), |at| at + 1)];
-        let newest_first = clock.is_some_and(|at| order[at].descending);
+        let (updates, delay) = (input.changes.has_updates, input.delay);
+        let timely = input.changes.follows_watermark;
+        let window_end = window_end_column(&child.columns, partition).filter(|_| !updates && timely);
+        // Processing times are unique, so later sort keys are irrelevant.
+        let proctime_index = order.iter().position(|by| child.columns[by.column].role == Role::Proctime);
+        let order = &order[..proctime_index.map_or(order.len(), |at| at + 1)];
+        let newest_first = proctime_index.is_some_and(|at| order[at].descending);
         let role = match order[..] {
-            [Order { column, .. }] => below.columns[column].role,
+            [Order { column, .. }] => child.columns[column].role,
             _ => Role::Plain,
         };
-        // What is one of one has a number that is known.
+        // The row number of a top-1 is always 1.
         let number = vec![Expression::literal(1_i64, SqlType::BigInt)];
-        let only: Vec<Step> = [Step::Extend(number)].into_iter().chain(steps.clone()).collect();
+        let dedup_steps: Vec<Step> = [Step::Extend(number)].into_iter().chain(steps.clone()).collect();
         let is_time = role == Role::Proctime || role == Role::Rowtime && timely;
-        let is_first = (from, to) == (1, 1);
-        // Only the key stays the same when another row takes the first place.
-        let mut trends = vec![Trend::Unknown; relation.width()];
-        partition.iter().for_each(|at| trends[*at] = Trend::Constant);
-        let deletes = updates || !is_first;
-        let changes = |updates, timely, key| Changes { updates, deletes, timely, key, trends };
-        let (name, changes) = if is_first && is_time && !updates && end.is_none() {
+        let is_top_one = (from, to) == (1, 1);
+        // Only the partition key stays constant when another row takes first place.
+        let mut trends = vec![Monotonicity::Unknown; relation.width()];
+        partition.iter().for_each(|at| trends[*at] = Monotonicity::Constant);
+        let deletes = updates || !is_top_one;
+        let changes = |updates, timely, key| ChangelogTraits { has_updates: updates, has_deletes: deletes, follows_watermark: timely, key, monotonicity: trends };
+        let (name, changes) = if is_top_one && is_time && !updates && window_end.is_none() {
             let time = (role == Role::Rowtime).then(|| order[0].column);
-            let output = (&below.columns[..], only);
+            let output = (&child.columns[..], dedup_steps);
             let changes = changes(order[0].descending, timely, Some(partition.to_vec()));
             match order[0].descending {
-                true => (self.bolt("latest", Latest { time }, &inputs, output), changes),
-                false => (self.bolt("first", First { time }, &inputs, output), changes),
+                true => (self.add_bolt("latest", KeepLastRow { time }, &inputs, output), changes),
+                false => (self.add_bolt("first", KeepFirstRow { time }, &inputs, output), changes),
             }
         } else {
-            let trend = |by: &Order| input.changes.trends.get(by.column).copied();
-            let rises = |by: &Order| match trend(by) {
-                Some(Trend::Constant) => true,
-                Some(Trend::Counts | Trend::Rises) => by.descending,
-                Some(Trend::Falls) => !by.descending,
+            let trend = |by: &Order| input.changes.monotonicity.get(by.column).copied();
+            let only_moves_up = |by: &Order| match trend(by) {
+                Some(Monotonicity::Constant) => true,
+                Some(Monotonicity::Count | Monotonicity::Increasing) => by.descending,
+                Some(Monotonicity::Decreasing) => !by.descending,
                 _ => false,
             };
             let falls_from_null = |by: &Order| {
-                by.nulls_first && matches!(trend(by), Some(Trend::Rises | Trend::Falls))
+                by.nulls_first && matches!(trend(by), Some(Monotonicity::Increasing | Monotonicity::Decreasing))
             };
-            let top = match &input.changes.key {
-                _ if !updates => Top::New,
+            let strategy = match &input.changes.key {
+                _ if !updates => RankStrategy::AppendOnly,
                 Some(key)
-                    if !input.changes.deletes
+                    if !input.changes.has_deletes
                         && partition
                             .iter()
-                            .all(|at| key.contains(at) || is_constant(below, *at))
+                            .all(|at| key.contains(at) || is_constant(child, *at))
                         && !order.is_empty()
-                        && order.iter().all(rises) =>
+                        && order.iter().all(only_moves_up) =>
                 {
                     match order.iter().any(falls_from_null) {
-                        true => Top::Updated(key.clone()),
-                        false => Top::Rising(key.clone()),
+                        true => RankStrategy::UpdateStoreAll(key.clone()),
+                        false => RankStrategy::UpdateFast(key.clone()),
                     }
                 }
-                _ => Top::All,
+                _ => RankStrategy::Retract,
             };
-            let key = is_first.then(|| partition.to_vec());
-            let (order, numbered) = (order.to_vec(), numbered || is_first);
-            // A single row is not counted.
-            let numbered = numbered && !(is_first && top == Top::All);
-            let work = Ranking { order, newest_first, from, to, numbered, top, end };
+            let key = is_top_one.then(|| partition.to_vec());
+            let (order, numbered) = (order.to_vec(), numbered || is_top_one);
+            // A retracting top-1 runs without row numbers.
+            let numbered = numbered && !(is_top_one && strategy == RankStrategy::Retract);
+            let operator = TopN { order, newest_first, from, to, needs_row_number: numbered, strategy, window_end };
             let output = (&relation.columns[..], steps.clone());
-            (self.bolt("rank", work, &inputs, output), changes(end.is_none(), end.is_some(), key))
+            (self.add_bolt("rank", operator, &inputs, output), changes(window_end.is_none(), window_end.is_some(), key))
         };
-        Ok(Stream { from: vec![name], delay, changes: after_steps(changes, &steps) })
+        Ok(Stream { emitters: vec![name], delay, changes: traits_after(changes, &steps) })
     }
 
-    /// If a side of a join never changes: the other one, and what joins its rows.
-    fn looked_up<'r>(
+    /// If one side of a join is constant, returns the other side and the steps that perform the
+    /// join.
+    fn as_lookup_join<'r>(
         &self,
         relation: &'r Relation,
-        how: JoinType,
+        join_type: JoinType,
         on: &[Expression],
     ) -> Option<(&'r Relation, Vec<Step>)> {
         let [left, right] = &relation.inputs[..] else { return None };
-        let (a, b) = (left.width(), right.width());
-        if !matches!(how, JoinType::Both([_, true]))
-            && let Some(rows) = constant(right)
+        let (left_width, right_width) = (left.width(), right.width());
+        if !matches!(join_type, JoinType::InnerOrOuter([_, true]))
+            && let Some(rows) = constant_rows(right)
         {
-            let on = Expression::all(on.to_vec());
-            return Some((left, vec![Step::LookUp { rows: rows.into(), on, how, width: b }]));
+            let on = Expression::conjunction(on.to_vec());
+            return Some((left, vec![Step::LookUp { rows: rows.into(), on, join_type, width: right_width }]));
         }
-        let JoinType::Both([false, outer]) = how else { return None };
-        let rows = constant(left)?;
-        // The rows of the table come first there.
-        let to = |at: usize| if at < a { at + b } else { at - a };
-        let on = Expression::all(on.iter().map(|one| one.moved(&to)).collect());
-        let how = JoinType::Both([outer, false]);
-        let back = relation.columns.iter().enumerate();
-        let back = back.map(|(at, of)| Expression::column(to(at), of.ty)).collect();
-        let look_up = Step::LookUp { rows: rows.into(), on, how, width: a };
+        let JoinType::InnerOrOuter([false, outer]) = join_type else { return None };
+        let rows = constant_rows(left)?;
+        // The lookup step puts the stream's columns first, so swap the sides and project back.
+        let swap = |at: usize| if at < left_width { at + right_width } else { at - left_width };
+        let on = Expression::conjunction(on.iter().map(|one| one.remap_columns(&swap)).collect());
+        let join_type = JoinType::InnerOrOuter([outer, false]);
+        let projection = relation.columns.iter().enumerate();
+        let back = projection.map(|(at, of)| Expression::column(swap(at), of.ty)).collect();
+        let look_up = Step::LookUp { rows: rows.into(), on, join_type, width: left_width };
         Some((right, vec![look_up, Step::Project(back)]))
     }
 
-    /// Adds the bolt that looks for a pattern, and the one that reads its measures.
-    fn recognize(
+    /// Adds the bolt that detects a pattern and the bolt that computes its measures.
+    fn plan_match(
         &mut self,
-        of: &Arc<Recognition>,
+        pattern: &Arc<MatchSpec>,
         relation: &Relation,
         steps: Vec<Step>,
-    ) -> Result<String, Mistake> {
-        let below = &relation.inputs[0];
-        let mut input = self.place(below, Vec::new())?;
-        if input.changes.updates || input.delay > 0 {
+    ) -> Result<String, SettingsError> {
+        let child = &relation.inputs[0];
+        let mut input = self.plan(child, Vec::new())?;
+        if input.changes.has_updates || input.delay > 0 {
             let help = "look for it in a table whose rows are not updated";
-            return mistake(&(0..0), "this input of MATCH_RECOGNIZE changes later", help);
+            return fail_at(&(0..0), "this input of MATCH_RECOGNIZE changes later", help);
         }
-        if !input.changes.timely {
-            return mistake(&(0..0), &format!("the input of MATCH_RECOGNIZE {UNTIMELY}"), IN_TIME);
+        if !input.changes.follows_watermark {
+            return fail_at(&(0..0), &format!("the input of MATCH_RECOGNIZE {NO_EVENT_TIME}"), NO_EVENT_TIME_HELP);
         }
-        self.ordered = true;
-        if input.from.len() > 1 {
-            let name = self.bolt("rows", Pass, &[(&input, &[])], (&below.columns, Vec::new()));
-            input.from = vec![name];
+        self.is_order_sensitive = true;
+        if input.emitters.len() > 1 {
+            let name = self.add_bolt("rows", PassThrough, &[(&input, &[])], (&child.columns, Vec::new()));
+            input.emitters = vec![name];
         }
-        let fields = self.fields[&input.from[0]].clone();
-        let name = self.free("match");
-        let keys: Vec<&str> = of.keys().map(|at| fields[at].as_str()).collect();
-        let bolt = self.topology.bolt(&name, of.bolt(&fields), TASKS);
-        bolt.fields(&input.from[0], &keys);
-        self.fields.insert(name.clone(), of.fields(&fields));
-        let matches = Stream { from: vec![name], ..input };
-        let work = Measuring { of: Arc::clone(of), width: below.width() };
-        Ok(self.bolt("measures", work, &[(&matches, &[])], (&relation.columns, steps)))
+        let fields = self.fields[&input.emitters[0]].clone();
+        let name = self.unique_name("match");
+        let keys: Vec<&str> = pattern.key_fields().map(|at| fields[at].as_str()).collect();
+        let bolt = self.topology.bolt(&name, pattern.pattern_bolt(&fields), PARALLELISM);
+        bolt.fields(&input.emitters[0], &keys);
+        self.fields.insert(name.clone(), pattern.output_fields(&fields));
+        let matches = Stream { emitters: vec![name], ..input };
+        let operator = MatchMeasures { spec: Arc::clone(pattern), width: child.width() };
+        Ok(self.add_bolt("measures", operator, &[(&matches, &[])], (&relation.columns, steps)))
     }
 
-    /// Chooses how two sides are joined.
-    fn join(
+    /// Plans a join as a temporal, window, interval, semi or regular join.
+    fn plan_join(
         &mut self,
         relation: &Relation,
-        (how, on, as_of, place): (JoinType, &[Expression], Option<&AsOf>, &Place),
+        (join_type, on, as_of, location): (JoinType, &[Expression], Option<&AsOf>, &TextRange),
         steps: &[Step],
-    ) -> Result<Stream, Mistake> {
+    ) -> Result<Stream, SettingsError> {
         let (left, right) = (&relation.inputs[0], &relation.inputs[1]);
         let width = left.width();
-        let (mut keys, mut nulls, mut rest) = ([Vec::new(), Vec::new()], Vec::new(), Vec::new());
+        let (mut keys, mut null_safe, mut residual) = ([Vec::new(), Vec::new()], Vec::new(), Vec::new());
         for (at, condition) in on.iter().enumerate() {
             let is_key = as_of.is_none_or(|as_of| as_of.keys.contains(&at));
-            match equality(condition, width).filter(|_| is_key) {
+            match as_equi_join(condition, width).filter(|_| is_key) {
                 Some((a, b, null)) => {
                     keys[0].push(a);
                     keys[1].push(b);
-                    nulls.push(null);
+                    null_safe.push(null);
                 }
-                None => rest.push(condition.clone()),
+                None => residual.push(condition.clone()),
             }
         }
         let role = |of: &Relation, one: &Expression| {
             one.as_column().map_or(Role::Plain, |at| of.columns[at].role)
         };
-        let shares = |wanted: Role| {
-            let place = keys[0]
+        let key_with_role = |wanted: Role| {
+            let pair = keys[0]
                 .iter()
                 .zip(&keys[1])
                 .find(|(a, b)| role(left, a) == wanted && role(right, b) == wanted);
-            place.and_then(|(a, b)| Some([a.as_column()?, b.as_column()?]))
+            pair.and_then(|(a, b)| Some([a.as_column()?, b.as_column()?]))
         };
-        let ends = shares(Role::WindowStart).and(shares(Role::WindowEnd));
-        let together = shares(Role::Rowtime);
+        let window_ends = key_with_role(Role::WindowStart).and(key_with_role(Role::WindowEnd));
+        let equal_times = key_with_role(Role::Rowtime);
         let [left_keys, right_keys] = keys;
-        let (left, left_at) = left.clone().keyed(left_keys);
-        let (right, right_at) = right.clone().keyed(right_keys);
-        nulls.resize(left_at.len(), false);
+        let (left, left_key_columns) = left.clone().with_keys(left_keys);
+        let (right, right_key_columns) = right.clone().with_keys(right_keys);
+        null_safe.resize(left_key_columns.len(), false);
         let inputs = [
-            self.place(&left, Vec::new())?,
+            self.plan(&left, Vec::new())?,
             match as_of {
-                Some(_) => self.versions(&right, Vec::new())?,
-                None => self.place(&right, Vec::new())?,
+                Some(_) => self.plan_versions(&right, Vec::new())?,
+                None => self.plan(&right, Vec::new())?,
             },
         ];
-        let updates = inputs[0].changes.updates || inputs[1].changes.updates;
-        let timely = inputs[0].changes.timely && inputs[1].changes.timely;
-        let interval = match how {
-            JoinType::Both(_) if as_of.is_none() && timely && !updates => {
-                interval(&left, &right, (width, &rest), together)
+        let updates = inputs[0].changes.has_updates || inputs[1].changes.has_updates;
+        let timely = inputs[0].changes.follows_watermark && inputs[1].changes.follows_watermark;
+        let interval = match join_type {
+            JoinType::InnerOrOuter(_) if as_of.is_none() && timely && !updates => {
+                interval_bounds(&left, &right, (width, &residual), equal_times)
             }
             _ => None,
         };
         if let Some((_, _, others)) = &interval {
-            rest.clone_from(others);
+            residual.clone_from(others);
         }
-        let to = |at: usize| if at < width { at } else { at - width + left.width() };
-        let matching = Matching {
-            keys: [left_at.clone(), right_at.clone()],
-            nulls,
-            on: Expression::all(rest.iter().map(|one| one.moved(&to)).collect()),
+        let new_index = |at: usize| if at < width { at } else { at - width + left.width() };
+        let join_spec = JoinSpec {
+            keys: [left_key_columns.clone(), right_key_columns.clone()],
+            null_safe,
+            on: Expression::conjunction(residual.iter().map(|one| one.remap_columns(&new_index)).collect()),
             widths: [left.width(), right.width()],
         };
         let mut columns = left.columns.clone();
-        let outer = match how {
-            JoinType::Both(outer) => {
+        let outer = match join_type {
+            JoinType::InnerOrOuter(outer) => {
                 columns.extend(right.columns.clone());
                 outer
             }
             _ => [false; 2],
         };
-        // Columns that were added for the keys are taken away again.
-        let mut all = Vec::new();
+        // Project away the columns that were added for the keys.
+        let mut output_steps = Vec::new();
         if columns.len() != relation.width() {
-            let plain = relation.columns.iter().enumerate();
-            let plain = plain.map(|(at, column)| Expression::column(to(at), column.ty));
-            all.push(Step::Project(plain.collect()));
+            let projection = relation.columns.iter().enumerate();
+            let plain = projection.map(|(at, column)| Expression::column(new_index(at), column.ty));
+            output_steps.push(Step::Project(plain.collect()));
         }
-        all.extend_from_slice(steps);
-        let output = (&columns[..], all);
-        let sides = [(&inputs[0], &left_at[..]), (&inputs[1], &right_at[..])];
+        output_steps.extend_from_slice(steps);
+        let output = (&columns[..], output_steps);
+        let sides = [(&inputs[0], &left_key_columns[..]), (&inputs[1], &right_key_columns[..])];
         let mut delay = inputs[0].delay.max(inputs[1].delay);
         let (name, updates, timely) = if let Some(AsOf { times, .. }) = as_of {
             if !timely {
-                return mistake(place, &format!("a side of this join {UNTIMELY}"), IN_TIME);
+                return fail_at(location, &format!("a side of this join {NO_EVENT_TIME}"), NO_EVENT_TIME_HELP);
             }
-            self.ordered = true;
-            let work = VersionedJoin { matching, outer: outer[0], times: *times };
-            (self.bolt("versions", work, &sides, output), inputs[0].changes.updates, true)
-        } else if let Some(ends) = ends.filter(|_| timely && !updates) {
-            (self.bolt("join", WindowJoin { matching, how, ends }, &sides, output), false, true)
+            self.is_order_sensitive = true;
+            let operator = TemporalJoin { spec: join_spec, outer: outer[0], times: *times };
+            (self.add_bolt("versions", operator, &sides, output), inputs[0].changes.has_updates, true)
+        } else if let Some(ends) = window_ends.filter(|_| timely && !updates) {
+            (self.add_bolt("join", WindowJoin { spec: join_spec, join_type, window_ends: ends }, &sides, output), false, true)
         } else if let Some((times, after, _)) = interval {
-            self.ordered |= outer != [false; 2];
+            self.is_order_sensitive |= outer != [false; 2];
             delay += after[0].max(after[1]).max(0);
-            let work = IntervalJoin { matching, outer, times, after };
-            (self.bolt("join", work, &sides, output), false, true)
+            let operator = IntervalJoin { spec: join_spec, outer, times, upper_bounds: after };
+            (self.add_bolt("join", operator, &sides, output), false, true)
         } else {
-            let anti = how == JoinType::Anti;
-            let name = match how {
-                JoinType::Both(_) => {
-                    self.bolt("join", RegularJoin { matching, outer }, &sides, output)
+            let anti = join_type == JoinType::Anti;
+            let name = match join_type {
+                JoinType::InnerOrOuter(_) => {
+                    self.add_bolt("join", RegularJoin { spec: join_spec, outer }, &sides, output)
                 }
-                _ => self.bolt("join", SemiJoin { matching, anti }, &sides, output),
+                _ => self.add_bolt("join", SemiJoin { spec: join_spec, is_anti: anti }, &sides, output),
             };
             (name, updates || anti || outer != [false; 2], false)
         };
-        let changes = after_steps(Changes::unknown(relation.width(), updates, timely), steps);
-        Ok(Stream { from: vec![name], delay, changes })
+        let changes = traits_after(ChangelogTraits::unknown(relation.width(), updates, timely), steps);
+        Ok(Stream { emitters: vec![name], delay, changes })
     }
 }
 
@@ -681,23 +682,24 @@ fn is_constant(relation: &Relation, column: usize) -> bool {
     at.is_some_and(|at| more[at].as_literal().is_some())
 }
 
-/// The times of both sides, how much later a partner can be than a row of each side, and the
-/// conditions that say nothing about that.
-type Near = ([usize; 2], [i64; 2], Vec<Expression>);
+/// Bounds of an interval join: the time column of each side; per side, the milliseconds by which a
+/// matching row can be later; and the remaining conditions.
+type IntervalBounds = ([usize; 2], [i64; 2], Vec<Expression>);
 
-/// Finds out whether conditions keep the event times of both sides near each other.
-fn interval(
+/// Extracts the bounds of an interval join, if the conditions limit the distance between the event
+/// times in both directions.
+fn interval_bounds(
     left: &Relation,
     right: &Relation,
     (width, conditions): (usize, &[Expression]),
-    together: Option<[usize; 2]>,
-) -> Option<Near> {
-    if let Some(times) = together {
+    equal_times: Option<[usize; 2]>,
+) -> Option<IntervalBounds> {
+    if let Some(times) = equal_times {
         return Some((times, [0, 0], conditions.to_vec()));
     }
-    // A time of a side, and what is added to it.
-    let moved = |one: &Expression| -> Option<(usize, usize, i64)> {
-        let (at, by) = match &one.node {
+    // Matches `time` or `time ± literal`, and returns side, column and offset.
+    let time_with_offset = |expr: &Expression| -> Option<(usize, usize, i64)> {
+        let (at, offset) = match &expr.node {
             Node::Column(at) => (*at, 0),
             Node::Call(Operation::Arithmetic(op), of) => {
                 let by = of[1].as_literal().and_then(Value::as_int)?;
@@ -712,31 +714,31 @@ fn interval(
         };
         let (side, at) = if at < width { (0, at) } else { (1, at - width) };
         let column = if side == 0 { &left.columns[at] } else { &right.columns[at] };
-        (column.role == Role::Rowtime).then_some((side, at, by))
+        (column.role == Role::Rowtime).then_some((side, at, offset))
     };
-    let (mut times, mut after, mut rest) = ([None; 2], [None; 2], Vec::new());
+    let (mut times, mut after, mut residual) = ([None; 2], [None; 2], Vec::new());
     for condition in conditions {
         let found = match &condition.node {
             Node::Call(Operation::Compare(orders), of) => {
-                moved(&of[0]).zip(moved(&of[1])).map(|both| (orders, both))
+                time_with_offset(&of[0]).zip(time_with_offset(&of[1])).map(|both| (orders, both))
             }
             _ => None,
         };
         let Some((orders, (a, b))) = found.filter(|(_, (a, b))| a.0 != b.0) else {
-            rest.push(condition.clone());
+            residual.push(condition.clone());
             continue;
         };
         times[a.0] = Some(a.1);
         times[b.0] = Some(b.1);
-        // a + x <= b + y: a row of a's side is at most y - x later than its partner.
+        // a + x <= b + y: a row of a's side is at most y - x later than its match.
         let (smaller, greater, strict) = match orders {
             [true, equal, false] => (a, b, !equal),
             [false, equal, true] => (b, a, !equal),
             _ => return None,
         };
-        let most = greater.2 - smaller.2 - i64::from(strict);
+        let bound = greater.2 - smaller.2 - i64::from(strict);
         let limit: &mut Option<i64> = &mut after[greater.0];
-        *limit = Some(limit.map_or(most, |limit| limit.min(most)));
+        *limit = Some(limit.map_or(bound, |limit| limit.min(bound)));
     }
-    Some(([times[0]?, times[1]?], [after[0]?, after[1]?], rest))
+    Some(([times[0]?, times[1]?], [after[0]?, after[1]?], residual))
 }

@@ -1,21 +1,21 @@
-//! From queries to relations.
+//! Logical planning: turns parsed queries into relations.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use stormglass_engine::api::value::Value;
-use stormglass_sim::settings::Mistake;
+use stormglass_sim::settings::SettingsError;
 
-use crate::aggregate::{Accumulators, Aggregate, Call};
+use crate::aggregate::{Accumulators, Aggregate, AggregateCall};
 use crate::binder::{Binder, Scope};
 use crate::catalog::Table;
 use crate::expression::{EQUAL, Expression, Node, Operation};
 use crate::relation::{
-    Column, Frame, JoinType, Operator, Order, Relation, Role, Step, without_time,
+    Column, Frame, JoinType, Operator, Order, Relation, Role, Step, clear_time_roles,
 };
 use crate::syntax::{
-    Body, Expr, Function, Ident, Item, Over, Place, Query, Select, SortKey, Syntax, WindowCall,
-    conditions, mistake,
+    QueryBody, Expr, FunctionCall, Ident, SelectItem, Over, TextRange, Query, Select, SortKey, ExprKind, WindowCall,
+    conjuncts, error_at,
 };
 use crate::types::SqlType;
 
@@ -27,23 +27,23 @@ mod sets;
 #[derive(Clone, Copy)]
 pub(crate) struct Planner<'a> {
     pub(crate) tables: &'a [Table],
-    /// Views, and queries that are named by `WITH`.
-    pub(crate) named: &'a BTreeMap<String, Relation>,
-    /// Whether tables have an end, so that all of their rows can be sorted.
-    pub(crate) ends: bool,
+    /// Views and common table expressions (`WITH`), by name.
+    pub(crate) views: &'a BTreeMap<String, Relation>,
+    /// Whether the tables are bounded, which allows sorting by any column.
+    pub(crate) is_bounded: bool,
 }
 
-/// A query within another one.
-pub(crate) struct Nested {
+/// A planned query that may be correlated with an outer query.
+pub(crate) struct Subquery {
     relation: Relation,
-    /// Number of columns that it selects; more may follow.
+    /// Number of selected columns. Auxiliary columns may follow.
     width: usize,
-    /// What its rows have to have in common with those around.
+    /// Conditions that correlate the rows with those of the outer query.
     on: Vec<Expression>,
-    /// The columns by which `ORDER BY` sorts it.
+    /// The `ORDER BY` columns.
     order: Vec<usize>,
-    /// Whether it has at most one row for each row around.
-    is_single: bool,
+    /// Whether there is at most one row per outer row.
+    is_single_row: bool,
     /// The result for an outer row that matches no row of the input. Only aggregates
     /// without `GROUP BY` have one.
     empty: Option<EmptyGroup>,
@@ -51,123 +51,123 @@ pub(crate) struct Nested {
 
 /// The result of aggregates over no rows.
 struct EmptyGroup {
-    /// The first value that is selected.
+    /// Value of the first selected column.
     value: Value,
     /// Whether `HAVING` can remove the row of other groups.
     has_having: bool,
 }
 
-impl Nested {
-    /// A query that does not depend on the one around.
-    fn alone(relation: Relation) -> Nested {
+impl Subquery {
+    /// Wraps a relation that does not depend on the outer query.
+    fn uncorrelated(relation: Relation) -> Subquery {
         let (width, on, order) = (relation.width(), Vec::new(), Vec::new());
-        Nested { relation, width, on, order, is_single: false, empty: None }
+        Subquery { relation, width, on, order, is_single_row: false, empty: None }
     }
 }
 
-/// The expressions of a query's columns: those that it selects, then those that it only sorts by.
+/// The output expressions of a query: the selected ones, then those needed only for sorting.
 struct Selection {
-    all: Vec<Expression>,
+    exprs: Vec<Expression>,
     columns: Vec<Column>,
     /// Number of selected columns.
     width: usize,
-    /// The columns by which it is sorted.
+    /// The `ORDER BY` columns.
     order: Vec<usize>,
 }
 
 impl Selection {
-    /// Finds the columns of `ORDER BY`: a number is a position, and the name of a selected column
-    /// hides that of a table. Other expressions become further columns.
+    /// Resolves `ORDER BY`: a number is a position, and the name of a selected column shadows a
+    /// table column. Other expressions become extra columns.
     fn new(
-        all: Vec<Expression>,
+        exprs: Vec<Expression>,
         columns: Vec<Column>,
         order: &[SortKey],
         binder: &Binder<'_>,
-    ) -> Result<Selection, Mistake> {
-        let width = all.len();
+    ) -> Result<Selection, SettingsError> {
+        let width = exprs.len();
         let selected = |expr: &Expr| {
-            let Syntax::Name(parts) = &expr.what else { return None };
+            let ExprKind::Name(parts) = &expr.kind else { return None };
             let [name] = &parts[..] else { return None };
-            let named = all.iter().zip(&columns).filter(|(_, column)| column.name == name.name);
+            let named = exprs.iter().zip(&columns).filter(|(_, column)| column.name == name.name);
             let mut named = named.map(|(one, _)| one);
             let first = named.next()?;
             Some(match named.all(|other| other == first) {
                 true => Ok(first.clone()),
                 false => {
                     let message = format!("several selected columns are called `{}`", name.name);
-                    Err(mistake(&expr.place, message, "name the table, too, or give the position"))
+                    Err(error_at(&expr.location, message, "name the table, too, or give the position"))
                 }
             })
         };
-        let special = |expr: &Expr| selected(expr).or_else(|| (binder.special)(expr));
-        let read = |by: &SortKey| {
-            let Syntax::Number(number) = &by.by.what else {
-                return Binder { special: &special, ..*binder }.read_or_clock(&by.by);
+        let hook = |expr: &Expr| selected(expr).or_else(|| (binder.hook)(expr));
+        let bind_key = |by: &SortKey| {
+            let ExprKind::Number(number) = &by.expr.kind else {
+                return Binder { hook: &hook, ..*binder }.bind_or_proctime(&by.expr);
             };
-            let found = number.parse::<usize>().ok().and_then(|at| all.get(at.checked_sub(1)?));
+            let found = number.parse::<usize>().ok().and_then(|at| exprs.get(at.checked_sub(1)?));
             found.cloned().ok_or_else(|| {
                 let help = format!("a number in ORDER BY is a position from 1 to {width}");
-                mistake(&by.by.place, format!("there is no column {number}"), help)
+                error_at(&by.expr.location, format!("there is no column {number}"), help)
             })
         };
-        let keys = order.iter().map(read).collect::<Result<Vec<_>, _>>()?;
-        let mut selection = Selection { all, columns, width, order: Vec::new() };
+        let keys = order.iter().map(bind_key).collect::<Result<Vec<_>, _>>()?;
+        let mut selection = Selection { exprs, columns, width, order: Vec::new() };
         for (key, by) in keys.into_iter().zip(order) {
-            uncorrelated(&key, &by.by.place)?;
-            let known = selection.all.iter().position(|one| *one == key);
-            selection.order.push(known.unwrap_or(selection.all.len()));
-            if known.is_none() {
-                selection.columns.push(Column::new("", key.ty).with(binder.role(&key)));
-                selection.all.push(key);
+            check_uncorrelated(&key, &by.expr.location)?;
+            let existing = selection.exprs.iter().position(|one| *one == key);
+            selection.order.push(existing.unwrap_or(selection.exprs.len()));
+            if existing.is_none() {
+                selection.columns.push(Column::new("", key.ty).with_role(binder.role(&key)));
+                selection.exprs.push(key);
             }
         }
         Ok(selection)
     }
 }
 
-/// Refuses an expression that reads a column of the query around.
-fn uncorrelated(expression: &Expression, place: &Place) -> Result<(), Mistake> {
+/// Rejects an expression that reads a column of the outer query.
+fn check_uncorrelated(expression: &Expression, location: &TextRange) -> Result<(), SettingsError> {
     if !expression.is_correlated() {
         return Ok(());
     }
     let message = "a column of the query around is not supported here";
-    Err(mistake(place, message, "it can stand in a comparison in WHERE; or use a join"))
+    Err(error_at(location, message, "it can stand in a comparison in WHERE; or use a join"))
 }
 
-/// Refuses to compare whole rows that have a processing time.
-fn comparable(relation: &Relation, place: &Place) -> Result<(), Mistake> {
-    let Some(clock) = relation.columns.iter().find(|of| of.role == Role::Proctime) else {
+/// Rejects comparing whole rows if they have a processing-time column.
+fn check_comparable(relation: &Relation, location: &TextRange) -> Result<(), SettingsError> {
+    let Some(proctime) = relation.columns.iter().find(|of| of.role == Role::Proctime) else {
         return Ok(());
     };
-    let message = format!("rows cannot be compared by the processing time `{}`", clock.name);
-    Err(mistake(place, message, "select the other columns"))
+    let message = format!("rows cannot be compared by the processing time `{}`", proctime.name);
+    Err(error_at(location, message, "select the other columns"))
 }
 
-/// Both sides of a condition that compares the query around with this one by `=`: theirs, ours.
-fn correlation(condition: &Expression) -> Option<(&Expression, &Expression)> {
-    let Node::Call(EQUAL, of) = &condition.node else { return None };
-    let is_theirs = |one: &Expression| !one.any(&|node| matches!(node, Node::Column(_)));
-    let both = [(&of[0], &of[1]), (&of[1], &of[0])];
-    both.into_iter().find(|(theirs, ours)| is_theirs(theirs) && !ours.is_correlated())
+/// Splits an `=` between the outer query and the subquery into its (outer, inner) operands.
+fn split_correlation(condition: &Expression) -> Option<(&Expression, &Expression)> {
+    let Node::Call(EQUAL, args) = &condition.node else { return None };
+    let is_outer = |one: &Expression| !one.any_leaf(&|node| matches!(node, Node::Column(_)));
+    let both = [(&args[0], &args[1]), (&args[1], &args[0])];
+    both.into_iter().find(|(theirs, ours)| is_outer(theirs) && !ours.is_correlated())
 }
 
-/// Expressions whose columns are added later have numbers from here on: those of `OVER`, and those
-/// of queries that are values.
-const OVERS: usize = 1 << 32;
-const VALUES: usize = 1 << 33;
+/// First placeholder column index for `OVER` results, whose columns are added later.
+const OVER_BASE: usize = 1 << 32;
+/// First placeholder column index for scalar subqueries, whose columns are added later.
+const SUBQUERY_BASE: usize = 1 << 33;
 
-/// A call with `OVER`.
+/// The window specification of a call with `OVER`.
 #[derive(Clone)]
-struct OverCall {
+struct OverWindow {
     partition: Vec<Expression>,
     order: Vec<(Expression, SortKey)>,
     frame: Frame,
 }
 
-impl OverCall {
-    /// Whether one operator can do both.
-    fn is_like(&self, other: &OverCall) -> bool {
-        let order = |of: &OverCall| -> Vec<(Expression, bool, bool)> {
+impl OverWindow {
+    /// Whether both windows are equal, so that one operator can compute both calls.
+    fn is_same_window(&self, other: &OverWindow) -> bool {
+        let order = |of: &OverWindow| -> Vec<(Expression, bool, bool)> {
             let order = of.order.iter();
             order.map(|(by, of)| (by.clone(), of.descending, of.nulls_first)).collect()
         };
@@ -175,609 +175,611 @@ impl OverCall {
     }
 }
 
-/// Finds a query that is a condition, and whether it is negated.
-fn existence(expr: &Expr) -> Option<(Option<&Expr>, &Query, bool)> {
-    match &expr.what {
-        Syntax::InQuery(of, query) => Some((Some(of), query, false)),
-        Syntax::Exists(query) => Some((None, query, false)),
-        Syntax::Not(of) => existence(of).map(|(of, query, negated)| (of, query, !negated)),
+/// Matches `IN (query)` or `EXISTS`, and returns the operand of `IN`, the subquery, and whether the
+/// predicate is negated.
+fn as_subquery_predicate(expr: &Expr) -> Option<(Option<&Expr>, &Query, bool)> {
+    match &expr.kind {
+        ExprKind::InQuery(of, query) => Some((Some(of), query, false)),
+        ExprKind::Exists(query) => Some((None, query, false)),
+        ExprKind::Not(of) => as_subquery_predicate(of).map(|(of, query, negated)| (of, query, !negated)),
         _ => None,
     }
 }
 
 impl Planner<'_> {
-    /// Plans a query that stands alone.
-    pub(crate) fn query(&self, query: &Query) -> Result<Relation, Mistake> {
-        let nested = self.nested(query, None)?;
-        Ok(nested.relation.first(nested.width))
+    /// Plans an uncorrelated query.
+    pub(crate) fn plan_query(&self, query: &Query) -> Result<Relation, SettingsError> {
+        let subquery = self.plan_subquery(query, None)?;
+        Ok(subquery.relation.truncate(subquery.width))
     }
 
-    /// Plans a query that can name the columns of the one around.
-    fn nested(&self, query: &Query, outer: Option<&Scope>) -> Result<Nested, Mistake> {
-        let mut named = self.named.clone();
-        for (name, columns, of) in &query.with {
-            let inner = Planner { named: &named, ..*self };
-            let relation = renamed(inner.query(of)?, columns)?;
-            named.insert(name.name.clone(), relation);
+    /// Plans a query that may refer to columns of the outer query.
+    fn plan_subquery(&self, query: &Query, outer: Option<&Scope>) -> Result<Subquery, SettingsError> {
+        let mut views = self.views.clone();
+        for (name, columns, cte) in &query.with {
+            let inner = Planner { views: &views, ..*self };
+            let relation = rename_columns(inner.plan_query(cte)?, columns)?;
+            views.insert(name.name.clone(), relation);
         }
-        let inner = Planner { named: &named, ..*self };
-        let mut nested = match &query.body {
-            Body::Select(select) => inner.select(select, &query.order, outer)?,
-            other => ordered(inner.set(other)?, &query.order)?,
+        let inner = Planner { views: &views, ..*self };
+        let mut subquery = match &query.body {
+            QueryBody::Select(select) => inner.plan_select(select, &query.order, outer)?,
+            other => resolve_order(inner.plan_body(other)?, &query.order)?,
         };
         if !query.order.is_empty() || query.limit.is_some() || query.offset > 0 {
-            nested = inner.sorted(query, nested)?;
+            subquery = inner.plan_sort(query, subquery)?;
         }
-        Ok(nested)
+        Ok(subquery)
     }
 
-    /// `ORDER BY`, `LIMIT` and `OFFSET`.
-    fn sorted(&self, query: &Query, nested: Nested) -> Result<Nested, Mistake> {
-        // Each row of the query around has an order and a limit of its own.
-        let mut of_each = Vec::new();
-        for condition in &nested.on {
-            let Some((_, ours)) = correlation(condition).filter(|_| query.limit.is_some()) else {
+    /// Plans `ORDER BY`, `LIMIT` and `OFFSET`.
+    fn plan_sort(&self, query: &Query, subquery: Subquery) -> Result<Subquery, SettingsError> {
+        // In a correlated subquery, order and limit apply per outer row.
+        let mut partition_keys = Vec::new();
+        for condition in &subquery.on {
+            let Some((_, inner_key)) = split_correlation(condition).filter(|_| query.limit.is_some()) else {
                 let help = "compare columns with `=`, and add LIMIT";
                 let message = "a query that depends on the one around cannot be sorted so";
-                return Err(mistake(&query.place, message, help));
+                return Err(error_at(&query.location, message, help));
             };
-            of_each.push(ours.clone());
+            partition_keys.push(inner_key.clone());
         }
-        let width = if nested.on.is_empty() { nested.width } else { nested.relation.width() };
-        let (mut relation, partition) = nested.relation.keyed(of_each);
-        let order = nested.order.iter().zip(&query.order);
-        let order: Vec<Order> = order.map(|(at, by)| key(&relation, *at, by)).collect();
+        let width = if subquery.on.is_empty() { subquery.width } else { subquery.relation.width() };
+        let (mut relation, partition) = subquery.relation.with_keys(partition_keys);
+        let order = subquery.order.iter().zip(&query.order);
+        let order: Vec<Order> = order.map(|(at, by)| to_order(&relation, *at, by)).collect();
         let is_time = |by: &Order| relation.columns[by.column].role == Role::Rowtime;
-        let in_time = order.first().is_some_and(|by| is_time(by) && !by.descending);
-        if query.limit.is_none() && !(self.ends || in_time && query.offset == 0) {
-            let place = query.order.first().map_or(&query.place, |by| &by.by.place);
+        let by_event_time = order.first().is_some_and(|by| is_time(by) && !by.descending);
+        if query.limit.is_none() && !(self.is_bounded || by_event_time && query.offset == 0) {
+            let location = query.order.first().map_or(&query.location, |by| &by.expr.location);
             let help = match query.offset {
                 0 => "add LIMIT, or sort by event time first, ascending",
                 _ => "OFFSET needs a LIMIT",
             };
-            return Err(mistake(place, "a stream without end cannot be sorted like this", help));
+            return Err(error_at(location, "a stream without end cannot be sorted like this", help));
         }
         let operator = match (query.limit, i64::from(query.offset)) {
             (None, 0) => Operator::Sort(order),
             (limit, offset) => {
-                // The first rows of all are found without waiting for event time.
+                // A top-N does not wait for the watermark.
                 let times = relation.columns.iter_mut().filter(|of| of.role == Role::Rowtime);
                 times.for_each(|column| column.role = Role::Plain);
                 let to = limit.map_or(i64::MAX, |limit| offset + i64::from(limit));
-                Operator::Rank { partition, order, from: offset + 1, to, numbered: true }
+                Operator::Rank { partition, order, from: offset + 1, to, needs_row_number: true }
             }
         };
         let mut columns = relation.columns.clone();
         if matches!(operator, Operator::Rank { .. }) {
             columns.push(Column::new("", SqlType::BigInt));
         }
-        Ok(Nested {
-            relation: Relation { operator, inputs: vec![relation], columns }.first(width),
-            is_single: nested.is_single || query.limit.is_some_and(|limit| limit <= 1),
-            empty: nested.empty.filter(|_| query.offset == 0 && query.limit != Some(0)),
-            ..nested
+        Ok(Subquery {
+            relation: Relation { operator, inputs: vec![relation], columns }.truncate(width),
+            is_single_row: subquery.is_single_row || query.limit.is_some_and(|limit| limit <= 1),
+            empty: subquery.empty.filter(|_| query.offset == 0 && query.limit != Some(0)),
+            ..subquery
         })
     }
 
-    /// Rows that are written down.
-    fn values(&self, rows: &[Vec<Expr>]) -> Result<Relation, Mistake> {
+    /// Plans a `VALUES` clause.
+    fn plan_values(&self, rows: &[Vec<Expr>]) -> Result<Relation, SettingsError> {
         let scope = Scope::default();
-        let binder = Binder { scope: &scope, outer: None, special: &|_| None };
-        let mut read: Vec<Vec<Expression>> = Vec::new();
+        let binder = Binder { scope: &scope, outer: None, hook: &|_| None };
+        let mut bound: Vec<Vec<Expression>> = Vec::new();
         for row in rows {
-            let values = row.iter().map(|of| binder.read(of)).collect::<Result<Vec<_>, _>>()?;
-            if read.first().is_some_and(|first| first.len() != values.len()) {
+            let values = row.iter().map(|of| binder.bind_expr(of)).collect::<Result<Vec<_>, _>>()?;
+            if bound.first().is_some_and(|first| first.len() != values.len()) {
                 let help = "give each row the same number of values";
-                return Err(mistake(&row[0].place, "this row has another length", help));
+                return Err(error_at(&row[0].location, "this row has another length", help));
             }
-            read.push(values);
+            bound.push(values);
         }
-        let width = read[0].len();
+        let width = bound[0].len();
         let mut columns = Vec::new();
         for at in 0..width {
             let mut ty = SqlType::Null;
-            for (row, values) in rows.iter().zip(&read) {
-                ty = ty.common(values[at].ty).ok_or_else(|| {
+            for (row, values) in rows.iter().zip(&bound) {
+                ty = ty.common_type(values[at].ty).ok_or_else(|| {
                     let message = format!("{ty} and {} have no common type", values[at].ty);
-                    mistake(&row[at].place, message, "use CAST(... AS ...)")
+                    error_at(&row[at].location, message, "use CAST(... AS ...)")
                 })?;
             }
             columns.push(Column::new(format!("EXPR${at}"), ty));
         }
-        let mut all = Vec::new();
-        for (row, values) in rows.iter().zip(read) {
+        let mut typed_rows = Vec::new();
+        for (row, values) in rows.iter().zip(bound) {
             let typed =
-                values.into_iter().zip(&columns).map(|(one, of)| one.cast(of.ty).value(&[]));
+                values.into_iter().zip(&columns).map(|(one, of)| one.cast(of.ty).eval(&[]));
             let typed = typed.collect::<Result<Vec<_>, _>>().map_err(|error| {
-                mistake(&row[0].place, error.0, "write values that fit their column")
+                error_at(&row[0].location, error.0, "write values that fit their column")
             })?;
-            all.push(typed);
+            typed_rows.push(typed);
         }
-        Ok(Relation { operator: Operator::Values(all.into()), inputs: Vec::new(), columns })
+        Ok(Relation { operator: Operator::Values(typed_rows.into()), inputs: Vec::new(), columns })
     }
 
-    fn select(
+    fn plan_select(
         &self,
         select: &Select,
         order: &[SortKey],
         outer: Option<&Scope>,
-    ) -> Result<Nested, Mistake> {
-        let (relation, scope) = self.sources(select)?;
+    ) -> Result<Subquery, SettingsError> {
+        let (relation, scope) = self.plan_from(select)?;
         let (relation, on) = match &select.filter {
-            Some(condition) => self.filtered(relation, &scope, outer, condition)?,
+            Some(condition) => self.plan_where(relation, &scope, outer, condition)?,
             None => (relation, Vec::new()),
         };
         let is_plain = select.group.is_empty() && select.having.is_none();
-        let nested = if is_plain && !self.aggregates((select, order), (&scope, outer)) {
-            self.plain((select, order), relation, (&scope, outer), on)?
+        let subquery = if is_plain && !self.has_aggregates((select, order), (&scope, outer)) {
+            self.plan_projection((select, order), relation, (&scope, outer), on)?
         } else {
-            self.grouped((select, order), relation, (&scope, outer), on)?
+            self.plan_aggregation((select, order), relation, (&scope, outer), on)?
         };
         if !select.distinct {
-            return Ok(nested);
+            return Ok(subquery);
         }
-        if !nested.on.is_empty() {
+        if !subquery.on.is_empty() {
             let message = "DISTINCT is not supported where a query depends on the one around";
-            return Err(mistake(&select.place, message, "use GROUP BY"));
+            return Err(error_at(&select.location, message, "use GROUP BY"));
         }
-        if let Some((_, by)) = nested.order.iter().zip(order).find(|(at, _)| **at >= nested.width) {
+        if let Some((_, by)) = subquery.order.iter().zip(order).find(|(at, _)| **at >= subquery.width) {
             let message = "with DISTINCT, rows can be sorted only by what is selected";
-            return Err(mistake(&by.by.place, message, "select it, too"));
+            return Err(error_at(&by.expr.location, message, "select it, too"));
         }
-        let relation = nested.relation.first(nested.width);
-        comparable(&relation, &select.place)?;
-        Ok(Nested { relation: relation.distinct(), ..nested })
+        let relation = subquery.relation.truncate(subquery.width);
+        check_comparable(&relation, &select.location)?;
+        Ok(Subquery { relation: relation.distinct(), ..subquery })
     }
 
     /// Whether a query without `GROUP BY` has aggregates.
-    fn aggregates(
+    fn has_aggregates(
         &self,
         (select, order): (&Select, &[SortKey]),
         (scope, outer): (&Scope, Option<&Scope>),
     ) -> bool {
         let found = std::cell::Cell::new(false);
         let null = || Some(Ok(Expression::literal(Value::Null, SqlType::Null)));
-        let special = |expr: &Expr| match &expr.what {
-            Syntax::Call(call) if call.over.is_none() => {
-                let is_one =
+        let hook = |expr: &Expr| match &expr.kind {
+            ExprKind::Call(call) if call.over.is_none() => {
+                let is_aggregate =
                     Aggregate::find(&call.name.name).is_some_and(|(of, ..)| !of.is_ranking());
-                found.set(found.get() || is_one);
-                if is_one { null() } else { None }
+                found.set(found.get() || is_aggregate);
+                if is_aggregate { null() } else { None }
             }
-            Syntax::Call(_) | Syntax::Query(_) => null(),
+            ExprKind::Call(_) | ExprKind::Query(_) => null(),
             _ => None,
         };
-        let binder = Binder { scope, outer, special: &special };
+        let binder = Binder { scope, outer, hook: &hook };
         let items = select.items.iter().filter_map(|item| match item {
-            Item::One(expr, _) => Some(expr),
-            Item::All(..) => None,
+            SelectItem::Expr(expr, _) => Some(expr),
+            SelectItem::Wildcard(..) => None,
         });
-        for expr in items.chain(order.iter().map(|by| &by.by)) {
-            // Its mistakes are reported when it is read for good.
-            let _ = binder.read(expr);
+        for expr in items.chain(order.iter().map(|by| &by.expr)) {
+            // Errors are reported later, when the expression is bound for real.
+            let _ = binder.bind_expr(expr);
         }
         found.get()
     }
 
-    /// Applies `WHERE`. Returns the conditions that the query around has a part in, too.
-    fn filtered(
+    /// Plans `WHERE`. Returns the correlated conditions separately, without applying them.
+    fn plan_where(
         &self,
         mut relation: Relation,
         scope: &Scope,
         outer: Option<&Scope>,
         condition: &Expr,
-    ) -> Result<(Relation, Vec<Expression>), Mistake> {
+    ) -> Result<(Relation, Vec<Expression>), SettingsError> {
         let width = relation.width();
-        let values = RefCell::new(Vec::new());
-        let special = |expr: &Expr| self.value(expr, scope, &values);
-        let binder = Binder { scope, outer, special: &special };
-        let (mut plain, mut on, mut exist) = (Vec::new(), Vec::new(), Vec::new());
-        for condition in conditions(condition) {
-            match existence(condition) {
-                Some((of, query, negated)) => {
-                    let inner = Binder { special: &|_| None, ..binder };
-                    let of = of.map(|of| inner.read(of)).transpose()?;
-                    of.iter().try_for_each(|of| uncorrelated(of, &condition.place))?;
-                    exist.push(((of, query, negated), &condition.place));
+        let subqueries = RefCell::new(Vec::new());
+        let hook = |expr: &Expr| self.bind_scalar_subquery(expr, scope, &subqueries);
+        let binder = Binder { scope, outer, hook: &hook };
+        let (mut plain, mut on, mut predicates) = (Vec::new(), Vec::new(), Vec::new());
+        for condition in conjuncts(condition) {
+            match as_subquery_predicate(condition) {
+                Some((operand, query, negated)) => {
+                    let inner = Binder { hook: &|_| None, ..binder };
+                    let of = operand.map(|of| inner.bind_expr(of)).transpose()?;
+                    of.iter().try_for_each(|of| check_uncorrelated(of, &condition.location))?;
+                    predicates.push(((of, query, negated), &condition.location));
                 }
                 None => {
-                    let read = binder.condition(condition)?;
-                    if read.any(&|node| matches!(node, Node::Column(at) if *at >= VALUES)) {
-                        uncorrelated(&read, &condition.place)?;
+                    let bound = binder.bind_condition(condition)?;
+                    if bound.any_leaf(&|node| matches!(node, Node::Column(at) if *at >= SUBQUERY_BASE)) {
+                        check_uncorrelated(&bound, &condition.location)?;
                     }
-                    for one in read.conditions() {
-                        if one.is_correlated() { &mut on } else { &mut plain }.push(one);
+                    for conjunct in bound.conjuncts() {
+                        if conjunct.is_correlated() { &mut on } else { &mut plain }.push(conjunct);
                     }
                 }
             }
         }
-        let (with_values, plain): (Vec<_>, Vec<_>) = plain
+        let (deferred, plain): (Vec<_>, Vec<_>) = plain
             .into_iter()
-            .partition(|one| one.any(&|node| matches!(node, Node::Column(at) if *at >= VALUES)));
+            .partition(|one| one.any_leaf(&|node| matches!(node, Node::Column(at) if *at >= SUBQUERY_BASE)));
         relation = relation.filter(plain);
-        let (joined, places) = self.with_values(relation, values.into_inner());
-        let with_values = with_values.iter().map(|one| one.moved(&places)).collect();
-        relation = joined.filter(with_values).first(width);
-        for (found, place) in exist {
-            relation = self.exists(relation, scope, found, place)?;
+        let (joined, new_index) = self.join_scalar_subqueries(relation, subqueries.into_inner());
+        let with_values = deferred.iter().map(|one| one.remap_columns(&new_index)).collect();
+        relation = joined.filter(with_values).truncate(width);
+        for (predicate, location) in predicates {
+            relation = self.plan_semi_join(relation, scope, predicate, location)?;
         }
         Ok((relation, on))
     }
 
-    /// A query in the place of a value.
-    fn value(
+    /// Binds a scalar subquery to a placeholder column, and adds it to `subqueries`.
+    fn bind_scalar_subquery(
         &self,
         expr: &Expr,
         scope: &Scope,
-        values: &RefCell<Vec<Nested>>,
-    ) -> Option<Result<Expression, Mistake>> {
-        let Syntax::Query(query) = &expr.what else { return None };
-        Some(self.nested(query, Some(scope)).and_then(|nested| {
-            if nested.width != 1 {
-                let message = format!("the query selects {} columns", nested.width);
-                return Err(mistake(&query.place, message, "select one column"));
+        subqueries: &RefCell<Vec<Subquery>>,
+    ) -> Option<Result<Expression, SettingsError>> {
+        let ExprKind::Query(query) = &expr.kind else { return None };
+        Some(self.plan_subquery(query, Some(scope)).and_then(|subquery| {
+            if subquery.width != 1 {
+                let message = format!("the query selects {} columns", subquery.width);
+                return Err(error_at(&query.location, message, "select one column"));
             }
-            if !nested.is_single {
+            if !subquery.is_single_row {
                 let help = "select one aggregate, such as MAX(...), or add LIMIT 1";
-                return Err(mistake(&query.place, "this query can have several rows", help));
+                return Err(error_at(&query.location, "this query can have several rows", help));
             }
-            let mut values = values.borrow_mut();
-            let columns = &nested.relation.columns;
-            let (ty, at) = (columns[0].ty, VALUES + 2 * values.len());
+            let mut values = subqueries.borrow_mut();
+            let columns = &subquery.relation.columns;
+            let (ty, at) = (columns[0].ty, SUBQUERY_BASE + 2 * values.len());
             let value = Expression::column(at, ty);
-            let value = match nested.empty.as_ref().filter(|empty| empty.value != Value::Null) {
+            let value = match subquery.empty.as_ref().filter(|empty| empty.value != Value::Null) {
                 None => value,
                 Some(EmptyGroup { has_having: true, .. }) => {
                     let message = "HAVING is not supported here if it holds for no rows at all";
-                    return Err(mistake(&query.place, message, "use CASE WHEN instead"));
+                    return Err(error_at(&query.location, message, "use CASE WHEN instead"));
                 }
                 Some(empty) => {
-                    // The last column is compared with `=`: it is null only without a partner.
+                    // The last column is an equi-join key, so it is null only without a match.
                     let last = Expression::column(at + 1, columns[columns.len() - 1].ty);
-                    let is_missing = Expression::test(Operation::IsNull, vec![last]);
+                    let is_missing = Expression::predicate(Operation::IsNull, vec![last]);
                     let empty = Expression::literal(empty.value.clone(), ty);
                     Expression::call(Operation::Case, vec![is_missing, empty, value], ty)
                 }
             };
-            values.push(nested);
+            values.push(subquery);
             Ok(value)
         }))
     }
 
-    /// Adds the columns of queries that are values. Says where the first and the last one of each
-    /// are.
-    fn with_values(
+    /// Left-joins scalar subqueries. Also returns the mapping from placeholders to the first and
+    /// last column of each subquery.
+    fn join_scalar_subqueries(
         &self,
         mut relation: Relation,
-        values: Vec<Nested>,
+        subqueries: Vec<Subquery>,
     ) -> (Relation, impl Fn(usize) -> usize + use<>) {
-        let mut places = Vec::new();
-        for nested in values {
-            places.push(relation.width());
-            relation = join(relation, nested, JoinType::Both([true, false]));
-            places.push(relation.width() - 1);
+        let mut indices = Vec::new();
+        for subquery in subqueries {
+            indices.push(relation.width());
+            relation = join_subquery(relation, subquery, JoinType::InnerOrOuter([true, false]));
+            indices.push(relation.width() - 1);
         }
-        (relation, move |at| if at >= VALUES { places[at - VALUES] } else { at })
+        (relation, move |at| if at >= SUBQUERY_BASE { indices[at - SUBQUERY_BASE] } else { at })
     }
 
-    /// Rows for which a query has a result, or has none.
-    fn exists(
+    /// Plans `IN` or `EXISTS` as a semi join, or as an anti join if negated.
+    fn plan_semi_join(
         &self,
         relation: Relation,
         scope: &Scope,
-        (of, query, negated): (Option<Expression>, &Query, bool),
-        place: &Place,
-    ) -> Result<Relation, Mistake> {
-        let mut nested = self.nested(query, Some(scope))?;
-        if nested.empty.is_some() {
+        (operand, query, negated): (Option<Expression>, &Query, bool),
+        location: &TextRange,
+    ) -> Result<Relation, SettingsError> {
+        let mut subquery = self.plan_subquery(query, Some(scope))?;
+        if subquery.empty.is_some() {
             let message = "IN and EXISTS are not supported with aggregates that depend on the \
                            query around and have no GROUP BY";
-            return Err(mistake(
-                place,
+            return Err(error_at(
+                location,
                 message,
                 "compare with the query's value: x = (SELECT ...)",
             ));
         }
-        if let Some(of) = of {
-            if nested.width != 1 {
-                let message = format!("the query selects {} columns", nested.width);
-                return Err(mistake(place, message, "select one column"));
+        if let Some(of) = operand {
+            if subquery.width != 1 {
+                let message = format!("the query selects {} columns", subquery.width);
+                return Err(error_at(location, message, "select one column"));
             }
-            let found = Expression::column(0, nested.relation.columns[0].ty);
-            let Some(ty) = of.ty.common(found.ty) else {
-                let message = format!("{} and {} have no common type", of.ty, found.ty);
-                return Err(mistake(place, message, "use CAST(... AS ...)"));
+            let selected = Expression::column(0, subquery.relation.columns[0].ty);
+            let Some(ty) = of.ty.common_type(selected.ty) else {
+                let message = format!("{} and {} have no common type", of.ty, selected.ty);
+                return Err(error_at(location, message, "use CAST(... AS ...)"));
             };
-            let outer = of.map(&|node, ty| match node {
+            let outer = of.transform(&|node, ty| match node {
                 Node::Column(at) => Some(Expression::new(Node::Outer(*at), ty)),
                 _ => None,
             });
-            let is_equal = Expression::test(EQUAL, vec![outer.cast(ty), found.cast(ty)]);
-            // A null on either side could be any value, so that nothing is certainly not in there.
-            nested.on.push(match negated {
+            let is_equal = Expression::predicate(EQUAL, vec![outer.cast(ty), selected.cast(ty)]);
+            // For `NOT IN`, a null on either side counts as a possible match.
+            subquery.on.push(match negated {
                 true => {
-                    let is_other = Expression::test(Operation::Is(false), vec![is_equal]);
-                    Expression::test(Operation::Not, vec![is_other])
+                    let is_other = Expression::predicate(Operation::Is(false), vec![is_equal]);
+                    Expression::predicate(Operation::Not, vec![is_other])
                 }
                 false => is_equal,
             });
         }
-        let how = if negated { JoinType::Anti } else { JoinType::Semi };
-        Ok(join(relation, nested, how))
+        let join_type = if negated { JoinType::Anti } else { JoinType::Semi };
+        Ok(join_subquery(relation, subquery, join_type))
     }
 
-    /// The expressions that a query selects and sorts by, and their columns.
-    fn items(
+    /// Binds the select list and the `ORDER BY` keys.
+    fn bind_selection(
         &self,
         (select, order): (&Select, &[SortKey]),
         binder: &Binder<'_>,
-    ) -> Result<Selection, Mistake> {
-        let (mut all, mut columns) = (Vec::new(), Vec::new());
+    ) -> Result<Selection, SettingsError> {
+        let (mut exprs, mut columns) = (Vec::new(), Vec::new());
         for item in &select.items {
             let (expr, alias) = match item {
-                Item::One(expr, alias) => (expr, alias.as_ref()),
-                Item::All(table, place) => {
+                SelectItem::Expr(expr, alias) => (expr, alias.as_ref()),
+                SelectItem::Wildcard(table, place) => {
                     let table = table.as_ref().map(|table| table.name.as_str());
-                    let before = all.len();
-                    for (at, (of, column)) in binder.scope.0.iter().enumerate() {
-                        let fits = table.is_none_or(|table| of.as_deref() == Some(table));
+                    let before = exprs.len();
+                    for (at, (qualifier, column)) in binder.scope.0.iter().enumerate() {
+                        let fits = table.is_none_or(|table| qualifier.as_deref() == Some(table));
                         if fits && !column.name.is_empty() {
-                            all.push(Expression::column(at, column.ty));
+                            exprs.push(Expression::column(at, column.ty));
                             columns.push(column.clone());
                         }
                     }
-                    if all.len() == before {
+                    if exprs.len() == before {
                         let help = "name a table that stands behind FROM";
-                        return Err(mistake(place, "there are no such columns", help));
+                        return Err(error_at(place, "there are no such columns", help));
                     }
                     continue;
                 }
             };
-            let read = binder.read_or_clock(expr)?;
-            let name = match (alias, &expr.what) {
+            let bound = binder.bind_or_proctime(expr)?;
+            let name = match (alias, &expr.kind) {
                 (Some(name), _) => name.name.clone(),
-                (None, Syntax::Name(parts)) => {
+                (None, ExprKind::Name(parts)) => {
                     parts.last().map(|part| part.name.clone()).unwrap_or_default()
                 }
-                _ => format!("EXPR${}", all.len()),
+                _ => format!("EXPR${}", exprs.len()),
             };
-            uncorrelated(&read, &expr.place)?;
-            columns.push(Column::new(name, read.ty).with(binder.role(&read)));
-            all.push(read);
+            check_uncorrelated(&bound, &expr.location)?;
+            columns.push(Column::new(name, bound.ty).with_role(binder.role(&bound)));
+            exprs.push(bound);
         }
-        Selection::new(all, columns, order, binder)
+        Selection::new(exprs, columns, order, binder)
     }
 
-    /// A query without groups.
-    fn plain(
+    /// Plans a query without aggregation.
+    fn plan_projection(
         &self,
         (select, order): (&Select, &[SortKey]),
         relation: Relation,
         (scope, outer): (&Scope, Option<&Scope>),
         on: Vec<Expression>,
-    ) -> Result<Nested, Mistake> {
-        let (values, overs) = (RefCell::new(Vec::new()), RefCell::new(Vec::new()));
-        let below = |expr: &Expr| self.value(expr, scope, &values);
-        let inner = Binder { scope, outer, special: &|_| None };
-        let special = |expr: &Expr| over(expr, &inner, &overs).or_else(|| below(expr));
-        let binder = Binder { special: &special, ..inner };
-        let mut selection = self.items((select, order), &binder)?;
-        let (relation, places) = self.with_values(relation, values.into_inner());
-        let (relation, over) = with_overs(relation, overs.into_inner(), !on.is_empty())?;
-        selection.all.iter_mut().for_each(|one| *one = one.moved(&places).moved(&over));
-        Ok(projected(relation, selection, on))
+    ) -> Result<Subquery, SettingsError> {
+        let (subqueries, overs) = (RefCell::new(Vec::new()), RefCell::new(Vec::new()));
+        let subquery_hook = |expr: &Expr| self.bind_scalar_subquery(expr, scope, &subqueries);
+        let inner = Binder { scope, outer, hook: &|_| None };
+        let hook = |expr: &Expr| bind_over(expr, &inner, &overs).or_else(|| subquery_hook(expr));
+        let binder = Binder { hook: &hook, ..inner };
+        let mut selection = self.bind_selection((select, order), &binder)?;
+        let (relation, subquery_index) = self.join_scalar_subqueries(relation, subqueries.into_inner());
+        let (relation, over_index) = add_over(relation, overs.into_inner(), !on.is_empty())?;
+        selection.exprs.iter_mut().for_each(|one| *one = one.remap_columns(&subquery_index).remap_columns(&over_index));
+        Ok(project(relation, selection, on))
     }
 
-    /// A query with groups.
-    fn grouped(
+    /// Plans a query with aggregation.
+    fn plan_aggregation(
         &self,
         (select, order): (&Select, &[SortKey]),
         relation: Relation,
         (scope, outer): (&Scope, Option<&Scope>),
         on: Vec<Expression>,
-    ) -> Result<Nested, Mistake> {
-        if let Some(Item::All(_, place)) =
-            select.items.iter().find(|item| matches!(item, Item::All(..)))
+    ) -> Result<Subquery, SettingsError> {
+        if let Some(SelectItem::Wildcard(_, place)) =
+            select.items.iter().find(|item| matches!(item, SelectItem::Wildcard(..)))
         {
             let help = "name the columns of GROUP BY";
-            return Err(mistake(place, "* has columns without a group", help));
+            return Err(error_at(place, "* has columns without a group", help));
         }
-        let (relation, scope) = with_windows(select, relation, scope)?;
+        let (relation, scope) = add_group_window(select, relation, scope)?;
         let scope = &scope;
-        let of_window = |expr: &Expr| window_part(expr, select, scope);
-        let plain = Binder { scope, outer, special: &of_window };
+        let window_hook = |expr: &Expr| bind_window_property(expr, select, scope);
+        let input_binder = Binder { scope, outer, hook: &window_hook };
         let mut keys = Vec::new();
         for by in &select.group {
-            match window_call(by) {
-                Some(_) => keys.extend(WINDOW.iter().filter_map(|role| with_role(scope, *role))),
+            match as_group_window(by) {
+                Some(_) => keys.extend(WINDOW_ROLES.iter().filter_map(|role| column_with_role(scope, *role))),
                 None => {
-                    let key = plain.read(by)?;
-                    uncorrelated(&key, &by.place)?;
+                    let key = input_binder.bind_expr(by)?;
+                    check_uncorrelated(&key, &by.location)?;
                     keys.push(key);
                 }
             }
         }
-        let own = keys.len();
-        // What the query around decides by makes groups, too.
-        let mut around = Vec::new();
+        let group_key_count = keys.len();
+        // Correlation keys become additional grouping keys.
+        let mut correlated_keys = Vec::new();
         for condition in on {
-            let Some((theirs, ours)) = correlation(&condition) else {
+            let Some((outer_key, inner_key)) = split_correlation(&condition) else {
                 let help = "only equality is possible here";
-                return Err(mistake(&select.place, "this query depends on another one", help));
+                return Err(error_at(&select.location, "this query depends on another one", help));
             };
-            around.push((theirs.clone(), keys.len()));
-            keys.push(ours.clone());
+            correlated_keys.push((outer_key.clone(), keys.len()));
+            keys.push(inner_key.clone());
         }
-        let (input, places) = relation.keyed(keys.clone());
-        let calls = RefCell::new(Vec::<Call>::new());
-        let special = |expr: &Expr| {
-            if let Syntax::Call(call) = &expr.what
+        let (input, key_columns) = relation.with_keys(keys.clone());
+        let calls = RefCell::new(Vec::<AggregateCall>::new());
+        let hook = |expr: &Expr| {
+            if let ExprKind::Call(call) = &expr.kind
                 && call.over.is_none()
-                && let Some((function, least, most)) = Aggregate::find(&call.name.name)
+                && let Some((function, min_args, max_args)) = Aggregate::find(&call.name.name)
                 && !function.is_ranking()
             {
-                return Some(aggregate(call, (function, least, most), &plain).map(|call| {
+                return Some(bind_aggregate(call, (function, min_args, max_args), &input_binder).map(|call| {
                     let (mut calls, ty) = (calls.borrow_mut(), call.ty);
-                    let known = calls.iter().position(|other| *other == call);
-                    let at = known.unwrap_or(calls.len());
-                    if known.is_none() {
+                    let existing = calls.iter().position(|other| *other == call);
+                    let at = existing.unwrap_or(calls.len());
+                    if existing.is_none() {
                         calls.push(call);
                     }
-                    Expression::column(places.len() + at, ty)
+                    Expression::column(key_columns.len() + at, ty)
                 }));
             }
-            let is_name = matches!(expr.what, Syntax::Name(_));
-            match plain.read(expr) {
-                Ok(read) => match keys.iter().position(|key| *key == read) {
-                    Some(at) => Some(Ok(Expression::column(at, read.ty))),
-                    None if is_name && read.is_correlated() => {
-                        uncorrelated(&read, &expr.place).err().map(Err)
+            let is_name = matches!(expr.kind, ExprKind::Name(_));
+            match input_binder.bind_expr(expr) {
+                Ok(bound) => match keys.iter().position(|key| *key == bound) {
+                    Some(at) => Some(Ok(Expression::column(at, bound.ty))),
+                    None if is_name && bound.is_correlated() => {
+                        check_uncorrelated(&bound, &expr.location).err().map(Err)
                     }
                     None if is_name => {
-                        let name = match &expr.what {
-                            Syntax::Name(parts) => parts.last().map(|part| part.name.as_str()),
+                        let name = match &expr.kind {
+                            ExprKind::Name(parts) => parts.last().map(|part| part.name.as_str()),
                             _ => None,
                         };
                         let name = name.unwrap_or_default();
                         let message = format!("`{name}` is neither grouped nor aggregated");
-                        Some(Err(mistake(&expr.place, message, "add it to GROUP BY")))
+                        Some(Err(error_at(&expr.location, message, "add it to GROUP BY")))
                     }
                     None => None,
                 },
-                Err(mistake) if is_name || of_window(expr).is_some() => Some(Err(mistake)),
+                Err(mistake) if is_name || window_hook(expr).is_some() => Some(Err(mistake)),
                 Err(_) => None,
             }
         };
-        let named = |at: usize| match keys[at].as_column() {
+        let key_column = |at: usize| match keys[at].as_column() {
             Some(from) => scope.0[from].1.clone(),
             None => Column::new("", keys[at].ty),
         };
         let mut columns: Vec<Column> = match keys.is_empty() {
             true => vec![Column::new("", SqlType::Int)],
-            false => (0..keys.len()).map(named).collect(),
+            false => (0..keys.len()).map(key_column).collect(),
         };
-        without_time(&mut columns);
+        clear_time_roles(&mut columns);
         let groups = Scope(columns.iter().map(|column| (None, column.clone())).collect());
         let overs = RefCell::new(Vec::new());
-        let inner = Binder { scope: &groups, outer: None, special: &special };
-        let values = RefCell::new(Vec::new());
-        let with_value =
-            |expr: &Expr| self.value(expr, &Scope::default(), &values).or_else(|| special(expr));
-        let with_over = |expr: &Expr| over(expr, &inner, &overs).or_else(|| with_value(expr));
-        let binder = Binder { special: &with_over, ..inner };
-        let mut selection = self.items((select, order), &binder)?;
-        let of_groups = Binder { special: &with_value, ..inner };
-        let having = select.having.as_ref().map(|of| of_groups.condition(of)).transpose()?;
-        let (calls, values, overs) = (calls.into_inner(), values.into_inner(), overs.into_inner());
+        let inner = Binder { scope: &groups, outer: None, hook: &hook };
+        let subqueries = RefCell::new(Vec::new());
+        let subquery_hook =
+            |expr: &Expr| self.bind_scalar_subquery(expr, &Scope::default(), &subqueries).or_else(|| hook(expr));
+        let over_hook = |expr: &Expr| bind_over(expr, &inner, &overs).or_else(|| subquery_hook(expr));
+        let binder = Binder { hook: &over_hook, ..inner };
+        let mut selection = self.bind_selection((select, order), &binder)?;
+        let having_binder = Binder { hook: &subquery_hook, ..inner };
+        let having = select.having.as_ref().map(|of| having_binder.bind_condition(of)).transpose()?;
+        let (calls, values, overs) = (calls.into_inner(), subqueries.into_inner(), overs.into_inner());
         columns.extend(calls.iter().map(|call| Column::new("", call.ty)));
-        let accumulators = Accumulators { calls: calls.clone().into(), retracts: false };
+        let accumulators = Accumulators { calls: calls.clone().into(), has_retractions: false };
         let no_rows =
-            [vec![Value::Null; places.len()], accumulators.results(&accumulators.start())];
+            [vec![Value::Null; key_columns.len()], accumulators.results(&accumulators.initial_states())];
         let no_rows = no_rows.concat();
-        let operator = Operator::Group { keys: places, calls };
+        let operator = Operator::Group { keys: key_columns, calls };
         let mut relation = Relation { operator, inputs: vec![input], columns };
-        // In a stream, aggregates over no rows have a row only if the query around asks for it.
+        // On a stream, an aggregate over no rows yields a row only for a correlated subquery.
         let mut empty = None;
-        if own == 0 && !around.is_empty() {
+        if group_key_count == 0 && !correlated_keys.is_empty() {
             if !values.is_empty() || !overs.is_empty() {
                 let message = "aggregates that depend on the query around cannot be combined with \
                                OVER or with a further query";
-                return Err(mistake(&select.place, message, "use a join"));
+                return Err(error_at(&select.location, message, "use a join"));
             }
-            let stays = having.as_ref().is_none_or(|having| having.holds(&no_rows) == Ok(true));
-            let value = selection.all[0].value(&no_rows).unwrap_or(Value::Null);
-            empty = stays.then_some(EmptyGroup { value, has_having: having.is_some() });
-        } else if own == 0 && self.ends {
-            relation = sets::or_else(relation, no_rows);
+            let passes_having = having.as_ref().is_none_or(|having| having.holds(&no_rows) == Ok(true));
+            let value = selection.exprs[0].eval(&no_rows).unwrap_or(Value::Null);
+            empty = passes_having.then_some(EmptyGroup { value, has_having: having.is_some() });
+        } else if group_key_count == 0 && self.is_bounded {
+            relation = sets::with_default_row(relation, no_rows);
         }
-        let (relation, places) = self.with_values(relation, values);
-        let having = having.into_iter().flat_map(|of| of.moved(&places).conditions());
-        let (relation, over) =
-            with_overs(relation.filter(having.collect()), overs, !around.is_empty())?;
-        selection.all.iter_mut().for_each(|one| *one = one.moved(&places).moved(&over));
-        let on = around.into_iter().map(|(theirs, at)| {
-            let ty = theirs.ty;
-            Expression::test(EQUAL, vec![theirs, Expression::column(at, ty)])
+        let (relation, subquery_index) = self.join_scalar_subqueries(relation, values);
+        let having = having.into_iter().flat_map(|of| of.remap_columns(&subquery_index).conjuncts());
+        let (relation, over_index) =
+            add_over(relation.filter(having.collect()), overs, !correlated_keys.is_empty())?;
+        selection.exprs.iter_mut().for_each(|one| *one = one.remap_columns(&subquery_index).remap_columns(&over_index));
+        let on = correlated_keys.into_iter().map(|(outer_key, at)| {
+            let ty = outer_key.ty;
+            Expression::predicate(EQUAL, vec![outer_key, Expression::column(at, ty)])
         });
-        Ok(Nested { is_single: own == 0, empty, ..projected(relation, selection, on.collect()) })
+        Ok(Subquery { is_single_row: group_key_count == 0, empty, ..project(relation, selection, on.collect()) })
     }
 }
 
-/// Finds the columns by which the result of a set operation is sorted.
-fn ordered(relation: Relation, order: &[SortKey]) -> Result<Nested, Mistake> {
+/// Resolves the `ORDER BY` columns of a set operation.
+fn resolve_order(relation: Relation, order: &[SortKey]) -> Result<Subquery, SettingsError> {
     if order.is_empty() {
-        return Ok(Nested::alone(relation));
+        return Ok(Subquery::uncorrelated(relation));
     }
     let scope = Scope(relation.columns.iter().map(|of| (None, of.clone())).collect());
-    let binder = Binder { scope: &scope, outer: None, special: &|_| None };
-    let all = relation.columns.iter().enumerate().map(|(at, of)| Expression::column(at, of.ty));
-    let selection = Selection::new(all.collect(), relation.columns.clone(), order, &binder)?;
-    Ok(projected(relation, selection, Vec::new()))
+    let binder = Binder { scope: &scope, outer: None, hook: &|_| None };
+    let exprs = relation.columns.iter().enumerate().map(|(at, of)| Expression::column(at, of.ty));
+    let selection = Selection::new(exprs.collect(), relation.columns.clone(), order, &binder)?;
+    Ok(project(relation, selection, Vec::new()))
 }
 
-fn key(relation: &Relation, column: usize, by: &SortKey) -> Order {
+fn to_order(relation: &Relation, column: usize, by: &SortKey) -> Order {
     let SortKey { descending, nulls_first, .. } = *by;
     Order { column, ty: relation.columns[column].ty, descending, nulls_first }
 }
 
-/// What a window adds to its rows.
-const WINDOW: [Role; 3] = [Role::WindowStart, Role::WindowEnd, Role::Rowtime];
+/// Roles of the columns that a window appends.
+const WINDOW_ROLES: [Role; 3] = [Role::WindowStart, Role::WindowEnd, Role::Rowtime];
 
-/// `TUMBLE(time, ...)` in `GROUP BY`: the older way to write windows.
-fn window_call(by: &Expr) -> Option<&Function> {
-    let Syntax::Call(call) = &by.what else { return None };
+/// Matches the legacy group window syntax: `TUMBLE(time, ...)`, `HOP` or `SESSION` in `GROUP BY`.
+fn as_group_window(by: &Expr) -> Option<&FunctionCall> {
+    let ExprKind::Call(call) = &by.kind else { return None };
     let names = ["TUMBLE", "HOP", "SESSION"];
     names.iter().any(|name| call.name.name.eq_ignore_ascii_case(name)).then_some(call)
 }
 
-/// The last column with a role.
-fn with_role(scope: &Scope, role: Role) -> Option<Expression> {
+/// Returns the last column with this role.
+fn column_with_role(scope: &Scope, role: Role) -> Option<Expression> {
     let at = scope.0.iter().rposition(|(_, column)| column.role == role)?;
     Some(Expression::column(at, scope.0[at].1.ty))
 }
 
-/// `TUMBLE_START(time, ...)` and the like, which repeat the window of `GROUP BY`.
-fn window_part(expr: &Expr, select: &Select, scope: &Scope) -> Option<Result<Expression, Mistake>> {
-    let Syntax::Call(call) = &expr.what else { return None };
+/// Binds a window property such as `TUMBLE_START(time, ...)`, which must repeat the window of
+/// `GROUP BY`.
+fn bind_window_property(expr: &Expr, select: &Select, scope: &Scope) -> Option<Result<Expression, SettingsError>> {
+    let ExprKind::Call(call) = &expr.kind else { return None };
     let name = call.name.name.to_ascii_uppercase();
     let (kind, part) = name.split_once('_')?;
     let parts = ["START", "END", "ROWTIME"];
     let at = parts.iter().position(|other| *other == part)?;
-    let window = select.group.iter().find_map(window_call)?;
-    let binder = Binder { scope, outer: None, special: &|_| None };
-    let args = |of: &Function| of.args.iter().map(|of| binder.read(of).ok()).collect::<Vec<_>>();
+    let window = select.group.iter().find_map(as_group_window)?;
+    let binder = Binder { scope, outer: None, hook: &|_| None };
+    let args = |of: &FunctionCall| of.args.iter().map(|of| binder.bind_expr(of).ok()).collect::<Vec<_>>();
     if !window.name.name.eq_ignore_ascii_case(kind) || args(window) != args(call) {
         let message = format!("{name} names another window than GROUP BY");
-        return Some(Err(mistake(&expr.place, message, "give both the same kind and arguments")));
+        return Some(Err(error_at(&expr.location, message, "give both the same kind and arguments")));
     }
-    with_role(scope, WINDOW[at]).map(Ok)
+    column_with_role(scope, WINDOW_ROLES[at]).map(Ok)
 }
 
-/// Adds the windows that stand in `GROUP BY`.
-fn with_windows(
+/// Appends the columns of the window in `GROUP BY`, if there is one.
+fn add_group_window(
     select: &Select,
     relation: Relation,
     scope: &Scope,
-) -> Result<(Relation, Scope), Mistake> {
-    let Some(call) = select.group.iter().find_map(window_call) else {
+) -> Result<(Relation, Scope), SettingsError> {
+    let Some(call) = select.group.iter().find_map(as_group_window) else {
         return Ok((relation, scope.clone()));
     };
-    if let Some(second) = select.group.iter().filter_map(window_call).nth(1) {
-        return Err(mistake(&second.name.place, "GROUP BY has two windows", "remove one of them"));
+    if let Some(second) = select.group.iter().filter_map(as_group_window).nth(1) {
+        return Err(error_at(&second.name.location, "GROUP BY has two windows", "remove one of them"));
     }
     let Some((time, lengths)) = call.args.split_first() else {
         let help = "write TUMBLE(time, INTERVAL '10' SECOND)";
-        return Err(mistake(&call.name.place, "a window has a time and a length", help));
+        return Err(error_at(&call.name.location, "a window has a time and a length", help));
     };
-    // The rows of each group have their own sessions.
-    let others = select.group.iter().filter(|by| window_call(by).is_none());
+    // Sessions are partitioned by the other grouping keys.
+    let others = select.group.iter().filter(|by| as_group_window(by).is_none());
     let call = WindowCall {
         name: call.name.clone(),
         partition: others.cloned().collect(),
         time: time.clone(),
         lengths: lengths.iter().map(|length| (None, length.clone())).collect(),
     };
-    let relation = from::windows(&call, relation, scope, true)?;
+    let relation = from::assign_windows(&call, relation, scope, true)?;
     let tables = scope.0.iter().map(|(table, column)| (table.clone(), column.name.clone()));
     let unnamed = std::iter::repeat((None, String::new()));
     let columns = relation.columns.iter().zip(tables.chain(unnamed));
@@ -786,194 +788,194 @@ fn with_windows(
     Ok((relation, scope))
 }
 
-fn aggregate(
-    call: &Function,
-    (mut function, least, most): (Aggregate, usize, usize),
+fn bind_aggregate(
+    call: &FunctionCall,
+    (mut function, min_args, max_args): (Aggregate, usize, usize),
     binder: &Binder<'_>,
-) -> Result<Call, Mistake> {
+) -> Result<AggregateCall, SettingsError> {
     let name = call.name.name.to_ascii_uppercase();
     let refuse =
-        |what: &str, help: &str| Err(mistake(&call.name.place, format!("{name} {what}"), help));
-    if !(least..=most).contains(&call.args.len()) {
-        let help = format!("it takes {least} to {most}");
+        |what: &str, help: &str| Err(error_at(&call.name.location, format!("{name} {what}"), help));
+    if !(min_args..=max_args).contains(&call.args.len()) {
+        let help = format!("it takes {min_args} to {max_args}");
         return refuse(&format!("has {} arguments", call.args.len()), &help);
     }
-    let mut of = call.args.iter().map(|one| binder.read(one)).collect::<Result<Vec<_>, _>>()?;
+    let mut args = call.args.iter().map(|one| binder.bind_expr(one)).collect::<Result<Vec<_>, _>>()?;
     if function.is_ranking() && (call.distinct || call.filter.is_some()) {
         return refuse("takes neither DISTINCT nor FILTER", "remove it");
     }
-    if function == Aggregate::Listing
-        && of.get(1).is_some_and(|of| of.as_literal().and_then(Value::as_str).is_none())
+    if function == Aggregate::ListAgg
+        && args.get(1).is_some_and(|of| of.as_literal().and_then(Value::as_str).is_none())
     {
         return refuse("has a fixed text as its separator", "write LISTAGG(column, ', ')");
     }
-    if let (Aggregate::Lag(_), Some(offset)) = (function, of.get(1)) {
+    if let (Aggregate::Lag(_), Some(offset)) = (function, args.get(1)) {
         let offset = offset.as_literal().and_then(Value::as_int);
         let Some(offset) = offset.and_then(|offset| u32::try_from(offset).ok()) else {
             return refuse("looks a fixed number of rows back", "write LAG(column, 1)");
         };
         function = Aggregate::Lag(offset as usize);
-        of.truncate(1);
+        args.truncate(1);
     }
-    let Some(ty) = function.gives(of.first().map(|of| of.ty)) else {
-        let ty = of.first().map_or(SqlType::Null, |of| of.ty);
+    let Some(ty) = function.result_type(args.first().map(|of| of.ty)) else {
+        let ty = args.first().map_or(SqlType::Null, |of| of.ty);
         return refuse(&format!("cannot take {ty}"), "cast it to DOUBLE");
     };
-    let filter = call.filter.as_ref().map(|filter| binder.condition(filter)).transpose()?;
-    of.iter().chain(&filter).try_for_each(|one| uncorrelated(one, &call.name.place))?;
-    Ok(Call { function, of, distinct: call.distinct, filter, ty })
+    let filter = call.filter.as_ref().map(|filter| binder.bind_condition(filter)).transpose()?;
+    args.iter().chain(&filter).try_for_each(|one| check_uncorrelated(one, &call.name.location))?;
+    Ok(AggregateCall { function, args, distinct: call.distinct, filter, ty })
 }
 
-/// Reads a call with `OVER`; its column is added later.
-fn over(
+/// Binds a call with `OVER` to a placeholder column, and adds it to `overs`.
+fn bind_over(
     expr: &Expr,
     binder: &Binder<'_>,
-    overs: &RefCell<Vec<(OverCall, Call, Place)>>,
-) -> Option<Result<Expression, Mistake>> {
-    let Syntax::Call(call) = &expr.what else { return None };
-    let (over, call) = match over_call(call, call.over.as_ref()?, binder) {
+    overs: &RefCell<Vec<(OverWindow, AggregateCall, TextRange)>>,
+) -> Option<Result<Expression, SettingsError>> {
+    let ExprKind::Call(call) = &expr.kind else { return None };
+    let (over, call) = match bind_over_call(call, call.over.as_ref()?, binder) {
         Ok(read) => read,
         Err(mistake) => return Some(Err(mistake)),
     };
     let (mut overs, ty) = (overs.borrow_mut(), call.ty);
-    overs.push((over, call, expr.place.clone()));
-    Some(Ok(Expression::column(OVERS + overs.len() - 1, ty)))
+    overs.push((over, call, expr.location.clone()));
+    Some(Ok(Expression::column(OVER_BASE + overs.len() - 1, ty)))
 }
 
-fn over_call(
-    call: &Function,
+fn bind_over_call(
+    call: &FunctionCall,
     over: &Over,
     binder: &Binder<'_>,
-) -> Result<(OverCall, Call), Mistake> {
+) -> Result<(OverWindow, AggregateCall), SettingsError> {
     let name = call.name.name.to_ascii_uppercase();
-    let refuse = |message: String, help: &str| Err(mistake(&call.name.place, message, help));
+    let refuse = |message: String, help: &str| Err(error_at(&call.name.location, message, help));
     let Some(found) = Aggregate::find(&name) else {
         let help = "use an aggregate, ROW_NUMBER, RANK, DENSE_RANK or LAG";
         return refuse(format!("{name} is not supported with OVER"), help);
     };
-    let read = |of: &Expr| {
-        let read = binder.read(of)?;
-        uncorrelated(&read, &of.place).map(|()| read)
+    let bind = |expr: &Expr| {
+        let bound = binder.bind_expr(expr)?;
+        check_uncorrelated(&bound, &expr.location).map(|()| bound)
     };
-    let partition = over.partition.iter().map(read).collect::<Result<Vec<_>, _>>()?;
+    let partition = over.partition.iter().map(bind).collect::<Result<Vec<_>, _>>()?;
     let mut order = Vec::new();
     for by in &over.order {
-        let key = binder.read_or_clock(&by.by)?;
-        uncorrelated(&key, &by.by.place)?;
+        let key = binder.bind_or_proctime(&by.expr)?;
+        check_uncorrelated(&key, &by.expr.location)?;
         order.push((key, by.clone()));
     }
     if order.is_empty() {
         return refuse(format!("{name} needs an order"), "add ORDER BY after OVER");
     }
-    let mut frame = Frame { rows: false, before: None };
+    let mut frame = Frame { by_rows: false, preceding: None };
     if let Some((rows, before)) = &over.frame {
-        frame.rows = *rows;
-        frame.before = match before {
+        frame.by_rows = *rows;
+        frame.preceding = match before {
             None => None,
-            Some(Expr { what: Syntax::Null, .. }) => Some(0),
-            Some(of) => {
-                let read = read(of)?;
-                let number = read.as_literal().and_then(Value::as_int);
-                let number = number.filter(|number| match frame.rows {
-                    true => read.ty == SqlType::Int && *number >= 0,
-                    false => read.ty == SqlType::Interval && *number >= 0,
+            Some(Expr { kind: ExprKind::Null, .. }) => Some(0),
+            Some(preceding) => {
+                let bound = bind(preceding)?;
+                let number = bound.as_literal().and_then(Value::as_int);
+                let number = number.filter(|number| match frame.by_rows {
+                    true => bound.ty == SqlType::Int && *number >= 0,
+                    false => bound.ty == SqlType::Interval && *number >= 0,
                 });
                 let Some(number) = number else {
                     let help = "write ROWS 2 PRECEDING or RANGE INTERVAL '2' SECOND PRECEDING";
-                    return Err(mistake(&of.place, "a window cannot begin there", help));
+                    return Err(error_at(&preceding.location, "a window cannot begin there", help));
                 };
                 Some(number)
             }
         };
     }
-    let call = aggregate(call, found, binder)?;
-    Ok((OverCall { partition, order, frame }, call))
+    let call = bind_aggregate(call, found, binder)?;
+    Ok((OverWindow { partition, order, frame }, call))
 }
 
-/// Adds the results of `OVER`, and says where they are.
-fn with_overs(
+/// Adds the `OVER` operator. Also returns the mapping from placeholders to its result columns.
+fn add_over(
     relation: Relation,
-    overs: Vec<(OverCall, Call, Place)>,
+    overs: Vec<(OverWindow, AggregateCall, TextRange)>,
     is_correlated: bool,
-) -> Result<(Relation, impl Fn(usize) -> usize + use<>), Mistake> {
+) -> Result<(Relation, impl Fn(usize) -> usize + use<>), SettingsError> {
     let mut first = usize::MAX;
     let mut result = relation;
     if let Some((over, _, place)) = overs.first().cloned() {
         if is_correlated {
             let message = "OVER is not supported where a query depends on the one around";
-            return Err(mistake(&place, message, "use PARTITION BY and a join"));
+            return Err(error_at(&place, message, "use PARTITION BY and a join"));
         }
-        if let Some((_, _, place)) = overs.iter().find(|(other, ..)| !other.is_like(&over)) {
+        if let Some((_, _, place)) = overs.iter().find(|(other, ..)| !other.is_same_window(&over)) {
             let help = "use one sub-query for each";
-            return Err(mistake(place, "all OVER of a query have to be the same", help));
+            return Err(error_at(place, "all OVER of a query have to be the same", help));
         }
-        let (parts, by) = (over.partition.len().max(1), over.order);
+        let (partition_len, sort_keys) = (over.partition.len().max(1), over.order);
         let mut keys = over.partition;
         if keys.is_empty() {
             keys.push(Expression::literal(0_i64, SqlType::Int));
         }
-        keys.extend(by.iter().map(|(by, _)| by.clone()));
-        let (input, places) = result.keyed(keys);
-        let order = by.iter().zip(&places[parts..]).map(|((_, by), at)| key(&input, *at, by));
+        keys.extend(sort_keys.iter().map(|(by, _)| by.clone()));
+        let (input, key_columns) = result.with_keys(keys);
+        let order = sort_keys.iter().zip(&key_columns[partition_len..]).map(|((_, by), at)| to_order(&input, *at, by));
         let order = order.collect();
         first = input.width();
-        let calls: Vec<Call> = overs.into_iter().map(|(_, call, _)| call).collect();
+        let calls: Vec<AggregateCall> = overs.into_iter().map(|(_, call, _)| call).collect();
         let mut columns = input.columns.clone();
         columns.extend(calls.iter().map(|call| Column::new("", call.ty)));
-        let partition = places[..parts].to_vec();
-        let operator = Operator::Over { partition, order, calls, frame: over.frame, place };
+        let partition = key_columns[..partition_len].to_vec();
+        let operator = Operator::Over { partition, order, calls, frame: over.frame, location: place };
         result = Relation { operator, inputs: vec![input], columns };
     }
-    Ok((result, move |at| if at >= OVERS { first + at - OVERS } else { at }))
+    Ok((result, move |at| if at >= OVER_BASE { first + at - OVER_BASE } else { at }))
 }
 
-/// Selects expressions, and behind them what the query around needs.
-fn projected(relation: Relation, selection: Selection, on: Vec<Expression>) -> Nested {
-    let Selection { mut all, mut columns, width, order } = selection;
+/// Projects the selected expressions, followed by the columns that the conditions `on` need.
+fn project(relation: Relation, selection: Selection, on: Vec<Expression>) -> Subquery {
+    let Selection { exprs: mut all, mut columns, width, order } = selection;
     let first = all.len();
-    let more = RefCell::new(Vec::<usize>::new());
-    let place = |at: usize| {
-        let mut more = more.borrow_mut();
-        let known = more.iter().position(|other| *other == at);
+    let extra = RefCell::new(Vec::<usize>::new());
+    let new_index = |at: usize| {
+        let mut more = extra.borrow_mut();
+        let existing = more.iter().position(|other| *other == at);
         first
-            + known.unwrap_or_else(|| {
+            + existing.unwrap_or_else(|| {
                 more.push(at);
                 more.len() - 1
             })
     };
-    let on = on.iter().map(|one| one.moved(&place)).collect();
-    for at in more.into_inner() {
+    let on = on.iter().map(|one| one.remap_columns(&new_index)).collect();
+    for at in extra.into_inner() {
         let column = &relation.columns[at];
         all.push(Expression::column(at, column.ty));
         columns.push(Column { name: String::new(), ..column.clone() });
     }
-    Nested { width, on, order, ..Nested::alone(relation.step(Step::Project(all), columns)) }
+    Subquery { width, on, order, ..Subquery::uncorrelated(relation.step(Step::Project(all), columns)) }
 }
 
-/// Joins a relation with a query that knows its columns.
-fn join(left: Relation, right: Nested, how: JoinType) -> Relation {
+/// Joins a relation with a subquery on its correlated conditions.
+fn join_subquery(left: Relation, right: Subquery, join_type: JoinType) -> Relation {
     let width = left.width();
     let on = right.on.iter().map(|one| {
-        one.map(&|node, ty| match node {
+        one.transform(&|node, ty| match node {
             Node::Outer(at) => Some(Expression::column(*at, ty)),
             Node::Column(at) => Some(Expression::column(width + at, ty)),
             _ => None,
         })
     });
-    let on = on.flat_map(Expression::conditions).collect();
+    let on = on.flat_map(Expression::conjuncts).collect();
     let mut columns = left.columns.clone();
-    if matches!(how, JoinType::Both(_)) {
+    if matches!(join_type, JoinType::InnerOrOuter(_)) {
         columns.extend(right.relation.columns.clone());
     }
-    let operator = Operator::Join { how, on, as_of: None, place: 0..0 };
+    let operator = Operator::Join { join_type, on, as_of: None, location: 0..0 };
     Relation { operator, inputs: vec![left, right.relation], columns }
 }
 
-/// Gives the first columns other names.
-fn renamed(mut relation: Relation, names: &[Ident]) -> Result<Relation, Mistake> {
-    if let Some(more) = names.get(relation.width()) {
+/// Renames the leading columns.
+fn rename_columns(mut relation: Relation, names: &[Ident]) -> Result<Relation, SettingsError> {
+    if let Some(surplus) = names.get(relation.width()) {
         let message = format!("there are only {} columns", relation.width());
-        return Err(mistake(&more.place, message, "remove this name"));
+        return Err(error_at(&surplus.location, message, "remove this name"));
     }
     for (column, name) in relation.columns.iter_mut().zip(names) {
         column.name.clone_from(&name.name);

@@ -1,87 +1,87 @@
-//! What `MATCH_RECOGNIZE` looks for, and what it reads from the rows that it finds.
+//! The bound form of `MATCH_RECOGNIZE`: pattern, conditions and measures.
 
 use stormglass_engine::api::component::ComponentError;
 use stormglass_engine::api::value::Value;
 
-use crate::aggregate::{Accumulators, Call};
+use crate::aggregate::{Accumulators, AggregateCall};
 use crate::expression::Expression;
 use crate::syntax::SkipTo;
 
-/// What to look for.
+/// A bound `MATCH_RECOGNIZE` clause.
 #[derive(Clone, PartialEq, Debug)]
-pub(crate) struct Recognition {
+pub(crate) struct MatchSpec {
     pub(crate) partition: Vec<usize>,
-    /// The column with the event time.
-    pub(crate) time: usize,
+    pub(crate) time_column: usize,
     pub(crate) stages: Vec<Stage>,
     pub(crate) skip: SkipTo,
-    /// In milliseconds.
+    /// Maximum duration of a match in milliseconds.
     pub(crate) within: Option<i64>,
-    pub(crate) measures: Vec<Reading>,
+    pub(crate) measures: Vec<MatchExpr>,
 }
 
 /// A variable of the pattern.
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct Stage {
     pub(crate) name: String,
-    /// Least and most number of rows.
+    /// Minimum and maximum number of rows.
     pub(crate) times: (usize, Option<usize>),
     pub(crate) greedy: bool,
-    /// None if any row fits.
-    pub(crate) condition: Option<Reading>,
+    /// The `DEFINE` condition; `None` matches any row.
+    pub(crate) condition: Option<MatchExpr>,
 }
 
-/// An expression over the current row, with values that are taken from a match behind its columns.
+/// An expression over the current row's columns, followed by one extra column per entry of `refs`.
 #[derive(Clone, PartialEq, Debug)]
-pub(crate) struct Reading {
+pub(crate) struct MatchExpr {
     pub(crate) expression: Expression,
-    pub(crate) taken: Vec<Taken>,
+    pub(crate) refs: Vec<MatchRef>,
 }
 
-/// A value from the rows of a variable, or from all.
+/// A value derived from the rows of one pattern variable, or from all rows if `variable` is `None`.
 #[derive(Clone, PartialEq, Debug)]
-pub(crate) struct Taken {
+pub(crate) struct MatchRef {
     pub(crate) variable: Option<usize>,
-    pub(crate) pick: Pick,
+    pub(crate) selector: MatchSelector,
 }
 
 #[derive(Clone, PartialEq, Debug)]
-pub(crate) enum Pick {
-    /// Of the first row, or of one so many rows after it.
+pub(crate) enum MatchSelector {
+    /// `FIRST`: evaluated at this offset after the first row.
     First(usize, Expression),
-    /// Of the last row, or of one so many rows before it.
+    /// `LAST`: evaluated at this offset before the last row.
     Last(usize, Expression),
-    Aggregate(Call),
-    /// The time of the match.
+    Aggregate(AggregateCall),
+    /// `MATCH_ROWTIME`.
     Time,
 }
 
-impl Reading {
-    /// The value for a row; `rows` gives those of a variable.
-    pub(crate) fn value(
+impl MatchExpr {
+    /// Evaluates the expression for the `current` row. `rows` returns the rows matched by a
+    /// variable.
+    pub(crate) fn eval(
         &self,
         mut current: Vec<Value>,
         time: i64,
         rows: &dyn Fn(Option<usize>) -> Vec<Vec<Value>>,
     ) -> Result<Value, ComponentError> {
-        for taken in &self.taken {
-            let all = rows(taken.variable);
-            let of = |at: Option<usize>, of: &Expression| match at.and_then(|at| all.get(at)) {
-                Some(row) => of.value(row),
+        for reference in &self.refs {
+            let matched = rows(reference.variable);
+            let eval_at = |at: Option<usize>, of: &Expression| match at.and_then(|at| matched.get(at)) {
+                Some(row) => of.eval(row),
                 None => Ok(Value::Null),
             };
-            current.push(match &taken.pick {
-                Pick::First(after, one) => of(Some(*after), one)?,
-                Pick::Last(before, one) => of(all.len().checked_sub(before + 1), one)?,
-                Pick::Time => time.into(),
-                Pick::Aggregate(call) => {
-                    let calls = Accumulators { calls: [call.clone()].into(), retracts: false };
-                    let mut states = calls.start();
-                    all.iter().try_for_each(|row| calls.change(&mut states, row, true))?;
+            current.push(match &reference.selector {
+                MatchSelector::First(after, one) => eval_at(Some(*after), one)?,
+                MatchSelector::Last(before, one) => eval_at(matched.len().checked_sub(before + 1), one)?,
+                MatchSelector::Time => time.into(),
+                MatchSelector::Aggregate(call) => {
+                    let calls = Accumulators { calls: [call.clone()].into(), has_retractions: false };
+                    let mut states = calls.initial_states();
+                    matched.iter().try_for_each(|row| calls.update(&mut states, row, true))?;
                     calls.results(&states).remove(0)
                 }
             });
         }
-        self.expression.value(&current)
+        self.expression.eval(&current)
     }
 }

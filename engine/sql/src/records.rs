@@ -9,11 +9,11 @@ use stormglass_engine::api::value::Value;
 use stormglass_engine::operators::changes::RowKind;
 
 use crate::cast;
-use crate::catalog::{Mode, Table};
-use crate::operators::{coded, kind_of, run};
+use crate::catalog::{ChangelogMode, Table};
+use crate::operators::{encode_kind, decode_kind, apply_steps};
 use crate::relation::Step;
 
-/// Reads the records of a table, and does steps to each row.
+/// Spout that parses the records of a table and applies `steps` to each row.
 #[derive(Clone, Debug)]
 pub(crate) struct TableSpout {
     pub(crate) table: Arc<Table>,
@@ -21,11 +21,11 @@ pub(crate) struct TableSpout {
     pub(crate) fields: Arc<[String]>,
 }
 
-/// The fields of a line; none for one that is empty. One in double quotes is a text, in which two
-/// of them stand for one.
-struct Fields<'a>(Option<&'a str>);
+/// Iterator over the fields of a CSV line; an empty unquoted field is `None`. In a quoted field,
+/// `""` is an escaped quote.
+struct CsvFields<'a>(Option<&'a str>);
 
-impl<'a> Iterator for Fields<'a> {
+impl<'a> Iterator for CsvFields<'a> {
     type Item = Option<Cow<'a, str>>;
     fn next(&mut self) -> Option<Self::Item> {
         let line = self.0?;
@@ -37,33 +37,34 @@ impl<'a> Iterator for Fields<'a> {
             self.0 = rest;
             return Some(Some(Cow::Borrowed(field)).filter(|field| !field.is_empty()));
         };
-        let (mut field, mut behind) = (String::new(), quoted);
-        while let Some(at) = behind.find('"') {
-            field += &behind[..at];
-            behind = &behind[at + 1..];
-            match behind.strip_prefix('"') {
+        let (mut field, mut remaining) = (String::new(), quoted);
+        while let Some(at) = remaining.find('"') {
+            field += &remaining[..at];
+            remaining = &remaining[at + 1..];
+            match remaining.strip_prefix('"') {
                 Some(more) => {
                     field.push('"');
-                    behind = more;
+                    remaining = more;
                 }
                 None => break,
             }
         }
-        self.0 = behind.strip_prefix(',');
+        self.0 = remaining.strip_prefix(',');
         Some(Some(Cow::Owned(field)))
     }
 }
 
 impl Table {
-    /// The change in a record, its kind first; none if it is of another table.
-    pub(crate) fn read(&self, text: &str) -> Result<Option<Vec<Value>>, String> {
+    /// Parses a record into its row kind followed by its columns. Returns `None` if the record
+    /// belongs to another table.
+    pub(crate) fn parse_record(&self, text: &str) -> Result<Option<Vec<Value>>, String> {
         let table = self;
-        let mut fields = Fields(Some(text));
-        if table.shared && fields.next().flatten().as_deref() != Some(table.name.as_str()) {
+        let mut fields = CsvFields(Some(text));
+        if table.shares_topic && fields.next().flatten().as_deref() != Some(table.name.as_str()) {
             return Ok(None);
         }
         let change = match table.mode {
-            Mode::Insert => RowKind::Insert,
+            ChangelogMode::Insert => RowKind::Insert,
             _ => {
                 let kind = fields.next().flatten().unwrap_or_default();
                 RowKind::named(&kind)
@@ -74,36 +75,36 @@ impl Table {
         let mut missing = 0;
         for (at, (column, computed)) in table.columns.iter().zip(&table.computed).enumerate() {
             row.push(match computed {
-                Some(_) if !table.needed[at] => Value::Null,
-                Some(computed) => computed.value(&row).map_err(|error| error.0)?,
+                Some(_) if !table.used[at] => Value::Null,
+                Some(computed) => computed.eval(&row).map_err(|error| error.0)?,
                 None => match fields.next() {
                     None => {
                         missing += 1;
                         Value::Null
                     }
-                    Some(_) if !table.needed[at] => Value::Null,
-                    // A column is not padded.
+                    Some(_) if !table.used[at] => Value::Null,
+                    // String columns are not padded.
                     Some(Some(text)) if column.ty.is_text() => Value::from(&*text),
-                    Some(Some(text)) => cast::read(&text, column.ty).ok_or_else(|| {
+                    Some(Some(text)) => cast::parse(&text, column.ty).ok_or_else(|| {
                         format!("`{}` is {}, not `{text}`", column.name, column.ty)
                     })?,
                     Some(None) => Value::Null,
                 },
             });
         }
-        let more = fields.count();
-        if missing + more > 0 {
+        let extra = fields.count();
+        if missing + extra > 0 {
             let stored = table.computed.iter().filter(|computed| computed.is_none()).count();
-            return Err(format!("it has {} values, but {stored} columns", stored + more - missing));
+            return Err(format!("it has {} values, but {stored} columns", stored + extra - missing));
         }
-        // The deletion of an upsert needs only the key.
-        let is_whole = table.mode != Mode::Upsert || change.adds();
-        let declared = table.not_null.iter().filter(|_| is_whole).map(|at| (at, "NOT NULL"));
+        // A delete in an upsert table needs only the key.
+        let is_full_row = table.mode != ChangelogMode::Upsert || change.adds();
+        let declared = table.not_null.iter().filter(|_| is_full_row).map(|at| (at, "NOT NULL"));
         let mut required = table.key.iter().map(|at| (at, "in the PRIMARY KEY")).chain(declared);
         if let Some((at, rule)) = required.find(|(at, _)| row[**at] == Value::Null) {
             return Err(format!("`{}` is {rule}, but has no value", table.columns[*at].name));
         }
-        row.insert(0, coded(change));
+        row.insert(0, encode_kind(change));
         Ok(Some(row))
     }
 }
@@ -114,27 +115,27 @@ impl Spout for TableSpout {
     }
     fn record_key(&self, text: &str) -> Option<Vec<Value>> {
         let table = &self.table;
-        if table.key.is_empty() && table.mode == Mode::Insert {
+        if table.key.is_empty() && table.mode == ChangelogMode::Insert {
             return None;
         }
-        let row = table.read(text).ok()??.split_off(1);
-        // Without a primary key, a change finds its row by all values.
+        let row = table.parse_record(text).ok()??.split_off(1);
+        // Without a primary key, all values together identify the row.
         Some(match table.key.is_empty() {
             true => row,
             false => table.key.iter().map(|at| row[*at].clone()).collect(),
         })
     }
     fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
-        let read = self.table.read(&record.text).map_err(|why| {
+        let parsed = self.table.parse_record(&record.text).map_err(|why| {
             ComponentError(format!("a record does not fit table `{}`: {why}", self.table.name))
         })?;
-        let Some(mut row) = read else { return Ok(()) };
+        let Some(mut row) = parsed else { return Ok(()) };
         if self.steps.is_empty() {
             out.emit(&row);
             return Ok(());
         }
-        let change = kind_of(&row.remove(0));
-        run(&self.steps, change, row, &mut |row| {
+        let change = decode_kind(&row.remove(0));
+        apply_steps(&self.steps, change, row, &mut |row| {
             out.emit(row);
             Ok(())
         })

@@ -1,23 +1,23 @@
-//! Relations: what a statement means, as a tree of operators.
+//! The logical plan: a tree of relational operators.
 
 use std::sync::Arc;
 
 use stormglass_engine::api::value::Value;
 
-use crate::aggregate::{Aggregate, Call};
+use crate::aggregate::{Aggregate, AggregateCall};
 use crate::expression::{EQUAL, Expression, Node, Operation};
-use crate::recognition::Recognition;
-use crate::syntax::Place;
+use crate::recognition::MatchSpec;
+use crate::syntax::TextRange;
 use crate::types::SqlType;
 
-/// What a column means besides its values.
+/// The meaning of a column as a time attribute or window bound.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) enum Role {
     #[default]
     Plain,
-    /// The event time, of which there are watermarks.
+    /// Event time, covered by watermarks.
     Rowtime,
-    /// The time at which a row is processed. It only orders rows, and is null.
+    /// Processing time. Used only to order rows; the value is always null.
     Proctime,
     WindowStart,
     WindowEnd,
@@ -31,40 +31,41 @@ pub(crate) struct Column {
     pub(crate) role: Role,
 }
 
-/// Something that is done to each row alone.
+/// A stateless operation on single rows.
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) enum Step {
     Filter(Expression),
     Project(Vec<Expression>),
-    /// Adds columns.
+    /// Appends columns.
     Extend(Vec<Expression>),
-    /// Adds start, end and time of each window that contains the time in a column.
-    Windows(usize, Windows),
-    /// Gives the row as often as this number says.
+    /// Emits the row once per window that contains the time in this column, with window start, end
+    /// and time appended.
+    Windows(usize, WindowAssigner),
+    /// Emits the row as many times as the expression specifies.
     Repeat(Expression),
-    /// Joins the row with rows that never change.
+    /// Joins the row with a constant set of rows.
     LookUp {
         rows: Arc<[Vec<Value>]>,
         on: Option<Expression>,
-        how: JoinType,
+        join_type: JoinType,
         width: usize,
     },
-    /// Writes the kind and all values as people read them, in columns of these names and types.
-    Present(Vec<(String, SqlType)>),
+    /// Formats the row kind and all values for display, as columns with these names and types.
+    Format(Vec<(String, SqlType)>),
 }
 
-/// Windows of one length, in milliseconds.
+/// Assigner for `TUMBLE`, `HOP` and `CUMULATE` windows. Lengths are in milliseconds.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Windows {
+pub(crate) struct WindowAssigner {
     pub(crate) size: i64,
-    /// From one window to the next one, or from the end of one to that of the next if they grow.
+    /// Distance between the ends of consecutive windows.
     pub(crate) step: i64,
     pub(crate) offset: i64,
-    /// Whether windows begin together and grow (`CUMULATE`).
-    pub(crate) grow: bool,
+    /// Whether windows share their start and grow by `step` (`CUMULATE`).
+    pub(crate) is_cumulative: bool,
 }
 
-/// A column by which rows are sorted.
+/// A sort column with its direction.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Order {
     pub(crate) column: usize,
@@ -75,73 +76,74 @@ pub(crate) struct Order {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum JoinType {
-    /// Whether rows without a partner stay: of the left side, of the right one.
-    Both([bool; 2]),
-    /// Left rows with a partner.
+    /// The flags select whether unmatched rows of the left and of the right side are kept.
+    InnerOrOuter([bool; 2]),
+    /// Left rows with a match.
     Semi,
-    /// Left rows without one.
+    /// Left rows without a match.
     Anti,
 }
 
-/// The rows that `OVER` looks at: up to the current one, from the first one on or from this number
-/// of rows or milliseconds before.
+/// The frame of an `OVER` window, which always ends at the current row.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Frame {
-    pub(crate) rows: bool,
-    pub(crate) before: Option<i64>,
+    /// Whether the frame is `ROWS` rather than `RANGE`.
+    pub(crate) by_rows: bool,
+    /// Number of preceding rows or milliseconds; `None` for `UNBOUNDED PRECEDING`.
+    pub(crate) preceding: Option<i64>,
 }
 
-/// A temporal join: each left row meets the version that the right side had at its time.
+/// A temporal join: each left row is joined with the version of the right side at its event time.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct AsOf {
-    /// The columns with the event times of both sides.
+    /// The event-time column of each side.
     pub(crate) times: [usize; 2],
-    /// The conditions that find the versions of a key, by their positions among all conditions.
-    /// The others decide whether the valid version is joined.
+    /// Indices of the join conditions that compare the version key. The other conditions filter the
+    /// version that is found.
     pub(crate) keys: Vec<usize>,
 }
 
-/// An operator. Columns are given by their numbers.
+/// A relational operator. Columns are referenced by index.
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) enum Operator {
-    /// A declared table.
+    /// Scan of the declared table with this index.
     Table(usize),
-    /// Rows that are written down.
+    /// Literal rows.
     Values(Arc<[Vec<Value>]>),
     Step(Step),
     Union,
     Join {
-        how: JoinType,
-        /// Over the columns of both sides.
+        join_type: JoinType,
+        /// Conditions over the columns of both sides.
         on: Vec<Expression>,
         as_of: Option<AsOf>,
-        place: Place,
+        location: TextRange,
     },
     Group {
         keys: Vec<usize>,
-        calls: Vec<Call>,
+        calls: Vec<AggregateCall>,
     },
     Over {
         partition: Vec<usize>,
         order: Vec<Order>,
-        calls: Vec<Call>,
+        calls: Vec<AggregateCall>,
         frame: Frame,
-        place: Place,
+        location: TextRange,
     },
-    /// The rows from a place to another one; adds the place as a column.
+    /// Top-N: keeps the rows ranked `from..=to`, counted from 1, and appends the row number.
     Rank {
         partition: Vec<usize>,
         order: Vec<Order>,
         from: i64,
         to: i64,
-        /// Whether somebody needs that column.
-        numbered: bool,
+        /// Whether a downstream operator reads the row number.
+        needs_row_number: bool,
     },
-    /// In the order of event time.
+    /// Sort. On a stream, the first key is the event time.
     Sort(Vec<Order>),
-    /// Rows that fit a pattern.
-    Match(Arc<Recognition>),
-    /// Windows that end after a gap: adds start, end and time.
+    /// `MATCH_RECOGNIZE`.
+    Match(Arc<MatchSpec>),
+    /// Session windows: appends window start, end and time.
     Sessions {
         partition: Vec<usize>,
         time: usize,
@@ -149,7 +151,7 @@ pub(crate) enum Operator {
     },
 }
 
-/// An operator with its inputs and the columns of its rows.
+/// An operator with its inputs and output columns.
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct Relation {
     pub(crate) operator: Operator,
@@ -161,20 +163,20 @@ impl Column {
     pub(crate) fn new(name: impl Into<String>, ty: SqlType) -> Column {
         Column { name: name.into(), ty, role: Role::Plain }
     }
-    pub(crate) fn with(self, role: Role) -> Column {
+    pub(crate) fn with_role(self, role: Role) -> Column {
         Column { role, ..self }
     }
 }
 
-/// Whether columns are those of a window: both its start and its end are there.
-pub(crate) fn of_window(columns: &[Column]) -> bool {
+/// Whether the columns include both the start and the end of a window.
+pub(crate) fn has_window(columns: &[Column]) -> bool {
     let has = |role| columns.iter().any(|column| column.role == role);
     has(Role::WindowStart) && has(Role::WindowEnd)
 }
 
-/// Groups have an event time only if each is within a window.
-pub(crate) fn without_time(columns: &mut [Column]) {
-    if !of_window(columns) {
+/// Clears the time roles of grouping columns, unless they include a window.
+pub(crate) fn clear_time_roles(columns: &mut [Column]) {
+    if !has_window(columns) {
         columns.iter_mut().for_each(|column| column.role = Role::Plain);
     }
 }
@@ -184,186 +186,186 @@ impl Relation {
         self.columns.len()
     }
 
-    /// Whether an operator may wait for event time.
-    pub(crate) fn is_timed(&self) -> bool {
+    /// Whether any operator in the tree may wait for the watermark.
+    pub(crate) fn uses_event_time(&self) -> bool {
         let has_time = |of: &Relation| of.columns.iter().any(|of| of.role == Role::Rowtime);
         let waits = match &self.operator {
             Operator::Step(step) => matches!(step, Step::Windows(..)),
             Operator::Table(_) | Operator::Values(_) | Operator::Union => false,
-            // Windows have their time from below.
+            // For a window aggregate, the window operator in the input counts.
             Operator::Group { .. } => false,
             Operator::Join { as_of, .. } => as_of.is_some() || self.inputs.iter().all(has_time),
             _ => true,
         };
-        waits || self.inputs.iter().any(Relation::is_timed)
+        waits || self.inputs.iter().any(Relation::uses_event_time)
     }
 
-    /// Does something to each row.
+    /// Adds a stateless step with these output columns.
     pub(crate) fn step(self, step: Step, columns: Vec<Column>) -> Relation {
         Relation { operator: Operator::Step(step), inputs: vec![self], columns }
     }
 
-    /// Adds columns without names.
-    pub(crate) fn extend(self, more: Vec<Expression>) -> Relation {
+    /// Appends unnamed columns.
+    pub(crate) fn extend(self, exprs: Vec<Expression>) -> Relation {
         let mut columns = self.columns.clone();
-        columns.extend(more.iter().map(|one| Column::new("", one.ty)));
-        self.step(Step::Extend(more), columns)
+        columns.extend(exprs.iter().map(|one| Column::new("", one.ty)));
+        self.step(Step::Extend(exprs), columns)
     }
 
-    /// Each row once.
+    /// Removes duplicate rows.
     pub(crate) fn distinct(self) -> Relation {
         let mut columns = self.columns.clone();
-        without_time(&mut columns);
+        clear_time_roles(&mut columns);
         let operator = Operator::Group { keys: (0..columns.len()).collect(), calls: Vec::new() };
         Relation { operator, inputs: vec![self], columns }
     }
 
-    /// Keeps only the first columns.
-    pub(crate) fn first(self, count: usize) -> Relation {
+    /// Projects to the first `count` columns.
+    pub(crate) fn truncate(self, count: usize) -> Relation {
         if self.width() == count {
             return self;
         }
         let columns: Vec<Column> = self.columns[..count].to_vec();
-        let all = columns.iter().enumerate().map(|(at, of)| Expression::column(at, of.ty));
-        let project = Step::Project(all.collect());
+        let exprs = columns.iter().enumerate().map(|(at, of)| Expression::column(at, of.ty));
+        let project = Step::Project(exprs.collect());
         self.step(project, columns)
     }
 
-    /// The columns in which these expressions stand. Those that are none yet are added; without any
-    /// expression it is one with the same value everywhere, so that all rows come together.
-    pub(crate) fn keyed(self, by: Vec<Expression>) -> (Relation, Vec<usize>) {
-        let by = match by.is_empty() {
+    /// Returns the relation and the column index of each key, appending columns for computed keys.
+    /// Without keys, a constant key is added so that all rows form one group.
+    pub(crate) fn with_keys(self, keys: Vec<Expression>) -> (Relation, Vec<usize>) {
+        let by = match keys.is_empty() {
             true => vec![Expression::literal(0_i64, SqlType::Int)],
-            false => by,
+            false => keys,
         };
-        let (mut more, mut places) = (Vec::new(), Vec::new());
-        for one in by {
-            places.push(one.as_column().unwrap_or(self.width() + more.len()));
-            if one.as_column().is_none() {
-                more.push(one);
+        let (mut computed, mut indices) = (Vec::new(), Vec::new());
+        for key in by {
+            indices.push(key.as_column().unwrap_or(self.width() + computed.len()));
+            if key.as_column().is_none() {
+                computed.push(key);
             }
         }
-        let keyed = if more.is_empty() { self } else { self.extend(more) };
-        (keyed, places)
+        let keyed = if computed.is_empty() { self } else { self.extend(computed) };
+        (keyed, indices)
     }
 
-    /// Only the rows for which all conditions hold. They are tested as early as possible: what two
-    /// sides of a join have to have in common becomes a part of the join.
+    /// Filters by all `conditions`, pushing them down as far as possible. Conditions on both sides
+    /// of an inner join become join conditions.
     pub(crate) fn filter(mut self, conditions: Vec<Expression>) -> Relation {
         if conditions.is_empty() {
             return self;
         }
         match &mut self.operator {
-            // The inner conditions stay first: they may keep a row from failing the outer ones.
+            // Inner conditions stay first: they may guard the outer ones against errors.
             Operator::Step(Step::Filter(inner)) => {
-                let all = [inner.clone().conditions(), conditions].concat();
+                let all = [inner.clone().conjuncts(), conditions].concat();
                 Relation { columns: self.columns, ..self.inputs.remove(0).filter(all) }
             }
             Operator::Step(step @ (Step::Project(_) | Step::Extend(_))) => {
-                let below = self.inputs.remove(0);
+                let input = self.inputs.remove(0);
                 let conditions = match step {
-                    Step::Project(row) => conditions.iter().map(|one| one.over(row)).collect(),
+                    Step::Project(row) => conditions.iter().map(|one| one.substitute(row)).collect(),
                     Step::Extend(more) => {
-                        let kept = below.columns.iter().enumerate();
+                        let kept = input.columns.iter().enumerate();
                         let kept = kept.map(|(at, of)| Expression::column(at, of.ty));
                         let row: Vec<Expression> = kept.chain(more.iter().cloned()).collect();
-                        conditions.iter().map(|one| one.over(&row)).collect()
+                        conditions.iter().map(|one| one.substitute(&row)).collect()
                     }
                     _ => conditions,
                 };
-                below.filter(conditions).step(step.clone(), self.columns)
+                input.filter(conditions).step(step.clone(), self.columns)
             }
             Operator::Union => {
                 let inputs = std::mem::take(&mut self.inputs).into_iter();
                 self.inputs = inputs.map(|input| input.filter(conditions.clone())).collect();
                 self
             }
-            Operator::Join { how: JoinType::Both(_), as_of: None, .. } => self.joined(conditions),
-            Operator::Over { .. } => self.ranked(conditions),
-            _ => self.filtered(conditions),
+            Operator::Join { join_type: JoinType::InnerOrOuter(_), as_of: None, .. } => self.push_into_join(conditions),
+            Operator::Over { .. } => self.rewrite_as_top_n(conditions),
+            _ => self.add_filter(conditions),
         }
     }
 
-    fn filtered(self, conditions: Vec<Expression>) -> Relation {
+    fn add_filter(self, conditions: Vec<Expression>) -> Relation {
         let columns = self.columns.clone();
-        match Expression::all(conditions) {
+        match Expression::conjunction(conditions) {
             Some(condition) => self.step(Step::Filter(condition), columns),
             None => self,
         }
     }
 
-    fn joined(mut self, conditions: Vec<Expression>) -> Relation {
-        let Operator::Join { how: JoinType::Both(outer), on, .. } = &mut self.operator else {
-            return self.filtered(conditions);
+    fn push_into_join(mut self, conditions: Vec<Expression>) -> Relation {
+        let Operator::Join { join_type: JoinType::InnerOrOuter(outer), on, .. } = &mut self.operator else {
+            return self.add_filter(conditions);
         };
-        let left = self.inputs[0].width();
-        // A row without a partner fails a condition on what the partner would have.
+        let left_width = self.inputs[0].width();
+        // A condition that rejects null-padded rows removes that outer side of the join.
         for condition in &conditions {
-            outer[0] &= !condition.cannot_be(true, &|at| at >= left);
-            outer[1] &= !condition.cannot_be(true, &|at| at < left);
+            outer[0] &= !condition.cannot_be(true, &|at| at >= left_width);
+            outer[1] &= !condition.cannot_be(true, &|at| at < left_width);
         }
-        let (mut below, mut above) = ([Vec::new(), Vec::new()], Vec::new());
+        let (mut pushed, mut residual) = ([Vec::new(), Vec::new()], Vec::new());
         for condition in conditions {
             let uses = |side: usize| {
-                condition.any(
-                    &|node| matches!(node, Node::Column(at) if usize::from(*at >= left) == side),
+                condition.any_leaf(
+                    &|node| matches!(node, Node::Column(at) if usize::from(*at >= left_width) == side),
                 )
             };
             match (uses(0), uses(1)) {
-                (true, false) if !outer[1] => below[0].push(condition),
-                (false, true) if !outer[0] => below[1].push(condition.moved(&|at| at - left)),
+                (true, false) if !outer[1] => pushed[0].push(condition),
+                (false, true) if !outer[0] => pushed[1].push(condition.remap_columns(&|at| at - left_width)),
                 _ if *outer == [false; 2] => on.push(condition),
-                _ => above.push(condition),
+                _ => residual.push(condition),
             }
         }
-        let inputs = std::mem::take(&mut self.inputs).into_iter().zip(below);
+        let inputs = std::mem::take(&mut self.inputs).into_iter().zip(pushed);
         self.inputs = inputs.map(|(input, conditions)| input.filter(conditions)).collect();
-        self.filtered(above)
+        self.add_filter(residual)
     }
 
-    /// A limit on row numbers makes a ranking of them.
-    fn ranked(self, conditions: Vec<Expression>) -> Relation {
+    /// Rewrites `ROW_NUMBER` with an upper bound into a top-N.
+    fn rewrite_as_top_n(self, conditions: Vec<Expression>) -> Relation {
         let Operator::Over { partition, order, calls, .. } = &self.operator else {
-            return self.filtered(conditions);
+            return self.add_filter(conditions);
         };
-        let is_numbered = matches!(&calls[..], [call] if call.function == Aggregate::RowNumber);
+        let is_row_number = matches!(&calls[..], [call] if call.function == Aggregate::RowNumber);
         let number = self.width() - 1;
-        let (mut from, mut to, mut rest) = (1, i64::MAX, Vec::new());
+        let (mut from, mut to, mut residual) = (1, i64::MAX, Vec::new());
         for condition in conditions {
-            match limits(&condition, number).filter(|_| is_numbered) {
+            match row_number_bounds(&condition, number).filter(|_| is_row_number) {
                 Some((least, most)) => (from, to) = (from.max(least), to.min(most)),
-                None => rest.push(condition),
+                None => residual.push(condition),
             }
         }
         if to == i64::MAX {
-            let mut all = rest;
+            let mut filters = residual;
             if from > 1 {
                 let least = Expression::literal(from, SqlType::BigInt);
                 let number = Expression::column(number, SqlType::BigInt);
                 let at_least = Operation::Compare([false, true, true]);
-                all.push(Expression::test(at_least, vec![number, least]));
+                filters.push(Expression::predicate(at_least, vec![number, least]));
             }
-            return self.filtered(all);
+            return self.add_filter(filters);
         }
         let operator = Operator::Rank {
             partition: partition.clone(),
             order: order.clone(),
             from,
             to,
-            numbered: true,
+            needs_row_number: true,
         };
-        Relation { operator, ..self }.filtered(rest)
+        Relation { operator, ..self }.add_filter(residual)
     }
 }
 
-/// Finds out which rankings have to number their rows, given the columns that somebody needs. Notes
-/// the columns of each table that are read.
-pub(crate) fn trim(relation: &mut Relation, needed: &[bool], tables: &mut [Vec<bool>]) {
+/// Prunes unused columns, given the output columns that are `needed`. Decides which top-Ns must
+/// output row numbers, and marks the columns read from each table in `tables`.
+pub(crate) fn prune_columns(relation: &mut Relation, needed: &[bool], tables: &mut [Vec<bool>]) {
     let widths: Vec<usize> = relation.inputs.iter().map(Relation::width).collect();
-    let mut below: Vec<Vec<bool>> = widths.iter().map(|width| vec![true; *width]).collect();
-    let reads = |needed: &mut Vec<bool>, one: &Expression| {
+    let mut input_needed: Vec<Vec<bool>> = widths.iter().map(|width| vec![true; *width]).collect();
+    let mark_used = |needed: &mut Vec<bool>, expr: &Expression| {
         let read = std::cell::RefCell::new(needed);
-        one.any(&|node| {
+        expr.any_leaf(&|node| {
             if let Node::Column(at) = node {
                 read.borrow_mut()[*at] = true;
             }
@@ -378,58 +380,58 @@ pub(crate) fn trim(relation: &mut Relation, needed: &[bool], tables: &mut [Vec<b
                 _ => needed[..width].to_vec(),
             };
             match step {
-                Step::Filter(one) | Step::Repeat(one) => reads(&mut wanted, one),
-                Step::Project(all) | Step::Extend(all) => {
-                    let needed = &needed[needed.len() - all.len()..];
-                    for (one, needed) in all.iter_mut().zip(needed) {
+                Step::Filter(one) | Step::Repeat(one) => mark_used(&mut wanted, one),
+                Step::Project(exprs) | Step::Extend(exprs) => {
+                    let needed = &needed[needed.len() - exprs.len()..];
+                    for (expr, needed) in exprs.iter_mut().zip(needed) {
                         if *needed {
-                            reads(&mut wanted, one);
-                        } else if matches!(one.node, Node::Call(..)) {
-                            // Its columns may not be read, and it could fail without them.
-                            one.node = Node::Literal(Value::Null);
+                            mark_used(&mut wanted, expr);
+                        } else if matches!(expr.node, Node::Call(..)) {
+                            // The call's inputs may be pruned, which could make it fail.
+                            expr.node = Node::Literal(Value::Null);
                         }
                     }
                 }
                 Step::Windows(at, _) => wanted[*at] = true,
                 Step::LookUp { .. } => wanted.fill(true),
-                Step::Present(_) => {}
+                Step::Format(_) => {}
             }
-            below[0] = wanted;
+            input_needed[0] = wanted;
         }
-        Operator::Union => below.iter_mut().for_each(|below| *below = needed.to_vec()),
+        Operator::Union => input_needed.iter_mut().for_each(|below| *below = needed.to_vec()),
         Operator::Group { keys, calls } => {
             let mut wanted = vec![false; widths[0]];
             keys.iter().for_each(|at| wanted[*at] = true);
             for call in calls {
-                call.of.iter().chain(&call.filter).for_each(|one| reads(&mut wanted, one));
+                call.args.iter().chain(&call.filter).for_each(|one| mark_used(&mut wanted, one));
             }
-            below[0] = wanted;
+            input_needed[0] = wanted;
         }
-        Operator::Rank { numbered, .. } => *numbered = needed[widths[0]],
+        Operator::Rank { needs_row_number: numbered, .. } => *numbered = needed[widths[0]],
         Operator::Table(at) => {
             tables[*at].iter_mut().zip(needed).for_each(|(read, needed)| *read |= needed);
         }
         Operator::Join { on, .. } => {
             let mut wanted = needed.to_vec();
             wanted.resize(widths[0] + widths[1], false);
-            on.iter().for_each(|one| reads(&mut wanted, one));
-            // How both are joined can depend on columns with a role.
+            on.iter().for_each(|one| mark_used(&mut wanted, one));
+            // The join strategy can depend on time and window columns.
             let columns = relation.inputs.iter().flat_map(|input| &input.columns);
             let roles = columns.map(|column| column.role != Role::Plain);
             wanted.iter_mut().zip(roles).for_each(|(wanted, role)| *wanted |= role);
-            below = vec![wanted[..widths[0]].to_vec(), wanted[widths[0]..].to_vec()];
+            input_needed = vec![wanted[..widths[0]].to_vec(), wanted[widths[0]..].to_vec()];
         }
         _ => {}
     }
-    for (input, needed) in relation.inputs.iter_mut().zip(&below) {
-        trim(input, needed, tables);
+    for (input, needed) in relation.inputs.iter_mut().zip(&input_needed) {
+        prune_columns(input, needed, tables);
     }
 }
 
-/// Least and most number that a condition allows for a column.
-fn limits(condition: &Expression, column: usize) -> Option<(i64, i64)> {
-    let Node::Call(Operation::Compare(orders), of) = &condition.node else { return None };
-    let (a, b) = (&of[0], &of[1]);
+/// Returns the inclusive bounds that a comparison with a literal puts on a row number column.
+fn row_number_bounds(condition: &Expression, column: usize) -> Option<(i64, i64)> {
+    let Node::Call(Operation::Compare(orders), args) = &condition.node else { return None };
+    let (a, b) = (&args[0], &args[1]);
     if !a.ty.is_integer() {
         return None;
     }
@@ -450,13 +452,13 @@ fn limits(condition: &Expression, column: usize) -> Option<(i64, i64)> {
     })
 }
 
-/// Whether a condition says that a left and a right column are equal, and whether null equals null.
-/// Returns the expressions of both sides, each over the columns of its own.
-pub(crate) fn equality(
+/// Matches an equi-join condition. Returns the left and right key, each over the columns of its own
+/// side, and whether null equals null.
+pub(crate) fn as_equi_join(
     condition: &Expression,
-    left: usize,
+    left_width: usize,
 ) -> Option<(Expression, Expression, bool)> {
-    let (of, nulls) = match &condition.node {
+    let (args, null_safe) = match &condition.node {
         Node::Call(operation, of) if *operation == EQUAL => (of, false),
         Node::Call(Operation::Not, of) => match &of[0].node {
             Node::Call(Operation::IsDistinct, of) => (of, true),
@@ -464,9 +466,9 @@ pub(crate) fn equality(
         },
         _ => return None,
     };
-    let side = |one: &Expression| {
+    let side = |expr: &Expression| {
         let uses = |side: usize| {
-            one.any(&|node| matches!(node, Node::Column(at) if usize::from(*at >= left) == side))
+            expr.any_leaf(&|node| matches!(node, Node::Column(at) if usize::from(*at >= left_width) == side))
         };
         match (uses(0), uses(1)) {
             (true, false) => Some(0),
@@ -474,108 +476,108 @@ pub(crate) fn equality(
             _ => None,
         }
     };
-    let right = |one: &Expression| one.moved(&|at| at - left);
-    match (side(&of[0])?, side(&of[1])?) {
-        (0, 1) => Some((of[0].clone(), right(&of[1]), nulls)),
-        (1, 0) => Some((of[1].clone(), right(&of[0]), nulls)),
+    let right = |one: &Expression| one.remap_columns(&|at| at - left_width);
+    match (side(&args[0])?, side(&args[1])?) {
+        (0, 1) => Some((args[0].clone(), right(&args[1]), null_safe)),
+        (1, 0) => Some((args[1].clone(), right(&args[0]), null_safe)),
         _ => None,
     }
 }
 
-/// How a column changes when the row of a key is updated.
+/// Monotonicity of a column across the updates of one key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Trend {
+pub(crate) enum Monotonicity {
     Constant,
-    /// Never null.
-    Counts,
-    /// Null at first, perhaps.
-    Rises,
-    /// Null at first, perhaps.
-    Falls,
+    /// Increasing and never null.
+    Count,
+    /// Increasing, but possibly null at first.
+    Increasing,
+    /// Decreasing, but possibly null at first.
+    Decreasing,
     Unknown,
 }
 
-/// What is known of the changes of a relation.
+/// Static properties of a relation's changelog.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Changes {
+pub(crate) struct ChangelogTraits {
     /// Whether rows are updated or deleted.
-    pub(crate) updates: bool,
-    /// Whether a row can go without another one of the same `key` taking its place.
-    pub(crate) deletes: bool,
-    /// Whether rows come in step with the watermark. Those of a join without a limit of time, or of
-    /// a ranking, come whenever another row causes them: no operator may drop them as late.
-    pub(crate) timely: bool,
-    /// Columns of which each row has other values, by which it can be updated.
+    pub(crate) has_updates: bool,
+    /// Whether a row can be removed without being replaced by a row with the same `key`.
+    pub(crate) has_deletes: bool,
+    /// Whether rows are emitted in step with the watermark. An unbounded join or a top-N emits a
+    /// row whenever another row triggers it, so no operator may drop its output as late.
+    pub(crate) follows_watermark: bool,
+    /// The upsert key: columns that identify a row across updates.
     pub(crate) key: Option<Vec<usize>>,
-    pub(crate) trends: Vec<Trend>,
+    pub(crate) monotonicity: Vec<Monotonicity>,
 }
 
-impl Changes {
-    /// Changes of which nothing is known but whether rows are updated.
-    pub(crate) fn unknown(width: usize, updates: bool, timely: bool) -> Changes {
-        let trends = vec![Trend::Unknown; width];
-        Changes { updates, deletes: updates, timely, key: None, trends }
+impl ChangelogTraits {
+    /// Returns traits with no key and unknown monotonicity.
+    pub(crate) fn unknown(width: usize, has_updates: bool, follows_watermark: bool) -> ChangelogTraits {
+        let monotonicity = vec![Monotonicity::Unknown; width];
+        ChangelogTraits { has_updates, has_deletes: has_updates, follows_watermark, key: None, monotonicity }
     }
 
-    /// Notes a condition that rows have to meet: an update can make a row fail it.
-    fn filter(&mut self, condition: &Expression) {
-        let changes = |at: &usize| self.trends.get(*at).is_some_and(|of| *of != Trend::Constant);
-        let can_change = condition.any(&|node| matches!(node, Node::Column(at) if changes(at)));
-        self.deletes |= self.updates && can_change;
+    /// Accounts for a filter, which can turn an update into a delete.
+    fn apply_filter(&mut self, condition: &Expression) {
+        let changes = |at: &usize| self.monotonicity.get(*at).is_some_and(|of| *of != Monotonicity::Constant);
+        let can_change = condition.any_leaf(&|node| matches!(node, Node::Column(at) if changes(at)));
+        self.has_deletes |= self.has_updates && can_change;
     }
 }
 
-/// How the changes of steps follow from those below.
-pub(crate) fn after_steps(mut changes: Changes, steps: &[Step]) -> Changes {
+/// Derives the changelog traits after `steps` from those of the input.
+pub(crate) fn traits_after(mut changes: ChangelogTraits, steps: &[Step]) -> ChangelogTraits {
     for step in steps {
         match step {
-            Step::Present(_) => {}
-            Step::Filter(condition) => changes.filter(condition),
-            Step::Extend(more) => changes.trends.extend(more.iter().map(|_| Trend::Unknown)),
-            Step::Windows(..) => changes.trends.extend([Trend::Unknown; 3]),
+            Step::Format(_) => {}
+            Step::Filter(condition) => changes.apply_filter(condition),
+            Step::Extend(more) => changes.monotonicity.extend(more.iter().map(|_| Monotonicity::Unknown)),
+            Step::Windows(..) => changes.monotonicity.extend([Monotonicity::Unknown; 3]),
             Step::Repeat(_) => changes.key = None,
-            Step::LookUp { how: JoinType::Both(_), width, .. } => {
+            Step::LookUp { join_type: JoinType::InnerOrOuter(_), width, .. } => {
                 changes.key = None;
-                changes.trends.resize(changes.trends.len() + width, Trend::Unknown);
+                changes.monotonicity.resize(changes.monotonicity.len() + width, Monotonicity::Unknown);
             }
-            Step::LookUp { on, .. } => on.iter().for_each(|on| changes.filter(on)),
+            Step::LookUp { on, .. } => on.iter().for_each(|on| changes.apply_filter(on)),
             Step::Project(row) => {
                 let trend = |one: &Expression| {
-                    let at = one.as_column().and_then(|at| changes.trends.get(at).copied());
-                    at.unwrap_or(Trend::Unknown)
+                    let at = one.as_column().and_then(|at| changes.monotonicity.get(at).copied());
+                    at.unwrap_or(Monotonicity::Unknown)
                 };
-                let trends = row.iter().map(trend).collect();
-                let place = |at: &usize| row.iter().position(|one| one.as_column() == Some(*at));
-                let key = changes.key.as_ref().and_then(|key| key.iter().map(place).collect());
-                changes = Changes { trends, key, ..changes };
+                let monotonicity = row.iter().map(trend).collect();
+                let projected_index = |at: &usize| row.iter().position(|one| one.as_column() == Some(*at));
+                let key = changes.key.as_ref().and_then(|key| key.iter().map(projected_index).collect());
+                changes = ChangelogTraits { monotonicity, key, ..changes };
             }
         }
     }
     changes
 }
 
-impl Windows {
-    /// The windows that contain a moment: start and end of each.
-    pub(crate) fn of(&self, moment: i64) -> impl Iterator<Item = (i64, i64)> + use<> {
-        let Windows { size, step, offset, grow } = *self;
+impl WindowAssigner {
+    /// Returns start and end of each window that contains `timestamp`.
+    pub(crate) fn assign(&self, timestamp: i64) -> impl Iterator<Item = (i64, i64)> + use<> {
+        let WindowAssigner { size, step, offset, is_cumulative: grow } = *self;
         let unit = if grow { size } else { step };
-        let last = moment - (moment - offset).rem_euclid(unit);
+        let last_start = timestamp - (timestamp - offset).rem_euclid(unit);
         let (first, count) = match grow {
-            true => ((moment - last) / step, size / step),
-            false => (0, (size - (moment - last) - 1).div_euclid(step) + 1),
+            true => ((timestamp - last_start) / step, size / step),
+            false => (0, (size - (timestamp - last_start) - 1).div_euclid(step) + 1),
         };
         (first..count).map(move |n| match grow {
-            true => (last, last + (n + 1) * step),
-            false => (last - n * step, last - n * step + size),
+            true => (last_start, last_start + (n + 1) * step),
+            false => (last_start - n * step, last_start - n * step + size),
         })
     }
 }
 
-/// The order of two rows.
-pub(crate) fn compare(order: &[Order], a: &[Value], b: &[Value]) -> std::cmp::Ordering {
+/// Compares two rows by the sort keys in `order`.
+pub(crate) fn compare_rows(order: &[Order], a: &[Value], b: &[Value]) -> std::cmp::Ordering {
     for by in order {
         let (a, b) = (&a[by.column], &b[by.column]);
-        let found = match (a == &Value::Null, b == &Value::Null) {
+        let ordering = match (a == &Value::Null, b == &Value::Null) {
             (false, false) => {
                 let found = crate::cast::compare(a, b, by.ty);
                 if by.descending { found.reverse() } else { found }
@@ -583,8 +585,8 @@ pub(crate) fn compare(order: &[Order], a: &[Value], b: &[Value]) -> std::cmp::Or
             (a, b) if by.nulls_first => b.cmp(&a),
             (a, b) => a.cmp(&b),
         };
-        if found.is_ne() {
-            return found;
+        if ordering.is_ne() {
+            return ordering;
         }
     }
     std::cmp::Ordering::Equal

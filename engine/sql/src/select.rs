@@ -1,55 +1,54 @@
-//! Queries over tables that do not change.
+//! Batch queries over static tables.
 
 use std::collections::BTreeMap;
 
 use stormglass_engine::api::value::Value;
-use stormglass_sim::settings::Mistake;
+use stormglass_sim::settings::SettingsError;
 
 use crate::cast;
-use crate::catalog::{Mode, Table};
-use crate::oracle::{Contents, Evaluation, NoResult, Row};
+use crate::catalog::{ChangelogMode, Table};
+use crate::oracle::{TableContents, BatchEvaluator, BatchEvalError, Row};
 use crate::query::Planner;
 use crate::relation::{Column, Step};
-use crate::syntax::{self, Statement, mistake};
+use crate::syntax::{self, Statement, error_at};
 use crate::types::{STRING, SqlType};
 
-/// Rows with names for their columns.
+/// An in-memory table with named columns.
 #[derive(Clone, Debug, PartialEq)]
-pub struct GivenTable {
-    /// Name.
+pub struct StaticTable {
     pub name: String,
     /// Names of the columns.
     pub columns: Vec<String>,
-    /// SQL types of the first columns, where they are declared. Others follow from the values.
+    /// Declared SQL types of the leading columns. Other types are inferred from the values.
     pub types: Vec<Option<String>>,
     /// The rows, each with a value for every column.
     pub rows: Vec<Vec<Value>>,
 }
 
-/// The type of a column: the declared one, or the one that follows from its values.
-fn ty(GivenTable { types, rows, .. }: &GivenTable, at: usize) -> SqlType {
-    if let Some(declared) = types.get(at).and_then(|name| SqlType::parse(name.as_deref()?)) {
+/// Returns the declared type of a column, or infers it from the values.
+fn column_type(StaticTable { types, rows, .. }: &StaticTable, column: usize) -> SqlType {
+    if let Some(declared) = types.get(column).and_then(|name| SqlType::parse(name.as_deref()?)) {
         return declared;
     }
-    let one = |row: &Row| match &row[at] {
+    let value_type = |row: &Row| match &row[column] {
         Value::Null => SqlType::Null,
         Value::Bool(_) => SqlType::Boolean,
         Value::Int(_) => SqlType::BigInt,
         Value::Float(_) => SqlType::Double,
         _ => STRING,
     };
-    let common = |a: SqlType, b: SqlType| a.common(b).unwrap_or(STRING);
-    match rows.iter().map(one).reduce(common) {
+    let common = |a: SqlType, b: SqlType| a.common_type(b).unwrap_or(STRING);
+    match rows.iter().map(value_type).reduce(common) {
         None | Some(SqlType::Null) => STRING,
         Some(ty) => ty,
     }
 }
 
-/// A value in the type of its column.
-fn typed(value: &Value, ty: SqlType) -> Value {
+/// Converts a value to the type of its column.
+fn coerce_value(value: &Value, ty: SqlType) -> Value {
     match (value, ty) {
         (Value::Str(text), ty) if !ty.is_text() => {
-            cast::read(text.trim_end_matches('Z'), ty).unwrap_or(Value::Null)
+            cast::parse(text.trim_end_matches('Z'), ty).unwrap_or(Value::Null)
         }
         (Value::Null | Value::Str(_), _) => value.clone(),
         (Value::Int(number), SqlType::Double) => Value::Float(*number as f64),
@@ -58,7 +57,7 @@ fn typed(value: &Value, ty: SqlType) -> Value {
     }
 }
 
-/// The result of a query over these tables, with values as people read them.
+/// Runs a query over static tables. The result values are formatted for display.
 ///
 /// ```
 /// use stormglass_sql::{GivenTable, select};
@@ -70,50 +69,50 @@ fn typed(value: &Value, ty: SqlType) -> Value {
 /// ```
 ///
 /// # Errors
-/// The first mistake, with its place in the query.
-pub fn select(tables: &[GivenTable], query: &str) -> Result<GivenTable, Mistake> {
+/// The first error, with its location in the query.
+pub fn select(tables: &[StaticTable], query: &str) -> Result<StaticTable, SettingsError> {
     let (mut declared, mut contents) = (Vec::new(), Vec::new());
     for table in tables {
         let columns = table.columns.iter().enumerate();
         let columns: Vec<Column> =
-            columns.map(|(at, name)| Column::new(name, ty(table, at))).collect();
+            columns.map(|(at, name)| Column::new(name, column_type(table, at))).collect();
         let row = |row: &Row| {
             let values = row.iter().zip(&columns);
-            values.map(|(value, column)| typed(value, column.ty)).collect()
+            values.map(|(value, column)| coerce_value(value, column.ty)).collect()
         };
         let rows = table.rows.iter().map(row).collect();
-        contents.push(Contents { rows, ..Contents::default() });
+        contents.push(TableContents { rows, ..TableContents::default() });
         declared.push(Table {
             name: table.name.clone(),
-            needed: vec![true; columns.len()],
+            used: vec![true; columns.len()],
             computed: vec![None; columns.len()],
             columns,
             watermark: None,
             key: Vec::new(),
             not_null: Vec::new(),
-            mode: Mode::Insert,
+            mode: ChangelogMode::Insert,
             topic: None,
-            idle: None,
-            shared: false,
+            idle_timeout: None,
+            shares_topic: false,
         });
     }
-    let all = 0..query.len();
-    let Ok([Statement::Query(read)]) = <[Statement; 1]>::try_from(syntax::read(query)?) else {
-        return Err(mistake(&all, "expected one query", "write SELECT ... FROM ..."));
+    let location = 0..query.len();
+    let Ok([Statement::Query(parsed)]) = <[Statement; 1]>::try_from(syntax::parse(query)?) else {
+        return Err(error_at(&location, "expected one query", "write SELECT ... FROM ..."));
     };
-    let planner = Planner { tables: &declared, named: &BTreeMap::new(), ends: true };
-    let relation = planner.query(&read)?;
+    let planner = Planner { tables: &declared, views: &BTreeMap::new(), is_bounded: true };
+    let relation = planner.plan_query(&parsed)?;
     let columns: Vec<String> = relation.columns.iter().map(|column| column.name.clone()).collect();
-    let shown = relation.columns.iter().map(|column| (column.name.clone(), column.ty)).collect();
+    let output_fields = relation.columns.iter().map(|column| (column.name.clone(), column.ty)).collect();
     let types = relation.columns.iter().map(|column| Some(column.ty.to_string())).collect();
-    let shown_columns = relation.columns.clone();
-    let relation = relation.step(Step::Present(shown), shown_columns);
-    let rows = Evaluation { tables: &contents, unordered: false, late: None }.rows(&relation);
+    let output_columns = relation.columns.clone();
+    let relation = relation.step(Step::Format(output_fields), output_columns);
+    let rows = BatchEvaluator { tables: &contents, is_unordered: false, late: None }.evaluate(&relation);
     let rows = rows.map_err(|why| match why {
-        NoResult::Error(error) => mistake(&all, error.0, "use TRY_CAST, or leave such rows out"),
-        NoResult::Order(_) | NoResult::Stream => {
-            mistake(&all, "this query needs a stream", "write it as `topology.sql` of a scenario")
+        BatchEvalError::Error(error) => error_at(&location, error.0, "use TRY_CAST, or leave such rows out"),
+        BatchEvalError::OrderDependent(_) | BatchEvalError::StreamOnly => {
+            error_at(&location, "this query needs a stream", "write it as `topology.sql` of a scenario")
         }
     })?;
-    Ok(GivenTable { name: "result".into(), columns, types, rows })
+    Ok(StaticTable { name: "result".into(), columns, types, rows })
 }

@@ -1,9 +1,8 @@
-//! What statements look like once they are read, by `tokens`, `expressions`, `queries` and
-//! `statements`.
+//! The SQL syntax tree. The parser is in `tokens`, `expressions`, `queries` and `statements`.
 
 use std::ops::Range;
 
-use stormglass_sim::settings::Mistake;
+use stormglass_sim::settings::SettingsError;
 
 use crate::types::{Arithmetic, SqlType};
 
@@ -12,32 +11,32 @@ mod queries;
 mod statements;
 mod tokens;
 
-/// Bytes of the text.
-pub(crate) type Place = Range<usize>;
+/// Byte range in the SQL text.
+pub(crate) type TextRange = Range<usize>;
 
-/// A name, and where it stands.
+/// An identifier with its location.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Ident {
     pub(crate) name: String,
-    pub(crate) place: Place,
+    pub(crate) location: TextRange,
 }
 
-/// An expression, and where it stands.
+/// An unbound expression with its location.
 #[derive(Clone, Debug)]
 pub(crate) struct Expr {
-    pub(crate) what: Syntax,
-    pub(crate) place: Place,
+    pub(crate) kind: ExprKind,
+    pub(crate) location: TextRange,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) enum Syntax {
-    /// A column, with its table before it or alone.
+pub(crate) enum ExprKind {
+    /// A column name, optionally qualified by its table.
     Name(Vec<Ident>),
     Null,
     Bool(bool),
     Number(String),
     Text(String),
-    /// A text with its type, such as `DATE '2026-01-31'`.
+    /// A typed literal, such as `DATE '2026-01-31'`.
     Typed(SqlType, String),
     /// Number and unit.
     Interval(String, Ident),
@@ -45,38 +44,37 @@ pub(crate) enum Syntax {
     Negative(Box<Expr>),
     And(Box<[Expr; 2]>),
     Or(Box<[Expr; 2]>),
-    /// Whether both are in one of these orders: less, equal, greater.
+    /// Comparison. The flags are its result for less, equal and greater.
     Compare([bool; 3], Box<[Expr; 2]>),
     Arithmetic(Arithmetic, Box<[Expr; 2]>),
     IsNull(Box<Expr>),
     /// `IS TRUE` or `IS FALSE`.
     Is(bool, Box<Expr>),
     IsDistinct(Box<[Expr; 2]>),
-    /// A text, a pattern, and perhaps what escapes its wildcards.
+    /// Operands are the string, the pattern and an optional escape character.
     Like(Vec<Expr>),
     Between(Box<[Expr; 3]>),
     In(Box<Expr>, Vec<Expr>),
     InQuery(Box<Expr>, Box<Query>),
     Exists(Box<Query>),
-    /// A query in place of a value.
+    /// A scalar subquery.
     Query(Box<Query>),
     Case {
         operand: Option<Box<Expr>>,
         when: Vec<(Expr, Expr)>,
-        other: Option<Box<Expr>>,
+        otherwise: Option<Box<Expr>>,
     },
     Cast {
-        of: Box<Expr>,
+        operand: Box<Expr>,
         to: SqlType,
-        /// What does not fit is null instead of an error.
-        tries: bool,
+        /// Whether this is `TRY_CAST`, which returns null instead of failing.
+        is_try: bool,
     },
-    Call(Box<Function>),
+    Call(Box<FunctionCall>),
 }
 
-/// A call of a function.
 #[derive(Clone, Debug)]
-pub(crate) struct Function {
+pub(crate) struct FunctionCall {
     pub(crate) name: Ident,
     /// Empty for `COUNT(*)`.
     pub(crate) args: Vec<Expr>,
@@ -85,39 +83,40 @@ pub(crate) struct Function {
     pub(crate) over: Option<Over>,
 }
 
-/// What stands after `OVER`.
+/// The window specification after `OVER`.
 #[derive(Clone, Debug)]
 pub(crate) struct Over {
     pub(crate) partition: Vec<Expr>,
     pub(crate) order: Vec<SortKey>,
-    /// Whether it counts rows, not times, and how far back it begins; none from the first row on.
+    /// Whether the frame is `ROWS` rather than `RANGE`, and its start: `None` for `UNBOUNDED
+    /// PRECEDING`, a null literal for `CURRENT ROW`.
     pub(crate) frame: Option<(bool, Option<Expr>)>,
 }
 
 /// An item of `ORDER BY`.
 #[derive(Clone, Debug)]
 pub(crate) struct SortKey {
-    pub(crate) by: Expr,
+    pub(crate) expr: Expr,
     pub(crate) descending: bool,
     pub(crate) nulls_first: bool,
 }
 
 #[derive(Clone, Debug)]
 pub(crate) struct Query {
-    /// Named queries, with the names of their columns.
+    /// Common table expressions: name, column aliases and query.
     pub(crate) with: Vec<(Ident, Vec<Ident>, Query)>,
-    pub(crate) body: Body,
+    pub(crate) body: QueryBody,
     pub(crate) order: Vec<SortKey>,
     pub(crate) limit: Option<u32>,
     pub(crate) offset: u32,
-    pub(crate) place: Place,
+    pub(crate) location: TextRange,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) enum Body {
+pub(crate) enum QueryBody {
     Select(Box<Select>),
     Query(Box<Query>),
-    Set { operator: SetOperator, all: bool, sides: Box<[Body; 2]>, place: Place },
+    Set { operator: SetOperator, all: bool, sides: Box<[QueryBody; 2]>, location: TextRange },
     Values(Vec<Vec<Expr>>),
 }
 
@@ -131,65 +130,65 @@ pub(crate) enum SetOperator {
 #[derive(Clone, Debug)]
 pub(crate) struct Select {
     pub(crate) distinct: bool,
-    pub(crate) items: Vec<Item>,
-    pub(crate) from: Vec<Joined>,
+    pub(crate) items: Vec<SelectItem>,
+    pub(crate) from: Vec<JoinClause>,
     pub(crate) filter: Option<Expr>,
     pub(crate) group: Vec<Expr>,
     pub(crate) having: Option<Expr>,
-    pub(crate) place: Place,
+    pub(crate) location: TextRange,
 }
 
-/// What is selected.
+/// An item of the select list.
 #[derive(Clone, Debug)]
-pub(crate) enum Item {
-    /// All columns, perhaps of one table.
-    All(Option<Ident>, Place),
-    One(Expr, Option<Ident>),
+pub(crate) enum SelectItem {
+    /// `*` or `table.*`.
+    Wildcard(Option<Ident>, TextRange),
+    Expr(Expr, Option<Ident>),
 }
 
-/// A part of `FROM`, and how it is joined with those before it: whether rows without a partner
-/// stay, on the left and on the right.
+/// An item of `FROM`, and how it is joined with the preceding items.
 #[derive(Clone, Debug)]
-pub(crate) struct Joined {
-    pub(crate) source: Source,
+pub(crate) struct JoinClause {
+    pub(crate) source: TableRef,
+    /// Whether unmatched rows of the left and of the right side are kept.
     pub(crate) outer: [bool; 2],
     pub(crate) on: Option<Expr>,
 }
 
-/// A table in `FROM`.
+/// A table reference in `FROM`, with optional table and column aliases.
 #[derive(Clone, Debug)]
-pub(crate) struct Source {
-    pub(crate) rows: Rows,
+pub(crate) struct TableRef {
+    pub(crate) kind: TableRefKind,
     pub(crate) alias: Option<Ident>,
     pub(crate) columns: Vec<Ident>,
-    pub(crate) place: Place,
+    pub(crate) location: TextRange,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) enum Rows {
-    /// A table; its version at a time, if one is given.
+pub(crate) enum TableRefKind {
+    /// A table name, with an optional `FOR SYSTEM_TIME AS OF` expression.
     Table(Ident, Option<Expr>),
     Query {
         query: Box<Query>,
         lateral: bool,
     },
-    Windows(Box<Source>, WindowCall),
-    Matches(Box<Source>, Box<Matches>),
+    Windows(Box<TableRef>, WindowCall),
+    Matches(Box<TableRef>, Box<MatchRecognize>),
 }
 
-/// `TUMBLE` and the like.
+/// A call of `TUMBLE`, `HOP`, `CUMULATE` or `SESSION`.
 #[derive(Clone, Debug)]
 pub(crate) struct WindowCall {
     pub(crate) name: Ident,
     pub(crate) partition: Vec<Expr>,
     pub(crate) time: Expr,
-    /// Lengths, with their names if they are given.
+    /// Interval arguments, each with its optional parameter name.
     pub(crate) lengths: Vec<(Option<Ident>, Expr)>,
 }
 
 /// `MATCH_RECOGNIZE`.
 #[derive(Clone, Debug)]
-pub(crate) struct Matches {
+pub(crate) struct MatchRecognize {
     pub(crate) partition: Vec<Expr>,
     pub(crate) order: Vec<SortKey>,
     pub(crate) measures: Vec<(Expr, Ident)>,
@@ -199,7 +198,7 @@ pub(crate) struct Matches {
     pub(crate) define: Vec<(Ident, Expr)>,
 }
 
-/// Where the next match can begin.
+/// The `AFTER MATCH SKIP` strategy.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum SkipTo {
     NextRow,
@@ -212,59 +211,59 @@ pub(crate) enum SkipTo {
 #[derive(Clone, Debug)]
 pub(crate) struct Variable {
     pub(crate) name: Ident,
-    pub(crate) least: usize,
-    pub(crate) most: Option<usize>,
-    /// Whether it takes as few rows as possible.
+    pub(crate) min: usize,
+    pub(crate) max: Option<usize>,
+    /// Whether the quantifier matches as few rows as possible.
     pub(crate) reluctant: bool,
 }
 
-/// A declared table.
+/// A `CREATE TABLE` statement.
 #[derive(Clone, Debug)]
-pub(crate) struct Definition {
+pub(crate) struct CreateTable {
     pub(crate) name: Ident,
-    pub(crate) columns: Vec<(Ident, Defined)>,
-    /// The column with the event time, and the watermark that follows from a row.
+    pub(crate) columns: Vec<(Ident, ColumnDef)>,
+    /// The event-time column and the watermark expression.
     pub(crate) watermark: Option<(Ident, Expr)>,
     pub(crate) key: Vec<Ident>,
     /// Positions of the columns that are declared `NOT NULL`.
     pub(crate) not_null: Vec<usize>,
-    /// Name and value of each option, and where it stands.
-    pub(crate) options: Vec<(String, String, Place)>,
+    /// Name, value and location of each `WITH` option.
+    pub(crate) options: Vec<(String, String, TextRange)>,
 }
 
-/// How a column is declared.
+/// Definition of a physical or computed column.
 #[derive(Clone, Debug)]
-pub(crate) enum Defined {
+pub(crate) enum ColumnDef {
     Type(SqlType),
-    /// By an expression over other columns.
+    /// An expression over other columns.
     Computed(Expr),
 }
 
 #[derive(Clone, Debug)]
 pub(crate) enum Statement {
-    Table(Definition),
+    Table(CreateTable),
     View(Ident, Query),
     Query(Query),
 }
 
-/// Reads statements, which end with semicolons.
-pub(crate) fn read(text: &str) -> Result<Vec<Statement>, Mistake> {
+/// Parses statements separated by semicolons.
+pub(crate) fn parse(text: &str) -> Result<Vec<Statement>, SettingsError> {
     tokens::Parser::new(text)?.statements()
 }
 
-/// A mistake at a place.
-pub(crate) fn mistake(
-    place: &Place,
+/// Builds an error at a location in the SQL text.
+pub(crate) fn error_at(
+    location: &TextRange,
     message: impl Into<String>,
     help: impl Into<String>,
-) -> Mistake {
-    Mistake::new(place.clone(), message, help)
+) -> SettingsError {
+    SettingsError::new(location.clone(), message, help)
 }
 
-/// The conditions that `AND` connects.
-pub(crate) fn conditions(expr: &Expr) -> Vec<&Expr> {
-    match &expr.what {
-        Syntax::And(both) => [conditions(&both[0]), conditions(&both[1])].concat(),
+/// Splits a condition into the operands of its top-level `AND`s.
+pub(crate) fn conjuncts(expr: &Expr) -> Vec<&Expr> {
+    match &expr.kind {
+        ExprKind::And(both) => [conjuncts(&both[0]), conjuncts(&both[1])].concat(),
         _ => vec![expr],
     }
 }

@@ -1,18 +1,19 @@
-//! Types of SQL as Flink has them, and which type an operation gives.
+//! Flink's SQL types, and the result types of operations.
 
 use std::fmt;
 
-/// Length of a `STRING`: it is the longest `VARCHAR`.
-pub(crate) const LONGEST: u32 = i32::MAX as u32;
-/// Maximum length of a text that a function makes or a `CHAR` is padded to.
-const LONGEST_RESULT: usize = 1 << 24;
-/// Most digits of a `DECIMAL`.
-pub(crate) const DIGITS: u8 = 38;
+/// Maximum length of a `VARCHAR`, which is the length of `STRING`.
+pub(crate) const MAX_VARCHAR: u32 = i32::MAX as u32;
+/// Maximum length of a string that a function returns or that a `CHAR` is padded to.
+const MAX_RESULT_LENGTH: usize = 1 << 24;
+/// Maximum precision of a `DECIMAL`.
+pub(crate) const MAX_PRECISION: u8 = 38;
 
 /// The type of a column or an expression.
 ///
-/// How its values look: integers, dates (days since 1970), times and timestamps (milliseconds) are
-/// integers, decimals as in [`decimal`](crate::decimal), texts are strings.
+/// Integers, dates (days since 1970), times and timestamps (milliseconds) are represented as
+/// integer values, decimals as described in [`decimal`](crate::decimal), and character types as
+/// strings.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum SqlType {
     /// The type of `NULL`.
@@ -24,7 +25,7 @@ pub(crate) enum SqlType {
     BigInt,
     Float,
     Double,
-    /// Number of digits, and of those after the point.
+    /// Precision and scale.
     Decimal(u8, u8),
     Char(u32),
     Varchar(u32),
@@ -40,17 +41,17 @@ pub(crate) enum SqlType {
 
 use SqlType::*;
 
-pub(crate) const STRING: SqlType = Varchar(LONGEST);
+pub(crate) const STRING: SqlType = Varchar(MAX_VARCHAR);
 
-/// Refuses to make a text that is longer than [`LONGEST_RESULT`].
+/// Rejects a string longer than [`MAX_RESULT_LENGTH`].
 pub(crate) fn check_length(length: usize) -> Result<(), String> {
-    match length > LONGEST_RESULT {
-        true => Err(format!("a text would have a length of {length}: at most {LONGEST_RESULT}")),
+    match length > MAX_RESULT_LENGTH {
+        true => Err(format!("a text would have a length of {length}: at most {MAX_RESULT_LENGTH}")),
         false => Ok(()),
     }
 }
 
-/// An operation on numbers.
+/// A binary arithmetic operator.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Arithmetic {
     Plus,
@@ -61,7 +62,7 @@ pub(crate) enum Arithmetic {
 }
 
 impl SqlType {
-    /// Reads a type such as `DECIMAL(10, 2)`.
+    /// Parses a type such as `DECIMAL(10, 2)`.
     pub(crate) fn parse(text: &str) -> Option<SqlType> {
         let text = text.trim().to_ascii_uppercase();
         let (name, rest) = text.split_once('(').unwrap_or((&text, ""));
@@ -71,12 +72,12 @@ impl SqlType {
             .filter(|number| !number.is_empty())
             .map(|number| number.parse().ok())
             .collect::<Option<_>>()?;
-        let most = match name.trim() {
+        let max_params = match name.trim() {
             "DECIMAL" | "DEC" | "NUMERIC" => 2,
             "CHAR" | "VARCHAR" | "TIME" | "TIMESTAMP" | "TIMESTAMP_LTZ" => 1,
             _ => 0,
         };
-        if numbers.len() > most {
+        if numbers.len() > max_params {
             return None;
         }
         let number = |default: u32| numbers.first().copied().unwrap_or(default);
@@ -91,12 +92,12 @@ impl SqlType {
             "FLOAT" => Float,
             "DOUBLE" | "DOUBLE PRECISION" => Double,
             "DECIMAL" | "DEC" | "NUMERIC" => {
-                let (digits, scale) = (number(10), numbers.get(1).copied().unwrap_or(0));
-                let fits = (1..=u32::from(DIGITS)).contains(&digits) && scale <= digits;
-                return fits.then_some(Decimal(digits as u8, scale as u8));
+                let (precision, scale) = (number(10), numbers.get(1).copied().unwrap_or(0));
+                let fits = (1..=u32::from(MAX_PRECISION)).contains(&precision) && scale <= precision;
+                return fits.then_some(Decimal(precision as u8, scale as u8));
             }
-            "CHAR" => Char(length(1, LONGEST_RESULT as u32)?),
-            "VARCHAR" => Varchar(length(LONGEST, LONGEST)?),
+            "CHAR" => Char(length(1, MAX_RESULT_LENGTH as u32)?),
+            "VARCHAR" => Varchar(length(MAX_VARCHAR, MAX_VARCHAR)?),
             "STRING" => STRING,
             "DATE" => Date,
             "TIME" => Time(fraction(0)?),
@@ -118,13 +119,13 @@ impl SqlType {
     pub(crate) fn is_text(self) -> bool {
         matches!(self, Char(_) | Varchar(_))
     }
-    /// Whether it is a moment: a timestamp of either kind.
-    pub(crate) fn is_moment(self) -> bool {
+    /// Whether this is `TIMESTAMP` or `TIMESTAMP_LTZ`.
+    pub(crate) fn is_timestamp(self) -> bool {
         matches!(self, Timestamp(_) | TimestampLtz(_))
     }
 
-    /// Digits and scale of a number that is exact.
-    pub(crate) fn exact(self) -> Option<(u8, u8)> {
+    /// Returns precision and scale of an integer or decimal type.
+    pub(crate) fn precision_scale(self) -> Option<(u8, u8)> {
         Some(match self {
             TinyInt => (3, 0),
             SmallInt => (5, 0),
@@ -135,7 +136,7 @@ impl SqlType {
         })
     }
 
-    /// An integer cut to the width of the type, as Java does.
+    /// Truncates an integer to the width of the type, like a narrowing cast in Java.
     pub(crate) fn wrap(self, number: i64) -> i64 {
         match self {
             TinyInt => i64::from(number as i8),
@@ -145,23 +146,23 @@ impl SqlType {
         }
     }
 
-    /// The narrowest type that holds the values of both.
-    pub(crate) fn common(self, other: SqlType) -> Option<SqlType> {
+    /// Returns the narrowest type that holds the values of both types.
+    pub(crate) fn common_type(self, other: SqlType) -> Option<SqlType> {
         Some(match (self, other) {
             (a, b) if a == b => a,
             (Null, one) | (one, Null) => one,
             (a, b) if a.is_integer() && b.is_integer() => {
-                if a.exact() > b.exact() {
+                if a.precision_scale() > b.precision_scale() {
                     a
                 } else {
                     b
                 }
             }
             (Float, b) | (b, Float) if b.is_integer() => Float,
-            (a, b) if a.is_number() && b.is_number() => match (a.exact(), b.exact()) {
+            (a, b) if a.is_number() && b.is_number() => match (a.precision_scale(), b.precision_scale()) {
                 (Some((p, s)), Some((q, t))) => {
                     let scale = s.max(t);
-                    fitted(u32::from((p - s).max(q - t)) + u32::from(scale), scale.into())
+                    capped_decimal(u32::from((p - s).max(q - t)) + u32::from(scale), scale.into())
                 }
                 _ => Double,
             },
@@ -172,49 +173,49 @@ impl SqlType {
             (Timestamp(a), TimestampLtz(b)) | (TimestampLtz(b), Timestamp(a)) => {
                 TimestampLtz(a.max(b))
             }
-            (Date, moment) | (moment, Date) if moment.is_moment() => moment,
+            (Date, moment) | (moment, Date) if moment.is_timestamp() => moment,
             _ => return None,
         })
     }
 
-    /// The type of an operation on two numbers.
-    pub(crate) fn arithmetic(self, op: Arithmetic, other: SqlType) -> Option<SqlType> {
+    /// Returns the result type of an arithmetic operation on two numeric types.
+    pub(crate) fn arithmetic_type(self, op: Arithmetic, other: SqlType) -> Option<SqlType> {
         if !self.is_number() || !other.is_number() {
             return None;
         }
-        let both = self.common(other)?;
-        let (Decimal(..), Some((p, s)), Some((q, t))) = (both, self.exact(), other.exact()) else {
-            // The remainder is as small as the divisor.
-            return Some(if op == Arithmetic::Remainder { other } else { both });
+        let common = self.common_type(other)?;
+        let (Decimal(..), Some((p, s)), Some((q, t))) = (common, self.precision_scale(), other.precision_scale()) else {
+            // A remainder has the type of the divisor.
+            return Some(if op == Arithmetic::Remainder { other } else { common });
         };
         let (p, s, q, t) = (u32::from(p), u32::from(s), u32::from(q), u32::from(t));
         Some(match op {
             Arithmetic::Plus | Arithmetic::Minus => {
                 let scale = s.max(t);
-                fitted((p - s).max(q - t) + scale + 1, scale)
+                capped_decimal((p - s).max(q - t) + scale + 1, scale)
             }
-            Arithmetic::Times => fitted(p + q + 1, s + t),
+            Arithmetic::Times => capped_decimal(p + q + 1, s + t),
             Arithmetic::Divide => {
                 let scale = (s + q + 1).max(6);
-                fitted(p - s + t + scale, scale)
+                capped_decimal(p - s + t + scale, scale)
             }
             Arithmetic::Remainder => {
                 let scale = s.max(t);
-                fitted((p - s).min(q - t) + scale, scale)
+                capped_decimal((p - s).min(q - t) + scale, scale)
             }
         })
     }
 }
 
-/// A `DECIMAL` with this many digits. If there are too many, those after the point go first, down
-/// to six.
-fn fitted(digits: u32, scale: u32) -> SqlType {
-    let most = u32::from(DIGITS);
-    if digits <= most {
-        return Decimal(digits as u8, scale as u8);
+/// Returns a `DECIMAL` type with its precision capped at [`MAX_PRECISION`]. Excess digits are taken
+/// from the scale, down to a scale of six.
+fn capped_decimal(precision: u32, scale: u32) -> SqlType {
+    let max = u32::from(MAX_PRECISION);
+    if precision <= max {
+        return Decimal(precision as u8, scale as u8);
     }
-    let whole = digits - scale;
-    Decimal(DIGITS, most.saturating_sub(whole).max(scale.min(6)) as u8)
+    let integer_digits = precision - scale;
+    Decimal(MAX_PRECISION, max.saturating_sub(integer_digits).max(scale.min(6)) as u8)
 }
 
 impl fmt::Display for SqlType {
@@ -230,7 +231,7 @@ impl fmt::Display for SqlType {
             Double => f.write_str("DOUBLE"),
             Decimal(digits, scale) => write!(f, "DECIMAL({digits}, {scale})"),
             Char(length) => write!(f, "CHAR({length})"),
-            Varchar(LONGEST) => f.write_str("STRING"),
+            Varchar(MAX_VARCHAR) => f.write_str("STRING"),
             Varchar(length) => write!(f, "VARCHAR({length})"),
             Date => f.write_str("DATE"),
             Time(digits) => write!(f, "TIME({digits})"),

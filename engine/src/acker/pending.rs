@@ -1,8 +1,8 @@
-//! The records of a source task that are under way, that wait to be read again, or that are done.
+//! Records of a source task: in flight, waiting for a replay, or done.
 //!
-//! Rules after Storm's `SpoutExecutor` (a record fails between one and two message timeouts after
-//! it was read) and its Kafka spout (what is done above the lowest record that is not waits for
-//! it; records that failed are read again before new ones).
+//! Follows Storm's `SpoutExecutor` (a record times out between one and two message timeouts after
+//! it was read) and its Kafka spout (the position advances only to the lowest unfinished record,
+//! and failed records are replayed before new ones).
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
@@ -12,54 +12,54 @@ use stormglass_sim::sorted::SortedMap;
 use super::RotatingMap;
 use crate::model::ids::{Partition, Root};
 
-/// The books of a source task.
+/// Tracks the records of a source task until they are acked.
 #[derive(Clone, Debug)]
 pub struct PendingRecords {
-    /// Which try of a record is under way.
-    under_way: RotatingMap<Root, u16>,
+    /// Attempt number of each record in flight.
+    in_flight: RotatingMap<Root, u16>,
     /// Records that failed and have not been read again.
     failed: BTreeSet<Root>,
-    /// The last try of each record that failed at least once and is not done.
-    tries: BTreeMap<Root, u16>,
-    /// For each partition: the lowest record that is not done, and for it and each one above it
-    /// whether it is done.
+    /// Last attempt number of each unfinished record that has failed at least once.
+    attempts: BTreeMap<Root, u16>,
+    /// For each partition: the lowest unfinished offset, and a done flag for each offset from there
+    /// on.
     done: SortedMap<Partition, (u64, VecDeque<bool>)>,
 }
 
 impl PendingRecords {
-    /// Everything below these positions is done.
+    /// Creates a tracker in which all records below `positions` are done.
     pub fn new(positions: &[Root]) -> Self {
-        let none = |root: &Root| (root.partition(), (root.offset(), VecDeque::new()));
+        let start_at = |root: &Root| (root.partition(), (root.offset(), VecDeque::new()));
         PendingRecords {
-            under_way: RotatingMap::new(2),
+            in_flight: RotatingMap::new(2),
             failed: BTreeSet::new(),
-            tries: BTreeMap::new(),
-            done: positions.iter().map(none).collect(),
+            attempts: BTreeMap::new(),
+            done: positions.iter().map(start_at).collect(),
         }
     }
 
-    /// A record is read, perhaps again. Returns the number of the try.
-    pub fn emitted(&mut self, root: Root) -> u16 {
-        let number = self.tries.get(&root).map_or(1, |last| last % u16::MAX + 1);
+    /// Records that a record was emitted or replayed. Returns its attempt number.
+    pub fn on_emitted(&mut self, root: Root) -> u16 {
+        let attempt = self.attempts.get(&root).map_or(1, |last| last % u16::MAX + 1);
         self.failed.remove(&root);
-        self.under_way.put(root, number);
-        number
+        self.in_flight.put(root, attempt);
+        attempt
     }
 
-    /// A tree is complete. False if it is not the try of its record that is under way.
-    pub fn acked(&mut self, root: Root, number: u16) -> bool {
-        if self.under_way.get_mut(&root).copied() != Some(number) {
+    /// Marks a record as done. Returns false, and does nothing, if this attempt is not in flight.
+    pub fn on_acked(&mut self, root: Root, attempt: u16) -> bool {
+        if self.in_flight.get_mut(&root).copied() != Some(attempt) {
             return false;
         }
-        self.under_way.remove(&root);
+        self.in_flight.remove(&root);
         self.finish(root);
         true
     }
 
-    /// A record need not be read again.
+    /// Marks a record as done, so that it is not replayed.
     pub(crate) fn finish(&mut self, root: Root) {
         self.failed.remove(&root);
-        self.tries.remove(&root);
+        self.attempts.remove(&root);
         if let Some((lowest, above)) = self.done.get_mut(&root.partition())
             && root.offset() >= *lowest
         {
@@ -72,37 +72,38 @@ impl PendingRecords {
         }
     }
 
-    /// A tree has failed. False if it is not the try of its record that is under way.
-    pub fn failed(&mut self, root: Root, number: u16) -> bool {
-        if self.under_way.get_mut(&root).copied() != Some(number) {
+    /// Schedules a record for replay. Returns false, and does nothing, if this attempt is not in
+    /// flight.
+    pub fn on_failed(&mut self, root: Root, attempt: u16) -> bool {
+        if self.in_flight.get_mut(&root).copied() != Some(attempt) {
             return false;
         }
-        self.under_way.remove(&root);
-        self.tries.insert(root, number);
+        self.in_flight.remove(&root);
+        self.attempts.insert(root, attempt);
         self.failed.insert(root)
     }
 
-    /// A turn of the message timeout: returns the records whose time is over. They have failed.
+    /// Advances time by one message timeout. Returns the records that timed out, which count as
+    /// failed.
     pub fn rotate(&mut self) -> Vec<Root> {
-        let old = self.under_way.rotate();
-        self.tries.extend(old.iter().map(|(root, number)| (*root, *number)));
-        self.failed.extend(old.keys());
-        old.into_keys().collect()
+        let expired = self.in_flight.rotate();
+        self.attempts.extend(expired.iter().map(|(root, number)| (*root, *number)));
+        self.failed.extend(expired.keys());
+        expired.into_keys().collect()
     }
 
-    /// Records that are under way.
-    pub fn under_way(&self) -> usize {
-        self.under_way.len()
+    /// Returns the number of records in flight.
+    pub fn in_flight_count(&self) -> usize {
+        self.in_flight.len()
     }
-    /// Records that wait to be read again, the lowest first.
-    pub fn waiting(&self) -> impl ExactSizeIterator<Item = Root> {
+    /// Returns the records that wait for a replay, lowest first.
+    pub fn replay_queue(&self) -> impl ExactSizeIterator<Item = Root> {
         self.failed.iter().copied()
     }
-    /// Whether a record waits to be read again.
-    pub fn is_waiting(&self, root: Root) -> bool {
+    pub fn awaits_replay(&self, root: Root) -> bool {
         self.failed.contains(&root)
     }
-    /// For each partition, the record below which nothing need be read again.
+    /// Returns, for each partition, the offset below which all records are done.
     pub fn positions(&self) -> Vec<(Partition, u64)> {
         self.done.iter().map(|(partition, (lowest, _))| (*partition, *lowest)).collect()
     }

@@ -48,8 +48,8 @@ fn a_try_is_a_tree_of_its_own() {
     assert_eq!(acker.ack(root(7), 2, 5), Some(TreeVerdict::Acked));
 }
 
-/// The timer of an entry counts from its first message: the documentation says that every message
-/// restarts it, the code does so for `fail` alone (SEMANTICS 1.2).
+/// An entry's lifetime starts at its first message. Storm's documentation says that every message
+/// restarts it, but Storm's `Acker` does so only for `fail`.
 #[test]
 fn an_entry_is_forgotten_in_time_whatever_its_progress() {
     let mut acker = Acker::new();
@@ -98,7 +98,7 @@ fn edges_are_told_apart_by_all_that_names_them() {
             for child in 0..10 {
                 for to in 1..4 {
                     let tree = Tree::new(TaskId(9), number);
-                    let number = edge(root(offset), tree, Child(child), TaskId(9), TaskId(to));
+                    let number = edge_id(root(offset), tree, Child(child), TaskId(9), TaskId(to));
                     assert!(seen.insert(number));
                 }
             }

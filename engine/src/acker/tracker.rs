@@ -1,5 +1,4 @@
-//! What a source task keeps of its records where acking is used: its books, its acker, and what it
-//! may read next.
+//! Acking state of a source task: its pending records, its acker, and the choice of the next fetch.
 
 use alloc::vec::Vec;
 
@@ -7,82 +6,83 @@ use super::Acker;
 use super::pending::PendingRecords;
 use crate::model::ids::{Partition, Root, TaskId};
 use crate::observation::Observation;
-use crate::observation::acking::Acking;
+use crate::observation::acking::AckingEvent;
 use crate::planted::PlantedBug;
 use crate::task::links::Env;
 
-/// It.
+/// Acking state of a source task.
 #[derive(Clone, Debug)]
-pub(crate) struct Tracker {
+pub(crate) struct SourceTracker {
     pub(crate) pending: PendingRecords,
     pub(crate) acker: Acker,
-    /// The positions that the broker has said to be durable.
-    pub(crate) kept: Vec<(Partition, u64)>,
-    /// The fetch that is under way is for records that failed.
-    again: bool,
-    /// The partition that comes first if there is not room for all.
-    first: usize,
+    /// Offsets that the broker has confirmed as durable.
+    pub(crate) committed: Vec<(Partition, u64)>,
+    /// Whether the current fetch is for failed records.
+    is_replaying: bool,
+    /// Index of the partition that is read first if there is no room for all.
+    first_partition: usize,
 }
 
-impl Tracker {
-    /// Everything below these positions is done, and durable.
+impl SourceTracker {
+    /// Creates a tracker in which all records below `positions` are done and committed.
     pub(crate) fn new(positions: &[Root]) -> Self {
         let pending = PendingRecords::new(positions);
-        let kept = pending.positions();
-        Tracker { pending, acker: Acker::new(), kept, again: false, first: 0 }
+        let committed = pending.positions();
+        SourceTracker { pending, acker: Acker::new(), committed, is_replaying: false, first_partition: 0 }
     }
 
-    /// Whether the broker has said that these positions, or later ones, are durable.
-    pub(crate) fn has_kept(&self, positions: &[(Partition, u64)]) -> bool {
-        let is_kept = |next: &(Partition, u64)| {
-            self.kept.iter().any(|(partition, kept)| *partition == next.0 && *kept >= next.1)
+    /// Whether the broker has confirmed these offsets, or later ones, as durable.
+    pub(crate) fn is_committed(&self, positions: &[(Partition, u64)]) -> bool {
+        let is_covered = |next: &(Partition, u64)| {
+            self.committed.iter().any(|(partition, kept)| *partition == next.0 && *kept >= next.1)
         };
-        positions.iter().all(is_kept)
+        positions.iter().all(is_covered)
     }
 
-    /// A record has failed. A planted bug takes one that was committed before for done.
-    pub(crate) fn gave_up(&mut self, task: TaskId, root: Root, env: &mut Env) {
+    /// Called when a record has failed. A planted bug treats an already committed record as done.
+    pub(crate) fn on_record_failed(&mut self, task: TaskId, root: Root, env: &mut Env) {
         let next = [(root.partition(), root.offset() + 1)];
-        if self.has_kept(&next) && env.cx.bug(PlantedBug::CommittedNotRetried) {
+        if self.is_committed(&next) && env.cx.bug(PlantedBug::CommittedNotRetried) {
             self.pending.finish(root);
-            let told = Acking::Acked { task, generation: env.generation, root };
-            env.cx.observe(Observation::Acking(told));
+            let event = AckingEvent::Acked { task, generation: env.generation, root };
+            env.cx.observe(Observation::Acking(event));
         }
     }
 
-    /// Whether the fetch that is under way is for records that failed.
-    pub(crate) fn reads_again(&self) -> bool {
-        self.again
+    /// Whether the current fetch is for failed records.
+    pub(crate) fn is_replaying(&self) -> bool {
+        self.is_replaying
     }
 
-    /// What to read next, and how much from each place: records that failed before new ones, and
-    /// no more than may be under way. None if there is no room. A queue knows what is next.
-    pub(crate) fn wanted(&mut self, positions: &[Root], env: &mut Env) -> Option<(Vec<Root>, u32)> {
+    /// Returns the positions to fetch next and the number of records from each, or `None` if the
+    /// pending limit is reached. Failed records come before new ones. For a queue, the positions
+    /// are empty because the queue decides.
+    pub(crate) fn next_fetch(&mut self, positions: &[Root], env: &mut Env) -> Option<(Vec<Root>, u32)> {
         let settings = env.cluster.recovery.acking()?;
         let (cap, limit) = (settings.max_pending as usize, env.cluster.flow.fetch as usize);
-        let (under_way, waiting) = (self.pending.under_way(), self.pending.waiting().len());
-        let mut room = cap.saturating_sub(under_way).min(limit);
+        let (in_flight, waiting) = (self.pending.in_flight_count(), self.pending.replay_queue().len());
+        let mut room = cap.saturating_sub(in_flight).min(limit);
         if room < limit && env.cx.bug(PlantedBug::PendingUnlimited) {
             room = limit;
         }
         if env.cluster.medium.is_queue() {
             return (room > 0).then_some((Vec::new(), room as u32));
         }
-        self.again = waiting > 0;
-        if self.again && under_way + waiting >= cap && env.cx.bug(PlantedBug::CapBlocksRetries) {
+        self.is_replaying = waiting > 0;
+        if self.is_replaying && in_flight + waiting >= cap && env.cx.bug(PlantedBug::CapBlocksRetries) {
             return None;
         }
-        if self.again {
-            let from: Vec<Root> = self.pending.waiting().take(room).collect();
+        if self.is_replaying {
+            let from: Vec<Root> = self.pending.replay_queue().take(room).collect();
             return (!from.is_empty()).then_some((from, 1));
         }
         if room >= positions.len() {
             return Some((positions.to_vec(), (room / positions.len()) as u32));
         }
-        // Not one for each: take turns.
-        self.first = (self.first + 1) % positions.len();
-        let turns = positions.iter().cycle().skip(self.first);
-        let from: Vec<Root> = turns.take(room).copied().collect();
+        // No room for one record per partition: rotate among them.
+        self.first_partition = (self.first_partition + 1) % positions.len();
+        let rotated = positions.iter().cycle().skip(self.first_partition);
+        let from: Vec<Root> = rotated.take(room).copied().collect();
         (!from.is_empty()).then_some((from, 1))
     }
 }

@@ -1,4 +1,4 @@
-//! The builder of topologies, and the checks of the whole graph.
+//! Topology builder, and validation of the whole graph.
 
 use alloc::boxed::Box;
 use alloc::format;
@@ -28,12 +28,12 @@ mod foreign;
 mod requirements;
 mod timing;
 
-/// A mistake in a topology.
+/// Validation error of a topology.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopologyError {
-    /// The component that has the mistake; none if it concerns the whole topology.
+    /// Component at fault; `None` if the error concerns the whole topology.
     pub component: Option<SmolStr>,
-    /// The mistake and the remedy, in a sentence.
+    /// One sentence with the problem and the remedy.
     pub message: String,
 }
 
@@ -61,12 +61,12 @@ pub struct TopologyBuilder {
     name: SmolStr,
     components: Vec<ComponentBuilder>,
     max_parallelism: u16,
-    plain: bool,
+    plain_key_groups: bool,
     bytes_per_key: Option<Size>,
     commutative: bool,
     commutative_outputs: bool,
     whole_input: Option<Arc<dyn WholeInput>>,
-    /// The topics of the input, in the order of their partitions: name and number of partitions.
+    /// Name and partition count of each input topic, in the order of partition numbers.
     topics: Vec<(SmolStr, u16)>,
 }
 
@@ -80,25 +80,26 @@ pub struct ComponentBuilder {
     cpu: Span,
     snapshot_cpu: Span,
     inputs: Vec<Subscription>,
-    /// Of a spout: the field that bears the time, and what watermarks it makes of it.
+    /// Event-time field and watermark strategy (spouts only).
     watermarks: Option<(SmolStr, WatermarkStrategy)>,
-    /// Of a spout: the topic that it reads, if that is not the first.
+    /// Topic to read (spouts only); `None` means the first topic.
     topic: Option<SmolStr>,
-    /// The first call that has no meaning for this component, with the remedy.
-    misplaced: Option<&'static str>,
+    /// Error message for the first builder call that is invalid for this component.
+    invalid_call: Option<&'static str>,
 }
 
 #[derive(Clone, Debug)]
 struct Subscription {
     from: SmolStr,
     stream: SmolStr,
-    by: By,
+    grouping: GroupingSpec,
     /// Fields that identify a row of an idempotent sink.
     key: Vec<SmolStr>,
 }
 
+/// A grouping whose field names are not yet resolved to positions.
 #[derive(Clone, Debug)]
-enum By {
+enum GroupingSpec {
     Fields(Vec<SmolStr>),
     PartialKey(Vec<SmolStr>),
     Range(SmolStr, Arc<[Value]>),
@@ -112,7 +113,7 @@ impl TopologyBuilder {
             name: SmolStr::new(name),
             components: Vec::new(),
             max_parallelism: DEFAULT_MAX_PARALLELISM,
-            plain: false,
+            plain_key_groups: false,
             bytes_per_key: None,
             commutative: false,
             commutative_outputs: false,
@@ -150,10 +151,10 @@ impl TopologyBuilder {
         self.max_parallelism = groups;
         self
     }
-    /// Takes the remainder of a key's hash for its key group, as Storm does, without mixing the
-    /// hash before. With as many key groups as tasks, each key has the task that it has in Storm.
+    /// Computes the key group as the key's hash modulo the group count, without murmur mixing. With
+    /// as many key groups as tasks, each key goes to the same task as in Storm.
     pub fn plain_key_groups(&mut self) -> &mut Self {
-        self.plain = true;
+        self.plain_key_groups = true;
         self
     }
     /// Declares that the final state does not depend on the order of the input. It is then also
@@ -162,19 +163,19 @@ impl TopologyBuilder {
         self.commutative = true;
         self
     }
-    /// Declares that the results do not depend on the order of the input either: sinks publish the
-    /// same outputs, each as often, and those with keys end with the same rows. They are then also
-    /// compared with the results of the whole input in one fixed order, without faults. With event
-    /// time that is the order of the records' times, and what was late in the run stays late: each
-    /// window then has to give one result.
+    /// Declares that the outputs do not depend on the order of the input: sinks publish the same
+    /// multiset of outputs, and keyed sinks end with the same rows. The outputs are then also
+    /// compared with a fault-free execution of the whole input in one fixed order. With event time,
+    /// that is timestamp order, and records that were late in the run stay late; each window must
+    /// then produce exactly one result.
     pub fn commutative_outputs(&mut self) -> &mut Self {
         self.commutative_outputs = true;
         self
     }
-    /// Sets another way to compute the result, from the whole input at once. Runs are compared with
-    /// it, too.
-    pub fn whole_input(&mut self, way: Arc<dyn WholeInput>) -> &mut Self {
-        self.whole_input = Some(way);
+    /// Sets an independent reference implementation that computes the result from the whole input
+    /// at once. Runs are also compared with its result.
+    pub fn whole_input(&mut self, reference: Arc<dyn WholeInput>) -> &mut Self {
+        self.whole_input = Some(reference);
         self
     }
     /// Changes the number of tasks of a component. Returns false if it does not exist.
@@ -183,27 +184,29 @@ impl TopologyBuilder {
         found.map(|c| c.parallelism = tasks).is_some()
     }
     /// Changes the CPU time per tuple of a component. Returns false if it does not exist.
-    pub fn set_cpu(&mut self, component: &str, a_tuple: Span) -> bool {
+    pub fn set_cpu(&mut self, component: &str, per_tuple: Span) -> bool {
         let found = self.components.iter_mut().find(|c| c.name == component);
-        found.map(|c| c.cpu = a_tuple).is_some()
+        found.map(|c| c.cpu = per_tuple).is_some()
     }
     /// Changes the CPU time that each task of a component needs per checkpoint; zero by default.
     /// Returns false if it does not exist.
-    pub fn set_snapshot_cpu(&mut self, component: &str, a_part: Span) -> bool {
+    pub fn set_snapshot_cpu(&mut self, component: &str, per_snapshot: Span) -> bool {
         let found = self.components.iter_mut().find(|c| c.name == component);
-        found.map(|c| c.snapshot_cpu = a_part).is_some()
+        found.map(|c| c.snapshot_cpu = per_snapshot).is_some()
     }
-    /// Sets the topics that spouts read: name and number of partitions. Until then each spout reads
+    /// Sets the topics that spouts read: name and number of partitions. By default each spout reads
     /// the whole input.
     pub fn set_topics(&mut self, topics: impl IntoIterator<Item = (SmolStr, u16)>) {
         self.topics = topics.into_iter().collect();
     }
-    /// Sets the size of each key's state in checkpoints and messages, without using memory for it.
+    /// Sets the simulated size of each key's state in checkpoints and messages. No memory is
+    /// allocated for it.
     pub fn set_bytes_per_key(&mut self, bytes: Size) {
         self.bytes_per_key = Some(bytes);
     }
-    /// Changes how a sink publishes. Returns false if it does not exist. The meaning of
-    /// [`TopologyBuilder::commutative_outputs`] stays that of the sink as it was added.
+    /// Changes how a sink publishes. Returns false if it does not exist.
+    /// [`TopologyBuilder::commutative_outputs`] still refers to the delivery that the sink was
+    /// declared with.
     pub fn set_delivery(&mut self, sink: &str, delivery: Delivery) -> bool {
         let mut components = self.components.iter_mut();
         let found = components.find(|c| c.name == sink && matches!(c.kind, ComponentKind::Sink(_)));
@@ -227,7 +230,7 @@ impl TopologyBuilder {
             inputs,
             watermarks: None,
             topic: None,
-            misplaced: None,
+            invalid_call: None,
         });
         self.components.last_mut().expect("just added")
     }
@@ -235,70 +238,70 @@ impl TopologyBuilder {
     /// Checks the graph and builds the topology.
     ///
     /// # Errors
-    /// The first mistake, in the order of component names.
+    /// The first error found, checking components in name order.
     pub fn build(&self) -> Result<Topology, TopologyError> {
         let mut sorted: Vec<&ComponentBuilder> = Vec::new();
         for component in &self.components {
             let at = sorted.partition_point(|other| other.name <= component.name);
             sorted.insert(at, component);
         }
-        let general = |message: String| TopologyError { component: None, message };
+        let topology_error = |message: String| TopologyError { component: None, message };
         if sorted.is_empty() {
-            return Err(general(format!("topology `{}` has no component: add a spout", self.name)));
+            return Err(topology_error(format!("topology `{}` has no component: add a spout", self.name)));
         }
         if self.max_parallelism == 0 {
-            return Err(general(
+            return Err(topology_error(
                 "`max_parallelism` is 0: a topology needs at least 1 key group".into(),
             ));
         }
         let tasks: u32 = sorted.iter().map(|c| u32::from(c.parallelism)).sum();
         if tasks > MAX_TASKS {
-            return Err(general(format!(
+            return Err(topology_error(format!(
                 "the components have {tasks} tasks in total: the maximum is {MAX_TASKS}"
             )));
         }
         let ids: SortedMap<&str, ComponentId> =
             (0..).map(ComponentId).zip(&sorted).map(|(id, c)| (c.name.as_str(), id)).collect();
-        let mut declared: Vec<Declarer> = sorted.iter().map(|c| c.declared()).collect();
-        let written = foreign::subscribe(&sorted, &declared)?;
-        if !written.is_empty() {
-            sorted = written.iter().collect();
+        let mut declared: Vec<Declarer> = sorted.iter().map(|c| c.declarations()).collect();
+        let with_writes = foreign::subscribe_to_writes(&sorted, &declared)?;
+        if !with_writes.is_empty() {
+            sorted = with_writes.iter().collect();
         }
-        let timers: Vec<Option<u16>> = declared.iter_mut().map(timing::cell).collect();
-        let timed = timing::spread(&sorted, &mut declared)?;
-        if !timed.is_empty() {
-            sorted = timed.iter().map(|(component, _)| component).collect();
+        let timer_slots: Vec<Option<u16>> = declared.iter_mut().map(timing::add_timer_cell).collect();
+        let with_watermarks = timing::wire_watermarks(&sorted, &mut declared)?;
+        if !with_watermarks.is_empty() {
+            sorted = with_watermarks.iter().map(|(component, _)| component).collect();
         }
-        let mut first = 1;
+        let mut first_task = 1;
         let mut components = Vec::new();
         for (at, builder) in sorted.iter().enumerate() {
             let mut component =
-                builder.check(at, first, &sorted, &ids, &declared, self.max_parallelism)?;
-            component.timing = timed.get(at).map(|(_, timing)| *timing).unwrap_or_default();
-            component.timing.timers = timers[at];
-            component.timing.processing = declared[at].processing_timers;
+                builder.validate(at, first_task, &sorted, &ids, &declared, self.max_parallelism)?;
+            component.timing = with_watermarks.get(at).map(|(_, timing)| *timing).unwrap_or_default();
+            component.timing.timer_slot = timer_slots[at];
+            component.timing.has_processing_timers = declared[at].has_processing_timers;
             component.partitions = builder.partitions(&self.topics)?;
-            first += component.parallelism;
+            first_task += component.parallelism;
             components.push(component);
         }
         let order = sort_topologically(&components)?;
-        let by_clock = declared.iter().any(|of| of.processing_timers);
-        if self.commutative && !timed.is_empty() || self.commutative_outputs && by_clock {
-            return Err(general(
+        let has_processing_timers = declared.iter().any(|of| of.has_processing_timers);
+        if self.commutative && !with_watermarks.is_empty() || self.commutative_outputs && has_processing_timers {
+            return Err(topology_error(
                 "it is declared commutative, but a bolt sets timers: the state at the end depends \
                  on what was late, and processing time on the clock. Declare \
                  `.commutative_outputs()` alone, and only in event time"
                     .into(),
             ));
         }
-        let groups = KeyGroups { count: self.max_parallelism, plain: self.plain };
+        let groups = KeyGroups { count: self.max_parallelism, plain: self.plain_key_groups };
         let name = self.name.clone();
         let (commutative, commutative_outputs) = (self.commutative, self.commutative_outputs);
         let bytes_per_key = self.bytes_per_key;
         Ok(Topology {
             name,
             components,
-            order,
+            topological_order: order,
             groups,
             commutative,
             commutative_outputs,
@@ -316,7 +319,7 @@ impl ComponentBuilder {
     }
     /// Subscribes to a named stream: tuples are distributed round robin.
     pub fn shuffle_stream(&mut self, from: &str, stream: &str) -> &mut Self {
-        self.subscribe(from, stream, By::Other(Grouping::Shuffle))
+        self.subscribe(from, stream, GroupingSpec::Other(Grouping::Shuffle))
     }
     /// Subscribes to the default stream of `from`: tuples with equal values of `fields` go to the
     /// same task. These fields are the key of the component's keyed state.
@@ -325,25 +328,25 @@ impl ComponentBuilder {
     }
     /// Subscribes to a named stream as [`ComponentBuilder::fields`] does.
     pub fn fields_stream(&mut self, from: &str, stream: &str, fields: &[&str]) -> &mut Self {
-        self.subscribe(from, stream, By::Fields(fields.iter().map(SmolStr::new).collect()))
+        self.subscribe(from, stream, GroupingSpec::Fields(fields.iter().map(SmolStr::new).collect()))
     }
-    /// Subscribes to a stream: busy tasks receive fewer tuples, and tasks on other machines none
-    /// until those nearby are busy.
+    /// Subscribes to a stream: busy tasks receive fewer tuples, and tasks on other machines receive
+    /// tuples only when the nearby tasks are busy.
     pub fn load_aware_shuffle_grouping(&mut self, from: &str, stream: &str) -> &mut Self {
-        self.subscribe(from, stream, By::Other(Grouping::LoadAwareShuffle))
+        self.subscribe(from, stream, GroupingSpec::Other(Grouping::LoadAwareShuffle))
     }
     /// Subscribes to a stream: round robin over the tasks in the same worker as the emitter, or
     /// over all tasks if there are none.
     pub fn local_or_shuffle_grouping(&mut self, from: &str, stream: &str) -> &mut Self {
-        self.subscribe(from, stream, By::Other(Grouping::LocalOrShuffle))
+        self.subscribe(from, stream, GroupingSpec::Other(Grouping::LocalOrShuffle))
     }
     /// Subscribes to a stream: tuples with equal values of the fields `by` go to one of two tasks.
     pub fn partial_key_grouping(&mut self, from: &str, stream: &str, by: &[&str]) -> &mut Self {
-        self.subscribe(from, stream, By::PartialKey(by.iter().map(SmolStr::new).collect()))
+        self.subscribe(from, stream, GroupingSpec::PartialKey(by.iter().map(SmolStr::new).collect()))
     }
     /// Subscribes to a stream without a preference: each tuple goes to a random task.
     pub fn none_grouping(&mut self, from: &str, stream: &str) -> &mut Self {
-        self.subscribe(from, stream, By::Other(Grouping::None))
+        self.subscribe(from, stream, GroupingSpec::Other(Grouping::None))
     }
     /// Subscribes to a stream: each tuple goes to the tasks that `grouping` chooses.
     pub fn custom_grouping<G: CustomStreamGrouping + 'static>(
@@ -352,7 +355,7 @@ impl ComponentBuilder {
         stream: &str,
         grouping: G,
     ) -> &mut Self {
-        self.subscribe(from, stream, By::Other(Grouping::Custom(Box::new(grouping))))
+        self.subscribe(from, stream, GroupingSpec::Other(Grouping::Custom(Box::new(grouping))))
     }
     /// Subscribes to a stream: tuples are distributed by ranges of `field`. The first task receives
     /// values up to and including the first boundary, the next one those up to the second, the last
@@ -364,36 +367,36 @@ impl ComponentBuilder {
         field: &str,
         boundaries: impl IntoIterator<Item = Value>,
     ) -> &mut Self {
-        let by = By::Range(SmolStr::new(field), boundaries.into_iter().collect());
+        let by = GroupingSpec::Range(SmolStr::new(field), boundaries.into_iter().collect());
         self.subscribe(from, stream, by)
     }
     /// Subscribes to a stream: each tuple goes to a random task.
     pub fn random_partition(&mut self, from: &str, stream: &str) -> &mut Self {
-        self.subscribe(from, stream, By::Other(Grouping::Random))
+        self.subscribe(from, stream, GroupingSpec::Other(Grouping::Random))
     }
     /// Subscribes to a stream: every task receives all tuples.
     pub fn all(&mut self, from: &str, stream: &str) -> &mut Self {
-        self.subscribe(from, stream, By::Other(Grouping::All))
+        self.subscribe(from, stream, GroupingSpec::Other(Grouping::All))
     }
     /// Subscribes to a stream: the first task receives all tuples.
     pub fn global(&mut self, from: &str, stream: &str) -> &mut Self {
-        self.subscribe(from, stream, By::Other(Grouping::Global))
+        self.subscribe(from, stream, GroupingSpec::Other(Grouping::Global))
     }
     /// Subscribes to a direct stream: the emitter chooses the task of each tuple.
     pub fn direct(&mut self, from: &str, stream: &str) -> &mut Self {
-        self.subscribe(from, stream, By::Other(Grouping::Direct))
+        self.subscribe(from, stream, GroupingSpec::Other(Grouping::Direct))
     }
-    /// Sets the fields that identify a row of the last subscription. A sink that writes rows does
-    /// so under this key, and is grouped by it instead of by the subscription's own grouping. A
-    /// topic has all records with the same key in one partition.
+    /// Sets the fields that identify a row, for the most recent subscription. A sink that writes
+    /// rows stores them under this key, and is grouped by the key instead of the subscription's own
+    /// grouping. In a topic, all records with the same key go to one partition.
     pub fn key(&mut self, fields: &[&str]) -> &mut Self {
         let Some(last) = self.inputs.last_mut() else {
-            return self.misplace("`.key(..)` comes before any subscription: call it after one");
+            return self.reject_call("`.key(..)` comes before any subscription: call it after one");
         };
         last.key = fields.iter().map(SmolStr::new).collect();
         match self.kind {
             ComponentKind::Sink(_) => self,
-            _ => self.misplace("only a sink has `.key(..)`: the key of a bolt is `.fields(..)`"),
+            _ => self.reject_call("only a sink has `.key(..)`: the key of a bolt is `.fields(..)`"),
         }
     }
     /// Makes a sink idempotent: it writes each tuple immediately under its key, and the last write
@@ -402,65 +405,67 @@ impl ComponentBuilder {
     pub fn idempotent(&mut self) -> &mut Self {
         self.delivery(Delivery::Idempotent)
     }
-    /// Makes a sink aggregating: it has the sum of the last field, an integer, for each key. As
-    /// with an idempotent sink, one task has all of a key. It needs micro-batches.
+    /// Makes a sink aggregating: it stores the sum of the last field, an integer, per key. As with
+    /// an idempotent sink, one task handles all tuples of a key. Requires micro-batches.
     pub fn aggregating(&mut self) -> &mut Self {
         self.delivery(Delivery::Aggregating)
     }
-    /// Makes a sink plain: it writes each tuple immediately, and some again after a restore.
+    /// Makes a sink plain: it writes each tuple immediately, so a restore can cause duplicates.
     pub fn plain(&mut self) -> &mut Self {
         self.delivery(Delivery::Plain)
     }
-    /// Makes a spout send watermarks: this field of its default stream bears the event time, in
-    /// milliseconds since 1970. They are sent only where a bolt behind it sets timers.
+    /// Makes a spout emit watermarks. `field` of its default stream holds the event time, in
+    /// milliseconds since 1970. Watermarks are sent only if a downstream bolt sets event-time
+    /// timers.
     pub fn watermarks(&mut self, field: &str, strategy: WatermarkStrategy) -> &mut Self {
         self.watermarks = Some((SmolStr::new(field), strategy));
         match self.kind {
             ComponentKind::Spout(_) => self,
-            _ => self.misplace("only a spout makes watermarks: move `.watermarks(..)` there"),
+            _ => self.reject_call("only a spout makes watermarks: move `.watermarks(..)` there"),
         }
     }
-    /// Makes a spout read another topic than the scenario's `input`: one of its `topics`.
+    /// Makes a spout read one of the scenario's `topics` instead of its `input`.
     pub fn reads(&mut self, topic: &str) -> &mut Self {
         self.topic = Some(SmolStr::new(topic));
         match self.kind {
             ComponentKind::Spout(_) => self,
-            _ => self.misplace("only a spout reads a topic: move `.reads(..)` there"),
+            _ => self.reject_call("only a spout reads a topic: move `.reads(..)` there"),
         }
     }
     /// Sets the simulated CPU time per tuple. Default 20 us.
-    pub fn cpu(&mut self, a_tuple: Span) -> &mut Self {
-        self.cpu = a_tuple;
+    pub fn cpu(&mut self, per_tuple: Span) -> &mut Self {
+        self.cpu = per_tuple;
         self
     }
 
-    fn subscribe(&mut self, from: &str, stream: &str, by: By) -> &mut Self {
+    fn subscribe(&mut self, from: &str, stream: &str, grouping: GroupingSpec) -> &mut Self {
         self.inputs.push(Subscription {
             from: SmolStr::new(from),
             stream: SmolStr::new(stream),
-            by,
+            grouping,
             key: Vec::new(),
         });
         self
     }
 
-    /// Sets how a sink hands its records over.
+    /// Sets how a sink publishes its records.
     pub fn delivery(&mut self, delivery: Delivery) -> &mut Self {
-        let ComponentKind::Sink(how) = &mut self.kind else {
+        let ComponentKind::Sink(current) = &mut self.kind else {
             return self
-                .misplace("only a sink can be plain, idempotent or aggregating: add a sink");
+                .reject_call("only a sink can be plain, idempotent or aggregating: add a sink");
         };
-        *how = delivery;
+        *current = delivery;
         self.declared_idempotent = delivery == Delivery::Idempotent;
         self
     }
 
-    fn misplace(&mut self, mistake: &'static str) -> &mut Self {
-        self.misplaced.get_or_insert(mistake);
+    /// Records an invalid builder call, which `build` reports. The first error wins.
+    fn reject_call(&mut self, message: &'static str) -> &mut Self {
+        self.invalid_call.get_or_insert(message);
         self
     }
 
-    fn declared(&self) -> Declarer {
+    fn declarations(&self) -> Declarer {
         let mut declarer = Declarer::default();
         match &self.kind {
             ComponentKind::Spout(spout) => spout.declare(&mut declarer),
@@ -470,7 +475,7 @@ impl ComponentBuilder {
         declarer
     }
 
-    /// The partitions that a spout reads; none of other components.
+    /// Returns the partitions that a spout reads; empty for bolts and sinks.
     fn partitions(&self, topics: &[(SmolStr, u16)]) -> Result<Range<u16>, TopologyError> {
         if !matches!(self.kind, ComponentKind::Spout(_)) {
             return Ok(0..0);
@@ -497,10 +502,11 @@ impl ComponentBuilder {
         TopologyError { component: Some(self.name.clone()), message: message.into() }
     }
 
-    fn check(
+    /// Validates the component at index `at` of `all`, and resolves its subscriptions.
+    fn validate(
         &self,
         at: usize,
-        first: u16,
+        first_task: u16,
         all: &[&ComponentBuilder],
         ids: &SortedMap<&str, ComponentId>,
         declared: &[Declarer],
@@ -512,16 +518,16 @@ impl ComponentBuilder {
         if self.parallelism == 0 {
             return Err(self.error("it has 0 tasks: a component needs at least 1"));
         }
-        let mine = declared[at].clone();
-        let reads = self.foreign_reads(all, ids, declared, &mine)?;
-        let Declarer { streams, cells, operator_cells, remembers, manual_ack, mistake, .. } = mine;
-        if let Some(mistake) = mistake.or(self.misplaced.map(String::from)) {
+        let own = declared[at].clone();
+        let reads = self.foreign_reads(all, ids, declared, &own)?;
+        let Declarer { streams, cells, operator_cells, has_partition_state: remembers, manual_ack, error: mistake, .. } = own;
+        if let Some(mistake) = mistake.or(self.invalid_call.map(String::from)) {
             return Err(self.error(mistake));
         }
-        let duplicate = |(n, stream): &(usize, &crate::api::stream::Stream)| {
+        let is_duplicate = |(n, stream): &(usize, &crate::api::stream::Stream)| {
             streams[..*n].iter().any(|earlier| earlier.name == stream.name)
         };
-        if let Some((_, stream)) = streams.iter().enumerate().find(duplicate) {
+        if let Some((_, stream)) = streams.iter().enumerate().find(is_duplicate) {
             return Err(self.error(format!(
                 "it declares stream `{}` twice: give one of them another name with \
                  `.named_stream(..)`",
@@ -553,29 +559,29 @@ impl ComponentBuilder {
             .iter()
             .map(|subscription| self.resolve(subscription, ids, declared))
             .collect::<Result<_, _>>()?;
-        let twice = |(n, input): (usize, &Input)| {
+        let is_duplicate = |(n, input): (usize, &Input)| {
             inputs[..n].iter().any(|i| (i.from, i.stream) == (input.from, input.stream))
         };
-        if let Some(at) = inputs.iter().enumerate().position(twice) {
+        if let Some(at) = inputs.iter().enumerate().position(is_duplicate) {
             let Subscription { from, stream, .. } = &self.inputs[at];
             return Err(self.error(format!(
                 "it subscribes twice to stream `{stream}` of `{from}`: remove one subscription"
             )));
         }
-        let broadcasts = operator_cells.iter().any(|cell| cell.kind == CellKind::Broadcast);
-        if broadcasts && !inputs.iter().any(|i| matches!(i.grouping, Grouping::All)) {
+        let has_broadcast_state = operator_cells.iter().any(|cell| cell.kind == CellKind::Broadcast);
+        if has_broadcast_state && !inputs.iter().any(|i| matches!(i.grouping, Grouping::All)) {
             return Err(self.error(
                 "it has broadcast state, which only tuples of an input grouped by `all` can write: \
                  subscribe with `.all(..)`",
             ));
         }
         if !cells.is_empty() {
-            let fits = |grouping: &Grouping| match grouping {
+            let is_allowed = |grouping: &Grouping| match grouping {
                 Grouping::Fields(_) => true,
-                Grouping::All => broadcasts,
+                Grouping::All => has_broadcast_state,
                 _ => false,
             };
-            if let Some(at) = inputs.iter().position(|input| !fits(&input.grouping)) {
+            if let Some(at) = inputs.iter().position(|input| !is_allowed(&input.grouping)) {
                 return Err(self.error(format!(
                     "it has keyed state, so its input from `{}` needs a key: subscribe with \
                      `.fields(..)` instead of {}",
@@ -592,10 +598,10 @@ impl ComponentBuilder {
             }
         }
         self.check_requirements(&declared[at], &inputs, declared)?;
-        let keyless = |input: &Input| !matches!(input.grouping, Grouping::Fields(_));
+        let is_keyless = |input: &Input| !matches!(input.grouping, Grouping::Fields(_));
         if let ComponentKind::Sink(how) = self.kind
             && how.is_keyed()
-            && let Some(at) = inputs.iter().position(keyless)
+            && let Some(at) = inputs.iter().position(is_keyless)
         {
             return Err(self.error(format!(
                 "it is an {how} sink, so its input from `{}` needs a key: add \
@@ -610,7 +616,7 @@ impl ComponentBuilder {
             kind: self.kind.clone(),
             declared_idempotent: self.declared_idempotent,
             parallelism: self.parallelism,
-            first_task: TaskId(first),
+            first_task: TaskId(first_task),
             default_stream: default_stream.map(|at| StreamId(at as u16)),
             streams,
             cells,
@@ -620,7 +626,7 @@ impl ComponentBuilder {
             snapshot_cpu: self.snapshot_cpu,
             timing: Timing::default(),
             partitions: 0..0,
-            remembers,
+            has_partition_state: remembers,
             manual_ack,
             table: declared[at].table,
             reads,
@@ -639,8 +645,8 @@ impl ComponentBuilder {
             }
         }
         let all = || cells.iter().chain(operator);
-        let twice = all().find(|cell| all().filter(|other| other.name == cell.name).count() > 1);
-        if let Some(cell) = twice {
+        let duplicate = all().find(|cell| all().filter(|other| other.name == cell.name).count() > 1);
+        if let Some(cell) = duplicate {
             return Err(self.error(format!(
                 "it declares two states called `{}`: names must be unique, because they identify \
                  states in checkpoints",
@@ -656,7 +662,7 @@ impl ComponentBuilder {
         ids: &SortedMap<&str, ComponentId>,
         declared: &[Declarer],
     ) -> Result<Input, TopologyError> {
-        let Subscription { from, stream, by, key } = subscription;
+        let Subscription { from, stream, grouping: by, key } = subscription;
         let Some(&id) = ids.get(&from.as_str()) else {
             let names: Vec<&str> = ids.keys().copied().collect();
             return Err(self.error(format!(
@@ -676,23 +682,23 @@ impl ComponentBuilder {
             )));
         };
         let declared = &streams[at];
-        let keyed = matches!(self.kind, ComponentKind::Sink(how) if how.is_keyed());
-        let by = if keyed && !key.is_empty() { &By::Fields(key.clone()) } else { by };
+        let is_keyed_sink = matches!(self.kind, ComponentKind::Sink(how) if how.is_keyed());
+        let by = if is_keyed_sink && !key.is_empty() { &GroupingSpec::Fields(key.clone()) } else { by };
         let grouping = match by {
-            By::Fields(names) if names.is_empty() => {
+            GroupingSpec::Fields(names) if names.is_empty() => {
                 return Err(self.error("`.fields(..)` needs at least one field"));
             }
-            By::PartialKey(names) if names.is_empty() => {
+            GroupingSpec::PartialKey(names) if names.is_empty() => {
                 return Err(self.error("`.partial_key_grouping(..)` needs at least one field"));
             }
-            By::Fields(names) => Grouping::Fields(self.positions(names, &declared.fields)?),
-            By::PartialKey(names) => Grouping::PartialKey(self.positions(names, &declared.fields)?),
-            By::Range(name, boundaries) => {
+            GroupingSpec::Fields(names) => Grouping::Fields(self.positions(names, &declared.fields)?),
+            GroupingSpec::PartialKey(names) => Grouping::PartialKey(self.positions(names, &declared.fields)?),
+            GroupingSpec::Range(name, boundaries) => {
                 let field = self.position(name, &declared.fields)?;
                 self.check_boundaries(boundaries)?;
                 Grouping::Range { field, boundaries: Arc::clone(boundaries) }
             }
-            By::Other(grouping) => grouping.clone(),
+            GroupingSpec::Other(grouping) => grouping.clone(),
         };
         if declared.direct != matches!(grouping, Grouping::Direct) {
             return Err(self.error(match declared.direct {
@@ -756,10 +762,10 @@ fn sort_topologically(components: &[Component]) -> Result<Vec<ComponentId>, Topo
         let Some(component) = ready else {
             // Components that only read from a cycle are not part of it.
             let mut cycle: Vec<_> = components.iter().filter(|c| !order.contains(&c.id)).collect();
-            let is_read = |cycle: &[&Component], id| {
+            let has_subscriber = |cycle: &[&Component], id| {
                 cycle.iter().any(|c| c.inputs.iter().any(|input| input.from == id))
             };
-            while let Some(at) = cycle.iter().position(|c| !is_read(&cycle, c.id)) {
+            while let Some(at) = cycle.iter().position(|c| !has_subscriber(&cycle, c.id)) {
                 cycle.remove(at);
             }
             let names: Vec<&str> = cycle.iter().map(|c| c.name.as_str()).collect();

@@ -37,8 +37,8 @@ impl CellKind {
     pub const fn is_keyed(self) -> bool {
         !matches!(self, CellKind::OperatorList | CellKind::Broadcast)
     }
-    /// Number of values per element of the stored list, without the time of writing. 0 if a cell is
-    /// a single value.
+    /// Number of values per element of the stored list, without the write timestamp. 0 if the cell
+    /// is a single value.
     const fn stride(self) -> usize {
         match self {
             CellKind::List | CellKind::OperatorList => 1,
@@ -71,16 +71,16 @@ pub enum UpdateType {
 pub struct Ttl {
     /// Duration until contents expire.
     pub after: Span,
-    /// The accesses from which it counts.
+    /// Accesses that restart the duration.
     pub since: UpdateType,
 }
 
 impl Ttl {
-    /// Expires this long after the last write.
+    /// Expires `after` the last write.
     pub const fn new(after: Span) -> Self {
         Ttl { after, since: UpdateType::OnCreateAndWrite }
     }
-    /// Expires this long after the last write or read.
+    /// Expires `after` the last write or read.
     pub const fn since_read(after: Span) -> Self {
         Ttl { after, since: UpdateType::OnReadAndWrite }
     }
@@ -90,7 +90,7 @@ impl Ttl {
 /// element of a list, or to the value of each entry of a map.
 #[derive(Clone, Copy, Debug)]
 pub struct Migration {
-    /// The older version.
+    /// Version to convert from.
     pub from: u16,
     /// Converts one value.
     pub change: Change,
@@ -107,7 +107,6 @@ pub struct Cell {
     pub slot: u16,
     /// Name, which identifies the state in checkpoints.
     pub name: &'static str,
-    /// Kind.
     pub kind: CellKind,
     /// Version of the contents. Default 1.
     pub version: u16,
@@ -126,7 +125,7 @@ impl Cell {
         Cell { slot, name, kind, version, ttl, weight, migrations: &[] }
     }
 
-    /// Number of values per element of the stored list, including the time of writing.
+    /// Number of values per element of the stored list, including the write timestamp.
     pub(crate) fn stride(&self) -> usize {
         self.kind.stride() + usize::from(self.ttl.is_some())
     }
@@ -145,14 +144,14 @@ impl Cell {
 
     /// Converts contents of an older version.
     pub(crate) fn migrate(&self, contents: Value, change: Change) -> Value {
-        let (stride, expires) = (self.kind.stride(), self.ttl.is_some());
-        let at = match (stride, expires) {
+        let (stride, has_ttl) = (self.kind.stride(), self.ttl.is_some());
+        let value_offset = match (stride, has_ttl) {
             (0, false) => return if contents == Value::Null { contents } else { change(contents) },
             _ => self.stride().max(2 * usize::from(stride == 0)) - 1,
         };
         let Value::List(mut items) = contents else { return contents };
-        let all = alloc::sync::Arc::make_mut(&mut items);
-        for value in all.iter_mut().skip(at).step_by(at + 1) {
+        let values = alloc::sync::Arc::make_mut(&mut items);
+        for value in values.iter_mut().skip(value_offset).step_by(value_offset + 1) {
             *value = change(core::mem::replace(value, Value::Null));
         }
         Value::List(items)

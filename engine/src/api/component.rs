@@ -2,7 +2,8 @@
 //!
 //! **Fields of a component are scratch space.** After a restore, each task starts with a copy of
 //! the value that was given to the topology builder, and everything written to fields since then is
-//! lost. What must survive a failure belongs into declared state, see [`state`](crate::api::state).
+//! lost. Data that must survive a failure belongs in declared state, see
+//! [`state`](crate::api::state).
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -15,20 +16,20 @@ use stormglass_sim::time::Instant;
 use crate::api::cell::{Cell, Ttl};
 use crate::api::foreign::StateWrite;
 use crate::api::state::ValueState;
-use crate::api::stream::{DEFAULT_STREAM, Declarer, Fields, writes_to};
+use crate::api::stream::{DEFAULT_STREAM, Declarer, Fields, write_stream_name};
 use crate::api::time::{LateKind, TimeDomain, Timer};
 use crate::api::tuple::{MessageId, Tuple};
 use crate::api::value::Value;
 use crate::model::ids::{Root, TaskId};
 use crate::planted::PlantedBug;
 
-/// An error in a spout or bolt. It stops the worker process, as in Storm; after the restart the
-/// same tuple comes again.
+/// An error in a spout or bolt. It stops the worker process, as in Storm; the tuple is replayed
+/// after the restart.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ComponentError(pub String);
 
 impl ComponentError {
-    /// The error of a bolt that has called [`BoltContext::fail`] where that restarts the job.
+    /// Returns the error that [`BoltContext::fail`] causes in modes where it restarts the job.
     #[cold]
     pub fn failed() -> ComponentError {
         ComponentError("it failed the tuple".into())
@@ -47,9 +48,9 @@ pub type Outcome = Result<(), ComponentError>;
 /// A record of the input.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
-    /// When the broker received it: virtual time since the start of the run.
+    /// Time at which the broker received the record, in virtual time since the start of the run.
     pub arrival: Instant,
-    /// Its contents, such as a line of a CSV file.
+    /// Payload, such as a line of a CSV file.
     pub text: SmolStr,
 }
 
@@ -72,10 +73,10 @@ pub trait Collector {
     fn random(&mut self) -> u64;
 }
 
-/// What a spout sees while it turns a record into tuples.
+/// Context of a spout while it turns a record into tuples.
 pub trait SpoutContext: Collector {
-    /// The state of the partition that the record is from; null until it is set. It is part of
-    /// checkpoints, and goes with the partition to the task that reads it next.
+    /// State of the current record's partition; null until it is set. The state is checkpointed,
+    /// and moves with the partition to the task that reads it next.
     ///
     /// # Panics
     /// If the spout has not declared it with
@@ -104,51 +105,52 @@ pub trait BoltContext: Collector {
     /// If the bolt has not declared the state, or it has a time-to-live. The run then ends as
     /// *broken* and names the component.
     fn put(&mut self, state: ValueState, value: Value);
-    /// Deletes all state of the current key. Its timers stay.
+    /// Deletes all state of the current key, except its timers.
     fn clear(&mut self);
     /// Contents of a state of the current key or, for operator and broadcast state, of this task.
     fn cell(&self, cell: &Cell) -> Option<&Value>;
-    /// Changes the contents of a state in place; null means none. Calls `change` once.
+    /// Changes the contents of a state in place; null means empty. Calls `change` once.
     ///
     /// # Panics
     /// If the bolt has not declared the state; if it is keyed and the tuple has no key; if it is
     /// broadcast state and the tuple came from an input that is not grouped by `all`.
     fn update(&mut self, cell: &Cell, change: &mut dyn FnMut(&mut Value));
-    /// Wall clock of the machine in nanoseconds, stored with contents that expire. It is read at
-    /// most once per execution, and recorded for the oracle.
+    /// Wall clock of the machine in nanoseconds, stored with state that has a time-to-live. The
+    /// clock is read at most once per execution, and recorded for the oracle.
     fn stamp(&mut self) -> i64;
-    /// The latest [`BoltContext::stamp`] that has expired.
+    /// Returns the latest [`BoltContext::stamp`] that has expired under `ttl`.
     fn horizon(&mut self, ttl: Ttl) -> i64;
-    /// Sets a timer for the current key, or deletes it. See the methods below.
+    /// Sets or deletes a timer for the current key. Prefer [`BoltContext::set_timer`] and its
+    /// siblings.
     ///
     /// # Panics
     /// If the bolt has not declared such timers, or the tuple has no key.
     fn change_timer(&mut self, domain: TimeDomain, at: i64, sets: bool);
-    /// Sets a timer for the current key, in event time. It is called once the watermark has reached
-    /// it, at the earliest when that rises next. Setting it again changes nothing.
+    /// Sets an event-time timer for the current key. The timer fires once the watermark has reached
+    /// `at`, but not before the watermark next advances. Setting it twice has no effect.
     ///
     /// # Panics
     /// If the bolt has not declared timers, or the tuple has no key.
     fn set_timer(&mut self, at: i64) {
         self.change_timer(TimeDomain::Event, at, true);
     }
-    /// Deletes a timer of the current key, if there is one at this time.
+    /// Deletes the current key's event-time timer at `at`, if there is one.
     ///
     /// # Panics
     /// As [`BoltContext::set_timer`].
     fn delete_timer(&mut self, at: i64) {
         self.change_timer(TimeDomain::Event, at, false);
     }
-    /// Sets a timer for the current key by the wall clock of the machine, in milliseconds since
-    /// 1970: the present is [`BoltContext::stamp`]` / 1_000_000`. After a restart, timers whose
-    /// time has passed are called at once.
+    /// Sets a processing-time timer for the current key. `at` is the machine's wall clock in
+    /// milliseconds since 1970; the current time is [`BoltContext::stamp`]` / 1_000_000`. After a
+    /// restart, overdue timers fire immediately.
     ///
     /// # Panics
     /// If the bolt has not declared timers in processing time, or the tuple has no key.
     fn set_processing_timer(&mut self, at: i64) {
         self.change_timer(TimeDomain::Processing, at, true);
     }
-    /// Deletes a timer of the current key, if there is one at this time.
+    /// Deletes the current key's processing-time timer at `at`, if there is one.
     ///
     /// # Panics
     /// As [`BoltContext::set_processing_timer`].
@@ -157,53 +159,52 @@ pub trait BoltContext: Collector {
     }
     /// The watermark of this task: tuples with a time up to it are late.
     fn watermark(&self) -> i64;
-    /// Reports a tuple that came too late: the run counts and lists it. A bolt with timers need not
-    /// call this for tuples that it emits on the stream [`LATE`](crate::operators::window::LATE).
+    /// Reports a late tuple, which the run counts and lists. A bolt with timers need not call this
+    /// for tuples that it emits on the stream [`LATE`](crate::api::window::LATE).
     fn late(&mut self, _kind: LateKind, _time: i64, _values: &[Value]) {}
     /// Acks a tuple. Needed in bolts that declare
-    /// [`Declarer::manual_ack`](crate::api::stream::Declarer::manual_ack); tuples of all others are
-    /// acked when `execute` returns. Ignored if the tuple was acked or failed before, or if the job
-    /// has restarted since: then its record is read again.
+    /// [`Declarer::manual_ack`](crate::api::stream::Declarer::manual_ack); other bolts ack when
+    /// `execute` returns. Ignored if the tuple was already acked or failed, or if the job has
+    /// restarted since, in which case its record is replayed.
     fn ack(&mut self, tuple: MessageId);
-    /// Fails a tuple: its record is read again at once. With checkpoints this is an error of the
-    /// bolt, from which the job restarts; with a guarantee of at-most-once the tuple is dropped.
+    /// Fails a tuple: its record is replayed immediately. With checkpoints this is a bolt error,
+    /// which restarts the job. With at-most-once the tuple is dropped.
     fn fail(&mut self, tuple: MessageId);
-    /// Emits a tuple on a named stream, anchored to another tuple than the one that is executed, or
-    /// to none. The record of an anchor is read again if the tuple is lost. Emit before you ack the
-    /// anchor.
+    /// Emits a tuple on a named stream with an explicit anchor, or with none. If the tuple is lost,
+    /// the anchor's record is replayed. Emit before you ack the anchor.
     fn emit_anchored(&mut self, anchor: Option<MessageId>, stream: &str, values: &[Value]);
     /// Emits a tuple on the default stream without an anchor: with acking it may be lost. With
     /// checkpoints it is like any other.
     fn emit_unanchored(&mut self, values: &[Value]) {
         self.emit_anchored(None, DEFAULT_STREAM, values);
     }
-    /// Looks a row of a table up: the last output that the idempotent sink `table` has written
-    /// under this key. The answer comes later, to [`Bolt::found`]; none comes if the job restarts
-    /// before. So a bolt keeps the tuple open with
-    /// [`Declarer::manual_ack`](crate::api::stream::Declarer::manual_ack), and is given it again.
+    /// Looks up a table row: the last output that the idempotent sink `table` has written under
+    /// this key. The reply is delivered later to [`Bolt::found`], unless the job restarts first.
+    /// The bolt should therefore keep the tuple pending with
+    /// [`Declarer::manual_ack`](crate::api::stream::Declarer::manual_ack), so that it is replayed.
     ///
-    /// The table lies in a database (`sink.database`) or is distributed (`cluster.table-nodes`).
-    /// In a database, a look-up finds every write that was visible when it began, or a later one of
-    /// the same key, and nothing that a crash could take back. Two look-ups may see different
-    /// moments, and one that is repeated after a failure may find another row. In a distributed
-    /// table the same holds if the consistency levels of writes and look-ups overlap.
+    /// The table is stored in a database (`sink.database`) or distributed (`cluster.table-nodes`).
+    /// In a database, a lookup sees every write that was visible when it began, or a later write of
+    /// the same key, and nothing that a crash could roll back. Two lookups may see different points
+    /// in time, and a lookup repeated after a failure may find another row. A distributed table
+    /// gives the same guarantees if the consistency levels of writes and lookups overlap.
     ///
     /// # Panics
     /// If the cluster has no such table. With [`Declarer::table`], such a scenario is refused.
     fn look_up(&mut self, table: &str, _key: &[Value]) {
         panic!("there is no table here in which a row of `{table}` could be looked up")
     }
-    /// Changes rows of the distributed table, see [`TableUpdate`]. [`Bolt::found`] is called when
-    /// it is done, with what it says of the (first) row; not if the job restarts before. So a bolt
-    /// keeps the tuple open, as for [`BoltContext::look_up`].
+    /// Changes rows of the distributed table, see [`TableUpdate`]. On completion [`Bolt::found`] is
+    /// called with the result for the (first) row, unless the job restarts first. Keep the tuple
+    /// pending, as for [`BoltContext::look_up`].
     ///
     /// # Panics
     /// As [`BoltContext::look_up`].
     fn update_table(&mut self, table: &str, _update: TableUpdate) {
         panic!("there is no distributed table here in which `{table}` could be changed")
     }
-    /// The value of a state of another component, for the key that the tuple has there. It is
-    /// current: see [`foreign`](crate::api::foreign) for what that means.
+    /// Reads a state of another component, under the key that the declared fields of the tuple
+    /// form. See [`foreign`](crate::api::foreign) for the consistency guarantees.
     ///
     /// # Panics
     /// If the bolt has not declared it with
@@ -211,9 +212,9 @@ pub trait BoltContext: Collector {
     fn read(&mut self, component: &str, _state: ValueState) -> Option<Value> {
         panic!("there is no state of `{component}` here that could be read")
     }
-    /// Writes to a state of another component. Its [`Bolt::written`] decides what becomes of the
-    /// value: by default it takes the place of the old one. The write counts as often as a tuple
-    /// that is emitted here: exactly once with checkpoints.
+    /// Writes to a state of another component. The owner's [`Bolt::written`] applies the value; by
+    /// default it replaces the old one. The write has the delivery guarantee of an emitted tuple:
+    /// exactly once with checkpoints.
     ///
     /// # Panics
     /// If the bolt has not declared it with
@@ -222,9 +223,9 @@ pub trait BoltContext: Collector {
         assert!(state.ttl.is_none(), "state `{}` expires: only its owner writes it", state.name);
         let values: Vec<Value> =
             key.iter().cloned().chain([Value::Int(state.slot.into()), value]).collect();
-        self.emit_to(&writes_to(component), &values);
+        self.emit_to(&write_stream_name(component), &values);
     }
-    /// Whether a planted bug acts here. Only bolts that come with the engine ask.
+    /// Whether a planted bug triggers here. Only the engine's built-in bolts call this.
     fn bug(&mut self, _bug: PlantedBug) -> bool {
         false
     }
@@ -235,8 +236,8 @@ pub trait BoltContext: Collector {
 /// The engine fetches records and keeps track of offsets. A spout receives the records of a
 /// partition in order, and some of them again after a restore.
 ///
-/// Fields are scratch space that is lost at a restore. What must survive belongs into the state of
-/// the partition, see [`SpoutContext::state`].
+/// Fields are scratch space that is lost at a restore. Data that must survive belongs in the
+/// partition's state, see [`SpoutContext::state`].
 pub trait Spout: SpoutClone + fmt::Debug + Send + Sync {
     /// Declares the output streams.
     fn declare(&self, declarer: &mut Declarer);
@@ -246,15 +247,15 @@ pub trait Spout: SpoutClone + fmt::Debug + Send + Sync {
     /// An error restarts the worker, which then reads the record again, so the run ends and names
     /// the record. Skip records that cannot be parsed, or emit them on a stream of their own.
     fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome;
-    /// The key that a producer would give a record with this text, if its order matters. Records of
-    /// a file or a generator with the same key go to the same partition. By default there is none,
-    /// and records go to the partitions in turn.
+    /// Returns the producer's key for a record with this text, if record order matters. Records of
+    /// a file or a generator with the same key go to the same partition. By default there is no
+    /// key, and records are distributed round robin.
     fn record_key(&self, _text: &str) -> Option<Vec<Value>> {
         None
     }
-    /// The tuple tree of a record is complete (at-least-once mode).
+    /// Called when the tuple tree of a record is complete (at-least-once mode).
     fn ack(&mut self, _root: Root) {}
-    /// The tuple tree of a record failed or timed out (at-least-once mode).
+    /// Called when the tuple tree of a record fails or times out (at-least-once mode).
     fn fail(&mut self, _root: Root) {}
 }
 
@@ -292,18 +293,18 @@ pub trait Bolt: BoltClone + fmt::Debug + Send + Sync {
     /// Executes one tuple.
     ///
     /// # Errors
-    /// An error restarts the worker, and the tuple comes again.
+    /// An error restarts the worker, and the tuple is replayed.
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome;
-    /// Called when the time of a timer has come. The timer's key is the current one.
+    /// Called when a timer fires. The timer's key is the current key.
     ///
     /// # Errors
     /// As [`Bolt::execute`].
     fn timer(&mut self, _timer: &Timer<'_>, _cx: &mut dyn BoltContext) -> Outcome {
         Ok(())
     }
-    /// Called when another component has written to a state of this one, see
-    /// [`BoltContext::write`]. The key is the current one, and tuples can be emitted. Override it
-    /// to merge the value with the old one.
+    /// Called when another component has written to a state of this bolt, see
+    /// [`BoltContext::write`]. The written key is the current key, and tuples can be emitted.
+    /// Override this method to merge the value with the old one.
     ///
     /// # Errors
     /// As [`Bolt::execute`].
@@ -311,9 +312,8 @@ pub trait Bolt: BoltClone + fmt::Debug + Send + Sync {
         cx.update(write.state, &mut |value| *value = write.value.clone());
         Ok(())
     }
-    /// Called with the answer to [`BoltContext::look_up`] or [`BoltContext::update_table`]. No key
-    /// is the current one: what the bolt has to remember of its tuples until then belongs into
-    /// fields.
+    /// Called with the reply to [`BoltContext::look_up`] or [`BoltContext::update_table`]. There is
+    /// no current key, so the bolt must keep its pending tuples in fields, not in keyed state.
     ///
     /// # Errors
     /// As [`Bolt::execute`].
@@ -322,43 +322,40 @@ pub trait Bolt: BoltClone + fmt::Debug + Send + Sync {
     }
 }
 
-/// A change of rows in a distributed table, as in Cassandra. A request that is not answered in time
-/// is repeated, though it may have had its effect.
+/// A change of rows in a distributed table, as in Cassandra. A request that times out is retried,
+/// even though it may have taken effect.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum TableUpdate {
-    /// Adds to a counter; the answer has its value. If the request is repeated, the number may
-    /// count twice. Counters and other rows do not share keys.
+    /// Adds to a counter; the reply contains its value. A retried request may count twice. Counters
+    /// and other rows do not share keys.
     Add {
-        /// The key.
         key: Vec<Value>,
-        /// The number. With 0 the counter is only read.
+        /// Increment. With 0 the counter is only read.
         number: i64,
     },
-    /// Writes a row if it has the expected values (`IF`); the answer has its values after that. All
-    /// such writes of a row have one order. Give each something unique: then the answer tells
-    /// whether this one had its effect, and a repeated one cannot have it twice. Write such a row
-    /// in no other way.
+    /// Writes a row if it has the expected values (compare-and-set, Cassandra's `IF`); the reply
+    /// contains the row's values afterwards. All conditional writes of a row are totally ordered.
+    /// Include something unique in each write: the reply then shows whether it took effect, and a
+    /// retry cannot apply it twice. Do not mix with other writes of the same row.
     WriteIf {
-        /// The key.
         key: Vec<Value>,
-        /// What the row must have; none if it must not be there.
+        /// Values that the row must have; `None` if the row must not exist.
         expected: Option<Vec<Value>>,
-        /// The new values.
         values: Vec<Value>,
     },
-    /// Writes rows, each with its key: in the end all of them or none, unless a later write takes
-    /// the place of one. The clock of the worker says which write is later.
+    /// Writes `(key, values)` rows atomically: eventually all or none are applied, unless a later
+    /// write overwrites one. Writes are ordered by the worker's clock.
     Batch(Vec<(Vec<Value>, Vec<Value>)>),
 }
 
-/// What a table has under a key.
+/// Result of a table lookup or update.
 #[derive(Clone, Copy, Debug)]
 pub struct FoundRow<'a> {
     /// The sink that writes the table.
     pub table: &'a str,
     /// The key that was looked up.
     pub key: &'a [Value],
-    /// The values of the row; none if it is not there, or has expired.
+    /// Values of the row; `None` if it does not exist or has expired.
     pub values: Option<&'a [Value]>,
 }
 
@@ -383,8 +380,8 @@ pub struct GroupingContext<'a> {
 pub trait CustomStreamGrouping: CustomStreamGroupingClone + fmt::Debug + Send + Sync {
     /// Called before the first tuple, and again after each restart. Targets are ascending.
     fn prepare(&mut self, context: &GroupingContext<'_>, stream: &str, targets: &[TaskId]);
-    /// The targets of a tuple that `task` emits: at least one, each at most once. To drop tuples,
-    /// use a bolt.
+    /// Returns the targets of a tuple that `task` emits: at least one, each at most once. To drop
+    /// tuples, use a bolt.
     fn choose_tasks(&mut self, task: TaskId, values: &[Value]) -> Vec<TaskId>;
 }
 

@@ -1,25 +1,25 @@
-//! The state of other components, used from inside the topology.
+//! Access to the state of other components from inside the topology.
 //!
-//! The task that owns a key is the only one that changes its state. Others ask it:
+//! Only the task that owns a key changes its state. Other tasks send it requests:
 //!
-//! - **Writes** ([`BoltContext::write`]) are tuples on a stream of their own, from the writer to
-//!   the owner. So barriers, acks and replays cover them like any other tuple: with checkpoints
-//!   each counts exactly once, and the writes of a task to a key are applied in their order. The
-//!   owner has to come behind the writer, for a topology has no cycles.
-//! - **Reads** ([`BoltContext::read`]) see the state as it is. Before a bolt executes a tuple, the
-//!   engine asks the owners of the keys that the bolt has declared
+//! - **Writes** ([`BoltContext::write`]) are tuples on a dedicated stream from the writer to the
+//!   owner, so barriers, acks and replays cover them like any other tuple. With checkpoints each
+//!   write counts exactly once, and a task's writes to a key are applied in order. The owner must
+//!   be downstream of the writer, because a topology has no cycles.
+//! - **Reads** ([`BoltContext::read`]) see the current state. Before a bolt executes a tuple, the
+//!   engine queries the owners of the keys that the bolt has declared
 //!   ([`Declarer::reads`](crate::api::stream::Declarer::reads)), and the tuple waits for the
-//!   answers. Any component with keyed state can be read, also one behind the reader.
+//!   replies. Any component with keyed state can be read, even one downstream of the reader.
 //!
-//! **What a read sees:** at least what the owner had executed when the tuple arrived, and so
-//! everything that led to the tuple. Reads of a key by one task never go back. Writes of the same
-//! task may still be on their way. What was read may be undone: if the job restarts, the owner and
-//! the reader return to the last checkpoint, in which the reader may already have seen what the
-//! owner executes again.
+//! **Consistency:** a read sees at least everything that the owner had executed when the tuple
+//! arrived, and so everything that caused the tuple. A task's reads of a key are monotonic. The
+//! task's own writes may still be in flight. A value that was read may be rolled back: if the job
+//! restarts, owner and reader return to the last checkpoint, in which the reader may already have
+//! seen updates that the owner executes again.
 //!
-//! **Errors:** there are none to handle. An owner that is silent, or not ready, is asked again; if
-//! it has failed, the job restarts, and so does the tuple. Only an owner of the same generation
-//! counts.
+//! **Errors:** there are none to handle. A read is retried if the owner does not reply or is not
+//! ready. If the owner has failed, the job restarts and the tuple is replayed. Only replies from
+//! the same generation are accepted.
 
 use alloc::boxed::Box;
 use alloc::format;
@@ -29,44 +29,43 @@ use smol_str::SmolStr;
 
 use crate::api::cell::Cell;
 use crate::api::component::{Bolt, BoltContext, ComponentError, FoundRow, Outcome};
-use crate::api::stream::{Declarer, WRITES};
+use crate::api::stream::{Declarer, WRITE_STREAM_PREFIX};
 use crate::api::time::Timer;
 use crate::api::tuple::Tuple;
 use crate::api::value::Value;
 use crate::model::ids::{ComponentId, TaskId};
 
-/// What another component has written to a state; see [`Bolt::written`].
+/// A write by another component to a state of this bolt; see [`Bolt::written`].
 #[derive(Clone, Copy, Debug)]
 pub struct StateWrite<'a> {
-    /// The key, which is the current one.
+    /// Written key, which is also the current key.
     pub key: &'a [Value],
-    /// The state.
     pub state: &'a Cell,
-    /// What was written.
     pub value: &'a Value,
 }
 
 /// State of another component that a bolt reads.
 #[derive(Clone, Debug)]
 pub struct ForeignRead {
-    /// The component.
+    /// Owner of the state.
     pub component: ComponentId,
-    /// Its name.
+    /// Name of the owner.
     pub name: SmolStr,
-    /// By input of the bolt: positions of the fields that make the key; empty if its tuples read
-    /// nothing.
+    /// Positions of the key fields, per input of the reading bolt; empty if the tuples of that
+    /// input read nothing.
     pub keys: Vec<Vec<u16>>,
 }
 
-/// A bolt whose state others write.
+/// Wrapper of a bolt whose state other components write. Dispatches their writes to
+/// [`Bolt::written`].
 #[derive(Clone, Debug)]
-pub(crate) struct WrittenBolt {
+pub(crate) struct StateWriteAdapter {
     pub(crate) bolt: Box<dyn Bolt>,
-    /// Its keyed states.
+    /// Keyed states of the bolt, by slot.
     pub(crate) states: Vec<Cell>,
 }
 
-impl Bolt for WrittenBolt {
+impl Bolt for StateWriteAdapter {
     fn declare(&self, declarer: &mut Declarer) {
         self.bolt.declare(declarer);
     }
@@ -74,7 +73,7 @@ impl Bolt for WrittenBolt {
         self.bolt.prepare(task);
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        if !tuple.stream.starts_with(WRITES) {
+        if !tuple.stream.starts_with(WRITE_STREAM_PREFIX) {
             return self.bolt.execute(tuple, cx);
         }
         let [key @ .., slot, value] = tuple.values else { return Ok(()) };

@@ -15,7 +15,7 @@
 //! assert_eq!((results.len(), &results[0].values[4]), (1, &1.into()));
 //! ```
 //!
-//! It also shows which tuples a bolt has acked and failed. Tuples are numbered from 1:
+//! The harness also shows which tuples a bolt has acked and failed. Tuples are numbered from 1:
 //!
 //! ```
 //! use stormglass_engine::api::component::{Bolt, BoltContext, Outcome};
@@ -70,7 +70,7 @@ use crate::api::time::{LateKind, LateTuple, TimeDomain, Timer, WatermarkStrategy
 use crate::api::topology::{Component, ComponentKind, Grouping, Topology};
 use crate::api::tuple::{MessageId, Tuple};
 use crate::api::value::Value;
-use crate::event_time::clock::{Clock, Mark};
+use crate::event_time::clock::{WatermarkValve, WatermarkEvent};
 use crate::grouping::java;
 use crate::model::ids::{ComponentId, Generation, Partition, Root, TaskId};
 use crate::state::operator::OperatorState;
@@ -83,11 +83,9 @@ pub use topology::TopologyHarness;
 /// A tuple that the bolt emitted.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Emitted {
-    /// The stream.
     pub stream: String,
-    /// The values.
     pub values: Vec<Value>,
-    /// The number of the tuple that it is anchored to; none if it has no anchor.
+    /// Number of the anchor tuple; `None` if unanchored.
     pub anchor: Option<u64>,
 }
 
@@ -95,43 +93,42 @@ pub struct Emitted {
 #[derive(Debug)]
 pub struct BoltHarness {
     topology: Topology,
-    /// The bolt's.
-    id: ComponentId,
+    component_id: ComponentId,
     bolt: Box<dyn Bolt>,
     keyed: Option<KeyedState>,
     operator: Option<OperatorState>,
-    clock: Option<Clock>,
-    said: Said,
-    /// Number of tuples so far.
+    clock: Option<WatermarkValve>,
+    output: BoltOutput,
+    /// Number of tuples executed so far.
     executed: u64,
     /// The wall clock of the machine, in milliseconds.
-    clock_shows: i64,
-    /// What the next tuple reads of others: by declaration, the row.
-    found: Vec<Vec<Value>>,
+    wall_clock: i64,
+    /// Rows of other components' state that the next tuple reads, one per declared read.
+    foreign_rows: Vec<Vec<Value>>,
 }
 
-/// What the bolt has emitted, acked and failed.
+/// Tuples that the bolt has emitted, acked, failed or reported as late.
 #[derive(Debug, Default)]
-struct Said {
+struct BoltOutput {
     emitted: Vec<Emitted>,
     acked: Vec<u64>,
     failed: Vec<u64>,
     late: Vec<LateTuple>,
 }
 
-/// The state of a task at a moment, and its event time.
+/// Snapshot of a task's state and event time.
 #[derive(Clone, Debug)]
 pub struct HarnessSnapshot {
     keyed: Option<KeyedState>,
     operator: Option<OperatorState>,
-    clock: Option<Clock>,
+    clock: Option<WatermarkValve>,
 }
 
-/// Declares what the bolt reads.
+/// Stub spout that only declares the fields of the bolt's input.
 #[derive(Clone, Debug)]
-struct Inputs(Vec<String>);
+struct StubSpout(Vec<String>);
 
-impl Spout for Inputs {
+impl Spout for StubSpout {
     fn declare(&self, declarer: &mut Declarer) {
         let fields: Vec<&str> = self.0.iter().map(String::as_str).collect();
         declarer.stream(&fields);
@@ -141,20 +138,20 @@ impl Spout for Inputs {
     }
 }
 
-/// Name of the bolt.
+/// Component name of the bolt under test.
 const BOLT: &str = "bolt";
 
 impl BoltHarness {
-    /// A task that gets tuples with these fields over one channel, by key. Without keys, its input
-    /// is grouped by `all`.
+    /// Creates a task that receives tuples with `fields` over one channel, grouped by `keys`.
+    /// Without keys, the input is grouped by `all`.
     ///
     /// # Panics
-    /// If the bolt cannot read them, with the reason.
+    /// If the bolt does not accept this input.
     pub fn new(bolt: impl Bolt + 'static, fields: &[&str], keys: &[&str]) -> Self {
         BoltHarness::with_inputs(bolt, fields, keys, &[1])
     }
 
-    /// The same with several inputs, each with this number of channels.
+    /// Creates a task with several inputs. `channels` has the number of channels of each input.
     ///
     /// # Panics
     /// As [`BoltHarness::new`].
@@ -167,9 +164,9 @@ impl BoltHarness {
         let mut builder = TopologyBuilder::new("harness");
         let names: Vec<String> = (0..channels.len()).map(|n| alloc::format!("input-{n}")).collect();
         for (name, channels) in names.iter().zip(channels) {
-            let inputs = Inputs(fields.iter().map(ToString::to_string).collect());
+            let spout = StubSpout(fields.iter().map(ToString::to_string).collect());
             let strategy = WatermarkStrategy::bounded(Span::ZERO);
-            builder.spout(name, inputs, *channels).watermarks(fields[0], strategy);
+            builder.spout(name, spout, *channels).watermarks(fields[0], strategy);
         }
         let component = builder.bolt(BOLT, bolt, 1);
         names.iter().for_each(|name| match keys {
@@ -178,71 +175,70 @@ impl BoltHarness {
         });
         let topology = builder.build().unwrap_or_else(|error| panic!("{error}"));
         let id = topology.find(BOLT).expect("it was added").id;
-        BoltHarness::of(topology, id)
+        BoltHarness::for_component(topology, id)
     }
 
-    /// A task of a bolt in a topology.
-    fn of(topology: Topology, id: ComponentId) -> Self {
+    /// Creates a task of the bolt `id` in `topology`.
+    fn for_component(topology: Topology, id: ComponentId) -> Self {
         let component = topology.component(id);
-        let bolt = fresh(component);
+        let bolt = instantiate_bolt(component);
         let keyed = component.is_keyed().then(|| {
             let groups = topology.groups();
             KeyedState::new(0..groups.count, groups, component.cells.len() as u16)
-                .with_timers(component.timing.timers)
+                .with_timers(component.timing.timer_slot)
         });
-        let own = &component.operator_cells;
-        let operator = (!own.is_empty()).then(|| OperatorState::new(own));
-        let clock = component.timing.clock.map(|_| Clock::new(&topology, component, u16::MAX));
-        let (said, executed, clock_shows, found) = (Said::default(), 0, 0, Vec::new());
+        let operator_cells = &component.operator_cells;
+        let operator = (!operator_cells.is_empty()).then(|| OperatorState::new(operator_cells));
+        let clock = component.timing.watermark_slot.map(|_| WatermarkValve::new(&topology, component, u16::MAX));
+        let (output, executed, wall_clock, foreign_rows) = (BoltOutput::default(), 0, 0, Vec::new());
         BoltHarness {
             topology,
-            id,
+            component_id: id,
             bolt,
             keyed,
             operator,
             clock,
-            said,
+            output,
             executed,
-            clock_shows,
-            found,
+            wall_clock,
+            foreign_rows,
         }
     }
 
-    /// The watermark of the task.
-    fn now(&self) -> i64 {
-        self.clock.as_ref().map_or(i64::MIN, Clock::now)
+    fn current_watermark(&self) -> i64 {
+        self.clock.as_ref().map_or(i64::MIN, WatermarkValve::watermark)
     }
 
-    /// The state of the task as it is.
+    /// Takes a snapshot of the task's state.
     pub fn snapshot(&self) -> HarnessSnapshot {
         let BoltHarness { keyed, operator, clock, .. } = self;
         HarnessSnapshot { keyed: keyed.clone(), operator: operator.clone(), clock: clock.clone() }
     }
 
-    /// Starts the task anew with a snapshot, as after a failure: what the bolt had in its fields is
-    /// lost. `event_time` says whether event time continues (`checkpoint.event-time`).
+    /// Restarts the task from a snapshot, as after a failure: the bolt's fields are reset.
+    /// `event_time` selects whether the watermark is restored too (`checkpoint.event-time`).
     pub fn restore(&mut self, snapshot: &HarnessSnapshot, event_time: bool) {
-        let component = self.topology.component(self.id);
-        self.bolt = fresh(component);
+        let component = self.topology.component(self.component_id);
+        self.bolt = instantiate_bolt(component);
         let HarnessSnapshot { keyed, operator, clock } = snapshot.clone();
-        let new = || Clock::new(&self.topology, component, u16::MAX);
-        self.clock = clock.map(|clock| if event_time { clock } else { new() });
+        let new_clock = || WatermarkValve::new(&self.topology, component, u16::MAX);
+        self.clock = clock.map(|clock| if event_time { clock } else { new_clock() });
         (self.keyed, self.operator) = (keyed, operator);
     }
 
-    /// What the bolt has emitted since this was asked last, in order.
+    /// Returns the tuples emitted since the last call, in order.
     pub fn take_emitted(&mut self) -> Vec<Emitted> {
-        core::mem::take(&mut self.said.emitted)
+        core::mem::take(&mut self.output.emitted)
     }
 
-    /// The numbers of the tuples that were acked since this was asked last, in order.
+    /// Returns the numbers of the tuples acked since the last call, in order.
     pub fn take_acked(&mut self) -> Vec<u64> {
-        core::mem::take(&mut self.said.acked)
+        core::mem::take(&mut self.output.acked)
     }
 
-    /// The numbers of the tuples that failed since this was asked last, in order.
+    /// Returns the numbers of the tuples failed since the last call, in order.
     pub fn take_failed(&mut self) -> Vec<u64> {
-        core::mem::take(&mut self.said.failed)
+        core::mem::take(&mut self.output.failed)
     }
 
     /// Names of the fields of one of the bolt's streams.
@@ -250,7 +246,7 @@ impl BoltHarness {
     /// # Panics
     /// If the bolt has not declared it.
     pub fn fields(&self, stream: &str) -> &Fields {
-        let streams = &self.topology.component(self.id).streams;
+        let streams = &self.topology.component(self.component_id).streams;
         &streams.iter().find(|of| of.name == stream).expect("the bolt declares the stream").fields
     }
 
@@ -262,9 +258,9 @@ impl BoltHarness {
     /// Executes a tuple of an input.
     ///
     /// # Errors
-    /// The bolt's.
+    /// If the bolt returns an error.
     pub fn execute(&mut self, input: usize, values: &[Value]) -> Outcome {
-        let component = self.topology.component(self.id);
+        let component = self.topology.component(self.component_id);
         let subscription = &component.inputs[input];
         let emitter = self.topology.component(subscription.from);
         if let (Some(state), Grouping::Fields(keys)) = (&mut self.keyed, &subscription.grouping) {
@@ -285,70 +281,70 @@ impl BoltHarness {
             component,
             keyed: self.keyed.as_mut(),
             operator: self.operator.as_mut(),
-            watermark: self.clock.as_ref().map_or(i64::MIN, Clock::now),
-            said: &mut self.said,
-            executing: Some(self.executed),
-            clock_shows: self.clock_shows,
-            found: &self.found,
+            watermark: self.clock.as_ref().map_or(i64::MIN, WatermarkValve::watermark),
+            output: &mut self.output,
+            current_tuple: Some(self.executed),
+            wall_clock: self.wall_clock,
+            foreign_rows: &self.foreign_rows,
         };
         self.bolt.execute(&tuple, &mut cx)?;
-        if !component.manual_ack && !self.said.failed.contains(&self.executed) {
-            self.said.acked.push(self.executed);
+        if !component.manual_ack && !self.output.failed.contains(&self.executed) {
+            self.output.acked.push(self.executed);
         }
         Ok(())
     }
 
-    /// The wall clock of the machine shows this time, in milliseconds: calls the timers in
-    /// processing time up to it.
+    /// Sets the wall clock to `now`, in milliseconds, and fires the processing-time timers that are
+    /// due.
     ///
     /// # Errors
-    /// The bolt's, from a timer.
+    /// If the bolt returns an error from a timer.
     pub fn processing_time(&mut self, now: i64) -> Outcome {
-        self.clock_shows = now;
-        self.call(TimeDomain::Processing, now)
+        self.wall_clock = now;
+        self.fire_timers(TimeDomain::Processing, now)
     }
 
-    /// A channel of an input has reached a watermark.
+    /// Delivers a watermark on a channel of an input, and fires the event-time timers that are due.
     ///
     /// # Errors
-    /// The bolt's, from a timer.
+    /// If the bolt returns an error from a timer.
     pub fn watermark(&mut self, (input, channel): (usize, u16), time: i64) -> Outcome {
-        self.hear(input, channel, Mark::Watermark(time))
+        self.on_mark(input, channel, WatermarkEvent::Watermark(time))
     }
 
-    /// A channel of an input has become idle, or active again.
+    /// Marks a channel of an input as idle, or as active again.
     ///
     /// # Errors
     /// As [`BoltHarness::watermark`].
     pub fn idle(&mut self, (input, channel): (usize, u16), idle: bool) -> Outcome {
-        self.hear(input, channel, if idle { Mark::Idle } else { Mark::Active })
+        self.on_mark(input, channel, if idle { WatermarkEvent::Idle } else { WatermarkEvent::Active })
     }
 
-    fn hear(&mut self, input: usize, channel: u16, mark: Mark) -> Outcome {
-        let component = self.topology.component(self.id);
-        let first = self.topology.component(component.inputs[input].from).first_task;
+    fn on_mark(&mut self, input: usize, channel: u16, mark: WatermarkEvent) -> Outcome {
+        let component = self.topology.component(self.component_id);
+        let first_task = self.topology.component(component.inputs[input].from).first_task;
         let Some(clock) = &mut self.clock else { return Ok(()) };
-        match clock.hear(TaskId(first.0 + channel), mark, |_| false) {
-            (Some(now), _) => self.call(TimeDomain::Event, now),
+        match clock.on_event(TaskId(first_task.0 + channel), mark, |_| false) {
+            (Some(now), _) => self.fire_timers(TimeDomain::Event, now),
             (None, _) => Ok(()),
         }
     }
 
-    /// Calls the timers that a clock has reached.
-    fn call(&mut self, domain: TimeDomain, now: i64) -> Outcome {
-        let component = self.topology.component(self.id);
+    /// Fires the timers of `domain` up to and including `now`.
+    fn fire_timers(&mut self, domain: TimeDomain, now: i64) -> Outcome {
+        let component = self.topology.component(self.component_id);
         while let Some((at, key)) =
-            self.keyed.as_mut().and_then(|state| state.next_timer(domain, now))
+            self.keyed.as_mut().and_then(|state| state.pop_timer(domain, now))
         {
             let mut cx = HarnessContext {
                 component,
                 keyed: self.keyed.as_mut(),
                 operator: self.operator.as_mut(),
-                watermark: self.clock.as_ref().map_or(i64::MIN, Clock::now),
-                said: &mut self.said,
-                executing: None,
-                clock_shows: self.clock_shows,
-                found: &[],
+                watermark: self.clock.as_ref().map_or(i64::MIN, WatermarkValve::watermark),
+                output: &mut self.output,
+                current_tuple: None,
+                wall_clock: self.wall_clock,
+                foreign_rows: &[],
             };
             self.bolt.timer(&Timer { domain, at, key: &key }, &mut cx)?;
         }
@@ -356,25 +352,26 @@ impl BoltHarness {
     }
 }
 
-/// The bolt as a new task has it.
-fn fresh(component: &Component) -> Box<dyn Bolt> {
+/// Returns a prepared copy of the component's bolt, as a new task gets it.
+fn instantiate_bolt(component: &Component) -> Box<dyn Bolt> {
     let ComponentKind::Bolt(bolt) = &component.kind else { unreachable!("it is a bolt") };
     let mut bolt = bolt.clone();
     bolt.prepare(component.first_task);
     bolt
 }
 
-/// What the bolt sees. Its clocks stand still until they are set, and chance has one face.
+/// Context of the bolt under test. The wall clock advances only when set, state never expires, and
+/// `random` always returns 0.
 struct HarnessContext<'a> {
     component: &'a Component,
     keyed: Option<&'a mut KeyedState>,
     operator: Option<&'a mut OperatorState>,
     watermark: i64,
-    said: &'a mut Said,
-    /// The number of the tuple that is executed.
-    executing: Option<u64>,
-    clock_shows: i64,
-    found: &'a [Vec<Value>],
+    output: &'a mut BoltOutput,
+    /// Number of the current tuple; `None` in a timer.
+    current_tuple: Option<u64>,
+    wall_clock: i64,
+    foreign_rows: &'a [Vec<Value>],
 }
 
 impl HarnessContext<'_> {
@@ -384,7 +381,7 @@ impl HarnessContext<'_> {
     fn send(&mut self, anchor: Option<u64>, stream: &str, values: &[Value]) {
         assert!(self.component.stream_id(stream).is_some(), "stream `{stream}` is not declared");
         let (stream, values) = (stream.to_string(), values.to_vec());
-        self.said.emitted.push(Emitted { stream, values, anchor });
+        self.output.emitted.push(Emitted { stream, values, anchor });
     }
 }
 
@@ -393,7 +390,7 @@ impl Collector for HarnessContext<'_> {
         self.emit_to(DEFAULT_STREAM, values);
     }
     fn emit_to(&mut self, stream: &str, values: &[Value]) {
-        self.send(self.executing, stream, values);
+        self.send(self.current_tuple, stream, values);
     }
     fn emit_direct(&mut self, _: TaskId, stream: &str, values: &[Value]) {
         self.emit_to(stream, values);
@@ -432,7 +429,7 @@ impl BoltContext for HarnessContext<'_> {
         }
     }
     fn stamp(&mut self) -> i64 {
-        self.clock_shows * 1_000_000
+        self.wall_clock * 1_000_000
     }
     fn horizon(&mut self, _: Ttl) -> i64 {
         i64::MIN
@@ -445,23 +442,23 @@ impl BoltContext for HarnessContext<'_> {
     }
     fn late(&mut self, kind: LateKind, time: i64, values: &[Value]) {
         let (bolt, watermark) = (self.component.name.clone(), self.watermark);
-        self.said.late.push(LateTuple { bolt, kind, time, watermark, values: values.to_vec() });
+        self.output.late.push(LateTuple { bolt, kind, time, watermark, values: values.to_vec() });
     }
     fn ack(&mut self, tuple: MessageId) {
-        // Others are acked when they are executed.
+        // Without manual acks, `execute` acks the tuple.
         if self.component.manual_ack {
-            self.said.acked.push(tuple.number);
+            self.output.acked.push(tuple.number);
         }
     }
     fn fail(&mut self, tuple: MessageId) {
-        self.said.failed.push(tuple.number);
+        self.output.failed.push(tuple.number);
     }
     fn emit_anchored(&mut self, anchor: Option<MessageId>, stream: &str, values: &[Value]) {
         self.send(anchor.map(|anchor| anchor.number), stream, values);
     }
     fn read(&mut self, component: &str, state: ValueState) -> Option<Value> {
         let at = self.component.reads.iter().position(|read| read.name == component);
-        let row = at.and_then(|at| self.found.get(at)).expect("the bolt declares what it reads");
+        let row = at.and_then(|at| self.foreign_rows.get(at)).expect("the bolt declares what it reads");
         row.get(usize::from(state.slot)).filter(|value| **value != Value::Null).cloned()
     }
 }

@@ -1,28 +1,27 @@
-//! Key groups: shares of the keys, which tasks own.
+//! Key groups: the units in which keys are assigned to tasks.
 
 use crate::grouping::java;
 
-/// How keys are spread over key groups.
+/// Mapping of keys to key groups.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct KeyGroups {
     /// Number of groups.
     pub count: u16,
-    /// The group is the remainder of the hash: with as many groups as tasks that is Storm's rule.
-    /// Otherwise the hash is mixed before, as Flink does, so that neighbouring keys are not
-    /// neighbours any more.
+    /// Whether the group is the hash modulo `count`; with as many groups as tasks, that is Storm's
+    /// rule. Otherwise the hash is murmur-mixed first, as in Flink, which scatters adjacent keys.
     pub plain: bool,
 }
 
 impl KeyGroups {
-    /// This number of groups, with the remainder of the hash as the group.
+    /// Creates `count` groups that use the hash without mixing.
     pub const fn plain(count: u16) -> Self {
         KeyGroups { count, plain: true }
     }
 
-    /// The group of a key, by the [hash](java::deep_hash_code) of its fields. A key of one field is
-    /// in the group in which Flink has it.
-    pub const fn of(self, hash: i32) -> u16 {
-        // `deepHashCode` begins with 1, which is 31 behind the first field.
+    /// Returns the group of a key, given the [hash](java::deep_hash_code) of its fields. Unless
+    /// `plain` is set, a single-field key gets the same group as in Flink.
+    pub const fn group_of(self, hash: i32) -> u16 {
+        // `deepHashCode` of a single field is 31 plus the field's hash, which Flink uses directly.
         let hash = if self.plain { hash } else { java::murmur_hash(hash.wrapping_sub(31)) };
         java::floor_mod(hash, self.count)
     }
@@ -38,7 +37,7 @@ mod tests {
     #[test]
     fn keys_of_one_field_are_in_flinks_groups() {
         let flink = KeyGroups { count: 128, plain: false };
-        let group = |key: i64| flink.of(java::deep_hash_code([Value::Int(key)].iter()));
+        let group = |key: i64| flink.group_of(java::deep_hash_code([Value::Int(key)].iter()));
         let all: [u16; 10] = core::array::from_fn(|key| group(key as i64));
         assert_eq!(all, [94, 86, 127, 113, 7, 126, 18, 113, 15, 51]);
     }

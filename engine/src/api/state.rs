@@ -24,11 +24,11 @@
 //! }
 //! ```
 //!
-//! Keyed state has one value per key, and a bolt sees that of the current tuple's key. Operator and
-//! broadcast state have one value per task.
+//! Keyed state has one value per key, and a bolt sees the value of the current tuple's key.
+//! Operator and broadcast state have one value per task.
 //!
-//! All changes made while executing one tuple take effect together. No checkpoint falls between
-//! them. If the bolt returns an error, the worker restarts without them, and the tuple comes again.
+//! All changes made while executing one tuple are atomic: no checkpoint falls between them. If the
+//! bolt returns an error, the worker restarts without them, and the tuple is replayed.
 //!
 //! Expired contents are never returned, as with Flink's `StateTtlConfig`. They are deleted at the
 //! next access; until then snapshots contain them.
@@ -41,8 +41,8 @@
 //! * lists: the list of elements; maps: the list of alternating keys and values, ordered by key. An
 //!   empty list or map is stored as null.
 //!
-//! With a time-to-live, the time of writing precedes each value and each element; in maps it stands
-//! between key and value.
+//! With a time-to-live, a write timestamp precedes each value and each element; in maps it is
+//! stored between key and value.
 
 mod collections;
 mod common;

@@ -8,12 +8,12 @@ use smol_str::{SmolStr, format_smolstr};
 
 use crate::api::cell::{Cell, Descriptor};
 
-/// Names of streams over which others write begin like this.
-pub(crate) const WRITES: &str = "writes-to-";
+/// Name prefix of the streams that carry writes to another component's state.
+pub(crate) const WRITE_STREAM_PREFIX: &str = "writes-to-";
 
-/// The stream over which a component writes the state of another one.
-pub(crate) fn writes_to(component: &str) -> SmolStr {
-    format_smolstr!("{WRITES}{component}")
+/// Returns the name of the stream that carries writes to the state of `component`.
+pub(crate) fn write_stream_name(component: &str) -> SmolStr {
+    format_smolstr!("{WRITE_STREAM_PREFIX}{component}")
 }
 
 /// Name of the stream that is declared without a name.
@@ -44,46 +44,46 @@ pub struct Stream {
 /// Fields that a bolt reads from some of its inputs.
 #[derive(Clone, Debug)]
 pub(crate) struct Requirement {
-    /// Numbers of the inputs.
+    /// Range of input indexes.
     pub(crate) inputs: (Bound<usize>, Bound<usize>),
     pub(crate) fields: Vec<SmolStr>,
     /// Whether the inputs must be grouped by exactly these fields.
     pub(crate) is_key: bool,
 }
 
-/// How a bolt uses the tables that sinks write.
+/// Access of a bolt to the tables that sinks write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TableAccess {
-    /// Not at all.
+    /// No access.
     #[default]
     None,
-    /// With [`BoltContext::look_up`](crate::api::component::BoltContext::look_up), which needs a
+    /// Uses [`BoltContext::look_up`](crate::api::component::BoltContext::look_up), which needs a
     /// database or a distributed table.
     LookUps,
-    /// With [`BoltContext::update_table`](crate::api::component::BoltContext::update_table), too,
+    /// Also uses [`BoltContext::update_table`](crate::api::component::BoltContext::update_table),
     /// which needs a distributed table.
     Updates,
 }
 
-/// Declares the output streams and states of a component, and what it requires of its inputs.
+/// Declares the output streams and states of a component, and its requirements on its inputs.
 #[derive(Clone, Debug, Default)]
 pub struct Declarer {
     pub(crate) streams: Vec<Stream>,
     pub(crate) cells: Vec<Cell>,
     pub(crate) operator_cells: Vec<Cell>,
-    pub(crate) timers: bool,
-    pub(crate) processing_timers: bool,
-    pub(crate) remembers: bool,
+    pub(crate) has_event_timers: bool,
+    pub(crate) has_processing_timers: bool,
+    pub(crate) has_partition_state: bool,
     pub(crate) manual_ack: bool,
-    /// Components whose state is read, each with the fields that make the key.
+    /// Components whose state is read, each with its key fields.
     pub(crate) reads: Vec<(SmolStr, Vec<SmolStr>)>,
-    /// Components whose state is written, likewise.
+    /// Components whose state is written, each with its key fields.
     pub(crate) writes: Vec<(SmolStr, Vec<SmolStr>)>,
     pub(crate) requirements: Vec<Requirement>,
-    /// Minimum and maximum number of inputs, and what they are.
+    /// Minimum and maximum number of inputs, and their description for the error message.
     pub(crate) input_count: Option<(usize, usize, &'static str)>,
     pub(crate) table: TableAccess,
-    pub(crate) mistake: Option<String>,
+    pub(crate) error: Option<String>,
 }
 
 impl Declarer {
@@ -91,14 +91,14 @@ impl Declarer {
     pub fn stream(&mut self, fields: &[&str]) -> &mut Self {
         self.named_stream(DEFAULT_STREAM, fields)
     }
-    /// Declares a further stream.
+    /// Declares an additional, named stream.
     pub fn named_stream(&mut self, name: &str, fields: &[&str]) -> &mut Self {
-        self.push(name, fields, false)
+        self.push_stream(name, fields, false)
     }
     /// Declares a direct stream, on which the emitter chooses the task that receives a tuple; see
     /// [`Collector::emit_direct`](crate::api::component::Collector::emit_direct).
     pub fn direct_stream(&mut self, name: &str, fields: &[&str]) -> &mut Self {
-        self.push(name, fields, true)
+        self.push_stream(name, fields, true)
     }
     /// Declares a state. Slots are numbered from 0 in the order of declaration.
     #[expect(clippy::needless_pass_by_value, reason = "descriptors are small constants")]
@@ -110,57 +110,55 @@ impl Declarer {
         cells.push(*state);
         self
     }
-    /// Declares a state that no descriptor describes.
+    /// Declares a keyed state from a raw [`Cell`], without a descriptor.
     pub(crate) fn cell(&mut self, cell: Cell) -> &mut Self {
         self.cells.push(cell);
         self
     }
-    /// Declares that the bolt sets timers, see [`time`](crate::api::time). Its inputs need a key,
-    /// and the spouts above it watermarks.
+    /// Declares that the bolt sets event-time timers, see [`time`](crate::api::time). Its inputs
+    /// need a key, and the upstream spouts must emit watermarks.
     pub fn timers(&mut self) -> &mut Self {
-        self.timers = true;
+        self.has_event_timers = true;
         self
     }
     /// Declares that the bolt sets timers in processing time. Its inputs need a key.
     pub fn processing_timers(&mut self) -> &mut Self {
-        self.processing_timers = true;
+        self.has_processing_timers = true;
         self
     }
     /// Declares that the spout keeps a state for each partition that it reads, see
     /// [`SpoutContext::state`](crate::api::component::SpoutContext::state).
     pub fn partition_state(&mut self) -> &mut Self {
-        self.remembers = true;
+        self.has_partition_state = true;
         self
     }
-    /// Declares that the bolt acks its tuples by itself, perhaps long after it has executed them
-    /// (Storm's `IRichBolt`), see [`BoltContext::ack`](crate::api::component::BoltContext::ack).
-    /// What it keeps until then may lie in its fields: a tuple that is not acked comes again. This
-    /// needs acking; a checkpoint does not wait for such tuples.
+    /// Declares that the bolt acks its tuples itself, possibly long after executing them (Storm's
+    /// `IRichBolt`), see [`BoltContext::ack`](crate::api::component::BoltContext::ack). Pending
+    /// tuples may be kept in fields, because a tuple that is not acked is replayed. Requires
+    /// acking; a checkpoint does not wait for pending tuples.
     pub fn manual_ack(&mut self) -> &mut Self {
         self.manual_ack = true;
         self
     }
-    /// Declares that the bolt uses a table. A scenario that has none is then refused before it
-    /// runs.
+    /// Declares that the bolt uses a table. A scenario without one is then rejected before it runs.
     pub fn table(&mut self, access: TableAccess) -> &mut Self {
         self.table = self.table.max(access);
         self
     }
-    /// Declares that the bolt reads the state that another component has under the key made of
-    /// these fields of a tuple, see
-    /// [`BoltContext::read`](crate::api::component::BoltContext::read). Tuples without these fields
-    /// read nothing.
+    /// Declares that the bolt reads another component's state, under the key formed by the `key`
+    /// fields of a tuple, see [`BoltContext::read`](crate::api::component::BoltContext::read).
+    /// Tuples without these fields read nothing.
     pub fn reads(&mut self, component: &str, key: &[&str]) -> &mut Self {
         self.reads.push((SmolStr::new(component), key.iter().map(SmolStr::new).collect()));
         self
     }
     /// Declares that the bolt writes state of another component, whose keys have these fields, see
-    /// [`BoltContext::write`](crate::api::component::BoltContext::write). That component must come
-    /// behind this one, and needs no other input.
+    /// [`BoltContext::write`](crate::api::component::BoltContext::write). That component must be
+    /// downstream of this one, and needs no other input.
     pub fn writes(&mut self, component: &str, key: &[&str]) -> &mut Self {
         self.writes.push((SmolStr::new(component), key.iter().map(SmolStr::new).collect()));
         let fields: Vec<&str> = key.iter().copied().chain(["state", "value"]).collect();
-        self.named_stream(&writes_to(component), &fields)
+        self.named_stream(&write_stream_name(component), &fields)
     }
 
     /// Declares that the bolt reads these fields from some inputs: `..` stands for all, `1..` for
@@ -194,14 +192,13 @@ impl Declarer {
         self
     }
 
-    /// Declares that the component cannot work as it was made, and why. Building the topology
-    /// fails with this text.
-    pub fn refuse(&mut self, mistake: impl Into<String>) -> &mut Self {
-        self.mistake.get_or_insert(mistake.into());
+    /// Declares that the component is misconfigured. Building the topology fails with `message`.
+    pub fn refuse(&mut self, message: impl Into<String>) -> &mut Self {
+        self.error.get_or_insert(message.into());
         self
     }
 
-    fn push(&mut self, name: &str, fields: &[&str], direct: bool) -> &mut Self {
+    fn push_stream(&mut self, name: &str, fields: &[&str], direct: bool) -> &mut Self {
         let fields = Fields(fields.iter().map(SmolStr::new).collect());
         self.streams.push(Stream { name: SmolStr::new(name), fields, direct });
         self

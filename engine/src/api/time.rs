@@ -1,11 +1,12 @@
-//! Event time: when something happened, as the records themselves say, in milliseconds since 1970.
+//! Event time: the time at which something happened according to the record itself, in milliseconds
+//! since 1970.
 //!
-//! A tuple bears its event time in a field like any other. A spout says which one, and makes
-//! *watermarks* of it: a watermark of `t` says that no more tuple with a time up to `t` is
-//! expected. They travel with the tuples, and a task's watermark is the lowest of its inputs'
-//! (Flink's rules: `BoundedOutOfOrdernessWatermarks`, `StatusWatermarkValve`). A bolt sets
-//! *timers*, which are part of its keyed state, and is called when its watermark has reached them.
-//! Timers in *processing time* go by the clock of the machine instead, and need no watermarks.
+//! A tuple carries its event time in an ordinary field. A spout names that field and derives
+//! *watermarks* from it: a watermark of `t` means that no more tuples with a time up to `t` are
+//! expected. Watermarks travel with the tuples, and a task's watermark is the minimum over its
+//! inputs (Flink's `BoundedOutOfOrdernessWatermarks` and `StatusWatermarkValve`). A bolt sets
+//! *timers*, which are part of its keyed state and fire when its watermark reaches them. Timers in
+//! *processing time* use the machine's clock instead, and need no watermarks.
 //!
 //! ```
 //! use stormglass_engine::api::component::{Bolt, BoltContext, Outcome};
@@ -46,49 +47,49 @@ use stormglass_sim::time::Span;
 use crate::api::value::Value;
 use crate::model::ids::StreamId;
 
-/// Before every event: the watermark of a task that knows nothing yet.
+/// Initial watermark of a task, before any event time.
 pub const BEGINNING: i64 = i64::MIN;
-/// After every event: the watermark of an input that has ended (Flink's `Watermark.MAX_WATERMARK`).
+/// Watermark of an input that has ended (Flink's `Watermark.MAX_WATERMARK`).
 pub const END: i64 = i64::MAX;
 /// Name of the stream that carries watermarks. Components cannot declare it themselves.
 pub const WATERMARKS: &str = "watermarks";
 
-/// How a spout makes watermarks of the times that it emits.
+/// Rules by which a spout derives watermarks from the event times that it emits.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct WatermarkStrategy {
-    /// How much later than others of its partition a record can come. What comes later still may be
-    /// late.
+    /// Maximum out-of-orderness within a partition. Records that are delayed by more may be late.
     pub disorder: Span,
     /// Progress of event time after which the next watermark is sent.
     pub every: Span,
-    /// A partition without a new record for this time does not hold event time back. If absent, it
-    /// does so for good.
+    /// Idleness timeout: a partition without a new record for this long no longer holds back the
+    /// watermark. With `None` it holds it back indefinitely.
     pub idle: Option<Span>,
-    /// A partition that is further ahead of the slowest one than this, of all spouts that have such
-    /// a limit, is not read until the others have caught up. If absent, it is always read.
+    /// Maximum drift for watermark alignment. A partition that is further ahead of the slowest
+    /// partition, among all spouts with such a limit, is paused until the others catch up. `None`
+    /// disables alignment.
     pub drift: Option<Span>,
 }
 
 impl WatermarkStrategy {
-    /// Records come in any order within this time. A watermark every 200 ms of event time; no
+    /// Bounded out-of-orderness of `disorder`. Emits a watermark every 200 ms of event time; no
     /// partition is ever idle.
     pub const fn bounded(disorder: Span) -> Self {
         WatermarkStrategy { disorder, every: Span::millis(200), idle: None, drift: None }
     }
-    /// The same, but a partition without a new record for this time is idle.
+    /// Marks a partition as idle after `idle` without a new record.
     #[must_use]
     pub const fn idle_after(self, idle: Span) -> Self {
         WatermarkStrategy { idle: Some(idle), ..self }
     }
-    /// The same, but partitions that are this far ahead of the slowest one wait for it: bolts then
-    /// keep fewer open windows. A partition that is never idle can hold up all others for good.
+    /// Pauses partitions that are more than `drift` ahead of the slowest one, so that bolts keep
+    /// fewer open windows. A partition that never becomes idle can block all others indefinitely.
     #[must_use]
     pub const fn aligned_within(self, drift: Span) -> Self {
         WatermarkStrategy { drift: Some(drift), ..self }
     }
 }
 
-/// Which clock a timer goes by.
+/// Clock that a timer uses.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum TimeDomain {
     /// Event time: the watermark of the task.
@@ -97,30 +98,29 @@ pub enum TimeDomain {
     Processing,
 }
 
-/// A timer whose time has come.
+/// A timer that has fired.
 #[derive(Clone, Copy, Debug)]
 pub struct Timer<'a> {
-    /// The clock that it was set by.
     pub domain: TimeDomain,
-    /// Its time.
+    /// Time for which the timer was set, in milliseconds since 1970.
     pub at: i64,
-    /// The key that it was set for.
+    /// Key for which the timer was set.
     pub key: &'a [Value],
 }
 
-/// What a component has to do with event time.
+/// Event-time and timer configuration of a component.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Timing {
-    /// A spout that makes watermarks: the stream and the field that bear the time.
+    /// Stream and field that hold the event time, and the strategy, if this is a spout that emits
+    /// watermarks.
     pub source: Option<(StreamId, u16, WatermarkStrategy)>,
-    /// The stream on which it sends watermarks to those after it.
+    /// Stream on which the component sends watermarks downstream.
     pub stream: Option<StreamId>,
-    /// The slot of the operator state that holds its own watermark and those of its inputs.
-    pub clock: Option<u16>,
+    /// Slot of the operator state that holds the component's watermark and those of its inputs.
+    pub watermark_slot: Option<u16>,
     /// The slot of the keyed state that holds the timers of a key.
-    pub timers: Option<u16>,
-    /// Whether some of them may be in processing time.
-    pub processing: bool,
+    pub timer_slot: Option<u16>,
+    pub has_processing_timers: bool,
 }
 
 /// The effect of lateness on a tuple, see
@@ -131,7 +131,7 @@ pub enum LateKind {
     Dropped,
     /// The tuple was processed, but may have missed partners in a join.
     Processed,
-    /// No further late tuple: a note on the results of one, for the topology's
+    /// Not an additional late tuple, but an annotation on the results of one, for the topology's
     /// [`WholeInput`](crate::api::topology::WholeInput).
     Note,
 }
@@ -141,11 +141,10 @@ pub enum LateKind {
 pub struct LateTuple {
     /// Name of the bolt.
     pub bolt: smol_str::SmolStr,
-    /// The effect of its lateness.
     pub kind: LateKind,
     /// Event time of the tuple, or the last millisecond of its window.
     pub time: i64,
-    /// The watermark of the bolt.
+    /// Watermark of the bolt when it reported the tuple.
     pub watermark: i64,
     /// The values that the bolt has reported.
     pub values: alloc::vec::Vec<Value>,

@@ -66,16 +66,16 @@ use crate::model::ids::{ComponentId, Partition, Root, StreamId, TaskId};
 #[cfg(test)]
 mod tests;
 
-/// Distribution of tuples over the tasks of a subscriber, after Storm's `GrouperFactory` and
-/// Flink's partitioners. Counters and random draws belong to one emitting task, and start again
-/// after a restart.
+/// Distribution of tuples over the tasks of a subscriber, modeled on Storm's `GrouperFactory` and
+/// Flink's partitioners. Counters and random draws belong to one emitting task, and are reset at a
+/// restart.
 #[derive(Clone, Debug)]
 pub enum Grouping {
     /// Round robin over the targets, in an order shuffled at each start (Storm with load-aware
     /// messaging off).
     Shuffle,
-    /// Round robin over a ring of slots. Busy targets have fewer slots, and distant targets none
-    /// until those nearby are busy (Storm with load-aware messaging on).
+    /// Round robin over a ring of slots. Busy targets have fewer slots, and distant targets have
+    /// none until the nearby ones are busy (Storm with load-aware messaging on).
     LoadAwareShuffle,
     /// As [`Grouping::Shuffle`], but restricted to targets in the same worker, if there are any.
     LocalOrShuffle,
@@ -148,30 +148,30 @@ stormglass_sim::names! {
 }
 
 impl Delivery {
-    /// Whether records become visible when a checkpoint completes, instead of at once.
-    pub const fn waits(self) -> bool {
+    /// Whether records become visible when a checkpoint completes, instead of immediately.
+    pub const fn is_transactional(self) -> bool {
         matches!(self, Delivery::Transactional)
     }
-    /// Whether records may come again after a restore: it guarantees at-least-once alone.
-    pub const fn repeats(self) -> bool {
+    /// Whether a restore can duplicate records (at-least-once only).
+    pub const fn may_duplicate(self) -> bool {
         matches!(self, Delivery::Plain)
     }
-    /// Whether each record has a key: it takes the place of the last one with it, or adds to it.
+    /// Whether each record has a key, and replaces or adds to the row with that key.
     pub const fn is_keyed(self) -> bool {
         matches!(self, Delivery::Idempotent | Delivery::Aggregating)
     }
 }
 
-/// A component of a checked topology.
+/// A component of a validated topology.
 #[derive(Clone, Debug)]
 pub struct Component {
-    /// Position in the order of names.
+    /// Index of the component in name order.
     pub id: ComponentId,
-    /// Name.
     pub name: SmolStr,
     /// Kind, with the value that was given to the topology builder.
     pub kind: ComponentKind,
-    /// Whether it was added as an idempotent sink, whatever kind a scenario has given it since.
+    /// Whether the component was declared as an idempotent sink, even if a scenario has changed its
+    /// delivery since.
     pub declared_idempotent: bool,
     /// Number of tasks.
     pub parallelism: u16,
@@ -189,18 +189,17 @@ pub struct Component {
     pub inputs: Vec<Input>,
     /// CPU time per tuple.
     pub cpu: Span,
-    /// CPU time that a task needs per checkpoint; it processes nothing meanwhile.
+    /// CPU time that a task needs per checkpoint, during which it processes nothing.
     pub snapshot_cpu: Span,
-    /// What it has to do with event time.
     pub timing: Timing,
-    /// Partitions of the input that a spout reads; those past the end of the input do not exist.
-    /// Partition `p` of them, counted from the first one, belongs to task `p % parallelism`.
+    /// Input partitions that a spout reads; the range may extend past the end of the input. The
+    /// `p`-th partition of the range belongs to task `p % parallelism`.
     pub partitions: Range<u16>,
-    /// Whether a spout keeps a state for each partition.
-    pub remembers: bool,
-    /// Whether a bolt acks its tuples by itself.
+    /// Whether a spout keeps a state per partition.
+    pub has_partition_state: bool,
+    /// Whether a bolt acks its tuples itself.
     pub manual_ack: bool,
-    /// How a bolt uses tables.
+    /// Access of a bolt to tables.
     pub table: TableAccess,
     /// State of other components that a bolt reads.
     pub reads: Vec<ForeignRead>,
@@ -212,25 +211,27 @@ impl Component {
         let first = self.first_task.0;
         (first..first + self.parallelism).map(TaskId)
     }
-    /// Whether it has keyed state.
+    /// Whether the component has keyed state.
     pub fn is_keyed(&self) -> bool {
         !self.cells.is_empty()
     }
-    /// Whether it has state of any kind: by key, by task, or by partition. Its event time is none.
+    /// Whether the component has keyed, operator or partition state. The stored watermark does not
+    /// count.
     pub fn has_state(&self) -> bool {
-        let has_cells = self.operator_cells.len() > usize::from(self.timing.clock.is_some());
-        self.is_keyed() || self.remembers || has_cells
+        let has_cells = self.operator_cells.len() > usize::from(self.timing.watermark_slot.is_some());
+        self.is_keyed() || self.has_partition_state || has_cells
     }
-    /// Position of the task that reads a partition, if one does.
+    /// Returns the index of the task that reads a partition; `None` if this component does not read
+    /// it.
     pub fn reader_of(&self, partition: Partition) -> Option<u16> {
-        let of_mine = self.partitions.contains(&partition.0);
-        of_mine.then(|| (partition.0 - self.partitions.start) % self.parallelism)
+        let is_read = self.partitions.contains(&partition.0);
+        is_read.then(|| (partition.0 - self.partitions.start) % self.parallelism)
     }
-    /// Number of the subscription to a stream, if there is one.
+    /// Returns the index of the subscription to a stream, if there is one.
     pub fn input(&self, from: ComponentId, stream: StreamId) -> Option<usize> {
         self.inputs.iter().position(|input| input.from == from && input.stream == stream)
     }
-    /// The error of a spout that makes watermarks and has emitted this value in place of a time.
+    /// Returns the error for a watermarking spout that emitted `found` instead of an event time.
     #[cold]
     pub fn no_event_time(&self, found: &Value) -> ComponentError {
         let field = self.timing.source.map_or("", |(stream, field, _)| {
@@ -246,29 +247,30 @@ impl Component {
     }
 }
 
-/// Another way to compute what a topology publishes: from the whole input at once, not with its
-/// bolts. The outputs of its sink are then taken as changes of a table.
+/// Independent reference implementation of a topology: computes the published result from the whole
+/// input at once, without the bolts. The sink's outputs are treated as changes to a table.
 ///
 /// A run is broken if the tables differ, or if one of these methods panics.
 pub trait WholeInput: fmt::Debug + Send + Sync {
-    /// The row that an output of the sink changes, and by how much the number of such rows changes.
+    /// Returns the change of a row's count that an output of the sink causes, and that row.
     fn change<'a>(&self, output: &'a [Value]) -> (i64, &'a [Value]);
     /// The SQL type of each column of the table; empty if columns have no declared types.
     fn column_types(&self) -> Vec<String> {
         Vec::new()
     }
-    /// The rows of the table in the end. None if they cannot be known, for example because they
-    /// depend on the order of records; the report then says that they were not compared.
+    /// Returns the final rows of the table. `None` if they cannot be determined, for example
+    /// because they depend on the order of records; the report then says that they were not
+    /// compared.
     fn rows(&self, input: &[ReadRecord<'_>]) -> Option<Vec<Vec<Value>>>;
     /// As [`WholeInput::rows`], for checks that need the name of the sink or the late tuples.
     ///
     /// # Errors
-    /// The reason why the rows cannot be known, for the report.
+    /// The reason why the rows cannot be determined, for the report.
     fn table(&self, run: &WholeRun<'_>) -> Result<Vec<Vec<Value>>, String> {
         self.rows(run.input).ok_or_else(|| "the topology's check returned no rows".to_string())
     }
-    /// Names of the sinks whose tables it computes. If there are none, it is the sink `publish`,
-    /// or else the first by name of those that read a default stream.
+    /// Names of the sinks whose tables are computed. If empty, the sink `publish` is used, or else
+    /// the first sink by name that reads a default stream.
     fn sinks(&self) -> &[&str] {
         &[]
     }
@@ -281,7 +283,7 @@ pub struct WholeRun<'a> {
     pub sink: &'a str,
     /// All records, by spout, partition and offset.
     pub input: &'a [ReadRecord<'a>],
-    /// Whether the records of each partition were read in order; not so from a queue.
+    /// Whether the records of each partition were read in order; false for a queue.
     pub in_order: bool,
     /// The tuples that bolts have reported as late.
     pub late: &'a [&'a LateTuple],
@@ -292,12 +294,10 @@ pub struct WholeRun<'a> {
 pub struct ReadRecord<'a> {
     /// Name of the spout.
     pub spout: &'a str,
-    /// Its partition.
     pub partition: Partition,
-    /// The record.
     pub record: &'a Record,
-    /// The highest watermark of a bolt that received a tuple of the record. Without exactly-once
-    /// checkpoints it is known only of records that a bolt has reported as late.
+    /// Highest watermark of any bolt that received a tuple of the record. Without exactly-once
+    /// checkpoints it is known only for records that a bolt has reported as late.
     pub watermark: i64,
 }
 
@@ -310,18 +310,17 @@ pub struct ReadRecord<'a> {
 pub struct Topology {
     pub(super) name: SmolStr,
     pub(super) components: Vec<Component>,
-    pub(super) order: Vec<ComponentId>,
+    pub(super) topological_order: Vec<ComponentId>,
     pub(super) groups: KeyGroups,
     pub(super) commutative: bool,
     pub(super) commutative_outputs: bool,
     pub(super) whole_input: Option<Arc<dyn WholeInput>>,
     pub(super) bytes_per_key: Option<Size>,
-    /// Name and number of partitions of each topic, in the order of their partitions.
+    /// Name and partition count of each topic, in the order of partition numbers.
     pub(super) topics: Vec<(SmolStr, u16)>,
 }
 
 impl Topology {
-    /// Name.
     pub fn name(&self) -> &str {
         &self.name
     }
@@ -331,13 +330,12 @@ impl Topology {
     }
     /// All components, emitters before their subscribers.
     pub fn in_order(&self) -> impl DoubleEndedIterator<Item = &Component> {
-        self.order.iter().map(|id| self.component(*id))
+        self.topological_order.iter().map(|id| self.component(*id))
     }
     /// All sinks, ordered by name.
     pub fn sinks(&self) -> impl Iterator<Item = &Component> + Clone {
         self.components.iter().filter(|of| matches!(of.kind, ComponentKind::Sink(_)))
     }
-    /// One component.
     pub fn component(&self, id: ComponentId) -> &Component {
         &self.components[id.0 as usize]
     }
@@ -350,12 +348,12 @@ impl Topology {
     /// # Panics
     /// If the task does not exist.
     pub fn component_of(&self, task: TaskId) -> &Component {
-        let holds =
+        let has_task =
             |c: &&Component| c.first_task <= task && task.0 < c.first_task.0 + c.parallelism;
-        self.components.iter().find(holds).expect("a task of this topology")
+        self.components.iter().find(has_task).expect("a task of this topology")
     }
-    /// Whether a subscription is that to the watermarks of a component.
-    pub fn is_timed(&self, input: &Input) -> bool {
+    /// Whether `input` is a subscription to a watermark stream.
+    pub fn is_watermark_input(&self, input: &Input) -> bool {
         self.component(input.from).timing.stream == Some(input.stream)
     }
     /// Number of tasks of all components; their ids are `1..=tasks()`.
@@ -363,21 +361,21 @@ impl Topology {
         self.components.iter().map(|c| c.parallelism).sum()
     }
     /// Subscriptions to a component's streams, with their subscribers, ordered by name.
-    pub fn subscribers(&self, of: ComponentId) -> impl Iterator<Item = (&Component, &Input)> {
+    pub fn subscribers(&self, emitter: ComponentId) -> impl Iterator<Item = (&Component, &Input)> {
         self.components.iter().flat_map(move |component| {
-            let of_it = component.inputs.iter().filter(move |input| input.from == of);
-            of_it.map(move |input| (component, input))
+            let inputs = component.inputs.iter().filter(move |input| input.from == emitter);
+            inputs.map(move |input| (component, input))
         })
     }
     /// Number of key groups of every keyed component.
     pub fn max_parallelism(&self) -> u16 {
         self.groups.count
     }
-    /// What each key's state weighs in snapshots, if that is set for the whole topology.
+    /// Simulated size of each key's state in snapshots, if set for the whole topology.
     pub fn bytes_per_key(&self) -> Option<Size> {
         self.bytes_per_key
     }
-    /// How keys are spread over them.
+    /// Mapping of keys to key groups.
     pub fn groups(&self) -> KeyGroups {
         self.groups
     }
@@ -389,15 +387,15 @@ impl Topology {
     pub fn has_commutative_outputs(&self) -> bool {
         self.commutative_outputs
     }
-    /// Another way to compute its result, if there is one.
+    /// Reference implementation of the topology, if there is one.
     pub fn whole_input(&self) -> Option<&dyn WholeInput> {
         self.whole_input.as_deref()
     }
-    /// Whether [`Topology::whole_input`] computes the table of a component.
+    /// Whether [`Topology::whole_input`] computes the table of `sink`.
     pub fn is_computed(&self, sink: &Component) -> bool {
-        let Some(whole) = self.whole_input() else { return false };
-        if !whole.sinks().is_empty() {
-            return whole.sinks().contains(&sink.name.as_str());
+        let Some(reference) = self.whole_input() else { return false };
+        if !reference.sinks().is_empty() {
+            return reference.sinks().contains(&sink.name.as_str());
         }
         let is_default = |of: &Input| self.component(of.from).default_stream == Some(of.stream);
         let sinks = self.components.iter().filter(|of| matches!(of.kind, ComponentKind::Sink(_)));
@@ -405,15 +403,15 @@ impl Topology {
             sinks.min_by_key(|of| (of.name != "publish", !of.inputs.iter().any(is_default)));
         first.is_some_and(|first| first.id == sink.id)
     }
-    /// Key groups of the task with this index, of `parallelism` tasks.
+    /// Key groups that task `index` of `parallelism` tasks owns.
     pub fn key_groups(&self, index: u16, parallelism: u16) -> Range<u16> {
         let bound = |task: u32| {
             (task * u32::from(self.groups.count)).div_ceil(u32::from(parallelism)) as u16
         };
         bound(u32::from(index))..bound(u32::from(index) + 1)
     }
-    /// Name of a partition: `p1`. If there are several topics it is counted within its own, and
-    /// named with it: `payments/p0`.
+    /// Name of a partition: `p1`. With several topics, the partition is numbered within its topic
+    /// and prefixed with it: `payments/p0`.
     pub fn partition_name(&self, partition: Partition) -> String {
         match self.topic_of(partition) {
             (topic, number) if self.topics.len() > 1 => {

@@ -1,4 +1,4 @@
-//! Tuples, alone and in batches.
+//! Tuples and batches of tuples.
 
 use alloc::vec::Vec;
 
@@ -9,27 +9,27 @@ use crate::api::value::{Value, fingerprint};
 use crate::model::codec::{Decode, Encode, Reader, Sink};
 use crate::model::ids::{Child, ComponentId, Generation, Root, StreamId, Tree};
 
-/// What the engine knows of a tuple besides its values. 24 bytes.
+/// Header of a tuple: the engine's metadata about it. 24 bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Head {
-    /// The record at the root of its tree.
+    /// Record at the root of the tuple's tree.
     pub root: Root,
-    /// Its place in the tree.
+    /// Position of the tuple in the tree.
     pub child: Child,
-    /// The hash of its grouping fields (0 unless fields-grouped): decides task and key group.
+    /// Hash of the grouping fields (0 unless fields-grouped), which determines task and key group.
     pub hash: i32,
-    /// The stream of its emitter that it came on.
+    /// Stream on which the tuple was emitted.
     pub stream: StreamId,
-    /// How many values it has.
+    /// Number of values.
     pub arity: u16,
-    /// Its tree; none unless acking follows it.
+    /// Tuple tree; none unless acking tracks the tuple.
     pub tree: Tree,
 }
 
-/// Names a tuple that a bolt has received (Storm's `MessageId`): by it the bolt can
+/// Identifies a tuple that a bolt has received (Storm's `MessageId`). The bolt uses it to
 /// [ack](crate::api::component::BoltContext::ack) the tuple,
-/// [fail](crate::api::component::BoltContext::fail) it, or anchor others to it. It may be kept in a
-/// field; once the job has restarted, it names nothing any more.
+/// [fail](crate::api::component::BoltContext::fail) it, or anchor other tuples to it. The id may be
+/// kept in a field, but is invalid after a restart of the job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct MessageId {
     pub(crate) generation: Generation,
@@ -37,7 +37,7 @@ pub struct MessageId {
 }
 
 impl MessageId {
-    /// The generation that received the tuple: it is another one after each restart of the job.
+    /// Generation that received the tuple; changes with each restart of the job.
     pub const fn generation(self) -> Generation {
         self.generation
     }
@@ -50,16 +50,16 @@ pub struct Tuple<'a> {
     pub values: &'a [Value],
     /// The declared fields.
     pub fields: &'a Fields,
-    /// The component that emitted it.
+    /// Component that emitted the tuple.
     pub source: ComponentId,
-    /// The name of the stream it came on.
+    /// Name of the stream on which the tuple arrived.
     pub stream: &'a str,
-    /// The input it came over: the number of the subscription, from 0 in the order in which the
-    /// component subscribes.
+    /// Index of the input on which the tuple arrived, from 0 in the order of subscription.
     pub input: usize,
-    /// The record at the root of its tree.
+    /// Record at the root of the tuple's tree.
     pub root: Root,
-    /// Its name, for [`BoltContext`](crate::api::component::BoltContext).
+    /// Id for acking, failing and anchoring with
+    /// [`BoltContext`](crate::api::component::BoltContext).
     pub id: MessageId,
 }
 
@@ -70,12 +70,12 @@ impl<'a> Tuple<'a> {
     }
 }
 
-/// Tuples that are collected for a [`Batch`]: heads, and all values in one run.
+/// Builder of a [`Batch`]: the tuple headers, and all values in one contiguous vector.
 ///
 /// Invariant: the arities of the heads add up to the number of values.
 #[derive(Clone, Debug, Default)]
 pub struct OpenBatch {
-    /// Each with room for the fingerprint of its values.
+    /// Headers, each with a slot for the fingerprint of the tuple's values.
     heads: Vec<(Head, u64)>,
     values: Vec<Value>,
 }
@@ -86,24 +86,25 @@ pub struct Batch {
     /// Each head has the fingerprint of its values, or zero.
     tuples: OpenBatch,
     size: u64,
-    print: u64,
-    /// The fingerprints of values are left out.
+    fingerprint: u64,
+    /// Whether the receiver is a bolt, in which case values are not fingerprinted.
     to_bolt: bool,
-    /// All values are numbers or short strings, which own no memory.
-    plain: bool,
+    /// Whether all values are integers or short strings, which own no heap memory.
+    is_inline: bool,
 }
 
 impl Default for Batch {
     fn default() -> Self {
-        Batch { tuples: OpenBatch::default(), size: 0, print: 0, to_bolt: false, plain: true }
+        Batch { tuples: OpenBatch::default(), size: 0, fingerprint: 0, to_bolt: false, is_inline: true }
     }
 }
 
-/// A sink drops its batches long after it got them. Plain values are not read again for that.
+/// Skips the destructors of inline values: a sink drops its batches long after receiving them, and
+/// reading the values again would be slow.
 impl Drop for Batch {
     fn drop(&mut self) {
-        if self.plain {
-            // Not `drain`, which reads each value to tell it from the end.
+        if self.is_inline {
+            // Not `drain`, which reads each value to distinguish it from the end of the iterator.
             core::mem::take(&mut self.tuples.values).into_iter().for_each(core::mem::forget);
         }
     }
@@ -116,20 +117,20 @@ impl PartialEq for Batch {
 }
 impl Eq for Batch {}
 
-/// The highest bit of a length says that the batch is `to_bolt`.
+/// Flag in the highest bit of the encoded length, set if the batch is `to_bolt`.
 const TO_BOLT: u32 = 1 << 31;
 
-/// All tuples, or their fingerprint.
+/// Encodes all tuples, or only their fingerprint, as the sink requires.
 impl Encode for Batch {
     fn put(&self, to: &mut impl Sink) {
-        let all = |out: &mut Vec<u8>| {
+        let encode_tuples = |out: &mut Vec<u8>| {
             (self.len() as u32 | if self.to_bolt { TO_BOLT } else { 0 }).put(out);
             for (head, values) in self.iter() {
                 head.put(out);
                 values.iter().for_each(|value| value.encode(out));
             }
         };
-        to.bulk(|| self.fingerprint(), all);
+        to.bulk(|| self.fingerprint(), encode_tuples);
     }
 }
 impl Decode for Batch {
@@ -141,16 +142,16 @@ impl Decode for Batch {
             let values = (0..head.arity).map(|_| Value::decode(&mut reader.0));
             batch.push(head, &values.collect::<Option<Vec<Value>>>()?);
         }
-        // An empty batch is for nobody.
+        // An empty batch never has the `to_bolt` flag.
         (len != TO_BOLT).then(|| batch.close(len & TO_BOLT != 0))
     }
 }
 
-/// Bytes that the wire spends on a tuple's head.
+/// Size of a tuple's header on the wire, in bytes.
 pub const HEAD_SIZE: u64 = 24;
 
 impl OpenBatch {
-    /// With room for `tuples` tuples of `arity` values.
+    /// Creates a batch with capacity for `tuples` tuples of `arity` values.
     pub fn with_capacity(tuples: usize, arity: usize) -> Self {
         OpenBatch { heads: Vec::with_capacity(tuples), values: Vec::with_capacity(tuples * arity) }
     }
@@ -166,16 +167,16 @@ impl OpenBatch {
             self.values.push(value.clone());
         }
     }
-    /// Adds a tuple at the end: `read` appends its values and returns its head, of which the arity
-    /// does not matter. None if it returns none; then the batch is of no use.
+    /// Appends a tuple: `read` appends its values and returns its header, whose arity is ignored.
+    /// Returns `None` if `read` fails; the batch must then be discarded.
     #[inline]
-    pub(crate) fn push_read(
+    pub(crate) fn push_with(
         &mut self,
         read: impl FnOnce(&mut Vec<Value>) -> Option<Head>,
     ) -> Option<()> {
-        let before = self.values.len();
+        let old_len = self.values.len();
         let head = read(&mut self.values)?;
-        let arity = u16::try_from(self.values.len() - before).ok()?;
+        let arity = u16::try_from(self.values.len() - old_len).ok()?;
         self.heads.push((Head { arity, ..head }, 0));
         Some(())
     }
@@ -183,51 +184,50 @@ impl OpenBatch {
     pub fn len(&self) -> usize {
         self.heads.len()
     }
-    /// True without a tuple.
     pub fn is_empty(&self) -> bool {
         self.heads.is_empty()
     }
 
-    /// Computes size and fingerprints. A batch `to_bolt` has no fingerprints of values, because
-    /// state and outputs have their own.
+    /// Finishes the batch: computes size and fingerprints. The values of a batch `to_bolt` are not
+    /// fingerprinted, because state and outputs have their own fingerprints.
     pub fn close(mut self, to_bolt: bool) -> Batch {
         if self.is_empty() {
             return Batch::default();
         }
-        let (mut size, mut plain) = (HEAD_SIZE * self.len() as u64, true);
+        let (mut size, mut is_inline) = (HEAD_SIZE * self.len() as u64, true);
         for value in &self.values {
-            size += value.plain_size().unwrap_or_else(|| {
-                plain = false;
+            size += value.inline_size().unwrap_or_else(|| {
+                is_inline = false;
                 value.size()
             });
         }
-        // Each loop does one thing, and keeps what it needs in registers.
+        // Separate loops, so that each keeps its variables in registers.
         let mut rest = self.values.as_slice();
-        for (head, print) in self.heads.iter_mut().filter(|_| !to_bolt) {
-            *print = fingerprint(take(&mut rest, head));
+        for (head, values_hash) in self.heads.iter_mut().filter(|_| !to_bolt) {
+            *values_hash = fingerprint(take_values(&mut rest, head));
         }
-        let mut mixer = QuickMixer::new(size << 1 | u64::from(to_bolt));
-        for (Head { root, child, hash, stream, tree, .. }, print) in &self.heads {
-            let place = u64::from(child.0) << 32 | u64::from(*hash as u32);
-            let way = u64::from(stream.0) << 32 | u64::from(tree.0);
-            mixer.add(root.0 ^ print, place ^ way.rotate_left(21));
+        let mut hasher = QuickMixer::new(size << 1 | u64::from(to_bolt));
+        for (Head { root, child, hash, stream, tree, .. }, values_hash) in &self.heads {
+            let child_and_hash = u64::from(child.0) << 32 | u64::from(*hash as u32);
+            let stream_and_tree = u64::from(stream.0) << 32 | u64::from(tree.0);
+            hasher.add(root.0 ^ values_hash, child_and_hash ^ stream_and_tree.rotate_left(21));
         }
-        Batch { tuples: self, size, print: mixer.finish(), to_bolt, plain }
+        Batch { tuples: self, size, fingerprint: hasher.finish(), to_bolt, is_inline }
     }
 }
 
 impl Batch {
-    /// The same tuples in batches of at most `most`.
-    pub(crate) fn split(&self, most: usize) -> Vec<Batch> {
-        let (mut tuples, mut all) = (self.iter().peekable(), Vec::new());
+    /// Splits the batch into batches of at most `max_len` tuples.
+    pub(crate) fn split(&self, max_len: usize) -> Vec<Batch> {
+        let (mut tuples, mut batches) = (self.iter().peekable(), Vec::new());
         while let Some((_, first)) = tuples.peek() {
-            let mut piece = OpenBatch::with_capacity(most.min(self.len()), first.len());
-            tuples.by_ref().take(most).for_each(|(head, values)| piece.push(*head, values));
-            all.push(piece.close(self.to_bolt));
+            let mut piece = OpenBatch::with_capacity(max_len.min(self.len()), first.len());
+            tuples.by_ref().take(max_len).for_each(|(head, values)| piece.push(*head, values));
+            batches.push(piece.close(self.to_bolt));
         }
-        all
+        batches
     }
-    /// Whether it has no fingerprints of values.
+    /// Whether the receiver is a bolt, in which case values are not fingerprinted.
     pub(crate) fn is_to_bolt(&self) -> bool {
         self.to_bolt
     }
@@ -235,7 +235,6 @@ impl Batch {
     pub fn len(&self) -> usize {
         self.tuples.len()
     }
-    /// True without a tuple.
     pub fn is_empty(&self) -> bool {
         self.tuples.is_empty()
     }
@@ -249,40 +248,41 @@ impl Batch {
     }
     /// The fingerprint of heads and values.
     pub fn fingerprint(&self) -> u64 {
-        self.print
+        self.fingerprint
     }
-    /// The heads in order, each with the fingerprint of its tuple's values if a sink gets them.
+    /// Headers in order, each with the fingerprint of its tuple's values (zero unless the receiver
+    /// is a sink).
     pub fn heads(&self) -> core::slice::Iter<'_, (Head, u64)> {
         self.tuples.heads.iter()
     }
     /// The tuples in order.
     pub fn iter(&self) -> impl Iterator<Item = (&Head, &[Value])> {
         let mut rest = self.tuples.values.as_slice();
-        self.heads().map(move |(head, _)| (head, take(&mut rest, head)))
+        self.heads().map(move |(head, _)| (head, take_values(&mut rest, head)))
     }
 
-    /// The tuples in order, in runs of one stream.
+    /// Tuples in order, grouped into consecutive runs of the same stream.
     pub(crate) fn by_stream(
         &self,
     ) -> impl Iterator<Item = (StreamId, impl Iterator<Item = (&Head, &[Value])>)> {
-        let mut later = self.tuples.values.as_slice();
+        let mut remaining = self.tuples.values.as_slice();
         let mut heads = self.tuples.heads.as_slice();
         core::iter::from_fn(move || {
-            let (stream, mut rest, run) = (heads.first()?.0.stream, later, heads);
-            let tuples = heads.iter().take_while(|(head, _)| head.stream == stream).count();
-            heads = &heads[tuples..];
-            // As a rule there is one run.
+            let (stream, mut rest, run) = (heads.first()?.0.stream, remaining, heads);
+            let run_len = heads.iter().take_while(|(head, _)| head.stream == stream).count();
+            heads = &heads[run_len..];
+            // Usually there is only one run.
             if !heads.is_empty() {
-                later = &later[run[..tuples].iter().map(|of| usize::from(of.0.arity)).sum()..];
+                remaining = &remaining[run[..run_len].iter().map(|of| usize::from(of.0.arity)).sum()..];
             }
-            Some((stream, run[..tuples].iter().map(move |(head, _)| (head, take(&mut rest, head)))))
+            Some((stream, run[..run_len].iter().map(move |(head, _)| (head, take_values(&mut rest, head)))))
         })
     }
 }
 
-/// Takes the values of a tuple off the front.
+/// Splits the values of one tuple off the front of `rest`.
 #[inline(always)]
-fn take<'a>(rest: &mut &'a [Value], head: &Head) -> &'a [Value] {
+fn take_values<'a>(rest: &mut &'a [Value], head: &Head) -> &'a [Value] {
     let values;
     (values, *rest) = rest.split_at(head.arity.into());
     values

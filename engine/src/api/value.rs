@@ -1,4 +1,4 @@
-//! Values: what tuples carry and state holds.
+//! Dynamically typed values of tuples and state.
 
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -15,12 +15,12 @@ use crate::model::codec::{Decode, Encode, Reader, Sink};
 ///
 /// Equality, order and encoding are total and by contents; floats compare by `total_cmp`.
 pub enum Value {
-    // First, because it shares a byte with the tag: then it is told apart in fewer steps.
+    // Declared first: it shares a byte with the tag, and is recognized faster in this position.
     /// A string; up to 23 bytes are stored inline.
     Str(SmolStr),
-    /// Nothing.
+    /// No value.
     Null,
-    /// A truth value.
+    /// A boolean.
     Bool(bool),
     /// A 64-bit integer (Java's `long`).
     Int(i64),
@@ -28,26 +28,26 @@ pub enum Value {
     Float(f64),
     /// A byte string.
     Bytes(Arc<[u8]>),
-    /// A list of values. Whoever holds it alone may change it in place (`Arc::make_mut`).
+    /// A list of values. The sole owner may change it in place (`Arc::make_mut`).
     List(Arc<Vec<Value>>),
 }
 
-/// Written out: the derived one moves a short string in pieces that overlap, and the processor
-/// stalls when it reads them back.
+/// Implemented by hand: the derived version copies a short string in overlapping pieces, which
+/// stalls the processor when it reads them back.
 impl Clone for Value {
     #[inline(always)]
     fn clone(&self) -> Self {
         match self {
             Value::Str(s) if !s.is_heap_allocated() => Value::Str(s.clone()),
             Value::Int(n) => Value::Int(*n),
-            other => other.clone_rare(),
+            other => other.clone_slow(),
         }
     }
 }
 
 impl Value {
     #[inline(never)]
-    fn clone_rare(&self) -> Self {
+    fn clone_slow(&self) -> Self {
         match self {
             Value::Null => Value::Null,
             Value::Bool(b) => Value::Bool(*b),
@@ -59,7 +59,7 @@ impl Value {
         }
     }
 
-    /// Replaces it. Does what an assignment does, faster if an integer replaces an integer.
+    /// Assigns `value`; faster than `=` if an integer replaces an integer.
     #[inline(always)]
     pub fn set(&mut self, value: Value) {
         match (&mut *self, value) {
@@ -100,13 +100,14 @@ impl Value {
         match self {
             Value::Str(s) => 5 + s.len() as u64,
             Value::Int(_) => 9,
-            other => other.size_rare(),
+            other => other.size_slow(),
         }
     }
 
-    /// Its size, if it is an integer or a short string: those own no memory.
+    /// Returns the size of an integer or a short string, which own no heap memory; otherwise
+    /// `None`.
     #[inline(always)]
-    pub(crate) fn plain_size(&self) -> Option<u64> {
+    pub(crate) fn inline_size(&self) -> Option<u64> {
         match self {
             Value::Str(s) if !s.is_heap_allocated() => Some(self.size()),
             Value::Int(_) => Some(self.size()),
@@ -115,7 +116,7 @@ impl Value {
     }
 
     #[inline(never)]
-    fn size_rare(&self) -> u64 {
+    fn size_slow(&self) -> u64 {
         match self {
             Value::Null => 1,
             Value::Bool(_) => 2,
@@ -127,7 +128,7 @@ impl Value {
     }
 
     #[inline(never)]
-    fn cmp_rare(&self, other: &Self) -> Ordering {
+    fn cmp_slow(&self, other: &Self) -> Ordering {
         match (self, other) {
             (Value::Bool(a), Value::Bool(b)) => a.cmp(b),
             (Value::Int(a), Value::Int(b)) => a.cmp(b),
@@ -157,12 +158,12 @@ impl Value {
         match self {
             Value::Int(n) => encode_word(2, *n as u64, out),
             Value::Str(s) => encode_bytes(4, s.as_bytes(), out),
-            other => other.encode_rare(out),
+            other => other.encode_slow(out),
         }
     }
 
     #[cold]
-    fn encode_rare(&self, out: &mut Vec<u8>) {
+    fn encode_slow(&self, out: &mut Vec<u8>) {
         match self {
             Value::Null => out.push(self.tag()),
             Value::Bool(b) => out.extend_from_slice(&[self.tag(), u8::from(*b)]),
@@ -176,31 +177,32 @@ impl Value {
         }
     }
 
-    /// Reads one value off the front of `bytes`; none if they are not an encoding.
+    /// Decodes one value from the front of `bytes`; `None` if they are not a valid encoding.
     pub fn decode(bytes: &mut &[u8]) -> Option<Value> {
         Value::decode_with(bytes, |value| value)
     }
 
-    /// The same, and hands it on where it is made: that saves moving it.
+    /// As [`Value::decode`], but passes the value to `consume` where it is built, which saves a
+    /// move.
     #[inline(always)]
-    pub(crate) fn decode_with<T>(bytes: &mut &[u8], to: impl FnOnce(Value) -> T) -> Option<T> {
+    pub(crate) fn decode_with<T>(bytes: &mut &[u8], consume: impl FnOnce(Value) -> T) -> Option<T> {
         let (&tag, rest) = bytes.split_first()?;
         *bytes = rest;
         match tag {
-            2 => Some(to(Value::Int(i64::from_le_bytes(take(bytes)?)))),
-            4 => Some(to(Value::Str(SmolStr::new(core::str::from_utf8(take_bytes(bytes)?).ok()?)))),
-            _ => Value::decode_rare(tag, bytes).map(to),
+            2 => Some(consume(Value::Int(i64::from_le_bytes(take_array(bytes)?)))),
+            4 => Some(consume(Value::Str(SmolStr::new(core::str::from_utf8(take_bytes(bytes)?).ok()?)))),
+            _ => Value::decode_slow(tag, bytes).map(consume),
         }
     }
 
-    fn decode_rare(tag: u8, bytes: &mut &[u8]) -> Option<Value> {
+    fn decode_slow(tag: u8, bytes: &mut &[u8]) -> Option<Value> {
         Some(match tag {
             0 => Value::Null,
-            1 => Value::Bool(take::<1>(bytes)?[0] != 0),
-            3 => Value::Float(f64::from_bits(u64::from_le_bytes(take(bytes)?))),
+            1 => Value::Bool(take_array::<1>(bytes)?[0] != 0),
+            3 => Value::Float(f64::from_bits(u64::from_le_bytes(take_array(bytes)?))),
             5 => Value::Bytes(Arc::from(take_bytes(bytes)?)),
             6 => {
-                let len = u32::from_le_bytes(take(bytes)?);
+                let len = u32::from_le_bytes(take_array(bytes)?);
                 let items: Option<Vec<Value>> = (0..len).map(|_| Value::decode(bytes)).collect();
                 Value::List(Arc::new(items?))
             }
@@ -208,64 +210,64 @@ impl Value {
         })
     }
 
-    /// Mixes the contents into a fingerprint.
+    /// Adds the contents to a fingerprint.
     #[inline(always)]
-    fn mix(&self, into: &mut QuickMixer) {
+    fn hash_into(&self, hasher: &mut QuickMixer) {
         match self {
-            Value::Str(s) => into.text(4, s.as_bytes()),
-            Value::Int(n) => into.add(2, *n as u64),
-            // By value, so that the mixer of the caller can stay in a register.
-            other => *into = other.mix_rare(*into),
+            Value::Str(s) => hasher.text(4, s.as_bytes()),
+            Value::Int(n) => hasher.add(2, *n as u64),
+            // Passed by value, so that the caller's hasher can stay in a register.
+            other => *hasher = other.hash_slow(*hasher),
         }
     }
 
     #[cold]
-    fn mix_rare(&self, mut into: QuickMixer) -> QuickMixer {
+    fn hash_slow(&self, mut hasher: QuickMixer) -> QuickMixer {
         let tag = u64::from(self.tag());
         match self {
-            Value::Null => into.add(tag, 0),
-            Value::Bool(b) => into.add(tag, u64::from(*b)),
-            Value::Int(_) | Value::Str(_) => self.mix(&mut into),
-            Value::Float(x) => into.add(tag, x.to_bits()),
-            Value::Bytes(b) => into.text(tag, b),
+            Value::Null => hasher.add(tag, 0),
+            Value::Bool(b) => hasher.add(tag, u64::from(*b)),
+            Value::Int(_) | Value::Str(_) => self.hash_into(&mut hasher),
+            Value::Float(x) => hasher.add(tag, x.to_bits()),
+            Value::Bytes(b) => hasher.text(tag, b),
             Value::List(items) => {
-                into.add(tag, items.len() as u64);
-                items.iter().for_each(|item| item.mix(&mut into));
+                hasher.add(tag, items.len() as u64);
+                items.iter().for_each(|item| item.hash_into(&mut hasher));
             }
         }
-        into
+        hasher
     }
 }
 
 /// The fingerprint of a row of values.
 #[inline(always)]
 pub fn fingerprint(values: &[Value]) -> u64 {
-    let mut mixer = QuickMixer::new(0);
+    let mut hasher = QuickMixer::new(0);
     for value in values {
-        value.mix(&mut mixer);
+        value.hash_into(&mut hasher);
     }
-    mixer.finish()
+    hasher.finish()
 }
 
-/// A number that sorts as the key does, as far as its first bytes tell: a key with a lower rank is
-/// lower. Sorting by it first saves reading most keys.
+/// Returns an order-preserving prefix of a key: a key with a lower rank is lower. Sorting by rank
+/// first avoids reading most keys.
 #[inline]
 pub fn rank(key: &[Value]) -> u32 {
-    const INTS: i64 = 1 << 29;
+    const INT_LIMIT: i64 = 1 << 29;
     match key.first() {
         None | Some(Value::Null | Value::Bool(_)) => 0,
-        Some(Value::Int(n)) => (INTS + (*n).clamp(-INTS, INTS)) as u32,
-        Some(Value::Float(_)) => 2 * INTS as u32,
+        Some(Value::Int(n)) => (INT_LIMIT + (*n).clamp(-INT_LIMIT, INT_LIMIT)) as u32,
+        Some(Value::Float(_)) => 2 * INT_LIMIT as u32,
         Some(Value::Str(s)) => {
             let bytes = s.as_bytes();
-            let short = || core::array::from_fn(|at| bytes.get(at).copied().unwrap_or(0));
-            1 << 31 | u32::from_be_bytes(bytes.first_chunk().copied().unwrap_or_else(short)) >> 1
+            let zero_padded = || core::array::from_fn(|at| bytes.get(at).copied().unwrap_or(0));
+            1 << 31 | u32::from_be_bytes(bytes.first_chunk().copied().unwrap_or_else(zero_padded)) >> 1
         }
         Some(Value::Bytes(_) | Value::List(_)) => u32::MAX,
     }
 }
 
-/// The order of two keys: that of slices, faster for keys of one value.
+/// Compares two keys as slices, with a fast path for single-value keys.
 #[inline]
 pub fn compare_keys(a: &[Value], b: &[Value]) -> Ordering {
     match (a, b) {
@@ -274,7 +276,7 @@ pub fn compare_keys(a: &[Value], b: &[Value]) -> Ordering {
     }
 }
 
-// What follows appends arrays of a known length: one check of the room for several bytes.
+// The encoders below append fixed-length arrays: one capacity check covers several bytes.
 
 #[inline]
 fn encode_word(tag: u8, word: u64, out: &mut Vec<u8>) {
@@ -291,7 +293,7 @@ fn encode_len(tag: u8, len: usize, out: &mut Vec<u8>) {
 #[inline(always)]
 fn encode_bytes(tag: u8, bytes: &[u8], out: &mut Vec<u8>) {
     let len = bytes.len();
-    // Most strings are short: put together in a register, they are appended in one step.
+    // Most strings are short: assemble them in a register and append them in one step.
     let word = match (bytes.first_chunk::<4>(), bytes.last_chunk::<4>()) {
         (Some(first), Some(last)) if len <= 8 => {
             let (first, last) = (u32::from_le_bytes(*first), u32::from_le_bytes(*last));
@@ -302,26 +304,26 @@ fn encode_bytes(tag: u8, bytes: &[u8], out: &mut Vec<u8>) {
             return out.extend_from_slice(bytes);
         }
     };
-    let all = u128::from(tag) | u128::from(len as u32) << 8 | u128::from(word) << 40;
+    let encoded = u128::from(tag) | u128::from(len as u32) << 8 | u128::from(word) << 40;
     let end = out.len() + 5 + len;
-    out.extend_from_slice(&all.to_le_bytes());
+    out.extend_from_slice(&encoded.to_le_bytes());
     out.truncate(end);
 }
 
-fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
+fn take_array<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
     let (head, rest) = bytes.split_first_chunk::<N>()?;
     *bytes = rest;
     Some(*head)
 }
 
 fn take_bytes<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
-    let len = u32::from_le_bytes(take(bytes)?) as usize;
+    let len = u32::from_le_bytes(take_array(bytes)?) as usize;
     let (head, rest) = bytes.split_at_checked(len)?;
     *bytes = rest;
     Some(head)
 }
 
-/// Its canonical encoding, or its fingerprint.
+/// Encodes the canonical form, or only the fingerprint, as the sink requires.
 impl Encode for Value {
     fn put(&self, to: &mut impl Sink) {
         to.bulk(|| fingerprint(core::slice::from_ref(self)), |out| self.encode(out));
@@ -337,10 +339,10 @@ impl Ord for Value {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
         match (self, other) {
-            // Most keys differ early: the library's comparison costs more than it saves.
+            // Most keys differ early, so a byte loop is faster than the library's comparison.
             (Value::Str(a), Value::Str(b)) if a.len() <= 8 => a.bytes().cmp(b.bytes()),
             (Value::Int(a), Value::Int(b)) => a.cmp(b),
-            _ => self.cmp_rare(other),
+            _ => self.cmp_slow(other),
         }
     }
 }
@@ -350,13 +352,13 @@ impl PartialOrd for Value {
     }
 }
 impl PartialEq for Value {
-    /// What `cmp` calls equal.
+    /// Consistent with `cmp`.
     #[inline(always)]
     fn eq(&self, other: &Self) -> bool {
         match (self, other) {
             (Value::Int(a), Value::Int(b)) => a == b,
             (Value::Str(a), Value::Str(b)) => a == b,
-            _ => self.cmp_rare(other) == Ordering::Equal,
+            _ => self.cmp_slow(other) == Ordering::Equal,
         }
     }
 }
@@ -401,19 +403,19 @@ impl From<&str> for Value {
         Value::Str(SmolStr::new(s))
     }
 }
-/// For the text of a record.
+/// Converts the text of a record.
 impl From<&SmolStr> for Value {
-    /// Written out like [`Value::clone`], for the same reason.
+    /// Implemented by hand like [`Value::clone`], for the same reason.
     #[inline(always)]
     fn from(s: &SmolStr) -> Self {
         #[inline(never)]
-        fn long(s: &SmolStr) -> Value {
+        fn from_heap(s: &SmolStr) -> Value {
             Value::Str(s.clone())
         }
-        if s.is_heap_allocated() { long(s) } else { Value::Str(s.clone()) }
+        if s.is_heap_allocated() { from_heap(s) } else { Value::Str(s.clone()) }
     }
 }
-/// With it, the compiler suggests `.into()` where a `String` stands in place of a value.
+/// Lets the compiler suggest `.into()` where a `String` is passed instead of a value.
 impl From<String> for Value {
     fn from(s: String) -> Self {
         Value::Str(SmolStr::from(s))

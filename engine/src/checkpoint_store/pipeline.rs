@@ -1,10 +1,10 @@
-//! Files on their way into the durable store: cut into packets, sent through a pipeline of stores.
+//! Write pipeline of the durable store: files are split into packets and sent through a chain of
+//! stores.
 //!
-//! As in HDFS, a file goes to the first store of a pipeline, which hands every packet on while the
-//! next one comes: one more replica costs the time of a packet, not of the file. So many packets
-//! may be under way that are not acknowledged by the end of the pipeline. If a store fails, the
-//! file is written anew through another pipeline: it is the same file, and what the failed one left
-//! is a partial file that nobody reads.
+//! As in HDFS, a file goes to the first store of a pipeline, which forwards each packet while it
+//! receives the next. An extra replica therefore costs the time of one packet, not of the file. The
+//! number of packets that the last store has not acknowledged is limited. If a store fails, the
+//! same file is written again through another pipeline, and the partial copies are never read.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -16,68 +16,66 @@ use crate::model::codec::Encode;
 use crate::model::files::{FileId, FileRef, Replicas, checksum};
 use crate::model::ids::Generation;
 
-/// Packets that may be under way in a pipeline.
+/// Maximum number of unacknowledged packets in a pipeline.
 const WINDOW: u32 = 16;
 
 /// A packet of a file for the durable store.
 #[derive(Debug, Encode)]
-pub struct Put {
-    /// The file's name, which says who writes it.
+pub struct PutPacket {
+    /// Identifier of the file, which includes its writer.
     pub id: FileId,
-    /// Who asks: the generation of the task that writes, or of the coordinator that has it copied.
+    /// Generation of the writing task, or of the coordinator that ordered a copy.
     pub generation: Generation,
-    /// The how-manieth pipeline that the file is sent through.
+    /// Number of the pipeline, which increases with each attempt to write the file.
     pub pipeline: u32,
-    /// The rest of the pipeline: stores by their places.
-    pub onward: Vec<u16>,
-    /// The how-manieth packet, from 0.
+    /// Indices of the remaining stores in the pipeline.
+    pub downstream: Vec<u16>,
+    /// Index of this packet, starting at 0.
     pub packet: u32,
-    /// Of how many.
+    /// Total number of packets in the file.
     pub packets: u32,
-    /// The checksum of the whole file (see `handle`).
-    pub print: u64,
-    /// The packet.
+    /// Checksum of the whole file.
+    pub checksum: u64,
     pub data: Payload,
 }
 
-/// Orders a store to copy a file of its own to another store, or to verify that one's copy.
+/// Orders a store to copy one of its files to another store, or to verify that store's copy.
 #[derive(Debug, Encode)]
-pub struct Copy {
-    /// The file.
+pub struct CopyRequest {
     pub file: FileRef,
-    /// To whom, by its place.
+    /// Index of the target store.
     pub to: u16,
-    /// The generation of the coordinator's decision.
+    /// Generation in which the coordinator ordered the copy.
     pub generation: Generation,
-    /// A number for the pipeline that no other has.
+    /// Unique number for the pipeline of this copy.
     pub pipeline: u32,
 }
 
-/// A file that is being written, seen from its writer.
+/// The writer's state of a file upload.
 #[derive(Clone, Debug)]
 pub struct Upload {
     file: FileRef,
     generation: Generation,
     data: Payload,
-    packet: u64,
+    packet_bytes: u64,
     pipeline: u32,
-    /// Empty while it waits for stores.
+    /// Stores of the current pipeline; empty while the upload waits for stores.
     route: Vec<u16>,
     sent: u32,
-    taken: u32,
+    acked: u32,
     failed: Replicas,
-    /// How often all stores failed it.
-    rounds: u16,
+    /// Number of times that all stores have failed.
+    failed_rounds: u16,
 }
 
 impl Upload {
-    /// A file to be written by `generation`, which waits for its first pipeline.
-    pub fn new(id: FileId, generation: Generation, data: Payload, packet: u64) -> Self {
-        let data = data.summed();
+    /// Creates an upload for `generation` that waits for its first pipeline.
+    pub fn new(id: FileId, generation: Generation, data: Payload, packet_bytes: u64) -> Self {
+        let data = data.cache_checksum();
         let file = FileRef {
             id,
             bytes: data.size(),
-            print: checksum(&data),
+            checksum: checksum(&data),
             replicas: Replicas::default(),
         };
         let (route, failed) = (Vec::new(), Replicas::default());
@@ -85,118 +83,120 @@ impl Upload {
             file,
             generation,
             data,
-            packet,
+            packet_bytes,
             pipeline: 0,
             route,
             sent: 0,
-            taken: 0,
+            acked: 0,
             failed,
-            rounds: 0,
+            failed_rounds: 0,
         }
     }
 
-    /// The same with pipelines numbered from `pipeline` on.
+    /// Sets the number of the first pipeline.
     #[must_use]
-    pub fn numbered(self, pipeline: u32) -> Self {
+    pub fn with_first_pipeline(self, pipeline: u32) -> Self {
         Upload { pipeline: pipeline - 1, ..self }
     }
 
-    /// The file; its replicas are not known yet.
+    /// Returns the file's reference, without replicas.
     pub fn file(&self) -> FileRef {
         self.file
     }
-    /// The pipeline that it goes through now.
+    /// Returns the number of the current pipeline.
     pub fn pipeline(&self) -> u32 {
         self.pipeline
     }
-    /// The first store of the pipeline; none while it waits for stores.
+    /// Returns the first store of the pipeline, or `None` while the upload waits for stores.
     pub fn head(&self) -> Option<u16> {
         self.route.first().copied()
     }
-    /// Stores that failed it.
+    /// Returns the stores that have failed during this upload.
     pub fn failed(&self) -> Replicas {
         self.failed
     }
 
-    /// Starts from the beginning through a new pipeline.
+    /// Restarts the upload from the first packet through a new pipeline.
     pub fn begin(&mut self, route: Vec<u16>) {
         self.pipeline += 1;
-        (self.route, self.sent, self.taken) = (route, 0, 0);
+        (self.route, self.sent, self.acked) = (route, 0, 0);
     }
 
-    /// The pipeline is broken: these stores failed it.
-    pub fn broken(&mut self, failed: Replicas) {
-        self.failed = self.failed.and(failed);
+    /// Abandons the current pipeline because these stores failed.
+    pub fn on_pipeline_failed(&mut self, failed: Replicas) {
+        self.failed = self.failed.union(failed);
         self.route.clear();
     }
 
-    /// Every pipeline failed: all stores may be tried again. Gives back how often that was so.
-    pub fn failed_everywhere(&mut self) -> u16 {
+    /// Allows all stores to be tried again after every one has failed. Returns how often that has
+    /// happened.
+    pub fn on_all_failed(&mut self) -> u16 {
         self.failed = Replicas::default();
-        self.rounds += 1;
-        self.rounds
+        self.failed_rounds += 1;
+        self.failed_rounds
     }
 
-    /// A store may be tried again.
-    pub fn forgive(&mut self, store: u16) {
+    /// Allows a failed store to be tried again.
+    pub fn allow_retry(&mut self, store: u16) {
         self.failed = self.failed.without(store);
     }
 
-    /// So many packets have come to the end of a pipeline.
-    pub fn taken(&mut self, pipeline: u32, packets: u32) {
+    /// Records the number of packets that have reached the end of a pipeline.
+    pub fn on_acked(&mut self, pipeline: u32, packets: u32) {
         if pipeline == self.pipeline {
-            self.taken = self.taken.max(packets);
+            self.acked = self.acked.max(packets);
         }
     }
 
-    /// Whether all packets have come to the end of this pipeline.
-    pub fn is_taken(&self, pipeline: u32) -> bool {
-        pipeline == self.pipeline && self.taken == packets(self.file.bytes, self.packet)
+    /// Whether all packets have reached the end of this pipeline.
+    pub fn is_acked(&self, pipeline: u32) -> bool {
+        pipeline == self.pipeline && self.acked == packet_count(self.file.bytes, self.packet_bytes)
     }
 
-    /// The next packet, if one more may be under way.
-    pub fn packet(&mut self) -> Option<Arc<Put>> {
-        let packets = packets(self.file.bytes, self.packet);
-        let onward = self.route.get(1..)?;
-        if self.sent == packets || self.sent >= self.taken + WINDOW {
+    /// Returns the next packet, if the window has room for it.
+    pub fn next_packet(&mut self) -> Option<Arc<PutPacket>> {
+        let packets = packet_count(self.file.bytes, self.packet_bytes);
+        let downstream = self.route.get(1..)?;
+        if self.sent == packets || self.sent >= self.acked + WINDOW {
             return None;
         }
         self.sent += 1;
-        Some(Arc::new(Put {
+        Some(Arc::new(PutPacket {
             id: self.file.id,
             generation: self.generation,
             pipeline: self.pipeline,
-            onward: onward.to_vec(),
+            downstream: downstream.to_vec(),
             packet: self.sent - 1,
             packets,
-            print: self.file.print,
-            data: cut(&self.data, self.packet, self.sent - 1),
+            checksum: self.file.checksum,
+            data: slice_packet(&self.data, self.packet_bytes, self.sent - 1),
         }))
     }
 }
 
-/// More packets of one file are not worth their events: gigabytes go in few and large ones.
-const MOST_PACKETS: u64 = 65_536;
-/// Number of packets of such a file.
-const LARGE_PACKETS: u64 = 1_024;
+/// Maximum number of packets per file. Larger files use fewer, larger packets to save simulation
+/// events.
+const MAX_PACKETS: u64 = 65_536;
+/// Number of packets of a file that would exceed `MAX_PACKETS`.
+const LARGE_FILE_PACKETS: u64 = 1_024;
 
-/// The size of a file's packets, and into how many it is cut: at least one.
-fn sizes(bytes: u64, packet: u64) -> (u64, u32) {
-    let packet = match bytes.div_ceil(packet) > MOST_PACKETS {
-        true => bytes.div_ceil(LARGE_PACKETS),
+/// Returns the packet size and the number of packets (at least one) of a file.
+fn packet_layout(bytes: u64, packet: u64) -> (u64, u32) {
+    let packet = match bytes.div_ceil(packet) > MAX_PACKETS {
+        true => bytes.div_ceil(LARGE_FILE_PACKETS),
         false => packet,
     };
     (packet, bytes.div_ceil(packet).max(1) as u32)
 }
 
-/// Into how many packets a file is cut: at least one.
-pub fn packets(bytes: u64, packet: u64) -> u32 {
-    sizes(bytes, packet).1
+/// Returns the number of packets of a file; at least one.
+pub fn packet_count(bytes: u64, packet: u64) -> u32 {
+    packet_layout(bytes, packet).1
 }
 
-/// One packet of a file. Its real bytes lie at the beginning, the rest has weight alone.
-pub fn cut(data: &Payload, packet: u64, number: u32) -> Payload {
-    let (packet, packets) = sizes(data.size(), packet);
+/// Returns one packet of a file. The real bytes come first; the rest has only a simulated size.
+pub fn slice_packet(data: &Payload, packet: u64, number: u32) -> Payload {
+    let (packet, packets) = packet_layout(data.size(), packet);
     if packets == 1 {
         return data.clone();
     }
@@ -204,31 +204,32 @@ pub fn cut(data: &Payload, packet: u64, number: u32) -> Payload {
     let at = |offset: u64| offset.min(len as u64) as usize;
     let from = packet * u64::from(number);
     let to = (from + packet).min(data.size());
-    // A file may have more bytes than it weighs.
+    // A file may have more real bytes than its simulated size.
     let end = if number + 1 == packets { len } else { at(to) };
-    data.part(at(from)..end).weighed(to - from)
+    data.slice(at(from)..end).with_logical_size(to - from)
 }
 
-/// Puts packets together again.
-pub fn join(packets: &[Payload]) -> Payload {
+/// Reassembles a file from its packets.
+pub fn join_packets(packets: &[Payload]) -> Payload {
     if let [only] = packets {
         return only.clone();
     }
     let mut bytes = Vec::new();
     packets.iter().for_each(|packet| bytes.extend_from_slice(packet.bytes()));
-    Payload::weighing(bytes, packets.iter().map(Payload::size).sum())
+    Payload::with_size(bytes, packets.iter().map(Payload::size).sum())
 }
 
-/// Stores in the order in which they are preferred for a file, the same for everybody: each has a
-/// weight drawn from the file's name and its own (rendezvous hashing, Thaler and Ravishankar 1998).
-pub fn preferred(id: FileId, stores: impl Iterator<Item = u16>) -> Vec<u16> {
+/// Returns the stores in order of preference for a file. The order is the same on every node,
+/// because it is a hash of the file and the store (rendezvous hashing, Thaler and Ravishankar
+/// 1998).
+pub fn preferred_stores(id: FileId, stores: impl Iterator<Item = u16>) -> Vec<u16> {
     let (first, second) = id.words();
     let weight = |store: &u16| mix(mix(first ^ mix(second)) ^ u64::from(*store));
     let all = ascending(stores.map(|store| (weight(&store), store)));
     all.into_iter().map(|(_, store)| store).collect()
 }
 
-/// The finisher of SplitMix64.
+/// Finalizer of SplitMix64.
 const fn mix(word: u64) -> u64 {
     let z = word.wrapping_add(0x9e37_79b9_7f4a_7c15);
     let z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

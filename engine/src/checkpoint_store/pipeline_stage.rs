@@ -1,15 +1,16 @@
-//! Pipelines through a store: what comes is appended to a partial file and handed on at once.
+//! A store's stage in write pipelines: each packet is appended to a partial file and forwarded
+//! immediately.
 //!
-//! **Invariant:** what has a file's name is whole and durable: the name is given after the last
-//! packet is synced, and only a durable name is acknowledged.
+//! **Invariant:** a file with its final name is complete and durable. It is renamed after the last
+//! packet is synced, and acknowledged only when the name is durable.
 
 use alloc::vec::Vec;
 
 use stormglass_sim::node::{ConnId, DiskOp, DiskTicket, FileName};
 use stormglass_sim::sorted::SortedMap;
 
-use super::{MAIN, Store, WRITING, path_of};
-use crate::checkpoint_store::pipeline::Put;
+use super::{MAIN, Store, PARTIAL_DIR, path_of};
+use crate::checkpoint_store::pipeline::PutPacket;
 use crate::message::Message;
 use crate::model::files::{FileId, Replicas};
 use crate::model::ids::Generation;
@@ -17,59 +18,59 @@ use crate::names::Site;
 use crate::planted::PlantedBug;
 use crate::protocol::Cx;
 
-/// A file in a pipeline: another attempt to write it has another number.
-pub(crate) type Name = (FileId, u32);
+/// A file and a pipeline number, which together identify one attempt to write the file.
+pub(crate) type WriteId = (FileId, u32);
 
-/// The files that are being written.
+/// Files that are being written.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Flows {
-    flows: SortedMap<Name, Flow>,
-    tickets: SortedMap<DiskTicket, (Name, Step)>,
-    /// Bytes that the disk has not taken yet.
+pub(crate) struct PipelineWrites {
+    active: SortedMap<WriteId, PipelineWrite>,
+    tickets: SortedMap<DiskTicket, (WriteId, DiskStep)>,
+    /// Bytes buffered for the disk.
     unwritten: u64,
 }
 
-/// A file on its way through.
+/// State of one file write in this store.
 #[derive(Clone, Debug)]
-struct Flow {
-    /// Where it comes from.
-    from: ConnId,
+struct PipelineWrite {
+    /// Connection to the writer or the previous store.
+    upstream: ConnId,
     generation: Generation,
-    /// Where it goes: the next store, and the connection to it.
-    onward: Option<(u16, ConnId)>,
+    /// Index of the next store, and the connection to it.
+    downstream: Option<(u16, ConnId)>,
     packets: u32,
-    /// Packets that are appended here.
+    /// Number of packets appended in this store.
     appended: u32,
-    /// Packets that have come to the end of the pipeline.
-    passed: u32,
-    /// How many were acknowledged.
-    told: u32,
-    /// It is durable here.
+    /// Number of packets that have reached the end of the pipeline.
+    downstream_acked: u32,
+    /// Number of packets acknowledged upstream.
+    acked: u32,
+    /// Whether the file is durable in this store.
     durable: bool,
-    /// It is durable in these behind here.
-    behind: Option<Replicas>,
+    /// Downstream stores that have the file, once all of them have confirmed it.
+    downstream_replicas: Option<Replicas>,
 }
 
-/// What the disk does for a file.
+/// A pending disk operation of a write.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Step {
-    /// So many bytes.
+enum DiskStep {
+    /// Append of this number of bytes.
     Append(u64),
-    /// Likewise, of a file that is given up.
-    Void(u64),
+    /// Append of this number of bytes to an aborted file.
+    AbortedAppend(u64),
     Sync,
     Rename,
-    SyncName,
+    SyncDir,
 }
 
-impl Flows {
-    /// Asks for the memory of a packet that goes to the disk.
+impl PipelineWrites {
+    /// Reserves buffer memory for a packet. Returns false if it is refused.
     fn reserve(&mut self, bytes: u64, cx: &mut Cx) -> bool {
         let granted = cx.reserve(Site::StoreBuffers, 0, self.unwritten + bytes);
         if granted {
             self.unwritten += bytes;
         } else {
-            cx.probe(Site::StoreBuffers.refused());
+            cx.probe(Site::StoreBuffers.failure_probe());
         }
         granted
     }
@@ -78,97 +79,97 @@ impl Flows {
         !self.tickets.is_empty()
     }
 
-    /// The disk has taken it.
+    /// Releases the buffer memory of a packet that the disk has written.
     fn release(&mut self, bytes: u64, cx: &mut Cx) {
         self.unwritten -= bytes;
         cx.reserve(Site::StoreBuffers, 0, self.unwritten);
     }
 }
 
-/// Where a file lies that is not whole.
-pub(crate) fn partial((id, pipeline): Name) -> FileName {
-    super::file_name(WRITING, id, &[("~", pipeline)])
+/// Returns the path of an incomplete file.
+pub(crate) fn partial_path((id, pipeline): WriteId) -> FileName {
+    super::file_name(PARTIAL_DIR, id, &[("~", pipeline)])
 }
 
 impl Store {
-    /// A packet comes.
-    pub(crate) fn put(&mut self, conn: ConnId, put: &Put, cx: &mut Cx) {
+    /// Appends a packet and forwards it downstream.
+    pub(crate) fn on_packet(&mut self, conn: ConnId, put: &PutPacket, cx: &mut Cx) {
         let name = (put.id, put.pipeline);
         if put.packet == 0 {
-            self.begin(conn, put, cx);
+            self.begin_write(conn, put, cx);
         }
-        let Some(flow) = self.flows.flows.get(&name) else {
-            // This life does not know the packets before it.
-            let stores = Replicas::one(self.place(cx));
-            return self.answer(conn, name, false, stores, cx);
+        let Some(write) = self.writes.active.get(&name) else {
+            // This incarnation has not received the earlier packets.
+            let stores = Replicas::one(self.own_index(cx));
+            return self.reply_put_done(conn, name, false, stores, cx);
         };
-        let (onward, bytes) = (flow.onward, put.data.size());
-        if !self.flows.reserve(bytes, cx) {
-            let full = Replicas::one(self.place(cx));
-            return self.fail(name, full, cx);
+        let (downstream, bytes) = (write.downstream, put.data.size());
+        if !self.writes.reserve(bytes, cx) {
+            let full = Replicas::one(self.own_index(cx));
+            return self.fail_write(name, full, cx);
         }
-        if let Some((_, onward)) = onward {
-            let put = Put {
+        if let Some((_, onward)) = downstream {
+            let put = PutPacket {
                 id: put.id,
                 generation: put.generation,
                 pipeline: put.pipeline,
-                onward: put.onward[1..].to_vec(),
+                downstream: put.downstream[1..].to_vec(),
                 packet: put.packet,
                 packets: put.packets,
-                print: put.print,
+                checksum: put.checksum,
                 data: put.data.clone(),
             };
             self.replies.write(onward, Message::Put(put.into()), cx);
         }
-        let file = partial(name);
+        let file = partial_path(name);
         let append = cx.disk(MAIN, DiskOp::Append { file: file.clone(), data: put.data.clone() });
-        self.flows.tickets.insert(append, (name, Step::Append(bytes)));
+        self.writes.tickets.insert(append, (name, DiskStep::Append(bytes)));
         if put.packet + 1 == put.packets {
             let sync = cx.disk(MAIN, DiskOp::Sync { file });
-            self.flows.tickets.insert(sync, (name, Step::Sync));
+            self.writes.tickets.insert(sync, (name, DiskStep::Sync));
         }
     }
 
-    /// A file begins; earlier attempts of its writer are over.
-    fn begin(&mut self, from: ConnId, put: &Put, cx: &mut Cx) {
-        let over = |(id, pipeline): &&Name| *id == put.id && *pipeline < put.pipeline;
-        for name in self.flows.flows.keys().filter(over).copied().collect::<Vec<_>>() {
-            self.give_up(name, cx);
+    /// Starts a write, and aborts earlier attempts to write the same file.
+    fn begin_write(&mut self, upstream: ConnId, put: &PutPacket, cx: &mut Cx) {
+        let is_superseded = |(id, pipeline): &&WriteId| *id == put.id && *pipeline < put.pipeline;
+        for name in self.writes.active.keys().filter(is_superseded).copied().collect::<Vec<_>>() {
+            self.abort_write(name, cx);
         }
-        let onward = put.onward.first().map(|next| (*next, self.peer(*next, cx)));
-        let flow = Flow {
-            from,
+        let downstream = put.downstream.first().map(|next| (*next, self.peer(*next, cx)));
+        let write = PipelineWrite {
+            upstream,
             generation: put.generation,
-            onward,
+            downstream,
             packets: put.packets,
             appended: 0,
-            passed: if onward.is_some() { 0 } else { put.packets },
-            told: 0,
+            downstream_acked: if downstream.is_some() { 0 } else { put.packets },
+            acked: 0,
             durable: false,
-            behind: onward.is_none().then(Replicas::default),
+            downstream_replicas: downstream.is_none().then(Replicas::default),
         };
-        self.flows.flows.insert((put.id, put.pipeline), flow);
+        self.writes.active.insert((put.id, put.pipeline), write);
     }
 
-    /// Forgets a file that is not whole.
-    fn give_up(&mut self, name: Name, cx: &mut Cx) -> Option<Flow> {
-        let flow = self.flows.flows.remove(&name)?;
-        self.flows.tickets.retain(|_, (of, step)| match *step {
-            Step::Append(bytes) if *of == name => {
-                *step = Step::Void(bytes);
+    /// Aborts a write and removes its partial file.
+    fn abort_write(&mut self, name: WriteId, cx: &mut Cx) -> Option<PipelineWrite> {
+        let write = self.writes.active.remove(&name)?;
+        self.writes.tickets.retain(|_, (of, step)| match *step {
+            DiskStep::Append(bytes) if *of == name => {
+                *step = DiskStep::AbortedAppend(bytes);
                 true
             }
-            Step::Void(_) => true,
+            DiskStep::AbortedAppend(_) => true,
             _ => *of != name,
         });
-        cx.disk(MAIN, DiskOp::Remove { file: partial(name) });
-        Some(flow)
+        cx.disk(MAIN, DiskOp::Remove { file: partial_path(name) });
+        Some(write)
     }
 
-    pub(crate) fn answer(
+    pub(crate) fn reply_put_done(
         &mut self,
         to: ConnId,
-        (id, pipeline): Name,
+        (id, pipeline): WriteId,
         durable: bool,
         stores: Replicas,
         cx: &mut Cx,
@@ -177,113 +178,113 @@ impl Store {
         self.replies.write(to, done, cx);
     }
 
-    /// A pipeline is broken by a store.
-    fn fail(&mut self, name: Name, failed: Replicas, cx: &mut Cx) {
-        if let Some(flow) = self.give_up(name, cx) {
-            self.answer(flow.from, name, false, failed, cx);
+    /// Aborts a write and reports the failed stores upstream.
+    fn fail_write(&mut self, name: WriteId, failed: Replicas, cx: &mut Cx) {
+        if let Some(write) = self.abort_write(name, cx) {
+            self.reply_put_done(write.upstream, name, false, failed, cx);
         }
     }
 
-    /// The disk has done something for a file, or not.
-    pub(crate) fn written(&mut self, ticket: DiskTicket, done: bool, cx: &mut Cx) {
-        let Some((name, step)) = self.flows.tickets.remove(&ticket) else { return };
-        if let Step::Append(bytes) | Step::Void(bytes) = step
-            && !(step == Step::Void(bytes) && cx.bug(PlantedBug::StoreMemoryLeak))
+    /// Handles a completed or failed disk operation of a write.
+    pub(crate) fn on_write_step(&mut self, ticket: DiskTicket, succeeded: bool, cx: &mut Cx) {
+        let Some((name, step)) = self.writes.tickets.remove(&ticket) else { return };
+        if let DiskStep::Append(bytes) | DiskStep::AbortedAppend(bytes) = step
+            && !(step == DiskStep::AbortedAppend(bytes) && cx.bug(PlantedBug::StoreMemoryLeak))
         {
-            self.flows.release(bytes, cx);
+            self.writes.release(bytes, cx);
         }
-        let Some(flow) = self.flows.flows.get_mut(&name) else { return };
-        if !done {
-            let failed = Replicas::one(self.place(cx));
-            return self.fail(name, failed, cx);
+        let Some(write) = self.writes.active.get_mut(&name) else { return };
+        if !succeeded {
+            let failed = Replicas::one(self.own_index(cx));
+            return self.fail_write(name, failed, cx);
         }
         match step {
-            Step::Append(_) => flow.appended += 1,
-            Step::Void(_) => return,
-            Step::Sync => {
-                let (from, to) = (partial(name), path_of(name.0));
+            DiskStep::Append(_) => write.appended += 1,
+            DiskStep::AbortedAppend(_) => return,
+            DiskStep::Sync => {
+                let (from, to) = (partial_path(name), path_of(name.0));
                 let rename = cx.disk(MAIN, DiskOp::Rename { from, to });
                 let sync = cx.disk(MAIN, DiskOp::SyncDir);
-                self.flows.tickets.insert(rename, (name, Step::Rename));
-                self.flows.tickets.insert(sync, (name, Step::SyncName));
+                self.writes.tickets.insert(rename, (name, DiskStep::Rename));
+                self.writes.tickets.insert(sync, (name, DiskStep::SyncDir));
             }
-            Step::Rename => flow.durable |= cx.bug(PlantedBug::FileNameNotSynced),
-            Step::SyncName => flow.durable = true,
+            DiskStep::Rename => write.durable |= cx.bug(PlantedBug::FileNameNotSynced),
+            DiskStep::SyncDir => write.durable = true,
         }
-        self.advance(name, cx);
+        self.ack_upstream(name, cx);
     }
 
-    /// So many packets have come to the end of a pipeline.
-    pub(crate) fn taken(&mut self, name: Name, packets: u32, cx: &mut Cx) {
-        if self.copy_taken(name, packets, cx) {
+    /// Handles the number of packets that have reached the end of a pipeline.
+    pub(crate) fn on_packets_acked(&mut self, name: WriteId, packets: u32, cx: &mut Cx) {
+        if self.on_copy_acked(name, packets, cx) {
             return;
         }
-        if let Some(flow) = self.flows.flows.get_mut(&name) {
-            flow.passed = flow.passed.max(packets);
-            self.advance(name, cx);
+        if let Some(write) = self.writes.active.get_mut(&name) {
+            write.downstream_acked = write.downstream_acked.max(packets);
+            self.ack_upstream(name, cx);
         }
     }
 
-    /// What is behind here in a pipeline is done.
-    pub(crate) fn done_onward(&mut self, name: Name, durable: bool, stores: Replicas, cx: &mut Cx) {
-        if self.copy_done(name, durable, cx) {
+    /// Handles the final result from the downstream stores of a pipeline.
+    pub(crate) fn on_downstream_done(&mut self, name: WriteId, durable: bool, stores: Replicas, cx: &mut Cx) {
+        if self.on_copy_done(name, durable, cx) {
             return;
         }
-        let Some(flow) = self.flows.flows.get_mut(&name) else { return };
+        let Some(write) = self.writes.active.get_mut(&name) else { return };
         if !durable {
-            return self.fail(name, stores, cx);
+            return self.fail_write(name, stores, cx);
         }
-        flow.passed = flow.packets;
-        flow.behind = Some(stores);
-        self.advance(name, cx);
+        write.downstream_acked = write.packets;
+        write.downstream_replicas = Some(stores);
+        self.ack_upstream(name, cx);
     }
 
-    /// Acknowledges what can be.
-    fn advance(&mut self, name: Name, cx: &mut Cx) {
-        let place = self.place(cx);
-        let Some(flow) = self.flows.flows.get_mut(&name) else { return };
-        let (from, packets) = (flow.from, flow.appended.min(flow.passed));
-        if let Some(behind) = flow.behind.filter(|_| flow.durable) {
-            self.flows.flows.remove(&name);
-            return self.answer(from, name, true, behind.with(place), cx);
+    /// Acknowledges packets, or the whole file, upstream as far as possible.
+    fn ack_upstream(&mut self, name: WriteId, cx: &mut Cx) {
+        let own_index = self.own_index(cx);
+        let Some(write) = self.writes.active.get_mut(&name) else { return };
+        let (from, packets) = (write.upstream, write.appended.min(write.downstream_acked));
+        if let Some(replicas) = write.downstream_replicas.filter(|_| write.durable) {
+            self.writes.active.remove(&name);
+            return self.reply_put_done(from, name, true, replicas.with(own_index), cx);
         }
-        // The last one is acknowledged with the whole file.
-        if packets > flow.told && packets < flow.packets {
-            flow.told = packets;
+        // The last packet is acknowledged with the whole file.
+        if packets > write.acked && packets < write.packets {
+            write.acked = packets;
             let (id, pipeline) = name;
-            self.replies.write(from, Message::PutTaken { id, pipeline, packets }, cx);
+            self.replies.write(from, Message::PutAck { id, pipeline, packets }, cx);
         }
     }
 
-    fn names(&self, which: impl Fn(&Flow) -> bool) -> Vec<Name> {
-        let flows = self.flows.flows.iter();
-        flows.filter(|(_, flow)| which(flow)).map(|(name, _)| *name).collect()
+    fn matching_writes(&self, predicate: impl Fn(&PipelineWrite) -> bool) -> Vec<WriteId> {
+        let flows = self.writes.active.iter();
+        flows.filter(|(_, flow)| predicate(flow)).map(|(name, _)| *name).collect()
     }
 
-    /// The connection to another store is gone.
-    pub(crate) fn peer_lost(&mut self, at: u16, conn: ConnId, cx: &mut Cx) {
-        // What is durable behind needs the connection no more.
-        for name in self.names(|f| f.onward == Some((at, conn)) && f.behind.is_none()) {
+    /// Fails the writes and copies that used a lost connection to another store.
+    pub(crate) fn on_peer_lost(&mut self, index: u16, conn: ConnId, cx: &mut Cx) {
+        // A write that is durable downstream no longer needs the connection.
+        for name in self.matching_writes(|f| f.downstream == Some((index, conn)) && f.downstream_replicas.is_none()) {
             match cx.bug(PlantedBug::PipelineFailureHidden) {
-                true => self.done_onward(name, true, Replicas::one(at), cx),
-                false => self.fail(name, Replicas::one(at), cx),
+                true => self.on_downstream_done(name, true, Replicas::one(index), cx),
+                false => self.fail_write(name, Replicas::one(index), cx),
             }
         }
-        self.copies_lost(conn, cx);
+        self.fail_copies_on(conn, cx);
     }
 
-    /// Whoever wrote through a connection is gone.
-    pub(crate) fn writer_lost(&mut self, conn: ConnId, cx: &mut Cx) {
-        for name in self.names(|flow| flow.from == conn) {
-            self.give_up(name, cx);
+    /// Aborts the writes that arrived through a closed connection.
+    pub(crate) fn on_writer_lost(&mut self, conn: ConnId, cx: &mut Cx) {
+        for name in self.matching_writes(|flow| flow.upstream == conn) {
+            self.abort_write(name, cx);
         }
     }
 
-    /// What generations before this one write comes to nothing, and they are told.
-    pub(crate) fn end_flows_before(&mut self, generation: Generation, cx: &mut Cx) {
-        for name in self.names(|flow| flow.generation < generation) {
-            if let Some(flow) = self.give_up(name, cx) {
-                self.replies.write(flow.from, Message::Stale { generation }, cx);
+    /// Aborts the writes of older generations and notifies their writers.
+    pub(crate) fn abort_writes_before(&mut self, generation: Generation, cx: &mut Cx) {
+        for name in self.matching_writes(|flow| flow.generation < generation) {
+            if let Some(write) = self.abort_write(name, cx) {
+                self.replies.write(write.upstream, Message::StaleGeneration { generation }, cx);
             }
         }
     }

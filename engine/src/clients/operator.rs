@@ -1,126 +1,123 @@
-//! Clients of the coordinators: operators, and programs that keep something in the metadata.
+//! Clients of the coordinators: cluster operators, and programs that store data in the metadata.
 //!
-//! A client has one operation under way at a time.
+//! A client has at most one operation in flight.
 
 use alloc::sync::Arc;
 
 use stormglass_sim::node::Event;
 use stormglass_sim::time::{Instant, Span};
 
-use super::pending_request::{Asking, Rang};
+use super::pending_request::{PendingRequest, TimerOutcome};
 use crate::cluster::Cluster;
-use crate::message::{Ask, Asked, Message};
-use crate::observation::{Call, Observation, OperationId};
+use crate::message::{ClientRequest, ClientOperation, Message};
+use crate::observation::{RegisterOp, Observation, OperationId};
 use crate::protocol::Cx;
 
-/// What a client does.
+/// Operations that a client performs.
 #[derive(Clone, Debug)]
 pub enum Workload {
-    /// Reads and changes registers at random, until an instant.
+    /// Reads and changes random registers until `until`.
     Registers {
-        /// How many there are.
+        /// Number of registers.
         registers: u16,
-        /// The longest pause between two operations.
+        /// Maximum pause between two operations.
         pause: Span,
-        /// Whether it changes them. One that only reads stays with a leader that cannot commit.
+        /// Whether the client also writes. A read-only client stays with a leader that cannot
+        /// commit.
         writes: bool,
-        /// When to stop.
+        /// Time after which no new operation starts.
         until: Instant,
     },
-    /// Carries out a script, each step not before its instant, in order.
+    /// Executes the steps of a script in order, none before its time.
     Script(Arc<[ClientStep]>),
 }
 
 /// A step of a script.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ClientStep {
-    /// Not before this.
+    /// Earliest time at which the step starts.
     pub at: Instant,
-    /// What is asked.
-    pub asked: Asked,
-    /// It is given up after so long without an answer; never if absent. It may be done all the
-    /// same.
-    pub patience: Option<Span>,
+    pub request: ClientOperation,
+    /// Time without a reply after which the step is abandoned; `None` retries forever. An abandoned
+    /// step may still take effect.
+    pub timeout: Option<Span>,
 }
 
 /// The client process.
 #[derive(Clone, Debug)]
 pub struct Client {
-    work: Workload,
-    asking: Asking,
+    workload: Workload,
+    pending: PendingRequest,
 }
 
 impl Client {
-    /// A client of this cluster.
-    pub fn new(cluster: Arc<Cluster>, work: Workload) -> Self {
-        Client { work, asking: Asking::new(cluster) }
+    pub fn new(cluster: Arc<Cluster>, workload: Workload) -> Self {
+        Client { workload, pending: PendingRequest::new(cluster) }
     }
 
-    /// Reacts to one event.
     pub fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
         match event {
-            Event::Start => self.rest(cx),
-            Event::Timer { timer, .. } => match self.asking.rang(timer, cx) {
-                Rang::GivenUp => self.rest(cx),
-                Rang::Rested => self.begin(cx),
-                Rang::Again | Rang::Other => {}
+            Event::Start => self.schedule_next(cx),
+            Event::Timer { timer, .. } => match self.pending.on_timer(timer, cx) {
+                TimerOutcome::TimedOut => self.schedule_next(cx),
+                TimerOutcome::PauseEnded => self.start_operation(cx),
+                TimerOutcome::Retried | TimerOutcome::Unrelated => {}
             },
             Event::Datagram { from, message } => {
-                let Some((asked, answer)) = self.asking.answered(from, &message, cx) else {
+                let Some((request, answer)) = self.pending.on_message(from, &message, cx) else {
                     return;
                 };
-                if let (Asked::Call(..), Some(value)) = (&asked.what, answer) {
-                    let operation = OperationId { client: cx.me(), number: asked.number };
+                if let (ClientOperation::Call(..), Some(value)) = (&request.operation, answer) {
+                    let operation = OperationId { client: cx.me(), number: request.number };
                     cx.observe(Observation::Responded { operation, value });
                 }
-                self.rest(cx);
+                self.schedule_next(cx);
             }
             _ => {}
         }
     }
 
-    /// Waits until the next operation is due.
-    fn rest(&mut self, cx: &mut Cx) {
-        // The patience of the last operation must not begin another one.
-        self.asking.calm(cx);
+    /// Sets the timer for the next operation, if there is one.
+    fn schedule_next(&mut self, cx: &mut Cx) {
+        // The retry timer of the previous operation must not start another one.
+        self.pending.cancel_timer(cx);
         let now = cx.now();
-        match &self.work {
+        match &self.workload {
             Workload::Registers { until, .. } if now >= *until => {}
             Workload::Registers { pause, .. } => {
                 let pause = Span::nanos(cx.below(pause.as_nanos().max(1)));
-                self.asking.wake(pause, cx);
+                self.pending.reset_timer(pause, cx);
             }
             Workload::Script(steps) => {
-                if let Some(step) = steps.get(self.asking.number as usize) {
-                    self.asking.wake(step.at.since(now), cx);
+                if let Some(step) = steps.get(self.pending.request_count as usize) {
+                    self.pending.reset_timer(step.at.since(now), cx);
                 }
             }
         }
     }
 
-    /// Begins the next operation.
-    fn begin(&mut self, cx: &mut Cx) {
-        let mut until = Instant::FAR;
-        let what = match &self.work {
+    fn start_operation(&mut self, cx: &mut Cx) {
+        let mut deadline = Instant::FAR;
+        let request = match &self.workload {
             Workload::Registers { registers, writes, .. } => {
                 let key = cx.below(u64::from(*registers).max(1)) as u16;
-                // Values differ, so that a history has few explanations.
+                // Distinct values leave few possible linearizations of a history.
                 let value = cx.random() >> 32 | 1;
-                let calls = [Call::Read, Call::Read, Call::Set(value), Call::Add(value)];
+                let calls = [RegisterOp::Read, RegisterOp::Read, RegisterOp::Set(value), RegisterOp::Add(value)];
                 let call = calls[cx.below(calls.len() as u64) as usize];
-                Asked::Call(key, if *writes { call } else { Call::Read })
+                ClientOperation::Call(key, if *writes { call } else { RegisterOp::Read })
             }
             Workload::Script(steps) => {
-                let ClientStep { asked, patience, .. } = &steps[self.asking.number as usize];
-                until = patience.map_or(Instant::FAR, |patience| cx.now() + patience);
+                let ClientStep { request: asked, timeout: patience, .. } = &steps[self.pending.request_count as usize];
+                deadline = patience.map_or(Instant::FAR, |patience| cx.now() + patience);
                 asked.clone()
             }
         };
-        let number = self.asking.next_number(cx);
-        if let Asked::Call(key, call) = what {
+        let number = self.pending.next_number(cx);
+        if let ClientOperation::Call(key, call) = request {
             let operation = OperationId { client: cx.me(), number };
             cx.observe(Observation::Invoked { operation, key, call });
         }
-        self.asking.begin(Ask { number, what }, until, cx);
+        self.pending.start(ClientRequest { number, operation: request }, deadline, cx);
     }
 }

@@ -1,6 +1,6 @@
-//! A question to the coordinators, one at a time: it is repeated until it has an answer, to the
-//! coordinator that is said to lead, else to one after the other. All attempts are one operation,
-//! which the coordinators carry out once.
+//! Requests to the coordinators, one at a time. A request is retried until it has a reply: at the
+//! hinted leader if there is one, otherwise at each coordinator in turn. All attempts form one
+//! operation, which the coordinators execute once.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -9,143 +9,143 @@ use stormglass_sim::node::{Lane, NodeId, TimerId};
 use stormglass_sim::time::{Instant, Span};
 
 use crate::cluster::Cluster;
-use crate::message::{Ask, Message, not_to};
+use crate::message::{ClientRequest, Message, not_to};
 use crate::protocol::Cx;
 
 const MAIN: Lane = Lane(0);
-/// An operation that has no answer after this is repeated.
-const PATIENCE: Span = Span::millis(300);
-/// Who was sent away and not told where waits this long.
-const PAUSE: Span = Span::millis(50);
+/// Time without a reply after which a request is retried.
+const RETRY_TIMEOUT: Span = Span::millis(300);
+/// Delay before retrying after a redirect without a usable leader hint.
+const REDIRECT_BACKOFF: Span = Span::millis(50);
 
-/// What is asked, and how far that has come.
+/// The request in flight to the coordinators, if any, and its retry state.
 #[derive(Clone, Debug)]
-pub(crate) struct Asking {
+pub(crate) struct PendingRequest {
     cluster: Arc<Cluster>,
-    /// Questions of this life so far.
-    pub(crate) number: u32,
-    asked: Option<Arc<Ask>>,
-    /// Which coordinator is asked: its place among them.
-    at: usize,
-    /// How often in a row it was sent on without an answer.
-    hops: usize,
-    /// When the question is given up.
-    until: Instant,
+    /// Number of requests of this incarnation so far.
+    pub(crate) request_count: u32,
+    request: Option<Arc<ClientRequest>>,
+    /// Index of the coordinator to contact, modulo their number.
+    coordinator_index: usize,
+    /// Number of consecutive redirects without a reply.
+    redirects: usize,
+    /// Time at which the request is abandoned.
+    deadline: Instant,
     timer: Option<TimerId>,
 }
 
-/// What a timer meant.
+/// Result of handling a timer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Rang {
-    /// It is somebody else's.
-    Other,
-    /// The question is asked again.
-    Again,
-    /// The question is given up.
-    GivenUp,
-    /// Nothing was asked: a pause is over.
-    Rested,
+pub(crate) enum TimerOutcome {
+    /// The timer does not belong to this request.
+    Unrelated,
+    /// The request was sent again.
+    Retried,
+    /// The deadline has passed, and the request was abandoned.
+    TimedOut,
+    /// A pause has ended while no request was pending.
+    PauseEnded,
 }
 
-impl Asking {
+impl PendingRequest {
     pub(crate) fn new(cluster: Arc<Cluster>) -> Self {
-        let (number, asked, timer) = (0, None, None);
-        Asking { cluster, number, asked, at: 0, hops: 0, until: Instant::FAR, timer }
+        let (request_count, request, timer) = (0, None, None);
+        PendingRequest { cluster, request_count, request, coordinator_index: 0, redirects: 0, deadline: Instant::FAR, timer }
     }
 
-    /// Whether an answer is awaited.
+    /// Whether a reply is awaited.
     pub(crate) fn is_busy(&self) -> bool {
-        self.asked.is_some()
+        self.request.is_some()
     }
 
-    /// Waits for nothing any more.
-    pub(crate) fn calm(&mut self, cx: &mut Cx) {
+    pub(crate) fn cancel_timer(&mut self, cx: &mut Cx) {
         if let Some(timer) = self.timer.take() {
             cx.cancel_timer(timer);
         }
     }
 
-    /// Pauses.
-    pub(crate) fn wake(&mut self, after: Span, cx: &mut Cx) {
-        self.calm(cx);
+    /// Replaces the current timer with one that fires `after` from now.
+    pub(crate) fn reset_timer(&mut self, after: Span, cx: &mut Cx) {
+        self.cancel_timer(cx);
         self.timer = Some(cx.set_timer(MAIN, after, 0));
     }
 
-    /// The number of the next question. No other life uses it: an answer to one of them must not
-    /// pass for this one's.
+    /// Returns the number of the next request. It includes the incarnation, so that a reply to an
+    /// earlier incarnation cannot be mistaken for a reply to this one.
     pub(crate) fn next_number(&mut self, cx: &Cx) -> u32 {
-        self.number += 1;
-        cx.incarnation() << 24 | self.number
+        self.request_count += 1;
+        cx.incarnation() << 24 | self.request_count
     }
 
-    /// Asks, until an instant at the latest.
-    pub(crate) fn begin(&mut self, ask: Ask, until: Instant, cx: &mut Cx) {
-        self.until = until;
-        self.asked = Some(Arc::new(ask));
-        self.ask(cx);
+    /// Sends a request, and retries it until `deadline`.
+    pub(crate) fn start(&mut self, request: ClientRequest, deadline: Instant, cx: &mut Cx) {
+        self.deadline = deadline;
+        self.request = Some(Arc::new(request));
+        self.send(cx);
     }
 
-    fn ask(&mut self, cx: &mut Cx) {
-        let Some(asked) = &self.asked else { return };
+    fn send(&mut self, cx: &mut Cx) {
+        let Some(request) = &self.request else { return };
         let coordinators: &Vec<NodeId> = &self.cluster.coordinators;
-        let to = coordinators[self.at % coordinators.len()];
-        cx.send(to, Message::Ask(asked.clone()));
-        self.wake(PATIENCE.min(self.until.since(cx.now())), cx);
+        let to = coordinators[self.coordinator_index % coordinators.len()];
+        cx.send(to, Message::ClientRequest(request.clone()));
+        self.reset_timer(RETRY_TIMEOUT.min(self.deadline.since(cx.now())), cx);
     }
 
-    /// A timer fired.
-    pub(crate) fn rang(&mut self, timer: TimerId, cx: &mut Cx) -> Rang {
+    /// Retries the request at the next coordinator, or abandons it after its deadline.
+    pub(crate) fn on_timer(&mut self, timer: TimerId, cx: &mut Cx) -> TimerOutcome {
         if self.timer.take_if(|own| *own == timer).is_none() {
-            return Rang::Other;
+            return TimerOutcome::Unrelated;
         }
-        if self.asked.is_none() {
-            return Rang::Rested;
+        if self.request.is_none() {
+            return TimerOutcome::PauseEnded;
         }
-        if self.until <= cx.now() {
-            (self.asked, self.hops) = (None, 0);
-            return Rang::GivenUp;
+        if self.deadline <= cx.now() {
+            (self.request, self.redirects) = (None, 0);
+            return TimerOutcome::TimedOut;
         }
-        self.at += 1;
-        self.ask(cx);
-        Rang::Again
+        self.coordinator_index += 1;
+        self.send(cx);
+        TimerOutcome::Retried
     }
 
-    /// Takes a message of a coordinator: the question, if this is its answer.
-    pub(crate) fn answered(
+    /// Handles a message from a coordinator. Returns the request and its result if this is the
+    /// reply.
+    pub(crate) fn on_message(
         &mut self,
         from: NodeId,
         message: &Message,
         cx: &mut Cx,
-    ) -> Option<(Arc<Ask>, Option<u64>)> {
+    ) -> Option<(Arc<ClientRequest>, Option<u64>)> {
         match *message {
             Message::Answer { number, answer } => {
-                let asked = self.asked.take_if(|asked| asked.number == number)?;
-                self.hops = 0;
-                Some((asked, answer))
+                let request = self.request.take_if(|asked| asked.number == number)?;
+                self.redirects = 0;
+                Some((request, answer))
             }
-            Message::Elsewhere { number, leader } => {
-                self.sent_away(from, number, leader, cx);
+            Message::NotLeader { number, leader } => {
+                self.on_redirect(from, number, leader, cx);
                 None
             }
             not_to!(client) => None,
         }
     }
 
-    fn sent_away(&mut self, from: NodeId, number: u32, to: Option<NodeId>, cx: &mut Cx) {
+    fn on_redirect(&mut self, from: NodeId, number: u32, leader: Option<NodeId>, cx: &mut Cx) {
         let coordinators = &self.cluster.coordinators;
-        let asked = coordinators[self.at % coordinators.len()];
-        // A late answer to an attempt that was given up says nothing new.
-        if asked != from || self.asked.as_ref().is_none_or(|asked| asked.number != number) {
+        let contacted = coordinators[self.coordinator_index % coordinators.len()];
+        // Ignore a late redirect for an earlier attempt.
+        if contacted != from || self.request.as_ref().is_none_or(|asked| asked.number != number) {
             return;
         }
-        let known = to.and_then(|to| coordinators.iter().position(|node| *node == to));
-        self.hops += 1;
-        match known.filter(|_| !self.hops.is_multiple_of(coordinators.len())) {
+        let leader_index = leader.and_then(|to| coordinators.iter().position(|node| *node == to));
+        self.redirects += 1;
+        match leader_index.filter(|_| !self.redirects.is_multiple_of(coordinators.len())) {
             Some(at) => {
-                self.at = at;
-                self.ask(cx);
+                self.coordinator_index = at;
+                self.send(cx);
             }
-            None => self.wake(PAUSE, cx),
+            None => self.reset_timer(REDIRECT_BACKOFF, cx),
         }
     }
 }

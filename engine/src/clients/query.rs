@@ -1,11 +1,11 @@
-//! Queries: keyed state read from outside of the topology, each key at its owner.
+//! Queryable state: reads keyed state from outside the topology, each key from its owner.
 //!
-//! A query client asks the coordinators who owns a key, asks that owner, and then asks the
-//! coordinators again. All it is told of ownership is a linearizable read of the metadata, so if
-//! the generation is the same before and after, nobody else owned the key when the owner answered:
-//! the answer was current at that moment. If it is not, or the owner refuses or is silent, the
-//! query is made again; after its patience it is refused. A stale answer never claims to be
-//! current.
+//! A query client asks the coordinators for the assignment, queries the owner of the key, and then
+//! asks the coordinators again. Both assignment reads are linearizable. If the generation is the
+//! same before and after, no other task owned the key when the owner replied, so the reply was
+//! current at that moment. If the generation changed, or the owner refuses or does not reply, the
+//! query is retried until it times out and is reported as refused. A stale reply is never reported
+//! as current.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -18,7 +18,7 @@ use crate::api::value::{self, Value};
 use crate::cluster::Cluster;
 use crate::grouping;
 use crate::grouping::java;
-use crate::message::{Ask, Asked, Message, not_to};
+use crate::message::{ClientRequest, ClientOperation, Message, not_to};
 use crate::model::assignment::Assignment;
 use crate::model::codec::Encode;
 use crate::model::ids::{ComponentId, Generation, TaskId};
@@ -29,36 +29,35 @@ use crate::protocol::Cx;
 use crate::state::Key;
 
 const MAIN: Lane = Lane(0);
-/// A question that has no answer after this is asked again.
-const RETRY: Span = Span::millis(300);
-/// Who was refused waits this long before it asks again.
-const PAUSE: Span = Span::millis(50);
-/// A query is refused after this long.
-const PATIENCE: Span = Span::secs(10);
+/// Time without a reply after which a request is retried.
+const RETRY_TIMEOUT: Span = Span::millis(300);
+/// Delay before retrying after a refusal or a redirect.
+const RETRY_BACKOFF: Span = Span::millis(50);
+/// Time after which a query is reported as refused.
+const QUERY_TIMEOUT: Span = Span::secs(10);
 
-/// What is asked of an owner.
+/// Request to the owner of a key for its state.
 #[derive(Debug, Encode)]
 pub struct Query {
-    /// The client's number of the question.
+    /// Request number, assigned by the client.
     pub number: u32,
     /// The task that owns the key.
     pub task: TaskId,
-    /// The generation in which it does.
+    /// Generation in which the task owns the key.
     pub generation: Generation,
-    /// The key.
     pub key: Key,
 }
 
-/// What a query client does.
+/// Workload of a query client.
 #[derive(Clone, Debug)]
-pub struct Queries {
-    /// Whose state is read.
+pub struct QueryWorkload {
+    /// Component whose state is read.
     pub component: ComponentId,
-    /// The keys that are asked for, one drawn at a time; at least one.
+    /// Keys from which each query draws one at random; not empty.
     pub keys: Arc<[Key]>,
-    /// The longest pause between two queries.
+    /// Maximum pause between two queries.
     pub pause: Span,
-    /// When to stop.
+    /// Time after which no new query starts.
     pub until: Instant,
 }
 
@@ -66,87 +65,85 @@ pub struct Queries {
 #[derive(Clone, Debug)]
 pub struct QueryClient {
     cluster: Arc<Cluster>,
-    work: Queries,
-    /// Questions of this life so far, to coordinators and owners.
-    asked: u32,
-    /// Queries of this life so far.
-    queries: u32,
-    /// Who owns what, as far as is known.
+    workload: QueryWorkload,
+    /// Number of requests that this incarnation has sent to coordinators and owners.
+    request_count: u32,
+    /// Number of queries that this incarnation has started.
+    query_count: u32,
+    /// Last known assignment of tasks to workers.
     assignment: Option<Arc<Assignment>>,
-    /// Which coordinator is asked: its place among them.
-    at: usize,
-    /// That one was named by another, and has not been asked yet.
-    sent_on: bool,
-    query: Option<Pending>,
+    /// Index of the coordinator to contact, modulo their number.
+    coordinator_index: usize,
+    /// Whether a redirect has just selected that coordinator, so that the next retry must not skip
+    /// it.
+    redirected: bool,
+    query: Option<PendingQuery>,
     timer: Option<TimerId>,
 }
 
-/// A query that has no answer yet.
 #[derive(Clone, Debug)]
-struct Pending {
+struct PendingQuery {
     operation: OperationId,
     key: Key,
-    until: Instant,
-    waits: Waits,
+    deadline: Instant,
+    phase: QueryPhase,
 }
 
-/// What a query waits for.
+/// Reply that a query waits for. Each number identifies the request.
 #[derive(Clone, Debug)]
-enum Waits {
-    /// To be asked again.
-    Nothing,
-    /// A coordinator says who owns what: this is the question.
+enum QueryPhase {
+    /// No request is in flight; the query waits for its next attempt.
+    Idle,
+    /// Waits for the assignment from a coordinator.
     Placement(u32),
-    /// The owner answers this question.
+    /// Waits for the owner's reply.
     Owner(u32),
-    /// A coordinator says, in answer to this question, whether the owner was still the owner when
-    /// it gave this answer.
-    Confirmation(u32, Answer),
+    /// Waits for a coordinator to confirm that the generation of the owner's reply is still
+    /// current.
+    Confirmation(u32, OwnerReply),
 }
 
-/// What an owner has answered.
 #[derive(Clone, Copy, Debug)]
-struct Answer {
-    /// To which question.
-    question: u32,
+struct OwnerReply {
+    /// Number of the request that the owner replied to.
+    request: u32,
     generation: Generation,
     /// The fingerprint of the row.
     row: u64,
 }
 
 impl QueryClient {
-    /// A query client of this cluster.
+    /// Creates a query client.
     ///
     /// # Panics
-    /// If there are no keys to ask for.
-    pub fn new(cluster: Arc<Cluster>, work: Queries) -> Self {
-        assert!(!work.keys.is_empty(), "a query is for a key");
+    /// If the workload has no keys.
+    pub fn new(cluster: Arc<Cluster>, workload: QueryWorkload) -> Self {
+        assert!(!workload.keys.is_empty(), "a query is for a key");
         QueryClient {
             cluster,
-            work,
-            asked: 0,
-            queries: 0,
+            workload,
+            request_count: 0,
+            query_count: 0,
             assignment: None,
-            at: 0,
-            sent_on: false,
+            coordinator_index: 0,
+            redirected: false,
             query: None,
             timer: None,
         }
     }
 
-    /// Reacts to one event.
     pub fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
         match event {
-            Event::Start => self.rest(cx),
+            Event::Start => self.schedule_next(cx),
             Event::Timer { timer, .. } if self.timer == Some(timer) => {
                 self.timer = None;
-                self.woken(cx);
+                self.on_timer(cx);
             }
             Event::Datagram { message, .. } => match message {
-                Message::Placement { number, assignment } => self.placed(number, assignment, cx),
-                Message::Elsewhere { number, leader } => self.elsewhere(number, leader, cx),
-                Message::Queried { number, generation, row } => {
-                    self.queried(number, generation, row, cx);
+                Message::Placement { number, assignment } => self.on_placement(number, assignment, cx),
+                Message::NotLeader { number, leader } => self.on_redirect(number, leader, cx),
+                Message::QueryReply { number, generation, row } => {
+                    self.on_owner_reply(number, generation, row, cx);
                 }
                 not_to!(query_client) => {}
             },
@@ -154,149 +151,149 @@ impl QueryClient {
         }
     }
 
-    fn wake(&mut self, after: Span, cx: &mut Cx) {
+    fn reset_timer(&mut self, after: Span, cx: &mut Cx) {
         if let Some(timer) = self.timer.take() {
             cx.cancel_timer(timer);
         }
         self.timer = Some(cx.set_timer(MAIN, after, 0));
     }
 
-    /// Waits until the next query is due.
-    fn rest(&mut self, cx: &mut Cx) {
-        if cx.now() < self.work.until {
-            let pause = Span::nanos(cx.below(self.work.pause.as_nanos().max(1)));
-            self.wake(pause, cx);
+    /// Sets the timer for the next query, unless the workload has ended.
+    fn schedule_next(&mut self, cx: &mut Cx) {
+        if cx.now() < self.workload.until {
+            let pause = Span::nanos(cx.below(self.workload.pause.as_nanos().max(1)));
+            self.reset_timer(pause, cx);
         }
     }
 
-    /// A pause is over, or an answer has not come.
-    fn woken(&mut self, cx: &mut Cx) {
+    /// Starts the next query after a pause, or retries or abandons the pending one.
+    fn on_timer(&mut self, cx: &mut Cx) {
         let now = cx.now();
-        let Some(pending) = &mut self.query else { return self.begin(cx) };
-        if pending.until <= now {
+        let Some(pending) = &mut self.query else { return self.start_query(cx) };
+        if pending.deadline <= now {
             let operation = pending.operation;
             self.query = None;
             cx.observe(Observation::QueryRefused { operation });
-            return self.rest(cx);
+            return self.schedule_next(cx);
         }
-        let sent_on = core::mem::take(&mut self.sent_on);
-        match pending.waits {
-            Waits::Confirmation(_, answer) => {
-                // Generations never come back: a later answer proves as much.
-                self.at += usize::from(!sent_on);
+        let redirected = core::mem::take(&mut self.redirected);
+        match pending.phase {
+            QueryPhase::Confirmation(_, answer) => {
+                // Generations only increase, so a later confirmation is just as valid.
+                self.coordinator_index += usize::from(!redirected);
                 return self.confirm(answer, cx);
             }
-            Waits::Placement(_) => self.at += usize::from(!sent_on),
-            Waits::Owner(_) => self.assignment = None,
-            Waits::Nothing => {}
+            QueryPhase::Placement(_) => self.coordinator_index += usize::from(!redirected),
+            QueryPhase::Owner(_) => self.assignment = None,
+            QueryPhase::Idle => {}
         }
-        self.ask(cx);
+        self.send_request(cx);
     }
 
-    /// Asks whether the generation of an answer is still the current one.
-    fn confirm(&mut self, answer: Answer, cx: &mut Cx) {
-        let number = self.ask_coordinator(cx);
-        self.wait_for(Waits::Confirmation(number, answer));
+    /// Asks a coordinator whether the generation of the owner's reply is still current.
+    fn confirm(&mut self, answer: OwnerReply, cx: &mut Cx) {
+        let number = self.request_placement(cx);
+        self.set_phase(QueryPhase::Confirmation(number, answer));
     }
 
-    fn begin(&mut self, cx: &mut Cx) {
-        self.queries += 1;
-        let number = cx.incarnation() << 24 | self.queries;
+    fn start_query(&mut self, cx: &mut Cx) {
+        self.query_count += 1;
+        let number = cx.incarnation() << 24 | self.query_count;
         let operation = OperationId { client: cx.me(), number };
-        let key = self.work.keys[cx.below(self.work.keys.len() as u64) as usize].clone();
-        let until = cx.now() + PATIENCE;
-        self.query = Some(Pending { operation, key, until, waits: Waits::Nothing });
-        self.ask(cx);
+        let key = self.workload.keys[cx.below(self.workload.keys.len() as u64) as usize].clone();
+        let deadline = cx.now() + QUERY_TIMEOUT;
+        self.query = Some(PendingQuery { operation, key, deadline, phase: QueryPhase::Idle });
+        self.send_request(cx);
     }
 
-    /// A question of its own number: answers to earlier ones say nothing any more.
-    fn number(&mut self, cx: &Cx) -> u32 {
-        self.asked += 1;
-        cx.incarnation() << 24 | self.asked
+    /// Returns a new request number, so that replies to earlier requests can be ignored.
+    fn next_number(&mut self, cx: &Cx) -> u32 {
+        self.request_count += 1;
+        cx.incarnation() << 24 | self.request_count
     }
 
-    /// Asks whoever has to be asked next.
-    fn ask(&mut self, cx: &mut Cx) {
+    /// Queries the key's owner, or first asks a coordinator if the assignment is unknown.
+    fn send_request(&mut self, cx: &mut Cx) {
         let Some(assignment) = self.assignment.clone() else {
-            let number = self.ask_coordinator(cx);
-            self.wait_for(Waits::Placement(number));
+            let number = self.request_placement(cx);
+            self.set_phase(QueryPhase::Placement(number));
             return;
         };
-        let number = self.number(cx);
+        let number = self.next_number(cx);
         let Some(pending) = &self.query else { return };
-        let task = owner_of(&self.cluster.topology, self.work.component, &pending.key);
+        let task = owner_of(&self.cluster.topology, self.workload.component, &pending.key);
         let (generation, key) = (assignment.generation, pending.key.clone());
         let query = Arc::new(Query { number, task, generation, key });
         cx.send(assignment.worker_of(task), Message::Query(query));
-        self.wait_for(Waits::Owner(number));
-        self.wake(RETRY, cx);
+        self.set_phase(QueryPhase::Owner(number));
+        self.reset_timer(RETRY_TIMEOUT, cx);
     }
 
-    fn wait_for(&mut self, waits: Waits) {
+    fn set_phase(&mut self, phase: QueryPhase) {
         if let Some(pending) = &mut self.query {
-            pending.waits = waits;
+            pending.phase = phase;
         }
     }
 
-    fn ask_coordinator(&mut self, cx: &mut Cx) -> u32 {
-        let number = self.number(cx);
+    fn request_placement(&mut self, cx: &mut Cx) -> u32 {
+        let number = self.next_number(cx);
         let coordinators: &Vec<NodeId> = &self.cluster.coordinators;
-        let to = coordinators[self.at % coordinators.len()];
-        cx.send(to, Message::Ask(Arc::new(Ask { number, what: Asked::Placement })));
-        self.wake(RETRY, cx);
+        let to = coordinators[self.coordinator_index % coordinators.len()];
+        cx.send(to, Message::ClientRequest(Arc::new(ClientRequest { number, operation: ClientOperation::Placement })));
+        self.reset_timer(RETRY_TIMEOUT, cx);
         number
     }
 
-    fn placed(&mut self, number: u32, placed: Option<Arc<Assignment>>, cx: &mut Cx) {
+    fn on_placement(&mut self, number: u32, placed: Option<Arc<Assignment>>, cx: &mut Cx) {
         let Some(pending) = &self.query else { return };
-        match pending.waits {
-            Waits::Placement(of) if of == number => {
+        match pending.phase {
+            QueryPhase::Placement(expected) if expected == number => {
                 self.assignment = placed;
                 match self.assignment {
-                    Some(_) => self.ask(cx),
-                    None => self.wake(PAUSE, cx),
+                    Some(_) => self.send_request(cx),
+                    None => self.reset_timer(RETRY_BACKOFF, cx),
                 }
             }
-            Waits::Confirmation(of, answer) if of == number => {
-                let of_answer = |now: &Arc<Assignment>| now.generation == answer.generation;
-                let current = placed.as_ref().is_some_and(of_answer);
+            QueryPhase::Confirmation(expected, answer) if expected == number => {
+                let same_generation = |now: &Arc<Assignment>| now.generation == answer.generation;
+                let is_current = placed.as_ref().is_some_and(same_generation);
                 self.assignment = placed;
-                if current || cx.bug(PlantedBug::QueryUnconfirmed) {
-                    return self.answered(answer, cx);
+                if is_current || cx.bug(PlantedBug::QueryUnconfirmed) {
+                    return self.complete_query(answer, cx);
                 }
                 cx.probe(Probe::QueryOvertaken);
-                self.wait_for(Waits::Nothing);
-                self.wake(PAUSE, cx);
+                self.set_phase(QueryPhase::Idle);
+                self.reset_timer(RETRY_BACKOFF, cx);
             }
             _ => {}
         }
     }
 
-    fn elsewhere(&mut self, number: u32, leader: Option<NodeId>, cx: &mut Cx) {
-        let waits = self.query.as_ref().map(|pending| &pending.waits);
-        let asked = match waits {
-            Some(Waits::Placement(of) | Waits::Confirmation(of, ..)) => *of == number,
+    fn on_redirect(&mut self, number: u32, leader: Option<NodeId>, cx: &mut Cx) {
+        let phase = self.query.as_ref().map(|pending| &pending.phase);
+        let is_expected = match phase {
+            Some(QueryPhase::Placement(of) | QueryPhase::Confirmation(of, ..)) => *of == number,
             _ => false,
         };
-        if asked {
+        if is_expected {
             let coordinators = &self.cluster.coordinators;
-            let known = leader.and_then(|to| coordinators.iter().position(|node| *node == to));
-            self.at = known.unwrap_or(self.at + 1);
-            self.sent_on = true;
-            self.wake(PAUSE, cx);
+            let leader_index = leader.and_then(|to| coordinators.iter().position(|node| *node == to));
+            self.coordinator_index = leader_index.unwrap_or(self.coordinator_index + 1);
+            self.redirected = true;
+            self.reset_timer(RETRY_BACKOFF, cx);
         }
     }
 
-    /// The owner has answered; without a row it refused.
-    fn queried(
+    /// Handles the owner's reply; a missing row means that the owner refused.
+    fn on_owner_reply(
         &mut self,
         number: u32,
         generation: Generation,
         row: Option<Arc<[Value]>>,
         cx: &mut Cx,
     ) {
-        let waits = self.query.as_ref().map(|pending| &pending.waits);
-        let Some(Waits::Owner(question)) = waits else { return };
+        let phase = self.query.as_ref().map(|pending| &pending.phase);
+        let Some(QueryPhase::Owner(question)) = phase else { return };
         let question = *question;
         if question != number && !cx.bug(PlantedBug::LateAnswerTaken) {
             return;
@@ -304,26 +301,26 @@ impl QueryClient {
         let Some(row) = row else {
             cx.probe(Probe::QueryNotOwned);
             self.assignment = None;
-            self.wait_for(Waits::Nothing);
-            return self.wake(PAUSE, cx);
+            self.set_phase(QueryPhase::Idle);
+            return self.reset_timer(RETRY_BACKOFF, cx);
         };
-        self.confirm(Answer { question, generation, row: value::fingerprint(&row) }, cx);
+        self.confirm(OwnerReply { request: question, generation, row: value::fingerprint(&row) }, cx);
     }
 
-    fn answered(&mut self, answer: Answer, cx: &mut Cx) {
-        let Answer { question, generation, row } = answer;
-        if let Some(Pending { operation, .. }) = self.query.take() {
+    fn complete_query(&mut self, answer: OwnerReply, cx: &mut Cx) {
+        let OwnerReply { request: question, generation, row } = answer;
+        if let Some(PendingQuery { operation, .. }) = self.query.take() {
             let answered = Observation::QueryAnswered { operation, question, generation, row };
             cx.observe(answered);
         }
-        self.rest(cx);
+        self.schedule_next(cx);
     }
 }
 
-/// The task that owns a key of a component.
+/// Returns the task that owns a key of a component.
 pub(crate) fn owner_of(topology: &Topology, component: ComponentId, key: &[Value]) -> TaskId {
     let (component, groups) = (topology.component(component), topology.groups());
-    let group = groups.of(java::deep_hash_code(key.iter()));
+    let group = groups.group_of(java::deep_hash_code(key.iter()));
     TaskId(component.first_task.0 + grouping::owner(group, component.parallelism, groups.count))
 }
 

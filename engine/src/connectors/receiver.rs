@@ -1,11 +1,10 @@
-//! The receiving side of the sinks: an external system with two-phase commit, and with tables.
+//! The receiver: the external system to which sinks write, with two-phase commit and tables.
 //!
-//! Records of a transaction become durable when it is pre-committed and visible when it is
-//! committed, which takes a [`CommitPermit`](crate::model::permit::CommitPermit). A transaction
-//! that is not committed within the timeout since it began is thrown away, and its writer is fenced
-//! (Kafka's rule, SEMANTICS 1.7); a commit that comes too late is told so. Time runs by the
-//! machine's monotonic clock; over a restart the log's wall-clock time of the beginning counts, so
-//! a stepped wall clock moves the timeouts of those that were open then, and no others.
+//! A transaction's records become durable when it is pre-committed and visible when it is
+//! committed, which requires a [`CommitPermit`](crate::model::permit::CommitPermit). A transaction
+//! that is not committed within the timeout is aborted and its writer is fenced, as with Kafka's
+//! `transaction.timeout.ms`; a late commit receives an error. Timeouts use the machine's monotonic
+//! clock, and start over when the receiver restarts.
 //!
 //! Sinks without transactions write to `direct_writes`s, or add to what is there, or to `sum_tables`. The
 //! receiver can be a queue broker: then it keeps their records as `sink_queue`. It can also be a
@@ -25,12 +24,12 @@ use stormglass_sim::time::Span;
 use stormglass_sim::units::Size;
 
 use crate::api::topology::Topology;
-use crate::connectors::kafka::changelog_topics::{Reader, Topics};
-use crate::connectors::kafka::sink_transactions::{Open, Transactions};
+use crate::connectors::kafka::changelog_topics::{Subscriber, Topics};
+use crate::connectors::kafka::sink_transactions::{OpenTransaction, TransactionStore};
 use crate::connectors::postgres::sink_tables::SinkDatabase;
-use crate::connectors::rabbitmq::sink_queue::{Messages, OutputQueueSettings};
+use crate::connectors::rabbitmq::sink_queue::{OutputQueue, OutputQueueSettings};
 use crate::message::table::{TableCall, TableReply, TableRequest};
-use crate::message::{Data, Gone, Message, Transaction, not_to};
+use crate::message::{Data, ExpiredTransaction, Message, ReceiverRequest, not_to};
 use crate::model::files::TransactionId;
 use crate::model::ids::{CheckpointId, Generation, TaskId};
 use crate::names::Probe;
@@ -44,15 +43,15 @@ mod direct_writes;
 pub mod log;
 mod log_writer;
 
-use direct_writes::{Table, Write};
-use log::{EncodedFrames, Expired, Frame, Output};
-use log_writer::{Done, Writer};
+use direct_writes::{SinkTables, PendingWrite};
+use log::{EncodedFrames, TransactionExpiry, Frame, SinkOutput};
+use log_writer::{LogIoResult, LogWriter};
 
 const MAIN: Lane = Lane(0);
-/// CPU time to look a row up.
+/// CPU time to look up a row.
 const LOOK_UP_CPU: Span = Span::micros(5);
-/// A sink is told what was taken when it is so many records.
-const TELL_AFTER: u32 = 1_000;
+/// Number of records per acknowledgement to a sink.
+const ACK_EVERY: u32 = 1_000;
 
 stormglass_sim::settings! {
     /// The receiver, which accepts what sinks publish.
@@ -82,30 +81,30 @@ stormglass_sim::settings! {
 pub struct Receiver {
     settings: ReceiverSettings,
     fence: Fence,
-    log: Writer<Then>,
-    transactions: Transactions,
-    table: Table,
-    /// If it is a queue broker.
-    messages: Option<Messages>,
+    log: LogWriter<AfterSync>,
+    transactions: TransactionStore,
+    table: SinkTables,
+    /// Output queue, if the receiver is a queue broker.
+    messages: Option<OutputQueue>,
     topics: Topics,
     replies: Replies,
-    /// By sink task: its generation, and what it was not yet told to be taken.
-    taken: SortedMap<TaskId, (Generation, u32)>,
-    /// A timer is set for the transaction whose time is up next.
-    armed: bool,
+    /// Generation and number of unacknowledged records of each sink task.
+    unacked: SortedMap<TaskId, (Generation, u32)>,
+    /// Whether the timer for the next transaction timeout is set.
+    is_timer_set: bool,
 }
 
-/// What follows a sync.
+/// Action to take once a log write is durable.
 #[derive(Clone, Debug)]
-enum Then {
-    /// Tell the sink that its transaction is durable.
+enum AfterSync {
+    /// Confirm to the sink that its transaction is durable.
     PreCommitted { conn: ConnId, id: TransactionId, checkpoint: CheckpointId },
-    /// Show the transactions, then answer.
-    Show { conn: ConnId, ids: Vec<TransactionId>, answer: Message },
-    /// Throw the transactions away.
-    Expire { of: Vec<(TransactionId, Expired)> },
-    /// Show what was written, and answer who waits for it.
-    Written(Vec<Write>),
+    /// Make the transactions visible, then reply.
+    Publish { conn: ConnId, ids: Vec<TransactionId>, reply: Message },
+    /// Abort the transactions that timed out.
+    Expire { transactions: Vec<(TransactionId, TransactionExpiry)> },
+    /// Make non-transactional writes visible, and reply to their flushes.
+    Written(Vec<PendingWrite>),
 }
 
 impl Default for Receiver {
@@ -115,61 +114,59 @@ impl Default for Receiver {
 }
 
 impl Receiver {
-    /// A receiver with these settings.
     pub fn new(settings: ReceiverSettings) -> Self {
         Receiver {
             settings,
             fence: Fence::new(Resource::Receiver),
-            log: Writer::new(settings.rewrite_after.0),
-            transactions: Transactions::default(),
-            table: Table::default(),
+            log: LogWriter::new(settings.rewrite_after.0),
+            transactions: TransactionStore::default(),
+            table: SinkTables::default(),
             messages: None,
             topics: Topics::default(),
             replies: Replies::default(),
-            taken: SortedMap::new(),
-            armed: false,
+            unacked: SortedMap::new(),
+            is_timer_set: false,
         }
     }
 
-    /// The same receiver with a queue for what the sinks of a topology publish, if its settings say
-    /// so.
+    /// Adds a queue for the output of a topology's sinks, if the settings configure one.
     #[must_use]
     pub fn with_messages(self, topology: &Arc<Topology>) -> Self {
-        let messages = self.settings.queue.map(|settings| Messages::new(settings, topology));
+        let messages = self.settings.queue.map(|settings| OutputQueue::new(settings, topology));
         Receiver { messages, ..self }
     }
 
-    /// The same, as a relational database with a table for each sink.
+    /// Makes the receiver a relational database with a table for each sink.
     #[must_use]
     pub fn as_database(mut self, topology: Arc<Topology>) -> Self {
         self.table.database = Some(SinkDatabase::new(topology));
         self
     }
 
-    /// What a database has, as it would tell after a restart. Nothing if it is none, or has not
-    /// read its log.
+    /// Returns the database's rows as the observations that a restart would emit. Empty if the
+    /// receiver is not a database or has not read its log.
     pub fn rows(&self) -> Vec<Observation> {
         let database = self.table.database.as_ref().filter(|_| !self.log.is_reading());
-        database.map_or(Vec::new(), |database| database.kept())
+        database.map_or(Vec::new(), |database| database.row_observations())
     }
 
-    /// Reacts to one event.
+    /// Handles one event.
     pub fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
         self.replies.on_event(&event, cx);
         match event {
             Event::Start => {
-                self.fence.started(cx);
+                self.fence.on_start(cx);
                 self.log.start(cx);
             }
             Event::Disk { ticket, result } => {
-                let done = self.log.done(ticket, result, cx);
+                let done = self.log.on_disk(ticket, result, cx);
                 self.on_disk(done, cx);
-                if self.log.wants_rewriting() {
+                if self.log.is_rewrite_due() {
                     self.rewrite(cx);
                 }
             }
-            Event::Received { conn, message, .. } => self.received(conn, message, cx),
-            Event::Timer { .. } => self.expire(cx),
+            Event::Received { conn, message, .. } => self.on_message(conn, message, cx),
+            Event::Timer { .. } => self.on_expiry_timer(cx),
             Event::Datagram { from, message: Message::TableCall(call) } => {
                 self.look_up(from, &call, cx);
             }
@@ -177,10 +174,10 @@ impl Receiver {
         }
     }
 
-    /// A worker looks a row up. One that hears nothing asks again.
+    /// Replies to a worker's row lookup. A worker that gets no reply retries.
     fn look_up(&mut self, from: NodeId, call: &TableCall, cx: &mut Cx) {
         if let Some(database) = self.table.database.as_ref().filter(|_| !self.log.is_reading())
-            && let TableRequest::Read(key) = call.what
+            && let TableRequest::Read(key) = call.operation
         {
             cx.spend(MAIN, LOOK_UP_CPU);
             let reply = TableReply { request: call.request, rows: database.look_up(key) };
@@ -188,36 +185,36 @@ impl Receiver {
         }
     }
 
-    fn received(&mut self, conn: ConnId, message: Message, cx: &mut Cx) {
+    fn on_message(&mut self, conn: ConnId, message: Message, cx: &mut Cx) {
         match message {
-            // The log comes first: a receiver that has not read it must not answer anybody.
+            // Refuse connections until the log is loaded.
             _ if self.log.is_reading() => cx.close(conn),
             Message::Fence { generation } => {
                 self.fence.raise(generation, cx);
                 self.replies.write(conn, Message::FenceRaised { generation }, cx);
             }
             Message::Transaction(ref transaction) => {
-                let (task, generation) = transaction.asked_by();
+                let (task, generation) = transaction.requester();
                 if self.fence.admits(generation, task, conn, cx) {
                     let records = u64::from(transaction.records());
                     if !self.settings.service.is_zero() && records > 0 {
                         cx.spend(MAIN, self.settings.service * records);
                     }
                     cx.show(&message);
-                    self.transaction(transaction, conn, cx);
-                    self.tell_taken(transaction, conn, cx);
+                    self.on_transaction(transaction, conn, cx);
+                    self.ack_records(transaction, conn, cx);
                 }
             }
             not_to!(receiver) => {}
         }
     }
 
-    fn transaction(&mut self, transaction: &Transaction, conn: ConnId, cx: &mut Cx) {
+    fn on_transaction(&mut self, transaction: &ReceiverRequest, conn: ConnId, cx: &mut Cx) {
         match transaction {
-            Transaction::Write { id, batches } => {
+            ReceiverRequest::Write { id, batches } => {
                 self.write(*id, batches, conn, cx);
             }
-            Transaction::PreCommit { id, checkpoint, batches } => {
+            ReceiverRequest::PreCommit { id, checkpoint, batches } => {
                 if self.write(*id, batches, conn, cx) {
                     let mut frames = EncodedFrames::default();
                     if let Some(database) = &mut self.table.database {
@@ -225,93 +222,93 @@ impl Receiver {
                     }
                     self.transactions.pre_commit(*id, *checkpoint).append_to(&mut frames);
                     let (id, checkpoint) = (*id, *checkpoint);
-                    let then = Then::PreCommitted { conn, id, checkpoint };
-                    self.log.log(frames, then, cx);
+                    let after_sync = AfterSync::PreCommitted { conn, id, checkpoint };
+                    self.log.append_and_sync(frames, after_sync, cx);
                 }
             }
-            Transaction::Commit { task, generation, ids, permit } => {
+            ReceiverRequest::Commit { task, generation, ids, permit } => {
                 let (task, generation, checkpoint) = (*task, *generation, permit.checkpoint());
                 if self.log.is_rewriting() || cx.rare(RareEvent::CommitBusy) {
-                    self.replies.write(conn, Message::Busy { task, generation }, cx);
+                    self.replies.write(conn, Message::CommitBusy { task, generation }, cx);
                     return;
                 }
-                self.tell_gone(ids, generation, conn, cx);
-                let ids = self.transactions.permit(ids, Some(*permit));
-                let answer = Message::Committed { task, generation, checkpoint };
-                self.commit(ids, None, answer, conn, cx);
+                self.notify_expired(ids, generation, conn, cx);
+                let ids = self.transactions.begin_commit(ids, Some(*permit));
+                let reply = Message::Committed { task, generation, checkpoint };
+                self.commit(ids, None, reply, conn, cx);
             }
-            Transaction::Recover { task, generation, ids, permit } => {
+            ReceiverRequest::Recover { task, generation, ids, permit } => {
                 let (task, generation) = (*task, *generation);
-                self.tell_gone(ids, generation, conn, cx);
-                let ids = self.transactions.permit(ids, *permit);
+                self.notify_expired(ids, generation, conn, cx);
+                let ids = self.transactions.begin_commit(ids, *permit);
                 if !ids.is_empty() {
                     cx.probe(Probe::CommitRecovered);
                 }
-                let answer = Message::Recovered { task, generation };
-                self.commit(ids, Some((task, generation)), answer, conn, cx);
+                let reply = Message::Recovered { task, generation };
+                self.commit(ids, Some((task, generation)), reply, conn, cx);
             }
-            Transaction::Append { first, data } => match &mut self.messages {
+            ReceiverRequest::Append { first, data } => match &mut self.messages {
                 Some(messages) => {
-                    let outputs = messages.take(first.task, data);
+                    let outputs = messages.accept(first.task, data);
                     self.table.publish(*first, outputs, data.batch.values_size());
                 }
                 None => self.table.append(*first, data),
             },
-            Transaction::Upsert { first, table, keys, data } => {
+            ReceiverRequest::Upsert { first, table, keys, data } => {
                 self.table.upsert(*first, *table, keys, data);
             }
-            Transaction::Aggregate { writer, batch, records } => {
+            ReceiverRequest::Aggregate { writer, batch, records } => {
                 self.table.aggregate(writer.generation, batch, records);
             }
-            &Transaction::Flush { writer: id, checkpoint } => {
+            &ReceiverRequest::Flush { writer: id, checkpoint } => {
                 if self.messages.is_some() && cx.bug(PlantedBug::ConfirmedBeforeDurable) {
                     self.replies.write(conn, Message::PreCommitted { id, checkpoint }, cx);
                 } else {
                     self.table.flush(conn, id, checkpoint);
                 }
             }
-            Transaction::Task { transaction, .. } => {
-                if self.topics.take(transaction, cx) {
+            ReceiverRequest::CommitTask { transaction, .. } => {
+                if self.topics.accept(transaction, cx) {
                     self.table.commit(conn, transaction);
                 }
             }
-            &Transaction::Subscribe { task, generation, lane, held, standby, local } => {
-                let reader = Reader::new(conn, (generation, lane), held, (standby, local));
+            &ReceiverRequest::Subscribe { task, generation, lane, retained: held, standby, local } => {
+                let reader = Subscriber::new(conn, (generation, lane), held, (standby, local));
                 self.table.subscribe(task, reader);
             }
-            &Transaction::More { task, .. } => {
-                self.topics.piece_came(task, conn);
-                self.topics.tell(&mut self.replies, cx);
+            &ReceiverRequest::ChunkReceived { task, .. } => {
+                self.topics.on_chunk_acked(task, conn);
+                self.topics.send_updates(&mut self.replies, cx);
             }
         }
         self.sync_table(cx);
     }
 
-    /// Tells a sink that there is room for more.
-    fn tell_taken(&mut self, transaction: &Transaction, conn: ConnId, cx: &mut Cx) {
-        // The end of a transaction is confirmed by itself.
+    /// Acknowledges received records, which gives the sink room to send more.
+    fn ack_records(&mut self, transaction: &ReceiverRequest, conn: ConnId, cx: &mut Cx) {
+        // The end of a transaction has its own confirmation.
         let ends = matches!(
             transaction,
-            Transaction::PreCommit { .. }
-                | Transaction::Task { .. }
-                | Transaction::Aggregate { .. }
+            ReceiverRequest::PreCommit { .. }
+                | ReceiverRequest::CommitTask { .. }
+                | ReceiverRequest::Aggregate { .. }
         );
         if ends || transaction.records() == 0 {
             return;
         }
-        let (task, generation) = transaction.asked_by();
-        let taken = self.taken.entry(task).or_insert((generation, 0));
-        if taken.0 != generation {
-            *taken = (generation, 0);
+        let (task, generation) = transaction.requester();
+        let unacked = self.unacked.entry(task).or_insert((generation, 0));
+        if unacked.0 != generation {
+            *unacked = (generation, 0);
         }
-        taken.1 += transaction.records();
-        if taken.1 >= TELL_AFTER {
-            let tuples = core::mem::take(&mut taken.1);
-            self.replies.write(conn, Message::Taken { task, generation, tuples }, cx);
+        unacked.1 += transaction.records();
+        if unacked.1 >= ACK_EVERY {
+            let tuples = core::mem::take(&mut unacked.1);
+            self.replies.write(conn, Message::RecordsAccepted { task, generation, tuples }, cx);
         }
     }
 
-    /// Adds records to a transaction. False if it has timed out: its writer is told.
+    /// Adds records to a transaction. If it has timed out, notifies the writer and returns false.
     fn write(
         &mut self,
         id: TransactionId,
@@ -320,9 +317,9 @@ impl Receiver {
         cx: &mut Cx,
     ) -> bool {
         if let Some(expired) = self.transactions.expired(id) {
-            // Whatever it was, the writer must not go on with it.
-            let fenced = Expired { checkpoint: None, ..expired };
-            tell_gone(id, fenced, id.generation, conn, &mut self.replies, cx);
+            // The writer must not continue the transaction, whether it was pre-committed or not.
+            let fenced = TransactionExpiry { checkpoint: None, ..expired };
+            send_expired(id, fenced, id.generation, conn, &mut self.replies, cx);
             return false;
         }
         let expires = cx.now() + self.settings.transaction_timeout;
@@ -330,31 +327,32 @@ impl Receiver {
         if let Some(database) = &mut self.table.database {
             database.insert(id, batches);
         }
-        self.arm(cx);
+        self.set_expiry_timer(cx);
         true
     }
 
-    /// Tells a sink which of the transactions that it asks for have timed out.
-    fn tell_gone(
+    /// Notifies a sink of each of these transactions that has timed out.
+    fn notify_expired(
         &mut self,
         ids: &[TransactionId],
-        asked_in: Generation,
+        request_generation: Generation,
         conn: ConnId,
         cx: &mut Cx,
     ) {
         for id in ids {
             if let Some(expired) = self.transactions.expired(*id) {
-                tell_gone(*id, expired, asked_in, conn, &mut self.replies, cx);
+                send_expired(*id, expired, request_generation, conn, &mut self.replies, cx);
             }
         }
     }
 
-    /// Makes the commit durable, together with the end of what older generations of `task` left.
+    /// Logs a commit. With `abort_older`, also aborts the transactions that older generations of
+    /// that task left open.
     fn commit(
         &mut self,
         ids: Vec<TransactionId>,
         abort_older: Option<(TaskId, Generation)>,
-        answer: Message,
+        reply: Message,
         conn: ConnId,
         cx: &mut Cx,
     ) {
@@ -364,109 +362,109 @@ impl Receiver {
             self.abort_older(task, generation, cx);
         }
         if ids.is_empty() && abort_older.is_none() {
-            self.replies.write(conn, answer, cx);
+            self.replies.write(conn, reply, cx);
             return;
         }
-        self.log.log(Frame::encode_all(&frames), Then::Show { conn, ids, answer }, cx);
+        self.log.append_and_sync(Frame::encode_all(&frames), AfterSync::Publish { conn, ids, reply }, cx);
     }
 
     fn abort_older(&mut self, task: TaskId, than: Generation, cx: &mut Cx) {
         for (id, open) in self.transactions.abort_older(task, than) {
             let (generation, records) = (id.generation, open.records.outputs.len() as u32);
-            self.end(id, false);
+            self.end_in_database(id, false);
             cx.probe(Probe::TransactionsAborted);
             let checkpoint = open.checkpoint;
             cx.observe(Observation::TransactionAborted { task, generation, checkpoint, records });
         }
     }
 
-    /// Commits or undoes a transaction, if the receiver is a database.
-    fn end(&mut self, id: TransactionId, commits: bool) {
+    /// Commits or rolls back a transaction, if the receiver is a database.
+    fn end_in_database(&mut self, id: TransactionId, commits: bool) {
         if let Some(database) = &mut self.table.database {
             database.end(id, commits);
         }
     }
 
-    /// Syncs what was written without a transaction, unless a sync is under way.
+    /// Logs the non-transactional writes, unless a sync is in progress.
     fn sync_table(&mut self, cx: &mut Cx) {
-        if let Some((frames, writes)) = self.table.take() {
-            self.log.log(frames, Then::Written(writes), cx);
+        if let Some((frames, writes)) = self.table.begin_sync() {
+            self.log.append_and_sync(frames, AfterSync::Written(writes), cx);
         }
     }
 
-    /// Sets the timer for the transaction whose time is up next. In a database none times out.
-    fn arm(&mut self, cx: &mut Cx) {
-        if !self.armed
+    /// Sets the timer for the next transaction timeout. In a database, transactions never time out.
+    fn set_expiry_timer(&mut self, cx: &mut Cx) {
+        if !self.is_timer_set
             && self.table.database.is_none()
             && let Some(at) = self.transactions.next_expiry()
         {
-            self.armed = true;
+            self.is_timer_set = true;
             cx.set_timer(MAIN, at.since(cx.now()), 0);
         }
     }
 
-    /// The timer fired: what has been open for too long is thrown away, once that is durable.
-    fn expire(&mut self, cx: &mut Cx) {
-        self.armed = false;
-        let of = self.transactions.due(cx.now());
-        if !of.is_empty() {
-            let frame = Frame::Expired { of: of.clone() };
-            self.log.log(Frame::encode_all(&[frame]), Then::Expire { of }, cx);
+    /// Logs the expiry of timed-out transactions. They are aborted once that is durable.
+    fn on_expiry_timer(&mut self, cx: &mut Cx) {
+        self.is_timer_set = false;
+        let transactions = self.transactions.begin_expiry(cx.now());
+        if !transactions.is_empty() {
+            let frame = Frame::Expired { transactions: transactions.clone() };
+            self.log.append_and_sync(Frame::encode_all(&[frame]), AfterSync::Expire { transactions }, cx);
         }
-        self.arm(cx);
+        self.set_expiry_timer(cx);
     }
 
-    fn on_disk(&mut self, done: Done<Then>, cx: &mut Cx) {
+    fn on_disk(&mut self, done: LogIoResult<AfterSync>, cx: &mut Cx) {
         match done {
-            Done::Read(log) => {
+            LogIoResult::Read(log) => {
                 self.recover(&log.unwrap_or_else(Payload::empty), cx);
             }
-            Done::Failed => cx.exit(),
-            Done::Rewritten => cx.probe(Probe::LogRewritten),
-            Done::Nothing => {}
-            Done::Durable(Then::PreCommitted { conn, id, checkpoint }) => {
-                self.pre_committed(id, checkpoint, conn, cx);
+            LogIoResult::Failed => cx.exit(),
+            LogIoResult::Rewritten => cx.probe(Probe::LogRewritten),
+            LogIoResult::Nothing => {}
+            LogIoResult::Durable(AfterSync::PreCommitted { conn, id, checkpoint }) => {
+                self.on_pre_committed(id, checkpoint, conn, cx);
             }
-            Done::Durable(Then::Show { conn, ids, answer }) => {
-                self.show(&ids, cx);
+            LogIoResult::Durable(AfterSync::Publish { conn, ids, reply: answer }) => {
+                self.make_visible(&ids, cx);
                 self.replies.write(conn, answer, cx);
             }
-            Done::Durable(Then::Expire { of }) => {
-                of.into_iter().for_each(|(id, expired)| self.expired(id, expired, cx));
+            LogIoResult::Durable(AfterSync::Expire { transactions: of }) => {
+                of.into_iter().for_each(|(id, expired)| self.on_expired(id, expired, cx));
             }
-            Done::Durable(Then::Written(writes)) => {
-                self.table.synced(&writes, cx);
+            LogIoResult::Durable(AfterSync::Written(writes)) => {
+                self.table.on_synced(&writes, cx);
                 let mut announced = false;
                 for write in writes {
                     match write {
-                        Write::Flush { conn, id, checkpoint } => {
+                        PendingWrite::Flush { conn, id, checkpoint } => {
                             self.replies.write(conn, Message::PreCommitted { id, checkpoint }, cx);
                         }
-                        Write::Task(conn, transaction) => {
+                        PendingWrite::Task(conn, transaction) => {
                             self.topics.apply(&transaction, Some(conn));
-                            self.topics.announce(&transaction, cx);
+                            self.topics.report_committed(&transaction, cx);
                             announced = true;
                         }
-                        Write::Subscribe(task, reader) => self.topics.subscribe(task, reader),
-                        Write::Record(task, generation, output) => {
+                        PendingWrite::Subscribe(task, reader) => self.topics.subscribe(task, reader),
+                        PendingWrite::Record(task, generation, output) => {
                             if let Some(messages) = &mut self.messages {
                                 messages.add(task, generation, output);
                             }
                         }
-                        Write::Row(..) | Write::Sums(_) | Write::Stored(_) => {}
+                        PendingWrite::Row(..) | PendingWrite::Sums(_) | PendingWrite::Stored(_) => {}
                     }
                 }
-                self.topics.tell(&mut self.replies, cx);
+                self.topics.send_updates(&mut self.replies, cx);
                 if announced {
-                    // Not synced, as with transactions that were shown.
-                    self.log.note(Frame::encode_all(&[Frame::Announced]), cx);
+                    // Not synced, like the marker for published transactions.
+                    self.log.append(Frame::encode_all(&[Frame::TasksReported]), cx);
                 }
                 self.sync_table(cx);
             }
         }
     }
 
-    fn pre_committed(
+    fn on_pre_committed(
         &mut self,
         id: TransactionId,
         checkpoint: CheckpointId,
@@ -474,84 +472,84 @@ impl Receiver {
         cx: &mut Cx,
     ) {
         if let Some(expired) = self.transactions.expired(id) {
-            // Nobody was told that it would be committed: its writer has to do it all again.
-            let fenced = Expired { checkpoint: None, ..expired };
-            return tell_gone(id, fenced, id.generation, conn, &mut self.replies, cx);
+            // The pre-commit was never confirmed, so the writer must redo the transaction.
+            let fenced = TransactionExpiry { checkpoint: None, ..expired };
+            return send_expired(id, fenced, id.generation, conn, &mut self.replies, cx);
         }
         if let Some(open) = self.transactions.get_mut(id) {
-            stage(id, checkpoint, open, cx);
+            report_staged(id, checkpoint, open, cx);
             if cx.bug(PlantedBug::VisibleBeforeComplete) {
-                open.shown = true;
-                publish(id, open, cx);
+                open.is_visible = true;
+                report_published(id, open, cx);
             }
         }
         self.replies.write(conn, Message::PreCommitted { id, checkpoint }, cx);
     }
 
-    /// A transaction has timed out, durably. Its writer is fenced with it: one that was paused and
-    /// goes on would else begin it anew, with the rest of the records only (KAFKA-6119).
-    fn expired(&mut self, id: TransactionId, expired: Expired, cx: &mut Cx) {
-        if !self.transactions.throw_away(id) {
+    /// Aborts a transaction whose expiry is durable, and fences its writer. Otherwise a paused
+    /// writer could resume and start the transaction again with only the remaining records
+    /// (KAFKA-6119).
+    fn on_expired(&mut self, id: TransactionId, expired: TransactionExpiry, cx: &mut Cx) {
+        if !self.transactions.discard(id) {
             return;
         }
-        let Expired { checkpoint, records, began } = expired;
+        let TransactionExpiry { checkpoint, records, started_at: began } = expired;
         if checkpoint.is_some() || !cx.bug(PlantedBug::ExpiredUnfenced) {
             self.transactions.fence(id, expired);
         }
         let (task, generation, age) = (id.task, id.generation, cx.wall_clock().since(began));
         cx.probe(Probe::TransactionExpired);
-        let told = Observation::TransactionExpired { task, generation, checkpoint, records, age };
-        cx.observe(told);
+        let event = Observation::TransactionExpired { task, generation, checkpoint, records, age };
+        cx.observe(event);
     }
 
-    /// Makes transactions visible: the instant at which readers see their records.
-    fn show(&mut self, ids: &[TransactionId], cx: &mut Cx) {
+    /// Makes the records of committed transactions visible to readers.
+    fn make_visible(&mut self, ids: &[TransactionId], cx: &mut Cx) {
         for id in ids {
-            self.end(*id, true);
-            if let Some(open) = self.transactions.remove(*id).filter(|open| !open.shown) {
-                publish(*id, &open, cx);
+            self.end_in_database(*id, true);
+            if let Some(open) = self.transactions.remove(*id).filter(|open| !open.is_visible) {
+                report_published(*id, &open, cx);
             }
         }
-        // Not synced: it only spares a restarted receiver from announcing them again.
-        self.log.note(Frame::encode_all(&[Frame::Shown { ids: ids.to_vec() }]), cx);
+        // Not synced: the frame only saves a restarted receiver from reporting them again.
+        self.log.append(Frame::encode_all(&[Frame::CommitReported { ids: ids.to_vec() }]), cx);
     }
 
-    /// Replaces the log by one without what is over.
+    /// Compacts the log by dropping finished transactions.
     fn rewrite(&mut self, cx: &mut Cx) {
         let mut frames = self.transactions.frames();
-        let ended = |frame: &Frame| matches!(frame, Frame::PreCommit { .. });
-        if frames.iter().any(ended) && cx.bug(PlantedBug::PreCommitsCompacted) {
-            frames.retain(|frame| !ended(frame));
+        let is_pre_commit = |frame: &Frame| matches!(frame, Frame::PreCommit { .. });
+        if frames.iter().any(is_pre_commit) && cx.bug(PlantedBug::PreCommitsCompacted) {
+            frames.retain(|frame| !is_pre_commit(frame));
         }
         frames.extend(self.table.frames());
-        frames.extend(self.messages.iter().flat_map(Messages::frames));
+        frames.extend(self.messages.iter().flat_map(OutputQueue::frames));
         frames.extend(self.topics.frames());
         self.log.rewrite(&frames, cx);
     }
 
-    /// Rebuilds everything from the log, and shows what was committed but not shown. From a rotten
-    /// one it does not: what was committed would be forgotten.
+    /// Rebuilds the state from the log, and publishes the transactions that are committed but not
+    /// yet visible. Exits if the log is corrupt, because commits would be lost.
     fn recover(&mut self, log: &Payload, cx: &mut Cx) {
         let mut committed: Vec<TransactionId> = Vec::new();
         let mut unannounced = Vec::new();
         let bytes = log.bytes();
-        let Ok((frames, whole)) = Frame::decode_log(bytes) else {
+        let Ok((frames, valid_len)) = Frame::decode_log(bytes) else {
             cx.probe(Probe::LogRotten);
             return cx.exit();
         };
-        if whole < bytes.len() {
-            if self.log.is_sure(log, cx) {
-                self.log.cut(&bytes[..whole], cx);
+        if valid_len < bytes.len() {
+            if self.log.confirm_torn_tail(log, cx) {
+                self.log.truncate(&bytes[..valid_len], cx);
             }
             return;
         }
-        // The wall clock is the only one that the log can tell of, and it may have been set since:
-        // by it, what was pre-committed a moment ago may seem too old. So they have all the time
-        // again.
+        // The log has only wall-clock times, and that clock may have been stepped, making a recent
+        // transaction look expired. So every transaction gets the full timeout again.
         let expires = cx.now() + self.settings.transaction_timeout;
         for frame in frames {
             match frame {
-                Frame::PreCommit { id, checkpoint, began, records } => {
+                Frame::PreCommit { id, checkpoint, started_at: began, records } => {
                     let times = (checkpoint, began, expires);
                     self.transactions.restore(id, times, records);
                 }
@@ -563,14 +561,14 @@ impl Receiver {
                         }
                     }
                 }
-                Frame::Shown { ids } => {
+                Frame::CommitReported { ids } => {
                     ids.iter().for_each(|id| drop(self.transactions.remove(*id)));
-                    ids.iter().for_each(|id| self.end(*id, true));
+                    ids.iter().for_each(|id| self.end_in_database(*id, true));
                     committed.retain(|id| !ids.contains(id));
                 }
-                Frame::Expired { of } => {
+                Frame::Expired { transactions: of } => {
                     for (id, expired) in of {
-                        self.transactions.throw_away(id);
+                        self.transactions.discard(id);
                         self.transactions.fence(id, expired);
                     }
                 }
@@ -592,14 +590,14 @@ impl Receiver {
                     self.topics.apply(&transaction, None);
                     unannounced.push(transaction);
                 }
-                Frame::Announced => unannounced.clear(),
-                Frame::Topics { task, transactions, life, state, key_weight, inbox } => {
-                    self.topics.put((task, transactions, life), (&state, key_weight), inbox);
+                Frame::TasksReported => unannounced.clear(),
+                Frame::Topics { task, transactions, incarnation: life, state, bytes_per_key: key_weight, inbox } => {
+                    self.topics.restore((task, transactions, life), (&state, key_weight), inbox);
                 }
             }
         }
         if let Some(database) = &mut self.table.database {
-            let known: Vec<TransactionId> = self.transactions.all().map(|(id, _)| id).collect();
+            let known: Vec<TransactionId> = self.transactions.iter_open().map(|(id, _)| id).collect();
             database.keep_only(&known);
             for id in known {
                 if cx.bug(PlantedBug::PreparedForgotten) {
@@ -610,38 +608,38 @@ impl Receiver {
                 }
             }
         }
-        for (id, open) in self.transactions.all() {
-            stage(id, open.checkpoint.expect("the log holds ended transactions"), open, cx);
+        for (id, open) in self.transactions.iter_open() {
+            report_staged(id, open.checkpoint.expect("the log holds ended transactions"), open, cx);
         }
-        self.table.tell(cx);
-        self.messages.iter().for_each(|messages| messages.tell(cx));
-        unannounced.iter().for_each(|transaction| self.topics.announce(transaction, cx));
+        self.table.report_recovered(cx);
+        self.messages.iter().for_each(|messages| messages.report_recovered(cx));
+        unannounced.iter().for_each(|transaction| self.topics.report_committed(transaction, cx));
         if !committed.is_empty() {
-            self.show(&committed, cx);
+            self.make_visible(&committed, cx);
         }
-        self.arm(cx);
+        self.set_expiry_timer(cx);
     }
 }
 
-/// Tells a sink that a transaction has timed out.
-fn tell_gone(
+/// Notifies a sink that a transaction has timed out.
+fn send_expired(
     id: TransactionId,
-    expired: Expired,
-    asked_in: Generation,
+    expired: TransactionExpiry,
+    request_generation: Generation,
     conn: ConnId,
     replies: &mut Replies,
     cx: &mut Cx,
 ) {
-    let Expired { checkpoint, records, began } = expired;
+    let TransactionExpiry { checkpoint, records, started_at: began } = expired;
     let age = cx.wall_clock().since(began);
-    let gone = Gone { id, asked_in, checkpoint, records, age };
-    replies.write(conn, Message::Gone(Arc::new(gone)), cx);
+    let notice = ExpiredTransaction { id, requested_in: request_generation, checkpoint, records, age };
+    replies.write(conn, Message::TransactionExpired(Arc::new(notice)), cx);
 }
 
-/// Tells what a durable transaction holds.
-fn stage(id: TransactionId, checkpoint: CheckpointId, open: &Open, cx: &mut Cx) {
+/// Reports the records of a pre-committed transaction.
+fn report_staged(id: TransactionId, checkpoint: CheckpointId, open: &OpenTransaction, cx: &mut Cx) {
     let (task, generation, records) = (id.task, id.generation, open.records.outputs.len() as u32);
-    let staged = |&Output { root, child, print }: &Output| Observation::Staged {
+    let staged = |&SinkOutput { root, child, fingerprint: print }: &SinkOutput| Observation::Staged {
         task,
         generation,
         checkpoint,
@@ -653,8 +651,8 @@ fn stage(id: TransactionId, checkpoint: CheckpointId, open: &Open, cx: &mut Cx) 
     cx.observe(Observation::PreCommitted { task, generation, checkpoint, records });
 }
 
-/// Tells that a transaction is visible: one observation, for readers see all of it at once.
-fn publish(id: TransactionId, open: &Open, cx: &mut Cx) {
+/// Reports that a transaction is visible, in one observation because it is published atomically.
+fn report_published(id: TransactionId, open: &OpenTransaction, cx: &mut Cx) {
     let checkpoint = open.checkpoint.expect("only pre-committed transactions are shown");
     let (task, generation, records) = (id.task, id.generation, open.records.outputs.len() as u32);
     cx.observe(Observation::Published { task, generation, checkpoint, records });

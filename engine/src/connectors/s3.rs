@@ -1,10 +1,9 @@
-//! An object store, as S3 is one: whole objects under names that never change. It can neither
-//! rename nor append.
+//! An object store like S3: immutable objects, without rename or append.
 //!
-//! A writer sends an object in parts, in any order, and then asks to complete the upload. Only then
-//! is the object there, whole and durable. An upload that its writer has abandoned is removed after
-//! a while, for no connection belongs to it. Requests beyond a limit are refused: their senders
-//! slow down and ask again.
+//! A writer sends an object in parts, in any order, and then requests to complete the upload. Only
+//! then does the object exist, complete and durable. Uploads are not tied to a connection, so an
+//! abandoned one is removed after a timeout. Requests over the rate limit are rejected, and their
+//! senders back off and retry.
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
@@ -15,8 +14,8 @@ use stormglass_sim::payload::Payload;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Instant;
 
-use crate::checkpoint_store::pipeline::Put;
-use crate::checkpoint_store::pipeline_stage::{Name, partial};
+use crate::checkpoint_store::pipeline::PutPacket;
+use crate::checkpoint_store::pipeline_stage::{WriteId, partial_path};
 use crate::checkpoint_store::{MAIN, Store, path_of};
 use crate::cluster::ObjectSettings;
 use crate::message::Message;
@@ -27,85 +26,85 @@ use crate::observation::files::FileEvent;
 use crate::planted::PlantedBug;
 use crate::protocol::Cx;
 
-/// Timer: a request has arrived.
-const ARRIVED: u64 = 0;
-/// Timer: uploads may have been abandoned.
-const SWEEP: u64 = 1;
+/// Token of the timer that ends a request's latency.
+const LATENCY_TIMER: u64 = 0;
+/// Token of the timer that removes abandoned uploads.
+const SWEEP_TIMER: u64 = 1;
 
-/// What an object store has besides its objects.
+/// Pending requests and uploads of an object store.
 #[derive(Clone, Debug)]
-pub(crate) struct Objects {
+pub(crate) struct ObjectStore {
     settings: ObjectSettings,
     /// Requests that take effect when their latency is over.
-    arriving: VecDeque<(ConnId, Message)>,
-    /// Since when requests are counted, and how many there were.
-    counted: (Instant, u64),
-    /// Number of requests that it has taken.
-    pub(crate) taken: u64,
-    uploads: SortedMap<Name, ObjectUpload>,
-    tickets: SortedMap<DiskTicket, (Name, Step)>,
-    /// The timer for abandoned uploads is set.
-    sweeps: bool,
+    delayed: VecDeque<(ConnId, Message)>,
+    /// Start of the current rate-limit window, and the number of requests admitted in it.
+    rate_window: (Instant, u64),
+    /// Total number of admitted requests.
+    pub(crate) admitted: u64,
+    uploads: SortedMap<WriteId, ObjectUpload>,
+    tickets: SortedMap<DiskTicket, (WriteId, UploadStep)>,
+    /// Whether the timer for abandoned uploads is set.
+    is_sweep_scheduled: bool,
 }
 
-/// An upload that is not complete.
+/// An incomplete multipart upload.
 #[derive(Clone, Debug)]
 struct ObjectUpload {
-    /// Who sent the last request for it.
+    /// Connection of the last request for this upload.
     from: ConnId,
     parts: u32,
-    /// Parts that came before their turn.
-    early: SortedMap<u32, Payload>,
-    /// The part that goes to the disk next.
+    /// Parts that arrived out of order.
+    out_of_order: SortedMap<u32, Payload>,
+    /// Index of the next part to append.
     next: u32,
-    /// Parts that the disk has.
+    /// Number of parts that the disk has written.
     written: u32,
-    /// When the last request for it came.
-    touched: Instant,
-    /// Its writer has asked to complete it.
-    completes: bool,
+    /// Time of the last request for this upload.
+    last_request: Instant,
+    /// Whether the writer has requested completion.
+    is_completing: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Step {
+enum UploadStep {
     Append,
     Sync,
     Rename,
-    SyncName,
+    SyncDir,
 }
 
-impl Objects {
+impl ObjectStore {
     pub(crate) fn new(settings: ObjectSettings) -> Self {
-        Objects {
+        ObjectStore {
             settings,
-            arriving: VecDeque::new(),
-            counted: (Instant::ZERO, 0),
-            taken: 0,
+            delayed: VecDeque::new(),
+            rate_window: (Instant::ZERO, 0),
+            admitted: 0,
             uploads: SortedMap::new(),
             tickets: SortedMap::new(),
-            sweeps: false,
+            is_sweep_scheduled: false,
         }
     }
 
-    /// Counts a request. False if there are too many.
-    fn admits(&mut self, now: Instant) -> bool {
-        if now.since(self.counted.0) >= self.settings.requests.per {
-            self.counted = (now, 0);
+    /// Counts a request. Returns false if it exceeds the rate limit.
+    fn try_admit(&mut self, now: Instant) -> bool {
+        if now.since(self.rate_window.0) >= self.settings.requests.per {
+            self.rate_window = (now, 0);
         }
-        let admitted = self.counted.1 < self.settings.requests.records;
-        self.counted.1 += u64::from(admitted);
-        self.taken += u64::from(admitted);
+        let admitted = self.rate_window.1 < self.settings.requests.records;
+        self.rate_window.1 += u64::from(admitted);
+        self.admitted += u64::from(admitted);
         admitted
     }
 
-    /// The uploads that are not complete, each with its number of parts that have come.
-    pub(crate) fn uploads(&self) -> impl Iterator<Item = (Name, u32)> {
-        let parts = |upload: &ObjectUpload| upload.next + upload.early.len() as u32;
+    /// Returns the incomplete uploads, each with its number of received parts.
+    pub(crate) fn uploads(&self) -> impl Iterator<Item = (WriteId, u32)> {
+        let parts = |upload: &ObjectUpload| upload.next + upload.out_of_order.len() as u32;
         self.uploads.iter().map(move |(name, upload)| (*name, parts(upload)))
     }
 }
 
-/// The task and the generation of a request that counts.
+/// Returns the sender's task and generation if a message is subject to the rate limit.
 fn sender(message: &Message) -> Option<(TaskId, Generation)> {
     match message {
         Message::Put(put) => Some((put.id.task, put.generation)),
@@ -116,128 +115,129 @@ fn sender(message: &Message) -> Option<(TaskId, Generation)> {
 }
 
 impl Store {
-    /// A message comes. To an object store, what a task sends is a request.
-    pub(crate) fn arrives(&mut self, conn: ConnId, message: Message, cx: &mut Cx) {
-        let Some(objects) = &mut self.objects else { return self.received(conn, message, cx) };
+    /// Handles a message. An object store first applies its rate limit and latency to requests from
+    /// tasks.
+    pub(crate) fn on_message(&mut self, conn: ConnId, message: Message, cx: &mut Cx) {
+        let Some(objects) = &mut self.objects else { return self.handle_message(conn, message, cx) };
         let Some((task, generation)) = sender(&message) else {
-            return self.received(conn, message, cx);
+            return self.handle_message(conn, message, cx);
         };
-        if objects.admits(cx.elapsed()) {
-            objects.arriving.push_back((conn, message));
-            cx.set_timer(MAIN, objects.settings.latency, ARRIVED);
+        if objects.try_admit(cx.elapsed()) {
+            objects.delayed.push_back((conn, message));
+            cx.set_timer(MAIN, objects.settings.latency, LATENCY_TIMER);
         } else {
             cx.observe(Observation::Files(FileEvent::SlowedDown { task, generation }));
             self.replies.write(conn, Message::SlowDown(Arc::new(message)), cx);
         }
     }
 
-    pub(crate) fn object_timer(&mut self, token: u64, cx: &mut Cx) {
-        if token == SWEEP {
-            return self.sweep(cx);
+    pub(crate) fn on_object_timer(&mut self, token: u64, cx: &mut Cx) {
+        if token == SWEEP_TIMER {
+            return self.remove_abandoned(cx);
         }
-        let arrived = self.objects.as_mut().and_then(|objects| objects.arriving.pop_front());
+        let arrived = self.objects.as_mut().and_then(|objects| objects.delayed.pop_front());
         if let Some((conn, message)) = arrived {
-            self.received(conn, message, cx);
+            self.handle_message(conn, message, cx);
         }
     }
 
-    /// A part of an object comes. The first one begins the upload; one that is alone is the whole
-    /// object.
-    pub(crate) fn part(&mut self, conn: ConnId, put: &Put, cx: &mut Cx) {
+    /// Handles a part of an object. The first part starts the upload; a sole part also completes
+    /// it.
+    pub(crate) fn on_part(&mut self, conn: ConnId, put: &PutPacket, cx: &mut Cx) {
         let Some(objects) = &mut self.objects else { return };
-        let (name, touched) = ((put.id, put.pipeline), cx.elapsed());
+        let (name, last_request) = ((put.id, put.pipeline), cx.elapsed());
         let upload = objects.uploads.entry(name).or_insert_with(|| ObjectUpload {
             from: conn,
             parts: put.packets,
-            early: SortedMap::new(),
+            out_of_order: SortedMap::new(),
             next: 0,
             written: 0,
-            touched,
-            completes: false,
+            last_request,
+            is_completing: false,
         });
-        (upload.from, upload.touched) = (conn, touched);
-        upload.early.insert(put.packet, put.data.clone());
-        while let Some(data) = upload.early.remove(&upload.next) {
+        (upload.from, upload.last_request) = (conn, last_request);
+        upload.out_of_order.insert(put.packet, put.data.clone());
+        while let Some(data) = upload.out_of_order.remove(&upload.next) {
             upload.next += 1;
-            let append = cx.disk(MAIN, DiskOp::Append { file: partial(name), data });
-            objects.tickets.insert(append, (name, Step::Append));
+            let append = cx.disk(MAIN, DiskOp::Append { file: partial_path(name), data });
+            objects.tickets.insert(append, (name, UploadStep::Append));
         }
-        if !core::mem::replace(&mut objects.sweeps, true) {
-            cx.set_timer(MAIN, objects.settings.abandoned_after, SWEEP);
+        if !core::mem::replace(&mut objects.is_sweep_scheduled, true) {
+            cx.set_timer(MAIN, objects.settings.abandoned_after, SWEEP_TIMER);
         }
         if put.packets == 1 {
-            self.complete(conn, name, cx);
+            self.complete_upload(conn, name, cx);
         }
     }
 
-    /// All parts have come, says the writer: they become an object.
-    pub(crate) fn complete(&mut self, conn: ConnId, name: Name, cx: &mut Cx) {
+    /// Completes an upload, or reports a failure if parts are missing.
+    pub(crate) fn complete_upload(&mut self, conn: ConnId, name: WriteId, cx: &mut Cx) {
         let Some(objects) = &mut self.objects else { return };
         match objects.uploads.get_mut(&name).filter(|upload| upload.next == upload.parts) {
             Some(upload) => {
-                (upload.from, upload.completes) = (conn, true);
-                let sync = cx.disk(MAIN, DiskOp::Sync { file: partial(name) });
-                objects.tickets.insert(sync, (name, Step::Sync));
+                (upload.from, upload.is_completing) = (conn, true);
+                let sync = cx.disk(MAIN, DiskOp::Sync { file: partial_path(name) });
+                objects.tickets.insert(sync, (name, UploadStep::Sync));
             }
-            // It was abandoned, or began in an earlier life.
+            // The upload was abandoned, or began in an earlier incarnation.
             None => {
-                let stores = Replicas::one(self.place(cx));
-                self.answer(conn, name, false, stores, cx);
+                let stores = Replicas::one(self.own_index(cx));
+                self.reply_put_done(conn, name, false, stores, cx);
             }
         }
     }
 
-    /// The disk has done something for an upload, or not. False if it did that for something else.
-    pub(crate) fn part_written(&mut self, ticket: DiskTicket, done: bool, cx: &mut Cx) -> bool {
-        let here = Replicas::one(self.place(cx));
+    /// Handles a completed or failed disk operation. Returns false if it does not belong to an
+    /// upload.
+    pub(crate) fn on_upload_step(&mut self, ticket: DiskTicket, succeeded: bool, cx: &mut Cx) -> bool {
+        let here = Replicas::one(self.own_index(cx));
         let Some(objects) = &mut self.objects else { return false };
         let Some((name, step)) = objects.tickets.remove(&ticket) else { return false };
         let Some(upload) = objects.uploads.get_mut(&name) else { return true };
         let from = upload.from;
-        if !done || step == Step::SyncName {
+        if !succeeded || step == UploadStep::SyncDir {
             objects.uploads.remove(&name);
-            if !done {
-                cx.disk(MAIN, DiskOp::Remove { file: partial(name) });
+            if !succeeded {
+                cx.disk(MAIN, DiskOp::Remove { file: partial_path(name) });
             }
-            self.answer(from, name, done, here, cx);
+            self.reply_put_done(from, name, succeeded, here, cx);
             return true;
         }
         match step {
-            Step::Append => {
+            UploadStep::Append => {
                 upload.written += 1;
                 let ((id, pipeline), packets) = (name, upload.written);
                 if upload.parts > 1 {
-                    self.replies.write(from, Message::PutTaken { id, pipeline, packets }, cx);
+                    self.replies.write(from, Message::PutAck { id, pipeline, packets }, cx);
                 }
             }
-            Step::Sync => {
-                let (from, to) = (partial(name), path_of(name.0));
+            UploadStep::Sync => {
+                let (from, to) = (partial_path(name), path_of(name.0));
                 let rename = cx.disk(MAIN, DiskOp::Rename { from, to });
                 let sync = cx.disk(MAIN, DiskOp::SyncDir);
-                objects.tickets.insert(rename, (name, Step::Rename));
-                objects.tickets.insert(sync, (name, Step::SyncName));
+                objects.tickets.insert(rename, (name, UploadStep::Rename));
+                objects.tickets.insert(sync, (name, UploadStep::SyncDir));
             }
-            Step::Rename | Step::SyncName => {}
+            UploadStep::Rename | UploadStep::SyncDir => {}
         }
         true
     }
 
-    /// Removes the uploads that were abandoned.
-    fn sweep(&mut self, cx: &mut Cx) {
+    fn remove_abandoned(&mut self, cx: &mut Cx) {
         let Some(objects) = &mut self.objects else { return };
         let (now, after) = (cx.elapsed(), objects.settings.abandoned_after);
-        let is_over =
-            |upload: &ObjectUpload| !upload.completes && now.since(upload.touched) >= after;
-        let over = objects.uploads.iter().filter(|(_, upload)| is_over(upload));
-        for name in over.map(|(name, _)| *name).collect::<Vec<_>>() {
+        let is_abandoned =
+            |upload: &ObjectUpload| !upload.is_completing && now.since(upload.last_request) >= after;
+        let abandoned = objects.uploads.iter().filter(|(_, upload)| is_abandoned(upload));
+        for name in abandoned.map(|(name, _)| *name).collect::<Vec<_>>() {
             if !cx.bug(PlantedBug::AbandonedUploadKept) {
                 objects.uploads.remove(&name);
-                cx.disk(MAIN, DiskOp::Remove { file: partial(name) });
+                cx.disk(MAIN, DiskOp::Remove { file: partial_path(name) });
             }
         }
-        objects.sweeps = !objects.uploads.is_empty();
-        if objects.sweeps {
-            cx.set_timer(MAIN, after, SWEEP);
+        objects.is_sweep_scheduled = !objects.uploads.is_empty();
+        if objects.is_sweep_scheduled {
+            cx.set_timer(MAIN, after, SWEEP_TIMER);
         }
     }
 }

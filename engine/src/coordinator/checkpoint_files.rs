@@ -1,5 +1,5 @@
-//! Files of checkpoints: has them copied where replicas are missing, records who has them, and
-//! gives up a checkpoint that no store can read any more.
+//! Maintenance of checkpoint files: orders copies where replicas are missing, records replica sets,
+//! and discards a checkpoint that no store can read.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -9,112 +9,113 @@ use stormglass_sim::time::Instant;
 
 use super::env::Env;
 use super::metadata::Metadata;
-use crate::checkpoint_store::pipeline::Copy;
-use crate::coordinator::file_copies::{Mend, Replication};
+use crate::checkpoint_store::pipeline::CopyRequest;
+use crate::coordinator::file_copies::{RepairAction, ReplicationMonitor};
 use crate::message::{Message, not_to};
-use crate::model::checkpoint::Completed;
+use crate::model::checkpoint::CompletedCheckpoint;
 use crate::model::command::Command;
 use crate::model::files::{Discard, FileId, FileRef};
 use crate::names::Probe;
 use crate::observation::Observation;
 use crate::observation::files::FileEvent;
 use crate::planted::PlantedBug;
-use crate::recovery::Coordination;
+use crate::recovery::CoordinatorRecovery;
 
-/// Copies have numbers that no writer's pipelines have.
-const COPIES: u32 = 1 << 31;
+/// Bit that distinguishes the pipeline numbers of copies from those of writers.
+const COPY_PIPELINE_BIT: u32 = 1 << 31;
 
-/// What a leading coordinator knows of files.
+/// The leader's state for maintaining checkpoint files.
 #[derive(Clone, Debug)]
 pub(super) struct Files {
-    pub(super) replication: Replication,
-    /// The worker that found the checkpoint to restore unreadable, while that is being decided.
-    pub(super) unreadable: Option<NodeId>,
+    pub(super) replication: ReplicationMonitor,
+    /// Worker that reported the checkpoint to restore as unreadable, while the decision is pending.
+    pub(super) unreadable_reporter: Option<NodeId>,
 }
 
 impl Files {
     pub(super) fn new(stores: usize, now: Instant) -> Self {
-        Files { replication: Replication::new(stores, now), unreadable: None }
+        Files { replication: ReplicationMonitor::new(stores, now), unreadable_reporter: None }
     }
 
-    /// A message of a store or a worker about files.
-    pub(super) fn message(&mut self, peer: NodeId, message: &Message, env: &mut Env) {
+    /// Handles a message about files from a store or a worker.
+    pub(super) fn on_message(&mut self, peer: NodeId, message: &Message, env: &mut Env) {
         match message {
             Message::Inventory { up_to, files } => {
-                if let Some(store) = env.cluster().store_at(peer) {
-                    self.replication.told(store, *up_to, files);
+                if let Some(store) = env.cluster().store_index(peer) {
+                    self.replication.on_inventory(store, *up_to, files);
                 }
             }
-            Message::Flawed { id, store } if usize::from(*store) < env.cluster().stores.len() => {
+            Message::ReplicaDamaged { id, store } if usize::from(*store) < env.cluster().stores.len() => {
                 env.cx.probe(Probe::ReplicaFlawed);
                 let (checkpoint, task) = (id.checkpoint, id.task);
                 let store_node = env.cluster().stores[usize::from(*store)];
                 let flawed = FileEvent::Flawed { store: store_node, checkpoint, task };
                 env.cx.observe(Observation::Files(flawed));
-                let copied = env.cluster().stores.len() > 1;
-                if !copied || !env.cx.bug(PlantedBug::DamagedReplicaCounts) {
-                    self.replication.found_flawed(*id, *store);
+                let is_replicated = env.cluster().stores.len() > 1;
+                if !is_replicated || !env.cx.bug(PlantedBug::DamagedReplicaCounts) {
+                    self.replication.mark_bad_replica(*id, *store);
                 }
             }
             Message::Copied { id, to, durable } => {
-                let Some(file) = file(*id, env.metadata()) else { return };
-                if let Some(stores) = self.replication.copied(&file, *to, *durable) {
+                let Some(file) = find_file(*id, env.metadata()) else { return };
+                if let Some(stores) = self.replication.on_copy_done(&file, *to, *durable) {
                     env.cx.probe(Probe::FileCopied);
-                    env.propose(Command::Replicas { id: *id, stores });
+                    env.propose(Command::SetReplicas { id: *id, stores });
                 }
             }
             // A task has asked every store for a file of the checkpoint that it must restore, and
-            // none has a sound copy.
+            // none has an intact copy.
             Message::Unreadable { checkpoint, generation, .. }
-                if *generation == env.generation() && self.unreadable.is_none() =>
+                if *generation == env.generation() && self.unreadable_reporter.is_none() =>
             {
-                self.unreadable = Some(peer);
+                self.unreadable_reporter = Some(peer);
                 let (checkpoint, generation) = (*checkpoint, *generation);
-                env.propose(Command::Condemn { checkpoint, generation });
+                env.propose(Command::MarkUnreadable { checkpoint, generation });
             }
-            Message::Flawed { .. } | Message::Unreadable { .. } | not_to!(files) => {}
+            Message::ReplicaDamaged { .. } | Message::Unreadable { .. } | not_to!(files) => {}
         }
     }
 
-    /// Looks whether every file has its replicas.
-    pub(super) fn tend(&mut self, env: &mut Env) {
+    /// Starts the repairs and verifications that are due.
+    pub(super) fn check_replicas(&mut self, env: &mut Env) {
         if env.cluster().stores.len() == 1 {
             return;
         }
         let (settings, now) = (env.cluster().store, env.cx.now());
-        let mut files: Vec<FileRef> = files(env.metadata()).copied().collect();
+        let mut files: Vec<FileRef> = retained_files(env.metadata()).copied().collect();
         let has_savepoints = !env.metadata().savepoints().is_empty();
         if has_savepoints && env.cx.bug(PlantedBug::SavepointsNotMended) {
             files = files_of(env.metadata().retained()).copied().collect();
         }
-        for (file, mend) in
-            self.replication.due(&files, settings.replication, settings.lost_after, now)
+        for (file, action) in
+            self.replication.schedule_repairs(&files, settings.replication, settings.lost_after, now)
         {
-            let (from, to) = match mend {
-                Mend::Record(stores) => {
-                    env.propose(Command::Replicas { id: file.id, stores });
+            let (from, to) = match action {
+                RepairAction::Record(stores) => {
+                    env.propose(Command::SetReplicas { id: file.id, stores });
                     continue;
                 }
-                Mend::Copy { from, to } => (from, to),
-                Mend::Verify(at) => (at, at),
+                RepairAction::Copy { from, to } => (from, to),
+                RepairAction::Verify(at) => (at, at),
             };
             let generation = env.generation();
-            let term = env.ledger.replica.term().0 & 0x7fff;
-            let pipeline = COPIES | term << 16 | self.replication.number() & 0xffff;
-            let copy = Arc::new(Copy { file, to, generation, pipeline });
-            env.tell(store_conn(from, env), Message::Copy(copy));
+            let term = env.log.replica.term().0 & 0x7fff;
+            let pipeline = COPY_PIPELINE_BIT | term << 16 | self.replication.next_copy_number() & 0xffff;
+            let copy = Arc::new(CopyRequest { file, to, generation, pipeline });
+            env.send(store_conn(from, env), Message::Copy(copy));
         }
     }
 
-    /// A store can be reached, and knows the generation.
-    pub(super) fn store_opened(&mut self, store: u16, recovery: &dyn Coordination, env: &mut Env) {
-        self.replication.opened(store);
+    /// Marks a store as reachable, and sends it a discard order, to which it replies with its
+    /// inventory.
+    pub(super) fn on_store_connected(&mut self, store: u16, recovery: &dyn CoordinatorRecovery, env: &mut Env) {
+        self.replication.on_connected(store);
         if env.cluster().stores.len() > 1
             && let Some(latest) = env.metadata().latest()
         {
             let (up_to, generation) = (latest.checkpoint, env.generation());
-            let order = Discard { up_to, keep: recovery.needed(env.metadata()), generation };
-            env.tell(store_conn(store, env), Message::Discard(order.into()));
+            let order = Discard { up_to, keep: recovery.referenced_files(env.metadata()), generation };
+            env.send(store_conn(store, env), Message::Discard(order.into()));
         }
     }
 }
@@ -125,16 +126,16 @@ fn store_conn(store: u16, env: &Env) -> Option<ConnId> {
 }
 
 /// All files of retained checkpoints and savepoints.
-fn files(metadata: &Metadata) -> impl Iterator<Item = &FileRef> {
+fn retained_files(metadata: &Metadata) -> impl Iterator<Item = &FileRef> {
     files_of(metadata.retained()).chain(files_of(metadata.savepoints()))
 }
 
 fn files_of<'a>(
-    kept: impl IntoIterator<Item = &'a Arc<Completed>>,
+    checkpoints: impl IntoIterator<Item = &'a Arc<CompletedCheckpoint>>,
 ) -> impl Iterator<Item = &'a FileRef> {
-    kept.into_iter().flat_map(|completed| &completed.parts).flat_map(|part| &part.files)
+    checkpoints.into_iter().flat_map(|completed| &completed.parts).flat_map(|part| &part.files)
 }
 
-fn file(id: FileId, metadata: &Metadata) -> Option<FileRef> {
-    files(metadata).find(|file| file.id == id).copied()
+fn find_file(id: FileId, metadata: &Metadata) -> Option<FileRef> {
+    retained_files(metadata).find(|file| file.id == id).copied()
 }

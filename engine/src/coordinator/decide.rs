@@ -1,4 +1,4 @@
-//! What the coordinator decides about workers: a pure function of facts.
+//! The coordinator's decisions about workers, as a pure function of facts.
 
 use alloc::vec::Vec;
 
@@ -9,169 +9,165 @@ use super::detector::Heartbeats;
 use crate::cluster::ControlSettings;
 use crate::observation::Suspicion;
 
-/// How far the current generation has come.
+/// Stage of the current generation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Stage {
-    /// There is no generation yet; since this instant the coordinator has been waiting for workers.
+    /// No generation exists yet; the coordinator has been waiting for workers since this instant.
     Waiting(Instant),
     /// A decision is being replicated.
     Deciding,
-    /// A new coordinator found a generation that an earlier one left, at this instant.
+    /// A new leader found an existing generation at this instant.
     Inherited(Instant),
-    /// Services are refusing older generations, one after the other.
+    /// Services are being fenced, so that they reject older generations.
     Fencing,
     /// Workers restore their tasks.
     Deploying,
-    /// It runs.
+    /// All tasks are running.
     Running,
-    /// It has failed, and the job restarts from this instant on.
+    /// The generation has failed; the job may restart from this instant on.
     Failed(Instant),
-    /// The job has ended, or given up: nothing restarts it.
+    /// The job has ended or failed for good, and is not restarted.
     Stopped,
 }
 
-/// How far the running generation's replacement by one that follows the goal has come. It waits
-/// for the workers that are to take part, then for a checkpoint, so that little is done twice.
+/// Progress of replacing the running generation with one that matches the goal. The rebalance waits
+/// for the required workers, then for a checkpoint, so that little work is repeated.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Rebalance {
-    /// Waiting for workers, since this instant.
-    Staffing {
-        /// Since when.
+    AwaitingWorkers {
+        /// Start of the wait.
         since: Instant,
     },
-    /// Waiting for a checkpoint, since this instant.
-    Covering {
-        /// Since when.
+    AwaitingCheckpoint {
+        /// Start of the wait.
         since: Instant,
     },
     /// The checkpoint is complete.
-    Covered,
+    Checkpointed,
 }
 
-/// What is known of one slot.
+/// The coordinator's view of one worker slot.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct SlotFacts {
-    /// Where a worker may run.
+    /// Address of the slot.
     pub node: NodeId,
-    /// A new generation may use it.
+    /// Whether a new generation may use the slot.
     pub usable: bool,
-    /// A worker is registered there and its heartbeats arrive.
+    /// Whether a worker is registered in the slot and its heartbeats arrive.
     pub ready: bool,
-    /// The current generation has tasks there.
+    /// Whether the current generation has tasks in the slot.
     pub assigned: bool,
-    /// The registered worker is the incarnation that the current generation was granted to.
-    pub same: bool,
-    /// It is, and it says that it runs that generation.
-    pub in_place: bool,
-    /// Since when and why its worker is suspected.
+    /// Whether the registered worker is the incarnation that the current generation was granted to.
+    pub same_incarnation: bool,
+    /// Whether that incarnation also reports that it runs the current generation.
+    pub runs_generation: bool,
+    /// Time and reason of the suspicion, if the worker is suspected.
     pub suspected: Option<(Instant, Suspicion)>,
-    /// Its supervisor's heartbeats arrive.
+    /// Whether the heartbeats of the slot's supervisor arrive.
     pub supervised: bool,
 }
 
-/// All that the decision depends on.
+/// Inputs of [`decide`].
 #[derive(Clone, Debug)]
 pub struct JobFacts<'a> {
-    /// Now.
     pub now: Instant,
-    /// How far the generation has come.
     pub stage: Stage,
     /// The slots, in scheduling order.
     pub slots: &'a [SlotFacts],
-    /// The settings.
     pub settings: &'a ControlSettings,
-    /// Whether the running generation is to be replaced.
+    /// Progress of a pending rebalance, if any.
     pub rebalancing: Option<Rebalance>,
-    /// It runs, and cannot go on as it is: more checkpoints failed than are tolerated.
-    pub failed: bool,
-    /// Whether a restart strategy counts failures.
-    pub counts: bool,
+    /// Whether the running generation must be replaced because too many checkpoints failed.
+    pub checkpoints_failed: bool,
+    /// Whether a restart strategy is configured, which counts failures.
+    pub has_restart_strategy: bool,
 }
 
-/// What to do.
+/// Next action of the coordinator.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Decision {
-    /// Nothing yet.
+    /// Do nothing yet.
     Wait,
-    /// Go on with the inherited generation as it is.
+    /// Continue the inherited generation unchanged.
     Adopt,
-    /// Take a checkpoint, for the generation is about to be replaced.
+    /// Take a checkpoint, because the generation is about to be replaced.
     Prepare,
-    /// Count a failure of the generation: the restart strategy says when it is replaced.
+    /// Count a failure of the generation; the restart strategy determines when it is replaced.
     Fail,
     /// Start a new generation on these workers.
     Reassign(Vec<NodeId>),
 }
 
-/// Decides.
+/// Returns the next action for the current generation.
 pub fn decide(facts: &JobFacts<'_>) -> Decision {
     match facts.stage {
         Stage::Deciding | Stage::Stopped => Decision::Wait,
         Stage::Failed(until) if facts.now < until => Decision::Wait,
-        Stage::Failed(_) => mend(facts).unwrap_or_else(|| reassign_if(true, facts)),
-        Stage::Waiting(since) => reassign_if(is_staffed(since, facts), facts),
+        Stage::Failed(_) => recover_lost_workers(facts).unwrap_or_else(|| reassign_if(true, facts)),
+        Stage::Waiting(since) => reassign_if(workers_available(since, facts), facts),
         Stage::Inherited(since) => {
             let mut assigned = facts.slots.iter().filter(|slot| slot.assigned);
-            if assigned.clone().all(|slot| slot.in_place) {
+            if assigned.clone().all(|slot| slot.runs_generation) {
                 return Decision::Adopt;
             }
-            // Who differs cannot be adopted; the others are given time to be heard, lest all tasks
-            // end up with the first.
-            let heard = assigned.clone().all(|slot| slot.ready);
-            let patience = Heartbeats::new(since).due(&facts.settings.detector).since(since);
-            let over = heard || facts.now.since(since) >= patience;
-            // If all workers are there, only the coordinator was lost.
-            if over && facts.counts && assigned.any(|slot| !slot.same) {
+            // The generation cannot be adopted. Give the other workers time to register, so that
+            // the tasks do not all end up on the first one.
+            let all_ready = assigned.clone().all(|slot| slot.ready);
+            let timeout = Heartbeats::new(since).deadline(&facts.settings.detector).since(since);
+            let wait_is_over = all_ready || facts.now.since(since) >= timeout;
+            // If no worker was lost, only the coordinator failed, which is not counted.
+            if wait_is_over && facts.has_restart_strategy && assigned.any(|slot| !slot.same_incarnation) {
                 return Decision::Fail;
             }
-            reassign_if(over, facts)
+            reassign_if(wait_is_over, facts)
         }
-        Stage::Fencing | Stage::Deploying => mend(facts).unwrap_or(Decision::Wait),
-        Stage::Running if facts.failed && facts.counts => Decision::Fail,
-        Stage::Running if facts.failed => mend(facts).unwrap_or_else(|| reassign_if(true, facts)),
-        Stage::Running => mend(facts).unwrap_or_else(|| rebalance(facts)),
+        Stage::Fencing | Stage::Deploying => recover_lost_workers(facts).unwrap_or(Decision::Wait),
+        Stage::Running if facts.checkpoints_failed && facts.has_restart_strategy => Decision::Fail,
+        Stage::Running if facts.checkpoints_failed => recover_lost_workers(facts).unwrap_or_else(|| reassign_if(true, facts)),
+        Stage::Running => recover_lost_workers(facts).unwrap_or_else(|| rebalance(facts)),
     }
 }
 
-/// Replaces a generation that has lost a worker, or first counts that; none if it has lost none.
-fn mend(facts: &JobFacts<'_>) -> Option<Decision> {
-    let failed = |slot: &&SlotFacts| slot.assigned && slot.suspected.is_some();
-    let mut failed = facts.slots.iter().filter(failed).peekable();
+/// Handles the loss of a worker: counts the failure, or replaces the generation. `None` if no
+/// assigned worker is suspected.
+fn recover_lost_workers(facts: &JobFacts<'_>) -> Option<Decision> {
+    let is_failed = |slot: &&SlotFacts| slot.assigned && slot.suspected.is_some();
+    let mut failed = facts.slots.iter().filter(is_failed).peekable();
     failed.peek()?;
-    if facts.counts && !matches!(facts.stage, Stage::Failed(_)) {
+    if facts.has_restart_strategy && !matches!(facts.stage, Stage::Failed(_)) {
         return Some(Decision::Fail);
     }
-    let replaced = has_spares(facts) || !failed.any(|slot| may_return(slot, facts));
-    Some(reassign_if(replaced, facts))
+    let replace_now = has_spares(facts) || !failed.any(|slot| may_return(slot, facts));
+    Some(reassign_if(replace_now, facts))
 }
 
-/// Replaces a generation that does not follow the goal.
+/// Advances the replacement of a generation that does not match the goal.
 fn rebalance(facts: &JobFacts<'_>) -> Decision {
     match facts.rebalancing {
         None => Decision::Wait,
-        Some(Rebalance::Staffing { since }) if is_staffed(since, facts) => Decision::Prepare,
-        Some(Rebalance::Staffing { .. }) => Decision::Wait,
-        Some(Rebalance::Covering { since }) => {
+        Some(Rebalance::AwaitingWorkers { since }) if workers_available(since, facts) => Decision::Prepare,
+        Some(Rebalance::AwaitingWorkers { .. }) => Decision::Wait,
+        Some(Rebalance::AwaitingCheckpoint { since }) => {
             reassign_if(facts.now.since(since) >= facts.settings.deploy_timeout, facts)
         }
-        Some(Rebalance::Covered) => reassign_if(true, facts),
+        Some(Rebalance::Checkpointed) => reassign_if(true, facts),
     }
 }
 
-/// Whether every worker that may take part is there, or has been waited for long enough.
-fn is_staffed(since: Instant, facts: &JobFacts<'_>) -> bool {
+/// Whether all usable slots have a ready worker, or the wait for them has timed out.
+fn workers_available(since: Instant, facts: &JobFacts<'_>) -> bool {
     let mut usable = facts.slots.iter().filter(|slot| slot.usable);
     usable.all(|slot| slot.ready) || facts.now.since(since) >= facts.settings.worker_start_timeout
 }
 
-/// Whether as many workers are there as get tasks.
+/// Whether the spare workers make up for the missing ones.
 fn has_spares(facts: &JobFacts<'_>) -> bool {
     let lost = facts.slots.iter().filter(|slot| slot.usable && !slot.ready).count();
     lost <= facts.settings.replacement.spares.into()
 }
 
-/// A worker whose process died is restarted in place by its supervisor: worth a short wait. One
-/// that fell silent, or whose supervisor did, is not.
+/// Whether a worker is worth a short wait, because its process died and its supervisor will restart
+/// it in place. False if the worker or its supervisor has gone silent.
 fn may_return(slot: &SlotFacts, facts: &JobFacts<'_>) -> bool {
     let Some((since, reason)) = slot.suspected else { return false };
     let died = matches!(reason, Suspicion::ConnectionLost | Suspicion::TaskFailed);

@@ -1,64 +1,66 @@
-//! Failure detectors: when silence becomes suspicion. Two of them, behind one interface.
+//! Failure detectors: a fixed timeout and phi accrual, behind one interface.
 //!
-//! [`Detector`] is the setting, [`Heartbeats`] what is known of one process. The *fixed* detector
-//! accuses after a timeout, as Storm's Nimbus does (SEMANTICS 1.3). The *phi accrual* detector
-//! (Hayashibara, Defago, Yared, Katayama: "The phi accrual failure detector", SRDS 2004) learns how
-//! heartbeats arrive and accuses when one so late is too improbable: `phi = -log10 P(later than
-//! now)`, so that 1 is a chance of a tenth, 8 one of 10^-8. As Akka does, it takes intervals for
-//! normally distributed, adds a pause that is always acceptable, learns nothing from an interval
-//! that ended a suspicion, and begins with a guess. So the guess is best not below the interval at
-//! which heartbeats are sent: who beats too rarely for it is suspected every time.
+//! [`Detector`] is the configuration, and [`Heartbeats`] the history of one process. The *fixed*
+//! detector suspects a process after a timeout, as Storm's Nimbus does. The *phi accrual* detector
+//! (Hayashibara, Defago, Yared, Katayama: "The phi accrual failure detector", SRDS 2004) learns the
+//! distribution of heartbeat intervals, and suspects a process when its silence becomes too
+//! improbable: `phi = -log10 P(later than now)`, so 1 means a probability of 0.1, and 8 one of
+//! 10^-8.
 //!
-//! Window, mean and deviation are integers; only the normal tail is floating point, through `libm`,
-//! the same on every machine.
+//! As in Akka, intervals are assumed to be normally distributed, an acceptable pause is added, an
+//! interval that ended a suspicion is not recorded, and the history starts with an estimate. That
+//! estimate should not be below the real heartbeat interval, or the process may be suspected
+//! between all heartbeats.
+//!
+//! Window, mean and deviation are integers. Only the normal tail uses floating point, through
+//! `libm`, which gives the same results on every machine.
 
 use alloc::collections::VecDeque;
 
 use stormglass_sim::time::{Instant, Span};
 
-use crate::planted::{PlantedBug, Switches};
+use crate::planted::{PlantedBug, BugSwitches};
 
 #[cfg(test)]
 mod tests;
 
-/// Which detector, and how it is tuned.
+/// Kind and parameters of a failure detector.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Detector {
-    /// Silence of this length is suspicious.
+    /// Suspects a process after a fixed time without a heartbeat.
     Fixed {
-        /// The length.
         timeout: Span,
     },
-    /// Silence is suspicious when it is improbable.
+    /// Suspects a process when its silence is improbably long.
     Phi {
-        /// Suspicious from this phi on, in thousandths. Above 301: half of all intervals are longer
-        /// than the mean, and `log10(2)` is 0.301.
+        /// Phi at which a process is suspected, in thousandths. Must exceed 301: half of all
+        /// intervals are longer than the mean, and `log10(2)` is 0.301.
         threshold_milli: u32,
-        /// How many intervals are remembered; at least 2.
+        /// Number of intervals in the history; at least 2.
         window: u16,
-        /// The deviation is taken for at least this; regular heartbeats would make it zero.
+        /// Lower bound of the standard deviation, which regular heartbeats would make zero.
         min_deviation: Span,
-        /// Lateness that is never held against a process: collections, congestion.
+        /// Delay that is always tolerated, for garbage collection or congestion.
         acceptable_pause: Span,
-        /// The interval that is expected before any is known: that at which heartbeats are sent.
-        first: Span,
+        /// Initial estimate of the interval; should be the interval at which heartbeats are sent.
+        first_estimate: Span,
     },
 }
 
 impl Detector {
-    /// The same, for processes that send their heartbeats more seldom: at this interval.
-    pub(crate) fn slower(&self, interval: Span) -> Detector {
+    /// Returns this detector, adjusted for processes that send heartbeats at the longer `interval`.
+    pub(crate) fn for_interval(&self, interval: Span) -> Detector {
         match *self {
             Detector::Fixed { timeout } => Detector::Fixed { timeout: timeout + interval },
             Detector::Phi { threshold_milli, window, min_deviation, acceptable_pause, .. } => {
-                let first = interval;
-                Detector::Phi { threshold_milli, window, min_deviation, acceptable_pause, first }
+                let first_estimate = interval;
+                Detector::Phi { threshold_milli, window, min_deviation, acceptable_pause, first_estimate }
             }
         }
     }
 
-    /// What is wrong with the setting, for whoever wrote it.
-    pub fn flaw(&self) -> Option<&'static str> {
+    /// Returns a message for the user if the parameters are invalid.
+    pub fn validation_error(&self) -> Option<&'static str> {
         match *self {
             Detector::Fixed { timeout } if timeout.is_zero() => {
                 Some("a timeout of zero suspects everybody at once")
@@ -67,7 +69,7 @@ impl Detector {
                 Some("a phi up to 0.301 suspects every process between two heartbeats")
             }
             Detector::Phi { window: 0 | 1, .. } => Some("a window needs at least 2 intervals"),
-            Detector::Phi { first, .. } if first.is_zero() => {
+            Detector::Phi { first_estimate: first, .. } if first.is_zero() => {
                 Some("the first interval must be longer than zero")
             }
             _ => None,
@@ -75,104 +77,104 @@ impl Detector {
     }
 }
 
-/// A longer interval counts as one of a day: more tells no more, and sums of squares stay in range.
-const LONGEST: u64 = 24 * 3_600 * 1_000_000_000;
+/// Cap on a recorded interval: one day, in nanoseconds. Keeps the sums of squares in range.
+const MAX_INTERVAL: u64 = 24 * 3_600 * 1_000_000_000;
 
-/// What was heard of one watched process.
+/// Heartbeat history of one monitored process.
 ///
-/// Invariants: `sum` and `squares` are those of `intervals`; no interval is longer than a day.
+/// Invariants: `sum` and `sum_of_squares` match `intervals`; no interval is longer than a day.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Heartbeats {
-    /// When it was heard last, or since when it is watched.
-    last: Instant,
-    /// Whether it was heard at all since then.
-    beating: bool,
-    /// The second that its last heartbeat was stamped with.
-    second: Option<u64>,
-    /// Between its latest heartbeats, oldest first, in nanoseconds.
+    /// Time of the last heartbeat, or the start of monitoring.
+    last_arrival: Instant,
+    /// Whether any heartbeat has arrived since monitoring started.
+    has_heartbeat: bool,
+    /// Timestamp of the last heartbeat, in seconds.
+    last_second: Option<u64>,
+    /// Most recent intervals between heartbeats, oldest first, in nanoseconds.
     intervals: VecDeque<u64>,
     sum: u128,
-    squares: u128,
+    sum_of_squares: u128,
 }
 
 impl Heartbeats {
-    /// Watches a process from now on.
+    /// Starts monitoring a process at `now`.
     pub fn new(now: Instant) -> Self {
         Heartbeats {
-            last: now,
-            beating: false,
-            second: None,
+            last_arrival: now,
+            has_heartbeat: false,
+            last_second: None,
             intervals: VecDeque::new(),
             sum: 0,
-            squares: 0,
+            sum_of_squares: 0,
         }
     }
 
-    /// A new life of the process, or a new watcher: nothing is held against it from before.
+    /// Clears the history, for a new incarnation of the process or a new monitor.
     pub fn reset(&mut self, now: Instant) {
         *self = Heartbeats::new(now);
     }
 
-    /// A heartbeat arrived. `second` is that of the sender's clock when it was sent, or of `now`
-    /// where heartbeats carry no time. It does not matter, but to
-    /// [`PlantedBug::HeartbeatBySecond`]: that is returned if it was reached, and if it is on, the
-    /// heartbeat was lost on us.
+    /// Records a heartbeat. `second` is the sender's clock at sending, in seconds, or that of `now`
+    /// if heartbeats carry no time. It matters only to [`PlantedBug::HeartbeatBySecond`], which
+    /// drops a heartbeat with the same second as the previous one. Returns that bug if it was
+    /// reached.
     #[must_use = "a planted bug that was reached must be counted"]
-    pub fn heard(
+    pub fn on_heartbeat(
         &mut self,
         detector: &Detector,
         now: Instant,
         second: u64,
-        switches: Switches,
+        switches: BugSwitches,
     ) -> Option<PlantedBug> {
-        let same = self.second.replace(second) == Some(second);
+        let same_second = self.last_second.replace(second) == Some(second);
         let bug = PlantedBug::HeartbeatBySecond;
-        let reached = (same && switches.reports(bug)).then_some(bug);
-        if same && switches.has(bug) {
+        let reached = (same_second && switches.reports(bug)).then_some(bug);
+        if same_second && switches.has(bug) {
             return reached;
         }
         if let Detector::Phi { window, .. } = *detector {
-            // A silence that was suspicious was an outage, not an interval.
-            if self.beating && !self.is_suspect(detector, now) {
-                self.learn(now.since(self.last), usize::from(window).max(2));
+            // A silence that caused a suspicion was an outage, not a regular interval.
+            if self.has_heartbeat && !self.is_suspect(detector, now) {
+                self.record_interval(now.since(self.last_arrival), usize::from(window).max(2));
             }
         }
-        self.last = self.last.max(now);
-        self.beating = true;
+        self.last_arrival = self.last_arrival.max(now);
+        self.has_heartbeat = true;
         reached
     }
 
-    fn learn(&mut self, interval: Span, window: usize) {
+    fn record_interval(&mut self, interval: Span, window: usize) {
         while self.intervals.len() >= window {
             let oldest = u128::from(self.intervals.pop_front().expect("a full window"));
             self.sum -= oldest;
-            self.squares -= oldest * oldest;
+            self.sum_of_squares -= oldest * oldest;
         }
-        let newest = interval.as_nanos().min(LONGEST);
+        let newest = interval.as_nanos().min(MAX_INTERVAL);
         self.intervals.push_back(newest);
         self.sum += u128::from(newest);
-        self.squares += u128::from(newest) * u128::from(newest);
+        self.sum_of_squares += u128::from(newest) * u128::from(newest);
     }
 
-    /// When it was heard last; before its first heartbeat, since when it is watched.
-    pub fn last_heard(&self) -> Instant {
-        self.last
+    /// Time of the last heartbeat, or the start of monitoring if there was none.
+    pub fn last_heartbeat(&self) -> Instant {
+        self.last_arrival
     }
 
-    /// Whether a heartbeat has arrived since it is watched.
-    pub fn is_beating(&self) -> bool {
-        self.beating
+    /// Whether any heartbeat has arrived since monitoring started.
+    pub fn has_heartbeat(&self) -> bool {
+        self.has_heartbeat
     }
 
-    /// How many intervals are remembered.
-    pub fn intervals(&self) -> usize {
+    /// Number of intervals in the history.
+    pub fn interval_count(&self) -> usize {
         self.intervals.len()
     }
 
-    /// Whether its silence is suspicious.
+    /// Whether the process is suspected at `now`.
     pub fn is_suspect(&self, detector: &Detector, now: Instant) -> bool {
         match *detector {
-            Detector::Fixed { timeout } => now.since(self.last) >= timeout,
+            Detector::Fixed { timeout } => now.since(self.last_arrival) >= timeout,
             Detector::Phi { threshold_milli, .. } => {
                 let phi = self.phi_milli(detector, now);
                 phi.is_some_and(|phi| phi >= u64::from(threshold_milli))
@@ -180,42 +182,44 @@ impl Heartbeats {
         }
     }
 
-    /// Phi in thousandths; none with a fixed detector.
+    /// Phi in thousandths; `None` with a fixed detector.
     pub fn phi_milli(&self, detector: &Detector, now: Instant) -> Option<u64> {
-        Some(self.expected(detector)?.phi_milli(now.since(self.last)))
+        Some(self.distribution(detector)?.phi_milli(now.since(self.last_arrival)))
     }
 
-    /// The first instant at which it is suspect unless it is heard again before;
-    /// [`Instant::FAR`] if that is beyond time.
-    pub fn due(&self, detector: &Detector) -> Instant {
-        let silence = match (*detector, self.expected(detector)) {
+    /// Returns the first instant at which the process is suspected unless another heartbeat
+    /// arrives; [`Instant::FAR`] on overflow.
+    pub fn deadline(&self, detector: &Detector) -> Instant {
+        let silence = match (*detector, self.distribution(detector)) {
             (Detector::Phi { threshold_milli, .. }, Some(expected)) => {
-                expected.silence(threshold_milli)
+                expected.silence_for_phi(threshold_milli)
             }
             (Detector::Phi { .. }, None) => unreachable!("phi expects intervals"),
             (Detector::Fixed { timeout }, _) => Some(timeout),
         };
-        let due = silence.and_then(|silence| self.last.nanos().checked_add(silence.as_nanos()));
+        let due = silence.and_then(|silence| self.last_arrival.nanos().checked_add(silence.as_nanos()));
         due.map_or(Instant::FAR, Instant)
     }
 
-    /// How the next interval is expected to be distributed. Until the window is full, two intervals
-    /// around the first guess, a quarter of it below and above, stand in it as its oldest.
-    fn expected(&self, detector: &Detector) -> Option<Normal> {
-        let Detector::Phi { window, min_deviation, acceptable_pause, first, .. } = *detector else {
+    /// Returns the expected distribution of the next interval; `None` with a fixed detector. Until
+    /// the window is full, it is padded with up to two intervals, a quarter above and below the
+    /// initial estimate.
+    fn distribution(&self, detector: &Detector) -> Option<Normal> {
+        let Detector::Phi { window, min_deviation, acceptable_pause, first_estimate: first, .. } = *detector else {
             return None;
         };
-        let first = first.as_nanos().min(LONGEST / 2);
+        let first = first.as_nanos().min(MAX_INTERVAL / 2);
         let guesses = [first + first / 4, first - first / 4].map(u128::from);
-        let room = usize::from(window).max(2).saturating_sub(self.intervals.len());
+        let free_slots = usize::from(window).max(2).saturating_sub(self.intervals.len());
         let (mut count, mut sum, mut squares) =
-            (self.intervals.len() as u128, self.sum, self.squares);
-        for guess in guesses.into_iter().take(room) {
+            (self.intervals.len() as u128, self.sum, self.sum_of_squares);
+        for guess in guesses.into_iter().take(free_slots) {
             count += 1;
             sum += guess;
             squares += guess * guess;
         }
-        // Not negative, by Cauchy and Schwarz; below 2^16 * 2^16 * LONGEST^2, so in range.
+        // Non-negative by the Cauchy-Schwarz inequality, and below 2^16 * 2^16 * MAX_INTERVAL^2, so
+        // it cannot overflow.
         let deviation = (count * squares - sum * sum).isqrt() / count;
         Some(Normal {
             mean: ((sum / count) as u64).saturating_add(acceptable_pause.as_nanos()),
@@ -232,12 +236,13 @@ struct Normal {
 }
 
 impl Normal {
-    /// `-log10` of the chance of an interval longer than this, in thousandths, rounded down.
+    /// Returns `-log10` of the probability of an interval longer than `silence`, in thousandths,
+    /// rounded down.
     ///
-    /// The tail is that of the logistic curve that fits the normal one: `1 / (1 + e^a)` with
-    /// `a = y (1.5976 + 0.070566 y^2)`. Its logarithm is taken of the whole, `a` outside of the
-    /// exponential, so that it neither overflows nor vanishes. Up to two deviations it is right to
-    /// the hundredth, from there on too suspicious: by an eighth at five.
+    /// Uses the logistic approximation of the normal tail: `1 / (1 + e^a)` with `a = y (1.5976 +
+    /// 0.070566 y^2)`. The logarithm is computed with `a` outside the exponential, so that it
+    /// neither overflows nor underflows. The result is accurate to 0.01 up to two standard
+    /// deviations, and too high beyond that: by an eighth at five.
     fn phi_milli(self, silence: Span) -> u64 {
         let y = (silence.as_nanos() as f64 - self.mean as f64) / self.deviation as f64;
         let a = y * (1.5976 + 0.070_566 * y * y);
@@ -245,23 +250,24 @@ impl Normal {
         (nats * core::f64::consts::LOG10_E * 1_000.0) as u64
     }
 
-    /// The shortest silence with at least this phi, by bisection; none if it is beyond time.
-    fn silence(self, phi_milli: u32) -> Option<Span> {
+    /// Returns the shortest silence with at least this phi, found by bisection; `None` on overflow.
+    fn silence_for_phi(self, phi_milli: u32) -> Option<Span> {
         let reached = |nanos: u64| self.phi_milli(Span(nanos)) >= u64::from(phi_milli);
         if reached(0) {
             return Some(Span::ZERO);
         }
-        // As phi >= 1.5976 log10(e) y, so many deviations beyond the mean are enough.
+        // Since phi >= 1.5976 log10(e) y, this number of deviations above the mean is an upper
+        // bound.
         let deviations = u64::from(phi_milli) * 1_442 / 1_000_000 + 2;
         let beyond = self.deviation.saturating_mul(deviations);
-        let (mut short, mut long) = (0, self.mean.saturating_add(beyond));
-        if !reached(long) {
+        let (mut low, mut high) = (0, self.mean.saturating_add(beyond));
+        if !reached(high) {
             return None;
         }
-        while long - short > 1 {
-            let middle = short + (long - short) / 2;
-            if reached(middle) { long = middle } else { short = middle }
+        while high - low > 1 {
+            let middle = low + (high - low) / 2;
+            if reached(middle) { high = middle } else { low = middle }
         }
-        Some(Span(long))
+        Some(Span(high))
     }
 }

@@ -1,5 +1,4 @@
-//! What the parts of a leading coordinator act through: its process, the metadata, and the job as
-//! it knows it.
+//! Shared context of the leader's components: the process, the metadata log and the job state.
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
@@ -17,7 +16,7 @@ use crate::cluster::{CheckpointSettings, Cluster};
 use crate::coordinator::metadata_replica::Replica;
 use crate::message::Message;
 use crate::model::codec::Decode;
-use crate::model::command::{Asker, Command, Request};
+use crate::model::command::{ClientRequestId, Command, Request};
 use crate::model::files::{Discard, FileId};
 use crate::model::ids::{CheckpointId, Generation};
 use crate::observation::Observation;
@@ -26,106 +25,109 @@ use crate::services::replies::Replies;
 
 const MAIN: Lane = Lane(0);
 
-/// What the timers of a coordinator are for: each has a number of its own.
+/// Kinds of coordinator timers. The discriminant forms the high bits of the timer token.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum TimerKind {
-    /// To look at the facts.
+    /// Periodic failure detection.
     Monitor = 1,
-    /// The next checkpoint is due, or a checkpoint has taken too long.
+    /// The next checkpoint is due.
     CheckpointDue,
+    /// A checkpoint has taken too long.
     CheckpointTimeout,
     /// Tasks were not deployed in time.
     DeployTimeout,
-    /// To connect to a service again.
+    /// Reconnect to a service.
     Reconnect,
-    /// The same as for checkpoints, for steps of the checkpoint spout.
+    /// The next step of the checkpoint spout is due.
     StepDue,
+    /// A step of the checkpoint spout has taken too long.
     StepTimeout,
-    /// The delay of a restart strategy is over.
+    /// The delay of the restart strategy has expired.
     Restart,
-    /// Nothing has to be saved before a generation is replaced.
+    /// A rebalance can proceed, because no state needs to be saved first.
     Covered,
-    /// Raft's own.
+    /// Timer of the Raft replica.
     Raft = 15,
 }
 
 impl TimerKind {
-    /// The token of such a timer. A number may be added.
+    /// Returns the timer token of this kind. The low 32 bits are free for a number.
     pub(crate) const fn token(self) -> u64 {
         (self as u64) << 32
     }
 }
 
-/// What is decided, and the way to decide more.
+/// Committed metadata, and the Raft replica that takes proposals.
 #[derive(Clone, Debug)]
-pub(crate) struct Ledger {
+pub(crate) struct MetadataLog {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) replica: Replica,
     pub(crate) metadata: Metadata,
-    /// Requests of this life so far.
+    /// Number of proposals of this incarnation so far.
     sequence: u32,
-    /// What was decided here and could not be proposed yet, in order.
-    held: VecDeque<(Command, Option<Asker>)>,
+    /// Commands that could not be proposed yet, in order.
+    queued: VecDeque<(Command, Option<ClientRequestId>)>,
 }
 
-impl Ledger {
+impl MetadataLog {
     pub(super) fn new(cluster: Arc<Cluster>) -> Self {
-        Ledger {
+        MetadataLog {
             replica: Replica::new(cluster.clone()),
-            metadata: Metadata::new(&cluster.supervisors).after(cluster.origin.as_deref()),
+            metadata: Metadata::new(&cluster.supervisors).with_origin(cluster.origin.as_deref()),
             sequence: 0,
-            held: VecDeque::new(),
+            queued: VecDeque::new(),
             cluster,
         }
     }
 
-    /// Proposes what could not be proposed while leadership was being handed over: if that fails,
-    /// the leader continues, and must not wait for what was never proposed.
-    pub(super) fn propose_held(&mut self, cx: &mut Cx) {
-        while let Some((command, asker)) = self.held.front() {
+    /// Proposes the queued commands. Proposals are refused during a leadership transfer; if the
+    /// transfer fails, the leader continues and must not wait for a command that was never
+    /// proposed.
+    pub(super) fn propose_queued(&mut self, cx: &mut Cx) {
+        while let Some((command, asker)) = self.queued.front() {
             let sequence = u64::from(cx.incarnation()) << 32 | u64::from(self.sequence + 1);
-            let own = Asker { client: cx.me(), sequence };
-            let Asker { client, sequence } = asker.unwrap_or(own);
+            let own = ClientRequestId { client: cx.me(), sequence };
+            let ClientRequestId { client, sequence } = asker.unwrap_or(own);
             let request = Request { client, sequence, command: command.clone() };
             if !self.replica.propose(request.encode().into(), cx) {
                 return;
             }
             self.sequence += 1;
-            self.held.pop_front();
+            self.queued.pop_front();
         }
     }
 
-    /// Whether there is nothing to propose, carry out or write now.
-    pub(super) fn is_settled(&self, now: Instant) -> bool {
-        self.held.is_empty() && self.replica.is_idle(now)
+    /// Whether there is nothing to propose, apply or write now.
+    pub(super) fn is_idle(&self, now: Instant) -> bool {
+        self.queued.is_empty() && self.replica.is_idle(now)
     }
 
-    /// Leadership is lost, and with it what was not proposed.
-    pub(super) fn forget_held(&mut self) {
-        self.held.clear();
+    /// Drops the queued commands when leadership is lost.
+    pub(super) fn clear_queued(&mut self) {
+        self.queued.clear();
     }
 }
 
-/// The job, from the moment when this coordinator began to lead.
+/// The leader's volatile state of the job, since it took up leadership.
 #[derive(Clone, Debug)]
 pub(crate) struct Job {
     /// Progress of the current generation.
     pub(crate) stage: Stage,
-    /// Too many of its checkpoints failed.
-    pub(crate) failed: bool,
-    /// Workers whose tasks are not deployed yet, and when each last had reason not to be ready: it
-    /// was told to deploy, or said that it is reading state.
+    /// Whether too many checkpoints of the current generation have failed.
+    pub(crate) checkpoints_failed: bool,
+    /// Workers that have not deployed their tasks yet, each with the time of the deploy order or of
+    /// its last report of restore progress.
     pub(super) deploying: SortedMap<NodeId, Instant>,
     /// Connections of registered workers.
     pub(super) workers: SortedMap<NodeId, ConnId>,
-    /// Broker, stores and receiver.
+    /// Connections to the brokers, the stores and the receiver.
     pub(super) resources: Vec<ResourceLink>,
-    /// What waits for room in connections to all of them.
+    /// Messages that wait for buffer space on connections to workers and resources.
     pub(super) unsent: Replies,
-    /// The checkpoint interval in force.
+    /// Current checkpoint interval.
     pub(super) interval: Span,
-    /// Since when the generation has run without the metadata knowing it.
-    pub(super) unaccounted: Instant,
+    /// Start of the running time that is not yet recorded in the metadata.
+    pub(super) unreported_since: Instant,
 }
 
 /// The connection to a service.
@@ -134,97 +136,98 @@ pub(super) struct ResourceLink {
     pub(super) node: NodeId,
     pub(super) conn: Option<ConnId>,
     pub(super) open: bool,
-    pub(super) fenced: Generation,
+    pub(super) fenced_generation: Generation,
 }
 
-/// What a part of a leading coordinator acts through.
+/// Context that the leader's components act through.
 pub(crate) struct Env<'a, 'b> {
     pub(crate) cx: &'a mut Cx<'b>,
-    pub(crate) ledger: &'a mut Ledger,
+    pub(crate) log: &'a mut MetadataLog,
     pub(crate) job: &'a mut Job,
 }
 
 impl Env<'_, '_> {
     pub(crate) fn cluster(&self) -> &Cluster {
-        &self.ledger.cluster
+        &self.log.cluster
     }
     pub(crate) fn metadata(&self) -> &Metadata {
-        &self.ledger.metadata
+        &self.log.metadata
     }
     pub(crate) fn generation(&self) -> Generation {
-        self.ledger.metadata.generation()
+        self.log.metadata.generation()
     }
     pub(crate) fn is_running(&self) -> bool {
         self.job.stage == Stage::Running
     }
 
     /// Sets a timer; its token has a kind in the high bits and a number in the low 32.
-    pub(crate) fn timer(&mut self, after: Span, token: u64) -> TimerId {
+    pub(crate) fn set_timer(&mut self, after: Span, token: u64) -> TimerId {
         self.cx.set_timer(MAIN, after, token)
     }
 
-    /// Proposes a command of this coordinator's own. It is decided when it is applied, if ever:
-    /// the proposal dies with the leadership.
+    /// Proposes a command of this coordinator. It takes effect only when applied, and may be lost
+    /// with the leadership.
     pub(crate) fn propose(&mut self, command: Command) {
         self.propose_for(None, command);
     }
 
-    /// Proposes what carries out a client's request: it is that request, and answered as such.
-    pub(crate) fn propose_for(&mut self, asker: Option<Asker>, command: Command) {
-        self.ledger.held.push_back((command, asker));
-        self.ledger.propose_held(self.cx);
+    /// Proposes a command on behalf of a client's request, if given, so that applying it answers
+    /// that request.
+    pub(crate) fn propose_for(&mut self, requester: Option<ClientRequestId>, command: Command) {
+        self.log.queued.push_back((command, requester));
+        self.log.propose_queued(self.cx);
     }
 
-    /// Sends to every worker of the current assignment that is connected.
-    pub(crate) fn tell_workers(&mut self, message: &Message) {
+    /// Sends a message to every connected worker of the current assignment.
+    pub(crate) fn send_to_workers(&mut self, message: &Message) {
         let Some(assignment) = self.metadata().assignment().cloned() else { return };
         for (node, _) in &assignment.workers {
-            self.tell(self.job.workers.get(node).copied(), message.clone());
+            self.send(self.job.workers.get(node).copied(), message.clone());
         }
     }
 
-    /// Sends to every connected worker of the current assignment that runs a task of such a
-    /// component.
-    pub(crate) fn tell_tasks(&mut self, kind: fn(&ComponentKind) -> bool, message: &Message) {
+    /// Sends a message to every connected worker that runs a task of a component for which `kind`
+    /// holds.
+    pub(crate) fn send_to_tasks(&mut self, kind: fn(&ComponentKind) -> bool, message: &Message) {
         let Some(assignment) = self.metadata().assignment().cloned() else { return };
-        let cluster = self.ledger.cluster.clone();
+        let cluster = self.log.cluster.clone();
         let components = cluster.topology.components().iter().filter(|of| kind(&of.kind));
         let tasks = components.flat_map(|component| component.tasks());
         for node in ascending(tasks.map(|task| assignment.tasks[usize::from(task.0) - 1])) {
-            self.tell(self.job.workers.get(&node).copied(), message.clone());
+            self.send(self.job.workers.get(&node).copied(), message.clone());
         }
     }
 
-    /// Sends to one peer, if it is connected.
-    pub(super) fn tell(&mut self, conn: Option<ConnId>, message: Message) {
+    /// Sends a message to one peer, if it is connected.
+    pub(super) fn send(&mut self, conn: Option<ConnId>, message: Message) {
         if let Some(conn) = conn {
             self.job.unsent.write(conn, message, self.cx);
         }
     }
 
-    /// Tells the stores that of all checkpoints up to one they need to keep only these files.
-    pub(crate) fn keep_only(&mut self, keep: Vec<FileId>, up_to: CheckpointId) {
+    /// Orders the stores to discard the files of all checkpoints through `up_to`, except `keep`.
+    pub(crate) fn discard_files_except(&mut self, keep: Vec<FileId>, up_to: CheckpointId) {
         let discard = Arc::new(Discard { up_to, keep, generation: self.generation() });
-        let cluster = self.ledger.cluster.clone();
+        let cluster = self.log.cluster.clone();
         for node in &cluster.stores {
             let store = self.job.resources.iter().find(|resource| resource.node == *node);
-            self.tell(store.and_then(|store| store.conn), Message::Discard(discard.clone()));
+            self.send(store.and_then(|store| store.conn), Message::Discard(discard.clone()));
         }
     }
 
-    /// The settings, with the interval in force.
+    /// Returns the checkpoint settings with the current interval.
     pub(crate) fn checkpoint_settings(&self) -> CheckpointSettings {
         CheckpointSettings { interval: self.job.interval, ..self.cluster().checkpoint }
     }
 
-    /// How long the generation has run since this was asked last.
-    pub(crate) fn account(&mut self, now: Instant) -> Span {
-        let ran = now.since(self.job.unaccounted);
-        self.job.unaccounted = now;
+    /// Returns the generation's running time since the last call.
+    pub(crate) fn take_running_time(&mut self, now: Instant) -> Span {
+        let ran = now.since(self.job.unreported_since);
+        self.job.unreported_since = now;
         ran
     }
 
-    /// Decides anew on the interval: the metadata has changed.
+    /// Recomputes the adaptive checkpoint interval after a change of the metadata.
     pub(crate) fn adapt_interval(&mut self) {
         let settings = self.cluster().checkpoint;
         let Some(adaptive) = &settings.adaptive else { return };
@@ -232,7 +235,7 @@ impl Env<'_, '_> {
             settings: adaptive,
             initial: settings.interval,
             interval: self.job.interval,
-            experience: self.metadata().experience(),
+            history: self.metadata().experience(),
         };
         if let IntervalDecision::Change(interval) = interval::decide(&facts) {
             self.job.interval = interval;
@@ -240,9 +243,9 @@ impl Env<'_, '_> {
         }
     }
 
-    /// Tells a client that its request is refused.
-    pub(crate) fn refuse(&mut self, asker: Asker) {
-        let number = asker.sequence as u32;
-        self.cx.send(asker.client, Message::Answer { number, answer: None });
+    /// Replies to a client that its request is refused.
+    pub(crate) fn refuse(&mut self, requester: ClientRequestId) {
+        let number = requester.sequence as u32;
+        self.cx.send(requester.client, Message::Answer { number, answer: None });
     }
 }

@@ -1,13 +1,13 @@
-//! The name node's part of the coordinator: which store has which file, and who gets a copy when
-//! too few have it.
+//! The coordinator's role as name node: tracks which store has which file, and re-replicates files
+//! that have too few copies.
 //!
-//! What is decided (the replicas of every file of a retained checkpoint) is in the metadata and
-//! changes by replicated commands alone. What the stores tell (what lies on their disks, what was
-//! found rotten) is a master's knowledge, told anew to each one.
+//! The replica set of every file of a retained checkpoint is in the metadata, and changes only
+//! through replicated commands. Reports of the stores (files on disk, corrupt replicas) are
+//! volatile state of the leader, and each new leader collects them again.
 //!
-//! Stores list their files when a checkpoint completes and when they can be reached again. That
-//! shows neither rot nor what is lost in between, so replicas are verified again and again, like
-//! those of HDFS by its block scanner.
+//! Stores list their files when a checkpoint completes and when they become reachable again. That
+//! reveals neither corruption nor losses in between, so replicas are also verified periodically, as
+//! by the HDFS block scanner.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -15,237 +15,239 @@ use alloc::vec::Vec;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
-use crate::checkpoint_store::pipeline::preferred;
+use crate::checkpoint_store::pipeline::preferred_stores;
 use crate::model::files::{FileId, FileRef, Replicas};
 use crate::model::ids::CheckpointId;
 
-/// A copy counts as failed after this time, and a second more for each megabyte.
-const PATIENCE: Span = Span::secs(30);
-/// Maximum number of bytes per second that a store reads to verify its replicas: the disk is for
-/// others. (HDFS's `dfs.block.scanner.volume.bytes.per.second` is 1 MiB.)
+/// Base timeout of a copy; one second per megabyte is added.
+const COPY_TIMEOUT: Span = Span::secs(30);
+/// Maximum number of bytes per second that a store reads to verify its replicas, to leave disk
+/// bandwidth for other work. (HDFS's `dfs.block.scanner.volume.bytes.per.second` is 1 MiB.)
 pub const VERIFIED_PER_SECOND: u64 = 20_000_000;
 
-/// What a master knows of the stores.
+/// The leader's view of the stores, and the copies and verifications in progress.
 #[derive(Clone, Debug, Default)]
-pub struct Replication {
+pub struct ReplicationMonitor {
     stores: Vec<StoreFacts>,
-    /// Who has no sound copy of a file.
-    flawed: SortedMap<FileId, Replicas>,
-    copying: SortedMap<FileId, Copying>,
-    /// When each replica was verified last, or seen first.
-    verified: SortedMap<(FileId, u16), Instant>,
-    /// By store: when it may verify the next one.
-    rested: SortedMap<u16, Instant>,
-    /// Copies ordered so far.
-    copies: u32,
+    /// Stores whose copy of a file is corrupt or missing.
+    bad_replicas: SortedMap<FileId, Replicas>,
+    pending_copies: SortedMap<FileId, PendingCopy>,
+    /// Time at which each replica was last verified, or first seen.
+    verified_at: SortedMap<(FileId, u16), Instant>,
+    /// Earliest time of the next verification, per store.
+    next_verify_at: SortedMap<u16, Instant>,
+    /// Number of copies ordered so far.
+    copy_count: u32,
 }
 
-/// One store.
+/// The leader's view of one store.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct StoreFacts {
-    /// Since when it cannot be reached; none if it can.
-    pub lost: Option<Instant>,
-    /// What lies on its disk: complete for files of checkpoints up to this one. None until it has
-    /// told.
+    /// Time since which the store is unreachable; `None` if it is reachable.
+    pub down_since: Option<Instant>,
+    /// Last inventory: the files on the store's disk, complete through this checkpoint. `None`
+    /// until the store has reported.
     pub files: Option<(CheckpointId, BTreeSet<FileId>)>,
 }
 
 impl StoreFacts {
-    /// Whether a file lies on its disk, as far as is known.
-    fn has(&self, id: FileId) -> bool {
+    /// Whether the store may have a file: true unless its inventory shows otherwise.
+    fn may_have(&self, id: FileId) -> bool {
         let Some((up_to, files)) = &self.files else { return true };
         id.checkpoint > *up_to || files.contains(&id)
     }
 }
 
+/// A copy in progress, or a verification if `from == to`.
 #[derive(Clone, Copy, Debug)]
-struct Copying {
+struct PendingCopy {
     from: u16,
     to: u16,
-    /// When it counts as failed.
-    until: Instant,
+    /// Time at which the copy counts as failed.
+    deadline: Instant,
 }
 
-impl Copying {
-    fn new(file: &FileRef, (from, to): (u16, u16), now: Instant) -> Copying {
-        Copying { from, to, until: now + PATIENCE + Span::micros(file.bytes) }
+impl PendingCopy {
+    fn new(file: &FileRef, (from, to): (u16, u16), now: Instant) -> PendingCopy {
+        PendingCopy { from, to, deadline: now + COPY_TIMEOUT + Span::micros(file.bytes) }
     }
 }
 
-/// What is to be done for a file.
+/// Maintenance action for a file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Mend {
-    /// One store is to give another a copy.
+pub enum RepairAction {
+    /// Copy the file from one store to another.
     Copy {
-        /// Who has it.
+        /// Index of the source store.
         from: u16,
-        /// Who gets it.
+        /// Index of the target store.
         to: u16,
     },
-    /// Enough have it: these.
+    /// Record this replica set, which includes a copy that already exists.
     Record(Replicas),
-    /// This store is to read its copy.
+    /// Have this store read and verify its copy.
     Verify(u16),
 }
 
-/// Decides what a file needs: a pure function. `flawed` are those who have no sound copy, whatever
-/// lies on their disks. A file that nobody reachable has needs what nobody can give.
-pub fn mend(
+/// Returns the repair that a file needs, as a pure function. `bad_replicas` are the stores without
+/// an intact copy, regardless of their inventory. `None` if the file has enough replicas, or if no
+/// source or target is available.
+pub fn plan_repair(
     file: &FileRef,
-    flawed: Replicas,
+    bad_replicas: Replicas,
     stores: &[StoreFacts],
     replication: u16,
-    lost: impl Fn(&StoreFacts) -> bool,
-) -> Option<Mend> {
+    is_lost: impl Fn(&StoreFacts) -> bool,
+) -> Option<RepairAction> {
     let facts = |at: u16| &stores[usize::from(at)];
-    let has = |at: &u16| !flawed.has(*at) && !lost(facts(*at)) && facts(*at).has(file.id);
-    let places = 0..stores.len() as u16;
-    let live: Vec<u16> = places.clone().filter(|at| file.replicas.has(*at) && has(at)).collect();
+    let has_copy = |at: &u16| !bad_replicas.contains(*at) && !is_lost(facts(*at)) && facts(*at).may_have(file.id);
+    let indexes = 0..stores.len() as u16;
+    let live: Vec<u16> = indexes.clone().filter(|at| file.replicas.contains(*at) && has_copy(at)).collect();
     if live.is_empty() || live.len() >= usize::from(replication) {
         return None;
     }
-    let reachable = |at: &u16| facts(*at).lost.is_none();
-    let others = places.filter(|at| !live.contains(at) && reachable(at));
-    let others = preferred(file.id, others.filter(|at| facts(*at).files.is_some()));
-    // One that was out of reach may be back with what it had.
-    let surplus = |at: &&u16| {
+    let reachable = |at: &u16| facts(*at).down_since.is_none();
+    let others = indexes.filter(|at| !live.contains(at) && reachable(at));
+    let others = preferred_stores(file.id, others.filter(|at| facts(*at).files.is_some()));
+    // A store that was unreachable may have returned with its old copy.
+    let has_old_copy = |at: &&u16| {
         let files = facts(**at).files.as_ref();
-        !flawed.has(**at) && files.is_some_and(|(_, files)| files.contains(&file.id))
+        !bad_replicas.contains(**at) && files.is_some_and(|(_, files)| files.contains(&file.id))
     };
     let replicas = live.iter().fold(Replicas::default(), |all, at| all.with(*at));
-    if let Some(at) = others.iter().find(surplus) {
-        return Some(Mend::Record(replicas.with(*at)));
+    if let Some(at) = others.iter().find(has_old_copy) {
+        return Some(RepairAction::Record(replicas.with(*at)));
     }
     let from = *live.iter().find(|at| reachable(at))?;
-    others.first().map(|to| Mend::Copy { from, to: *to })
+    others.first().map(|to| RepairAction::Copy { from, to: *to })
 }
 
-impl Replication {
-    /// Nothing is known of so many stores, at this instant.
+impl ReplicationMonitor {
+    /// Creates a monitor in which all `stores` are unreachable since `now`.
     pub fn new(stores: usize, now: Instant) -> Self {
-        let facts = StoreFacts { lost: Some(now), files: None };
-        Replication { stores: alloc::vec![facts; stores], ..Replication::default() }
+        let facts = StoreFacts { down_since: Some(now), files: None };
+        ReplicationMonitor { stores: alloc::vec![facts; stores], ..ReplicationMonitor::default() }
     }
 
-    /// A store can be reached.
-    pub fn opened(&mut self, store: u16) {
-        self.stores[usize::from(store)].lost = None;
+    /// Marks a store as reachable.
+    pub fn on_connected(&mut self, store: u16) {
+        self.stores[usize::from(store)].down_since = None;
     }
 
-    /// It cannot, and what it was copying is not heard of any more.
-    pub fn closed(&mut self, store: u16, now: Instant) {
-        self.stores[usize::from(store)] = StoreFacts { lost: Some(now), files: None };
-        self.copying.retain(|_, copying| copying.from != store);
+    /// Marks a store as unreachable, and forgets the copies that it was sending.
+    pub fn on_disconnected(&mut self, store: u16, now: Instant) {
+        self.stores[usize::from(store)] = StoreFacts { down_since: Some(now), files: None };
+        self.pending_copies.retain(|_, copying| copying.from != store);
     }
 
-    /// A store tells what lies on its disk.
-    pub fn told(&mut self, store: u16, up_to: CheckpointId, files: &[FileId]) {
+    /// Records the list of files on a store's disk.
+    pub fn on_inventory(&mut self, store: u16, up_to: CheckpointId, files: &[FileId]) {
         self.stores[usize::from(store)].files = Some((up_to, files.iter().copied().collect()));
-        // What is not there cannot be rotten.
-        for (id, flawed) in self.flawed.iter_mut() {
+        // A replica that no longer exists needs no corruption mark.
+        for (id, flawed) in self.bad_replicas.iter_mut() {
             if id.checkpoint <= up_to && !files.contains(id) {
                 *flawed = flawed.without(store);
             }
         }
-        self.flawed.retain(|_, flawed| flawed.count() > 0);
+        self.bad_replicas.retain(|_, flawed| flawed.count() > 0);
     }
 
-    /// A store has no sound copy of a file.
-    pub fn found_flawed(&mut self, id: FileId, store: u16) {
-        let flawed = self.flawed.entry(id).or_default();
+    /// Records that a store has no intact copy of a file.
+    pub fn mark_bad_replica(&mut self, id: FileId, store: u16) {
+        let flawed = self.bad_replicas.entry(id).or_default();
         *flawed = flawed.with(store);
     }
 
-    /// A copy is over, or a replica verified. Gives back the replicas that are to be recorded, if
-    /// there is a new one.
-    pub fn copied(&mut self, file: &FileRef, to: u16, durable: bool) -> Option<Replicas> {
-        let copying = self.copying.remove(&file.id)?;
+    /// Handles the end of a copy or verification. Returns the replica set to record if a new
+    /// replica was made.
+    pub fn on_copy_done(&mut self, file: &FileRef, to: u16, durable: bool) -> Option<Replicas> {
+        let copying = self.pending_copies.remove(&file.id)?;
         if !durable || copying.to != to || copying.from == to {
             return None;
         }
         if let Some((_, files)) = &mut self.stores[usize::from(to)].files {
             files.insert(file.id);
         }
-        let flawed = self.flawed.entry(file.id).or_default();
+        let flawed = self.bad_replicas.entry(file.id).or_default();
         *flawed = flawed.without(to);
         let flawed = *flawed;
-        let others = file.replicas.iter().filter(|at| !flawed.has(*at));
+        let others = file.replicas.iter().filter(|at| !flawed.contains(*at));
         Some(others.fold(Replicas::one(to), Replicas::with))
     }
 
-    /// What is to be done now for the files of retained checkpoints. Whoever asks does it.
-    pub fn due(
+    /// Returns the repairs and verifications that are due for `files`, and marks them as started.
+    /// The caller must carry them out.
+    pub fn schedule_repairs(
         &mut self,
         files: &[FileRef],
         replication: u16,
         lost_after: Span,
         now: Instant,
-    ) -> Vec<(FileRef, Mend)> {
-        self.copying.retain(|_, copying| now < copying.until);
-        let lost = |facts: &StoreFacts| facts.lost.is_some_and(|at| now.since(at) >= lost_after);
-        let mut due: SortedMap<FileId, (FileRef, Mend)> = SortedMap::new();
+    ) -> Vec<(FileRef, RepairAction)> {
+        self.pending_copies.retain(|_, copying| now < copying.deadline);
+        let is_lost = |facts: &StoreFacts| facts.down_since.is_some_and(|at| now.since(at) >= lost_after);
+        let mut due: SortedMap<FileId, (FileRef, RepairAction)> = SortedMap::new();
         let mut known = BTreeSet::new();
         for file in files {
             known.insert(file.id);
-            let flawed = self.flawed.get(&file.id).copied().unwrap_or_default();
-            if self.copying.contains_key(&file.id) {
+            let flawed = self.bad_replicas.get(&file.id).copied().unwrap_or_default();
+            if self.pending_copies.contains_key(&file.id) {
                 continue;
             }
-            if let Some(mend) = mend(file, flawed, &self.stores, replication, lost) {
-                due.insert(file.id, (*file, mend));
+            if let Some(action) = plan_repair(file, flawed, &self.stores, replication, is_lost) {
+                due.insert(file.id, (*file, action));
             }
         }
-        self.flawed.retain(|id, _| known.contains(id));
-        for (file, mend) in due.values() {
-            if let Mend::Copy { from, to } = *mend {
-                self.copying.insert(file.id, Copying::new(file, (from, to), now));
+        self.bad_replicas.retain(|id, _| known.contains(id));
+        for (file, action) in due.values() {
+            if let RepairAction::Copy { from, to } = *action {
+                self.pending_copies.insert(file.id, PendingCopy::new(file, (from, to), now));
             }
         }
-        self.verified.retain(|(id, _), _| known.contains(id));
+        self.verified_at.retain(|(id, _), _| known.contains(id));
         let mut due: Vec<_> = due.into_values().collect();
         for at in 0..self.stores.len() as u16 {
-            if let Some(file) = self.unverified(at, files, lost_after, now) {
-                self.verified.insert((file.id, at), now);
-                self.copying.insert(file.id, Copying::new(&file, (at, at), now));
-                let rest = Span::secs(1).scale(file.bytes, VERIFIED_PER_SECOND);
-                self.rested.insert(at, now + rest);
-                due.push((file, Mend::Verify(at)));
+            if let Some(file) = self.next_to_verify(at, files, lost_after, now) {
+                self.verified_at.insert((file.id, at), now);
+                self.pending_copies.insert(file.id, PendingCopy::new(&file, (at, at), now));
+                let pause = Span::secs(1).scale(file.bytes, VERIFIED_PER_SECOND);
+                self.next_verify_at.insert(at, now + pause);
+                due.push((file, RepairAction::Verify(at)));
             }
         }
         due
     }
 
-    /// Of the replicas of a store, the one that was verified longest ago, if that is long enough.
-    /// One at a time leaves the disk to others.
-    fn unverified(
+    /// Returns the store's replica that was verified longest ago, if at least `interval` has
+    /// passed. One replica at a time limits the load on the disk.
+    fn next_to_verify(
         &mut self,
-        at: u16,
+        index: u16,
         files: &[FileRef],
         interval: Span,
         now: Instant,
     ) -> Option<FileRef> {
-        if self.rested.get(&at).is_some_and(|rested| now < *rested) {
+        if self.next_verify_at.get(&index).is_some_and(|rested| now < *rested) {
             return None;
         }
-        let Replication { stores, flawed, copying, verified, .. } = self;
-        let store = &stores[usize::from(at)];
-        let is_flawed = |id: FileId| flawed.get(&id).is_some_and(|flawed| flawed.has(at));
-        let here = files.iter().filter(|file| file.replicas.has(at) && store.has(file.id));
+        let ReplicationMonitor { stores, bad_replicas: flawed, pending_copies: copying, verified_at: verified, .. } = self;
+        let store = &stores[usize::from(index)];
+        let is_flawed = |id: FileId| flawed.get(&id).is_some_and(|flawed| flawed.contains(index));
+        let held = files.iter().filter(|file| file.replicas.contains(index) && store.may_have(file.id));
         let mut oldest = (now, None);
-        for file in here.filter(|file| !is_flawed(file.id) && !copying.contains_key(&file.id)) {
-            let since = *verified.entry((file.id, at)).or_insert(now);
+        for file in held.filter(|file| !is_flawed(file.id) && !copying.contains_key(&file.id)) {
+            let since = *verified.entry((file.id, index)).or_insert(now);
             if since < oldest.0 {
                 oldest = (since, Some(*file));
             }
         }
-        let is_due = store.lost.is_none() && now.since(oldest.0) >= interval;
+        let is_due = store.down_since.is_none() && now.since(oldest.0) >= interval;
         oldest.1.filter(|_| is_due)
     }
 
-    /// The number of the next copy.
-    pub fn number(&mut self) -> u32 {
-        self.copies += 1;
-        self.copies
+    pub fn next_copy_number(&mut self) -> u32 {
+        self.copy_count += 1;
+        self.copy_count
     }
 }
 

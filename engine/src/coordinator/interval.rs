@@ -1,21 +1,22 @@
-//! How long the interval between checkpoints should be: a pure function of what the run has seen.
+//! Adaptive checkpoint interval, as a pure function of the observed failures and costs.
 //!
-//! Checkpoints that are rare lose work at every failure, those that are frequent stop processing
-//! all the time. The controller aims at the exact optimum ([`formulas::optimum`]) for the rate of
-//! failures and the cost of a checkpoint as they were observed. The rules:
+//! Rare checkpoints lose much work at every failure, and frequent ones keep pausing processing. The
+//! controller aims at the exact optimum ([`formulas::optimum`]) for the observed failure rate and
+//! checkpoint cost. The rules:
 //!
-//! * A *failure* is a generation that ran and had to be replaced for the loss of a worker.
-//!   Rebalances, restarts of coordinators and what fails before it runs do not count, and neither
-//!   does the time in which nothing ran: the rate is one of failures in running time.
-//! * The *cost* is for how long a checkpoint stops the task that it stops longest. Tasks say so in
-//!   their acknowledgements. What is written while processing goes on costs nothing here.
-//! * The *rate* is the most likely one under a broad prior about the interval that is set, so that
-//!   it means something before the first failure, and failures outweigh it soon: see [`rate`].
-//! * Older failures count less, and are forgotten if the rate has changed: see [`Experience`].
+//! * A *failure* is a running generation that had to be replaced because a worker was lost.
+//!   Rebalances, coordinator restarts and generations that fail before running do not count. The
+//!   rate is measured per running time, without downtime.
+//! * The *cost* is the longest time for which a checkpoint pauses any task, as reported in the
+//!   tasks' acknowledgements. Asynchronous writes cost nothing here.
+//! * The *rate* is the most likely one under a broad prior derived from the configured interval. It
+//!   is thus defined before the first failure, and observed failures soon outweigh the prior: see
+//!   [`rate`].
+//! * Older failures count less, and are forgotten if the rate has changed: see [`FailureHistory`].
 //! * The interval stays within its bounds, and small changes are not made.
 //!
-//! What was observed is part of the replicated metadata and changes by its commands alone, so that
-//! the next coordinator knows it. The interval itself follows from it, but for the hysteresis.
+//! The observations are part of the replicated metadata and change only through its commands, so
+//! the next leader has them too. The interval follows from them, except for the hysteresis.
 
 use stormglass_sim::time::Span;
 use stormglass_sim::units::Share;
@@ -39,190 +40,185 @@ stormglass_sim::settings! {
     }
 }
 
-/// Failures and the time in which they struck: later ones count for more.
+/// Exponentially weighted failure count and running time.
 ///
-/// At every failure, all that came before is weighed anew with `1 - 1/n`: about the last `n`
-/// failures count.
+/// At every failure both are multiplied by `1 - 1/n`, so roughly the last `n` failures count.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Encode, Decode)]
 pub struct FailureRate {
-    /// Failures, in millionths.
+    /// Weighted number of failures, in millionths.
     pub failures_micro: u64,
-    /// Time in which a generation ran.
+    /// Weighted time during which a generation was running.
     pub running: Span,
 }
 
 impl FailureRate {
-    /// A failure; about `last` of them are remembered.
-    fn failed(&mut self, last: u64) {
+    /// Records a failure, in a window of about `window` failures.
+    fn record_failure(&mut self, window: u64) {
         let FailureRate { failures_micro, running } = self;
         *failures_micro += 1_000_000;
-        *failures_micro -= *failures_micro / last;
-        *running = *running - running.scale(1, last);
+        *failures_micro -= *failures_micro / window;
+        *running = *running - running.scale(1, window);
     }
 }
 
-/// What the metadata remembers of failures and checkpoints.
+/// Statistics of failures and checkpoint costs, stored in the metadata.
 ///
-/// One window is long, for an exact rate: with 32 failures in it, 63 independent ones would have
-/// its standard error (an interval known to 6 %). The other one is short. Where it tells a rate
-/// [`CHANGED`] times as high or low, the rate is not what it was, and the long one begins anew
-/// with what the short one knows.
+/// The long window gives a precise rate: its 32 weighted failures have the standard error of 63
+/// independent ones, which determines the interval to 6 %. The short window detects changes: if its
+/// rate differs by more than the factor [`RATE_CHANGE_FACTOR`], it replaces the long window.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Encode, Decode)]
-pub struct Experience {
-    /// The short window.
-    pub recent: FailureRate,
-    /// The long window.
-    pub lasting: FailureRate,
-    /// For how long a checkpoint stops processing: an average in which the last one has a quarter
-    /// of the weight, the one before a quarter of the rest, and so on.
+pub struct FailureHistory {
+    pub short_window: FailureRate,
+    pub long_window: FailureRate,
+    /// Time for which a checkpoint pauses processing: an exponential moving average in which the
+    /// latest checkpoint has weight 1/4.
     pub cost: Span,
-    /// Completed checkpoints whose cost is in it.
+    /// Number of completed checkpoints that `cost` includes.
     pub checkpoints: u32,
 }
 
-/// Failures in the windows.
-const RECENT: u64 = 8;
-const LASTING: u64 = 32;
-/// Rates that are so many times apart differ: of rates that are equal, two windows say so about
-/// once in 5,000 times.
-pub const CHANGED: u64 = 3;
-/// Before it holds so many failures, in millionths, the short window says nothing.
-const ENOUGH_MICRO: u64 = 4_000_000;
+/// Sizes of the short and the long window, in failures.
+const SHORT_WINDOW: u64 = 8;
+const LONG_WINDOW: u64 = 32;
+/// Factor between the two windows' rates above which the failure rate counts as changed. With a
+/// constant rate, this happens about once in 5,000 times.
+pub const RATE_CHANGE_FACTOR: u64 = 3;
+/// Minimum number of failures, in millionths, before the short window is used.
+const MIN_FAILURES_MICRO: u64 = 4_000_000;
 
-impl Experience {
-    /// A generation has run for so long since this was told last.
-    pub fn ran(&mut self, running: Span) {
-        self.recent.running += running;
-        self.lasting.running += running;
-        self.forget_if_changed();
+impl FailureHistory {
+    /// Adds the time that a generation has run since the last call.
+    pub fn add_running_time(&mut self, running: Span) {
+        self.short_window.running += running;
+        self.long_window.running += running;
+        self.detect_rate_change();
     }
 
-    /// A generation that ran has failed.
-    pub fn failed(&mut self) {
-        self.recent.failed(RECENT);
-        self.lasting.failed(LASTING);
-        self.forget_if_changed();
+    /// Records the failure of a running generation.
+    pub fn record_failure(&mut self) {
+        self.short_window.record_failure(SHORT_WINDOW);
+        self.long_window.record_failure(LONG_WINDOW);
+        self.detect_rate_change();
     }
 
-    /// A checkpoint is complete, which stopped processing for so long.
-    pub fn stopped(&mut self, cost: Span) {
-        // The first ones make a plain average.
+    /// Records a completed checkpoint that paused processing for `cost`.
+    pub fn record_checkpoint(&mut self, cost: Span) {
+        // The first four checkpoints form a plain average.
         let weight = u64::from(self.checkpoints.saturating_add(1)).min(4);
         self.cost = self.cost - self.cost.scale(1, weight) + cost.scale(1, weight);
         self.checkpoints = self.checkpoints.saturating_add(1);
     }
 
-    fn forget_if_changed(&mut self) {
-        let (recent, lasting) = (self.recent, self.lasting);
-        if recent.failures_micro < ENOUGH_MICRO {
+    fn detect_rate_change(&mut self) {
+        let (short, long) = (self.short_window, self.long_window);
+        if short.failures_micro < MIN_FAILURES_MICRO {
             return;
         }
         let product = |failures: FailureRate, running: FailureRate| {
             u128::from(failures.failures_micro) * u128::from(running.running.as_nanos())
         };
-        // Both are a rate times both windows' running time.
-        let (now, before) = (product(recent, lasting), product(lasting, recent));
-        if now > u128::from(CHANGED) * before || before > u128::from(CHANGED) * now {
-            self.lasting = recent;
+        // Cross-multiplied: each is one window's rate times the running times of both windows.
+        let (short_rate, long_rate) = (product(short, long), product(long, short));
+        if short_rate > u128::from(RATE_CHANGE_FACTOR) * long_rate || long_rate > u128::from(RATE_CHANGE_FACTOR) * short_rate {
+            self.long_window = short;
         }
     }
 }
 
-/// All that the decision depends on.
+/// Inputs of [`decide`].
 #[derive(Clone, Copy, Debug)]
 pub struct IntervalFacts<'a> {
-    /// The settings.
     pub settings: &'a Adaptive,
-    /// The interval that is set: what somebody thought right who knew nothing of this.
+    /// The configured interval, which serves as the prior.
     pub initial: Span,
-    /// The interval in force.
+    /// The current interval.
     pub interval: Span,
-    /// What was observed.
-    pub experience: &'a Experience,
+    pub history: &'a FailureHistory,
 }
 
-/// What to do.
+/// Outcome of [`decide`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum IntervalDecision {
-    /// The interval stays.
+    /// Keep the current interval.
     Keep,
-    /// This is the interval from now on.
+    /// Switch to this interval.
     Change(Span),
 }
 
-/// Decides.
+/// Decides whether to change the interval, subject to the bounds and the hysteresis.
 pub fn decide(facts: &IntervalFacts<'_>) -> IntervalDecision {
-    let IntervalFacts { settings, initial, interval, experience } = *facts;
-    let bounded = |wanted: Span| wanted.max(settings.min).min(settings.max);
+    let IntervalFacts { settings, initial, interval, history: experience } = *facts;
+    let clamp = |wanted: Span| wanted.max(settings.min).min(settings.max);
     let target = match experience.checkpoints {
-        0 => bounded(initial.min(before_any(experience))),
-        _ => bounded(target(initial, experience)),
+        0 => clamp(initial.min(max_initial_interval(experience))),
+        _ => clamp(target(initial, experience)),
     };
     let (old, new) = (u128::from(interval.as_nanos()), u128::from(target.as_nanos()));
-    let little = old * u128::from(settings.hysteresis.0);
-    let outside = bounded(interval) != interval;
-    if outside || old.abs_diff(new) * 1_000_000 > little {
+    let threshold = old * u128::from(settings.hysteresis.0);
+    let out_of_bounds = clamp(interval) != interval;
+    if out_of_bounds || old.abs_diff(new) * 1_000_000 > threshold {
         IntervalDecision::Change(target)
     } else {
         IntervalDecision::Keep
     }
 }
 
-/// The longest interval while no checkpoint has completed, and none has a known cost: half of the
-/// time between failures, or the next failure comes before the first checkpoint again.
-fn before_any(experience: &Experience) -> Span {
-    let FailureRate { failures_micro, running } = experience.lasting;
+/// Returns the maximum interval while no checkpoint has completed and the cost is unknown: half the
+/// mean time between failures, so that a checkpoint can complete before the next failure.
+fn max_initial_interval(history: &FailureHistory) -> Span {
+    let FailureRate { failures_micro, running } = history.long_window;
     match failures_micro {
         0 => Span(u64::MAX),
         failures => running.scale(500_000, failures),
     }
 }
 
-/// The best interval for what was observed.
-pub fn target(initial: Span, experience: &Experience) -> Span {
-    let cost = seconds(experience.cost);
+/// Returns the optimal interval for the observed history.
+pub fn target(initial: Span, history: &FailureHistory) -> Span {
+    let cost = seconds(history.cost);
     if cost <= 0.0 {
-        // What costs nothing is never too frequent.
+        // A free checkpoint is never too frequent.
         return Span::ZERO;
     }
-    let mtbf = 1.0 / rate(&experience.lasting, seconds(initial), cost);
+    let mtbf = 1.0 / rate(&history.long_window, seconds(initial), cost);
     let period = formulas::optimum(cost, mtbf) + cost;
-    // Longer than a century is as good as that.
+    // Cap at about a century.
     Span::nanos((period.min(3e9) * 1e9) as u64)
 }
 
-/// How far the prior reaches: a standard deviation of the logarithm of the rate. At 2, the interval
-/// that is set may well be wrong by a factor of 7, and weighs as much as a quarter of a failure.
+/// Width of the prior: the standard deviation of the logarithm of the rate. At 2, the configured
+/// interval may well be wrong by a factor of 7, and weighs as much as a quarter of a failure.
 const PRIOR_DEVIATION: f64 = 2.0;
-/// Steps of Newton's iteration. It starts above the root, goes down by about one a step as long as
-/// it is far from it, and can be in error by a factor of `e^64` at first.
-const STEPS: u32 = 64;
+/// Number of Newton steps. The iteration starts above the root and descends by about 1 per step
+/// while far from it, so the initial rate may be off by a factor of `e^64`.
+const NEWTON_STEPS: u32 = 64;
 
-/// The rate of failures a second that is most likely, given an interval in seconds that somebody
-/// has set and a cost in seconds.
+/// Returns the most likely number of failures per second, given the configured interval and the
+/// checkpoint cost, both in seconds.
 ///
-/// A Poisson process that showed `k` failures in a time `t` is weighed with a log-normal prior
-/// about the rate `r0` for which the interval would be right (Young's formula). The mode of the
-/// product satisfies `k - t r = ln(r / r0) / deviation^2`. Without failures it sinks slowly as time
-/// goes by; with some it is `k / t` but for a part of a failure, however wrong `r0` is: a prior
-/// worth a failure at a rate that is a hundred times too low would be worth a hundred.
+/// The likelihood of `k` Poisson failures in time `t` is combined with a log-normal prior around
+/// the rate `r0` for which the configured interval would be optimal (Young's formula). The
+/// posterior mode satisfies `k - t r = ln(r / r0) / deviation^2`. Without failures the rate falls
+/// slowly over time. With failures it is `k / t` to within a fraction of a failure, however wrong
+/// `r0` is. In contrast, a prior of one pseudo-failure at a rate a hundred times too low would
+/// weigh as much as a hundred failures.
 pub fn rate(window: &FailureRate, initial: f64, cost: f64) -> f64 {
     let (failures, running) = (window.failures_micro as f64 / 1e6, seconds(window.running));
     let prior = libm::log(2.0 * cost / (initial * initial));
     if running <= 0.0 {
         return libm::exp(prior);
     }
-    let stiffness = 1.0 / (PRIOR_DEVIATION * PRIOR_DEVIATION);
-    let mut x = prior;
+    let precision = 1.0 / (PRIOR_DEVIATION * PRIOR_DEVIATION);
+    let mut log_rate = prior;
     if failures > 0.0 {
-        x = x.max(libm::log(failures / running));
+        log_rate = log_rate.max(libm::log(failures / running));
     }
-    for _ in 0..STEPS {
-        let expected = running * libm::exp(x);
-        let off = failures - expected - (x - prior) * stiffness;
-        x += off / (expected + stiffness);
+    for _ in 0..NEWTON_STEPS {
+        let expected = running * libm::exp(log_rate);
+        let residual = failures - expected - (log_rate - prior) * precision;
+        log_rate += residual / (expected + precision);
     }
-    libm::exp(x)
+    libm::exp(log_rate)
 }
 
 fn seconds(span: Span) -> f64 {

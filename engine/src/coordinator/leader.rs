@@ -1,9 +1,9 @@
-//! The duties of the coordinator that leads: it hears workers and services, and starts generations.
+//! The leading coordinator: handles messages from workers and services, and starts generations.
 //!
-//! A leader begins with what is decided and nothing else: who is up, who is connected and what was
-//! in progress it learns anew. When it does not lead any more, this is thrown away, with its
-//! connections. [`Staffing`] knows the workers, [`Files`] the stores; checkpoints are the business
-//! of the [recovery mechanism](crate::recovery).
+//! A leader starts from the committed metadata alone, and rediscovers live workers, connections and
+//! work in progress. When it loses leadership, this state and its connections are dropped.
+//! [`WorkerPool`] tracks the workers and [`Files`] the stores; checkpoints are handled by the
+//! [recovery mechanism](crate::recovery).
 
 use alloc::boxed::Box;
 use alloc::string::ToString;
@@ -16,15 +16,15 @@ use stormglass_sim::time::{Instant, Span};
 
 use super::checkpoint_files::Files;
 use super::decide::{Decision, JobFacts, Rebalance, Stage, decide};
-use super::env::{Env, Job, Ledger, ResourceLink, TimerKind};
-use super::metadata::Applied;
+use super::env::{Env, Job, MetadataLog, ResourceLink, TimerKind};
+use super::metadata::ApplyResult;
 use super::restart::{self, FailureFacts, JobFailures, RestartStrategy};
-use super::workers::{Staffing, granted_incarnation, listen, slot_count};
-use crate::event_time::alignment::Alignment;
+use super::workers::{WorkerPool, granted_incarnation, record_heartbeat, slot_count};
+use crate::event_time::alignment::WatermarkAlignment;
 use crate::message::{Deployment, Message, not_to, to};
 use crate::model::assignment::Assignment;
-use crate::model::checkpoint::{CheckpointKind, Completed};
-use crate::model::command::{Asker, Command, Request};
+use crate::model::checkpoint::{CheckpointKind, CompletedCheckpoint};
+use crate::model::command::{ClientRequestId, Command, Request};
 use crate::model::ids::{Generation, TaskId};
 use crate::model::permit::CommitPermit;
 use crate::names::Probe;
@@ -32,132 +32,133 @@ use crate::observation::{Observation, Suspicion};
 use crate::planted::PlantedBug;
 use crate::protocol::Cx;
 use crate::recovery;
-use crate::recovery::interface::{Coordination, Then};
+use crate::recovery::interface::{CoordinatorRecovery, CoordinatorAction};
 use crate::services::replies::Replies;
 
-/// How long to wait before connecting again to a resource.
-const RECONNECT: Span = Span::millis(200);
+/// Delay before reconnecting to a resource.
+const RECONNECT_DELAY: Span = Span::millis(200);
 
-/// Timer tokens: a kind in the high bits, a number in the low 32. Others are the mechanism's.
+/// Timer tokens have a kind in the high bits and a number in the low 32. Kinds that are not listed
+/// here belong to the recovery mechanism.
 const MONITOR: u64 = TimerKind::Monitor.token();
 const DEPLOY_TIMEOUT: u64 = TimerKind::DeployTimeout.token();
 const RECONNECT_RESOURCE: u64 = TimerKind::Reconnect.token();
 const RESTART: u64 = TimerKind::Restart.token();
 
-/// The duties.
+/// Volatile state of the leading coordinator.
 #[derive(Clone, Debug)]
-pub(super) struct Duties {
-    staffing: Staffing,
+pub(super) struct Leader {
+    staffing: WorkerPool,
     files: Files,
-    recovery: Box<dyn Coordination>,
-    alignment: Alignment,
-    monitor: TimerId,
-    /// A planted bug: this leader does not know the failures that others have counted.
-    forgetful: bool,
+    recovery: Box<dyn CoordinatorRecovery>,
+    alignment: WatermarkAlignment,
+    monitor_timer: TimerId,
+    /// Planted bug: this leader ignores the failures that earlier leaders have counted.
+    forgets_failures: bool,
 }
 
-impl Duties {
-    /// Takes up the duties on what is decided.
-    pub(super) fn begin(ledger: &mut Ledger, cx: &mut Cx) -> (Job, Duties) {
-        let (cluster, now) = (ledger.cluster.clone(), cx.now());
+impl Leader {
+    /// Takes up leadership, starting from the committed metadata.
+    pub(super) fn start(log: &mut MetadataLog, cx: &mut Cx) -> (Job, Leader) {
+        let (cluster, now) = (log.cluster.clone(), cx.now());
         let brokers = cluster.brokers.iter().copied().filter(|_| cluster.uses_broker());
         let nodes = brokers.chain(cluster.stores.iter().copied());
         let resources = nodes.chain([cluster.receiver]).map(|node| {
             let conn = Some(cx.connect(node));
-            ResourceLink { node, conn, open: false, fenced: Generation(0) }
+            ResourceLink { node, conn, open: false, fenced_generation: Generation(0) }
         });
         let mut job = Job {
-            stage: match ledger.metadata.assignment() {
-                Some(_) if ledger.metadata.is_stopped() => Stage::Stopped,
-                Some(_) if ledger.metadata.has_failed() => Stage::Failed(now),
+            stage: match log.metadata.assignment() {
+                Some(_) if log.metadata.is_stopped() => Stage::Stopped,
+                Some(_) if log.metadata.has_failed() => Stage::Failed(now),
                 Some(_) => Stage::Inherited(now),
                 None => Stage::Waiting(now),
             },
-            failed: false,
+            checkpoints_failed: false,
             deploying: SortedMap::new(),
             workers: SortedMap::new(),
             resources: resources.collect(),
             unsent: Replies::default(),
             interval: cluster.checkpoint.interval,
-            unaccounted: Instant::ZERO,
+            unreported_since: Instant::ZERO,
         };
-        let term = ledger.replica.term();
-        let env = &mut Env { cx, ledger, job: &mut job };
-        let mut staffing = Staffing::new(cluster.control.load.window);
-        staffing.find_slots(env);
-        let monitor = env.timer(cluster.control.monitor_interval, MONITOR);
+        let term = log.replica.term();
+        let env = &mut Env { cx, log, job: &mut job };
+        let mut staffing = WorkerPool::new(cluster.control.load.window);
+        staffing.discover_slots(env);
+        let monitor = env.set_timer(cluster.control.monitor_interval, MONITOR);
         staffing.slots.keys().for_each(|node| env.cx.send(*node, Message::Leader { term }));
         let files = Files::new(cluster.stores.len(), now);
-        let recovery = recovery::coordination(&cluster, now);
+        let recovery = recovery::coordinator_recovery(&cluster, now);
         let failures = env.metadata().failures().clone();
         if env.metadata().has_failed()
             && let Some(delay) = failures.delay
         {
-            // How much of it is over, the clock of this machine does not know.
+            // This machine's clock cannot tell how much of the delay has passed, so wait all of it.
             restart_after(delay, env);
         }
-        let forgetful = failures.counted > 0 && env.cx.bug(PlantedBug::FailuresForgotten);
-        let alignment = Alignment::default();
-        (job, Duties { staffing, files, recovery, alignment, monitor, forgetful })
+        let forgets_failures = failures.count > 0 && env.cx.bug(PlantedBug::FailuresForgotten);
+        let alignment = WatermarkAlignment::default();
+        (job, Leader { staffing, files, recovery, alignment, monitor_timer: monitor, forgets_failures })
     }
 
-    /// Gives up the duties: connected processes must look for the next leader.
+    /// Steps down and closes all connections, so that peers look for the next leader.
     pub(super) fn resign(mut self, env: &mut Env) {
         if env.cx.bug(PlantedBug::DeposedCleansUp)
             && let Some(latest) = env.metadata().latest().cloned()
         {
-            env.keep_only(Vec::new(), latest.checkpoint);
+            env.discard_files_except(Vec::new(), latest.checkpoint);
         }
-        self.recovery.resign(env);
-        env.cx.cancel_timer(self.monitor);
+        self.recovery.on_leadership_lost(env);
+        env.cx.cancel_timer(self.monitor_timer);
         let resources = env.job.resources.iter().filter_map(|resource| resource.conn);
         env.job.workers.values().copied().chain(resources).for_each(|conn| env.cx.close(conn));
     }
 
-    /// Reacts to one event.
     pub(super) fn on_event(&mut self, event: Event<Message>, env: &mut Env) {
         env.job.unsent.on_event(&event, env.cx);
         match event {
-            Event::Datagram { from, message } => self.heard(from, &message, env),
-            Event::Received { conn, peer, message } => self.received(conn, peer, message, env),
-            Event::Opened { conn, .. } => self.resource_opened(conn, env),
-            Event::Closed { conn, peer, .. } => self.closed(conn, peer, env),
-            Event::Timer { timer, token } => self.timer(timer, token, env),
+            Event::Datagram { from, message } => self.on_heartbeat(from, &message, env),
+            Event::Received { conn, peer, message } => self.on_message(conn, peer, message, env),
+            Event::Opened { conn, .. } => self.on_resource_opened(conn, env),
+            Event::Closed { conn, peer, .. } => self.on_closed(conn, peer, env),
+            Event::Timer { timer, token } => self.on_timer(timer, token, env),
             _ => {}
         }
     }
 
-    /// A heartbeat. A worker without a connection here receives the leader's term.
-    fn heard(&mut self, from: NodeId, message: &Message, env: &mut Env) {
+    /// Handles a heartbeat of a worker or supervisor. An unconnected worker receives the leader's
+    /// term.
+    fn on_heartbeat(&mut self, from: NodeId, message: &Message, env: &mut Env) {
         match *message {
             Message::Heartbeat { generation, dismissed, sent } => {
                 let Some(slot) = self.staffing.slots.get_mut(&from) else { return };
                 env.cx.observe(Observation::Heard { node: from, generation, dismissed });
-                listen(&mut slot.beats, sent, env);
+                record_heartbeat(&mut slot.heartbeats, sent, env);
                 if !env.job.workers.contains_key(&from) {
-                    let term = env.ledger.replica.term();
+                    let term = env.log.replica.term();
                     env.cx.send(from, Message::Leader { term });
                 }
             }
-            Message::Supervising { sent } => {
-                self.staffing.supervising(from, sent, env);
+            Message::SupervisorHeartbeat { sent } => {
+                self.staffing.on_supervisor_heartbeat(from, sent, env);
                 if env.metadata().is_killed() {
                     env.cx.send(from, Message::Killed);
-                } else if !env.metadata().knows(from) {
+                } else if !env.metadata().was_ever_member(from) {
                     env.propose(Command::Join { supervisor: from });
                 }
             }
-            Message::Raft(_) | Message::Ask(_) | not_to!(monitor) => {}
+            Message::Raft(_) | Message::ClientRequest(_) | not_to!(monitor) => {}
         }
     }
 
-    fn received(&mut self, conn: ConnId, peer: NodeId, message: Message, env: &mut Env) {
+    fn on_message(&mut self, conn: ConnId, peer: NodeId, message: Message, env: &mut Env) {
         match message {
             Message::Register { incarnation, generation, running } => {
                 let running = if running { generation } else { Generation(0) };
-                self.register(conn, peer, incarnation, running, env);
+                self.on_register(conn, peer, incarnation, running, env);
             }
-            Message::Deployed { generation } => self.deployed(peer, generation, env),
+            Message::Deployed { generation } => self.on_deployed(peer, generation, env),
             Message::Restoring { generation } if generation == env.generation() => {
                 if let Some(since) = env.job.deploying.get_mut(&peer) {
                     *since = env.cx.now();
@@ -165,68 +166,68 @@ impl Duties {
                 }
             }
             Message::Restoring { .. } => {}
-            Message::Broken { generation, peer: concerned, task } => {
-                self.broken(peer, generation, concerned, task, env);
+            Message::FailureReport { generation, peer: concerned, task } => {
+                self.on_broken(peer, generation, concerned, task, env);
             }
             Message::SourceTime { generation, task, time } if generation == env.generation() => {
                 let topology = env.cluster().topology.clone();
-                if let Some(time) = self.alignment.told((task, time), generation, &topology) {
+                if let Some(time) = self.alignment.on_source_time((task, time), generation, &topology) {
                     let task = TaskId::BROKER;
-                    env.tell_workers(&Message::SourceTime { generation, task, time });
+                    env.send_to_workers(&Message::SourceTime { generation, task, time });
                 }
             }
             Message::SourceTime { .. } => {}
-            Message::Load(load) => drop(self.staffing.meter.report(peer, (*load).clone())),
-            Message::FenceRaised { generation } => self.fence_raised(peer, generation, env),
-            to!(files) => self.files.message(peer, &message, env),
+            Message::Load(load) => drop(self.staffing.meter.on_report(peer, (*load).clone())),
+            Message::FenceRaised { generation } => self.on_fence_raised(peer, generation, env),
+            to!(files) => self.files.on_message(peer, &message, env),
             to!(coordination) => {
-                let then = self.recovery.message(message, env);
-                self.follow(then, env);
+                let action = self.recovery.on_message(message, env);
+                self.perform_action(action, env);
             }
             not_to!(coordinator) => {}
         }
     }
 
-    /// Does what the recovery mechanism asks for.
-    fn follow(&mut self, then: Then, env: &mut Env) {
-        match then {
-            Then::Nothing => return,
-            Then::FailOver => {
-                env.job.failed = true;
-                self.consider(env);
+    /// Performs the action that the recovery mechanism requests.
+    fn perform_action(&mut self, action: CoordinatorAction, env: &mut Env) {
+        match action {
+            CoordinatorAction::Nothing => return,
+            CoordinatorAction::FailOver => {
+                env.job.checkpoints_failed = true;
+                self.reconcile(env);
             }
-            Then::Covered => {
-                if let Some(waits @ Rebalance::Covering { .. }) = &mut self.staffing.rebalancing {
-                    *waits = Rebalance::Covered;
-                    self.consider(env);
+            CoordinatorAction::CheckpointCompleted => {
+                if let Some(progress @ Rebalance::AwaitingCheckpoint { .. }) = &mut self.staffing.rebalancing {
+                    *progress = Rebalance::Checkpointed;
+                    self.reconcile(env);
                 }
             }
         }
-        self.recovery.resume(then, env);
+        self.recovery.resume(action, env);
     }
 
-    fn closed(&mut self, conn: ConnId, peer: NodeId, env: &mut Env) {
+    fn on_closed(&mut self, conn: ConnId, peer: NodeId, env: &mut Env) {
         if let Some(at) = env.job.resources.iter().position(|r| r.conn == Some(conn)) {
             let resource = &mut env.job.resources[at];
             (resource.conn, resource.open) = (None, false);
-            if let Some(store) = env.cluster().store_at(peer) {
-                self.files.replication.closed(store, env.cx.now());
+            if let Some(store) = env.cluster().store_index(peer) {
+                self.files.replication.on_disconnected(store, env.cx.now());
             }
-            env.timer(RECONNECT, RECONNECT_RESOURCE | at as u64);
+            env.set_timer(RECONNECT_DELAY, RECONNECT_RESOURCE | at as u64);
         } else if env.job.workers.get(&peer) == Some(&conn) {
             self.staffing.suspect(peer, Suspicion::ConnectionLost, env);
-            self.consider(env);
+            self.reconcile(env);
         }
     }
 
-    fn timer(&mut self, timer: TimerId, token: u64, env: &mut Env) {
+    fn on_timer(&mut self, timer: TimerId, token: u64, env: &mut Env) {
         let number = token as u32;
         match token & !u64::from(u32::MAX) {
-            MONITOR if self.monitor == timer => self.look(env),
-            // An earlier leader of this process set it.
+            MONITOR if self.monitor_timer == timer => self.on_monitor_timer(env),
+            // Stale timer from an earlier term of this process.
             MONITOR => {}
-            DEPLOY_TIMEOUT => self.deploy_timeout(Generation(number), env),
-            RESTART => self.consider(env),
+            DEPLOY_TIMEOUT => self.on_deploy_timeout(Generation(number), env),
+            RESTART => self.reconcile(env),
             RECONNECT_RESOURCE => {
                 let resource = &mut env.job.resources[number as usize];
                 if resource.conn.is_none() {
@@ -234,53 +235,52 @@ impl Duties {
                 }
             }
             _ => {
-                let then = self.recovery.timer(token, env);
-                self.follow(then, env);
+                let action = self.recovery.on_timer(token, env);
+                self.perform_action(action, env);
             }
         }
     }
 
-    /// An entry of this leader's term is applied: acts on the outcome.
-    pub(super) fn applied(&mut self, request: &Request, applied: &Applied, env: &mut Env) {
+    /// Acts on the outcome of an entry that was applied in this leader's term.
+    pub(super) fn on_applied(&mut self, request: &Request, applied: &ApplyResult, env: &mut Env) {
         match (applied, &request.command) {
-            (Applied::Granted(assignment), _) => self.granted(assignment, env),
-            (Applied::Stopped(_), _) => env.job.stage = Stage::Stopped,
-            (Applied::Planned(_), _) => {
-                self.staffing.find_slots(env);
-                self.consider(env);
+            (ApplyResult::Granted(assignment), _) => self.on_granted(assignment, env),
+            (ApplyResult::Stopped(_), _) => env.job.stage = Stage::Stopped,
+            (ApplyResult::GoalVersion(_), _) => {
+                self.staffing.discover_slots(env);
+                self.reconcile(env);
             }
-            (Applied::Failed(delay), _) => self.halt(*delay, env),
-            (Applied::Activated(_), _) => tell_status(env),
-            (Applied::Killed, _) => {
+            (ApplyResult::Failed(delay), _) => self.cancel_generation(*delay, env),
+            (ApplyResult::Activated(_), _) => send_activation(env),
+            (ApplyResult::Killed, _) => {
                 env.job.stage = Stage::Stopped;
-                self.halt(None, env);
+                self.cancel_generation(None, env);
                 let savepoints = env.metadata().savepoints().iter();
                 let keep = savepoints.flat_map(|savepoint| savepoint.files()).collect();
-                let all = env.metadata().last_reserved();
-                env.keep_only(keep, all);
+                let up_to = env.metadata().last_reserved();
+                env.discard_files_except(keep, up_to);
             }
-            (Applied::Refused, Command::Grant { .. } | Command::Fail { .. }) => {
+            (ApplyResult::Refused, Command::Grant { .. } | Command::Fail { .. }) => {
                 env.job.stage = match env.metadata().is_stopped() {
                     true => Stage::Stopped,
                     false => Stage::Inherited(env.cx.now()),
                 };
             }
-            (Applied::Refused, Command::Condemn { .. }) => self.files.unreadable = None,
-            (Applied::Condemned(_), _) => self.condemned(env),
+            (ApplyResult::Refused, Command::MarkUnreadable { .. }) => self.files.unreadable_reporter = None,
+            (ApplyResult::MarkedUnreadable(_), _) => self.on_checkpoint_condemned(env),
             _ => {
-                let then = self.recovery.applied(request, applied, env);
-                self.follow(then, env);
+                let action = self.recovery.on_applied(request, applied, env);
+                self.perform_action(action, env);
             }
         }
     }
 
-    /// An operator wants a savepoint.
-    pub(super) fn savepoint(&mut self, kind: CheckpointKind, asker: Asker, env: &mut Env) {
-        self.recovery.savepoint(kind, asker, env);
+    pub(super) fn on_savepoint_request(&mut self, kind: CheckpointKind, requester: ClientRequestId, env: &mut Env) {
+        self.recovery.on_savepoint_request(kind, requester, env);
     }
 
-    /// A worker is up.
-    fn register(
+    /// Handles the registration of a worker. `running` is the generation that it runs, or 0.
+    fn on_register(
         &mut self,
         conn: ConnId,
         peer: NodeId,
@@ -289,69 +289,71 @@ impl Duties {
         env: &mut Env,
     ) {
         let current = env.generation();
-        let granted = granted_incarnation(env.ledger, peer);
+        let granted = granted_incarnation(env.log, peer);
         let Some(slot) = self.staffing.slots.get_mut(&peer) else { return };
-        let reborn = granted.is_some_and(|granted| granted != incarnation);
-        let in_place = granted == Some(incarnation) && running == current;
+        let restarted = granted.is_some_and(|granted| granted != incarnation);
+        let runs_generation = granted == Some(incarnation) && running == current;
         env.job.workers.insert(peer, conn);
-        self.staffing.joined = true;
+        self.staffing.needs_scale_check = true;
         slot.incarnation = incarnation;
         slot.running = running;
-        slot.beats.reset(env.cx.now());
-        if reborn && slot.suspected.is_some() {
+        slot.heartbeats.reset(env.cx.now());
+        if restarted && slot.suspected.is_some() {
             env.cx.probe(Probe::RestartedInPlace);
         }
-        // What it lost of its peers' tuples does not come back with it.
-        if in_place && !slot.accused {
+        // An accused worker stays suspected: reconnecting does not bring back the tuples that were
+        // lost.
+        if runs_generation && !slot.is_reported_lost {
             slot.suspected = None;
         }
         let inherited = matches!(env.job.stage, Stage::Inherited(_));
-        let news = reborn && slot.suspected.is_none() && !inherited;
+        let undetected_restart = restarted && slot.suspected.is_none() && !inherited;
         let assigned = granted == Some(incarnation);
-        env.tell(Some(conn), Message::Standing { generation: current, assigned });
-        if let Some(active) = env.metadata().active().filter(|_| in_place) {
-            // It may have changed while the worker was not connected.
-            env.tell(Some(conn), Message::Activate { generation: current, active });
+        env.send(Some(conn), Message::CurrentGeneration { generation: current, assigned });
+        if let Some(active) = env.metadata().active().filter(|_| runs_generation) {
+            // The status may have changed while the worker was disconnected.
+            env.send(Some(conn), Message::Activate { generation: current, active });
         }
         if env.metadata().is_killed() || env.metadata().has_failed() {
-            env.tell(Some(conn), Message::Cancel { generation: current });
+            env.send(Some(conn), Message::Cancel { generation: current });
         }
-        if news {
+        if undetected_restart {
             self.staffing.suspect_registered(peer, Suspicion::Reincarnated, env);
-        } else if assigned && !in_place && env.is_running() {
-            // It lost its connection, and more with it, before that was noticed here.
+        } else if assigned && !runs_generation && env.is_running() {
+            // The worker lost its connection and its tasks before the leader noticed.
             self.staffing.suspect_registered(peer, Suspicion::ConnectionLost, env);
         }
-        self.consider(env);
+        self.reconcile(env);
     }
 
-    /// A worker lost something that it needs.
-    fn broken(
+    /// Handles a worker's report of a failed task or of a lost connection to `peer`.
+    fn on_broken(
         &mut self,
         reporter: NodeId,
         generation: Generation,
-        concerned: NodeId,
+        peer: NodeId,
         task: Option<TaskId>,
         env: &mut Env,
     ) {
         if task.is_some() {
-            return self.failed(reporter, generation, Suspicion::TaskFailed, env);
+            return self.on_worker_failed(reporter, generation, Suspicion::TaskFailed, env);
         }
-        // After a failure tasks are given up, and with them connections.
-        let is_over = env.job.stage == Stage::Deciding || env.metadata().has_failed();
-        if generation != env.generation() || is_over {
+        // After a failure tasks are cancelled, so lost connections are expected.
+        let is_ending = env.job.stage == Stage::Deciding || env.metadata().has_failed();
+        if generation != env.generation() || is_ending {
             return;
         }
-        // The peer's own connection to here may be about to tell more: judge at the next look.
+        // The peer's own connection to the leader may soon reveal more: decide at the next monitor
+        // tick.
         let slots = &mut self.staffing.slots;
-        let accused = if slots.contains_key(&concerned) { concerned } else { reporter };
+        let accused = if slots.contains_key(&peer) { peer } else { reporter };
         if let Some(slot) = slots.get_mut(&accused) {
-            slot.accused = true;
+            slot.is_reported_lost = true;
         }
     }
 
-    /// A worker says why it ends itself.
-    fn failed(
+    /// Handles a worker's report that it is exiting, and why.
+    fn on_worker_failed(
         &mut self,
         reporter: NodeId,
         generation: Generation,
@@ -360,58 +362,58 @@ impl Duties {
     ) {
         if generation == env.generation() && env.job.stage != Stage::Deciding {
             self.staffing.suspect(reporter, reason, env);
-            self.consider(env);
+            self.reconcile(env);
         }
     }
 
-    /// Looks at the facts, every monitor interval.
-    fn look(&mut self, env: &mut Env) {
+    /// Runs the periodic checks: failure detection, recovery, file replication and load.
+    fn on_monitor_timer(&mut self, env: &mut Env) {
         let (now, detector) = (env.cx.now(), env.cluster().control.detector);
         let mut suspects = Vec::new();
         for (node, slot) in self.staffing.slots.iter() {
-            let silent = slot.beats.is_suspect(&detector, now);
-            if !(silent || slot.accused) || !env.job.workers.contains_key(node) {
+            let silent = slot.heartbeats.is_suspect(&detector, now);
+            if !(silent || slot.is_reported_lost) || !env.job.workers.contains_key(node) {
                 continue;
             }
-            let from_start = silent && !slot.beats.is_beating();
-            if silent && !(from_start && env.cx.bug(PlantedBug::SilentFromStart)) {
+            let never_heard = silent && !slot.heartbeats.has_heartbeat();
+            if silent && !(never_heard && env.cx.bug(PlantedBug::SilentFromStart)) {
                 suspects.push((*node, Suspicion::HeartbeatTimeout));
-            } else if slot.accused && slot.suspected.is_none() {
-                // If it lives, it registers again at once; until then it gets no tasks.
+            } else if slot.is_reported_lost && slot.suspected.is_none() {
+                // A live worker registers again immediately; until then it gets no tasks.
                 suspects.push((*node, Suspicion::ConnectionLost));
             }
         }
         for (node, reason) in suspects {
             self.staffing.suspect(node, reason, env);
         }
-        self.monitor = env.timer(env.cluster().control.monitor_interval, MONITOR);
-        self.recovery.look(env);
-        self.files.tend(env);
-        self.staffing.weigh(env);
-        self.staffing.spread(env);
-        self.consider(env);
+        self.monitor_timer = env.set_timer(env.cluster().control.monitor_interval, MONITOR);
+        self.recovery.on_monitor_tick(env);
+        self.files.check_replicas(env);
+        self.staffing.check_load(env);
+        self.staffing.check_scale_out(env);
+        self.reconcile(env);
     }
 
-    /// Decides on the facts and starts what was decided.
-    pub(super) fn consider(&mut self, env: &mut Env) {
-        // At the start, each of thousands of workers registers: the facts matter when all have.
-        let start = env.cluster().control.worker_start_timeout;
+    /// Collects the facts, runs [`decide`], and starts the resulting action.
+    pub(super) fn reconcile(&mut self, env: &mut Env) {
+        // Thousands of workers may register at startup: collect the facts only once all have.
+        let start_timeout = env.cluster().control.worker_start_timeout;
         if let Stage::Waiting(since) = env.job.stage
-            && env.cx.now().since(since) < start
-            && env.job.workers.len() < slot_count(env.ledger)
+            && env.cx.now().since(since) < start_timeout
+            && env.job.workers.len() < slot_count(env.log)
         {
             return;
         }
-        let basis = env.metadata().assignment().map(|assignment| assignment.basis);
+        let basis = env.metadata().assignment().map(|assignment| assignment.goal_version);
         let outdated = basis.is_some_and(|basis| basis != env.metadata().goal().version);
         if outdated && env.is_running() {
             let now = env.cx.now();
-            self.staffing.rebalancing.get_or_insert(Rebalance::Staffing { since: now });
+            self.staffing.rebalancing.get_or_insert(Rebalance::AwaitingWorkers { since: now });
         }
-        if env.is_running() && !env.job.failed && self.staffing.is_calm() {
+        if env.is_running() && !env.job.checkpoints_failed && self.staffing.is_stable() {
             return;
         }
-        let mut slots = self.staffing.facts(env);
+        let mut slots = self.staffing.slot_facts(env);
         if slots.iter().any(|slot| !slot.usable) && env.cx.bug(PlantedBug::DepartedStillUsed) {
             slots.iter_mut().for_each(|slot| slot.usable = true);
         }
@@ -421,33 +423,33 @@ impl Duties {
             slots: &slots,
             settings: &env.cluster().control,
             rebalancing: self.staffing.rebalancing,
-            failed: env.job.failed,
-            counts: env.cluster().restart.is_some(),
+            checkpoints_failed: env.job.checkpoints_failed,
+            has_restart_strategy: env.cluster().restart.is_some(),
         };
         match decide(&facts) {
             Decision::Wait => {}
             Decision::Adopt => {
                 env.cx.probe(Probe::GenerationAdopted);
-                tell_status(env);
-                self.run(env);
-                self.consider(env);
+                send_activation(env);
+                self.enter_running(env);
+                self.reconcile(env);
             }
             Decision::Prepare => {
                 env.cx.probe(Probe::Rebalanced);
                 let since = env.cx.now();
-                self.staffing.rebalancing = Some(Rebalance::Covering { since });
-                self.recovery.hurry(env);
+                self.staffing.rebalancing = Some(Rebalance::AwaitingCheckpoint { since });
+                self.recovery.request_checkpoint(env);
             }
             Decision::Fail => self.count_failure(env),
             Decision::Reassign(workers) => self.reassign(&workers, env),
         }
     }
 
-    /// The generation has failed: the restart strategy decides.
+    /// Proposes to count a failure of the generation, as the restart strategy determines.
     fn count_failure(&mut self, env: &mut Env) {
         let Some(strategy) = env.cluster().restart else { return };
         let forgotten = JobFailures::default();
-        let known = env.ledger.metadata.failures();
+        let known = env.log.metadata.failures();
         let mut now = env.cx.wall_clock();
         if let (RestartStrategy::FailureRate { .. }, Some(last)) = (strategy, known.times.last())
             && env.cx.bug(PlantedBug::FailuresNeverExpire)
@@ -456,27 +458,28 @@ impl Duties {
         }
         let facts = FailureFacts {
             strategy: &strategy,
-            known: if core::mem::take(&mut self.forgetful) { &forgotten } else { known },
+            history: if core::mem::take(&mut self.forgets_failures) { &forgotten } else { known },
             generation: env.generation(),
             now,
             random: env.cx.random(),
         };
         let failures = restart::decide(&facts);
-        let ended = self.staffing.ended(env);
+        let ended = self.staffing.generation_end(env);
         env.job.stage = Stage::Deciding;
         env.propose(Command::Fail { ended, failures });
     }
 
-    /// A failure is counted: nothing runs until the job restarts, if it does.
-    fn halt(&mut self, delay: Option<Span>, env: &mut Env) {
+    /// Cancels the generation's tasks, and schedules the restart after `delay`, or stops the job if
+    /// there is none.
+    fn cancel_generation(&mut self, delay: Option<Span>, env: &mut Env) {
         let Some(assignment) = env.metadata().assignment().cloned() else { return };
-        self.recovery.replaced(&assignment, env);
-        env.tell_workers(&Message::Cancel { generation: assignment.generation });
+        self.recovery.on_generation_replaced(&assignment, env);
+        env.send_to_workers(&Message::Cancel { generation: assignment.generation });
         match delay {
             Some(delay) => restart_after(delay, env),
             None => env.job.stage = Stage::Stopped,
         }
-        self.consider(env);
+        self.reconcile(env);
     }
 
     fn reassign(&mut self, workers: &[NodeId], env: &mut Env) {
@@ -485,16 +488,16 @@ impl Duties {
         let workers = used.map(|node| (*node, self.staffing.slots[node].incarnation)).collect();
         let generation = Generation(env.generation().0 + 1);
         let basis = env.metadata().goal().version;
-        let ended = self.staffing.ended(env);
+        let ended = self.staffing.generation_end(env);
         env.job.stage = Stage::Deciding;
-        env.propose(Command::Grant { generation, basis, ended, workers, tasks, executors });
+        env.propose(Command::Grant { generation, goal_version: basis, ended, workers, tasks, executors });
     }
 
-    /// A new generation is applied: from here on nothing older may have an effect.
-    fn granted(&mut self, assignment: &Arc<Assignment>, env: &mut Env) {
-        self.recovery.replaced(assignment, env);
-        env.job.failed = false;
-        let lost = self.staffing.granted(assignment, env);
+    /// Starts fencing for a newly granted generation, so that older ones have no further effect.
+    fn on_granted(&mut self, assignment: &Arc<Assignment>, env: &mut Env) {
+        self.recovery.on_generation_replaced(assignment, env);
+        env.job.checkpoints_failed = false;
+        let lost = self.staffing.on_granted(assignment, env);
         env.job.stage = Stage::Fencing;
         for node in lost {
             self.staffing.suspect_registered(node, Suspicion::ConnectionLost, env);
@@ -502,13 +505,13 @@ impl Duties {
         let generation = env.generation();
         for at in 0..env.job.resources.len() {
             let resource = &env.job.resources[at];
-            env.tell(resource.conn.filter(|_| resource.open), Message::Fence { generation });
+            env.send(resource.conn.filter(|_| resource.open), Message::Fence { generation });
         }
-        self.consider(env);
+        self.reconcile(env);
     }
 
-    /// A connection to a resource is open.
-    fn resource_opened(&mut self, conn: ConnId, env: &mut Env) {
+    /// Sends the current fence to a newly connected resource.
+    fn on_resource_opened(&mut self, conn: ConnId, env: &mut Env) {
         let generation = env.generation();
         let Some(resource) = env.job.resources.iter_mut().find(|r| r.conn == Some(conn)) else {
             return;
@@ -516,51 +519,51 @@ impl Duties {
         resource.open = true;
         let node = resource.node;
         if generation > Generation(0) {
-            env.tell(Some(conn), Message::Fence { generation });
+            env.send(Some(conn), Message::Fence { generation });
         }
-        if let Some(store) = env.cluster().store_at(node) {
-            self.files.store_opened(store, &*self.recovery, env);
+        if let Some(store) = env.cluster().store_index(node) {
+            self.files.on_store_connected(store, &*self.recovery, env);
         }
     }
 
-    /// A resource refuses older generations now.
-    fn fence_raised(&mut self, peer: NodeId, generation: Generation, env: &mut Env) {
+    /// Records that a resource rejects older generations, and deploys once enough resources do.
+    fn on_fence_raised(&mut self, peer: NodeId, generation: Generation, env: &mut Env) {
         if let Some(resource) = env.job.resources.iter_mut().find(|r| r.node == peer) {
-            resource.fenced = resource.fenced.max(generation);
+            resource.fenced_generation = resource.fenced_generation.max(generation);
         }
         if env.job.stage == Stage::Fencing
-            && (are_fenced(env) || env.cx.bug(PlantedBug::RestoreBeforeFence))
+            && (is_fencing_complete(env) || env.cx.bug(PlantedBug::RestoreBeforeFence))
         {
             self.deploy(env);
         }
     }
 
-    /// Deploys the tasks of the current generation. If its state is gone for good, that is observed
-    /// and nothing is deployed: to start from nothing would hide the loss (FLINK-7783).
+    /// Deploys the tasks of the current generation. If the state is lost for good, reports that and
+    /// deploys nothing: starting with empty state would hide the loss (FLINK-7783).
     fn deploy(&mut self, env: &mut Env) {
-        if env.metadata().is_lost() {
+        if env.metadata().is_state_lost() {
             let generation = env.generation();
             return env.cx.observe(Observation::StateLost { generation });
         }
         let metadata = env.metadata();
         let assignment = metadata.assignment().expect("a generation is current").clone();
         let transaction = metadata.progress().state;
-        let restore = to_restore(env).map(|completed| {
+        let restore = checkpoint_to_restore(env).map(|completed| {
             let (id, generation) = (completed.checkpoint, completed.generation);
             let permit = CommitPermit::mint(id, generation, completed.attempt);
             (completed, permit)
         });
-        let deadline = env.cluster().control.deploy_timeout;
-        env.timer(deadline, DEPLOY_TIMEOUT | u64::from(assignment.generation.0));
+        let timeout = env.cluster().control.deploy_timeout;
+        env.set_timer(timeout, DEPLOY_TIMEOUT | u64::from(assignment.generation.0));
         let now = env.cx.now();
         env.job.deploying = assignment.workers.iter().map(|(node, _)| (*node, now)).collect();
         env.job.stage = Stage::Deploying;
         let deployment = Deployment { assignment, restore, transaction };
-        env.tell_workers(&Message::Deploy(Arc::new(deployment)));
+        env.send_to_workers(&Message::Deploy(Arc::new(deployment)));
     }
 
-    /// A worker has its tasks ready.
-    fn deployed(&mut self, peer: NodeId, generation: Generation, env: &mut Env) {
+    /// Records that a worker has deployed its tasks, and starts the generation once all have.
+    fn on_deployed(&mut self, peer: NodeId, generation: Generation, env: &mut Env) {
         if generation != env.generation() || env.job.stage != Stage::Deploying {
             return;
         }
@@ -568,96 +571,100 @@ impl Duties {
         if !env.job.deploying.is_empty() {
             return;
         }
-        // With all tasks of an ending job restored, what its savepoint covers is visible.
-        if let Some(ending) = env.metadata().ending() {
+        // Once all tasks of a stopping job are restored, the output that its savepoint covers is
+        // visible.
+        if let Some(ending) = env.metadata().final_savepoint() {
             let checkpoint = ending.checkpoint;
             env.job.stage = Stage::Running;
             return env.propose(Command::Stop { generation, checkpoint });
         }
         let is_inactive = env.metadata().active() == Some(false);
         if !(is_inactive && env.cx.bug(PlantedBug::DeactivationForgotten)) {
-            tell_status(env);
+            send_activation(env);
         }
-        env.tell_workers(&Message::Go { generation });
+        env.send_to_workers(&Message::StartSources { generation });
         env.cx.observe(Observation::Running { generation });
-        self.run(env);
+        self.enter_running(env);
     }
 
-    fn run(&mut self, env: &mut Env) {
+    fn enter_running(&mut self, env: &mut Env) {
         let now = env.cx.now();
         env.job.stage = Stage::Running;
-        self.staffing.runs(env.generation(), now);
-        // How long it ran before, the leader that is gone has reported up to its last checkpoint.
-        env.job.unaccounted = now;
+        self.staffing.on_running(env.generation(), now);
+        // Earlier running time was reported by the previous leader, up to its last checkpoint.
+        env.job.unreported_since = now;
         env.adapt_interval();
-        self.recovery.started(env);
+        self.recovery.on_generation_started(env);
     }
 
-    /// The time for deploying is over: workers that have neither deployed their tasks nor said that
-    /// they read state are suspected. If one of them has fallen silent, the others wait for it.
-    fn deploy_timeout(&mut self, generation: Generation, env: &mut Env) {
+    /// Suspects the workers that have neither deployed their tasks nor reported restore progress
+    /// within the timeout. If some of them have stopped sending heartbeats, only those are
+    /// suspected, because the others may be waiting for them.
+    fn on_deploy_timeout(&mut self, generation: Generation, env: &mut Env) {
         if generation != env.generation() || env.job.stage != Stage::Deploying {
             return;
         }
         let (now, control) = (env.cx.now(), env.cluster().control);
         let since = env.job.deploying.values().copied().min().unwrap_or(now);
         let early = now.since(since) < control.deploy_timeout;
-        let impatient = early && env.cx.bug(PlantedBug::RestoreTimesOut);
-        if early && !impatient {
-            let rest = control.deploy_timeout - now.since(since);
-            env.timer(rest, DEPLOY_TIMEOUT | u64::from(generation.0));
+        let ignores_progress = early && env.cx.bug(PlantedBug::RestoreTimesOut);
+        if early && !ignores_progress {
+            let remaining = control.deploy_timeout - now.since(since);
+            env.set_timer(remaining, DEPLOY_TIMEOUT | u64::from(generation.0));
             return;
         }
         let late = env.job.deploying.iter();
-        let is_late = |since: Instant| impatient || now.since(since) >= control.deploy_timeout;
+        let is_late = |since: Instant| ignores_progress || now.since(since) >= control.deploy_timeout;
         let late = late.filter(|(_, since)| is_late(**since));
         let mut late: Vec<NodeId> = late.map(|(node, _)| *node).collect();
-        let silent = |node: &NodeId| {
-            let heard = self.staffing.slots.get(node).map(|slot| slot.beats.last_heard());
-            heard.is_none_or(|heard| now.since(heard) > control.heartbeat_interval * 3)
+        let is_silent = |node: &NodeId| {
+            let last_heartbeat = self.staffing.slots.get(node).map(|slot| slot.heartbeats.last_heartbeat());
+            last_heartbeat.is_none_or(|heard| now.since(heard) > control.heartbeat_interval * 3)
         };
-        if late.iter().any(silent) {
-            late.retain(silent);
+        if late.iter().any(is_silent) {
+            late.retain(is_silent);
         }
         for node in late {
             self.staffing.suspect(node, Suspicion::DeployTimeout, env);
         }
-        self.consider(env);
+        self.reconcile(env);
     }
 
-    /// A checkpoint was given up as unreadable: the next generation starts from the one before it.
-    fn condemned(&mut self, env: &mut Env) {
-        let reporter = self.files.unreadable.take();
-        if env.metadata().is_lost() {
+    /// Fails over after a checkpoint was discarded as unreadable, so that the next generation
+    /// restores the previous one.
+    fn on_checkpoint_condemned(&mut self, env: &mut Env) {
+        let reporter = self.files.unreadable_reporter.take();
+        if env.metadata().is_state_lost() {
             return;
         }
         let assignment = env.metadata().assignment();
         let first = assignment.and_then(|assignment| assignment.workers.first());
         if let Some(node) = reporter.or(first.map(|(node, _)| *node)) {
             self.staffing.suspect_registered(node, Suspicion::TaskFailed, env);
-            self.consider(env);
+            self.reconcile(env);
         }
     }
 }
 
-/// Tells workers whether their sources may read, if that has ever changed.
-fn tell_status(env: &mut Env) {
+/// Sends workers the activation status of their sources, if it was ever changed.
+fn send_activation(env: &mut Env) {
     if let Some(active) = env.metadata().active() {
         let generation = env.generation();
-        env.tell_workers(&Message::Activate { generation, active });
+        env.send_to_workers(&Message::Activate { generation, active });
     }
 }
 
-/// The job has failed, and restarts after a delay.
+/// Marks the job as failed, and sets the timer for its restart.
 fn restart_after(delay: Span, env: &mut Env) {
     let at_once = !delay.is_zero() && env.cx.bug(PlantedBug::RestartedAtOnce);
     let delay = if at_once { Span::ZERO } else { delay };
     env.job.stage = Stage::Failed(env.cx.now() + delay);
-    env.timer(delay, RESTART);
+    env.set_timer(delay, RESTART);
 }
 
-/// The checkpoint to restore: the latest. A planted bug takes the one with the last name.
-fn to_restore(env: &mut Env) -> Option<Arc<Completed>> {
+/// Returns the checkpoint to restore: the latest. A planted bug picks the lexicographically last
+/// name instead.
+fn checkpoint_to_restore(env: &mut Env) -> Option<Arc<CompletedCheckpoint>> {
     let latest = env.metadata().latest().cloned();
     let retained = env.metadata().retained().iter();
     let by_name = retained.max_by_key(|completed| completed.checkpoint.to_string()).cloned();
@@ -665,15 +672,15 @@ fn to_restore(env: &mut Env) -> Option<Arc<Completed>> {
     if differs && env.cx.bug(PlantedBug::RestoredByName) { by_name } else { latest }
 }
 
-/// Whether nothing older than the current generation can have an effect. Of the stores that takes
-/// enough that each pipeline has one: deploying does not wait for a store or broker that is down.
-fn are_fenced(env: &Env) -> bool {
+/// Whether older generations can no longer have an effect. Enough stores must be fenced that every
+/// write pipeline contains one; deployment does not wait for every store or broker.
+fn is_fencing_complete(env: &Env) -> bool {
     let (cluster, current) = (env.cluster(), env.generation());
-    let fenced = |of: &[NodeId]| {
-        let resources = env.job.resources.iter().filter(|of| of.fenced == current);
-        resources.filter(|resource| of.contains(&resource.node)).count()
+    let count_fenced = |nodes: &[NodeId]| {
+        let resources = env.job.resources.iter().filter(|of| of.fenced_generation == current);
+        resources.filter(|resource| nodes.contains(&resource.node)).count()
     };
-    // What an older generation reads has no effect: one broker is enough.
-    let brokers = !cluster.uses_broker() || fenced(&cluster.brokers) > 0;
-    brokers && fenced(&cluster.stores) >= cluster.fenced_stores() && fenced(&[cluster.receiver]) > 0
+    // Reads by an older generation have no effect, so one broker is enough.
+    let broker_fenced = !cluster.uses_broker() || count_fenced(&cluster.brokers) > 0;
+    broker_fenced && count_fenced(&cluster.stores) >= cluster.fence_quorum() && count_fenced(&[cluster.receiver]) > 0
 }

@@ -1,10 +1,10 @@
 //! The coordinator's metadata: a replicated state machine of commands.
 //!
-//! Everything that must survive the loss of a coordinator is here and changes by [`Command`]s
-//! alone. Applying is a pure function of (state, request), and a command that was overtaken is
-//! refused, not an error: whoever proposed it learns the outcome when it is applied. A request
-//! names its client and a rising sequence (dissertation, 6.3): one that comes again, because its
-//! answer was lost, changes nothing and gets the same answer.
+//! All state that must survive the loss of a coordinator is here, and only [`Command`]s change it.
+//! Applying a request is a pure function of the state and the request. A stale command is refused,
+//! which is not an error: the proposer learns the outcome when the command is applied. A request
+//! carries its client and an increasing sequence number (Raft thesis 6.3), so a retry changes
+//! nothing and gets the same answer.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -13,101 +13,101 @@ use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
 
-use super::interval::Experience;
+use super::interval::FailureHistory;
 use super::restart::JobFailures;
 use crate::model::assignment::Assignment;
-use crate::model::checkpoint::{CheckpointKind, Completed, Origin};
+use crate::model::checkpoint::{CheckpointKind, CompletedCheckpoint, InitialSavepoint};
 use crate::model::codec::{Decode, Encode};
-use crate::model::command::{Answer, Command, GenerationEnd, Goal, Request, TransactionProgress};
-use crate::model::files::{FileId, FileRef, Part, Replicas};
+use crate::model::command::{Answer, Command, GenerationEnd, PlacementGoal, Request, TransactionProgress};
+use crate::model::files::{FileId, FileRef, SnapshotHandle, Replicas};
 use crate::model::ids::{Attempt, CheckpointId, Generation};
 use crate::model::state_transaction::{TransactionPhase, TxState};
-use crate::observation::Call;
-use crate::planted::{PlantedBug, Switches};
+use crate::observation::RegisterOp;
+use crate::planted::{PlantedBug, BugSwitches};
 
-/// What applying a request did.
+/// Result of applying a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Applied {
-    /// The generation is current now.
+pub enum ApplyResult {
+    /// The assignment's generation is now the current one.
     Granted(Arc<Assignment>),
-    /// The id belongs to the proposer.
+    /// The checkpoint id is reserved for the proposer.
     Reserved(CheckpointId),
-    /// The checkpoint is the latest now.
-    Completed(Arc<Completed>),
+    /// The checkpoint is now the latest completed one.
+    Completed(Arc<CompletedCheckpoint>),
     /// The job has ended with this savepoint.
     Stopped(CheckpointId),
-    /// The checkpoint spout stands at this.
+    /// The checkpoint spout moved to this state.
     Stepped(TransactionProgress),
-    /// Members or goal changed: this is the version now.
-    Planned(u32),
-    /// The replicas of a file are recorded.
-    Recorded,
-    /// The checkpoint is given up as unreadable.
-    Condemned(CheckpointId),
-    /// A register has this value now.
+    /// A membership or rebalance command was applied. Holds the current version of the goal.
+    GoalVersion(u32),
+    /// The new replica set of a file was recorded.
+    ReplicasRecorded,
+    /// The checkpoint was marked unreadable.
+    MarkedUnreadable(CheckpointId),
+    /// Value of the register after the operation.
     Updated(u64),
-    /// The current generation has failed; the job restarts after this time, if it does.
+    /// The current generation has failed. Holds the restart delay; `None` if the job fails for
+    /// good.
     Failed(Option<Span>),
-    /// Sources may read, or may not.
+    /// The topology was activated (`true`) or deactivated (`false`).
     Activated(bool),
     /// The topology was killed.
     Killed,
-    /// A newer decision had come first; nothing changed.
+    /// The command is stale and changed nothing.
     Refused,
-    /// It was applied before, with this answer; nothing changed.
-    Again(Answer),
+    /// The request is a retry and changed nothing. Holds the original answer.
+    Duplicate(Answer),
 }
 
-/// The state.
+/// State that the coordinators replicate through Raft.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Metadata {
     assignment: Option<Arc<Assignment>>,
     /// Completed and retained checkpoints, oldest first.
-    completed: Vec<Arc<Completed>>,
-    /// All savepoints, oldest first: they are their operators' to delete.
-    savepoints: Vec<Arc<Completed>>,
-    /// The job has ended, or given up.
-    stopped: bool,
-    next_checkpoint: u32,
+    completed: Vec<Arc<CompletedCheckpoint>>,
+    /// All savepoints, oldest first. The engine never deletes a savepoint.
+    savepoints: Vec<Arc<CompletedCheckpoint>>,
+    /// Whether the job has ended: stopped with a savepoint, killed, or failed for good.
+    is_stopped: bool,
+    last_reserved: u32,
     progress: TransactionProgress,
-    /// The only completed checkpoint is unreadable.
-    lost: bool,
-    /// Supervisors, and whether their workers may be used.
+    /// Whether the only remaining completed checkpoint is unreadable.
+    is_state_lost: bool,
+    /// Every supervisor that has been a member, and whether its workers may be used now.
     members: SortedMap<NodeId, bool>,
-    goal: Goal,
-    /// What was observed of failures and checkpoints.
-    experience: Experience,
+    goal: PlacementGoal,
+    /// Statistics of failures and checkpoint costs, for the adaptive checkpoint interval.
+    experience: FailureHistory,
     registers: SortedMap<u32, u64>,
-    /// The newest request of each client, and its answer.
+    /// Sequence number and answer of each client's newest request.
     sessions: SortedMap<NodeId, (u64, Answer)>,
     /// Failures of the job, if a restart strategy counts them.
     failures: JobFailures,
 }
 
-/// The register in which the status of the topology is: those of clients have lower numbers.
-const STATUS: u32 = 1 << 16;
+/// Key of the register that holds the topology's status. Client registers have lower keys.
+const STATUS_REGISTER: u32 = 1 << 16;
 const INACTIVE: u64 = 1;
 const ACTIVE: u64 = 2;
 const KILLED: u64 = 3;
 
 impl Metadata {
-    /// The metadata of a cluster that begins with these supervisors.
+    /// Creates the metadata of a cluster that starts with these supervisors.
     pub fn new(supervisors: &[NodeId]) -> Self {
         let members = supervisors.iter().map(|supervisor| (*supervisor, true)).collect();
         Metadata { members, ..Metadata::default() }
     }
 
-    /// The same of a job that starts from a savepoint.
+    /// Makes the job start from the savepoint `origin`, if there is one.
     #[must_use]
-    pub fn after(mut self, origin: Option<&Origin>) -> Self {
+    pub fn with_origin(mut self, origin: Option<&InitialSavepoint>) -> Self {
         if let Some(origin) = origin {
             self.completed.push(origin.completed.clone());
-            self.next_checkpoint = origin.completed.checkpoint.0;
+            self.last_reserved = origin.completed.checkpoint.0;
         }
         self
     }
 
-    /// The current assignment.
     pub fn assignment(&self) -> Option<&Arc<Assignment>> {
         self.assignment.as_ref()
     }
@@ -115,72 +115,73 @@ impl Metadata {
     pub fn generation(&self) -> Generation {
         self.assignment.as_ref().map_or(Generation(0), |a| a.generation)
     }
-    /// The latest completed checkpoint.
-    pub fn latest(&self) -> Option<&Arc<Completed>> {
+    /// Returns the latest completed checkpoint or savepoint.
+    pub fn latest(&self) -> Option<&Arc<CompletedCheckpoint>> {
         self.completed.last()
     }
     /// The completed checkpoints that are still kept, oldest first.
-    pub fn retained(&self) -> &[Arc<Completed>] {
+    pub fn retained(&self) -> &[Arc<CompletedCheckpoint>] {
         &self.completed
     }
-    /// The latest completed checkpoint that is no savepoint: tasks may build on it.
-    pub fn latest_checkpoint(&self) -> Option<&Arc<Completed>> {
+    /// Returns the latest completed checkpoint that is not a savepoint. Incremental snapshots may
+    /// reuse its files.
+    pub fn latest_checkpoint(&self) -> Option<&Arc<CompletedCheckpoint>> {
         self.completed.iter().rev().find(|completed| !completed.kind.is_savepoint())
     }
     /// All savepoints, oldest first, retained or not.
-    pub fn savepoints(&self) -> &[Arc<Completed>] {
+    pub fn savepoints(&self) -> &[Arc<CompletedCheckpoint>] {
         &self.savepoints
     }
-    /// The savepoint that the job is to end with, or has ended with.
-    pub fn ending(&self) -> Option<&Arc<Completed>> {
-        self.latest().filter(|latest| latest.kind.stops())
+    /// Returns the savepoint that the job is stopping with, or has stopped with.
+    pub fn final_savepoint(&self) -> Option<&Arc<CompletedCheckpoint>> {
+        self.latest().filter(|latest| latest.kind.stops_job())
     }
-    /// Whether the job has ended, or given up.
+    /// Whether the job has ended: stopped with a savepoint, killed, or failed for good.
     pub fn is_stopped(&self) -> bool {
-        self.stopped
+        self.is_stopped
     }
-    /// Whether sources may read; none if nobody has asked for a change yet.
+    /// Whether sources may read; `None` if the topology's status was never changed.
     pub fn active(&self) -> Option<bool> {
-        self.registers.get(&STATUS).map(|status| *status == ACTIVE)
+        self.registers.get(&STATUS_REGISTER).map(|status| *status == ACTIVE)
     }
-    /// Whether the topology was killed.
     pub fn is_killed(&self) -> bool {
-        self.registers.get(&STATUS) == Some(&KILLED)
+        self.registers.get(&STATUS_REGISTER) == Some(&KILLED)
     }
-    /// The checkpoint id that was given out last.
+    /// Returns the checkpoint id that was reserved last.
     pub fn last_reserved(&self) -> CheckpointId {
-        CheckpointId(self.next_checkpoint)
+        CheckpointId(self.last_reserved)
     }
-    /// The answer to a request that was applied before, as far as it is known.
-    pub fn answered(&self, client: NodeId, sequence: u64) -> Option<Answer> {
+    /// Returns the answer to a request that was already applied, or `None` for a new request. Only
+    /// the answer to a client's newest request is cached: older requests get `Some(None)`.
+    pub fn cached_answer(&self, client: NodeId, sequence: u64) -> Option<Answer> {
         let (newest, answer) = self.sessions.get(&client)?;
         (sequence <= *newest).then(|| answer.filter(|_| sequence == *newest))
     }
-    /// How far the checkpoint spout has come.
+    /// Returns the transaction state of the checkpoint spout.
     pub fn progress(&self) -> TransactionProgress {
         self.progress
     }
-    /// Whether no completed checkpoint is readable, though there was one: its state is gone.
-    pub fn is_lost(&self) -> bool {
-        self.lost
+    /// Whether checkpoints have completed but none of them is readable.
+    pub fn is_state_lost(&self) -> bool {
+        self.is_state_lost
     }
-    /// How the topology is to be spread.
-    pub fn goal(&self) -> &Goal {
+    /// Returns the requested numbers of workers and executors.
+    pub fn goal(&self) -> &PlacementGoal {
         &self.goal
     }
-    /// What was observed of failures and checkpoints.
-    pub fn experience(&self) -> &Experience {
+    /// Returns the statistics of failures and checkpoint costs.
+    pub fn experience(&self) -> &FailureHistory {
         &self.experience
     }
     /// Failures of the job, if a restart strategy counts them.
     pub fn failures(&self) -> &JobFailures {
         &self.failures
     }
-    /// Whether the current generation has failed, and is not replaced yet.
+    /// Whether the current generation has failed and has not been replaced yet.
     pub fn has_failed(&self) -> bool {
         self.assignment.as_ref().is_some_and(|of| of.generation == self.failures.generation)
     }
-    /// Whether a generation is current, and has not failed.
+    /// Whether `generation` is current, has not failed, and the topology was not killed.
     fn is_current(&self, generation: Generation) -> bool {
         generation == self.generation() && !self.has_failed() && !self.is_killed()
     }
@@ -188,123 +189,122 @@ impl Metadata {
     pub fn supervisors(&self) -> impl Iterator<Item = NodeId> {
         self.members.iter().filter(|(_, active)| **active).map(|(supervisor, _)| *supervisor)
     }
-    /// Whether a supervisor has ever been a member.
-    pub fn knows(&self, supervisor: NodeId) -> bool {
+    pub fn was_ever_member(&self, supervisor: NodeId) -> bool {
         self.members.contains_key(&supervisor)
     }
     /// The value of a register; 0 for one that was never written.
     pub fn register(&self, key: u16) -> u64 {
         self.registers.get(&key.into()).copied().unwrap_or(0)
     }
-    /// Whether a request, or a later one of its client, was applied before.
+    /// Whether this request, or a later one of the same client, was already applied.
     pub fn is_retry(&self, request: &Request) -> bool {
         self.sessions.get(&request.client).is_some_and(|(newest, _)| request.sequence <= *newest)
     }
-    /// Forgets what a client has asked before, so that its next request counts as new.
-    pub fn forget(&mut self, client: NodeId) {
+    /// Drops a client's session, so that its next request counts as new.
+    pub fn drop_session(&mut self, client: NodeId) {
         self.sessions.remove(&client);
     }
 
     /// Applies a request, keeping at most `retained` completed checkpoints.
-    pub fn apply(&mut self, request: Request, retained: u16, switches: Switches) -> Applied {
+    pub fn apply(&mut self, request: Request, retained: u16, switches: BugSwitches) -> ApplyResult {
         let Request { client, sequence, command } = request;
         if let Some((newest, answer)) = self.sessions.get(&client).filter(|(n, _)| sequence <= *n) {
-            // An older one's answer is gone: its client has gone on, and does not wait for it.
-            return Applied::Again(answer.filter(|_| sequence == *newest));
+            // An older request's answer is not cached: its client no longer waits for it.
+            return ApplyResult::Duplicate(answer.filter(|_| sequence == *newest));
         }
-        let applied = self.change(command, retained, switches);
+        let applied = self.apply_command(command, retained, switches);
         self.sessions.insert(client, (sequence, applied.answer()));
         applied
     }
 
-    fn change(&mut self, command: Command, retained: u16, switches: Switches) -> Applied {
+    fn apply_command(&mut self, command: Command, retained: u16, switches: BugSwitches) -> ApplyResult {
         match command {
-            Command::Grant { generation, basis, ended, workers, tasks, executors } => {
-                if generation.0 != self.generation().0 + 1 || self.stopped {
-                    return Applied::Refused;
+            Command::Grant { generation, goal_version: basis, ended, workers, tasks, executors } => {
+                if generation.0 != self.generation().0 + 1 || self.is_stopped {
+                    return ApplyResult::Refused;
                 }
-                self.ended(ended);
+                self.record_generation_end(ended);
                 let attempt = Attempt(self.assignment.as_ref().map_or(0, |a| a.attempt.0) + 1);
                 let assignment =
-                    Assignment { generation, attempt, basis, workers, tasks, executors };
+                    Assignment { generation, attempt, goal_version: basis, workers, tasks, executors };
                 let assignment = Arc::new(assignment);
                 self.assignment = Some(assignment.clone());
-                Applied::Granted(assignment)
+                ApplyResult::Granted(assignment)
             }
             Command::Reserve { generation } => {
                 if !self.is_current(generation) {
-                    return Applied::Refused;
+                    return ApplyResult::Refused;
                 }
-                self.next_checkpoint += 1;
-                Applied::Reserved(CheckpointId(self.next_checkpoint))
+                self.last_reserved += 1;
+                ApplyResult::Reserved(CheckpointId(self.last_reserved))
             }
             Command::Complete(completed) => self.complete(completed, retained, switches),
             Command::Stop { generation, checkpoint } => self.stop(generation, checkpoint),
             Command::Step { generation, to, parts } => {
-                self.step(generation, to, parts, retained, switches)
+                self.step_transaction(generation, to, parts, retained, switches)
             }
-            Command::Replicas { id, stores } => self.record(id, stores),
-            Command::Condemn { checkpoint, generation } => self.condemn(checkpoint, generation),
+            Command::SetReplicas { id, stores } => self.record_replicas(id, stores),
+            Command::MarkUnreadable { checkpoint, generation } => self.mark_unreadable(checkpoint, generation),
             Command::Join { supervisor } => self.set_member(supervisor, true),
             Command::Leave { supervisor } => self.set_member(supervisor, false),
             Command::Rebalance { workers, executors } => {
                 self.goal.workers = workers.or(self.goal.workers);
                 self.goal.executors.extend(executors);
-                self.planned()
+                self.bump_goal_version()
             }
             Command::Update { key, call } => {
                 let register = self.registers.entry(key.into()).or_default();
                 match call {
-                    Call::Read => {}
-                    Call::Set(value) => *register = value,
-                    Call::Add(value) => *register = register.wrapping_add(value),
-                    Call::Swap(from, to) if *register == from => *register = to,
-                    Call::Swap(..) => {}
+                    RegisterOp::Read => {}
+                    RegisterOp::Set(value) => *register = value,
+                    RegisterOp::Add(value) => *register = register.wrapping_add(value),
+                    RegisterOp::Swap(from, to) if *register == from => *register = to,
+                    RegisterOp::Swap(..) => {}
                 }
-                Applied::Updated(*register)
+                ApplyResult::Updated(*register)
             }
             Command::Fail { ended, failures } => self.fail(ended, failures),
-            Command::Activate { .. } if self.stopped => Applied::Refused,
+            Command::Activate { .. } if self.is_stopped => ApplyResult::Refused,
             Command::Activate { active } => {
-                self.registers.insert(STATUS, if active { ACTIVE } else { INACTIVE });
-                Applied::Activated(active)
+                self.registers.insert(STATUS_REGISTER, if active { ACTIVE } else { INACTIVE });
+                ApplyResult::Activated(active)
             }
             Command::Kill => {
-                self.registers.insert(STATUS, KILLED);
-                self.stopped = true;
+                self.registers.insert(STATUS_REGISTER, KILLED);
+                self.is_stopped = true;
                 self.completed.clear();
-                Applied::Killed
+                ApplyResult::Killed
             }
         }
     }
 
-    fn fail(&mut self, ended: GenerationEnd, failures: JobFailures) -> Applied {
-        if !self.is_current(failures.generation) || self.stopped {
-            return Applied::Refused;
+    fn fail(&mut self, ended: GenerationEnd, failures: JobFailures) -> ApplyResult {
+        if !self.is_current(failures.generation) || self.is_stopped {
+            return ApplyResult::Refused;
         }
-        self.ended(ended);
+        self.record_generation_end(ended);
         self.failures = failures;
-        self.stopped = self.failures.delay.is_none();
-        Applied::Failed(self.failures.delay)
+        self.is_stopped = self.failures.delay.is_none();
+        ApplyResult::Failed(self.failures.delay)
     }
 
-    /// A generation is over.
-    fn ended(&mut self, GenerationEnd { failed, ran }: GenerationEnd) {
-        self.experience.ran(ran);
+    /// Adds the running time and the failure, if any, of a finished generation to the statistics.
+    fn record_generation_end(&mut self, GenerationEnd { failed, running_time: ran }: GenerationEnd) {
+        self.experience.add_running_time(ran);
         if failed {
-            self.experience.failed();
+            self.experience.record_failure();
         }
     }
 
-    fn complete(&mut self, completed: Completed, retained: u16, switches: Switches) -> Applied {
+    fn complete(&mut self, completed: CompletedCheckpoint, retained: u16, switches: BugSwitches) -> ApplyResult {
         let newest = self.latest().map_or(CheckpointId(0), |latest| latest.checkpoint);
         let newest = self.savepoints.last().map_or(newest, |last| last.checkpoint.max(newest));
-        let ended = self.ending().is_some();
-        if !self.is_current(completed.generation) || completed.checkpoint <= newest || ended {
-            return Applied::Refused;
+        let is_stopping = self.final_savepoint().is_some();
+        if !self.is_current(completed.generation) || completed.checkpoint <= newest || is_stopping {
+            return ApplyResult::Refused;
         }
-        self.experience.ran(completed.ran);
-        self.experience.stopped(completed.stopped());
+        self.experience.add_running_time(completed.running_time);
+        self.experience.record_checkpoint(completed.max_pause());
         let completed = Arc::new(self.with_known_replicas(completed));
         if completed.kind.is_savepoint() {
             self.savepoints.push(completed.clone());
@@ -313,80 +313,83 @@ impl Metadata {
             self.completed.push(completed.clone());
         }
         self.subsume(retained);
-        Applied::Completed(completed)
+        ApplyResult::Completed(completed)
     }
 
-    /// Drops what need not be retained (Flink's `CheckpointSubsumeHelper`): never the newest, and
-    /// never the latest that is no savepoint, unless the job ends: tasks build on its files.
+    /// Drops the oldest checkpoints beyond `retained` (Flink's `CheckpointSubsumeHelper`). Always
+    /// keeps the newest one. Unless the job is stopping, also keeps the latest one that is not a
+    /// savepoint, because tasks reuse its files.
     fn subsume(&mut self, retained: u16) {
-        let ends = self.ending().is_some();
-        let base = self.latest_checkpoint().map(|base| base.checkpoint).filter(|_| !ends);
+        let is_stopping = self.final_savepoint().is_some();
+        let base = self.latest_checkpoint().map(|base| base.checkpoint).filter(|_| !is_stopping);
         let newest = self.latest().map(|latest| latest.checkpoint);
         let mut surplus = self.completed.len().saturating_sub(usize::from(retained.max(1)));
         self.completed.retain(|completed| {
-            let held = [base, newest].contains(&Some(completed.checkpoint));
-            let drops = surplus > 0 && !held;
+            let is_pinned = [base, newest].contains(&Some(completed.checkpoint));
+            let drops = surplus > 0 && !is_pinned;
             surplus -= usize::from(drops);
             !drops
         });
     }
 
-    fn stop(&mut self, generation: Generation, checkpoint: CheckpointId) -> Applied {
-        let due = self.ending().map(|ending| ending.checkpoint);
-        if !self.is_current(generation) || due != Some(checkpoint) || self.stopped {
-            return Applied::Refused;
+    fn stop(&mut self, generation: Generation, checkpoint: CheckpointId) -> ApplyResult {
+        let expected = self.final_savepoint().map(|ending| ending.checkpoint);
+        if !self.is_current(generation) || expected != Some(checkpoint) || self.is_stopped {
+            return ApplyResult::Refused;
         }
-        self.stopped = true;
-        Applied::Stopped(checkpoint)
+        self.is_stopped = true;
+        ApplyResult::Stopped(checkpoint)
     }
 
-    /// A prepared transaction takes the next checkpoint id as its name. Once it is to be committed,
-    /// what was prepared under that name is what a restore takes.
-    fn step(
+    /// Moves the checkpoint spout to the state `to`. Preparing a transaction reserves the next
+    /// checkpoint id as its version. Committing it makes that version the checkpoint to restore
+    /// from.
+    fn step_transaction(
         &mut self,
         generation: Generation,
         to: TxState,
-        parts: Vec<Arc<Part>>,
+        parts: Vec<Arc<SnapshotHandle>>,
         retained: u16,
-        switches: Switches,
-    ) -> Applied {
+        switches: BugSwitches,
+    ) -> ApplyResult {
         let Some(assignment) = self.assignment.clone().filter(|_| self.is_current(generation))
         else {
-            return Applied::Refused;
+            return ApplyResult::Refused;
         };
         if !self.progress.state.leads_to(to) {
-            return Applied::Refused;
+            return ApplyResult::Refused;
         }
         self.progress.state = to;
         match to.phase {
             TransactionPhase::Preparing => {
-                self.next_checkpoint += 1;
-                self.progress.version = CheckpointId(self.next_checkpoint);
+                self.last_reserved += 1;
+                self.progress.version = CheckpointId(self.last_reserved);
             }
             TransactionPhase::Committing => {
                 let (checkpoint, attempt) = (self.progress.version, assignment.attempt);
                 let ran = Span::ZERO;
                 let kind = CheckpointKind::Checkpoint;
-                let completed = Completed { checkpoint, kind, generation, attempt, parts, ran };
-                let kept = self.complete(completed, retained, switches);
-                assert!(matches!(kept, Applied::Completed(_)), "ids rise");
+                let completed = CompletedCheckpoint { checkpoint, kind, generation, attempt, parts, running_time: ran };
+                let result = self.complete(completed, retained, switches);
+                assert!(matches!(result, ApplyResult::Completed(_)), "ids rise");
             }
             TransactionPhase::Committed => {}
         }
-        Applied::Stepped(self.progress)
+        ApplyResult::Stepped(self.progress)
     }
 
-    /// Tasks that build on files of an older checkpoint know their replicas as they were then.
-    fn with_known_replicas(&self, mut completed: Completed) -> Completed {
+    /// Updates the replica sets of files reused from older checkpoints. Tasks report the sets that
+    /// they saw when they wrote the files, which may be out of date.
+    fn with_known_replicas(&self, mut completed: CompletedCheckpoint) -> CompletedCheckpoint {
         let id = completed.checkpoint;
         let mut known: Option<SortedMap<FileId, Replicas>> = None;
         let is_older = |file: &FileRef| file.id.checkpoint != id;
-        for (at, part) in completed.parts.iter_mut().enumerate() {
-            let same = |older: &Arc<Completed>| {
-                older.parts.get(at).is_some_and(|of| of.files == part.files)
+        for (index, part) in completed.parts.iter_mut().enumerate() {
+            let has_same_files = |older: &Arc<CompletedCheckpoint>| {
+                older.parts.get(index).is_some_and(|of| of.files == part.files)
             };
-            // An idle task names what it named last time.
-            if !part.files.iter().any(is_older) || self.completed.last().is_some_and(same) {
+            // An idle task reports the same files as last time.
+            if !part.files.iter().any(is_older) || self.completed.last().is_some_and(has_same_files) {
                 continue;
             }
             let known = known.get_or_insert_with(|| {
@@ -404,62 +407,62 @@ impl Metadata {
         completed
     }
 
-    fn record(&mut self, id: FileId, stores: Replicas) -> Applied {
-        let mut known = false;
+    fn record_replicas(&mut self, id: FileId, stores: Replicas) -> ApplyResult {
+        let mut is_referenced = false;
         let all = self.completed.iter_mut().chain(&mut self.savepoints);
         for completed in all.filter(|c| c.files().any(|file| file == id)) {
             let parts = &mut Arc::make_mut(completed).parts;
             for part in parts.iter_mut().filter(|part| part.files.iter().any(|f| f.id == id)) {
                 let files = &mut Arc::make_mut(part).files;
                 files.iter_mut().filter(|f| f.id == id).for_each(|file| file.replicas = stores);
-                known = true;
+                is_referenced = true;
             }
         }
-        if known { Applied::Recorded } else { Applied::Refused }
+        if is_referenced { ApplyResult::ReplicasRecorded } else { ApplyResult::Refused }
     }
 
-    fn condemn(&mut self, checkpoint: CheckpointId, generation: Generation) -> Applied {
-        let latest = self.latest().is_some_and(|latest| latest.checkpoint == checkpoint);
-        if generation != self.generation() || !latest || self.lost {
-            return Applied::Refused;
+    fn mark_unreadable(&mut self, checkpoint: CheckpointId, generation: Generation) -> ApplyResult {
+        let is_latest = self.latest().is_some_and(|latest| latest.checkpoint == checkpoint);
+        if generation != self.generation() || !is_latest || self.is_state_lost {
+            return ApplyResult::Refused;
         }
         if self.completed.len() == 1 {
-            self.lost = true;
+            self.is_state_lost = true;
         } else {
             self.completed.pop();
         }
-        Applied::Condemned(checkpoint)
+        ApplyResult::MarkedUnreadable(checkpoint)
     }
 
-    fn set_member(&mut self, supervisor: NodeId, active: bool) -> Applied {
+    fn set_member(&mut self, supervisor: NodeId, active: bool) -> ApplyResult {
         if self.members.insert(supervisor, active) == Some(active) {
-            return Applied::Planned(self.goal.version);
+            return ApplyResult::GoalVersion(self.goal.version);
         }
-        self.planned()
+        self.bump_goal_version()
     }
 
-    fn planned(&mut self) -> Applied {
+    fn bump_goal_version(&mut self) -> ApplyResult {
         self.goal.version += 1;
-        Applied::Planned(self.goal.version)
+        ApplyResult::GoalVersion(self.goal.version)
     }
 }
 
-impl Applied {
-    /// What the client is told.
+impl ApplyResult {
+    /// Returns the answer to send to the client.
     pub fn answer(&self) -> Answer {
         match self {
-            Applied::Granted(assignment) => Some(assignment.generation.0.into()),
-            Applied::Reserved(checkpoint) => Some(checkpoint.0.into()),
-            Applied::Completed(completed) => Some(completed.checkpoint.0.into()),
-            Applied::Stopped(checkpoint) => Some(checkpoint.0.into()),
-            Applied::Stepped(progress) => Some(progress.state.txid.0.into()),
-            Applied::Planned(version) => Some((*version).into()),
-            Applied::Updated(value) => Some(*value),
-            Applied::Recorded | Applied::Failed(_) | Applied::Killed => Some(0),
-            Applied::Activated(active) => Some((*active).into()),
-            Applied::Condemned(checkpoint) => Some(checkpoint.0.into()),
-            Applied::Refused => None,
-            Applied::Again(answer) => *answer,
+            ApplyResult::Granted(assignment) => Some(assignment.generation.0.into()),
+            ApplyResult::Reserved(checkpoint) => Some(checkpoint.0.into()),
+            ApplyResult::Completed(completed) => Some(completed.checkpoint.0.into()),
+            ApplyResult::Stopped(checkpoint) => Some(checkpoint.0.into()),
+            ApplyResult::Stepped(progress) => Some(progress.state.txid.0.into()),
+            ApplyResult::GoalVersion(version) => Some((*version).into()),
+            ApplyResult::Updated(value) => Some(*value),
+            ApplyResult::ReplicasRecorded | ApplyResult::Failed(_) | ApplyResult::Killed => Some(0),
+            ApplyResult::Activated(active) => Some((*active).into()),
+            ApplyResult::MarkedUnreadable(checkpoint) => Some(checkpoint.0.into()),
+            ApplyResult::Refused => None,
+            ApplyResult::Duplicate(answer) => *answer,
         }
     }
 }

@@ -1,8 +1,8 @@
 //! One replica of the metadata log: Raft with this machine's disk, clock and network.
 //!
-//! Carries out what Raft asks for, in its order, and hands what concerns the coordinator on as
-//! [`ReplicaOutput`]. Nobody can act on a decision before it is replicated, for a proposal's
-//! outcome arrives as [`ReplicaOutput::Apply`], never as a return value.
+//! Performs Raft's outputs in order, and passes those for the coordinator on as [`ReplicaOutput`].
+//! The outcome of a proposal arrives as [`ReplicaOutput::Apply`], never as a return value, so no
+//! decision takes effect before it is replicated.
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
@@ -17,95 +17,95 @@ use stormglass_sim::time::{Instant, Span};
 use crate::cluster::Cluster;
 use crate::coordinator::env::TimerKind;
 use crate::message::Message;
-use crate::model::frame::Frames;
+use crate::model::frame::FrameEncoder;
 use crate::names::Probe;
 use crate::observation::Observation;
-use crate::planted::Switches;
+use crate::planted::BugSwitches;
 use crate::protocol::Cx;
 use crate::raft::{
-    self, Entry, Index, Membership, PersistId, Raft, RaftOutput, RaftPoint, RaftSnapshot, Refusal,
-    ReplicaId, Term, Write, storage,
+    self, Entry, Index, Membership, PersistId, Raft, RaftOutput, RaftPoint, RaftSnapshot, RaftRefusal,
+    ReplicaId, Term, RaftWrite, storage,
 };
-use crate::services::atomic_replace::{Replacement, ReplacementProgress, ReplacementProof};
-use crate::services::read_retry::{Misread, SecondReading};
+use crate::services::atomic_replace::{FileReplacement, ReplacementProgress, ReplacementCheck};
+use crate::services::read_retry::{SuspectRead, RereadResult};
 
 const MAIN: Lane = Lane(0);
-/// How long a frame may be the last one of the log before it is sealed, if something happens then:
-/// longer than a round of Raft takes, which would have to wait for the seal.
+/// Minimum idle time after which the last frame of the log is sealed, at the next event. Longer
+/// than a Raft round trip, because writes have to wait for a seal.
 const SEAL_AFTER: Span = Span::millis(20);
-/// The timer of the replica, among those of its process.
-pub(super) const RAFT: u64 = TimerKind::Raft.token();
+/// Token of the replica's timer.
+pub(super) const RAFT_TIMER: u64 = TimerKind::Raft.token();
 
-/// This replica.
+/// The local replica of the metadata log.
 #[derive(Clone, Debug)]
 pub struct Replica {
     cluster: Arc<Cluster>,
     file: FileName,
-    /// The read of the log at the start, then its sync; none once it is done.
-    recovery: Option<DiskTicket>,
-    /// What was read and is not known to be durable yet.
-    found: Option<Payload>,
-    /// What seems to be torn at its end, and is being read again.
-    torn: Option<(DiskTicket, Misread)>,
+    /// Pending startup operation: first the read of the log, then its sync.
+    recovery_ticket: Option<DiskTicket>,
+    /// Log contents that were read at startup and are not known to be durable yet.
+    unsynced_log: Option<Payload>,
+    /// Pending re-read of a log whose tail looks torn, with the previous reading.
+    reread: Option<(DiskTicket, SuspectRead)>,
     raft: Option<Raft>,
-    /// What Raft asked for and is not carried out yet.
+    /// Raft outputs that have not been performed yet.
     outputs: VecDeque<RaftOutput>,
-    frames: Frames,
-    /// What is to be written when the disk is done with the last frame.
-    waiting: Vec<(PersistId, Write)>,
-    /// The operation that makes the last frame durable.
-    syncing: Option<(DiskTicket, PersistId)>,
-    /// Since when the last frame has been durable, with nothing behind it that tells.
-    unsealed: Option<Instant>,
-    /// The sync of a seal, under way.
-    sealing: Option<DiskTicket>,
-    /// The file that is to take the place of the log's, and what is durable when it has.
-    replacing: Option<(Replacement, PersistId)>,
-    /// The last index of the snapshot that the log begins after.
-    compacted: Index,
-    switches: Switches,
+    frames: FrameEncoder,
+    /// Writes that are queued until the previous frame is durable.
+    queued_writes: Vec<(PersistId, RaftWrite)>,
+    /// Pending sync of the last frame, and the last write in that frame.
+    pending_sync: Option<(DiskTicket, PersistId)>,
+    /// Time at which the last frame became durable; `None` once a seal follows it.
+    unsealed_since: Option<Instant>,
+    /// Pending sync of a seal.
+    pending_seal: Option<DiskTicket>,
+    /// Pending replacement of the log file, and the last write that it makes durable.
+    pending_rewrite: Option<(FileReplacement, PersistId)>,
+    /// Last index that the latest snapshot covers.
+    snapshot_index: Index,
+    switches: BugSwitches,
     timer: Option<(TimerId, Instant)>,
 }
 
-/// What concerns the coordinator.
+/// Output of the replica that the coordinator has to handle.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ReplicaOutput {
     /// This entry is committed: apply it now.
     Apply(Entry),
     /// The metadata is replaced by a snapshot.
     Restore(Arc<RaftSnapshot>),
-    /// A read may be answered now.
+    /// The read with this id may be answered now.
     ReadReady(u64),
-    /// A read cannot be answered here.
+    /// The read with this id cannot be answered by this replica.
     ReadLost(u64),
-    /// This replica does not lead any more.
+    /// This replica is no longer the leader.
     SteppedDown,
 }
 
-/// The disk failed, or its contents rotted: this replica cannot know what it has promised, and must
-/// not take part.
+/// Error for a failed disk or a corrupt log. The replica cannot know what it has promised, so it
+/// must not participate in Raft.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Broken;
+pub struct RaftLogError;
 
 impl Replica {
-    /// A replica that has not started.
+    /// Creates a replica. Call [`Replica::start`] to load its log.
     pub fn new(cluster: Arc<Cluster>) -> Self {
         Replica {
             cluster,
             file: FileName::from("coordinator/raft.log"),
-            recovery: None,
-            found: None,
-            torn: None,
+            recovery_ticket: None,
+            unsynced_log: None,
+            reread: None,
             raft: None,
             outputs: VecDeque::new(),
-            frames: Frames::default(),
-            waiting: Vec::new(),
-            syncing: None,
-            unsealed: None,
-            sealing: None,
-            replacing: None,
-            compacted: Index(0),
-            switches: Switches::default(),
+            frames: FrameEncoder::default(),
+            queued_writes: Vec::new(),
+            pending_sync: None,
+            unsealed_since: None,
+            pending_seal: None,
+            pending_rewrite: None,
+            snapshot_index: Index(0),
+            switches: BugSwitches::default(),
             timer: None,
         }
     }
@@ -113,16 +113,16 @@ impl Replica {
     /// Starts reading the log.
     pub fn start(&mut self, cx: &mut Cx) {
         let watched = cx.bugs_are_watched();
-        self.switches = Switches::of(|bug| cx.bug_is_on(bug)).watched(watched);
-        self.recovery = Some(cx.disk(MAIN, DiskOp::Read { file: self.file.clone() }));
+        self.switches = BugSwitches::from_fn(|bug| cx.bug_is_on(bug)).with_reports_all(watched);
+        self.recovery_ticket = Some(cx.disk(MAIN, DiskOp::Read { file: self.file.clone() }));
     }
 
-    /// The planted bugs of this life, for parts that know no context.
-    pub fn switches(&self) -> Switches {
+    /// Returns the planted bugs that are switched on, for code without a context.
+    pub fn switches(&self) -> BugSwitches {
         self.switches
     }
 
-    /// The membership in its log; none while the log is being read.
+    /// Returns the membership according to the local log; `None` while the log is being read.
     pub fn membership(&self) -> Option<&raft::Membership> {
         self.raft.as_ref().map(raft::Raft::membership)
     }
@@ -132,12 +132,13 @@ impl Replica {
         self.raft.as_ref().map_or(Term(0), Raft::term)
     }
 
-    /// Whether it leads, and has applied everything that earlier leaders committed.
+    /// Whether this replica is the leader and has applied everything that earlier leaders
+    /// committed.
     pub fn may_lead(&self) -> bool {
-        self.outputs.is_empty() && self.raft.as_ref().is_some_and(Raft::may_lead)
+        self.outputs.is_empty() && self.raft.as_ref().is_some_and(Raft::is_ready_leader)
     }
 
-    /// Who leads, as far as it knows.
+    /// Returns the leader, if this replica knows it.
     pub fn leader(&self) -> Option<NodeId> {
         let leader = self.raft.as_ref()?.leader()?;
         self.cluster.coordinators.get(usize::from(leader.0)).copied()
@@ -152,70 +153,71 @@ impl Replica {
         Some(result)
     }
 
-    /// Proposes a command, if it leads; [`ReplicaOutput::Apply`] follows, unless leadership is
-    /// lost.
+    /// Proposes a command; returns false if Raft refuses it. [`ReplicaOutput::Apply`] follows
+    /// unless leadership is lost.
     pub fn propose(&mut self, command: Arc<[u8]>, cx: &mut Cx) -> bool {
         let now = cx.now();
         self.with_raft(|raft, out| raft.propose(Vec::from([command]), now, out).is_ok())
             .unwrap_or(false)
     }
 
-    /// Asks to read; [`ReplicaOutput::ReadReady`] or [`ReplicaOutput::ReadLost`] follow if this is
-    /// true.
+    /// Starts a linearizable read. If this returns true, [`ReplicaOutput::ReadReady`] or
+    /// [`ReplicaOutput::ReadLost`] follows.
     pub fn read(&mut self, request: u64, cx: &mut Cx) -> bool {
         let now = cx.now();
         self.with_raft(|raft, out| raft.read(request, now, out).is_ok()).unwrap_or(false)
     }
 
-    /// Hands leadership to the follower whose number is next.
+    /// Transfers leadership to the voter with the next id.
     ///
     /// # Errors
-    /// As [`Raft::transfer`]; a leader that is alone has no such follower.
-    pub fn transfer(&mut self, cx: &mut Cx) -> Result<(), Refusal> {
+    /// As [`Raft::transfer`], and if there is no other voter.
+    pub fn transfer(&mut self, cx: &mut Cx) -> Result<(), RaftRefusal> {
         let now = cx.now();
         let transfer = |raft: &mut Raft, out: &mut Vec<RaftOutput>| {
             let (me, voters) = (raft.id(), raft.membership().voters.clone());
             let mut others = voters.iter().filter(|id| **id != me);
             let next = others.clone().find(|id| **id > me).or(others.next());
-            raft.transfer(*next.ok_or(Refusal::BadMembership)?, now, out)
+            raft.transfer(*next.ok_or(RaftRefusal::BadMembership)?, now, out)
         };
-        self.with_raft(transfer).unwrap_or(Err(Refusal::NotLeader(None)))
+        self.with_raft(transfer).unwrap_or(Err(RaftRefusal::NotLeader(None)))
     }
 
-    /// Changes who takes part. True if it is done; else it may be under way.
+    /// Changes the Raft membership. Returns true if the change is complete, false if it may still
+    /// be in progress.
     ///
     /// # Errors
-    /// As [`Raft::change_membership`]; who is no coordinator cannot take part.
+    /// As [`Raft::change_membership`], and if an id does not belong to a coordinator.
     pub fn change_membership(
         &mut self,
         voters: Vec<ReplicaId>,
         learners: Vec<ReplicaId>,
         cx: &mut Cx,
-    ) -> Result<bool, Refusal> {
+    ) -> Result<bool, RaftRefusal> {
         let (now, coordinators) = (cx.now(), self.cluster.coordinators.len());
         if voters.iter().chain(&learners).any(|id| usize::from(id.0) >= coordinators) {
-            return Err(Refusal::BadMembership);
+            return Err(RaftRefusal::BadMembership);
         }
         let wanted = Membership::new(voters.clone(), learners.clone());
         let change = |raft: &mut Raft, out: &mut Vec<RaftOutput>| {
-            if raft.is_settled_on(&wanted) {
+            if raft.is_membership_committed(&wanted) {
                 return Ok(true);
             }
             raft.change_membership(voters, learners, now, out).map(|_| false)
         };
-        self.with_raft(change).unwrap_or(Err(Refusal::NotLeader(None)))
+        self.with_raft(change).unwrap_or(Err(RaftRefusal::NotLeader(None)))
     }
 
-    /// Takes a message of another replica.
-    pub fn receive(&mut self, from: NodeId, message: raft::RaftMessage, cx: &mut Cx) {
-        let Some(at) = self.cluster.coordinators.iter().position(|node| *node == from) else {
+    /// Handles a message from another replica.
+    pub fn on_message(&mut self, from: NodeId, message: raft::RaftMessage, cx: &mut Cx) {
+        let Some(index) = self.cluster.coordinators.iter().position(|node| *node == from) else {
             return;
         };
         let now = cx.now();
-        self.with_raft(|raft, out| raft.receive(ReplicaId(at as u16), message, now, out));
+        self.with_raft(|raft, out| raft.receive(ReplicaId(index as u16), message, now, out));
     }
 
-    /// Lets time pass. True if anything came of it.
+    /// Ticks Raft if its deadline has passed. Returns whether it had.
     pub fn tick(&mut self, cx: &mut Cx) -> bool {
         let now = cx.now();
         let due = self.raft.as_ref().is_some_and(|raft| raft.deadline() <= now);
@@ -225,104 +227,105 @@ impl Replica {
         due
     }
 
-    /// Whether there is nothing to carry out or to write now.
+    /// Whether there is no output to perform and nothing to write.
     pub fn is_idle(&self, now: Instant) -> bool {
-        let seals = self.unsealed.is_some_and(|since| now >= since + SEAL_AFTER);
-        self.outputs.is_empty() && self.waiting.is_empty() && !seals
+        let is_seal_due = self.unsealed_since.is_some_and(|since| now >= since + SEAL_AFTER);
+        self.outputs.is_empty() && self.queued_writes.is_empty() && !is_seal_due
     }
 
-    /// Whether a timer was the replica's, which has fired.
-    pub fn takes_timer(&mut self, timer: TimerId) -> bool {
+    /// Clears the replica's timer and returns true if `timer` is that timer.
+    pub fn claim_timer(&mut self, timer: TimerId) -> bool {
         self.timer.take_if(|(own, _)| *own == timer).is_some()
     }
 
-    /// Takes a disk event.
+    /// Handles the completion of a disk operation.
     ///
     /// # Errors
-    /// If nothing can be known of what is durable.
+    /// If the disk failed or the log is corrupt.
     pub fn on_disk(
         &mut self,
         ticket: DiskTicket,
         result: Result<DiskReply, DiskError>,
         cx: &mut Cx,
-    ) -> Result<(), Broken> {
-        if self.recovery == Some(ticket) {
-            self.recovery = None;
-            return match (self.found.take(), result) {
+    ) -> Result<(), RaftLogError> {
+        if self.recovery_ticket == Some(ticket) {
+            self.recovery_ticket = None;
+            return match (self.unsynced_log.take(), result) {
                 (None, Ok(DiskReply::Data(log))) => {
-                    // An earlier life may have died before its sync: what it wrote can be read,
-                    // and must not be promised on before it is durable.
-                    self.found = Some(log);
+                    // An earlier incarnation may have crashed before its sync. Its writes are
+                    // readable, but Raft must not rely on them until they are durable.
+                    self.unsynced_log = Some(log);
                     cx.disk(MAIN, DiskOp::SyncDir);
                     let file = self.file.clone();
-                    self.recovery = Some(cx.disk(MAIN, DiskOp::Sync { file }));
+                    self.recovery_ticket = Some(cx.disk(MAIN, DiskOp::Sync { file }));
                     Ok(())
                 }
                 (None, Err(DiskError::NotFound)) => self.recover(&Payload::empty(), None, cx),
                 (Some(log), Ok(_)) => self.recover(&log, None, cx),
-                _ => Err(Broken),
+                _ => Err(RaftLogError),
             };
         }
-        if let Some((_, before)) = self.torn.take_if(|(of, _)| *of == ticket) {
+        if let Some((_, previous)) = self.reread.take_if(|(of, _)| *of == ticket) {
             return match result {
-                Ok(DiskReply::Data(log)) => self.recover(&log, Some(before), cx),
-                _ => Err(Broken),
+                Ok(DiskReply::Data(log)) => self.recover(&log, Some(previous), cx),
+                _ => Err(RaftLogError),
             };
         }
         if result.is_err() {
-            return Err(Broken);
+            return Err(RaftLogError);
         }
-        self.sealing.take_if(|of| *of == ticket);
-        if let Some((_, through)) = self.syncing.take_if(|(of, _)| *of == ticket) {
-            self.persisted(through, cx);
+        self.pending_seal.take_if(|of| *of == ticket);
+        if let Some((_, through)) = self.pending_sync.take_if(|(of, _)| *of == ticket) {
+            self.on_persisted(through, cx);
         }
-        let Some((mut new, through)) = self.replacing.take() else { return Ok(()) };
-        match new.on_disk(ticket, result.as_ref(), |op| cx.disk(MAIN, op)) {
-            ReplacementProgress::More => self.replacing = Some((new, through)),
-            ReplacementProgress::Failed => return Err(Broken),
-            ReplacementProgress::Done => self.persisted(through, cx),
+        let Some((mut rewrite, through)) = self.pending_rewrite.take() else { return Ok(()) };
+        match rewrite.on_disk(ticket, result.as_ref(), |op| cx.disk(MAIN, op)) {
+            ReplacementProgress::Pending => self.pending_rewrite = Some((rewrite, through)),
+            ReplacementProgress::Failed => return Err(RaftLogError),
+            ReplacementProgress::Done => self.on_persisted(through, cx),
         }
         Ok(())
     }
 
-    /// The last frame is durable.
-    fn persisted(&mut self, through: PersistId, cx: &mut Cx) {
+    /// Reports to Raft that all writes up to `through` are durable.
+    fn on_persisted(&mut self, through: PersistId, cx: &mut Cx) {
         let now = cx.now();
-        self.unsealed = Some(now);
-        self.with_raft(|raft, out| raft.persisted(through, now, out));
+        self.unsealed_since = Some(now);
+        self.with_raft(|raft, out| raft.on_persisted(through, now, out));
     }
 
-    /// Begins with what was read; `before` is what seemed to be torn when it was read last.
+    /// Starts Raft from the contents of the log. `previous` is the last reading, if its tail looked
+    /// torn.
     fn recover(
         &mut self,
         log: &Payload,
-        before: Option<Misread>,
+        previous: Option<SuspectRead>,
         cx: &mut Cx,
-    ) -> Result<(), Broken> {
-        if before.as_ref().is_some_and(|before| !before.is(log)) {
-            return Err(Broken);
+    ) -> Result<(), RaftLogError> {
+        if previous.as_ref().is_some_and(|before| !before.matches(log)) {
+            return Err(RaftLogError);
         }
         let bytes = log.bytes();
-        let Ok((durable, whole)) = storage::recover(bytes) else {
+        let Ok((durable, valid_len)) = storage::recover(bytes) else {
             cx.probe(Probe::LogRotten);
-            return Err(Broken);
+            return Err(RaftLogError);
         };
-        // What is misread looks like a torn frame, too.
-        if whole < bytes.len()
-            && let SecondReading::Again(misread) = Misread::look(before, log)
+        // A transient read error also looks like a torn frame, so read again.
+        if valid_len < bytes.len()
+            && let RereadResult::Retry(misread) = SuspectRead::check(previous, log)
         {
             let file = self.file.clone();
-            self.torn = Some((cx.disk(MAIN, DiskOp::Read { file }), misread));
+            self.reread = Some((cx.disk(MAIN, DiskOp::Read { file }), misread));
             return Ok(());
         }
-        self.frames = Frames::after(whole);
-        if whole < bytes.len() {
-            // Behind a torn frame nothing would be found again.
+        self.frames = FrameEncoder::after(valid_len);
+        if valid_len < bytes.len() {
+            // Drop the torn frame: recovery would not find anything appended after it.
             cx.probe(Probe::LogTorn);
-            self.replace(bytes[..whole].to_vec(), PersistId(0), cx);
+            self.rewrite_log(bytes[..valid_len].to_vec(), PersistId(0), cx);
         }
-        self.unsealed = (whole > 0).then_some(cx.now());
-        self.compacted = durable.snapshot.as_ref().map_or(Index(0), |snapshot| snapshot.index);
+        self.unsealed_since = (valid_len > 0).then_some(cx.now());
+        self.snapshot_index = durable.snapshot.as_ref().map_or(Index(0), |snapshot| snapshot.index);
         let me = self.cluster.coordinators.iter().position(|node| *node == cx.me());
         let id = ReplicaId(me.expect("a coordinator is one of the coordinators") as u16);
         let voters = (0..self.cluster.coordinators.len() as u16).map(ReplicaId).collect();
@@ -335,18 +338,18 @@ impl Replica {
         Ok(())
     }
 
-    /// Writes a file that takes the place of the log's.
-    fn replace(&mut self, bytes: Vec<u8>, through: PersistId, cx: &mut Cx) {
-        self.frames = Frames::after(bytes.len());
+    /// Starts to replace the log file with `bytes`.
+    fn rewrite_log(&mut self, bytes: Vec<u8>, through: PersistId, cx: &mut Cx) {
+        self.frames = FrameEncoder::after(bytes.len());
         let (new, data) = (FileName::from("coordinator/raft.new"), Payload::new(bytes));
         let disk = |op| cx.disk(MAIN, op);
-        let new = Replacement::begin(new, self.file.clone(), data, ReplacementProof::Synced, disk);
-        self.replacing = Some((new, through));
+        let new = FileReplacement::begin(new, self.file.clone(), data, ReplacementCheck::Synced, disk);
+        self.pending_rewrite = Some((new, through));
     }
 
-    /// The next thing that concerns the coordinator; what concerns disk and network is done on the
-    /// way.
-    pub fn next(&mut self, cx: &mut Cx) -> Option<ReplicaOutput> {
+    /// Performs Raft's pending disk and network outputs, up to the next output for the coordinator,
+    /// which it returns.
+    pub fn poll_output(&mut self, cx: &mut Cx) -> Option<ReplicaOutput> {
         while let Some(output) = self.outputs.pop_front() {
             match output {
                 RaftOutput::Point(point) => {
@@ -355,65 +358,67 @@ impl Replica {
                         return Some(ReplicaOutput::SteppedDown);
                     }
                 }
-                RaftOutput::Persist(id, write) => self.waiting.push((id, write)),
+                RaftOutput::Persist(id, write) => self.queued_writes.push((id, write)),
                 RaftOutput::Send(to, message) => {
                     let to = self.cluster.coordinators[usize::from(to.0)];
                     cx.send(to, Message::Raft(Arc::new(message)));
                 }
                 RaftOutput::Apply(entry) => return Some(ReplicaOutput::Apply(entry)),
                 RaftOutput::Restore(snapshot) => {
-                    self.compacted = self.compacted.max(snapshot.index);
+                    self.snapshot_index = self.snapshot_index.max(snapshot.index);
                     return Some(ReplicaOutput::Restore(snapshot));
                 }
                 RaftOutput::ReadReady { request, .. } => {
                     return Some(ReplicaOutput::ReadReady(request));
                 }
                 RaftOutput::ReadLost { request } => return Some(ReplicaOutput::ReadLost(request)),
-                RaftOutput::Reached(bug) => drop(cx.bug(bug)),
+                RaftOutput::BugReached(bug) => drop(cx.bug(bug)),
             }
         }
         None
     }
 
-    /// Writes what waits, as one frame, if the last one is durable; if nothing does, a seal is due.
-    fn write(&mut self, cx: &mut Cx) {
-        if self.syncing.is_some() || self.replacing.is_some() || self.sealing.is_some() {
+    /// Writes the queued writes as one frame once the previous frame is durable. Without queued
+    /// writes, seals the log if that is due.
+    fn flush_writes(&mut self, cx: &mut Cx) {
+        if self.pending_sync.is_some() || self.pending_rewrite.is_some() || self.pending_seal.is_some() {
             return;
         }
-        let Some(&(through, _)) = self.waiting.last() else { return self.seal(cx) };
-        let waiting = core::mem::take(&mut self.waiting);
-        let writes: Vec<Write> = waiting.into_iter().map(|(_, write)| write).collect();
-        if writes.iter().any(|write| matches!(write, Write::Snapshot(_))) {
-            let durable = self.raft.as_ref().expect("it wrote").durable();
+        let Some(&(through, _)) = self.queued_writes.last() else { return self.seal(cx) };
+        let waiting = core::mem::take(&mut self.queued_writes);
+        let writes: Vec<RaftWrite> = waiting.into_iter().map(|(_, write)| write).collect();
+        if writes.iter().any(|write| matches!(write, RaftWrite::Snapshot(_))) {
+            let durable = self.raft.as_ref().expect("it wrote").state_to_persist();
             let reached = |bug| {
                 cx.bug(bug);
             };
             let bytes = storage::rewrite(&durable, self.switches, reached);
-            return self.replace(bytes, through, cx);
+            return self.rewrite_log(bytes, through, cx);
         }
-        let first = self.frames == Frames::default();
+        let is_first_frame = self.frames == FrameEncoder::default();
         let frame = self.frames.encode(&writes);
-        if first {
-            return self.replace(frame, through, cx);
+        if is_first_frame {
+            return self.rewrite_log(frame, through, cx);
         }
         cx.disk(MAIN, DiskOp::Append { file: self.file.clone(), data: Payload::new(frame) });
         let ticket = cx.disk(MAIN, DiskOp::Sync { file: self.file.clone() });
-        self.syncing = Some((ticket, through));
+        self.pending_sync = Some((ticket, through));
     }
 
-    /// Writes a frame of nothing behind one that has been the last for a while: from then on rot in
-    /// that one cannot be taken for a write that was torn.
+    /// Appends an empty frame if the log has been idle for `SEAL_AFTER`. Corruption in the frame
+    /// before it can then no longer be mistaken for a torn write.
     fn seal(&mut self, cx: &mut Cx) {
-        if self.unsealed.take_if(|since| cx.now() >= *since + SEAL_AFTER).is_some() {
+        if self.unsealed_since.take_if(|since| cx.now() >= *since + SEAL_AFTER).is_some() {
             let data = Payload::new(self.frames.encode(&[]));
             cx.disk(MAIN, DiskOp::Append { file: self.file.clone(), data });
-            self.sealing = Some(cx.disk(MAIN, DiskOp::Sync { file: self.file.clone() }));
+            self.pending_seal = Some(cx.disk(MAIN, DiskOp::Sync { file: self.file.clone() }));
         }
     }
 
-    /// At the end of an event: what is to be written, and the next timer.
-    pub fn settle(&mut self, cx: &mut Cx) {
-        self.write(cx);
+    /// Flushes queued writes and sets the timer for Raft's next deadline. Call at the end of each
+    /// event.
+    pub fn after_event(&mut self, cx: &mut Cx) {
+        self.flush_writes(cx);
         let Some(deadline) = self.raft.as_ref().map(Raft::deadline) else { return };
         if self.timer.is_some_and(|(_, at)| at <= deadline) || deadline == Instant::FAR {
             return;
@@ -422,16 +427,16 @@ impl Replica {
             cx.cancel_timer(timer);
         }
         let after = deadline.max(cx.now()).since(cx.now());
-        self.timer = Some((cx.set_timer(MAIN, after, RAFT), deadline));
+        self.timer = Some((cx.set_timer(MAIN, after, RAFT_TIMER), deadline));
     }
 
-    /// Cuts the log behind what is applied if it has grown long enough, or at all if it is to be
-    /// `early`; `encode` makes the snapshot.
+    /// Compacts the log if enough entries were applied since the last snapshot; with `early`, one
+    /// is enough. `encode` produces the snapshot.
     pub fn compact_if_long(&mut self, early: bool, encode: impl FnOnce() -> Arc<[u8]>) {
-        let long = if early { 1 } else { u64::from(self.cluster.raft.snapshot_after) };
+        let threshold = if early { 1 } else { u64::from(self.cluster.raft.snapshot_after) };
         let Some(applied) = self.raft.as_ref().map(Raft::applied) else { return };
-        if applied.0 >= self.compacted.0 + long {
-            self.compacted = applied;
+        if applied.0 >= self.snapshot_index.0 + threshold {
+            self.snapshot_index = applied;
             self.with_raft(|raft, out| raft.compact(applied, encode(), out));
         }
     }

@@ -1,56 +1,53 @@
-//! Reads that wait for Raft's word that they may be answered.
+//! Linearizable reads that wait for Raft's confirmation.
 
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 
-use super::env::Ledger;
+use super::env::MetadataLog;
 use crate::message::Message;
 use crate::protocol::Cx;
 
-/// Reads under way.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Reads {
-    /// By the number that Raft knows them by: who asked, the operation, what it wants.
-    waiting: SortedMap<u64, (NodeId, u32, Wanted)>,
+pub(super) struct PendingReads {
+    /// Client, its operation number and the read's target, by Raft read id.
+    waiting: SortedMap<u64, (NodeId, u32, ReadTarget)>,
 }
 
-/// What is read.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Wanted {
-    /// A register.
+pub(super) enum ReadTarget {
     Register(u16),
     /// The current assignment.
     Placement,
 }
 
-impl Reads {
+impl PendingReads {
     /// Asks Raft to confirm a read. A client's retry is the same read.
-    pub(super) fn ask(
+    pub(super) fn start(
         &mut self,
         client: NodeId,
         number: u32,
-        wanted: Wanted,
-        ledger: &mut Ledger,
+        target: ReadTarget,
+        ledger: &mut MetadataLog,
         cx: &mut Cx,
     ) {
         let request = client.word() << 32 | u64::from(number);
-        self.waiting.insert(request, (client, number, wanted));
+        self.waiting.insert(request, (client, number, target));
         if !ledger.replica.read(request, cx) {
-            self.lost(request, ledger, cx);
+            self.on_read_lost(request, ledger, cx);
         }
     }
 
-    /// A read may be answered from what is applied.
-    pub(super) fn ready(&mut self, request: u64, ledger: &Ledger, cx: &mut Cx) {
-        let Some((client, number, wanted)) = self.waiting.remove(&request) else { return };
+    /// Answers a confirmed read from the applied metadata.
+    pub(super) fn on_read_ready(&mut self, request: u64, ledger: &MetadataLog, cx: &mut Cx) {
+        let Some((client, number, target)) = self.waiting.remove(&request) else { return };
         cx.send(
             client,
-            match wanted {
-                Wanted::Register(key) => {
+            match target {
+                ReadTarget::Register(key) => {
                     let answer = Some(ledger.metadata.register(key));
                     Message::Answer { number, answer }
                 }
-                Wanted::Placement => {
+                ReadTarget::Placement => {
                     let assignment = ledger.metadata.assignment().cloned();
                     Message::Placement { number, assignment }
                 }
@@ -58,11 +55,11 @@ impl Reads {
         );
     }
 
-    /// It must be asked elsewhere.
-    pub(super) fn lost(&mut self, request: u64, ledger: &Ledger, cx: &mut Cx) {
+    /// Redirects the client of a read that this replica cannot confirm.
+    pub(super) fn on_read_lost(&mut self, request: u64, ledger: &MetadataLog, cx: &mut Cx) {
         if let Some((client, number, _)) = self.waiting.remove(&request) {
             let leader = ledger.replica.leader().filter(|leader| *leader != cx.me());
-            cx.send(client, Message::Elsewhere { number, leader });
+            cx.send(client, Message::NotLeader { number, leader });
         }
     }
 }

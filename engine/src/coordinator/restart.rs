@@ -1,9 +1,9 @@
-//! Whether and when a job that has failed restarts: a pure function of the failures so far.
+//! Restart strategies: whether and when a failed job restarts, as a pure function of its failures.
 //!
 //! The rules are those of Flink 2 (`RestartBackoffTimeStrategy` and its implementations). A
-//! generation fails once, however many of its workers or tasks are lost. What is known of the
-//! failures is part of the replicated metadata, so that a new leader continues to count. As in
-//! Flink, the time between two failures is that of the leaders' wall clocks.
+//! generation counts as one failure, however many of its workers or tasks are lost. The failure
+//! history is part of the replicated metadata, so a new leader continues to count. As in Flink, the
+//! time between failures is measured by the leaders' wall clocks.
 
 use alloc::vec::Vec;
 
@@ -56,7 +56,7 @@ stormglass_sim::choices! {
 }
 
 impl RestartStrategy {
-    /// The longest delay.
+    /// Returns the longest delay that this strategy can impose.
     pub const fn longest_delay(&self) -> Span {
         match *self {
             RestartStrategy::FixedDelay { delay, .. }
@@ -67,24 +67,24 @@ impl RestartStrategy {
     }
 }
 
-/// What the metadata remembers of the job's failures.
+/// Failure history of the job, as stored in the metadata.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub struct JobFailures {
     /// The generation that failed last; 0 if none has.
     pub generation: Generation,
-    /// The time from its failure until the job restarts; none if the job has given up.
+    /// Delay between that failure and the restart; `None` if the job has failed for good.
     pub delay: Option<Span>,
-    /// Number of failures that count: all, or those since the delay was the first one again.
-    pub counted: u32,
-    /// When they happened, as far as that matters; the last one always does.
+    /// Number of failures in total or, with exponential delay, since the last backoff reset.
+    pub count: u32,
+    /// Times of the failures that the strategy still needs. Always includes the last failure.
     pub times: Vec<Instant>,
 }
 
-/// Without a failure it takes no bytes: it is the last field of the metadata.
+/// An empty history takes no bytes, so this must be the last field of the metadata.
 impl Encode for JobFailures {
     fn put(&self, to: &mut impl Sink) {
         if self.generation > Generation(0) {
-            (self.generation, self.delay, self.counted).put(to);
+            (self.generation, self.delay, self.count).put(to);
             self.times.put(to);
         }
     }
@@ -96,20 +96,19 @@ impl Decode for JobFailures {
         }
         let (generation, delay) = Decode::take(reader)?;
         let (counted, times) = Decode::take(reader)?;
-        Some(JobFailures { generation, delay, counted, times })
+        Some(JobFailures { generation, delay, count: counted, times })
     }
 }
 
-/// All that the decision depends on.
+/// Inputs of [`decide`].
 #[derive(Clone, Copy, Debug)]
 pub struct FailureFacts<'a> {
-    /// The strategy.
     pub strategy: &'a RestartStrategy,
     /// The failures before this one.
-    pub known: &'a JobFailures,
+    pub history: &'a JobFailures,
     /// The generation that has failed.
     pub generation: Generation,
-    /// Now, by the leader's wall clock.
+    /// Current time by the leader's wall clock.
     pub now: Instant,
     /// A random number, for the jitter.
     pub random: u64,
@@ -117,23 +116,23 @@ pub struct FailureFacts<'a> {
 
 /// Counts a failure, and decides whether and when the job restarts.
 pub fn decide(facts: &FailureFacts<'_>) -> JobFailures {
-    let FailureFacts { strategy, known, generation, now, random } = *facts;
+    let FailureFacts { strategy, history: known, generation, now, random } = *facts;
     let mut times = Vec::from([now]);
-    let mut counted = known.counted.saturating_add(1);
+    let mut counted = known.count.saturating_add(1);
     let delay = match *strategy {
         RestartStrategy::FixedDelay { attempts, delay } => (counted <= attempts).then_some(delay),
         RestartStrategy::FailureRate {
-            max_failures_per_interval: most,
+            max_failures_per_interval: max_failures,
             failure_rate_interval: interval,
             delay,
         } => {
             let recent = known.times.iter().copied().filter(|at| now.since(*at) <= interval);
             times = recent.chain([now]).collect();
-            (times.len() <= most as usize).then_some(delay)
+            (times.len() <= max_failures as usize).then_some(delay)
         }
         RestartStrategy::ExponentialDelay {
-            initial_backoff: least,
-            max_backoff: most,
+            initial_backoff: min_delay,
+            max_backoff: max_delay,
             backoff_multiplier,
             jitter_factor,
             reset_backoff_threshold,
@@ -143,25 +142,25 @@ pub fn decide(facts: &FailureFacts<'_>) -> JobFailures {
             if restarted.is_some_and(|at| now.since(at) >= reset_backoff_threshold) {
                 counted = 1;
             }
-            let backoff = backoff(least, backoff_multiplier, counted);
+            let backoff = backoff(min_delay, backoff_multiplier, counted);
             let jitter = (backoff.as_nanos() as f64 * jitter_factor) as u64;
             let delay = backoff - Span::nanos(jitter) + Span::nanos(random % (2 * jitter + 1));
-            let delay = delay.min(most).max(least);
+            let delay = delay.min(max_delay).max(min_delay);
             attempts.is_none_or(|attempts| counted <= attempts).then_some(delay)
         }
         RestartStrategy::NoRestart {} => None,
     };
-    JobFailures { generation, delay, counted, times }
+    JobFailures { generation, delay, count: counted, times }
 }
 
-/// The delay after a failure, by its number from 1, without jitter and limit.
+/// Returns the delay after failure number `failure` (from 1), without jitter or `max_backoff`.
 fn backoff(first: Span, multiplier: f64, failure: u32) -> Span {
-    /// Thirty years: no limit is higher.
-    const ENOUGH: f64 = 1e18;
+    /// About thirty years: above any `max_backoff`.
+    const MAX_NANOS: f64 = 1e18;
     let mut nanos = first.as_nanos() as f64;
     for _ in 1..failure {
-        nanos = (nanos * multiplier).min(ENOUGH);
-        if nanos == ENOUGH {
+        nanos = (nanos * multiplier).min(MAX_NANOS);
+        if nanos == MAX_NANOS {
             break;
         }
     }

@@ -1,16 +1,15 @@
 //! Scheduling: which worker runs which task.
 //!
-//! Pure functions of a [`ScheduleRequest`]. Storm's words (SEMANTICS 1.3): a *slot* is a place for
-//! a worker (a port of a machine), an *executor* a thread that runs one or more tasks of a
-//! component.
+//! Pure functions of a [`ScheduleRequest`]. As in Storm, a *slot* is a place for a worker (a port
+//! of a machine), and an *executor* is a thread that runs one or more tasks of a component.
 //!
-//! * [`Scheduler::Even`] leaves alone what runs, and deals the other executors out over free slots.
+//! * [`Scheduler::Even`] keeps running executors in place and spreads the others over free slots.
 //! * [`Scheduler::Default`] first frees the slots that have too many or too few executors.
-//! * [`Scheduler::Local`] puts executors that talk to each other together, where balance allows.
+//! * [`Scheduler::Local`] co-locates executors that exchange tuples, as far as balance allows.
 //! * [`Scheduler::Load`] moves executors off the most loaded worker, as few as it can.
 //!
-//! Where Storm would leave executors without a slot until one turns up, they go to slots in use: a
-//! generation runs all tasks or none.
+//! Storm leaves executors unassigned until a slot becomes free. Here they go to slots in use,
+//! because a generation runs all tasks or none.
 
 use alloc::vec::Vec;
 use core::cmp::Reverse;
@@ -43,57 +42,57 @@ stormglass_sim::names! {
 /// A thread of a worker, and the tasks of one component that it runs.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Executor {
-    /// Its first task.
+    /// First task.
     pub first: TaskId,
-    /// Its last task; those between belong to it as well.
+    /// Last task, inclusive.
     pub last: TaskId,
 }
 
 impl Executor {
-    /// Its tasks, ascending.
+    /// Returns the executor's tasks in ascending order.
     pub fn tasks(self) -> impl DoubleEndedIterator<Item = TaskId> + Clone {
         (self.first.0..=self.last.0).map(TaskId)
     }
 }
 
-/// Who sends to whom: from the tasks of one component to those of another, all alike.
+/// Traffic from one component to another, spread evenly over all pairs of their tasks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Edge {
     /// First and last task of the emitter.
     pub from: (TaskId, TaskId),
     /// First and last task of the subscriber.
     pub to: (TaskId, TaskId),
-    /// How much flows, compared with other edges.
+    /// Traffic volume relative to other edges.
     pub weight: u32,
 }
 
-/// What is to be scheduled, and on what.
+/// Input of a scheduler: the executors to place and the available slots.
 #[derive(Clone, Copy, Debug)]
 pub struct ScheduleRequest<'a> {
-    /// Where a worker can run, in any order.
+    /// Usable slots, in any order.
     pub slots: &'a [NodeId],
-    /// How many workers to use; fewer if there are fewer slots.
+    /// Number of workers to use, capped by the number of slots.
     pub workers: u16,
-    /// All executors, ascending; together they have every task once, from task 1.
+    /// All executors in ascending order. Together they cover each task once, starting at task 1.
     pub executors: &'a [Executor],
-    /// The worker of each task in the running assignment, from task 1. Workers that are not among
-    /// `slots` are dead. None schedules from scratch, as Storm does when it rebalances.
+    /// Worker of each task in the running assignment, starting at task 1. Workers that are not in
+    /// `slots` are dead. `None` schedules from scratch, as Storm does when it rebalances.
     pub current: Option<&'a [NodeId]>,
-    /// Who sends to whom; for [`Scheduler::Local`].
+    /// Traffic between components, for [`Scheduler::Local`].
     pub edges: &'a [Edge],
-    /// The measured load of each executor, in any unit (per mille of a core); for
-    /// [`Scheduler::Load`]. If empty, all are alike.
+    /// Measured load of each executor in any unit, for [`Scheduler::Load`]. If empty, all loads are
+    /// equal.
     pub loads: &'a [u32],
 }
 
 /// Places every executor; returns the worker of each task, from task 1.
 ///
 /// # Panics
-/// If there is no slot, no worker is wanted, or the request's parts do not fit each other.
+/// If there is no slot, `workers` is 0, or the request is inconsistent.
 pub fn schedule(scheduler: Scheduler, request: &ScheduleRequest<'_>) -> Vec<NodeId> {
-    request.check();
+    request.assert_valid();
     let placed = match scheduler {
-        Scheduler::Even => even::even(request, request.alive()),
+        Scheduler::Even => even::even(request, request.live_slots()),
         Scheduler::Default => even::default(request),
         Scheduler::Local => local::local(request),
         Scheduler::Load => load::load(request),
@@ -103,9 +102,9 @@ pub fn schedule(scheduler: Scheduler, request: &ScheduleRequest<'_>) -> Vec<Node
     tasks.flat_map(|(executor, worker)| executor.tasks().map(|_| *worker)).collect()
 }
 
-/// The executors of components with so many (tasks, executors), in name order, after Storm's
-/// `Nimbus.computeExecutors`: each component's tasks in consecutive chunks, larger ones first. More
-/// executors than tasks are not made.
+/// Splits the tasks of each component into executors, as Storm's `Nimbus.computeExecutors` does.
+/// `components` holds (tasks, executors) in name order. Each executor gets consecutive tasks,
+/// larger executors first. A component never gets more executors than tasks.
 ///
 /// # Panics
 /// If a component has tasks and no executor.
@@ -128,49 +127,49 @@ pub fn executors(components: &[(u16, u16)]) -> Vec<Executor> {
     executors
 }
 
-/// Who sends to whom in a topology, every subscription alike.
+/// Returns one edge of weight 1 for each subscription of a topology.
 pub fn edges(topology: &Topology) -> Vec<Edge> {
     let mut edges = Vec::new();
     for to in topology.components() {
         for input in &to.inputs {
             let from = topology.component(input.from);
-            let range = |of: &crate::api::topology::Component| {
-                (of.first_task, TaskId(of.first_task.0 + of.parallelism - 1))
+            let task_range = |component: &crate::api::topology::Component| {
+                (component.first_task, TaskId(component.first_task.0 + component.parallelism - 1))
             };
-            edges.push(Edge { from: range(from), to: range(to), weight: 1 });
+            edges.push(Edge { from: task_range(from), to: task_range(to), weight: 1 });
         }
     }
     edges
 }
 
-/// Slots in the order in which they are filled, after `EvenScheduler.sortSlots`: those of each
-/// machine by port, machines with more of them first (else by number), one slot of each in turn.
+/// Sorts slots into fill order, as Storm's `EvenScheduler.sortSlots` does: round-robin over
+/// machines, those with more slots first (ties by machine number), and by port within a machine.
 pub fn interleaved(slots: &[NodeId]) -> Vec<NodeId> {
     let slots = ascending(slots.iter().copied());
     let machines: Vec<&[NodeId]> = slots.chunk_by(|a, b| a.machine == b.machine).collect();
     let order = heaviest_first(machines.iter().map(|slots| slots.len() as u64));
     let rounds = order.first().map_or(0, |most| machines[*most].len());
-    let mut turns = Vec::with_capacity(slots.len());
+    let mut sorted = Vec::with_capacity(slots.len());
     for round in 0..rounds {
-        turns.extend(order.iter().filter_map(|at| machines[*at].get(round)));
+        sorted.extend(order.iter().filter_map(|at| machines[*at].get(round)));
     }
-    turns
+    sorted
 }
 
-/// The positions of these weights, the heaviest first; equal ones keep their order.
+/// Returns the indexes of `weights`, heaviest first. Equal weights keep their order.
 fn heaviest_first(weights: impl Iterator<Item = u64>) -> Vec<usize> {
     let order = ascending(weights.map(Reverse).zip(0..));
     order.into_iter().map(|(_, at)| at).collect()
 }
 
-/// `sum` in `pieces` as equal as can be: the size of a smaller piece, and how many pieces are
-/// larger by one.
+/// Splits `sum` into `pieces` that differ by at most one. Returns the smaller size and the number
+/// of larger pieces.
 fn integer_divided(sum: usize, pieces: usize) -> (usize, usize) {
     (sum / pieces, sum % pieces)
 }
 
 impl ScheduleRequest<'_> {
-    fn check(&self) {
+    fn assert_valid(&self) {
         assert!(!self.slots.is_empty(), "tasks need a slot");
         assert!(self.workers > 0, "tasks need a worker");
         let mut next = 1;
@@ -186,25 +185,25 @@ impl ScheduleRequest<'_> {
         assert!(loads == 0 || loads == self.executors.len(), "a load for each executor");
     }
 
-    /// How many workers there will be.
-    fn workers(&self) -> usize {
+    /// Returns the number of workers that the schedule may use.
+    fn worker_count(&self) -> usize {
         ascending(self.slots.iter()).len().min(self.workers.into())
     }
 
-    /// The slot that each executor runs at: all its tasks, and the slot usable.
-    fn alive(&self) -> Vec<Option<NodeId>> {
+    /// Returns each executor's current slot; `None` if the slot is dead or the executor's tasks run
+    /// in different slots.
+    fn live_slots(&self) -> Vec<Option<NodeId>> {
         let Some(current) = self.current else { return alloc::vec![None; self.executors.len()] };
-        let alive = |executor: &Executor| {
-            let of = &current[usize::from(executor.first.0) - 1..usize::from(executor.last.0)];
-            let whole = of.iter().all(|worker| *worker == of[0]);
-            (whole && self.slots.contains(&of[0])).then_some(of[0])
+        let live_slot = |executor: &Executor| {
+            let workers = &current[usize::from(executor.first.0) - 1..usize::from(executor.last.0)];
+            let is_colocated = workers.iter().all(|worker| *worker == workers[0]);
+            (is_colocated && self.slots.contains(&workers[0])).then_some(workers[0])
         };
-        self.executors.iter().map(alive).collect()
+        self.executors.iter().map(live_slot).collect()
     }
 }
 
-/// How many executors run at each slot that is in use.
-fn counts(alive: &[Option<NodeId>]) -> SortedMap<NodeId, usize> {
+fn executors_per_slot(alive: &[Option<NodeId>]) -> SortedMap<NodeId, usize> {
     let mut counts = SortedMap::new();
     for slot in alive.iter().flatten() {
         *counts.entry(*slot).or_default() += 1;

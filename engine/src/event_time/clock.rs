@@ -1,10 +1,10 @@
 //! The event time of a task: the lowest watermark of its inputs.
 //!
-//! Rules after Flink's `StatusWatermarkValve` for the channels of one input, and its
-//! `IndexedCombinedWatermarkStatus` for several inputs. A channel that is idle does not hold time
-//! back. If it comes back behind the others of its input, it is left out until it has caught up; an
-//! input that comes back behind other inputs holds time back at once. When all are idle, event time
-//! moves to the highest watermark of all.
+//! Follows Flink's `StatusWatermarkValve` for the channels of one input, and its
+//! `IndexedCombinedWatermarkStatus` for several inputs. An idle channel does not hold event time
+//! back. A channel that becomes active behind the others of its input is ignored until it has
+//! caught up. An input that becomes active behind other inputs holds event time back at once. When
+//! all are idle, event time moves to the highest watermark.
 //!
 //! A watermark never falls, also across restarts: it is part of a checkpoint, unless
 //! `checkpoint.event-time` is off. (In Flink it is not, so that a closed window can open again.)
@@ -19,218 +19,218 @@ use crate::api::value::Value;
 use crate::model::ids::TaskId;
 use crate::planted::PlantedBug;
 
-/// What travels on a stream of watermarks, in its only field.
+/// An element of a watermark stream, carried in the tuple's only field.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Mark {
+pub(crate) enum WatermarkEvent {
     /// No tuple with a time up to this one is expected any more.
     Watermark(i64),
-    /// Nothing is expected for now.
+    /// The sender has no tuples for now.
     Idle,
-    /// Tuples come again.
+    /// The sender has tuples again.
     Active,
 }
 
-impl Mark {
-    pub(crate) fn value(self) -> Value {
+impl WatermarkEvent {
+    pub(crate) fn to_value(self) -> Value {
         match self {
-            Mark::Watermark(time) => Value::Int(time),
-            Mark::Idle => Value::Bool(false),
-            Mark::Active => Value::Bool(true),
+            WatermarkEvent::Watermark(time) => Value::Int(time),
+            WatermarkEvent::Idle => Value::Bool(false),
+            WatermarkEvent::Active => Value::Bool(true),
         }
     }
-    pub(crate) fn of(value: &Value) -> Self {
+    pub(crate) fn from_value(value: &Value) -> Self {
         match value {
-            Value::Int(time) => Mark::Watermark(*time),
-            Value::Bool(true) => Mark::Active,
-            _ => Mark::Idle,
+            Value::Int(time) => WatermarkEvent::Watermark(*time),
+            Value::Bool(true) => WatermarkEvent::Active,
+            _ => WatermarkEvent::Idle,
         }
     }
 }
 
 /// The event time of one task.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Clock {
-    now: i64,
-    /// In the order of the emitting components.
+pub(crate) struct WatermarkValve {
+    watermark: i64,
+    /// Inputs, sorted by the first task of the emitting component.
     inputs: Vec<Input>,
 }
 
 /// All channels from one component.
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct Input {
-    first: TaskId,
-    /// The highest watermark that it has given so far.
-    now: i64,
+    first_task: TaskId,
+    /// Combined watermark of the channels. Never decreases.
+    watermark: i64,
     channels: Vec<Channel>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 struct Channel {
     watermark: i64,
-    state: State,
+    state: ChannelState,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum State {
-    /// It counts.
+enum ChannelState {
+    /// The channel counts towards the input's watermark.
     Aligned = 0,
     Idle = 1,
-    /// It is back from idle and has not caught up.
+    /// The channel is active again, but has not caught up with the input's watermark.
     Behind = 2,
 }
 
-/// The event time of several that are read together, each with its watermark and whether it is
-/// idle: the lowest of those that are not; the highest if all are. One that has ended has no say
-/// until all have. (In Flink it has, and event time runs to its end as soon as the others are
-/// idle.)
-pub(crate) fn lowest(all: impl Iterator<Item = (i64, bool)> + Clone) -> i64 {
-    let open = all.filter(|(watermark, _)| *watermark != END);
+/// Combines (watermark, is idle) pairs: the minimum of the active ones, or the maximum if all are
+/// idle. Inputs that have ended are ignored until all have ended. (Flink counts them, so its event
+/// time jumps to the end as soon as the others are idle.)
+pub(crate) fn combined_watermark(inputs: impl Iterator<Item = (i64, bool)> + Clone) -> i64 {
+    let open = inputs.filter(|(watermark, _)| *watermark != END);
     let active = open.clone().filter(|(_, idle)| !idle).map(|(watermark, _)| watermark).min();
     active.or_else(|| open.map(|(watermark, _)| watermark).max()).unwrap_or(END)
 }
 
-/// Whether all are idle that have not ended, and there is one.
-pub(crate) fn are_idle(mut all: impl Iterator<Item = (i64, bool)> + Clone) -> bool {
+/// Whether at least one input has not ended, and all such inputs are idle.
+pub(crate) fn all_idle(mut inputs: impl Iterator<Item = (i64, bool)> + Clone) -> bool {
     let is_open = |(watermark, _): &(i64, bool)| *watermark != END;
-    all.clone().any(|of| is_open(&of)) && all.all(|of| of.1 || !is_open(&of))
+    inputs.clone().any(|of| is_open(&of)) && inputs.all(|of| of.1 || !is_open(&of))
 }
 
 impl Input {
-    fn all(&self) -> impl Iterator<Item = (i64, bool)> + Clone {
-        self.channels.iter().map(|channel| (channel.watermark, channel.state == State::Idle))
+    fn statuses(&self) -> impl Iterator<Item = (i64, bool)> + Clone {
+        self.channels.iter().map(|channel| (channel.watermark, channel.state == ChannelState::Idle))
     }
 
     fn is_idle(&self) -> bool {
-        are_idle(self.all())
+        all_idle(self.statuses())
     }
 
-    /// Raises its time to the lowest of the channels that count.
-    fn rise(&mut self) {
-        let behind = |channel: &&Channel| channel.state == State::Behind;
-        let counts = match self.channels.iter().any(|channel| behind(&channel)) {
-            false => lowest(self.all()),
+    /// Raises the input's watermark to the minimum of its aligned channels.
+    fn advance(&mut self) {
+        let behind = |channel: &&Channel| channel.state == ChannelState::Behind;
+        let combined = match self.channels.iter().any(|channel| behind(&channel)) {
+            false => combined_watermark(self.statuses()),
             true => {
-                let aligned = self.channels.iter().filter(|c| c.state == State::Aligned);
+                let aligned = self.channels.iter().filter(|c| c.state == ChannelState::Aligned);
                 aligned.map(|channel| channel.watermark).min().unwrap_or(BEGINNING)
             }
         };
-        self.now = self.now.max(counts);
+        self.watermark = self.watermark.max(combined);
     }
 
-    fn hear(&mut self, at: usize, mark: Mark) {
-        let before = self.channels[at];
-        let channel = &mut self.channels[at];
-        match mark {
-            Mark::Watermark(_) if before.state == State::Idle => {}
-            Mark::Watermark(time) => {
+    fn on_event(&mut self, index: usize, event: WatermarkEvent) {
+        let before = self.channels[index];
+        let channel = &mut self.channels[index];
+        match event {
+            WatermarkEvent::Watermark(_) if before.state == ChannelState::Idle => {}
+            WatermarkEvent::Watermark(time) => {
                 channel.watermark = before.watermark.max(time);
-                if channel.watermark >= self.now {
-                    channel.state = State::Aligned;
+                if channel.watermark >= self.watermark {
+                    channel.state = ChannelState::Aligned;
                 }
-                self.rise();
+                self.advance();
             }
-            Mark::Idle => {
-                channel.state = State::Idle;
-                self.rise();
+            WatermarkEvent::Idle => {
+                channel.state = ChannelState::Idle;
+                self.advance();
             }
-            Mark::Active if before.state != State::Idle => {}
-            Mark::Active => {
-                let caught_up = before.watermark >= self.now;
-                channel.state = if caught_up { State::Aligned } else { State::Behind };
+            WatermarkEvent::Active if before.state != ChannelState::Idle => {}
+            WatermarkEvent::Active => {
+                let caught_up = before.watermark >= self.watermark;
+                channel.state = if caught_up { ChannelState::Aligned } else { ChannelState::Behind };
             }
         }
     }
 }
 
-impl Clock {
-    /// Nothing was heard yet. A source task without a partition has nothing to say, ever.
+impl WatermarkValve {
+    /// Creates the state before any watermark has arrived. Channels from source tasks without a
+    /// partition start as ended.
     pub(crate) fn new(topology: &Topology, component: &Component, partitions: u16) -> Self {
-        let timed = component.inputs.iter().filter(|input| topology.is_timed(input));
+        let timed = component.inputs.iter().filter(|input| topology.is_watermark_input(input));
         let input = |from: &Component| {
             let is_spout = matches!(from.kind, ComponentKind::Spout(_));
-            let read = from.partitions.end.min(partitions).saturating_sub(from.partitions.start);
+            let partition_count = from.partitions.end.min(partitions).saturating_sub(from.partitions.start);
             let channel = |index: u16| Channel {
-                watermark: if is_spout && index >= read { END } else { BEGINNING },
-                state: State::Aligned,
+                watermark: if is_spout && index >= partition_count { END } else { BEGINNING },
+                state: ChannelState::Aligned,
             };
             let channels = (0..from.parallelism).map(channel).collect();
-            Input { first: from.first_task, now: BEGINNING, channels }
+            Input { first_task: from.first_task, watermark: BEGINNING, channels }
         };
         let mut inputs: Vec<Input> = timed.map(|i| input(topology.component(i.from))).collect();
-        inputs.sort_by_key(|input| input.first);
-        Clock { now: BEGINNING, inputs }
+        inputs.sort_by_key(|input| input.first_task);
+        WatermarkValve { watermark: BEGINNING, inputs }
     }
 
-    /// The watermark.
-    pub(crate) fn now(&self) -> i64 {
-        self.now
+    pub(crate) fn watermark(&self) -> i64 {
+        self.watermark
     }
 
-    fn all(&self) -> impl Iterator<Item = (i64, bool)> + Clone {
-        self.inputs.iter().map(|input| (input.now, input.is_idle()))
+    fn statuses(&self) -> impl Iterator<Item = (i64, bool)> + Clone {
+        self.inputs.iter().map(|input| (input.watermark, input.is_idle()))
     }
 
-    /// Hears of an input, and says what is to be passed on: a higher watermark, after the timers up
-    /// to it have been called; whether the task has become idle, or active again.
-    pub(crate) fn hear(
+    /// Handles an event from an upstream task. Returns the new watermark if it rose, to be
+    /// forwarded after the timers up to it have fired, and the new status if the task became idle
+    /// or active.
+    pub(crate) fn on_event(
         &mut self,
         from: TaskId,
-        mark: Mark,
+        event: WatermarkEvent,
         mut bug: impl FnMut(PlantedBug) -> bool,
-    ) -> (Option<i64>, Option<Mark>) {
-        let (before, was_idle) = (self.now, are_idle(self.all()));
-        let holds = |input: &&mut Input| {
-            (input.first.0..).take(input.channels.len()).any(|task| task == from.0)
+    ) -> (Option<i64>, Option<WatermarkEvent>) {
+        let (before, was_idle) = (self.watermark, all_idle(self.statuses()));
+        let has_sender = |input: &&mut Input| {
+            (input.first_task.0..).take(input.channels.len()).any(|task| task == from.0)
         };
-        let Some(input) = self.inputs.iter_mut().find(holds) else { return (None, None) };
-        if mark != Mark::Idle || !bug(PlantedBug::IdleHoldsBack) {
-            input.hear(usize::from(from.0 - input.first.0), mark);
+        let Some(input) = self.inputs.iter_mut().find(has_sender) else { return (None, None) };
+        if event != WatermarkEvent::Idle || !bug(PlantedBug::IdleHoldsBack) {
+            input.on_event(usize::from(from.0 - input.first_task.0), event);
         }
-        let mut next = lowest(self.all());
-        let fastest = self.inputs.iter().map(|of| of.now).max().unwrap_or(next);
+        let mut next = combined_watermark(self.statuses());
+        let fastest = self.inputs.iter().map(|of| of.watermark).max().unwrap_or(next);
         if fastest > next && bug(PlantedBug::WatermarkOfFastest) {
             next = fastest;
         }
-        self.now = self.now.max(next);
-        let is_idle = are_idle(self.all());
-        let status = if is_idle { Mark::Idle } else { Mark::Active };
-        ((self.now > before).then_some(self.now), (is_idle != was_idle).then_some(status))
+        self.watermark = self.watermark.max(next);
+        let is_idle = all_idle(self.statuses());
+        let status = if is_idle { WatermarkEvent::Idle } else { WatermarkEvent::Active };
+        ((self.watermark > before).then_some(self.watermark), (is_idle != was_idle).then_some(status))
     }
 
-    /// As it lies in the state: its watermark; then for each input the number of channels, its
-    /// watermark, and watermark and state of each channel.
-    pub(crate) fn value(&self) -> Value {
-        let mut all = vec![Value::Int(self.now)];
+    /// Encodes the state for a snapshot: the watermark, then for each input its number of channels,
+    /// its watermark, and the watermark and state of each channel.
+    pub(crate) fn to_value(&self) -> Value {
+        let mut values = vec![Value::Int(self.watermark)];
         for input in &self.inputs {
-            all.extend([Value::Int(input.channels.len() as i64), Value::Int(input.now)]);
-            all.extend(input.channels.iter().flat_map(|channel| {
+            values.extend([Value::Int(input.channels.len() as i64), Value::Int(input.watermark)]);
+            values.extend(input.channels.iter().flat_map(|channel| {
                 [Value::Int(channel.watermark), Value::Int(channel.state as i64)]
             }));
         }
-        Value::List(Arc::new(all))
+        Value::List(Arc::new(values))
     }
 
-    /// Continues from a state. If an input has another number of channels since, event time stands
-    /// where it was, until each of them has been heard.
+    /// Restores a snapshot. If the number of channels of an input has changed, event time stays at
+    /// the restored watermark until every channel has sent one.
     pub(crate) fn restore(&mut self, state: &Value) {
-        let Value::List(all) = state else { return };
-        let mut numbers = all.iter().filter_map(Value::as_int);
+        let Value::List(values) = state else { return };
+        let mut numbers = values.iter().filter_map(Value::as_int);
         let mut next = || numbers.next().unwrap_or(BEGINNING);
-        self.now = next();
-        let (now, fresh) = (self.now, self.inputs.clone());
+        self.watermark = next();
+        let (now, fresh) = (self.watermark, self.inputs.clone());
         for input in &mut self.inputs {
             if next() != input.channels.len() as i64 {
                 self.inputs = fresh;
-                self.inputs.iter_mut().for_each(|input| input.now = now);
+                self.inputs.iter_mut().for_each(|input| input.watermark = now);
                 return;
             }
-            input.now = next();
+            input.watermark = next();
             for channel in &mut input.channels {
                 channel.watermark = next();
                 channel.state = match next() {
-                    1 => State::Idle,
-                    2 => State::Behind,
-                    _ => State::Aligned,
+                    1 => ChannelState::Idle,
+                    2 => ChannelState::Behind,
+                    _ => ChannelState::Aligned,
                 };
             }
         }

@@ -1,62 +1,61 @@
-//! The watermarks of a source task: of each of its partitions the highest time so far less the
-//! allowed disorder, and of these the lowest (Flink's `BoundedOutOfOrdernessWatermarks` and
-//! `WatermarkOutputMultiplexer`).
+//! The watermarks of a source task. A partition's watermark is its highest event time minus the
+//! allowed disorder, and the task's watermark is the minimum of these (Flink's
+//! `BoundedOutOfOrdernessWatermarks` and `WatermarkOutputMultiplexer`).
 //!
-//! They follow from the records alone, so that a replay repeats them; but for one thing: that a
-//! partition is idle is decided by the clock. Then, and when there is something to say before the
-//! first record, the task says it in an execution without a record, a *tick*.
+//! Watermarks depend only on the records, so a replay repeats them. The exception is idleness,
+//! which depends on the clock. To report idleness, or anything before its first record, the task
+//! runs an execution without a record, called a *tick*.
 
 use alloc::vec::Vec;
 
 use stormglass_sim::time::Span;
 
 use crate::api::time::{BEGINNING, END, WatermarkStrategy};
-use crate::event_time::clock::{Mark, are_idle, lowest};
+use crate::event_time::clock::{WatermarkEvent, all_idle, combined_watermark};
 use crate::model::codec::{Decode, Encode};
 use crate::model::ids::{Partition, Root};
 use crate::planted::PlantedBug;
 
-/// How far event time has come in a source task. It is part of a checkpoint.
+/// Event-time progress of a source task. Part of its snapshot.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Encode, Decode)]
 pub struct SourceProgress {
-    /// By partition, ascending.
+    /// Progress of each partition, in ascending order.
     pub partitions: Vec<PartitionTime>,
-    /// The last watermark that was sent; none since the last start from a savepoint.
-    pub sent: Option<i64>,
-    /// Whether the task has said that it is idle.
-    pub idle: bool,
-    /// Ticks so far.
+    /// Last watermark that was sent; `None` at first and after a start from a savepoint.
+    pub last_watermark: Option<i64>,
+    /// Whether the task has reported that it is idle.
+    pub is_idle: bool,
+    /// Number of ticks so far.
     pub ticks: u32,
 }
 
 /// Event time in one partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
 pub struct PartitionTime {
-    /// Which.
     pub partition: Partition,
-    /// The highest time so far; none before the first.
+    /// Highest event time so far; `None` before the first.
     pub highest: Option<i64>,
-    /// It does not hold the others back for now.
-    pub idle: bool,
-    /// Its last record has been read.
-    pub ended: bool,
+    /// Whether the partition is idle, so that it does not hold the watermark back.
+    pub is_idle: bool,
+    /// Whether the partition's last record has been read.
+    pub has_ended: bool,
 }
 
-/// A partition whose spout aligns watermarks, and that is not idle.
+/// An active partition of a spout that uses watermark alignment.
 #[derive(Clone, Copy, Debug)]
 pub struct AlignedPartition {
     /// The record that is read next.
     pub next: Root,
     /// The watermark of the partition.
     pub watermark: i64,
-    /// How far it may be ahead of the slowest partition.
+    /// Maximum lead over the slowest partition.
     pub drift: Span,
 }
 
 impl PartitionTime {
     pub(crate) fn watermark(&self, disorder: i64) -> i64 {
         match self.highest {
-            _ if self.ended => END,
+            _ if self.has_ended => END,
             None => BEGINNING,
             Some(highest) => highest.saturating_sub(disorder).saturating_sub(1),
         }
@@ -64,96 +63,98 @@ impl PartitionTime {
 }
 
 impl SourceProgress {
-    /// Takes up the partitions of a task at their next records; `is_end` says whether there is one.
-    pub(crate) fn begin(&mut self, positions: &[Root], is_end: impl Fn(Root) -> bool) {
+    /// Sets the task's partitions from their next read positions, keeping known progress. `is_end`
+    /// returns whether a position is past the last record.
+    pub(crate) fn init_partitions(&mut self, positions: &[Root], is_end: impl Fn(Root) -> bool) {
         let before = core::mem::take(&mut self.partitions);
         let known = |partition| before.iter().find(|of| of.partition == partition).copied();
         self.partitions.extend(positions.iter().map(|next| {
             let partition = next.partition();
-            let fresh = PartitionTime { partition, highest: None, idle: false, ended: false };
-            PartitionTime { ended: is_end(*next), ..known(partition).unwrap_or(fresh) }
+            let fresh = PartitionTime { partition, highest: None, is_idle: false, has_ended: false };
+            PartitionTime { has_ended: is_end(*next), ..known(partition).unwrap_or(fresh) }
         }));
         self.partitions.sort_by_key(|of| of.partition);
     }
 
-    /// Gives a new task's share what belongs to the partitions that it reads. It says again what it
-    /// knows: those who hear it may be others.
-    pub(crate) fn share(self, into: &mut SourceProgress, reads: impl Fn(Partition) -> bool) {
+    /// Moves the progress of the partitions for which `reads` is true into a new task's state. The
+    /// last watermark is not copied: the new task sends it again, because its receivers may differ.
+    pub(crate) fn redistribute(self, into: &mut SourceProgress, reads: impl Fn(Partition) -> bool) {
         into.partitions.extend(self.partitions.into_iter().filter(|of| reads(of.partition)));
         into.ticks = into.ticks.max(self.ticks);
     }
 
-    fn of(&mut self, partition: Partition) -> Option<&mut PartitionTime> {
+    fn partition_mut(&mut self, partition: Partition) -> Option<&mut PartitionTime> {
         self.partitions.iter_mut().find(|of| of.partition == partition)
     }
 
-    /// The next record of a partition is to be read. Some if that has to be told before.
-    pub(crate) fn wake(&mut self, partition: Partition) -> Option<Mark> {
-        if let Some(of) = self.of(partition) {
-            of.idle = false;
+    /// Marks a partition active before its next record is read. Returns the status to send first if
+    /// the task was idle.
+    pub(crate) fn mark_active(&mut self, partition: Partition) -> Option<WatermarkEvent> {
+        if let Some(progress) = self.partition_mut(partition) {
+            progress.is_idle = false;
         }
-        core::mem::take(&mut self.idle).then_some(Mark::Active)
+        core::mem::take(&mut self.is_idle).then_some(WatermarkEvent::Active)
     }
 
-    /// A record was read, whose tuples bear times up to this one.
-    pub(crate) fn read(&mut self, partition: Partition, time: Option<i64>, is_last: bool) {
-        if let Some(of) = self.of(partition) {
-            of.highest = of.highest.max(time);
-            of.ended |= is_last;
-        }
-    }
-
-    /// Nothing comes for now in a partition.
-    pub(crate) fn rest(&mut self, partition: Partition) {
-        if let Some(of) = self.of(partition).filter(|of| !of.ended) {
-            of.idle = true;
+    /// Records that a record was read. `time` is the highest event time of its tuples.
+    pub(crate) fn on_record(&mut self, partition: Partition, time: Option<i64>, is_last: bool) {
+        if let Some(progress) = self.partition_mut(partition) {
+            progress.highest = progress.highest.max(time);
+            progress.has_ended |= is_last;
         }
     }
 
-    /// Whether a partition may still have a say.
-    pub(crate) fn is_awake(&self, partition: Partition) -> bool {
-        self.partitions.iter().any(|of| of.partition == partition && !of.idle && !of.ended)
+    /// Marks a partition idle, unless it has ended.
+    pub(crate) fn mark_idle(&mut self, partition: Partition) {
+        if let Some(progress) = self.partition_mut(partition).filter(|of| !of.has_ended) {
+            progress.is_idle = true;
+        }
     }
 
-    /// How far the slowest partition has come that may still have a say.
-    pub(crate) fn slowest(&self, disorder: i64) -> i64 {
-        let awake = self.partitions.iter().filter(|of| !of.idle);
-        awake.map(|of| of.watermark(disorder)).min().unwrap_or(END)
+    /// Whether a partition is neither idle nor ended.
+    pub(crate) fn is_active(&self, partition: Partition) -> bool {
+        self.partitions.iter().any(|of| of.partition == partition && !of.is_idle && !of.has_ended)
     }
 
-    /// Whether a partition has come further than this.
-    pub(crate) fn is_beyond(&self, partition: Partition, latest: i64, disorder: i64) -> bool {
-        let of = self.partitions.iter().find(|of| of.partition == partition);
-        of.is_some_and(|of| !of.ended && of.watermark(disorder) > latest)
+    /// Returns the minimum watermark of the partitions that are not idle.
+    pub(crate) fn min_watermark(&self, disorder: i64) -> i64 {
+        let active = self.partitions.iter().filter(|of| !of.is_idle);
+        active.map(|of| of.watermark(disorder)).min().unwrap_or(END)
     }
 
-    /// Whether the end was told.
-    pub(crate) fn is_told(&self) -> bool {
-        self.sent == Some(END)
+    /// Whether a partition has not ended and its watermark is above `limit`.
+    pub(crate) fn is_ahead_of(&self, partition: Partition, limit: i64, disorder: i64) -> bool {
+        let progress = self.partitions.iter().find(|of| of.partition == partition);
+        progress.is_some_and(|of| !of.has_ended && of.watermark(disorder) > limit)
     }
 
-    /// What there is to send: the next watermark if it is far enough ahead, then whether all is
-    /// idle.
-    pub(crate) fn news(
+    /// Whether the final watermark has been sent.
+    pub(crate) fn has_sent_end(&self) -> bool {
+        self.last_watermark == Some(END)
+    }
+
+    /// Returns the events to send: the next watermark if it has advanced far enough, then `Idle` if
+    /// all partitions have just become idle.
+    pub(crate) fn poll_events(
         &mut self,
         strategy: &WatermarkStrategy,
         mut bug: impl FnMut(PlantedBug) -> bool,
-    ) -> [Option<Mark>; 2] {
+    ) -> [Option<WatermarkEvent>; 2] {
         let mut disorder = strategy.disorder.as_millis();
         if disorder > 0 && bug(PlantedBug::DisorderIgnored) {
             disorder = 0;
         }
-        let all = self.partitions.iter().map(|of| (of.watermark(disorder), of.idle));
-        let (now, rests) = (lowest(all.clone()), are_idle(all));
-        let sent = self.sent.unwrap_or(BEGINNING);
-        let is_due = now > sent
-            && (now >= sent.saturating_add(strategy.every.as_millis()) || now == END || rests);
+        let all = self.partitions.iter().map(|of| (of.watermark(disorder), of.is_idle));
+        let (watermark, is_idle) = (combined_watermark(all.clone()), all_idle(all));
+        let sent = self.last_watermark.unwrap_or(BEGINNING);
+        let is_due = watermark > sent
+            && (watermark >= sent.saturating_add(strategy.every.as_millis()) || watermark == END || is_idle);
         if is_due {
-            self.sent = Some(now);
+            self.last_watermark = Some(watermark);
         }
-        let news =
-            [is_due.then_some(Mark::Watermark(now)), (rests && !self.idle).then_some(Mark::Idle)];
-        self.idle = rests;
-        news
+        let events =
+            [is_due.then_some(WatermarkEvent::Watermark(watermark)), (is_idle && !self.is_idle).then_some(WatermarkEvent::Idle)];
+        self.is_idle = is_idle;
+        events
     }
 }

@@ -1,10 +1,10 @@
-//! Watermarks of sources. What a task makes of those that it gets is held to recordings of Flink.
+//! Tests of source watermarks. The combining of watermarks is tested against recordings of Flink.
 
 use alloc::vec::Vec;
 
 use stormglass_sim::time::Span;
 
-use super::clock::Mark;
+use super::clock::WatermarkEvent;
 use super::progress::SourceProgress;
 use crate::api::time::{END, WatermarkStrategy};
 use crate::model::ids::{Partition, Root};
@@ -16,48 +16,47 @@ const STRATEGY: WatermarkStrategy = WatermarkStrategy {
     drift: None,
 };
 
-fn news(of: &mut SourceProgress) -> Vec<Mark> {
-    of.news(&STRATEGY, |_| false).into_iter().flatten().collect()
+fn poll(progress: &mut SourceProgress) -> Vec<WatermarkEvent> {
+    progress.poll_events(&STRATEGY, |_| false).into_iter().flatten().collect()
 }
 
-/// A task with two partitions.
-fn two() -> SourceProgress {
-    let mut of = SourceProgress::default();
-    of.begin(&[0, 1].map(|partition| Root::new(Partition(partition), 0)), |_| false);
-    of
+fn two_partitions() -> SourceProgress {
+    let mut progress = SourceProgress::default();
+    progress.init_partitions(&[0, 1].map(|partition| Root::new(Partition(partition), 0)), |_| false);
+    progress
 }
 
 #[test]
 fn the_slowest_partition_decides_and_the_last_word_is_the_end() {
-    let mut of = two();
-    of.read(Partition(0), Some(1_000), false);
-    assert_eq!(news(&mut of), [], "nothing is known of the other one");
-    of.read(Partition(1), Some(100), false);
-    assert_eq!(news(&mut of), [Mark::Watermark(94)]);
-    of.read(Partition(1), Some(109), false);
-    assert_eq!(news(&mut of), [], "one every 10 ms");
-    of.read(Partition(1), Some(110), false);
-    of.read(Partition(1), Some(90), false);
-    assert_eq!(news(&mut of), [Mark::Watermark(104)], "a late record changes nothing");
-    of.read(Partition(1), None, true);
-    assert_eq!(news(&mut of), [Mark::Watermark(994)], "one that has ended has no say");
-    of.read(Partition(0), None, true);
-    assert_eq!(news(&mut of), [Mark::Watermark(END)]);
+    let mut progress = two_partitions();
+    progress.on_record(Partition(0), Some(1_000), false);
+    assert_eq!(poll(&mut progress), [], "nothing is known of the other one");
+    progress.on_record(Partition(1), Some(100), false);
+    assert_eq!(poll(&mut progress), [WatermarkEvent::Watermark(94)]);
+    progress.on_record(Partition(1), Some(109), false);
+    assert_eq!(poll(&mut progress), [], "one every 10 ms");
+    progress.on_record(Partition(1), Some(110), false);
+    progress.on_record(Partition(1), Some(90), false);
+    assert_eq!(poll(&mut progress), [WatermarkEvent::Watermark(104)], "a late record changes nothing");
+    progress.on_record(Partition(1), None, true);
+    assert_eq!(poll(&mut progress), [WatermarkEvent::Watermark(994)], "one that has ended has no say");
+    progress.on_record(Partition(0), None, true);
+    assert_eq!(poll(&mut progress), [WatermarkEvent::Watermark(END)]);
 }
 
 #[test]
 fn an_idle_partition_holds_nobody_back() {
-    let mut of = two();
-    of.read(Partition(0), Some(1_000), false);
-    of.read(Partition(1), Some(100), false);
-    assert_eq!(news(&mut of), [Mark::Watermark(94)]);
-    of.rest(Partition(1));
-    assert_eq!(news(&mut of), [Mark::Watermark(994)]);
-    of.rest(Partition(0));
-    assert_eq!(news(&mut of), [Mark::Idle]);
-    assert_eq!(of.wake(Partition(0)), Some(Mark::Active));
-    assert_eq!(of.wake(Partition(1)), None, "it has been said");
-    of.read(Partition(0), None, true);
-    of.rest(Partition(1));
-    assert_eq!(news(&mut of), [Mark::Idle], "an ended one is no reason to close all windows");
+    let mut progress = two_partitions();
+    progress.on_record(Partition(0), Some(1_000), false);
+    progress.on_record(Partition(1), Some(100), false);
+    assert_eq!(poll(&mut progress), [WatermarkEvent::Watermark(94)]);
+    progress.mark_idle(Partition(1));
+    assert_eq!(poll(&mut progress), [WatermarkEvent::Watermark(994)]);
+    progress.mark_idle(Partition(0));
+    assert_eq!(poll(&mut progress), [WatermarkEvent::Idle]);
+    assert_eq!(progress.mark_active(Partition(0)), Some(WatermarkEvent::Active));
+    assert_eq!(progress.mark_active(Partition(1)), None, "it has been said");
+    progress.on_record(Partition(0), None, true);
+    progress.mark_idle(Partition(1));
+    assert_eq!(poll(&mut progress), [WatermarkEvent::Idle], "an ended one is no reason to close all windows");
 }

@@ -1,4 +1,4 @@
-//! Rules that look at each tuple: a partial key, ranges, and what users write.
+//! Groupings that inspect each tuple: partial key, range and custom.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use smol_str::SmolStr;
 
-use super::{Emitting, Locality};
+use super::{RouterContext, Locality};
 use crate::api::component::{CustomStreamGrouping, GroupingContext};
 use crate::api::topology::{Component, Input, Topology};
 use crate::api::value::Value;
@@ -27,8 +27,7 @@ impl PartialKey {
         PartialKey { fields: fields.to_vec(), sent: alloc::vec![0; usize::from(tasks)] }
     }
 
-    /// The target of a tuple: the one of the key's two that got fewer so far, the first if both got
-    /// as many.
+    /// Chooses the candidate of the key that has received fewer tuples; the first one on a tie.
     pub(super) fn choose(&mut self, values: &[Value]) -> u16 {
         let [first, second] = self.candidates(values);
         let sent = |target: u16| self.sent[usize::from(target)];
@@ -37,8 +36,8 @@ impl PartialKey {
         target
     }
 
-    /// Both targets of a key: what a generator draws that is seeded by the hash of the key's bytes,
-    /// four big-endian ones for the hash code of each field.
+    /// Returns the two candidate targets of a key. They are drawn from a generator seeded with the
+    /// hash of the key's bytes: each field's hash code as four big-endian bytes.
     fn candidates(&self, values: &[Value]) -> [u16; 2] {
         let hashes = self.fields.iter().map(|at| java::hash_code(&values[usize::from(*at)]));
         let seed = java::bytes(hashes.flat_map(i32::to_be_bytes));
@@ -51,7 +50,7 @@ impl PartialKey {
     }
 }
 
-/// Flink's range partitioning: boundaries are upper bounds, themselves included.
+/// Flink's range partitioning. Boundaries are inclusive upper bounds.
 #[derive(Clone, Debug)]
 pub(super) struct Ranges {
     field: u16,
@@ -63,47 +62,48 @@ impl Ranges {
         Ranges { field, boundaries: Arc::clone(boundaries) }
     }
 
-    /// The target of a tuple: as many boundaries are below its value.
+    /// Returns the target of a tuple: the number of boundaries below its value.
     pub(super) fn index(&self, values: &[Value]) -> u16 {
         let value = &values[usize::from(self.field)];
         self.boundaries.partition_point(|boundary| boundary < value) as u16
     }
 }
 
-/// A user's grouping at work.
+/// A user-defined grouping, prepared for one emitting task.
 #[derive(Clone, Debug)]
 pub(super) struct Custom {
-    of_user: Box<dyn CustomStreamGrouping>,
+    grouping: Box<dyn CustomStreamGrouping>,
     from: TaskId,
-    /// The subscriber, for whoever reads why a choice was refused.
+    /// Name of the subscribing component, for panic messages.
     name: SmolStr,
-    first: u16,
+    first_task: u16,
     tasks: u16,
 }
 
 impl Custom {
     pub(super) fn new(
-        mut of_user: Box<dyn CustomStreamGrouping>,
+        mut grouping: Box<dyn CustomStreamGrouping>,
         topology: &Topology,
         to: &Component,
         input: &Input,
-        emitting: &Emitting<'_>,
+        emitter: &RouterContext<'_>,
     ) -> Self {
         let stream = &topology.component(input.from).streams[usize::from(input.stream.0)];
         let targets: Vec<TaskId> = to.tasks().collect();
         let local: Vec<TaskId> =
-            to.tasks().filter(|task| (emitting.near)(*task) == Locality::Worker).collect();
-        let (task, fields) = (emitting.task, &stream.fields);
+            to.tasks().filter(|task| (emitter.locality)(*task) == Locality::Worker).collect();
+        let (task, fields) = (emitter.task, &stream.fields);
         let context = GroupingContext { task, target: &to.name, fields, local_targets: &local };
-        of_user.prepare(&context, &stream.name, &targets);
+        grouping.prepare(&context, &stream.name, &targets);
         let (name, first) = (to.name.clone(), to.first_task.0);
-        Custom { of_user, from: task, name, first, tasks: to.parallelism }
+        Custom { grouping, from: task, name, first_task: first, tasks: to.parallelism }
     }
 
-    /// The chosen targets.
+    /// Calls the user's grouping. Panics if it chooses no task, a task twice, or a task that is not
+    /// a target.
     pub(super) fn choose(&mut self, values: &[Value]) -> Vec<TaskId> {
-        let chosen = self.of_user.choose_tasks(self.from, values);
-        let (first, end) = (self.first, self.first + self.tasks);
+        let chosen = self.grouping.choose_tasks(self.from, values);
+        let (first, end) = (self.first_task, self.first_task + self.tasks);
         let (name, last) = (&self.name, end - 1);
         assert!(
             !chosen.is_empty(),

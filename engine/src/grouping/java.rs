@@ -1,6 +1,6 @@
 //! Java's hash codes and random numbers: the basis of Storm's groupings.
 //!
-//! Hash codes have 32 bits and wrap. Rules after the Java class library's documentation: `String`,
+//! Hash codes have 32 bits and wrap. Follows the documentation of the Java class library: `String`,
 //! `Long`, `Double`, `Boolean`, `Arrays.hashCode(byte[])`, `Arrays.deepHashCode(Object[])` and
 //! `java.util.Random`.
 
@@ -10,21 +10,21 @@ use crate::api::value::Value;
 #[inline(always)]
 pub fn hash_code(value: &Value) -> i32 {
     match value {
-        Value::Str(s) => ascii(s.as_bytes()).unwrap_or_else(|| hash_code_seldom(value)),
-        Value::Int(n) => fold(*n as u64),
-        other => hash_code_seldom(other),
+        Value::Str(s) => ascii_hash_code(s.as_bytes()).unwrap_or_else(|| hash_code_slow(value)),
+        Value::Int(n) => long_hash_code(*n as u64),
+        other => hash_code_slow(other),
     }
 }
 
 #[inline(never)]
-fn hash_code_seldom(value: &Value) -> i32 {
+fn hash_code_slow(value: &Value) -> i32 {
     match value {
         Value::Null => 0,
         Value::Bool(true) => 1231,
         Value::Bool(false) => 1237,
         Value::Int(_) => hash_code(value),
-        Value::Str(s) => s.encode_utf16().fold(0, |h, unit| step(h, unit.into())),
-        Value::Float(x) => fold(if x.is_nan() { 0x7ff8_0000_0000_0000 } else { x.to_bits() }),
+        Value::Str(s) => s.encode_utf16().fold(0, |h, unit| combine(h, unit.into())),
+        Value::Float(x) => long_hash_code(if x.is_nan() { 0x7ff8_0000_0000_0000 } else { x.to_bits() }),
         Value::Bytes(b) => bytes(b.iter().copied()),
         Value::List(items) => deep_hash_code(items.iter()),
     }
@@ -35,37 +35,38 @@ fn hash_code_seldom(value: &Value) -> i32 {
 pub fn deep_hash_code<'a>(values: impl Iterator<Item = &'a Value>) -> i32 {
     let mut hash = 1;
     for value in values {
-        hash = step(hash, hash_code(value));
+        hash = combine(hash, hash_code(value));
     }
     hash
 }
 
 /// `Arrays.hashCode(byte[])`: bytes are signed.
 pub fn bytes(bytes: impl Iterator<Item = u8>) -> i32 {
-    bytes.fold(1, |hash, byte| step(hash, i32::from(byte as i8)))
+    bytes.fold(1, |hash, byte| combine(hash, i32::from(byte as i8)))
 }
 
-/// `String.hashCode` is over UTF-16 code units. Those of ASCII are its bytes; none for other text.
+/// Fast path of `String.hashCode`: the UTF-16 code units of ASCII text equal its bytes. `None` for
+/// other text.
 #[inline(always)]
-fn ascii(text: &[u8]) -> Option<i32> {
+fn ascii_hash_code(text: &[u8]) -> Option<i32> {
     let mut hash = 0;
     for byte in text {
         if !byte.is_ascii() {
             return None;
         }
-        hash = step(hash, i32::from(*byte));
+        hash = combine(hash, i32::from(*byte));
     }
     Some(hash)
 }
 
-/// Adds a part to the hash of a sequence.
+/// Adds the hash of an element to the hash of a sequence.
 #[inline(always)]
-const fn step(hash: i32, part: i32) -> i32 {
-    hash.wrapping_mul(31).wrapping_add(part)
+const fn combine(hash: i32, element: i32) -> i32 {
+    hash.wrapping_mul(31).wrapping_add(element)
 }
 
 /// `Long.hashCode`, and `Double.hashCode` over the bits.
-const fn fold(bits: u64) -> i32 {
+const fn long_hash_code(bits: u64) -> i32 {
     (bits ^ (bits >> 32)) as u32 as i32
 }
 
@@ -107,7 +108,7 @@ impl Random {
         Random((seed as u64 ^ Random::MULTIPLIER) & Random::MASK)
     }
 
-    /// The high bits of the next state.
+    /// Advances the state and returns its high `bits` bits.
     const fn next(&mut self, bits: u32) -> u32 {
         self.0 = self.0.wrapping_mul(Random::MULTIPLIER).wrapping_add(11) & Random::MASK;
         (self.0 >> (48 - bits)) as u32
@@ -129,10 +130,10 @@ impl Random {
         }
         loop {
             let word = self.next(31) as i32;
-            let rest = word % bound;
+            let remainder = word % bound;
             // The last, incomplete run of `bound` numbers below 2^31 overflows and is drawn again.
-            if (word - rest).checked_add(bound - 1).is_some() {
-                return rest;
+            if (word - remainder).checked_add(bound - 1).is_some() {
+                return remainder;
             }
         }
     }

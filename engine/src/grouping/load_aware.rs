@@ -1,9 +1,9 @@
 //! The ring of slots of a load-aware shuffle, after Storm's `LoadAwareShuffleGrouping`.
 //!
-//! Every target in scope has a weight; slots are dealt out by weight and shuffled, and tuples go
-//! round the ring. With each refresh a target that is about as free as the freest one gains a
-//! little weight, any other loses much. The scope is the emitter's worker as long as its targets
-//! are not loaded; then it widens to the machine, the rack, everything.
+//! Every target in scope has a weight. Slots are allocated by weight and shuffled, and tuples cycle
+//! through the ring. On each refresh, a target whose load is close to the lowest gains a little
+//! weight, and any other loses much. The scope starts as the emitter's worker and widens under load
+//! to the machine, the rack, and the whole cluster.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -12,13 +12,13 @@ use super::{FULL_LOAD, Locality};
 use crate::grouping::java::Random;
 
 const MAX_WEIGHT: u32 = 100;
-/// What a congested target loses with a refresh; others gain 1.
-const LOSS: u32 = 10;
-/// Whoever is less than this above the least load is not congested: 5 %.
+/// Weight that a congested target loses per refresh. Other targets gain 1.
+const WEIGHT_PENALTY: u32 = 10;
+/// A target is congested if its load exceeds the lowest load by more than this: 5 %.
 const TOLERANCE: u32 = FULL_LOAD / 20;
 /// Above this average load the scope widens: 80 % (`topology.localityaware.higher.bound`).
 const HIGHER_BOUND: u32 = FULL_LOAD / 5 * 4;
-/// Below this average load of the next narrower scope it narrows: 20 %
+/// The scope narrows if the average load of the next narrower scope is below this: 20 %
 /// (`topology.localityaware.lower.bound`).
 const LOWER_BOUND: u32 = FULL_LOAD / 5;
 
@@ -28,29 +28,29 @@ const LOWER_BOUND: u32 = FULL_LOAD / 5;
 #[derive(Clone, Debug)]
 pub(super) struct Ring {
     random: Random,
-    /// By target.
-    near: Vec<Locality>,
-    /// By target.
+    /// Locality of each target.
+    localities: Vec<Locality>,
+    /// Weight of each target.
     weights: Vec<u32>,
     scope: Locality,
-    /// The target of each slot; shared by clones, for it changes only with a refresh.
+    /// Target of each slot. Clones share the slots, which change only on a refresh.
     slots: Arc<[u16]>,
-    /// The slot that is next.
+    /// Index of the next slot to use.
     next: usize,
 }
 
 impl Ring {
-    /// A ring over as many targets as there are localities, in the narrowest scope that has one.
-    pub(super) fn new(near: Vec<Locality>, random: Random) -> Self {
-        assert!(!near.is_empty(), "a component has tasks");
-        let (weights, slots) = (alloc::vec![MAX_WEIGHT; near.len()], Arc::from([]));
-        let mut ring = Ring { random, near, weights, scope: Locality::Worker, slots, next: 0 };
-        ring.leave_empty_scope();
-        ring.deal();
+    /// Creates a ring with one target per locality, in the narrowest scope that contains a target.
+    pub(super) fn new(localities: Vec<Locality>, random: Random) -> Self {
+        assert!(!localities.is_empty(), "a component has tasks");
+        let (weights, slots) = (alloc::vec![MAX_WEIGHT; localities.len()], Arc::from([]));
+        let mut ring = Ring { random, localities, weights, scope: Locality::Worker, slots, next: 0 };
+        ring.widen_while_empty();
+        ring.allocate_slots();
         ring
     }
 
-    /// The target of the next slot.
+    /// Returns the target of the next slot and advances.
     #[inline]
     pub(super) fn next(&mut self) -> u16 {
         let target = self.slots[self.next];
@@ -58,71 +58,72 @@ impl Ring {
         target
     }
 
-    /// Takes account of loads, by target.
+    /// Updates the scope, the weights and the slots from each target's load.
     pub(super) fn refresh(&mut self, load: impl Fn(u16) -> u32) {
         let before = self.scope;
-        self.scope = self.transition(&load);
+        self.scope = self.next_scope(&load);
         if self.scope != before {
             self.weights.fill(MAX_WEIGHT);
         }
-        let least = self.within(self.scope).map(&load).min().expect("a target in scope");
-        let targets: Vec<u16> = self.within(self.scope).collect();
+        let least = self.targets_in(self.scope).map(&load).min().expect("a target in scope");
+        let targets: Vec<u16> = self.targets_in(self.scope).collect();
         for target in targets {
             let weight = &mut self.weights[usize::from(target)];
             *weight = match load(target) <= least + TOLERANCE {
                 true => MAX_WEIGHT.min(*weight + 1),
-                false => weight.saturating_sub(LOSS),
+                false => weight.saturating_sub(WEIGHT_PENALTY),
             };
         }
-        self.deal();
+        self.allocate_slots();
     }
 
-    /// The targets in a scope: nearer ones belong to wider scopes, too.
-    fn within(&self, scope: Locality) -> impl Iterator<Item = u16> {
-        let targets = (0..).zip(&self.near);
+    /// Returns the targets in a scope. A scope includes all narrower scopes.
+    fn targets_in(&self, scope: Locality) -> impl Iterator<Item = u16> {
+        let targets = (0..).zip(&self.localities);
         targets.filter(move |(_, near)| **near <= scope).map(|(target, _)| target)
     }
 
-    fn leave_empty_scope(&mut self) {
-        while self.within(self.scope).next().is_none() {
+    fn widen_while_empty(&mut self) {
+        while self.targets_in(self.scope).next().is_none() {
             assert!(self.scope < Locality::Everything, "everything has a target");
             self.scope = wider(self.scope);
         }
     }
 
-    /// The scope that these loads call for.
-    fn transition(&self, load: &impl Fn(u16) -> u32) -> Locality {
+    /// Returns the scope to use for these loads.
+    fn next_scope(&self, load: &impl Fn(u16) -> u32) -> Locality {
         let (narrow, wide) = (narrower(self.scope), wider(self.scope));
-        let average = |scope: Locality| {
+        let sum_and_count = |scope: Locality| {
             let (mut sum, mut targets) = (0, 0);
-            for target in self.within(scope) {
+            for target in self.targets_in(scope) {
                 sum += u64::from(load(target));
                 targets += 1;
             }
             (sum, targets)
         };
-        let (sum, targets) = average(self.scope);
+        let (sum, targets) = sum_and_count(self.scope);
         if sum > u64::from(HIGHER_BOUND) * targets {
             return wide;
         }
-        let (sum, targets) = average(narrow);
+        let (sum, targets) = sum_and_count(narrow);
         match sum < u64::from(LOWER_BOUND) * targets {
             true => narrow,
             false => self.scope,
         }
     }
 
-    /// Deals the slots out by weight, fills up with copies of earlier ones, and shuffles.
-    fn deal(&mut self) {
-        let capacity = match self.near.len() {
+    /// Allocates slots by weight, fills the remainder with copies of random earlier slots, and
+    /// shuffles.
+    fn allocate_slots(&mut self) {
+        let capacity = match self.localities.len() {
             1 => 1,
             targets => (5 * targets).max(1000),
         };
         let weight = |target: u16| self.weights[usize::from(target)] as usize;
-        let sum: usize = self.within(self.scope).map(weight).sum();
+        let sum: usize = self.targets_in(self.scope).map(weight).sum();
         assert!(sum > 0, "the freest target has gained weight");
         let mut slots: Vec<u16> = Vec::with_capacity(capacity);
-        for target in self.within(self.scope) {
+        for target in self.targets_in(self.scope) {
             let share = weight(target) * capacity / sum;
             slots.extend(core::iter::repeat_n(target, share));
         }

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use proptest::prelude::*;
 
-use super::{Emitting, Locality, Route, Router, owner, shuffle_order};
+use super::{RouterContext, Locality, Route, Router, owner, shuffle_order};
 use crate::api::builder::TopologyBuilder;
 use crate::api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
 use crate::api::state::ValueState;
@@ -16,8 +16,8 @@ use crate::api::value::Value;
 use crate::model::ids::{Generation, StreamId, TaskId};
 
 #[derive(Clone, Debug)]
-struct From;
-impl Spout for From {
+struct Emitter;
+impl Spout for Emitter {
     fn declare(&self, declarer: &mut Declarer) {
         declarer.stream(&["x", "y"]).direct_stream("told", &["x", "y"]);
     }
@@ -27,8 +27,8 @@ impl Spout for From {
 }
 
 #[derive(Clone, Debug)]
-struct To;
-impl Bolt for To {
+struct Subscriber;
+impl Bolt for Subscriber {
     fn declare(&self, declarer: &mut Declarer) {
         declarer.state(ValueState::new(0, "cell"));
     }
@@ -38,12 +38,12 @@ impl Bolt for To {
 }
 
 /// `from` is t1; the tasks of the subscriber `to` follow.
-fn topology(tasks: u16, groups: u16, by: &str) -> Topology {
+fn topology(tasks: u16, groups: u16, grouping: &str) -> Topology {
     let mut builder = TopologyBuilder::new("grouping");
-    builder.max_parallelism(groups).plain_key_groups().spout("from", From, 1);
-    match by {
-        "x" => builder.bolt("to", To, tasks).fields("from", &["x"]),
-        "x, y" => builder.bolt("to", To, tasks).fields("from", &["x", "y"]),
+    builder.max_parallelism(groups).plain_key_groups().spout("from", Emitter, 1);
+    match grouping {
+        "x" => builder.bolt("to", Subscriber, tasks).fields("from", &["x"]),
+        "x, y" => builder.bolt("to", Subscriber, tasks).fields("from", &["x", "y"]),
         "shuffle" => builder.sink("to", tasks).shuffle("from"),
         "all" => builder.sink("to", tasks).all("from", "default"),
         "global" => builder.sink("to", tasks).global("from", "default"),
@@ -62,27 +62,27 @@ fn topology(tasks: u16, groups: u16, by: &str) -> Topology {
 }
 
 fn router(topology: &Topology, generation: u32) -> Router {
-    let unasked = &mut || panic!("it draws nothing");
-    router_near(topology, generation, &|_| Locality::Rack, unasked)
+    let no_rng = &mut || panic!("it draws nothing");
+    router_near(topology, generation, &|_| Locality::Rack, no_rng)
 }
 
-/// A router whose targets are near or far, with that chance.
+/// Creates a router with the given target localities and random source.
 fn router_near(
     topology: &Topology,
     generation: u32,
-    near: &dyn Fn(TaskId) -> Locality,
-    chance: &mut dyn FnMut() -> u64,
+    locality: &dyn Fn(TaskId) -> Locality,
+    rng: &mut dyn FnMut() -> u64,
 ) -> Router {
     let to = topology.find("to").expect("it is there");
     let (task, generation) = (TaskId(1), Generation(generation));
-    Router::new(topology, to, &to.inputs[0], &mut Emitting { task, generation, near, chance })
+    Router::new(topology, to, &to.inputs[0], &mut RouterContext { task, generation, locality, rng })
 }
 
 /// The targets of a tuple, counted from 0, and its hash.
 fn targets(router: &mut Router, values: &[Value]) -> Vec<(u16, i32)> {
     match router.route(values) {
         Route::One(task, hash) => vec![(task.0 - 2, hash)],
-        Route::Drawn(_, index) => vec![(index, 0)],
+        Route::Random(_, index) => vec![(index, 0)],
         Route::Several(tasks) => tasks.iter().map(|task| (task.0 - 2, 0)).collect(),
     }
 }
@@ -151,9 +151,9 @@ fn all_goes_everywhere_and_global_to_the_lowest() {
 fn direct_goes_where_it_is_told_and_nowhere_else() {
     let mut direct = router(&topology(2, 128, "direct"), 1);
     assert_eq!(targets(&mut direct, &[Value::Null, Value::Null]), []);
-    let takes: Vec<bool> = (1..5).map(|task| direct.takes_direct(TaskId(task))).collect();
+    let takes: Vec<bool> = (1..5).map(|task| direct.accepts_direct(TaskId(task))).collect();
     assert_eq!(takes, [false, true, true, false]);
-    assert!(!router(&topology(2, 128, "all"), 1).takes_direct(TaskId(2)));
+    assert!(!router(&topology(2, 128, "all"), 1).accepts_direct(TaskId(2)));
 }
 
 fn values() -> impl Strategy<Value = Value> {
@@ -167,8 +167,8 @@ fn values() -> impl Strategy<Value = Value> {
 }
 
 proptest! {
-    /// A key goes to one task, whatever else the tuple holds, whatever was routed before, in every
-    /// generation; and that task owns the key's group.
+    /// A key always goes to the task that owns its key group, regardless of other fields, earlier
+    /// tuples and the generation.
     #[test]
     fn a_key_has_one_owner(
         key in values(),
@@ -188,11 +188,11 @@ proptest! {
             prop_assert_eq!(&targets(&mut other, &[key.clone(), value]), &expected);
         }
         let (task, hash) = expected[0];
-        let group = topology.groups().of(hash);
+        let group = topology.groups().group_of(hash);
         prop_assert!(topology.key_groups(task, tasks).contains(&group));
     }
 
-    /// The ranges of the tasks are the owner rule, group by group, and cover everything once.
+    /// The tasks' key group ranges agree with `owner` and cover every group once.
     #[test]
     fn ranges_and_owners_agree(tasks in 1u16..300, extra in 0u16..300) {
         let groups = tasks + extra;

@@ -1,4 +1,4 @@
-//! What is said where acking and stateful bolts take the place of barriers.
+//! Messages of recovery by acking and stateful bolts (Storm), which replace barriers.
 
 use alloc::vec::Vec;
 
@@ -9,87 +9,82 @@ use crate::model::codec::{Decode, Encode};
 use crate::model::ids::{
     CheckpointId, ComponentId, Generation, Partition, Root, TaskId, Tree, Txid,
 };
-use crate::model::state_transaction::Action;
+use crate::model::state_transaction::CheckpointAction;
 use crate::raft::Term;
 
-/// The name of an emission of the checkpoint spout: a step that is repeated is another one.
+/// Id of one emission of the checkpoint spout. A repeated step gets a new id.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Encode, Decode)]
 pub struct Emission {
-    /// The term of the coordinator that emits it.
+    /// Raft term of the emitting coordinator.
     pub term: Term,
-    /// Its how-manieth in the generation.
+    /// Sequence number within the generation.
     pub number: u32,
 }
 
-/// A checkpoint tuple.
+/// A tuple of the checkpoint spout, which drives the commit protocol of stateful bolts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
 pub struct CheckpointTuple {
     /// The generation of the tasks.
     pub generation: Generation,
-    /// The task that passes it on; [`TaskId::BROKER`] for the checkpoint spout.
+    /// Sending task; [`TaskId::BROKER`] for the checkpoint spout.
     pub from: TaskId,
-    /// The task that takes it; [`TaskId::BROKER`] for all that read from spouts.
+    /// Receiving task; [`TaskId::BROKER`] for all tasks that read from spouts.
     pub to: TaskId,
-    /// The thread of that task.
+    /// Thread of the receiving task.
     pub lane: Lane,
-    /// Its emission.
     pub emission: Emission,
-    /// What is to be done.
-    pub action: Action,
-    /// The transaction.
+    pub action: CheckpointAction,
     pub txid: Txid,
-    /// The name of what is prepared: every try to prepare a transaction has another.
+    /// Id under which state is prepared. Each attempt to prepare a transaction gets a new one.
     pub version: CheckpointId,
 }
 
-/// What a task has to tell an acker of one tuple.
+/// A task's ack or fail of one tuple.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
 pub struct Ack {
-    /// The record at the root.
+    /// Source record at the root of the tuple's tree.
     pub root: Root,
-    /// Its tree.
     pub tree: Tree,
-    /// The tuple's edge and those of what was emitted for it, by exclusive or; none if it failed.
+    /// XOR of the tuple's edge id and the edge ids of the tuples anchored to it; `None` if the
+    /// tuple failed.
     pub edges: Option<u64>,
 }
 
-/// What tasks of one worker have to tell an acker.
+/// Acks from the tasks of one worker to one acker.
 #[derive(Debug, Encode, Decode)]
 pub struct Acks {
     /// The generation of the tasks.
     pub generation: Generation,
-    /// The source task beside which the acker lives.
+    /// Source task that hosts the acker.
     pub to: TaskId,
-    /// Its thread.
+    /// Thread of that source task.
     pub lane: Lane,
-    /// In order.
+    /// Acks in the order in which they were made.
     pub acks: Vec<Ack>,
 }
 
-/// What a source task wants of the broker that keeps its positions.
+/// A source task's request to the broker that stores its offsets.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode)]
 pub enum OffsetsRequest {
-    /// The committed positions.
+    /// Reads the committed offsets.
     Committed,
-    /// These positions are to be committed.
+    /// Commits the given offsets.
     Commit,
-    /// Those of the records that arrived this long before the ones that were committed last
+    /// Reads the offsets of the records that arrived this long before the last committed ones
     /// (Kafka's `offsetsForTimes`).
     Before(Span),
 }
 
-/// Positions of a source task.
+/// A request or reply with the offsets of a source task.
 #[derive(Debug, Encode)]
 pub struct Offsets {
     /// The source task.
     pub task: TaskId,
-    /// Its generation.
     pub generation: Generation,
-    /// Who reads: positions are kept by component and partition.
+    /// Reading component. Offsets are stored by component and partition.
     pub component: ComponentId,
-    /// The partitions, with the record below which nothing need be read again.
+    /// Offset of each partition. No record below it has to be read again.
     pub positions: Vec<(Partition, u64)>,
-    /// What is asked for, or answered.
     pub request: OffsetsRequest,
     /// The thread of the source task.
     pub lane: Lane,

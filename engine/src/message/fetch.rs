@@ -1,4 +1,4 @@
-//! Between sources and the log broker.
+//! Messages between sources and the log broker, and between brokers.
 
 use alloc::vec::Vec;
 
@@ -9,8 +9,8 @@ use crate::model::codec::Encode;
 use crate::model::ids::{Generation, Partition, TaskId};
 use crate::model::log::InputLog;
 
-/// A fetch that finds nothing is answered when a record arrives, or after this time: Kafka's
-/// `fetch.max.wait.ms`, four times its default, so that idle sources cost little.
+/// Maximum time that the broker holds a fetch for which it has no records. Four times the default
+/// of Kafka's `fetch.max.wait.ms`, so that idle sources cost little.
 pub(crate) const FETCH_WAIT: Span = Span::secs(2);
 
 /// A source's request for records.
@@ -18,57 +18,53 @@ pub(crate) const FETCH_WAIT: Span = Span::secs(2);
 pub struct Fetch {
     /// The source task.
     pub task: TaskId,
-    /// Its generation.
     pub generation: Generation,
-    /// From which offset on, for each partition.
+    /// Start offset for each partition.
     pub from: Vec<(Partition, u64)>,
-    /// The most records of each.
+    /// Maximum number of records per partition.
     pub limit: u32,
     /// The thread of the source task.
     pub lane: Lane,
 }
 
-/// The broker's answer: ranges of the log.
+/// The broker's reply to a [`Fetch`]: ranges of the log.
 #[derive(Debug)]
 pub struct Records {
     /// The source task.
     pub task: TaskId,
-    /// Its generation.
     pub generation: Generation,
-    /// The log that the ranges lie in.
+    /// Log that the ranges refer to.
     pub log: InputLog,
-    /// Partition, first offset, one past the last.
+    /// Partition, start offset and exclusive end offset of each range.
     pub ranges: Vec<(Partition, u64, u64)>,
-    /// What was asked for and is not kept any more: partition, the offset that was asked for, the
-    /// first one that is kept.
-    pub gone: Vec<(Partition, u64, u64)>,
+    /// Requested records that retention has deleted: partition, requested offset, log start offset.
+    pub trimmed: Vec<(Partition, u64, u64)>,
     /// The thread of the source task.
     pub lane: Lane,
 }
 
-/// What a broker tells another of its replicas. A leader sends the records of each range along; a
-/// follower's ranges are empty, and end where its own log does.
+/// A replication message between brokers. A leader sends the records of each range. A follower's
+/// ranges are empty and mark its log end offsets.
 #[derive(Debug, Encode)]
-pub struct Replicated {
-    /// The sender's place among the brokers.
+pub struct ReplicationBatch {
+    /// Index of the sending broker.
     pub from: u16,
     /// Size of the records in bytes.
     pub size: u64,
-    /// By partition.
-    pub parts: Vec<ReplicatedRange>,
+    /// One range per partition.
+    pub ranges: Vec<ReplicatedRange>,
 }
 
 /// Records of one partition.
 #[derive(Clone, Copy, Debug, Encode)]
 pub struct ReplicatedRange {
-    /// The partition.
     pub partition: Partition,
-    /// Who leads it and who is in sync, as its register has it.
-    pub word: u64,
-    /// The first record.
+    /// Leader and in-sync replicas, encoded as in the partition's register.
+    pub leader_and_isr: u64,
+    /// Offset of the first record.
     pub from: u64,
-    /// One past the last.
+    /// Exclusive end offset.
     pub to: u64,
-    /// How many records are committed, as far as the sender knows.
+    /// High watermark: the number of committed records, as far as the sender knows.
     pub committed: u64,
 }

@@ -1,5 +1,5 @@
-//! Between the name node of a file system, those that append to its files, and sources that read
-//! them.
+//! Messages between a file system's name node, the writers that append to its files, and the
+//! sources that read them.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -10,80 +10,69 @@ use crate::model::codec::Encode;
 use crate::model::files::FileRef;
 use crate::model::ids::Partition;
 
-/// What a writer asks. Each partition has a folder of its own.
+/// A writer's request to the name node. Each partition has its own folder.
 #[derive(Clone, Copy, Debug, Encode)]
 pub enum FileRequest {
-    /// To append to the newest file of a folder from now on.
+    /// Opens the newest file of a folder for appending.
     Open {
-        /// The folder.
         folder: Partition,
     },
-    /// To append a block that lies in the stores.
+    /// Appends a block that is already written to the stores.
     Append {
-        /// The folder.
         folder: Partition,
         /// The lease of the file.
         lease: u32,
-        /// The block.
         block: FileBlock,
-        /// Whether the file has its full length with it.
+        /// Whether this block fills the file.
         closes: bool,
     },
-    /// To keep the leases that it has.
+    /// Renews the writer's leases.
     Renew,
-    /// To give a temporary file its final name.
+    /// Renames a temporary file to its final name.
     Complete {
-        /// The folder.
         folder: Partition,
         /// The lease of the file.
         lease: u32,
     },
 }
 
-/// What the name node answers a writer.
+/// The name node's reply to a writer.
 #[derive(Clone, Copy, Debug, Encode)]
 pub enum FileAnswer {
     /// The file is open.
     Opened {
-        /// The folder.
         folder: Partition,
-        /// The lease.
         lease: u32,
         /// The offset of the next record.
         next: u64,
     },
-    /// The block is part of the file, for good.
+    /// The block is durably part of the file.
     Appended {
-        /// The folder.
         folder: Partition,
-        /// The lease.
         lease: u32,
-        /// The offset of its first record.
+        /// Offset of the block's first record.
         from: u64,
-        /// One past the last.
+        /// Exclusive end offset.
         to: u64,
     },
-    /// Another writer has the file.
-    Held {
-        /// The folder.
+    /// Another writer holds the file's lease.
+    LeaseHeld {
         folder: Partition,
     },
-    /// The file has its final name, for good.
+    /// The file is durably renamed to its final name.
     Completed {
-        /// The folder.
         folder: Partition,
-        /// The lease.
         lease: u32,
-        /// One past its last record.
+        /// Exclusive end offset of the file.
         to: u64,
     },
 }
 
-/// Where the records lie that a source has asked for.
+/// Locations of the records that a source has requested.
 #[derive(Debug, Encode)]
 pub struct FileBlocks {
     /// The blocks that have to be read, by partition.
     pub blocks: Vec<(Partition, FileRef)>,
-    /// What is in them of what was asked for.
+    /// Ranges of the requested records that the blocks contain.
     pub records: Arc<Records>,
 }

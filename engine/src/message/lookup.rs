@@ -1,4 +1,4 @@
-//! Between tasks and the stores, where keyed state is remote: rows one by one.
+//! Messages between tasks and stores for remote keyed state, which is read row by row.
 
 use alloc::vec::Vec;
 
@@ -6,69 +6,62 @@ use stormglass_sim::payload::Payload;
 
 use crate::api::value::Value;
 use crate::model::codec::Encode;
-use crate::model::files::{FileId, Flaw};
+use crate::model::files::{FileId, FileReadError};
 use crate::model::ids::{Generation, TaskId};
-use crate::state::rows::KeyName;
+use crate::state::rows::GroupedKey;
 
-/// A task's question for the row of a key.
+/// A task's request for the row of a key.
 #[derive(Debug, Encode)]
 pub struct Lookup {
-    /// The task.
     pub task: TaskId,
-    /// Its generation.
     pub generation: Generation,
-    /// The key.
-    pub name: KeyName,
-    /// Files that may have it, the newest first, each with its checksum.
+    pub key: GroupedKey,
+    /// Files that may contain the key, newest first, each with its checksum.
     pub files: Vec<(FileId, u64)>,
 }
 
-/// A store's answer.
+/// A store's reply to a [`Lookup`].
 #[derive(Debug, Encode)]
-pub struct Looked {
-    /// The task that has asked.
+pub struct LookupResponse {
     pub task: TaskId,
-    /// Its generation.
     pub generation: Generation,
-    /// The key.
-    pub name: KeyName,
-    /// The first file of the question.
-    pub first: FileId,
-    /// The answer.
-    pub found: Found,
+    pub key: GroupedKey,
+    /// First file in the request's list.
+    pub first_file: FileId,
+    pub result: LookupOutcome,
 }
 
-/// What a store has found of a key.
+/// Result of looking up a key in a store's files.
 #[derive(Debug, Encode)]
-pub enum Found {
-    /// Its row, in its encoding.
+pub enum LookupOutcome {
+    /// The encoded row.
     Row(Payload),
-    /// It has none any more.
-    Gone,
-    /// None of the files says anything of it.
-    Nothing,
+    /// The key was deleted.
+    Deleted,
+    /// None of the files contains the key.
+    NotFound,
     /// A file cannot be read.
-    Flawed(FileId, Flaw),
+    Unreadable(FileId, FileReadError),
 }
 
-fn key_size(name: &KeyName) -> u64 {
+fn key_size(name: &GroupedKey) -> u64 {
     2 + name.1.iter().map(Value::size).sum::<u64>()
 }
 
 impl Lookup {
     /// Bytes on the wire.
     pub(crate) fn wire_size(&self) -> u64 {
-        8 + key_size(&self.name) + 28 * self.files.len() as u64
+        8 + key_size(&self.key) + 28 * self.files.len() as u64
     }
 }
 
-impl Looked {
+impl LookupResponse {
     /// Bytes on the wire.
     pub(crate) fn wire_size(&self) -> u64 {
-        let row = match &self.found {
-            Found::Row(row) => row.size(),
-            Found::Gone | Found::Nothing | Found::Flawed(..) => 0,
+        let row = match &self.result {
+            LookupOutcome::Row(row) => row.size(),
+            LookupOutcome::Deleted | LookupOutcome::NotFound | LookupOutcome::Unreadable(..) => 0,
         };
-        28 + key_size(&self.name) + row
+        28 + key_size(&self.key) + row
     }
 }

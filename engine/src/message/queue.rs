@@ -5,15 +5,14 @@ use alloc::vec::Vec;
 use crate::model::codec::Encode;
 use crate::model::ids::{Generation, Root, TaskId};
 
-/// What became of records that a source has received from a queue.
+/// Outcomes of records that a source has received from a queue.
 #[derive(Debug, Encode)]
 pub struct Settlement {
     /// The source task.
     pub task: TaskId,
-    /// Its generation.
     pub generation: Generation,
     /// Records that are done.
     pub acknowledged: Vec<Root>,
-    /// Records that failed. They go back to the queue.
+    /// Records that failed and are to be requeued.
     pub returned: Vec<Root>,
 }

@@ -1,4 +1,5 @@
-//! Between workers and the nodes of a distributed table, and among these. All are datagrams.
+//! Messages between workers and the nodes of a distributed table, and among the nodes. All are
+//! datagrams.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -9,77 +10,75 @@ use crate::connectors::cassandra::model::rows::{LatestRows, RowKey};
 use crate::model::codec::Encode;
 use crate::model::ids::{ComponentId, Generation, TaskId};
 
-/// The number of a request of its sender.
+/// Id of a request, unique for its sender.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Encode)]
 pub struct TableRequestId {
-    /// The generation of a worker, or the incarnation of a node.
-    pub life: u32,
-    /// The number of the request in that life.
+    /// Generation of the sending worker, or incarnation of the sending node.
+    pub epoch: u32,
+    /// Sequence number within the epoch.
     pub number: u32,
 }
 
-/// A request.
+/// A request to a table node.
 #[derive(Debug, Encode)]
 pub struct TableCall {
-    /// Which one. A request that is repeated keeps its number.
+    /// Id of the request. A retry keeps its id.
     pub request: TableRequestId,
-    /// What is asked.
-    pub what: TableRequest,
+    pub operation: TableRequest,
 }
 
-/// What is asked of a node.
+/// An operation on a table node.
 #[derive(Debug, Encode)]
 pub enum TableRequest {
-    /// By a worker: to have rows written.
+    /// From a worker: write rows.
     Write(LatestRows),
-    /// By a worker: what the table has of a row.
+    /// From a worker: read a row.
     Read(RowKey),
-    /// By another node: to keep rows.
-    Keep(LatestRows),
-    /// By another node: what this one has of a row.
+    /// From another node: store rows in this replica.
+    Replicate(LatestRows),
+    /// From another node: read this replica's version of a row.
     Fetch(RowKey),
-    /// By another node, which has lost its disk: all rows.
-    All,
-    /// By another node, whose rows have this fingerprint: all rows, if they have another one here.
+    /// From another node that has lost its disk: send all rows.
+    FetchAll,
+    /// From another node, with the fingerprint of its rows: send all rows if this replica's
+    /// fingerprint differs.
     Compare(u64),
-    /// By a worker: to have a number added to a counter. The last number says how often it has
-    /// asked before: in a copy that the network makes it is the same.
+    /// From a worker: add a number to a counter. The last field counts earlier attempts, and is
+    /// unchanged in a duplicate made by the network.
     Add(RowKey, i64, u32),
-    /// By a worker: to have a row written if it has a value now.
+    /// From a worker: write a row if it has the expected value (compare-and-set).
     WriteIf {
-        /// The row.
         row: RowKey,
-        /// The value that it must have; none if it must not be there.
+        /// Expected value; `None` if the row must not exist.
         from: Option<Arc<[u8]>>,
         /// The new value.
         to: Arc<[u8]>,
     },
-    /// By another node: to heed no older ballot for a row, and what was accepted.
+    /// From another node (Paxos prepare): promise to ignore older ballots for a row, and return the
+    /// accepted value.
     Prepare(RowKey, i64),
-    /// By another node: to accept a value, whose timestamp is its ballot.
+    /// From another node (Paxos accept): accept a value. Its timestamp is the ballot.
     Accept(RowKey, StoredCell),
 }
 
-/// An answer. Without it nobody knows what became of the request.
+/// A table node's reply. Without a reply, the outcome of the request is unknown.
 #[derive(Debug, Encode)]
 pub struct TableReply {
-    /// To which request.
+    /// Id of the request.
     pub request: TableRequestId,
-    /// The row that was asked for, if it is there.
+    /// Requested rows, if they exist.
     pub rows: LatestRows,
 }
 
-/// Within a worker: what the table has under a key.
+/// Within a worker: the result of a table lookup.
 #[derive(Debug, Encode)]
 pub struct LookUpAnswer {
-    /// The task that looked it up.
+    /// Task that made the lookup.
     pub task: TaskId,
-    /// Its generation.
     pub generation: Generation,
     /// The sink that writes the table.
     pub table: ComponentId,
-    /// The key.
     pub key: Vec<Value>,
-    /// The values of the row; none if it is not there.
+    /// Values of the row; `None` if it does not exist.
     pub values: Option<Vec<Value>>,
 }

@@ -1,4 +1,4 @@
-//! Between tasks and the topics that hold what is between them, for recovery = "changelog".
+//! Messages between tasks and the topics that connect them, for `recovery = "changelog"`.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -11,99 +11,93 @@ use crate::model::codec::{Decode, Encode};
 use crate::model::ids::{ComponentId, Generation, TaskId};
 use crate::state::snapshot::Snapshot;
 
-/// What a task has made of some inputs: all of it becomes durable and visible at once.
+/// A task's results for some inputs. All of them become durable and visible atomically.
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
 pub struct TaskTransaction {
-    /// The task.
     pub task: TaskId,
-    /// Its component.
     pub component: ComponentId,
-    /// How many it had before, in all its lives.
+    /// Number of earlier transactions of the task, over all incarnations.
     pub number: u64,
-    /// Which life of the task made it.
-    pub life: TaskLife,
-    /// How far it has come.
-    pub come: Come,
-    /// What it has emitted for other tasks, in order.
+    /// Incarnation of the task that made the transaction.
+    pub incarnation: TaskIncarnation,
+    /// Input consumed so far.
+    pub inbox_offset: InboxOffset,
+    /// Batches emitted to other tasks, in order.
     pub emitted: Vec<Arc<Data>>,
-    /// What it publishes, if it is a sink.
+    /// Output to publish, if the task is a sink.
     pub records: TransactionRecords,
-    /// What has changed of its state: an increment. It weighs its bytes: where a key stands for
-    /// many, only one of them has changed.
+    /// Incremental snapshot of the changed state. Counts with its actual size: if one key stands
+    /// for many, only one of them has changed.
     pub changes: Snapshot,
-    /// What a key weighs in bytes when the state is restored, if not its own.
+    /// Logical size in bytes of each key during a restore, if it differs from the actual size.
     pub key_weight: Option<u64>,
 }
 
-/// A life of a task: it begins when the task is given its state.
+/// An incarnation of a task, which begins when the task receives its state.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Encode, Decode)]
-pub struct TaskLife {
-    /// Its worker; none for a copy that does what others do.
+pub struct TaskIncarnation {
+    /// Worker that runs the task; `None` for a copy that repeats the work of other copies.
     pub node: Option<NodeId>,
-    /// Number of the task's transactions before it.
-    pub before: u64,
+    /// Number of transactions that the task had committed when the incarnation began.
+    pub first_transaction: u64,
 }
 
-impl TaskLife {
-    /// Whether what this life does follows what has come so far: so many transactions, the last of
-    /// them by another life, or by this one.
-    pub fn follows(self, transactions: u64, last: TaskLife) -> bool {
-        self.node.is_none() || self == last || self.before == transactions
+impl TaskIncarnation {
+    /// Whether this incarnation may continue a log of `transactions` transactions, of which `last`
+    /// wrote the last one.
+    pub fn can_continue(self, transactions: u64, last: TaskIncarnation) -> bool {
+        self.node.is_none() || self == last || self.first_transaction == transactions
     }
 }
 
-/// How far a task has come with its inbox, in all its lives.
+/// Batches and tuples that a task has consumed from its inbox, over all incarnations.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Encode, Decode)]
-pub struct Come {
-    /// Batches that it has consumed.
+pub struct InboxOffset {
     pub batches: u64,
-    /// Tuples in them.
     pub tuples: u64,
 }
 
-/// What a task has that continues in a new generation.
+/// Position of the state that a task retains when it continues in a new generation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode)]
-pub struct Held {
-    /// Its life.
-    pub life: TaskLife,
-    /// Number of transactions that are in its state.
+pub struct RetainedTaskState {
+    pub incarnation: TaskIncarnation,
+    /// Number of transactions that the state reflects.
     pub transactions: u64,
-    /// The batch of its inbox that it wants next.
-    pub next: u64,
+    /// Number of the next inbox batch that the task needs.
+    pub next_batch: u64,
 }
 
-/// What a task reads of the topics: a part of its inbox, and its state before that.
+/// Data that a task reads from its topics: inbox batches, and the state that precedes them.
 #[derive(Debug, Encode)]
 pub struct TopicRead {
-    /// The task.
     pub task: TaskId,
-    /// Its generation.
     pub generation: Generation,
     /// The thread of the task.
     pub lane: Lane,
-    /// Number of its transactions that are durable.
+    /// Number of the task's durable transactions.
     pub durable: u64,
-    /// Bytes of its state that come along. A large state comes in pieces, of which the last has it.
-    pub piece: u64,
-    /// The state with which it begins, unless it has the right one.
+    /// Bytes of state that this message transfers. A large state is sent in chunks, and only the
+    /// last one carries `state`.
+    pub chunk_size: u64,
+    /// State to start from; `None` if the task already has the right state, or more chunks follow.
     pub state: Option<Arc<TopicState>>,
-    /// Transactions of other lives that are not in its state yet, in order.
+    /// Transactions of other incarnations that the task's state does not reflect yet, in order.
     pub missed: Vec<Arc<TaskTransaction>>,
-    /// Number of the first batch.
-    pub first: u64,
-    /// Batches of its inbox, in order.
+    /// Number of the first batch in `batches`.
+    pub first_batch: u64,
+    /// Inbox batches, in order.
     pub batches: Vec<Arc<Data>>,
 }
 
-/// The most of a state that comes at once, in bytes: other messages need not wait for all of it.
-pub(crate) const PIECE: u64 = 256 << 10;
+/// Maximum bytes of state per message, so that a large state does not delay other messages.
+pub(crate) const STATE_CHUNK_SIZE: u64 = 256 << 10;
 
 /// A task's state after its last transaction.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Encode, Decode)]
 pub struct TopicState {
-    /// How far it had come.
-    pub come: Come,
-    /// All that it had; nothing before its first transaction.
+    /// Input consumed so far.
+    pub inbox_offset: InboxOffset,
+    /// Full state; empty before the first transaction.
     pub snapshot: Snapshot,
 }
 
@@ -111,6 +105,6 @@ impl TaskTransaction {
     /// Size on the wire in bytes.
     pub fn size(&self) -> u64 {
         let emitted: u64 = self.emitted.iter().map(|data| data.batch.size()).sum();
-        emitted + self.records.values + self.changes.changed_size()
+        emitted + self.records.value_bytes + self.changes.changed_size()
     }
 }

@@ -1,16 +1,16 @@
-//! Messages on the wire: their size, the lane that takes them, their contents in the digest.
+//! Transport properties of messages: wire size, receiving thread, and digest.
 
 use stormglass_sim::hash::Mixer;
 use stormglass_sim::node::{self, Lane};
 use stormglass_sim::payload::Payload;
 
 use super::table::{TableCall, TableRequest};
-use super::{Message, Records, Transaction, not_to};
+use super::{Message, Records, ReceiverRequest, not_to};
 use crate::api::value::Value;
 use crate::model::codec::{Encode, Sink};
 use crate::model::ids::{Generation, Partition, TaskId};
 
-/// Bytes of headers of every message (Ethernet, IP, TCP and ours).
+/// Header bytes of every message (Ethernet, IP, TCP and the engine's own).
 const HEADER: u64 = 66;
 
 impl Records {
@@ -25,11 +25,11 @@ impl Records {
 
 impl TableCall {
     fn size(&self) -> u64 {
-        match &self.what {
-            TableRequest::Write(rows) | TableRequest::Keep(rows) => rows.size(),
+        match &self.operation {
+            TableRequest::Write(rows) | TableRequest::Replicate(rows) => rows.size(),
             TableRequest::Read(_)
             | TableRequest::Fetch(_)
-            | TableRequest::All
+            | TableRequest::FetchAll
             | TableRequest::Compare(_)
             | TableRequest::Prepare(..)
             | TableRequest::Add(..) => 16,
@@ -44,7 +44,8 @@ impl TableCall {
 }
 
 impl Message {
-    /// The task that takes it, and its generation; [`TaskId::BROKER`] for all tasks of a worker.
+    /// Returns the target task and its generation, for messages that task recovery handles.
+    /// [`TaskId::BROKER`] stands for all tasks of a worker.
     pub(crate) fn addressee(&self) -> Option<(TaskId, Generation)> {
         Some(match self {
             Message::Trigger { generation, task, .. }
@@ -61,14 +62,14 @@ impl Message {
         })
     }
 
-    /// The same for one task, which one thread runs.
-    pub(crate) fn for_task(&self, to: TaskId, on: Lane) -> Message {
+    /// Returns a copy of the message that is addressed to task `to` on thread `on_lane`.
+    pub(crate) fn for_task(&self, to: TaskId, on_lane: Lane) -> Message {
         let mut message = self.clone();
         match &mut message {
             Message::Trigger { task, .. }
             | Message::AbortCheckpoint { task, .. }
             | Message::Complete { task, .. } => *task = to,
-            Message::Step(step) => (step.to, step.lane) = (to, on),
+            Message::Step(step) => (step.to, step.lane) = (to, on_lane),
             _ => {}
         }
         message
@@ -84,14 +85,14 @@ impl node::Message for Message {
                 Message::Deploy(deployment) => 16 + 8 * deployment.assignment.tasks.len() as u64,
                 Message::Data(data) => 24 + data.batch.size() + 12 * data.credits.len() as u64,
                 Message::Credit(credits) => 12 * credits.len() as u64,
-                Message::Replicated(of) => 8 + 34 * of.parts.len() as u64 + of.size,
+                Message::Replicated(of) => 8 + 34 * of.ranges.len() as u64 + of.size,
                 Message::Fetch(fetch) => 16 + 10 * fetch.from.len() as u64,
                 Message::Records(records) => 16 + 18 * records.ranges.len() as u64 + records.size(),
                 Message::Placement { assignment, .. } => {
                     8 + assignment.as_ref().map_or(0, |of| 12 + 8 * of.tasks.len() as u64)
                 }
                 Message::Query(query) => query.wire_size(),
-                Message::Queried { row, .. } => {
+                Message::QueryReply { row, .. } => {
                     12 + row.iter().flat_map(|row| row.iter()).map(Value::size).sum::<u64>()
                 }
                 Message::Acks(acks) => 16 + 20 * acks.acks.len() as u64,
@@ -102,60 +103,61 @@ impl node::Message for Message {
                 Message::Settle(of) => 16 + 10 * (of.acknowledged.len() + of.returned.len()) as u64,
                 Message::TableCall(call) => 8 + call.size(),
                 Message::TableReply(reply) => 8 + reply.rows.size(),
-                Message::Located(found) => 16 + 60 * found.blocks.len() as u64,
+                Message::BlockLocations(found) => 16 + 60 * found.blocks.len() as u64,
                 Message::SlowDown(_) => 40,
-                Message::Put(put) => 48 + 2 * put.onward.len() as u64 + put.data.size(),
+                Message::Put(put) => 48 + 2 * put.downstream.len() as u64 + put.data.size(),
                 Message::Inventory { files, .. } => 8 + 20 * files.len() as u64,
                 Message::Acknowledge { part, .. } => 24 + part.wire_size(),
                 Message::Discard(discard) => 16 + 20 * discard.keep.len() as u64,
                 Message::Lookup(lookup) => lookup.wire_size(),
-                Message::Looked(looked) => looked.wire_size(),
+                Message::LookupReply(looked) => looked.wire_size(),
                 Message::GetDone(got) => 24 + got.data.as_ref().map_or(0, Payload::size),
                 Message::Transaction(transaction) => match &**transaction {
-                    Transaction::Write { batches, .. } | Transaction::PreCommit { batches, .. } => {
+                    ReceiverRequest::Write { batches, .. } | ReceiverRequest::PreCommit { batches, .. } => {
                         24 + batches.iter().map(|data| data.batch.size()).sum::<u64>()
                     }
-                    Transaction::Commit { ids, .. } | Transaction::Recover { ids, .. } => {
+                    ReceiverRequest::Commit { ids, .. } | ReceiverRequest::Recover { ids, .. } => {
                         24 + 14 * ids.len() as u64
                     }
-                    Transaction::Append { data, .. } => 24 + data.batch.size(),
-                    Transaction::Upsert { keys, data, .. } => {
+                    ReceiverRequest::Append { data, .. } => 24 + data.batch.size(),
+                    ReceiverRequest::Upsert { keys, data, .. } => {
                         24 + 8 * keys.len() as u64 + data.batch.size()
                     }
-                    Transaction::Task { transaction, .. } => 24 + transaction.size(),
-                    // A record's place in its tree weighs nothing, as in batches.
-                    Transaction::Aggregate { batch, .. } => 24 + 24 * batch.sums.len() as u64,
-                    Transaction::Flush { .. }
-                    | Transaction::Subscribe { .. }
-                    | Transaction::More { .. } => 24,
+                    ReceiverRequest::CommitTask { transaction, .. } => 24 + transaction.size(),
+                    // A record's position in its tree adds no bytes, as in batches.
+                    ReceiverRequest::Aggregate { batch, .. } => 24 + 24 * batch.sums.len() as u64,
+                    ReceiverRequest::Flush { .. }
+                    | ReceiverRequest::Subscribe { .. }
+                    | ReceiverRequest::ChunkReceived { .. } => 24,
                 },
                 Message::Topic(read) => {
                     let missed = read.missed.iter().map(|of| of.changes.changed_size());
                     let batches = read.batches.iter().map(|data| data.batch.size());
-                    24 + read.piece + missed.chain(batches).sum::<u64>()
+                    24 + read.chunk_size + missed.chain(batches).sum::<u64>()
                 }
                 _ => 24,
             }
     }
 
-    /// The thread that takes it. A store's answer is for no task's thread: a snapshot is written
-    /// and acknowledged while the task continues its work (Flink's asynchronous part).
+    /// Returns the thread that handles the message. A store's reply to a write goes to the main
+    /// thread, so that a snapshot is uploaded and acknowledged while the task keeps working
+    /// (Flink's asynchronous snapshot phase).
     fn lane(&self) -> Lane {
         Lane(match self {
             Message::Data(data) => data.lane.0,
             Message::Frame { lane, .. } => lane.0,
             Message::Records(records) => records.lane.0,
-            Message::Located(found) => found.records.lane.0,
+            Message::BlockLocations(found) => found.records.lane.0,
             Message::Step(step) => step.lane.0,
             Message::Acks(acks) => acks.lane.0,
             Message::Offsets(offsets) => offsets.lane.0,
             Message::Topic(read) => read.lane.0,
             Message::GetDone(got) => got.task.0,
-            Message::Gone(gone) => gone.id.task.0,
+            Message::TransactionExpired(gone) => gone.id.task.0,
             Message::Resume { task, .. }
             | Message::Wake { task, .. }
-            | Message::Taken { task, .. }
-            | Message::Busy { task, .. } => task.0,
+            | Message::RecordsAccepted { task, .. }
+            | Message::CommitBusy { task, .. } => task.0,
             other => other.addressee().map_or(0, |(task, _)| task.0),
         })
     }
@@ -175,11 +177,11 @@ impl node::Message for Message {
     fn truncate(&self, by: u64) -> Option<Self> {
         let Message::Frame { lane, bytes } = self else { return None };
         let left = bytes.bytes().len() as u64 - 1 - by % bytes.bytes().len() as u64;
-        Some(Message::Frame { lane: *lane, bytes: bytes.part(0..left as usize) })
+        Some(Message::Frame { lane: *lane, bytes: bytes.slice(0..left as usize) })
     }
 }
 
-/// The texts of records are left out: a digest has what becomes of them, in state and outputs.
+/// Leaves out the texts of the records. The digest covers their effects in state and outputs.
 impl Encode for Records {
     fn put(&self, to: &mut impl Sink) {
         (self.task, self.generation).put(to);
@@ -188,6 +190,6 @@ impl Encode for Records {
             let log = &self.log.partitions[usize::from(partition.0)];
             to.number(log.size(from, until), 8);
         }
-        self.gone.put(to);
+        self.trimmed.put(to);
     }
 }

@@ -1,71 +1,70 @@
-//! Where the batches of a transactional spout end: the same records must come again.
+//! Batch boundaries of a transactional spout, whose replayed batches must have the same records.
 //!
-//! While it reads a batch, a source looks ahead. Each checkpoint says how far it has looked: there
-//! ends the batch after that checkpoint, whoever reads it, however often. The records behind the
+//! While it reads a batch, a source fetches beyond the batch's end. Each checkpoint stores how far
+//! it has fetched, and that is the end of the following batch in every attempt. Records beyond the
 //! end are fetched again when their batch begins.
 
 use alloc::vec::Vec;
 
 use crate::model::ids::{CheckpointId, Root};
 
-/// The batch that is being read, and the next one. All positions are in the order of partitions.
+/// End positions of the current and the next batch. All vectors are in partition order.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct BatchEnds {
-    /// Where the batch ends.
-    ends: Vec<Root>,
-    /// How far the source has looked.
-    seen: Vec<Root>,
-    /// Where the next batch ends: so says the last part of a checkpoint, or what was restored.
-    next: Vec<Root>,
-    /// The checkpoint of that part.
-    cut: Option<CheckpointId>,
+    /// End of the current batch.
+    current_end: Vec<Root>,
+    /// Positions up to which the source has fetched.
+    fetched: Vec<Root>,
+    /// End of the next batch, as stored in the last snapshot taken or restored.
+    next_end: Vec<Root>,
+    /// Checkpoint of the last snapshot taken.
+    last_checkpoint: Option<CheckpointId>,
 }
 
 impl BatchEnds {
-    /// Starts at these positions. A checkpoint says where the next batch ends; without one it is
-    /// empty.
-    pub(crate) fn new(positions: &[Root], said: &[Root]) -> Self {
+    /// Starts at `positions`, with the end of the next batch from a checkpoint. Without
+    /// `restored_ends` that batch is empty.
+    pub(crate) fn new(positions: &[Root], restored_ends: &[Root]) -> Self {
         let end = |next: &Root| {
-            let of_it = said.iter().find(|end| end.partition() == next.partition());
-            of_it.map_or(*next, |end| *end.max(next))
+            let restored = restored_ends.iter().find(|end| end.partition() == next.partition());
+            restored.map_or(*next, |end| *end.max(next))
         };
-        BatchEnds { next: positions.iter().map(end).collect(), ..BatchEnds::default() }
+        BatchEnds { next_end: positions.iter().map(end).collect(), ..BatchEnds::default() }
     }
 
-    /// A batch begins, or comes again if the last part of a checkpoint does not count: `after` is
-    /// the newest checkpoint that is complete.
+    /// Begins the next batch, or repeats the current one if the last snapshot's checkpoint did not
+    /// complete. `after` is the newest completed checkpoint.
     pub(crate) fn begin(&mut self, after: Option<CheckpointId>, positions: &[Root]) {
-        if self.cut.is_none() || self.cut == after {
-            self.ends.clone_from(&self.next);
+        if self.last_checkpoint.is_none() || self.last_checkpoint == after {
+            self.current_end.clone_from(&self.next_end);
         }
-        self.seen = positions.to_vec();
+        self.fetched = positions.to_vec();
     }
 
-    /// What is to be fetched next.
-    pub(crate) fn seen(&self) -> &[Root] {
-        &self.seen
+    /// Returns the positions to fetch next.
+    pub(crate) fn fetched(&self) -> &[Root] {
+        &self.fetched
     }
 
-    /// The records of a partition up to this one are known. Returns where the batch ends, if that
-    /// is before.
-    pub(crate) fn look(&mut self, at: usize, to: u64) -> u64 {
-        self.seen[at] = Root::new(self.seen[at].partition(), to);
-        to.min(self.ends[at].offset())
+    /// Records that partition `at` was fetched up to offset `to`. Returns `to`, capped at the end
+    /// of the batch.
+    pub(crate) fn advance_fetched(&mut self, at: usize, to: u64) -> u64 {
+        self.fetched[at] = Root::new(self.fetched[at].partition(), to);
+        to.min(self.current_end[at].offset())
     }
 
-    /// Whether a source that has read up to these positions has the whole batch.
-    pub(crate) fn is_whole(&self, positions: &[Root]) -> bool {
-        self.ends == positions
+    /// Whether `positions` have reached the end of the batch.
+    pub(crate) fn is_complete(&self, positions: &[Root]) -> bool {
+        self.current_end == positions
     }
 
-    /// Takes part in a checkpoint, which says where the next batch ends.
-    pub(crate) fn cut(&mut self, checkpoint: CheckpointId) {
-        self.next.clone_from(&self.seen);
-        self.cut = Some(checkpoint);
+    /// Fixes the end of the next batch at the fetched positions, for a checkpoint.
+    pub(crate) fn on_checkpoint(&mut self, checkpoint: CheckpointId) {
+        self.next_end.clone_from(&self.fetched);
+        self.last_checkpoint = Some(checkpoint);
     }
 
-    /// Where the next batch ends.
-    pub(crate) fn next(&self) -> &[Root] {
-        &self.next
+    pub(crate) fn next_end(&self) -> &[Root] {
+        &self.next_end
     }
 }

@@ -1,8 +1,8 @@
-//! State outside of the job, which outlives its tasks: a table that is updated batch by batch.
+//! External state that outlives the job's tasks: a table that is updated batch by batch.
 //!
-//! Rules after Trident's `TransactionalMap`, `OpaqueMap` and `NonTransactionalMap`. One difference:
-//! [`BatchTable::take_back`] undoes what a failed attempt has written. Trident undoes only the rows
-//! that the next attempt writes, too, so that a record which comes in a later batch instead counts
+//! Follows Trident's `TransactionalMap`, `OpaqueMap` and `NonTransactionalMap`, with one
+//! difference: [`BatchTable::roll_back`] undoes all writes of a failed attempt. Trident undoes only
+//! the rows that the next attempt also writes, so a record that moves to a later batch counts
 //! twice.
 
 use alloc::collections::BTreeMap;
@@ -12,31 +12,31 @@ use crate::model::codec::{Decode, Encode};
 use crate::model::ids::Txid;
 
 stormglass_sim::names! {
-    /// What a table keeps of each row.
+    /// Data that a table stores for each row.
     #[derive(Encode, Decode)]
     TableKind, "a kind of state", "kinds of state":
-    /// The value, and the batch that wrote it. A batch that comes again changes nothing.
+    /// The value, and the batch that wrote it. A replayed batch changes nothing.
     Transactional = "transactional",
-    /// Also the value before that batch. A batch that comes again starts from there.
+    /// Also the value before that batch. A replayed batch starts from there.
     Opaque = "opaque",
-    /// The value. A batch that comes again counts again.
+    /// The value only. A replayed batch counts again.
     Plain = "plain",
 }
 
-/// A row.
+/// A row of a [`BatchTable`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct BatchRow<V> {
-    /// The batch that wrote it last.
+    /// Batch that last wrote the row.
     pub txid: Txid,
-    /// The value.
     pub value: V,
-    /// The value before that batch, if the table is opaque and there was one.
+    /// Value before batch `txid`, if the table is opaque and the row existed.
     pub previous: Option<V>,
-    /// The call of [`BatchTable::begin`] after which it was written.
-    begun: u64,
+    /// Number of [`BatchTable::begin`] calls when the row was written, which identifies the
+    /// attempt.
+    attempt: u64,
 }
 
-/// An opaque table has a row of a later batch.
+/// Error for an update of an opaque table whose row was written by a later batch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct BatchTooOld {
     /// The batch that was to be stored.
@@ -54,39 +54,37 @@ impl fmt::Display for BatchTooOld {
 
 impl core::error::Error for BatchTooOld {}
 
-/// The table.
+/// A key-value table whose rows record the batch that wrote them.
 #[derive(Clone, Debug)]
 pub struct BatchTable<K, V> {
     kind: TableKind,
     rows: BTreeMap<K, BatchRow<V>>,
     batch: Txid,
-    begun: u64,
+    attempt: u64,
 }
 
 impl<K: Ord, V: Clone> BatchTable<K, V> {
-    /// An empty table.
+    /// Creates an empty table.
     pub const fn new(kind: TableKind) -> Self {
-        BatchTable { kind, rows: BTreeMap::new(), batch: Txid(0), begun: 0 }
+        BatchTable { kind, rows: BTreeMap::new(), batch: Txid(0), attempt: 0 }
     }
 
-    /// What it keeps of each row.
     pub const fn kind(&self) -> TableKind {
         self.kind
     }
 
-    /// All rows, by key.
+    /// Returns all rows in key order.
     pub fn rows(&self) -> impl Iterator<Item = (&K, &BatchRow<V>)> {
         self.rows.iter()
     }
 
-    /// The row of a key, if it has one.
     pub fn row(&self, key: &K) -> Option<&BatchRow<V>> {
         self.rows.get(key)
     }
 
-    /// Undoes what an earlier attempt of a batch has written, before the next attempt begins. Only
-    /// an opaque table can.
-    pub fn take_back(&mut self, batch: Txid) {
+    /// Undoes the writes of an earlier attempt of a batch; call before the next attempt begins. Has
+    /// no effect unless the table is opaque.
+    pub fn roll_back(&mut self, batch: Txid) {
         if self.kind != TableKind::Opaque {
             return;
         }
@@ -99,35 +97,35 @@ impl<K: Ord, V: Clone> BatchTable<K, V> {
         });
     }
 
-    /// The updates of an attempt of a batch follow.
+    /// Starts an attempt of a batch, to which the following updates belong.
     pub fn begin(&mut self, batch: Txid) {
-        (self.batch, self.begun) = (batch, self.begun + 1);
+        (self.batch, self.attempt) = (batch, self.attempt + 1);
     }
 
-    /// Updates the row of a key, if the batch still has to. A key can be updated several times in
-    /// an attempt. Returns whether the row was written.
+    /// Updates a key's row and returns whether it was written. A transactional table skips rows
+    /// that an earlier attempt of the batch wrote. An attempt may update a key several times.
     ///
     /// # Errors
-    /// If the table is opaque, and the row is of a later batch.
+    /// If the table is opaque and a later batch wrote the row.
     pub fn update(
         &mut self,
         key: K,
         change: impl FnOnce(Option<&V>) -> V,
     ) -> Result<bool, BatchTooOld> {
-        let (batch, begun, kind) = (self.batch, self.begun, self.kind);
+        let (batch, attempt, kind) = (self.batch, self.attempt, self.kind);
         let Some(row) = self.rows.get_mut(&key) else {
-            let row = BatchRow { txid: batch, value: change(None), previous: None, begun };
+            let row = BatchRow { txid: batch, value: change(None), previous: None, attempt };
             self.rows.insert(key, row);
             return Ok(true);
         };
-        let comes_again = row.txid == batch && row.begun != begun;
+        let is_replay = row.txid == batch && row.attempt != attempt;
         match kind {
-            TableKind::Transactional if comes_again => return Ok(false),
+            TableKind::Transactional if is_replay => return Ok(false),
             TableKind::Transactional | TableKind::Plain => row.value = change(Some(&row.value)),
             TableKind::Opaque if batch < row.txid => {
                 return Err(BatchTooOld { batch, stored: row.txid });
             }
-            TableKind::Opaque if comes_again => row.value = change(row.previous.as_ref()),
+            TableKind::Opaque if is_replay => row.value = change(row.previous.as_ref()),
             TableKind::Opaque => {
                 let value = change(Some(&row.value));
                 let before = core::mem::replace(&mut row.value, value);
@@ -136,7 +134,7 @@ impl<K: Ord, V: Clone> BatchTable<K, V> {
                 }
             }
         }
-        (row.txid, row.begun) = (batch, begun);
+        (row.txid, row.attempt) = (batch, attempt);
         Ok(true)
     }
 }

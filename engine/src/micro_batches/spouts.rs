@@ -1,10 +1,10 @@
-//! Which records belong to a batch, and to its next attempt.
+//! Assignment of records to batches and to their replays.
 //!
-//! Rules after Trident's `PartitionedTridentSpoutExecutor` (transactional),
-//! `OpaquePartitionedTridentSpoutExecutor` and `RichSpoutBatchExecutor` (plain). Two differences:
-//! in Trident, an opaque spout with several batches under way reads records twice if their
-//! partition was away for one batch; and the records of a plain spout whose batch takes longer than
-//! the message timeout are neither acked nor failed.
+//! Follows Trident's `PartitionedTridentSpoutExecutor` (transactional),
+//! `OpaquePartitionedTridentSpoutExecutor` and `RichSpoutBatchExecutor` (plain). Two behaviors of
+//! Trident are not reproduced: an opaque spout with several pending batches reads records twice if
+//! their partition was unavailable for one batch, and a plain spout neither acks nor fails the
+//! records of a batch that exceeds the message timeout.
 
 use alloc::vec::Vec;
 use core::ops::Range;
@@ -14,92 +14,91 @@ use stormglass_sim::sorted::SortedMap;
 use crate::model::ids::{Partition, Root, Txid};
 
 stormglass_sim::names! {
-    /// Which records a batch has when it comes again.
+    /// Records that a batch has when it is replayed.
     SpoutKind, "a kind of spout", "kinds of spouts":
-    /// The same.
+    /// Exactly the same records.
     Transactional = "transactional",
-    /// What there is since the last committed batch.
+    /// The records available since the last committed batch.
     Opaque = "opaque",
-    /// A plain spout does not know which batch a record belonged to: it comes in a new batch.
+    /// A plain spout does not know which batch a record belonged to: it is replayed in a new batch.
     Plain = "plain",
 }
 
-/// The offsets that a spout has read of each partition.
+/// Offset range of each partition in one batch.
 pub type BatchRanges = SortedMap<Partition, Range<u64>>;
 
 /// The batches of a spout that reads partitions in order.
 #[derive(Clone, Debug)]
 pub struct PartitionBatches {
-    /// Transactional: a batch has the same records each time. Opaque otherwise.
-    repeats: bool,
-    /// Batches that are not committed.
-    read: SortedMap<Txid, BatchRanges>,
-    /// By partition, the end of the last committed batch.
+    /// Whether the spout is transactional, replaying each batch exactly, rather than opaque.
+    is_transactional: bool,
+    uncommitted: SortedMap<Txid, BatchRanges>,
+    /// End offset of the last committed batch in each partition.
     committed: SortedMap<Partition, u64>,
 }
 
 impl PartitionBatches {
-    /// A spout that repeats a batch exactly.
+    /// Creates a spout that replays a batch exactly.
     pub fn transactional() -> Self {
-        PartitionBatches { repeats: true, read: SortedMap::new(), committed: SortedMap::new() }
+        PartitionBatches { is_transactional: true, uncommitted: SortedMap::new(), committed: SortedMap::new() }
     }
-    /// A spout that reads again from the end of the batch before.
+    /// Creates a spout that starts every attempt at the end of the previous batch.
     pub fn opaque() -> Self {
-        PartitionBatches { repeats: false, ..PartitionBatches::transactional() }
+        PartitionBatches { is_transactional: false, ..PartitionBatches::transactional() }
     }
 
-    /// What an attempt of a batch has to read. `partitions` are those that can be read now, and
-    /// `end` says up to which offset a partition is read from another one.
+    /// Returns the ranges that an attempt of a batch must read. `partitions` are those available
+    /// now, and `end` maps a partition and a start offset to the end offset.
     pub fn read(
         &mut self,
         txid: Txid,
         partitions: &[Partition],
         mut end: impl FnMut(Partition, u64) -> u64,
     ) -> BatchRanges {
-        if self.repeats
-            && let Some(known) = self.read.get(&txid)
+        if self.is_transactional
+            && let Some(known) = self.uncommitted.get(&txid)
         {
             return known.clone();
         }
         // Later batches begin where this one ends.
-        self.read.retain(|of, _| *of < txid);
+        self.uncommitted.retain(|of, _| *of < txid);
         let mut ranges = BatchRanges::new();
         for partition in partitions {
-            let last = self.read.values().filter_map(|of| of.get(partition)).last();
+            let last = self.uncommitted.values().filter_map(|of| of.get(partition)).last();
             let committed = || self.committed.get(partition).copied();
             let from = last.map(|range| range.end).or_else(committed).unwrap_or(0);
             ranges.insert(*partition, from..end(*partition, from));
         }
-        self.read.insert(txid, ranges.clone());
+        self.uncommitted.insert(txid, ranges.clone());
         ranges
     }
 
-    /// A batch is committed.
-    pub fn committed(&mut self, txid: Txid) {
-        let ranges = self.read.remove(&txid).unwrap_or_default();
+    /// Records that a batch is committed.
+    pub fn on_committed(&mut self, txid: Txid) {
+        let ranges = self.uncommitted.remove(&txid).unwrap_or_default();
         self.committed.extend(ranges.into_iter().map(|(partition, range)| (partition, range.end)));
     }
 }
 
-/// The batches of a plain spout, which knows single records only.
+/// The batches of a plain spout, which tracks only individual records.
 #[derive(Clone, Debug, Default)]
 pub struct RecordBatches {
-    read: SortedMap<Txid, Vec<Root>>,
+    uncommitted: SortedMap<Txid, Vec<Root>>,
 }
 
 impl RecordBatches {
-    /// An attempt of a batch begins. Returns the records of the attempt before: they have failed,
-    /// and the spout may emit them in this batch or in any later one.
+    /// Starts an attempt of a batch. Returns the records of the previous attempt, which have
+    /// failed; the spout may emit them in this batch or a later one.
     pub fn begin(&mut self, txid: Txid) -> Vec<Root> {
-        self.read.insert(txid, Vec::new()).unwrap_or_default()
+        self.uncommitted.insert(txid, Vec::new()).unwrap_or_default()
     }
-    /// The spout has emitted a record for a batch.
-    pub fn emitted(&mut self, txid: Txid, root: Root) {
-        self.read.entry(txid).or_default().push(root);
+    /// Adds an emitted record to a batch.
+    pub fn on_emitted(&mut self, txid: Txid, root: Root) {
+        self.uncommitted.entry(txid).or_default().push(root);
     }
-    /// A batch is committed. Returns its records, which are done.
-    pub fn committed(&mut self, txid: Txid) -> Vec<Root> {
-        self.read.remove(&txid).unwrap_or_default()
+    /// Removes a committed batch and returns its records.
+    pub fn on_committed(&mut self, txid: Txid) -> Vec<Root> {
+        self.uncommitted.remove(&txid).unwrap_or_default()
     }
 }
 

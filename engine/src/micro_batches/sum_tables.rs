@@ -1,7 +1,7 @@
-//! The tables of aggregating sinks: sums by key, to which each batch adds when it ends.
+//! Tables of aggregating sinks: sums by key, updated at the end of each batch.
 //!
-//! Each task has rows of its own. What a batch does that comes again is up to
-//! [`BatchTable`]. A write counts when it is durable, and is visible at once.
+//! Each task has its own rows. [`BatchTable`] decides the effect of a replayed batch. A write
+//! becomes visible as soon as it is durable.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -21,25 +21,25 @@ use crate::protocol::Cx;
 pub(crate) struct SumTables(SortedMap<TaskId, BatchTable<u64, Sum>>);
 
 impl SumTables {
-    /// Adds what a batch has, in the place of what an earlier attempt of it has added, as far as
-    /// the table can tell. Returns the keys of which the row may have changed.
-    pub(crate) fn add(&mut self, of: &BatchUpdate) -> BTreeSet<u64> {
-        let new = || BatchTable::new(of.kind);
-        let table = self.0.entry(of.task).or_insert_with(new);
-        let written = table.rows().filter(|(_, row)| row.txid == of.batch);
+    /// Applies a batch's sums, replacing those of an earlier attempt as far as the kind of table
+    /// allows. Returns the keys whose rows may have changed.
+    pub(crate) fn add(&mut self, update: &BatchUpdate) -> BTreeSet<u64> {
+        let new = || BatchTable::new(update.kind);
+        let table = self.0.entry(update.task).or_insert_with(new);
+        let written = table.rows().filter(|(_, row)| row.txid == update.batch);
         let mut keys: BTreeSet<u64> = written.map(|(key, _)| *key).collect();
-        table.take_back(of.batch);
-        table.begin(of.batch);
-        for (key, sum) in &of.sums {
+        table.roll_back(update.batch);
+        table.begin(update.batch);
+        for (key, sum) in &update.sums {
             keys.insert(*key);
-            // A row of a later batch stays: the job has lost the checkpoint between them.
+            // Keep a row of a later batch: the job has lost the checkpoint between the two.
             let _ = table.update(*key, |old| old.copied().unwrap_or_default().plus(*sum));
         }
         keys
     }
 
-    /// Says what rows there are now, of these keys of a task.
-    pub(crate) fn tell(&self, task: TaskId, keys: impl IntoIterator<Item = u64>, cx: &mut Cx) {
+    /// Reports the current values of these keys of a task.
+    pub(crate) fn report(&self, task: TaskId, keys: impl IntoIterator<Item = u64>, cx: &mut Cx) {
         for key in keys {
             let row = self.0.get(&task).and_then(|table| table.row(&key));
             let Sum { value, records } = row.map(|row| row.value).unwrap_or_default();
@@ -47,16 +47,16 @@ impl SumTables {
         }
     }
 
-    /// Says what is there, after a start. Returns the number of rows.
-    pub(crate) fn tell_all(&self, cx: &mut Cx) -> usize {
-        let of_task = |(task, table): (&TaskId, &BatchTable<u64, Sum>)| {
-            self.tell(*task, table.rows().map(|(key, _)| *key), cx);
+    /// Reports all rows after a restart, and returns their number.
+    pub(crate) fn report_all(&self, cx: &mut Cx) -> usize {
+        let report_task = |(task, table): (&TaskId, &BatchTable<u64, Sum>)| {
+            self.report(*task, table.rows().map(|(key, _)| *key), cx);
             table.rows().count()
         };
-        self.0.iter().map(of_task).sum()
+        self.0.iter().map(report_task).sum()
     }
 
-    /// What a log has to hold: the fewest batches that lead to the same rows.
+    /// Returns the frames for a compacted log: the fewest batches that produce the same rows.
     pub(crate) fn frames(&self) -> Vec<Frame> {
         let mut frames = Vec::new();
         for (task, table) in self.0.iter() {

@@ -1,4 +1,4 @@
-//! Assignments of tasks to workers, and what workers report of their load.
+//! Assignments of tasks to workers, and load reports of workers.
 
 use alloc::vec::Vec;
 
@@ -8,16 +8,15 @@ use stormglass_sim::time::Span;
 use crate::model::codec::{Decode, Encode};
 use crate::model::ids::{Attempt, Generation, TaskId};
 
-/// Which worker runs which task in a generation.
+/// Placement of all tasks on workers for one generation.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Assignment {
-    /// The generation.
     pub generation: Generation,
-    /// The execution attempt of every task in it.
+    /// Execution attempt of all tasks in this generation.
     pub attempt: Attempt,
-    /// The version of the goal that it was made for.
-    pub basis: u32,
-    /// The workers, with the incarnation that was chosen.
+    /// Version of the goal that the assignment was made for.
+    pub goal_version: u32,
+    /// Assigned workers, each with its incarnation.
     pub workers: Vec<(NodeId, u32)>,
     /// The worker of each task; the first entry is that of task 1.
     pub tasks: Vec<NodeId>,
@@ -26,11 +25,10 @@ pub struct Assignment {
 }
 
 impl Assignment {
-    /// The thread that runs a task.
+    /// Returns the thread that runs a task.
     pub fn lane_of(&self, task: TaskId) -> Lane {
         Lane(self.executors[usize::from(task.0) - 1].0)
     }
-    /// The worker of a task.
     pub fn worker_of(&self, task: TaskId) -> NodeId {
         self.tasks[usize::from(task.0) - 1]
     }
@@ -40,18 +38,18 @@ impl Assignment {
         numbered.filter(move |(_, node)| **node == worker).map(|(task, _)| task)
     }
 
-    /// The workers of a task of which there are several copies: its own, and those that follow it
-    /// among the workers, on other machines first.
+    /// Returns the workers that hold the `copies` copies of a task: its own worker, then the next
+    /// ones in `workers`, preferring other machines.
     pub fn holders(&self, task: TaskId, copies: u16) -> impl Iterator<Item = NodeId> {
         let own = self.worker_of(task);
-        let at = self.workers.iter().position(|(node, _)| *node == own).unwrap_or_default();
-        let following = self.workers.iter().cycle().skip(at).take(self.workers.len());
+        let index = self.workers.iter().position(|(node, _)| *node == own).unwrap_or_default();
+        let following = self.workers.iter().cycle().skip(index).take(self.workers.len());
         let mut holders: Vec<NodeId> = following.map(|(node, _)| *node).collect();
         holders.sort_by_key(|node| *node != own && node.machine == own.machine);
         holders.into_iter().take(copies.into())
     }
 
-    /// The tasks of which a worker has a copy, ascending.
+    /// Returns the tasks of which a worker holds a copy, in ascending order.
     pub fn copies_at(&self, worker: NodeId, copies: u16) -> Vec<TaskId> {
         if copies == 1 {
             return self.tasks_of(worker).collect();
@@ -61,26 +59,23 @@ impl Assignment {
     }
 }
 
-/// What a worker did since its last report.
+/// Load of a worker's tasks since its previous report.
 #[derive(Clone, PartialEq, Eq, Debug, Encode)]
-pub struct Load {
-    /// In which generation.
+pub struct LoadReport {
     pub generation: Generation,
-    /// Its reports of a generation are numbered; later ones have higher numbers.
+    /// Sequence number of the worker's report within the generation.
     pub number: u32,
-    /// The time that it covers.
-    pub over: Span,
-    /// Its tasks.
+    /// Time that the report covers.
+    pub duration: Span,
     pub tasks: Vec<TaskLoad>,
 }
 
-/// What a task did since its worker's last report.
+/// Load of one task since its worker's previous report.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode)]
 pub struct TaskLoad {
-    /// Which task.
     pub task: TaskId,
-    /// Tuples that it executed (a source: records that it read).
+    /// Number of tuples executed; for a source, number of records read.
     pub executed: u64,
-    /// CPU time that it used.
+    /// CPU time used.
     pub cpu: Span,
 }

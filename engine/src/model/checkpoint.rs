@@ -1,4 +1,4 @@
-//! Checkpoints: what flows through the topology for one, and what is left when it is complete.
+//! Checkpoint barriers and completed checkpoints.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -9,20 +9,20 @@ use stormglass_derive::Words;
 use stormglass_sim::time::Span;
 
 use crate::model::codec::{Decode, Encode};
-use crate::model::files::{FileId, Part};
+use crate::model::files::{FileId, SnapshotHandle};
 use crate::model::ids::{Attempt, CheckpointId, ComponentId, Generation};
 
-/// What a checkpoint is for.
+/// Purpose of a checkpoint.
 #[derive(
     Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Debug, Encode, Decode, Words,
 )]
 pub enum CheckpointKind {
-    /// To recover from failures. The next ones may share its files.
+    /// Taken to recover from failures. Later checkpoints may share its files.
     #[default]
     #[text = ""]
     Checkpoint,
-    /// An operator's: whole, aligned, with files of its own that nothing deletes. Sinks learn
-    /// nothing of its completion, so it makes nothing visible by itself.
+    /// Requested by an operator: full, aligned, and with its own files, which the engine never
+    /// deletes. Sinks are not notified of its completion, so it makes no output visible by itself.
     Savepoint,
     /// A savepoint after which the job ends: sources stop at its barrier, and sinks commit when it
     /// is complete.
@@ -31,61 +31,61 @@ pub enum CheckpointKind {
 }
 
 impl CheckpointKind {
-    /// Whether an operator asked for it.
+    /// Whether this is a savepoint, with or without stopping the job.
     #[must_use]
     pub const fn is_savepoint(self) -> bool {
         !matches!(self, CheckpointKind::Checkpoint)
     }
-    /// Whether the job ends with it.
+    /// Whether the job stops after this checkpoint.
     #[must_use]
-    pub const fn stops(self) -> bool {
+    pub const fn stops_job(self) -> bool {
         matches!(self, CheckpointKind::StopWithSavepoint)
     }
-    /// Whether tasks are told of its completion (Flink: all but plain savepoints).
+    /// Whether tasks are notified of its completion. As in Flink, that holds for all but plain
+    /// savepoints.
     #[must_use]
-    pub const fn publishes(self) -> bool {
+    pub const fn notifies_tasks(self) -> bool {
         !matches!(self, CheckpointKind::Savepoint)
     }
 }
 
-/// Whether a barrier waits for the data before it.
+/// Whether a barrier stays behind earlier data or overtakes it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug, Encode, Decode)]
-pub enum Pace {
-    /// It does, however long that takes.
+pub enum BarrierAlignment {
+    /// The barrier stays behind earlier data, without a timeout.
     #[default]
-    Waits,
-    /// It does for a while: this is how long the checkpoint has lasted, without time on links. Each
-    /// process measures its own share, so no two clocks are compared.
-    Lasts(Span),
-    /// It overtakes the data, which becomes part of the checkpoint.
-    Overtakes,
+    Aligned,
+    /// The barrier stays behind earlier data until the alignment timeout. Holds the checkpoint's
+    /// age, without time on links. Each process adds its own part, so clocks are never compared.
+    Timed(Span),
+    /// The barrier overtakes data, which becomes part of the checkpoint.
+    Unaligned,
 }
 
-impl Pace {
-    /// That of a barrier at the source where its checkpoint starts. Savepoints are aligned.
-    pub const fn of(barriers: Barriers, kind: CheckpointKind) -> Pace {
-        match barriers {
-            _ if kind.is_savepoint() => Pace::Waits,
-            Barriers::Tracked | Barriers::Aligned => Pace::Waits,
-            Barriers::Unaligned { timeout } if timeout.is_zero() => Pace::Overtakes,
-            Barriers::Unaligned { .. } => Pace::Lasts(Span::ZERO),
+impl BarrierAlignment {
+    /// Returns the alignment of a barrier that a source has just created. Savepoints are always
+    /// aligned.
+    pub const fn initial(mode: BarrierMode, kind: CheckpointKind) -> BarrierAlignment {
+        match mode {
+            _ if kind.is_savepoint() => BarrierAlignment::Aligned,
+            BarrierMode::Tracked | BarrierMode::Aligned => BarrierAlignment::Aligned,
+            BarrierMode::Unaligned { timeout } if timeout.is_zero() => BarrierAlignment::Unaligned,
+            BarrierMode::Unaligned { .. } => BarrierAlignment::Timed(Span::ZERO),
         }
     }
 }
 
-/// What sources insert for a checkpoint, and bolts pass on.
+/// A checkpoint barrier, which sources insert into their streams and bolts forward.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[hot]
 pub struct Barrier {
-    /// The checkpoint.
     pub checkpoint: CheckpointId,
-    /// What it is for.
     pub kind: CheckpointKind,
-    /// The checkpoint whose files tasks may name again instead of writing the same anew: the latest
-    /// complete one that is no savepoint, when this one was triggered.
+    /// Checkpoint whose files tasks may reuse: the latest completed one that was not a savepoint
+    /// when this one was triggered.
     pub base: Option<CheckpointId>,
-    /// Whether it waits: the sources say so.
-    pub pace: Pace,
+    /// Alignment of this barrier, first set by the source.
+    pub alignment: BarrierAlignment,
 }
 
 impl fmt::Debug for Barrier {
@@ -95,84 +95,85 @@ impl fmt::Debug for Barrier {
             write!(f, " {}", self.kind.name())?;
         }
         self.base.map_or(Ok(()), |base| write!(f, " on {base}"))?;
-        match self.pace {
-            Pace::Waits => Ok(()),
-            Pace::Lasts(span) => write!(f, " lasting {span}"),
-            Pace::Overtakes => write!(f, " overtaking"),
+        match self.alignment {
+            BarrierAlignment::Aligned => Ok(()),
+            BarrierAlignment::Timed(span) => write!(f, " lasting {span}"),
+            BarrierAlignment::Unaligned => write!(f, " overtaking"),
         }
     }
 }
 
 impl Barrier {}
 
-/// What a task does when barriers arrive on its channels: modes and alignment of Flink.
+/// Handling of barriers on a task's input channels: Flink's checkpointing mode and alignment.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Barriers {
-    /// At-least-once: no channel waits, and the cut is taken when all have delivered the barrier.
-    /// What came behind it on the faster ones is in the state, and comes again after a restore.
+pub enum BarrierMode {
+    /// At-least-once: no channel is blocked, and the snapshot is taken when all channels have
+    /// delivered the barrier. Tuples behind the barrier on faster channels are in the snapshot, and
+    /// are also replayed after a restore.
     Tracked,
-    /// Exactly-once: a channel waits behind its barrier until all have delivered it.
+    /// Exactly-once: a channel is blocked after its barrier until all channels have delivered
+    /// theirs.
     Aligned,
-    /// Exactly-once: a barrier that has been under way for `timeout` overtakes data, which becomes
+    /// Exactly-once: a barrier that has been in flight for `timeout` overtakes data, which becomes
     /// part of the checkpoint. With 0 it overtakes from the start.
     Unaligned {
-        /// From the trigger.
+        /// Alignment timeout, measured from the trigger.
         timeout: Span,
     },
 }
 
-impl Barriers {
-    /// Whether a barrier may overtake data: then what arrives must not queue where nobody sees it.
+impl BarrierMode {
+    /// Whether a barrier may overtake data. If so, arriving data must be queued where the barrier
+    /// can pass it.
     pub const fn may_overtake(self) -> bool {
-        matches!(self, Barriers::Unaligned { .. })
+        matches!(self, BarrierMode::Unaligned { .. })
     }
 }
 
-/// A completed checkpoint.
+/// Metadata of a completed checkpoint or savepoint.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Completed {
-    /// Its id.
+pub struct CompletedCheckpoint {
     pub checkpoint: CheckpointId,
-    /// What it is for.
     pub kind: CheckpointKind,
-    /// The generation that took it.
+    /// Generation that took the checkpoint.
     pub generation: Generation,
-    /// The execution attempt that took it.
+    /// Execution attempt that took the checkpoint.
     pub attempt: Attempt,
-    /// What its tasks keep; the first entry is task 1's.
-    pub parts: Vec<Arc<Part>>,
-    /// How long the generation had run since the metadata was told last.
-    pub ran: Span,
+    /// Snapshot of each task, starting at task 1.
+    pub parts: Vec<Arc<SnapshotHandle>>,
+    /// Running time of the generation that was not yet recorded in the metadata.
+    pub running_time: Span,
 }
 
-impl Completed {
-    /// Logical size of all its state in bytes.
+impl CompletedCheckpoint {
+    /// Returns the logical size of all state in bytes.
     pub fn bytes(&self) -> u64 {
-        self.parts.iter().map(|part| part.state).sum()
+        self.parts.iter().map(|part| part.state_size).sum()
     }
-    /// For how long it stopped the task that it stopped longest.
-    pub fn stopped(&self) -> Span {
-        self.parts.iter().map(|part| part.stopped).max().unwrap_or_default()
+    /// Returns the longest time for which a task was paused to take its snapshot.
+    pub fn max_pause(&self) -> Span {
+        self.parts.iter().map(|part| part.pause).max().unwrap_or_default()
     }
-    /// The files that it needs.
+    /// Returns the files that a restore of this checkpoint needs.
     pub fn files(&self) -> impl Iterator<Item = FileId> {
         self.parts.iter().flat_map(|part| part.files.iter().map(|file| file.id))
     }
 }
 
-/// A savepoint of an earlier job of the same topology.
+/// A savepoint of an earlier job of the same topology, from which a job starts.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Origin {
-    /// It. All of its parts are inline.
-    pub completed: Arc<Completed>,
-    /// Which of its parts are of each component, in the order of components.
-    pub shape: Vec<Range<u16>>,
+pub struct InitialSavepoint {
+    /// The savepoint. All of its snapshots are inline.
+    pub completed: Arc<CompletedCheckpoint>,
+    /// Range of each component's snapshots in the savepoint, by component id.
+    pub component_ranges: Vec<Range<u16>>,
 }
 
-impl Origin {
-    /// The parts of a component.
-    pub fn parts_of(&self, component: ComponentId) -> &[Arc<Part>] {
-        let Range { start, end } = self.shape[usize::from(component.0)].clone();
+impl InitialSavepoint {
+    /// Returns the snapshots of a component's tasks.
+    pub fn parts_of(&self, component: ComponentId) -> &[Arc<SnapshotHandle>] {
+        let Range { start, end } = self.component_ranges[usize::from(component.0)].clone();
         &self.completed.parts[usize::from(start)..usize::from(end)]
     }
 }

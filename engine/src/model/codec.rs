@@ -1,8 +1,8 @@
-//! Values as bytes and as digests, by one list of their fields.
+//! Serialization and digests of values, both derived from their list of fields.
 //!
-//! A type derives [`Encode`] to show its fields in order to a [`Sink`]: a byte string, which gets
-//! them in little-endian order with fixed widths, or a [`DigestSink`], which packs them into words.
-//! A type that also derives `Decode` can be read back from the bytes.
+//! A type derives [`Encode`] to write its fields in order to a [`Sink`]. A `Vec<u8>` stores them
+//! little-endian with fixed widths, and a [`DigestSink`] packs them into words. A type that also
+//! derives `Decode` can be read back from the bytes.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -20,30 +20,30 @@ use crate::model::ids::{
     TaskId, Tree, Txid,
 };
 
-/// Most values take no more bytes than this.
-const USUAL: usize = 256;
+/// Initial buffer capacity, enough for most values.
+const INITIAL_CAPACITY: usize = 256;
 
-/// Takes the fields of values.
+/// Destination for the fields of encoded values.
 pub trait Sink {
-    /// Takes a number of 1 to 8 bytes.
+    /// Writes a number that is `bytes` wide (1 to 8).
     fn number(&mut self, n: u64, bytes: usize);
-    /// Number of bytes that will follow.
-    fn expect(&mut self, _: usize) {}
-    /// Takes a byte string.
+    /// Hints at the number of bytes that will follow.
+    fn size_hint(&mut self, _: usize) {}
+    /// Writes a byte string.
     fn bytes(&mut self, data: &[u8]);
-    /// Takes something large: a digest its fingerprint, a byte string all of it.
-    fn bulk(&mut self, print: impl FnOnce() -> u64, all: impl FnOnce(&mut Vec<u8>));
+    /// Writes a large value. A digest calls only `fingerprint`, and a byte buffer only `write`.
+    fn bulk(&mut self, fingerprint: impl FnOnce() -> u64, write: impl FnOnce(&mut Vec<u8>));
 }
 
-/// A value that shows its fields in order.
+/// A value that can write its fields to a [`Sink`].
 pub trait Encode {
-    /// How many bytes it has, if it is one number.
+    /// Width in bytes if the value is a single number; otherwise 0.
     const WIDTH: usize = 0;
 
-    /// Shows them.
+    /// Writes the fields in order.
     fn put(&self, to: &mut impl Sink);
 
-    /// Mixes them into a digest.
+    /// Mixes the fields into a digest.
     #[inline]
     fn digest(&self, into: &mut Mixer) {
         let mut digest = DigestSink { mixer: into, word: 0, bits: 0 };
@@ -54,17 +54,17 @@ pub trait Encode {
 
 /// A value that can be read from the bytes of its fields.
 pub(crate) trait Decode: Encode + Sized {
-    /// Reads it; none if the bytes are anything else.
+    /// Reads a value from the front of `reader`; `None` if the bytes are malformed.
     fn take(reader: &mut Reader<'_>) -> Option<Self>;
 
-    /// Its bytes.
+    /// Serializes the value.
     fn encode(&self) -> Vec<u8> {
-        let mut out = Vec::with_capacity(USUAL);
+        let mut out = Vec::with_capacity(INITIAL_CAPACITY);
         self.put(&mut out);
         out
     }
 
-    /// Reads it from bytes that hold nothing else.
+    /// Deserializes a value; `None` if the bytes are malformed or any are left over.
     fn decode(bytes: &[u8]) -> Option<Self> {
         let mut reader = Reader(bytes);
         Self::take(&mut reader).filter(|_| reader.0.is_empty())
@@ -80,11 +80,11 @@ impl Sink for Vec<u8> {
         self.number(data.len() as u64, 4);
         self.extend_from_slice(data);
     }
-    fn expect(&mut self, bytes: usize) {
+    fn size_hint(&mut self, bytes: usize) {
         self.reserve(bytes);
     }
-    fn bulk(&mut self, _: impl FnOnce() -> u64, all: impl FnOnce(&mut Vec<u8>)) {
-        all(self);
+    fn bulk(&mut self, _: impl FnOnce() -> u64, write: impl FnOnce(&mut Vec<u8>)) {
+        write(self);
     }
 }
 
@@ -107,7 +107,7 @@ impl DigestSink<'_> {
 }
 
 impl Sink for DigestSink<'_> {
-    // What is constant here vanishes where it is inlined: how much room a word has left.
+    // When inlined, the number of free bits in the word is a constant, so the branches vanish.
     #[inline(always)]
     fn number(&mut self, n: u64, bytes: usize) {
         let (before, end) = (self.bits, self.bits + 8 * bytes);
@@ -115,7 +115,7 @@ impl Sink for DigestSink<'_> {
         self.bits = end;
         if end >= 64 {
             self.mixer.word(self.word);
-            // What did not fit into the word.
+            // Carry over the bits that did not fit.
             self.word = if end > 64 { n >> (64 - before) } else { 0 };
             self.bits = end - 64;
         }
@@ -124,8 +124,8 @@ impl Sink for DigestSink<'_> {
         self.flush();
         self.mixer.text(0, data);
     }
-    fn bulk(&mut self, print: impl FnOnce() -> u64, _: impl FnOnce(&mut Vec<u8>)) {
-        self.number(print(), 8);
+    fn bulk(&mut self, fingerprint: impl FnOnce() -> u64, _: impl FnOnce(&mut Vec<u8>)) {
+        self.number(fingerprint(), 8);
     }
 }
 
@@ -146,27 +146,28 @@ impl<'a> Reader<'a> {
     pub(crate) fn u32(&mut self) -> Option<u32> {
         self.number(4).map(|n| n as u32)
     }
-    /// A length (`u32`), then that number of bytes.
+    /// Reads a `u32` length, then that number of bytes.
     pub(crate) fn bytes(&mut self) -> Option<&'a [u8]> {
         let len = self.u32()? as usize;
         self.take(len)
     }
-    /// A number of elements (`u32`), then each of them. None if one of them is none.
-    pub(crate) fn many<T>(
+    /// Reads a `u32` count, then that number of elements. Returns `None` if any element is
+    /// malformed.
+    pub(crate) fn list<T>(
         &mut self,
-        mut one: impl FnMut(&mut Self) -> Option<T>,
+        mut read_element: impl FnMut(&mut Self) -> Option<T>,
     ) -> Option<Vec<T>> {
         let count = self.u32()?;
-        // Damaged bytes may say any number.
-        let mut all = Vec::with_capacity((count as usize).min(self.0.len()).min(USUAL));
+        // Limit the capacity: corrupt bytes can hold any count.
+        let mut elements = Vec::with_capacity((count as usize).min(self.0.len()).min(INITIAL_CAPACITY));
         for _ in 0..count {
-            all.push(one(self)?);
+            elements.push(read_element(self)?);
         }
-        Some(all)
+        Some(elements)
     }
 }
 
-/// Types that are one number.
+/// Implements the codec for types that are a single number.
 macro_rules! numbers {
     ($($of:ty, $bytes:literal: $to:expr, $from:expr;)*) => {$(
         impl Encode for $of {
@@ -211,8 +212,8 @@ numbers! {
     Txid, 4: |of| of.0.into(), |n| Some(Txid(n as u32));
 }
 
-/// A byte that says whether it is there, then the value. What is one number has its width without
-/// it, too, which keeps digests fast.
+/// A presence byte, then the value. A single number keeps its width when it is absent, which keeps
+/// digests fast.
 impl<T: Encode> Encode for Option<T> {
     #[inline(always)]
     fn put(&self, to: &mut impl Sink) {
@@ -251,7 +252,7 @@ impl Encode for [u8] {
         to.bytes(self);
     }
 }
-/// Types that are a byte string.
+/// Implements the codec for types that are a byte string.
 macro_rules! byte_strings {
     ($($of:ty: $from:expr;)*) => {$(
         impl Encode for $of {
@@ -277,7 +278,7 @@ impl Decode for Arc<[u8]> {
     }
 }
 
-/// Its logical size, then its bytes.
+/// The logical size, then the bytes.
 impl Encode for Payload {
     #[inline]
     fn put(&self, to: &mut impl Sink) {
@@ -288,7 +289,7 @@ impl Encode for Payload {
 impl Decode for Payload {
     fn take(reader: &mut Reader<'_>) -> Option<Self> {
         let size = reader.number(8)?;
-        reader.bytes().map(|bytes| Payload::weighing(bytes, size))
+        reader.bytes().map(|bytes| Payload::with_size(bytes, size))
     }
 }
 
@@ -304,7 +305,7 @@ impl<T: Encode, E: Encode> Encode for Result<T, E> {
 impl<T: Encode> Encode for [T] {
     #[inline]
     fn put(&self, to: &mut impl Sink) {
-        to.expect(size_of_val(self));
+        to.size_hint(size_of_val(self));
         to.number(self.len() as u64, 4);
         self.iter().for_each(|one| one.put(to));
     }
@@ -316,7 +317,7 @@ impl<T: Encode> Encode for Vec<T> {
 }
 impl<T: Decode> Decode for Vec<T> {
     fn take(reader: &mut Reader<'_>) -> Option<Self> {
-        reader.many(T::take)
+        reader.list(T::take)
     }
 }
 impl<T: Decode> Decode for Arc<[T]> {
@@ -336,7 +337,7 @@ impl<K: Encode + Ord, V: Encode> Encode for SortedMap<K, V> {
 }
 impl<K: Decode + Ord, V: Decode> Decode for SortedMap<K, V> {
     fn take(reader: &mut Reader<'_>) -> Option<Self> {
-        Some(reader.many(<(K, V)>::take)?.into_iter().collect())
+        Some(reader.list(<(K, V)>::take)?.into_iter().collect())
     }
 }
 

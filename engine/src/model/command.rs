@@ -8,34 +8,34 @@ use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
 
 use crate::coordinator::restart::JobFailures;
-use crate::model::checkpoint::Completed;
+use crate::model::checkpoint::CompletedCheckpoint;
 use crate::model::codec::{Decode, Encode};
-use crate::model::files::{FileId, Part, Replicas};
+use crate::model::files::{FileId, SnapshotHandle, Replicas};
 use crate::model::ids::{CheckpointId, ComponentId, Generation, TaskId};
 use crate::model::state_transaction::TxState;
-use crate::observation::Call;
+use crate::observation::RegisterOp;
 
-/// How the topology is to be spread. Operators change it; schedulers follow it.
+/// Requested numbers of workers and executors. Operators change the goal, and schedulers follow it.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
-pub struct Goal {
-    /// Rises with every change of the goal or of the members.
+pub struct PlacementGoal {
+    /// Incremented on every change of the goal or of the cluster's members.
     pub version: u32,
-    /// Workers to use; none for as many as there are.
+    /// Number of workers to use; `None` for all but the spares.
     pub workers: Option<u16>,
-    /// Executors of components; the others have one for each task.
+    /// Number of executors by component. Other components have one executor per task.
     pub executors: SortedMap<ComponentId, u16>,
 }
 
 /// A change of the metadata.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Command {
-    /// Start a generation. Refused unless it follows the current one.
+    /// Starts a generation. Refused unless it directly follows the current one.
     Grant {
         /// The new generation.
         generation: Generation,
-        /// The version of the goal that it is made for.
-        basis: u32,
-        /// How the one before it ended.
+        /// Version of the goal that the assignment was made for.
+        goal_version: u32,
+        /// Outcome of the previous generation.
         ended: GenerationEnd,
         /// The workers, with their incarnations.
         workers: Vec<(NodeId, u32)>,
@@ -44,116 +44,105 @@ pub enum Command {
         /// The executor of each task.
         executors: Vec<TaskId>,
     },
-    /// Take the next checkpoint id. Refused unless the generation is current.
+    /// Reserves the next checkpoint id. Refused unless the generation is current.
     Reserve {
         /// The generation that will take the checkpoint.
         generation: Generation,
     },
-    /// Declare a checkpoint complete. Refused unless its generation is current and it is newer than
-    /// every completed one.
-    Complete(Completed),
-    /// The job has ended with a savepoint. Refused unless that is the latest, and the generation is
-    /// current.
+    /// Completes a checkpoint. Refused unless its generation is current and it is newer than every
+    /// completed one.
+    Complete(CompletedCheckpoint),
+    /// Ends the job with a savepoint. Refused unless the savepoint is the latest and the generation
+    /// is current.
     Stop {
-        /// The generation.
         generation: Generation,
-        /// The savepoint.
         checkpoint: CheckpointId,
     },
-    /// The checkpoint spout changes to a state. Refused unless the generation is current and the
-    /// state follows the present one.
+    /// Moves the checkpoint spout to a new state. Refused unless the generation is current and the
+    /// transition is valid.
     Step {
         /// The generation whose tasks did the step.
         generation: Generation,
-        /// The state.
+        /// New state of the checkpoint spout.
         to: TxState,
-        /// What all tasks keep, if they have just prepared it.
-        parts: Vec<Arc<Part>>,
+        /// Snapshots of all tasks, if they have just prepared their state.
+        parts: Vec<Arc<SnapshotHandle>>,
     },
-    /// A supervisor's workers may be used.
+    /// Adds a supervisor, so that its workers may be used.
     Join {
-        /// The supervisor.
         supervisor: NodeId,
     },
-    /// They may not be used any more.
+    /// Removes a supervisor, so that its workers are no longer used.
     Leave {
-        /// The supervisor.
         supervisor: NodeId,
     },
-    /// Spread the topology anew (Storm's `rebalance`).
+    /// Redistributes the topology (Storm's `rebalance`).
     Rebalance {
-        /// Workers to use; none to leave that as it is.
+        /// Number of workers to use; `None` keeps the current setting.
         workers: Option<u16>,
-        /// Executors of some components.
+        /// New number of executors for some components.
         executors: Vec<(ComponentId, u16)>,
     },
-    /// These stores have a file now. Refused if no retained checkpoint needs it.
-    Replicas {
-        /// The file.
+    /// Records the stores that now hold a file. Refused if no retained checkpoint or savepoint
+    /// needs the file.
+    SetReplicas {
         id: FileId,
-        /// Who has it.
         stores: Replicas,
     },
-    /// A checkpoint cannot be read: restore the one before it from now on. Refused unless the
-    /// generation that found it out is current, and it is the latest. The last one is not
-    /// forgotten: see `Metadata::is_lost`.
-    Condemn {
-        /// The checkpoint.
+    /// Marks a checkpoint unreadable, so that the previous one is restored from now on. Refused
+    /// unless the checkpoint is the latest and the reporting generation is current. The only
+    /// remaining checkpoint is not dropped: see `Metadata::is_state_lost`.
+    MarkUnreadable {
         checkpoint: CheckpointId,
-        /// The generation that could not restore it.
+        /// Generation that could not restore the checkpoint.
         generation: Generation,
     },
     /// A client's operation on a register.
     Update {
-        /// The register.
         key: u16,
-        /// What to do.
-        call: Call,
+        call: RegisterOp,
     },
-    /// The current generation has failed. Refused if it is another one, or has failed already, or
-    /// if the job has ended.
+    /// Records the failure of the current generation. Refused if the generation is not current or
+    /// has already failed, or if the job has ended.
     Fail {
-        /// How it ended.
+        /// Outcome of the failed generation.
         ended: GenerationEnd,
-        /// The failures so far, with this one.
+        /// Failure history, including this failure.
         failures: JobFailures,
     },
-    /// Sources read, or stop reading and keep their positions (Storm's `activate` and
+    /// Resumes the sources, or pauses them at their current offsets (Storm's `activate` and
     /// `deactivate`).
     Activate {
-        /// Whether they read.
+        /// Whether the sources read.
         active: bool,
     },
-    /// End the topology for good, without a savepoint.
+    /// Ends the topology for good, without a savepoint.
     Kill,
 }
 
-/// How a generation ended.
+/// Outcome of a generation, for the failure statistics.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Encode, Decode)]
 pub struct GenerationEnd {
-    /// Whether it ran, and was lost for the failure of a worker.
+    /// Whether the generation ran and then ended because of a failure.
     pub failed: bool,
-    /// How long it had run since the metadata was told last.
-    pub ran: Span,
+    /// Running time of the generation that was not yet recorded in the metadata.
+    pub running_time: Span,
 }
 
-/// A command with the name that makes it idempotent.
+/// A command with the client and sequence number that make it idempotent.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Request {
-    /// Who asks.
     pub client: NodeId,
-    /// It rises with each request of the client, over all its lives.
+    /// Increases with each request of the client, also across restarts.
     pub sequence: u64,
-    /// What is asked.
     pub command: Command,
 }
 
-/// How far the checkpoint spout has come.
+/// Replicated state of the checkpoint spout.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
 pub struct TransactionProgress {
-    /// Its current state.
     pub state: TxState,
-    /// The name under which the last transaction that was begun is prepared, or was.
+    /// Checkpoint id under which the latest transaction is or was prepared.
     pub version: CheckpointId,
 }
 
@@ -163,14 +152,14 @@ impl Default for TransactionProgress {
     }
 }
 
-/// What a client receives, in a word: the new value, id, generation or version; none if refused.
+/// Result that a client receives: the new value, id, generation or version; `None` if the request
+/// was refused.
 pub type Answer = Option<u64>;
 
-/// Which operation of which client.
+/// Identifies one request of one client.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub struct Asker {
-    /// The client.
+pub struct ClientRequestId {
     pub client: NodeId,
-    /// Its request; the life of the client is in the high half.
+    /// Sequence number of the request. The high half holds the client's incarnation.
     pub sequence: u64,
 }

@@ -1,8 +1,8 @@
-//! Handles: by which names a checkpoint knows what its tasks keep in the durable store.
+//! Handles to the snapshots and files that checkpoints keep in the durable store.
 //!
-//! A task's [`Part`] of a checkpoint travels with its acknowledgement, is replicated with the
-//! decision that completes the checkpoint, and comes back with a deployment. A file may belong to
-//! several checkpoints: its name says which one wrote it, and in which attempt.
+//! A task's [`SnapshotHandle`] is sent with its acknowledgement, replicated with the command that
+//! completes the checkpoint, and sent back with a deployment. A file may belong to several
+//! checkpoints. Its id names the checkpoint and the attempt that wrote it.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -13,85 +13,84 @@ use stormglass_sim::time::Span;
 use crate::model::codec::{Decode, Encode};
 use crate::model::ids::{Attempt, CheckpointId, Generation, TaskId};
 
-/// The name of a file in the durable store: unique over all attempts.
+/// Id of a file in the durable store, unique over all attempts.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Decode)]
 #[hot]
 pub struct FileId {
-    /// The checkpoint that it was written for.
+    /// Checkpoint that the file was written for.
     pub checkpoint: CheckpointId,
-    /// The generation that wrote it.
+    /// Generation that wrote the file.
     pub generation: Generation,
-    /// The execution attempt that wrote it.
+    /// Execution attempt that wrote the file.
     pub attempt: Attempt,
-    /// The task that wrote it.
+    /// Task that wrote the file.
     pub task: TaskId,
-    /// Counts the files that the task wrote for the checkpoint, from 0.
+    /// Index among the files that the task wrote for the checkpoint, from 0.
     pub number: u32,
 }
 
 /// A file in the durable store.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
 pub struct FileRef {
-    /// Its name.
     pub id: FileId,
-    /// Its logical size in bytes.
+    /// Logical size in bytes.
     pub bytes: u64,
-    /// Its [`checksum`].
-    pub print: u64,
-    /// Who has it.
+    /// The [`checksum`] of the contents.
+    pub checksum: u64,
+    /// Stores that hold the file.
     pub replicas: Replicas,
 }
 
-/// The stores that hold a file, by their places among the cluster's stores: one bit each. Also
-/// nodes of a distributed table.
+/// Set of the stores that hold a file, with one bit per store index. Also used for the nodes of a
+/// distributed table.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Encode, Decode)]
 pub struct Replicas(pub u64);
 
-/// One task's part of a checkpoint: what a restore needs.
+/// One task's snapshot in a checkpoint: all that is needed to restore the task.
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
-pub struct Part {
-    /// The task.
+pub struct SnapshotHandle {
     pub task: TaskId,
-    /// The logical size of its state in bytes, however much of it was written anew.
-    pub state: u64,
-    /// For how long the task did nothing else for it.
-    pub stopped: Span,
-    /// Contents that were too small to be worth a file.
+    /// Logical size of the task's whole state in bytes, including reused files.
+    pub state_size: u64,
+    /// Time for which the task was paused to take the snapshot.
+    pub pause: Span,
+    /// Contents that are too small to justify a file.
     pub inline: Option<Payload>,
-    /// Its files, to be read in this order. Some may belong to earlier checkpoints too.
+    /// Files in the order in which to read them. Some may be shared with earlier checkpoints.
     pub files: Vec<FileRef>,
 }
 
-/// Why a store cannot give a file.
+/// Reason why a store cannot return a file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode)]
-pub enum Flaw {
-    /// It is not there.
+pub enum FileReadError {
+    /// The store does not have the file.
     Missing,
-    /// It is not what was written.
+    /// The contents do not match the checksum.
     Rotten,
-    /// The disk could not say.
+    /// The disk failed to read the file, which may still be intact.
     Unknown,
 }
 
-/// What the durable store need not keep.
+/// An order to a store to delete the files that are no longer needed.
 #[derive(Debug, Encode)]
 pub struct Discard {
-    /// Files of checkpoints up to this one, which completed: whatever was decided of the older
-    /// ones, it is decided.
+    /// Newest checkpoint whose files the order covers. It has completed, so the outcome of every
+    /// older checkpoint is final.
     pub up_to: CheckpointId,
-    /// All files of these checkpoints that are needed.
+    /// Files of these checkpoints that must be kept.
     pub keep: Vec<FileId>,
-    /// The generation of the coordinator's decision.
+    /// Generation in which the coordinator gave the order.
     pub generation: Generation,
 }
 
-/// The checksum of a file's contents, whatever its writer vouched for: a rotten byte changes it.
+/// Computes the checksum of a file from its actual contents, not from the fingerprint that its
+/// writer declared, so that any corrupt byte changes it.
 pub fn checksum(contents: &Payload) -> u64 {
     contents.checksum()
 }
 
 impl FileId {
-    /// Two words for digests.
+    /// Packs the id into two words for digests.
     pub(crate) const fn words(self) -> (u64, u64) {
         (
             (self.checkpoint.0 as u64) << 32 | self.generation.0 as u64,
@@ -109,42 +108,40 @@ impl fmt::Display for FileId {
 }
 
 impl Replicas {
-    /// One store alone.
+    /// Returns a set with one store.
     pub const fn one(store: u16) -> Self {
         Replicas(1 << store)
     }
-    /// These and one more.
+    /// Returns the set with `store` added.
     #[must_use]
     pub const fn with(self, store: u16) -> Self {
         Replicas(self.0 | 1 << store)
     }
-    /// These and those.
     #[must_use]
-    pub const fn and(self, others: Replicas) -> Self {
+    pub const fn union(self, others: Replicas) -> Self {
         Replicas(self.0 | others.0)
     }
-    /// These without one.
+    /// Returns the set with `store` removed.
     #[must_use]
     pub const fn without(self, store: u16) -> Self {
         Replicas(self.0 & !(1 << store))
     }
-    /// How many.
     pub const fn count(self) -> u32 {
         self.0.count_ones()
     }
-    /// Whether a store has it.
-    pub const fn has(self, store: u16) -> bool {
+    pub const fn contains(self, store: u16) -> bool {
         self.0 >> store & 1 == 1
     }
-    /// All of them, ascending.
+    /// Returns the store indexes in ascending order.
     pub fn iter(self) -> impl Iterator<Item = u16> {
-        (0..64).filter(move |store| self.has(*store))
+        (0..64).filter(move |store| self.contains(*store))
     }
 }
 
-impl Part {
-    /// Bytes that were written for this checkpoint: what its own files weigh, and what is inline.
-    pub fn written(&self, checkpoint: CheckpointId) -> u64 {
+impl SnapshotHandle {
+    /// Returns the bytes written for `checkpoint`: its own files plus the inline contents, without
+    /// reused files.
+    pub fn bytes_written(&self, checkpoint: CheckpointId) -> u64 {
         let own = self.files.iter().filter(|file| file.id.checkpoint == checkpoint);
         let files: u64 = own.map(|file| file.bytes).sum();
         files + self.inline.as_ref().map_or(0, Payload::size)
@@ -156,15 +153,15 @@ impl Part {
     }
 }
 
-/// The name of a transaction at the receiver: unique over all attempts.
+/// Id of a transaction at the receiver, unique over all attempts.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Encode, Decode)]
 pub struct TransactionId {
     /// The sink task.
     pub task: TaskId,
-    /// The generation that writes it.
+    /// Generation that writes the transaction.
     pub generation: Generation,
-    /// The execution attempt that writes it.
+    /// Execution attempt that writes the transaction.
     pub attempt: Attempt,
-    /// Counts the attempt's transactions.
+    /// Sequence number among the attempt's transactions.
     pub number: u32,
 }

@@ -1,7 +1,8 @@
-//! Frames of a file that grows at its end.
+//! Checksummed frames of an append-only file.
 //!
-//! A frame is a head (magic number, length of the body, its place in the file, checksum) and a
-//! body. File and place are part of the checksum: a frame counts only where it was written.
+//! A frame is a header (magic number, body length, offset in the file, checksum) and a body. The
+//! checksum also covers the file's id and the offset, so a frame is valid only where it was
+//! written.
 
 use alloc::vec::Vec;
 
@@ -10,52 +11,53 @@ use stormglass_sim::hash::Mixer;
 use crate::model::codec::{Decode, Reader};
 
 const MAGIC: u32 = 0x5347_5246;
-/// Magic number, length, place, checksum.
-const HEAD: usize = 4 + 4 + 8 + 8;
+/// Header size in bytes: magic number, length, offset, checksum.
+const HEADER_SIZE: usize = 4 + 4 + 8 + 8;
 
 /// Writes the frames of one file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Frames {
-    /// What tells this file from others of its kind.
+pub struct FrameEncoder {
+    /// Id of the file, which is mixed into each checksum.
     pub file: u64,
-    /// Where the next frame goes.
-    pub at: u64,
+    /// Offset of the next frame.
+    pub offset: u64,
 }
 
-impl Frames {
-    /// Continues after this number of bytes.
+impl FrameEncoder {
+    /// Creates an encoder for a file that already has `bytes` bytes.
     #[must_use]
     pub fn after(bytes: usize) -> Self {
-        Frames { file: 0, at: bytes as u64 }
+        FrameEncoder { file: 0, offset: bytes as u64 }
     }
 
-    /// The next frame, to be appended; its body has about `room` bytes.
-    pub fn next(&mut self, room: usize, body: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
-        let mut out = Vec::with_capacity(HEAD + room);
-        out.resize(HEAD, 0);
+    /// Encodes the next frame to append. `capacity` is the expected size of the body in bytes.
+    pub fn next_frame(&mut self, capacity: usize, body: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
+        let mut out = Vec::with_capacity(HEADER_SIZE + capacity);
+        out.resize(HEADER_SIZE, 0);
         body(&mut out);
-        let len = u32::try_from(out.len() - HEAD).expect("a frame below four gigabytes");
-        let sum = checksum(self.file, self.at, &out[HEAD..]);
-        let head = ((MAGIC, len), (self.at, sum)).encode();
-        out[..HEAD].copy_from_slice(&head);
-        self.at += out.len() as u64;
+        let len = u32::try_from(out.len() - HEADER_SIZE).expect("a frame below four gigabytes");
+        let sum = checksum(self.file, self.offset, &out[HEADER_SIZE..]);
+        let header = ((MAGIC, len), (self.offset, sum)).encode();
+        out[..HEADER_SIZE].copy_from_slice(&header);
+        self.offset += out.len() as u64;
         out
     }
 }
 
-fn checksum(file: u64, place: u64, body: &[u8]) -> u64 {
+fn checksum(file: u64, offset: u64, body: &[u8]) -> u64 {
     let mut mixer = Mixer::new();
-    mixer.pair(file, place);
+    mixer.pair(file, offset);
     mixer.contents(body);
     mixer.finish64()
 }
 
-/// The frame of a file that begins here, wherever it was written for: that place, its body, and its
-/// end.
-pub fn frame(file: u64, bytes: &[u8], at: usize) -> Option<(u64, &[u8], usize)> {
-    let mut reader = Reader(bytes.get(at..)?);
-    let ((magic, len), (place, sum)) = <((u32, u32), (u64, u64))>::take(&mut reader)?;
+/// Parses the frame that starts at `start`. Returns the offset that it was written for, which may
+/// differ from `start`, its body, and its end. Returns `None` if the frame is incomplete or
+/// corrupt.
+pub fn read_frame(file: u64, bytes: &[u8], start: usize) -> Option<(u64, &[u8], usize)> {
+    let mut reader = Reader(bytes.get(start..)?);
+    let ((magic, len), (offset, sum)) = <((u32, u32), (u64, u64))>::take(&mut reader)?;
     let body = reader.take(len as usize)?;
-    let sound = magic == MAGIC && checksum(file, place, body) == sum;
-    sound.then_some((place, body, at + HEAD + len as usize))
+    let is_intact = magic == MAGIC && checksum(file, offset, body) == sum;
+    is_intact.then_some((offset, body, start + HEADER_SIZE + len as usize))
 }

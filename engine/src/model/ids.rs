@@ -1,4 +1,4 @@
-//! The numbers that name things, one type each.
+//! Identifiers, with one type for each kind.
 
 use core::fmt;
 
@@ -51,7 +51,8 @@ number!(
     Txid(u32), "tx"
 );
 number!(
-    /// A share of the keys: see [`KeyGroups`](crate::api::key_groups::KeyGroups).
+    /// A key group: the unit in which keyed state is distributed. See
+    /// [`KeyGroups`](crate::api::keys::KeyGroups).
     KeyGroup(u16), "kg"
 );
 number!(
@@ -59,17 +60,18 @@ number!(
     Partition(u16), "p"
 );
 number!(
-    /// A tuple's place in the tree below its root: derived from its parent's by [`Child::step`].
+    /// Id of a tuple within the tree of its source record, derived from its parent's id by
+    /// [`Child::step`].
     Child(u32), "."
 );
 
-/// Which tree below a record a tuple belongs to: the source task that read the record and the
-/// how-manieth time it did, packed. A record that is read again is a new tree.
+/// Id of a tuple tree: the source task and the number of times that it has read the record, packed.
+/// A replayed record starts a new tree.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub struct Tree(pub u32);
 
 impl Tree {
-    /// No tree: nobody follows the tuple.
+    /// No tree: the tuple is not tracked.
     pub const NONE: Tree = Tree(0);
 
     /// The tree of a source task's `number`-th reading of a record, from 1.
@@ -80,14 +82,14 @@ impl Tree {
     pub const fn source(self) -> TaskId {
         TaskId((self.0 >> 16) as u16)
     }
-    /// Which reading.
+    /// Returns the number of the reading, from 1.
     pub const fn number(self) -> u16 {
         self.0 as u16
     }
 }
 
 impl TaskId {
-    /// Where source records come from: the log broker, which is not a task.
+    /// Pseudo task id of the log broker, which is the sender of source records.
     pub const BROKER: TaskId = TaskId(0);
 }
 
@@ -95,26 +97,27 @@ impl Child {
     /// The record itself.
     pub const ROOT: Child = Child(0);
 
-    /// No record: a source task says something of event time for the `number`-th time, before it
-    /// reads the next one.
+    /// Id of a source task's `number`-th tick: an execution without a record, which reports event
+    /// time before the next record is read.
     pub const fn tick(number: u32) -> Child {
         Child(1 << 31 | number)
     }
-    /// Whether it is a tick, of what a source task has executed.
+    /// Whether this is the id of a tick. Only meaningful for the input of a source task.
     pub const fn is_tick(self) -> bool {
         self.0 >> 31 == 1
     }
 
-    /// The number of the `index`-th tuple emitted while this one was executed, counted over all
-    /// streams. Wrapping; distinct in trees two levels deep with fan-outs below 2^14 (small
-    /// multiples of the golden ratio's share of 2^32 keep that far apart), and beyond that as
-    /// distinct as a 32-bit hash.
+    /// Returns the id of the `index`-th tuple emitted while this one was executed, counted over all
+    /// streams. Ids are distinct in trees two levels deep with fan-outs below 2^14, because small
+    /// multiples of 2^32 divided by the golden ratio stay that far apart. Beyond that they collide
+    /// like a 32-bit hash.
     pub const fn step(self, index: u32) -> Child {
         Child(self.0.wrapping_mul(0x9e37_79b1).wrapping_add(index).wrapping_add(1))
     }
-    /// The number of this tuple at a subscriber, so that tuples of one record which reach a
-    /// component by different paths differ. `input` is the subscriber's first subscription to the
-    /// emitter; `copy` is the index of the receiving task if several may get the tuple, else 0.
+    /// Returns the id of this tuple at a subscriber, so that tuples of one record differ if they
+    /// reach a component by different paths. `input` is the subscriber's first subscription to the
+    /// emitter. `copy` is the index of the receiving task if several may get the tuple, and 0
+    /// otherwise.
     #[inline(always)]
     pub const fn via(self, input: u16, copy: u16) -> Child {
         let input = (input as u32).wrapping_mul(0x85eb_ca6b);
@@ -135,19 +138,18 @@ impl Root {
         assert!(offset < 1 << 48, "an offset has 48 bits");
         Root(((partition.0 as u64) << 48) | offset)
     }
-    /// No record: a task called timers for the `number`-th time in a generation, by the clock.
+    /// Returns the pseudo record for a task's `number`-th firing of processing-time timers in a
+    /// generation.
     pub const fn timer(generation: Generation, number: u32) -> Root {
         Root((u16::MAX as u64) << 48 | (generation.0 as u64 & 0xffff) << 32 | number as u64)
     }
-    /// Whether it is no record, but a call of timers.
+    /// Whether this is the pseudo record of a timer firing.
     pub const fn is_timer(self) -> bool {
         self.0 >> 48 == u16::MAX as u64
     }
-    /// Its partition.
     pub const fn partition(self) -> Partition {
         Partition((self.0 >> 48) as u16)
     }
-    /// Its offset.
     pub const fn offset(self) -> u64 {
         self.0 & ((1 << 48) - 1)
     }

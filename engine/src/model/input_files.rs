@@ -1,7 +1,7 @@
-//! Where sources have their records from: a topic, nowhere, or files.
+//! Input media of sources: topics, queues, files, or the spouts themselves.
 //!
-//! A file holds the next records of a partition, one a line. It can be read when the last of them
-//! has arrived, and never changes.
+//! A file holds consecutive records of a partition, one per line. It becomes readable when its last
+//! record has arrived, and never changes.
 
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -18,12 +18,12 @@ use crate::model::log::{InputLog, PartitionLog};
 /// Number of records in a file; the last one of a partition can have fewer.
 pub const RECORDS_PER_FILE: u64 = 1_000;
 
-/// Where sources have their records from.
+/// Medium from which sources read their records.
 #[derive(Clone, Debug)]
 pub enum InputMedium {
     /// Topics of the broker.
     Topic,
-    /// Spouts make them.
+    /// Spouts generate the records themselves.
     Spout(InputLog),
     /// Files, of which every worker's machine has a copy.
     LocalFiles(InputFiles),
@@ -31,24 +31,23 @@ pub enum InputMedium {
     StoredFiles(InputFiles),
     /// Queues of a queue broker.
     Queue,
-    /// Files to which writers append what arrives.
+    /// Files to which writers append records as they arrive.
     GrowingFiles,
 }
 
 /// The whole input in files.
 #[derive(Clone, Debug)]
 pub struct InputFiles {
-    /// The records.
     pub log: InputLog,
-    /// By partition, in order.
+    /// Files of each partition, in offset order.
     files: Arc<[Vec<(FileRef, Payload)>]>,
 }
 
 impl InputFiles {
-    /// Writes all records to files, each of which lies in `replication` of the `stores`.
+    /// Writes all records to files, and places each file on `replication` of the `stores`.
     pub fn new(log: InputLog, stores: u16, replication: u16) -> Self {
-        let of_partition = |(partition, of): (u16, &PartitionLog)| {
-            let chunks = of.records().chunks(RECORDS_PER_FILE as usize);
+        let partition_files = |(partition, partition_log): (u16, &PartitionLog)| {
+            let chunks = partition_log.records().chunks(RECORDS_PER_FILE as usize);
             let file = |(number, records): (u32, &[Record])| {
                 let mut lines = String::new();
                 for record in records {
@@ -60,11 +59,11 @@ impl InputFiles {
                 let holders = (0..replication).map(|n| (first + u32::from(n)) % u32::from(stores));
                 let replicas = holders.fold(Replicas::default(), |all, at| all.with(at as u16));
                 let id = file_id(Partition(partition), number);
-                (FileRef { id, bytes: data.size(), print: checksum(&data), replicas }, data)
+                (FileRef { id, bytes: data.size(), checksum: checksum(&data), replicas }, data)
             };
             (0..).zip(chunks).map(file).collect()
         };
-        let files = (0..).zip(log.partitions.iter()).map(of_partition).collect();
+        let files = (0..).zip(log.partitions.iter()).map(partition_files).collect();
         InputFiles { log, files }
     }
 
@@ -79,7 +78,7 @@ impl InputFiles {
     }
 }
 
-/// The name of a file of the input. No checkpoint has the number 0.
+/// Returns the id of an input file. It uses checkpoint 0, which no real checkpoint has.
 fn file_id(partition: Partition, number: u32) -> FileId {
     FileId {
         checkpoint: CheckpointId(0),
@@ -96,7 +95,7 @@ impl InputMedium {
         matches!(self, InputMedium::Queue)
     }
 
-    /// The records, unless a broker has them.
+    /// Returns the records; `None` if they have to be fetched from a service.
     pub(crate) const fn log(&self) -> Option<&InputLog> {
         match self {
             InputMedium::Topic | InputMedium::Queue | InputMedium::GrowingFiles => None,
@@ -105,7 +104,7 @@ impl InputMedium {
         }
     }
 
-    /// The files, if the records lie in some.
+    /// Returns the input files, if the medium is a fixed set of files.
     pub(crate) const fn files(&self) -> Option<&InputFiles> {
         match self {
             InputMedium::LocalFiles(files) | InputMedium::StoredFiles(files) => Some(files),
@@ -113,8 +112,8 @@ impl InputMedium {
         }
     }
 
-    /// One past the last of the records that can be read together with that at `from`, once they
-    /// have arrived.
+    /// Returns the exclusive end offset of the unit, a record or a file, that contains offset
+    /// `from`. `records` is the length of the partition.
     fn end_of_unit(&self, from: u64, records: u64) -> u64 {
         match self.files() {
             None => from + 1,
@@ -123,9 +122,9 @@ impl InputMedium {
         .min(records)
     }
 
-    /// One past the last record that can be read now and together with that at `from`: `from` if
-    /// there is none.
-    pub(crate) fn readable(&self, partition: Partition, from: u64, now: Instant) -> u64 {
+    /// Returns the exclusive end offset of the records that one read at `from` can return now;
+    /// `from` if there are none.
+    pub(crate) fn readable_end(&self, partition: Partition, from: u64, now: Instant) -> u64 {
         let Some(log) = self.log() else { return from };
         let log = &log.partitions[usize::from(partition.0)];
         let arrived = log.end_at(now);
@@ -138,16 +137,16 @@ impl InputMedium {
         }
     }
 
-    /// How long it is until something can be read at one of these positions; none if that never
-    /// happens.
-    pub(crate) fn next(&self, from: &[(Partition, u64)], now: Instant) -> Option<Span> {
+    /// Returns the time until a record becomes readable at one of these positions; `None` if none
+    /// ever will.
+    pub(crate) fn time_to_next(&self, from: &[(Partition, u64)], now: Instant) -> Option<Span> {
         let log = self.log()?;
-        let last = |&(partition, offset): &(Partition, u64)| {
+        let last_of_unit = |&(partition, offset): &(Partition, u64)| {
             let records = log.partitions[usize::from(partition.0)].len();
-            let is_last = offset >= records;
-            (partition, if is_last { offset } else { self.end_of_unit(offset, records) - 1 })
+            let is_at_end = offset >= records;
+            (partition, if is_at_end { offset } else { self.end_of_unit(offset, records) - 1 })
         };
-        let last: Vec<_> = from.iter().map(last).collect();
+        let last: Vec<_> = from.iter().map(last_of_unit).collect();
         log.next_arrival(&last, now)
     }
 }

@@ -1,5 +1,4 @@
-//! The input log: partitions of records, each with its arrival time, and what producers published
-//! again.
+//! The input log: partitions of records with their arrival times, and the retries of producers.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -9,98 +8,98 @@ use stormglass_sim::time::{Instant, Span};
 use crate::api::component::Record;
 use crate::model::ids::Partition;
 
-/// One partition of the input log: immutable; a record exists for readers from its arrival on.
+/// One immutable partition of the input log. A record is visible to readers from its arrival time
+/// on.
 ///
-/// Invariant: arrivals never fall.
+/// Invariant: arrival times never decrease.
 #[derive(Clone, Debug, Default)]
 pub struct PartitionLog {
     records: Vec<Record>,
-    /// At `n`, the size of the first `n` records.
-    sizes: Vec<u64>,
+    /// Prefix sums: entry `n` is the size in bytes of the first `n` records.
+    cumulative_sizes: Vec<u64>,
 }
 
 /// The input log. Cloning shares the records.
 #[derive(Clone, Debug, Default)]
 pub struct InputLog {
-    /// The partitions, by number: every record that was published, once.
+    /// Partitions by number. Each published record appears once.
     pub partitions: Arc<[PartitionLog]>,
-    /// By partition: what was published again, for the acknowledgement was lost. In the order of
-    /// time; empty if nothing was.
-    pub repeats: Arc<[Vec<Repeat>]>,
-    /// Whether more could come after the last record: who reads it never learns of an end.
-    pub endless: bool,
+    /// Records that producers publish again after a lost acknowledgement, by partition and in time
+    /// order. Empty if there are none.
+    pub repeats: Arc<[Vec<ProducerRetry>]>,
+    /// Whether the input is unbounded, so that readers never see an end of input.
+    pub is_unbounded: bool,
 }
 
-/// A record that its producer publishes again, under the sequence number that it had before.
+/// A record that its producer publishes again with the same sequence number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Repeat {
-    /// When it comes again; after its first arrival.
+pub struct ProducerRetry {
+    /// Arrival time of the retry, after the record's first arrival.
     pub at: Instant,
-    /// The offset of the record.
-    pub of: u64,
+    pub offset: u64,
 }
 
 impl InputLog {
-    /// A log of these partitions.
+    /// Creates a bounded log without retries.
     ///
     /// # Panics
-    /// If arrivals fall within a partition.
+    /// If arrival times decrease within a partition.
     pub fn new(partitions: Vec<Vec<Record>>) -> Self {
         let partitions = partitions.into_iter().map(PartitionLog::new).collect();
-        InputLog { partitions, repeats: Arc::new([]), endless: false }
+        InputLog { partitions, repeats: Arc::new([]), is_unbounded: false }
     }
-    /// The same, with what is published again.
+    /// Sets the producer retries of each partition.
     ///
     /// # Panics
-    /// If the repeats of a partition are not in the order of time.
+    /// If the retries of a partition are not in time order.
     #[must_use]
-    pub fn with_repeats(self, repeats: Vec<Vec<Repeat>>) -> Self {
+    pub fn with_repeats(self, repeats: Vec<Vec<ProducerRetry>>) -> Self {
         for of_partition in &repeats {
             assert!(of_partition.is_sorted_by_key(|repeat| repeat.at), "time goes forward");
         }
         InputLog { repeats: repeats.into(), ..self }
     }
-    /// The same, with the partitions of another topic behind its own.
+    /// Appends the partitions of another topic to those of this log.
     #[must_use]
-    pub fn beside(self, other: InputLog) -> Self {
+    pub fn concat(self, other: InputLog) -> Self {
         let repeats = match self.repeats.is_empty() && other.repeats.is_empty() {
             true => Vec::new(),
             false => {
-                let of = |log: &InputLog| {
+                let padded_repeats = |log: &InputLog| {
                     let mut repeats = log.repeats.to_vec();
                     repeats.resize(log.partitions.len(), Vec::new());
                     repeats
                 };
-                [of(&self), of(&other)].concat()
+                [padded_repeats(&self), padded_repeats(&other)].concat()
             }
         };
         let partitions = self.partitions.iter().chain(other.partitions.iter()).cloned().collect();
-        InputLog { partitions, repeats: repeats.into(), endless: self.endless || other.endless }
+        InputLog { partitions, repeats: repeats.into(), is_unbounded: self.is_unbounded || other.is_unbounded }
     }
-    /// The log of a broker that appends whatever is published: repeats are records of their own.
+    /// Returns the log as a broker without idempotence stores it: each retry is a separate record.
     #[must_use]
-    pub fn as_published(&self) -> Self {
+    pub fn with_duplicates(&self) -> Self {
         let with_repeats = |(partition, log): (usize, &PartitionLog)| {
             let mut records = log.records.clone();
             for repeat in self.repeats.get(partition).into_iter().flatten() {
-                let Some(record) = log.records.get(repeat.of as usize) else { continue };
+                let Some(record) = log.records.get(repeat.offset as usize) else { continue };
                 let at = records.partition_point(|record| record.arrival <= repeat.at);
                 records.insert(at, Record { arrival: repeat.at, ..record.clone() });
             }
             records
         };
         let all = InputLog::new(self.partitions.iter().enumerate().map(with_repeats).collect());
-        InputLog { endless: self.endless, ..all }
+        InputLog { is_unbounded: self.is_unbounded, ..all }
     }
     /// Number of records of all partitions.
     pub fn len(&self) -> u64 {
         self.partitions.iter().map(PartitionLog::len).sum()
     }
-    /// True without a record.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
-    /// How long it is until a record arrives at one of these positions; none if there is none.
+    /// Returns the time until the earliest record at these positions arrives; `None` if all are
+    /// past the end.
     pub fn next_arrival(&self, from: &[(Partition, u64)], now: Instant) -> Option<Span> {
         let arrival = |&(partition, offset): &(Partition, u64)| {
             let record = self.partitions[usize::from(partition.0)].records.get(offset as usize);
@@ -120,26 +119,23 @@ impl PartitionLog {
             size += 16 + text.len() as u64;
             size
         }));
-        PartitionLog { records, sizes }
+        PartitionLog { records, cumulative_sizes: sizes }
     }
-    /// All records.
     pub fn records(&self) -> &[Record] {
         &self.records
     }
-    /// Number of records.
     pub fn len(&self) -> u64 {
         self.records.len() as u64
     }
-    /// True without a record.
     pub fn is_empty(&self) -> bool {
         self.records.is_empty()
     }
-    /// How many records have arrived by `at`: the offset of the next one.
+    /// Returns the log end offset at time `at`: the number of records that have arrived.
     pub fn end_at(&self, at: Instant) -> u64 {
         self.records.partition_point(|record| record.arrival <= at) as u64
     }
-    /// As [`PartitionLog::end_at`], but at most `limit` behind `from`. It looks at the records from
-    /// there on, which are read next, and not at the whole log.
+    /// Like [`PartitionLog::end_at`], but at most `from + limit`. Scans from `from` instead of
+    /// searching the whole log, because those records are read next anyway.
     pub fn end_within(&self, from: u64, limit: u64, at: Instant) -> u64 {
         let next = self.records.get(from as usize..).unwrap_or_default().iter();
         let has_arrived = |record: &Record| record.arrival <= at;
@@ -149,20 +145,21 @@ impl PartitionLog {
             arrived => from + arrived as u64,
         }
     }
-    /// The first record that arrived less than `window` before the last one below `next`.
-    pub fn before(&self, next: u64, window: Span) -> u64 {
+    /// Returns the offset of the first record that arrived less than `window` before the record at
+    /// `next - 1`.
+    pub fn window_start(&self, next: u64, window: Span) -> u64 {
         let Some(last) = next.checked_sub(1) else { return 0 };
         let until = self.records[last as usize].arrival.nanos().checked_sub(window.as_nanos());
         until.map_or(0, |until| self.end_at(Instant(until)).min(next))
     }
-    /// As [`PartitionLog::end_at`], where at least `known` are known to have arrived.
+    /// Like [`PartitionLog::end_at`], given that at least `known` records have arrived.
     pub fn end_after(&self, known: u64, at: Instant) -> u64 {
         let later = self.records[known as usize..].iter();
         known + later.take_while(|record| record.arrival <= at).count() as u64
     }
     /// Size on the wire of the records `from..to` in bytes.
     pub fn size(&self, from: u64, to: u64) -> u64 {
-        self.sizes[to as usize] - self.sizes[from as usize]
+        self.cumulative_sizes[to as usize] - self.cumulative_sizes[from as usize]
     }
 }
 

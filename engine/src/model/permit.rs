@@ -1,12 +1,12 @@
-//! The permit to commit: a capability that only a completed checkpoint mints.
+//! The permit to commit: a capability that only a completed checkpoint creates.
 
 use crate::model::codec::Encode;
 use crate::model::ids::{Attempt, CheckpointId, Generation};
 
 /// The right to make the transactions of a completed checkpoint visible.
 ///
-/// Its fields are private: the coordinator's completion path is the only one that makes it. The
-/// receiving side checks it again against the transactions it is shown for.
+/// The fields are private: only the coordinator's completion path creates a permit. The receiver
+/// also checks it against the transactions that are to be committed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode)]
 pub struct CommitPermit {
     checkpoint: CheckpointId,
@@ -15,7 +15,7 @@ pub struct CommitPermit {
 }
 
 impl CommitPermit {
-    /// Minted where completion is applied, and nowhere else.
+    /// Creates a permit. Call only where the completion of a checkpoint is applied.
     pub(crate) const fn mint(
         checkpoint: CheckpointId,
         generation: Generation,
@@ -27,11 +27,11 @@ impl CommitPermit {
     pub const fn checkpoint(self) -> CheckpointId {
         self.checkpoint
     }
-    /// The generation that took it.
+    /// The generation that took the checkpoint.
     pub const fn generation(self) -> Generation {
         self.generation
     }
-    /// The execution attempt of the tasks that took it.
+    /// The execution attempt that took the checkpoint.
     pub const fn attempt(self) -> Attempt {
         self.attempt
     }

@@ -1,4 +1,4 @@
-//! Transactions of the checkpoint spout, and their phases (SEMANTICS 1.4).
+//! Transactions of the checkpoint spout and their phases, as in Storm's `CheckPointState`.
 //!
 //! | state | normal | recovering | after all acks, normal | recovering |
 //! |---|---|---|---|---|
@@ -11,16 +11,16 @@ use stormglass_derive::Words;
 use crate::model::codec::{Decode, Encode};
 use crate::model::ids::Txid;
 
-/// How far a transaction has come.
+/// Phase of a transaction.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode, Words)]
 pub enum TransactionPhase {
-    /// Tasks are to prepare it.
+    /// Tasks are preparing the transaction.
     #[text = "is prepared"]
     Preparing,
-    /// Every task has prepared it: it will be committed, whatever happens.
+    /// Every task has prepared the transaction, so it will be committed in any case.
     #[text = "is being committed"]
     Committing,
-    /// Every task has committed it.
+    /// Every task has committed the transaction.
     #[text = "is committed"]
     Committed,
 }
@@ -28,40 +28,39 @@ pub enum TransactionPhase {
 /// State of the checkpoint spout.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
 pub struct TxState {
-    /// The transaction.
     pub txid: Txid,
-    /// How far it has come.
     pub phase: TransactionPhase,
 }
 
-/// What a checkpoint tuple asks of a bolt.
+/// Step that a checkpoint tuple requests from a bolt.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
-pub enum Action {
-    /// Make what has been done since the last transaction durable.
+pub enum CheckpointAction {
+    /// Make the changes since the last transaction durable.
     Prepare,
-    /// What is prepared holds from now on.
+    /// Make the prepared state the committed one.
     Commit,
-    /// Forget what is prepared and what came after it.
+    /// Discard the prepared state and all later changes.
     Rollback,
-    /// The state is as it was committed last: begin to execute.
+    /// Start executing tuples from the last committed state.
     InitState,
 }
 
 impl TxState {
-    /// Nothing was ever committed.
+    /// State before the first transaction.
     pub const INITIAL: TxState = TxState { txid: Txid(0), phase: TransactionPhase::Committed };
 
-    /// What is emitted at it. At a committed transaction only a recovery emits something.
-    pub const fn action(self, recovering: bool) -> Action {
+    /// Returns the step to emit in this state. In the committed phase, only a recovery emits a
+    /// step.
+    pub const fn action(self, recovering: bool) -> CheckpointAction {
         match (self.phase, recovering) {
-            (TransactionPhase::Preparing, false) => Action::Prepare,
-            (TransactionPhase::Preparing, true) => Action::Rollback,
-            (TransactionPhase::Committing, _) => Action::Commit,
-            (TransactionPhase::Committed, _) => Action::InitState,
+            (TransactionPhase::Preparing, false) => CheckpointAction::Prepare,
+            (TransactionPhase::Preparing, true) => CheckpointAction::Rollback,
+            (TransactionPhase::Committing, _) => CheckpointAction::Commit,
+            (TransactionPhase::Committed, _) => CheckpointAction::InitState,
         }
     }
 
-    /// What comes after it. A recovery ends at the committed transaction, and stays there.
+    /// Returns the following state. A recovery ends at the committed transaction and stays there.
     pub const fn next(self, recovering: bool) -> TxState {
         let TxState { txid, phase } = self;
         match (phase, recovering) {
@@ -81,12 +80,12 @@ impl TxState {
         }
     }
 
-    /// Whether the checkpoint spout can go from here to there in one step.
+    /// Whether the checkpoint spout can move from this state to `next` in one step.
     pub fn leads_to(self, next: TxState) -> bool {
         next != self && (next == self.next(false) || next == self.next(true))
     }
 
-    /// The newest transaction that nothing can undo any more.
+    /// Returns the newest transaction that can no longer be rolled back.
     pub const fn decided(self) -> Txid {
         match self.phase {
             TransactionPhase::Preparing => Txid(self.txid.0 - 1),

@@ -1,4 +1,4 @@
-//! What aggregating sinks add up.
+//! Sums of aggregating sinks.
 
 use alloc::vec::Vec;
 
@@ -6,17 +6,15 @@ use crate::micro_batches::batch_table::TableKind;
 use crate::model::codec::{Decode, Encode};
 use crate::model::ids::{TaskId, Txid};
 
-/// A sum, or what is added to one.
+/// A sum or an increment, with its number of records.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Encode, Decode)]
 pub struct Sum {
-    /// The sum.
     pub value: i64,
-    /// Number of records in it.
+    /// Number of records that contributed to the value.
     pub records: u64,
 }
 
 impl Sum {
-    /// Both together.
     #[must_use]
     pub const fn plus(self, other: Sum) -> Sum {
         Sum {
@@ -25,7 +23,7 @@ impl Sum {
         }
     }
 
-    /// What has come since `before`.
+    /// Returns the difference from the earlier sum `before`.
     #[must_use]
     pub const fn since(self, before: Sum) -> Sum {
         Sum {
@@ -35,15 +33,14 @@ impl Sum {
     }
 }
 
-/// What a batch has for the rows of a sink task.
+/// Increments that one micro-batch makes to the rows of a sink task.
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
 pub struct BatchUpdate {
-    /// The task.
     pub task: TaskId,
-    /// The batch.
+    /// Transaction id of the batch.
     pub batch: Txid,
-    /// What the table keeps of each row.
+    /// Kind of the table, which determines what is stored with each row.
     pub kind: TableKind,
-    /// By the fingerprint of a key, what is to be added.
+    /// Increment for each key, by the key's fingerprint.
     pub sums: Vec<(u64, Sum)>,
 }

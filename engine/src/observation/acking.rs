@@ -1,4 +1,4 @@
-//! What is told where acking and the commit of stateful bolts take the place of barriers.
+//! Observations of recovery by acking and stateful bolts, or by changelogs, which replace barriers.
 
 use stormglass_derive::{Facts, Words};
 
@@ -6,10 +6,10 @@ use crate::model::codec::Encode;
 use crate::model::ids::{CheckpointId, Child, ComponentId, Generation, Root, TaskId, Txid};
 use crate::model::state_transaction::TransactionPhase;
 
-/// One thing that is told.
+/// An event of acking, stateful bolts or changelogs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Facts, Encode)]
-pub enum Acking {
-    /// A transaction of the checkpoint spout has another state: that is decided.
+pub enum AckingEvent {
+    /// A transaction of the checkpoint spout entered a new phase.
     #[name = "transaction-stepped"]
     #[text = "{txid} of {generation} {phase} as {version}"]
     Stepped {
@@ -17,22 +17,22 @@ pub enum Acking {
         generation: Generation,
         /// The transaction.
         txid: Txid,
-        /// How far it has come.
+        /// The new phase.
         phase: TransactionPhase,
-        /// The name of what is prepared for it.
+        /// Checkpoint id under which the transaction's state is prepared.
         version: CheckpointId,
     },
-    /// A keyed task has this state.
+    /// A keyed task prepared, restored or rolled back to a version of its state.
     #[text = "{task} {how} {version|no state} in {generation}"]
     Versioned {
         /// The task.
         task: TaskId,
-        /// Its generation.
+        /// Generation of the task.
         generation: Generation,
         /// The version; none for no state at all.
         version: Option<CheckpointId>,
-        /// Why it says so.
-        how: Versioning,
+        /// Reason for the report.
+        how: StateVersionChange,
         /// Fingerprint of all its key groups.
         #[hex]
         print: u64,
@@ -42,7 +42,7 @@ pub enum Acking {
     Acked {
         /// The source task.
         task: TaskId,
-        /// Its generation.
+        /// Generation of the task.
         generation: Generation,
         /// The record.
         root: Root,
@@ -52,17 +52,17 @@ pub enum Acking {
     Failed {
         /// The source task.
         task: TaskId,
-        /// Its generation.
+        /// Generation of the task.
         generation: Generation,
         /// The record.
         root: Root,
-        /// Whether its time was over; otherwise a task gave it up.
+        /// Whether the tree timed out; otherwise a task failed it.
         timed_out: bool,
     },
     /// A position is durable at the broker: no later generation will read what is below it.
     #[text = "{component} committed its position {next}"]
     Kept {
-        /// Which component reads.
+        /// The reading component.
         component: ComponentId,
         /// The record that is read next.
         next: Root,
@@ -72,7 +72,7 @@ pub enum Acking {
     Continued {
         /// The task.
         task: TaskId,
-        /// Its generation.
+        /// Generation of the task.
         generation: Generation,
     },
     /// With changelogs: a transaction of a task is durable, and visible to all.
@@ -81,9 +81,9 @@ pub enum Acking {
     Committed {
         /// The task.
         task: TaskId,
-        /// How many it had before, in all its lives.
+        /// Number of earlier transactions of the task, over all incarnations.
         number: u64,
-        /// Tuples that it has consumed, in all its lives.
+        /// Number of tuples consumed, over all incarnations.
         tuples: u64,
         /// Batches that wait for any task now.
         waiting: u32,
@@ -94,34 +94,34 @@ pub enum Acking {
     Began {
         /// The task.
         task: TaskId,
-        /// Its generation.
+        /// Generation of the task.
         generation: Generation,
-        /// Tuples that it had consumed, in all its lives.
+        /// Number of tuples consumed, over all incarnations.
         tuples: u64,
     },
-    /// A bolt emitted a tuple that is anchored to none, or to one that nobody follows: it may be
+    /// A bolt emitted a tuple without an anchor, or anchored to an untracked tuple, so it may be
     /// lost.
     #[text = "{task} emitted {child} of {root} without an anchor in {generation}"]
     Unanchored {
         /// The task.
         task: TaskId,
-        /// Its generation.
+        /// Generation of the task.
         generation: Generation,
-        /// The record of what it executed.
+        /// Source record of the input that was being executed.
         root: Root,
-        /// The place of the tuple among that record's descendants.
+        /// Id of the tuple among that record's descendants.
         child: Child,
     },
 }
 
-/// Why a keyed task says which state it has.
+/// Reason why a keyed task reports the version of its state.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Words)]
-pub enum Versioning {
-    /// It prepares this version.
+pub enum StateVersionChange {
+    /// The task prepared this version.
     Prepared,
-    /// It starts with it.
+    /// The task started with this version.
     Restored,
-    /// It has gone back to it.
+    /// The task rolled back to this version.
     #[text = "rolled back to"]
     RolledBack,
 }

@@ -8,37 +8,35 @@ use crate::connectors::cassandra::model::rows::RowKey;
 use crate::message::table::TableRequestId;
 use crate::model::ids::{Child, Root, TaskId};
 
-/// A report with a text or a row. Details are no part of a run's digest.
+/// A report with a text or a row. Details are not part of a run's digest.
 #[derive(Clone, Debug)]
 pub enum Detail {
     /// The error of a spout or bolt. `TaskFailed` follows.
     Error {
-        /// The task that fails.
         task: TaskId,
-        /// Whether a timer or the answer to a look-up was executed, and no record or tuple.
+        /// Whether the error occurred in a timer or lookup callback instead of on a record or
+        /// tuple.
         in_callback: bool,
-        /// The error.
         error: ComponentError,
     },
-    /// A bolt has met a tuple behind its watermark.
+    /// A bolt received a tuple that is behind its watermark.
     Late {
         /// The task of the bolt.
         task: TaskId,
         /// The input that was executed, and the number of earlier reports about that input.
         execution: (Root, Child, u32),
-        /// The tuple.
         tuple: LateTuple,
     },
     /// A node of the distributed table adds a number to a counter.
     Increment {
-        /// The worker, its request, and the number of earlier attempts. A copy that the network
-        /// has made is equal in all three.
+        /// The worker, its request, and the number of earlier attempts. All three are unchanged in
+        /// a duplicate made by the network.
         request: (NodeId, TableRequestId, u32),
         /// Incarnation of the node.
         incarnation: u32,
-        /// The counter.
+        /// Key of the counter.
         counter: RowKey,
-        /// The number.
+        /// Amount to add.
         number: i64,
     },
 }

@@ -1,4 +1,5 @@
-//! What observations say, for programs that know no kind of them: names, descriptions and values.
+//! Reflection for observations: names, descriptions and field values, for generic tools such as
+//! exporters.
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -7,7 +8,7 @@ use alloc::vec::Vec;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Span;
 
-use super::{Call, OperationId};
+use super::{RegisterOp, OperationId};
 use crate::model::ids::{
     Attempt, CheckpointId, Child, ComponentId, Generation, KeyGroup, Partition, Root, TaskId, Txid,
 };
@@ -16,45 +17,49 @@ use crate::raft::{Index, ReplicaId, Term};
 /// A kind of observation.
 #[derive(Clone, Copy, Debug)]
 pub struct ObservationKind {
-    /// Its name, in kebab-case.
+    /// Name in kebab-case.
     pub name: &'static str,
-    /// Its description, a sentence without a full stop.
+    /// Description: one sentence without a full stop.
     pub says: &'static str,
-    /// What people read: a template with its facts in braces.
+    /// Template for the text that users read, with facts in braces.
     ///
-    /// `{fact}` stands for its value, `{fact|else}` for one that may be missing, `{fact:text|else}`
-    /// for a text with the value in the place of `*`, or its number in that of `#`. A number may
-    /// count something (`{keys:key}`), be a size (`{bytes:byte}`), a fingerprint (`{print:x}`) or
-    /// have separators (`{records:,}`); a flag chooses one of two texts, and `{timeout:=}` is a
-    /// duration as it was set. Of an operation `{operation:by}` is who asks, and
-    /// `{operation:number}` which one it is. An empty value takes the space behind it along.
+    /// * `{fact}`: the value.
+    /// * `{fact|else}`: the value, or `else` if it is missing.
+    /// * `{fact:text|else}`: `text`, with `*` replaced by the value and `#` by its number.
+    /// * `{keys:key}`: a count with its noun.
+    /// * `{bytes:byte}`, `{print:x}`, `{records:,}`: a size, a fingerprint, a number with
+    ///   separators.
+    /// * `{flag:yes|no}`: one of two texts.
+    /// * `{timeout:=}`: a duration as it was configured.
+    /// * `{operation:by}`, `{operation:number}`: the client and the number of an operation.
+    ///
+    /// An empty value also removes the space after it.
     pub text: &'static str,
-    /// Its facts, in order.
+    /// Fields, in order.
     pub facts: &'static [FactKind],
 }
 
-/// A fact of a kind of observation.
+/// Description of one field ("fact") of an observation.
 #[derive(Clone, Copy, Debug)]
 pub struct FactKind {
-    /// Its name.
     pub name: &'static str,
-    /// The name of its form.
+    /// Name of the field's type, such as `task` or `duration`.
     pub form: &'static str,
-    /// Whether it may be missing.
+    /// Whether the value may be missing.
     pub optional: bool,
-    /// All its values, if they are words.
+    /// All possible values if the type is an enum; otherwise empty.
     pub words: &'static [&'static str],
 }
 
-/// A type of facts.
+/// A type that can be a field of an observation.
 pub trait IsFact {
-    /// The name of the form.
+    /// Name of the type in schemas, such as `task` or `duration`.
     const FORM: &'static str;
     /// Whether a fact may be missing.
     const OPTIONAL: bool = false;
-    /// All values, if they are words.
+    /// All possible values if the type is an enum; otherwise empty.
     const WORDS: &'static [&'static str] = &[];
-    /// The value.
+    /// Converts the value to a [`Fact`].
     fn fact(&self) -> Fact;
 }
 
@@ -67,13 +72,13 @@ pub struct Hex(pub u64);
 #[allow(missing_docs, reason = "each is named after its type")]
 pub enum Fact {
     Missing,
-    /// Its name and its text.
+    /// An enum variant: its name and its display text.
     Word(&'static str, &'static str),
     Text(String),
     Number(u64),
     /// 64 bits without a unit.
     Hex(u64),
-    /// A number, and how people write it: 3 is `chk3`.
+    /// An id as a number and as users see it, such as 3 and `chk3`.
     Id(u64, String),
     Flag(bool),
     Duration(Span),
@@ -124,11 +129,11 @@ facts! {
     Index: "index", |of| Fact::Number(of.0);
     ReplicaId: "replica", |of| Fact::Replica(*of);
     OperationId: "operation", |of| Fact::Operation(*of);
-    Call: "call", |of| Fact::Text(match of {
-        Call::Read => "read".into(),
-        Call::Set(value) => format!("set {value}"),
-        Call::Add(value) => format!("add {value}"),
-        Call::Swap(from, to) => format!("swap {from} for {to}"),
+    RegisterOp: "call", |of| Fact::Text(match of {
+        RegisterOp::Read => "read".into(),
+        RegisterOp::Set(value) => format!("set {value}"),
+        RegisterOp::Add(value) => format!("add {value}"),
+        RegisterOp::Swap(from, to) => format!("swap {from} for {to}"),
     });
 }
 
@@ -141,7 +146,7 @@ impl<T: IsFact> IsFact for Option<T> {
     }
 }
 
-/// None is missing.
+/// An empty list counts as missing.
 impl IsFact for Vec<NodeId> {
     const FORM: &'static str = "processes";
     fn fact(&self) -> Fact {
@@ -149,7 +154,7 @@ impl IsFact for Vec<NodeId> {
     }
 }
 
-/// Enums whose names are facts.
+/// Implements [`IsFact`] for enums that derive `Words`.
 macro_rules! words {
     ($($of:ty = $form:literal)*) => {$(
         impl IsFact for $of {
@@ -167,7 +172,7 @@ words! {
     super::Suspicion = "suspicion"
     super::AbortReason = "abort"
     super::CheckpointStep = "step"
-    super::acking::Versioning = "versioning"
+    super::acking::StateVersionChange = "versioning"
     crate::model::checkpoint::CheckpointKind = "purpose"
     crate::connectors::rabbitmq::model::messages::DeathReason = "death"
     crate::model::state_transaction::TransactionPhase = "phase"

@@ -34,7 +34,7 @@ pub enum FileEvent {
     SlowedDown {
         /// The task that asked.
         task: TaskId,
-        /// Its generation.
+        /// Generation of the task.
         generation: Generation,
     },
 }

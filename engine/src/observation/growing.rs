@@ -5,10 +5,10 @@ use stormglass_derive::Facts;
 use crate::model::codec::Encode;
 use crate::model::ids::{Partition, TaskId};
 
-/// One thing that the name node tells of a folder.
+/// An event that the name node reports about a folder.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Facts, Encode)]
 pub enum GrowingFileEvent {
-    /// A writer got a lease: those before it are over.
+    /// A writer got a lease, which ends all earlier leases.
     #[name = "lease-granted"]
     #[text = "grants lease {lease} for the file of {folder}"]
     Leased {
@@ -27,7 +27,7 @@ pub enum GrowingFileEvent {
         lease: u32,
         /// The offset of its first record.
         from: u64,
-        /// One past the last.
+        /// Exclusive end offset.
         to: u64,
     },
     /// A name node that was restarted has this number of records of a folder.
@@ -36,10 +36,10 @@ pub enum GrowingFileEvent {
     Recovered {
         /// The folder.
         folder: Partition,
-        /// How many.
+        /// Number of records.
         end: u64,
     },
-    /// A reader learns where records lie.
+    /// A reader receives the locations of records.
     #[name = "blocks-located"]
     #[text = "tells {task} where the records of {folder} before @{to} are"]
     Located {
@@ -50,7 +50,7 @@ pub enum GrowingFileEvent {
         /// One past the last record.
         to: u64,
     },
-    /// A writer begins a file under a temporary name. What a lost writer had left is deleted.
+    /// A writer begins a file under a temporary name. Any leftovers of a lost writer are deleted.
     #[name = "file-created"]
     #[text = "creates a temporary file for the records of {folder} from @{from} on, with lease \
               {lease}"]
@@ -79,7 +79,7 @@ pub enum GrowingFileEvent {
     FoundComplete {
         /// The folder.
         folder: Partition,
-        /// How many.
+        /// Number of records.
         end: u64,
     },
 }

@@ -1,11 +1,11 @@
-//! What is told of the input log: records that are not there any more.
+//! Observations of the input log: retention, injected damage, and replication.
 
 use stormglass_derive::Facts;
 
 use crate::model::codec::Encode;
 use crate::model::ids::{Generation, Partition, Root, TaskId};
 
-/// One thing that is told of the input log.
+/// An event about the input log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Facts, Encode)]
 pub enum InputEvent {
     /// The broker was asked for records that it does not keep any more: a fetch below the start of
@@ -16,7 +16,7 @@ pub enum InputEvent {
         partition: Partition,
         /// The offset that was asked for.
         asked: u64,
-        /// The first one that is kept.
+        /// The log start offset.
         start: u64,
     },
     /// The broker drops records because it was asked to.
@@ -29,34 +29,34 @@ pub enum InputEvent {
         /// The first offset that is kept.
         start: u64,
     },
-    /// The broker answers a fetch with records from before what was asked for, the first time since
-    /// that befell it.
+    /// The broker answers a fetch with records from before the requested offset, for the first time
+    /// since the fault was injected.
     #[text = "serves records from before the requested offset"]
     Rewound {
         /// The number of the request.
         request: u32,
     },
-    /// A source cannot continue in a partition, for the record that is next is gone. It says so,
-    /// and reads no more of that partition.
+    /// A source cannot continue in a partition because its next record was deleted. It reads no
+    /// more of that partition.
     #[text = "{task} of {generation} needs {next}, but the broker starts at @{start}"]
     Lost {
         /// The source task.
         task: TaskId,
-        /// Its generation.
+        /// Generation of the task.
         generation: Generation,
         /// The record that is next.
         next: Root,
         /// The first offset that is kept.
         start: u64,
     },
-    /// A broker leads a partition from now on, because the one before fell silent.
+    /// A broker leads a partition from now on, because the previous leader stopped responding.
     #[text = "leads {partition} in epoch {epoch}, with {end:record}"]
     TakenOver {
         /// The partition.
         partition: Partition,
-        /// It rises with each leader.
+        /// Leader epoch, which increases with each leader.
         epoch: u32,
-        /// How many records it has.
+        /// Log end offset of the new leader.
         end: u64,
     },
     /// The leader of a partition counts these records as committed: all replicas in sync have them.
@@ -66,7 +66,7 @@ pub enum InputEvent {
         partition: Partition,
         /// The epoch of the leader.
         epoch: u32,
-        /// How many, from the first one on.
+        /// The high watermark: number of committed records.
         end: u64,
     },
 }

@@ -1,4 +1,4 @@
-//! What clients do with the metadata.
+//! Operations of clients on the metadata.
 
 use stormglass_sim::node::NodeId;
 
@@ -7,21 +7,20 @@ use crate::model::codec::{Decode, Encode};
 /// An operation of a client on the metadata. Retries are the same operation.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode)]
 pub struct OperationId {
-    /// The client.
     pub client: NodeId,
-    /// The number of this operation among its own, from 1.
+    /// Sequence number among the client's operations, from 1.
     pub number: u32,
 }
 
-/// What a client asks of one register of the metadata.
+/// An operation on one register of the metadata.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Encode, Decode)]
-pub enum Call {
-    /// Its value.
+pub enum RegisterOp {
+    /// Reads the value.
     Read,
-    /// To set it.
+    /// Sets the value.
     Set(u64),
-    /// To add to it, wrapping.
+    /// Adds to the value, wrapping.
     Add(u64),
-    /// To set it to the second value, if it has the first.
+    /// Sets the value to the second number if it equals the first.
     Swap(u64, u64),
 }

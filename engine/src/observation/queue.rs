@@ -6,56 +6,56 @@ use crate::connectors::rabbitmq::model::messages::DeathReason;
 use crate::model::codec::Encode;
 use crate::model::ids::{Child, ComponentId, Generation, Root, TaskId};
 
-/// One thing that a queue broker tells.
+/// An event that a queue broker reports.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Facts, Encode)]
-pub enum Queueing {
+pub enum QueueBrokerEvent {
     /// A source task receives a record.
     #[name = "queue-delivered"]
     #[text = "{task} of {generation} receives {root}, which came back {returns:time}"]
     Delivered {
         /// The source task.
         task: TaskId,
-        /// Its generation.
+        /// Generation of the task.
         generation: Generation,
         /// The record.
         root: Root,
-        /// Number of times that it came back before.
+        /// Number of times that the record was requeued before.
         returns: u32,
     },
     /// A record comes back to its queue, since its tree failed or its reader is gone.
     #[name = "queue-returned"]
     #[text = "{root} is back in the queue of {component}"]
     Returned {
-        /// Whose queue.
+        /// The component that reads the queue.
         component: ComponentId,
         /// The record.
         root: Root,
     },
-    /// The acknowledgement of a record is durable: nobody will receive it again.
+    /// The acknowledgement of a record is durable: it will not be delivered again.
     #[name = "queue-acknowledged"]
     #[text = "{root} is done in the queue of {component}"]
     Acknowledged {
-        /// Whose queue.
+        /// The component that reads the queue.
         component: ComponentId,
         /// The record.
         root: Root,
     },
-    /// A queue gives a record up.
+    /// A queue moves a record to the dead letters.
     #[name = "queue-died"]
     #[text = "{root} is a dead letter of the queue of {component}: {reason}"]
     Died {
-        /// Whose queue.
+        /// The component that reads the queue.
         component: ComponentId,
         /// The record.
         root: Root,
-        /// Why.
+        /// Reason why the record is a dead letter.
         reason: DeathReason,
     },
     /// A task acknowledges a record. That is not durable yet.
     #[name = "queue-settled"]
     #[text = "{root} is acknowledged in the queue of {component}"]
     Settled {
-        /// Whose queue.
+        /// The component that reads the queue.
         component: ComponentId,
         /// The record.
         root: Root,
@@ -68,14 +68,14 @@ pub enum Queueing {
         task: TaskId,
         /// The record at the root of its tree.
         root: Root,
-        /// Its place in the tree.
+        /// Id of the message within its tuple tree.
         child: Child,
     },
-    /// A broker that sinks publish to has started, and told of all messages that it has.
+    /// A broker that sinks publish to has started, and reported all messages that it has.
     #[name = "messages-recovered"]
     #[text = "has {messages:message} of sinks"]
     Recovered {
-        /// How many.
+        /// Number of messages.
         messages: u64,
     },
 }

@@ -5,7 +5,7 @@ use stormglass_derive::Facts;
 use crate::model::codec::Encode;
 use crate::model::ids::ComponentId;
 
-/// One thing that a worker tells of the table that it uses.
+/// An event that a worker reports about the table that it uses.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Facts, Encode)]
 pub enum TableEvent {
     /// A worker begins to write a row.
@@ -23,7 +23,7 @@ pub enum TableEvent {
         #[hex]
         print: u64,
     },
-    /// The write of a row counts: enough replicas have it.
+    /// The write of a row is acknowledged: enough replicas have it.
     #[name = "row-acknowledged"]
     #[text = "row {key:x} of the table of {table} is written, with timestamp {timestamp}"]
     Acknowledged {
@@ -114,7 +114,7 @@ pub enum TableEvent {
         /// The value.
         value: i64,
     },
-    /// A worker asks to have a row written if it has a value now.
+    /// A worker asks to write a row if it has the expected value.
     #[name = "conditional-write"]
     #[text = "asks to write row {key:x} of {table} if it has a value"]
     ConditionalWrite {

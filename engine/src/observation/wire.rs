@@ -6,13 +6,13 @@ use stormglass_sim::node::NodeId;
 use crate::model::codec::Encode;
 use crate::wire::settings::WireFault;
 
-/// One thing that a worker tells of such a message.
+/// An event that a worker reports about a serialized message.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Facts, Encode)]
 pub enum WireEvent {
     /// A worker encrypted a message to another one.
     #[text = "encrypted message {count} of life {nonce_life}"]
     Sealed {
-        /// The life in the nonce.
+        /// The sender's incarnation, as used in the nonce.
         nonce_life: u32,
         /// The number of the message in the nonce.
         count: u64,
@@ -20,10 +20,10 @@ pub enum WireEvent {
     /// A worker refused a message of another one, and closed the connection.
     #[text = "refused a message of {worker}: {fault}"]
     FrameRefused {
-        /// Who sent it.
+        /// The sender.
         #[name = "worker"]
         peer: NodeId,
-        /// What was wrong with it.
+        /// The defect of the message.
         fault: WireFault,
     },
 }

@@ -1,5 +1,5 @@
-//! Streams of changes to a table, and bolts that convert them. Rules after Flink's
-//! `toChangelogStream` and its connector `upsert-kafka`.
+//! Changelog streams of a table, and bolts that convert between them. Modeled on Flink's
+//! `toChangelogStream` and its `upsert-kafka` connector.
 //!
 //! | stream | a tuple is | an update | a deletion |
 //! |---|---|---|---|
@@ -41,38 +41,39 @@ use crate::api::state::{ListState, ValueState};
 use crate::api::stream::Declarer;
 use crate::api::tuple::Tuple;
 use crate::api::value::Value;
-use crate::operators::basic::{declare, names, pick};
+use crate::operators::basic::{declare_stream, owned_names, project};
 use crate::planted::PlantedBug;
 
 #[cfg(test)]
 mod tests;
 
 stormglass_sim::names! {
-    /// What happens to a row, as Flink's `RowKind`.
+    /// Kind of change to a row, as Flink's `RowKind`.
     RowKind, "a kind of change", "kinds of changes":
-    /// It is new.
+    /// A row is inserted.
     Insert = "+I",
-    /// An update begins: the row as it was.
+    /// The old row of an update.
     UpdateBefore = "-U",
-    /// The row as the update has left it.
+    /// The new row of an update.
     UpdateAfter = "+U",
-    /// It is gone.
+    /// A row is deleted.
     Delete = "-D",
 }
 
-/// The field with the kind of a change.
+/// Name of the field that holds the [`RowKind`].
 const CHANGE: &str = "change";
 
 impl RowKind {
-    /// Whether the row is there afterwards.
+    /// Whether the change adds a row instead of retracting one.
     pub fn adds(self) -> bool {
         matches!(self, RowKind::Insert | RowKind::UpdateAfter)
     }
-    /// The kind with this name.
+    /// Parses a name such as `+I`.
     pub fn named(name: &str) -> Option<RowKind> {
         RowKind::ALL.iter().copied().find(|kind| kind.name() == name)
     }
-    /// The row of a tuple of a retract stream, and by how much the number of such rows changes.
+    /// Splits a tuple of a retract stream into the change of the row's count (+1 or -1) and the
+    /// row.
     pub fn count(tuple: &[Value]) -> (i64, &[Value]) {
         let Some((kind, row)) = tuple.split_first() else { return (0, tuple) };
         let kind = kind.as_str().and_then(RowKind::named);
@@ -80,8 +81,8 @@ impl RowKind {
     }
 }
 
-/// Turns an upsert stream into a retract stream. Its state has the latest row of each key. A row
-/// that comes again changes nothing.
+/// Turns an upsert stream into a retract stream. Stores the latest row of each key; a repeated row
+/// emits nothing.
 #[derive(Clone, Debug)]
 pub struct ToRetract {
     keys: Vec<SmolStr>,
@@ -92,24 +93,24 @@ pub struct ToRetract {
 const ROW: ValueState = ValueState::new(0, "row");
 
 impl ToRetract {
-    /// `keys` are the fields by which the input is grouped, `fields` the others of a row.
+    /// `keys` are the fields by which the input is grouped, `fields` the remaining fields of a row.
     pub fn new(keys: &[&str], fields: &[&str]) -> ToRetract {
-        ToRetract { keys: names(keys), fields: names(fields) }
+        ToRetract { keys: owned_names(keys), fields: owned_names(fields) }
     }
 }
 
 impl Bolt for ToRetract {
     fn declare(&self, declarer: &mut Declarer) {
-        declare(declarer, &[&names(&[CHANGE]), &self.keys, &self.fields]);
+        declare_stream(declarer, &[&owned_names(&[CHANGE]), &self.keys, &self.fields]);
         declarer.state(ROW).input_key(.., &self.keys).input_fields(.., &self.fields);
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        let (key, row) = (pick(tuple, &self.keys)?, pick(tuple, &self.fields)?);
-        let is_gone = row.iter().all(|value| *value == Value::Null);
-        if is_gone && cx.bug(PlantedBug::TombstoneIgnored) {
+        let (key, row) = (project(tuple, &self.keys)?, project(tuple, &self.fields)?);
+        let is_tombstone = row.iter().all(|value| *value == Value::Null);
+        if is_tombstone && cx.bug(PlantedBug::TombstoneIgnored) {
             return Ok(());
         }
-        let new = if is_gone { Value::Null } else { Value::List(Arc::new(row)) };
+        let new = if is_tombstone { Value::Null } else { Value::List(Arc::new(row)) };
         let old = cx.get(ROW).cloned().unwrap_or(Value::Null);
         if old == new {
             return Ok(());
@@ -128,12 +129,11 @@ impl Bolt for ToRetract {
     }
 }
 
-/// Turns a retract stream into an upsert stream, also where several rows have the same key: the one
-/// that was added last counts. For that its state has all rows, as Flink's `SinkUpsertMaterializer`
-/// does.
+/// Turns a retract stream into an upsert stream. If several rows have the same key, the one added
+/// last wins. The state therefore holds all rows, as in Flink's `SinkUpsertMaterializer`.
 ///
-/// Nobody knows whether an updated row keeps its key, so an update can be a deletion and the new
-/// row.
+/// The bolt cannot know whether an updated row keeps its key, so an update may be emitted as a
+/// deletion followed by the new row.
 #[derive(Clone, Debug)]
 pub struct ToUpsert {
     keys: Vec<SmolStr>,
@@ -144,34 +144,34 @@ pub struct ToUpsert {
 const ROWS: ListState = ListState::new(0, "rows");
 
 impl ToUpsert {
-    /// `keys` are the fields by which the input is grouped, `fields` the others of a row.
+    /// `keys` are the fields by which the input is grouped, `fields` the remaining fields of a row.
     pub fn new(keys: &[&str], fields: &[&str]) -> ToUpsert {
-        ToUpsert { keys: names(keys), fields: names(fields) }
+        ToUpsert { keys: owned_names(keys), fields: owned_names(fields) }
     }
 }
 
 impl Bolt for ToUpsert {
     fn declare(&self, declarer: &mut Declarer) {
-        declare(declarer, &[&self.keys, &self.fields]);
+        declare_stream(declarer, &[&self.keys, &self.fields]);
         declarer.state(ROWS).input_key(.., &self.keys);
         declarer.input_fields(.., &[CHANGE]).input_fields(.., &self.fields);
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        let change = &pick(tuple, &names(&[CHANGE]))?[0];
+        let change = &project(tuple, &owned_names(&[CHANGE]))?[0];
         let Some(kind) = change.as_str().and_then(RowKind::named) else {
-            let why = format!("{change} in the field `{CHANGE}` is none of +I, -U, +U, -D");
-            return Err(ComponentError(why));
+            let message = format!("{change} in the field `{CHANGE}` is none of +I, -U, +U, -D");
+            return Err(ComponentError(message));
         };
-        let row = Value::List(Arc::new(pick(tuple, &self.fields)?));
+        let row = Value::List(Arc::new(project(tuple, &self.fields)?));
         let mut rows: Vec<Value> = ROWS.get(cx).cloned().collect();
-        let before = rows.last().cloned();
+        let previous_last = rows.last().cloned();
         if kind.adds() {
             rows.push(row);
         } else if let Some(at) = rows.iter().rposition(|other| *other == row) {
             rows.remove(at);
         }
-        if rows.last() != before.as_ref() {
-            let mut latest = pick(tuple, &self.keys)?;
+        if rows.last() != previous_last.as_ref() {
+            let mut latest = project(tuple, &self.keys)?;
             match rows.last() {
                 Some(Value::List(row)) => latest.extend_from_slice(row),
                 _ => latest.resize(latest.len() + self.fields.len(), Value::Null),

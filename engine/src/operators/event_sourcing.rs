@@ -1,8 +1,8 @@
-//! Event sourcing: the state of a key follows from its events alone.
+//! Event sourcing: the state of a key is derived from its events alone.
 //!
-//! A command is decided by the state that the events before it have made. It causes events, or none
-//! if it is refused. Snapshots save work: the state is rebuilt from the newest one and the events
-//! after it, which must give the same as a replay of all events.
+//! A command is validated against the state that the earlier events produced. It yields events, or
+//! none if it is rejected. Snapshots save work: the state is rebuilt from the newest snapshot and
+//! the events after it, which must equal a replay of all events.
 //!
 //! ```
 //! use stormglass_engine::operators::event_sourcing::EventSourced;
@@ -39,25 +39,26 @@ use crate::api::state::{ListState, ValueState};
 use crate::api::stream::Declarer;
 use crate::api::tuple::Tuple;
 use crate::api::value::Value;
-use crate::operators::basic::{declare, names, pick};
+use crate::operators::basic::{declare_stream, owned_names, project};
 use crate::planted::PlantedBug;
 
 #[cfg(test)]
 mod tests;
 
-/// The stream of events: the key, the number of the event among those of the key, and the event.
+/// Name of the event stream. Fields: the key, the event's sequence number within the key, and the
+/// event.
 pub const EVENTS: &str = "events";
 
-/// The events that a command causes in a state.
+/// Returns the events that a command causes in a state.
 pub type Decide = fn(&Value, &[Value]) -> Vec<Value>;
-/// The state after an event.
+/// Returns the state after an event.
 pub type Apply = fn(&Value, &Value) -> Value;
 
-/// Decides commands by a state that follows from events. It emits the new state of a key after each
-/// command that was not refused, and the events to the stream [`EVENTS`].
+/// Bolt that handles commands against an event-sourced state. Emits the new state of a key after
+/// each accepted command, and the events on the stream [`EVENTS`].
 ///
-/// The state of a key without events is null. One that becomes null again deletes the row of the
-/// key, see [`changes`](crate::operators::changes).
+/// The state of a key without events is null. A state that becomes null again deletes the key's
+/// row, see [`changes`](crate::api::changes).
 #[derive(Clone, Debug)]
 pub struct EventSourced {
     keys: Vec<SmolStr>,
@@ -69,14 +70,14 @@ pub struct EventSourced {
 
 /// The number of events in the newest snapshot, and the state after them.
 const SNAPSHOT: ValueState = ValueState::new(0, "snapshot");
-/// The events after it.
-const LATER: ListState = ListState::new(1, "events");
+/// Events since the newest snapshot.
+const JOURNAL: ListState = ListState::new(1, "events");
 
 impl EventSourced {
-    /// `keys` are the fields by which the input is grouped, `field` is what the state is called. A
-    /// snapshot is taken every 100 events.
+    /// `keys` are the fields by which the input is grouped, `field` is the name of the emitted
+    /// state. By default a snapshot is taken every 100 events.
     pub fn new(keys: &[&str], field: &str, decide: Decide, apply: Apply) -> EventSourced {
-        let (keys, field) = (names(keys), field.into());
+        let (keys, field) = (owned_names(keys), field.into());
         EventSourced { keys, field, decide, apply, snapshot_every: 100 }
     }
     /// Sets the number of events after which a snapshot is taken.
@@ -88,34 +89,34 @@ impl EventSourced {
 
 impl Bolt for EventSourced {
     fn declare(&self, declarer: &mut Declarer) {
-        declare(declarer, &[&self.keys, core::slice::from_ref(&self.field)]);
-        let event: Vec<&str> = self.keys.iter().map(SmolStr::as_str).collect();
-        declarer.named_stream(EVENTS, &[&event[..], &["number", "event"]].concat());
-        declarer.state(SNAPSHOT).state(LATER).input_key(.., &self.keys);
+        declare_stream(declarer, &[&self.keys, core::slice::from_ref(&self.field)]);
+        let key_fields: Vec<&str> = self.keys.iter().map(SmolStr::as_str).collect();
+        declarer.named_stream(EVENTS, &[&key_fields[..], &["number", "event"]].concat());
+        declarer.state(SNAPSHOT).state(JOURNAL).input_key(.., &self.keys);
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        let (mut number, mut state) = match cx.get(SNAPSHOT) {
+        let (mut sequence, mut state) = match cx.get(SNAPSHOT) {
             Some(Value::List(of)) => (of[0].as_int().unwrap_or(0), of[1].clone()),
             _ => (0, Value::Null),
         };
-        for event in LATER.get(cx) {
-            (number, state) = (number + 1, (self.apply)(&state, event));
+        for event in JOURNAL.get(cx) {
+            (sequence, state) = (sequence + 1, (self.apply)(&state, event));
         }
         let events = (self.decide)(&state, tuple.values);
         if events.is_empty() {
             return Ok(());
         }
-        let key = pick(tuple, &self.keys)?;
+        let key = project(tuple, &self.keys)?;
         for event in events {
-            (number, state) = (number + 1, (self.apply)(&state, &event));
-            cx.emit_to(EVENTS, &[&key[..], &[number.into(), event.clone()]].concat());
-            LATER.add(cx, event);
+            (sequence, state) = (sequence + 1, (self.apply)(&state, &event));
+            cx.emit_to(EVENTS, &[&key[..], &[sequence.into(), event.clone()]].concat());
+            JOURNAL.add(cx, event);
         }
         cx.emit(&[&key[..], core::slice::from_ref(&state)].concat());
-        if LATER.get(cx).len() >= self.snapshot_every {
-            cx.put(SNAPSHOT, Value::List(Arc::new(Vec::from([number.into(), state]))));
+        if JOURNAL.get(cx).len() >= self.snapshot_every {
+            cx.put(SNAPSHOT, Value::List(Arc::new(Vec::from([sequence.into(), state]))));
             if !cx.bug(PlantedBug::EventsAppliedTwice) {
-                LATER.clear(cx);
+                JOURNAL.clear(cx);
             }
         }
         Ok(())

@@ -1,10 +1,10 @@
-//! Joins of two inputs by key: ordinary bolts. Rules after Flink and Kafka Streams.
+//! Keyed joins of two inputs, implemented as ordinary bolts. Modeled on Flink and Kafka Streams.
 //!
-//! | method of [`Join`] | a tuple finds |
+//! | method of [`Join`] | a tuple is joined with |
 //! |---|---|
-//! | [`in_window`](Join::in_window) | those of the other input in the same window |
-//! | [`co_group`](Join::co_group) | the same, as one row with two lists |
-//! | [`between`](Join::between) | those of the other input whose times are near its own |
+//! | [`in_window`](Join::in_window) | the other input's tuples in the same window |
+//! | [`co_group`](Join::co_group) | the same tuples, as one row with two lists |
+//! | [`between`](Join::between) | the other input's tuples within a time interval |
 //! | [`look_up`](Join::look_up) | the latest row of a table |
 //! | [`tables`](Join::tables) | the latest row of a table; both inputs are tables |
 //! | [`as_of`](Join::as_of) | the row that a table had at the tuple's time |
@@ -25,10 +25,10 @@
 //! assert_eq!(format!("{:?}", rows[0].values), r#"["cars", 9000, "home", 7]"#);
 //! ```
 //!
-//! The left input is the one that the component subscribes to first. A row consists of the key, the
-//! time, and the fields of both inputs; those of a missing partner are null. A field of the right
-//! input whose name is taken is called `right_NAME`. What comes too late goes alone to the stream
-//! `late`.
+//! The left input is the component's first subscription. An output row consists of the key, the
+//! time, and the fields of both inputs; the fields of an unmatched side are null. A field of the
+//! right input whose name is taken is renamed to `right_NAME`. Late tuples go to the stream `late`,
+//! unjoined.
 
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
@@ -41,7 +41,7 @@ use crate::api::component::ComponentError;
 use crate::api::stream::Declarer;
 use crate::api::tuple::Tuple;
 use crate::api::value::Value;
-use crate::operators::window::{LATE, Window, event_time, place};
+use crate::operators::window::{LATE, Window, event_time, field_position};
 
 mod interval;
 mod table;
@@ -55,7 +55,7 @@ pub use table::TableJoin;
 pub use temporal::VersionJoin;
 pub use window::WindowJoin;
 
-/// What a join reads of an input.
+/// Fields that a join reads from one input.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct JoinInput {
     keys: Vec<SmolStr>,
@@ -64,31 +64,31 @@ pub struct JoinInput {
 }
 
 impl JoinInput {
-    /// `keys` are the fields by which the input is grouped, `time` the one with the event time, and
-    /// `fields` those that become part of a row.
+    /// `keys` are the fields by which the input is grouped, `time` is the event-time field, and
+    /// `fields` are copied to the output row.
     pub fn new(keys: &[&str], time: &str, fields: &[&str]) -> JoinInput {
         let names = |all: &[&str]| all.iter().map(SmolStr::new).collect();
         JoinInput { keys: names(keys), time: SmolStr::new(time), fields: names(fields) }
     }
 }
 
-/// Which tuples come out without a partner.
+/// Join type: selects which unmatched tuples are emitted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum JoinKind {
-    /// None.
+    /// Emits no unmatched tuples.
     #[default]
     Inner,
-    /// Those of the left input.
+    /// Emits unmatched tuples of the left input.
     Left,
-    /// Those of the right input.
+    /// Emits unmatched tuples of the right input.
     Right,
-    /// Those of both.
+    /// Emits unmatched tuples of both inputs.
     Full,
 }
 
 impl JoinKind {
-    /// Whether tuples of an input come out alone.
-    fn keeps(self, side: usize) -> bool {
+    /// Whether unmatched tuples of `side` (0 is left, 1 is right) are emitted.
+    fn is_outer(self, side: usize) -> bool {
         matches!((self, side), (JoinKind::Full, _) | (JoinKind::Left, 0) | (JoinKind::Right, 1))
     }
 }
@@ -98,59 +98,60 @@ impl JoinKind {
 pub struct Join {
     inputs: [JoinInput; 2],
     kind: JoinKind,
-    with_itself: bool,
+    is_self_join: bool,
 }
 
 impl Join {
     /// An inner join.
     pub fn new(left: JoinInput, right: JoinInput) -> Join {
-        Join { inputs: [left, right], kind: JoinKind::Inner, with_itself: false }
+        Join { inputs: [left, right], kind: JoinKind::Inner, is_self_join: false }
     }
-    /// An inner join of an input with itself: each tuple is on both sides, also of itself.
+    /// An inner self-join. Each tuple is on both sides, so it can also match itself.
     pub fn with_itself(input: JoinInput) -> Join {
-        Join { with_itself: true, ..Join::new(input.clone(), input) }
+        Join { is_self_join: true, ..Join::new(input.clone(), input) }
     }
-    /// Sets which tuples come out without a partner.
+    /// Sets the join type.
     #[must_use]
     pub fn kind(self, kind: JoinKind) -> Join {
         Join { kind, ..self }
     }
-    /// Joins the tuples of each window when it gives out its result, with its bounds. A tuple that
-    /// is late for all its windows is dropped.
+    /// Joins the tuples of each window when the window fires. Rows include the window's bounds. A
+    /// tuple that is late for all its windows is dropped.
     pub fn in_window(self, window: Window) -> WindowJoin {
         WindowJoin::new(self, window, false)
     }
-    /// One row for each window, with a list of the left tuples and one of the right ones. A tuple
-    /// is its fields, as a list if there are several. The kind of join has no effect.
+    /// Emits one row per window, with a list of the left tuples and a list of the right tuples. A
+    /// tuple is represented by its single field, or by a list of its fields. The join type has no
+    /// effect.
     pub fn co_group(self, window: Window) -> WindowJoin {
         WindowJoin::new(self, window, true)
     }
-    /// Joins a left tuple with the right ones that are at least `from` and at most `to`
-    /// milliseconds later (below 0: earlier), as soon as both have come. The row has the later time
-    /// of the two; one without a partner the time at which none can come any more.
+    /// Joins a left tuple with the right tuples that are `from` to `to` milliseconds later,
+    /// inclusive (negative: earlier), as soon as both have arrived. A row has the later of the two
+    /// times. An unmatched row has the time at which its tuple expired.
     pub fn between(self, from: i64, to: i64) -> IntervalJoin {
         IntervalJoin::new(self, (from, to))
     }
-    /// Joins each left tuple, when it comes, with the latest right one. A right tuple whose fields
+    /// Joins each left tuple, on arrival, with the latest right tuple. A right tuple whose fields
     /// are all null deletes the row of its key. Only inner and left joins are possible.
     pub fn look_up(self) -> TableJoin {
         TableJoin::new(self, false)
     }
-    /// Both inputs are tables, and so is the output: each change gives the new row, with the later
-    /// time of the two, or one whose fields are all null when it is gone.
+    /// Joins two tables into a table. Each change emits the new row, with the later of the two
+    /// times. A deletion is emitted as a row whose fields are all null.
     pub fn tables(self) -> TableJoin {
         TableJoin::new(self, true)
     }
-    /// Joins each left tuple with the right one that was the latest at its time, once the watermark
-    /// has reached it. Of two with the same time, the one with the greater fields counts. Only
-    /// inner and left joins are possible.
+    /// Joins each left tuple with the right tuple that was the latest at its time, once the
+    /// watermark has reached that time. Among right tuples with the same time, the one with the
+    /// greater fields wins. Only inner and left joins are possible.
     pub fn as_of(self) -> VersionJoin {
         VersionJoin::new(self)
     }
 
     /// Declares the inputs, with their keys and fields.
     fn declare_inputs(&self, declarer: &mut Declarer) {
-        declarer.input_count = Some(match self.with_itself {
+        declarer.input_count = Some(match self.is_self_join {
             true => (1, 1, "1, which it joins with itself"),
             false => (2, 2, "2: first the left input of the join, then the right one"),
         });
@@ -167,8 +168,8 @@ impl Join {
         }
     }
 
-    /// Names of the fields of a row.
-    fn names(&self, times: &[&str]) -> Vec<String> {
+    /// Returns the field names of an output row; `times` follow the key.
+    fn output_fields(&self, times: &[&str]) -> Vec<String> {
         let [left, right] = &self.inputs;
         let mut names: Vec<String> = left.keys.iter().map(ToString::to_string).collect();
         names.extend(times.iter().map(ToString::to_string));
@@ -180,18 +181,18 @@ impl Join {
         names
     }
 
-    /// The sides of a tuple.
+    /// Returns the sides that a tuple belongs to: both in a self-join, otherwise that of its input.
     fn sides(&self, tuple: &Tuple<'_>) -> core::ops::Range<usize> {
-        if self.with_itself { 0..2 } else { tuple.input..tuple.input + 1 }
+        if self.is_self_join { 0..2 } else { tuple.input..tuple.input + 1 }
     }
 
-    /// A row; `times` come after the key.
-    fn row(&self, key: &[Value], times: &[i64], both: [Option<&Value>; 2]) -> Vec<Value> {
+    /// Builds an output row: key, `times`, then the fields of each side, or nulls.
+    fn output_row(&self, key: &[Value], times: &[i64], sides: [Option<&Value>; 2]) -> Vec<Value> {
         let mut row = key.to_vec();
         row.extend(times.iter().copied().map(Value::Int));
-        for (input, one) in self.inputs.iter().zip(both) {
-            match one {
-                Some(fields) => row.extend_from_slice(list(fields)),
+        for (input, side) in self.inputs.iter().zip(sides) {
+            match side {
+                Some(fields) => row.extend_from_slice(list_items(fields)),
                 None => row.resize(row.len() + input.fields.len(), Value::Null),
             }
         }
@@ -199,58 +200,58 @@ impl Join {
     }
 }
 
-/// A tuple of one of the inputs.
-struct Joined {
+/// Key, event time and fields of an input tuple.
+struct JoinTuple {
     key: Vec<Value>,
     time: i64,
-    /// The list of its fields.
+    /// A [`Value::List`] of the fields.
     fields: Value,
 }
 
-/// Reads the tuples of both inputs.
+/// Extracts key, time and fields from the tuples of both inputs.
 #[derive(Clone, Debug)]
-struct Reader {
+struct InputReader {
     join: Join,
-    /// Where key, time and fields are, by input; looked up at the first tuple.
-    places: [Vec<usize>; 2],
+    /// Positions of key, time and fields, per side; resolved at the first tuple.
+    positions: [Vec<usize>; 2],
 }
 
-impl Reader {
-    fn new(join: Join) -> Reader {
-        Reader { join, places: [vec![], vec![]] }
+impl InputReader {
+    fn new(join: Join) -> InputReader {
+        InputReader { join, positions: [vec![], vec![]] }
     }
 
-    fn read(&mut self, tuple: &Tuple<'_>, side: usize) -> Result<Joined, ComponentError> {
+    fn read(&mut self, tuple: &Tuple<'_>, side: usize) -> Result<JoinTuple, ComponentError> {
         let JoinInput { keys, time, fields } = &self.join.inputs[side];
-        let places = &mut self.places[side];
-        if places.is_empty() {
+        let positions = &mut self.positions[side];
+        if positions.is_empty() {
             let names = keys.iter().chain([time]).chain(fields);
-            *places = names.map(|name| place(tuple.fields, name)).collect::<Result<_, _>>()?;
+            *positions = names.map(|name| field_position(tuple.fields, name)).collect::<Result<_, _>>()?;
         }
         let values = |places: &[usize]| places.iter().map(|at| tuple.values[*at].clone()).collect();
-        let (key, rest) = places.split_at(keys.len());
+        let (key, rest) = positions.split_at(keys.len());
         let time = event_time(&tuple.values[rest[0]], time)?;
-        Ok(Joined { key: values(key), time, fields: Value::List(Arc::new(values(&rest[1..]))) })
+        Ok(JoinTuple { key: values(key), time, fields: Value::List(Arc::new(values(&rest[1..]))) })
     }
 
-    /// Declares rows, and those of late tuples.
+    /// Declares the output stream, the `late` stream and the inputs.
     fn declare(&self, declarer: &mut Declarer) {
-        let names = self.join.names(&["time"]);
+        let names = self.join.output_fields(&["time"]);
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
         declarer.stream(&names).named_stream(LATE, &names);
         self.join.declare_inputs(declarer);
     }
 }
 
-impl Joined {
-    /// The two sides of a row without a partner.
-    fn alone(&self, side: usize) -> [Option<&Value>; 2] {
+impl JoinTuple {
+    /// Returns the two sides of a row that has only this tuple, on `side`.
+    fn unmatched(&self, side: usize) -> [Option<&Value>; 2] {
         if side == 0 { [Some(&self.fields), None] } else { [None, Some(&self.fields)] }
     }
 }
 
-/// The items of a list; none of anything else.
-fn list(value: &Value) -> &[Value] {
+/// Returns the items of a list; empty for any other value.
+fn list_items(value: &Value) -> &[Value] {
     match value {
         Value::List(all) => all,
         _ => &[],
@@ -259,26 +260,26 @@ fn list(value: &Value) -> &[Value] {
 
 /// Inserts an entry into a list that is sorted by time and fields, so that results do not depend on
 /// the order of arrival.
-fn insert<const N: usize>(cell: &mut Value, entry: [Value; N]) {
+fn insert_sorted<const N: usize>(cell: &mut Value, entry: [Value; N]) {
     if *cell == Value::Null {
         *cell = Value::List(Arc::default());
     }
-    let Value::List(all) = cell else { return };
-    let later = all.chunks(N).rev().take_while(|other| other[..2] > entry[..2]).count();
-    let at = all.len() - N * later;
-    Arc::make_mut(all).splice(at..at, entry);
+    let Value::List(entries) = cell else { return };
+    let later = entries.chunks(N).rev().take_while(|other| other[..2] > entry[..2]).count();
+    let at = entries.len() - N * later;
+    Arc::make_mut(entries).splice(at..at, entry);
 }
 
-/// Takes the first entries out of a list, as long as `is_over` holds for them.
-fn remove<const N: usize>(cell: &mut Value, is_over: impl Fn(&[Value]) -> bool) -> Vec<Value> {
-    let over = list(cell).chunks(N).take_while(|of| is_over(of)).count();
-    let Value::List(all) = cell else { return Vec::new() };
-    if over == 0 {
+/// Removes and returns the leading entries, of `N` values each, for which `is_due` holds.
+fn drain_while<const N: usize>(cell: &mut Value, is_due: impl Fn(&[Value]) -> bool) -> Vec<Value> {
+    let count = list_items(cell).chunks(N).take_while(|of| is_due(of)).count();
+    let Value::List(entries) = cell else { return Vec::new() };
+    if count == 0 {
         return Vec::new();
     }
-    let over = Arc::make_mut(all).drain(..over * N).collect();
-    if all.is_empty() {
+    let drained = Arc::make_mut(entries).drain(..count * N).collect();
+    if entries.is_empty() {
         *cell = Value::Null;
     }
-    over
+    drained
 }

@@ -1,5 +1,5 @@
-//! Patterns over the events of a key: an ordinary bolt on top of timers. Rules after Flink's CEP
-//! library.
+//! Pattern matching over the events of a key, implemented as an ordinary bolt with timers. Modeled
+//! on Flink's CEP library.
 //!
 //! ```
 //! use stormglass_engine::api::harness::BoltHarness;
@@ -22,11 +22,11 @@
 //! assert_eq!(format!("{:?}", found[0].values), r#"["1234", 9000, [1, 2, 1], [900]]"#);
 //! ```
 //!
-//! The bolt sorts the events of a key by time. It emits for each match the key, `match_time` (the
-//! time of the last event; after an absence, the watermark that proved it) and for each stage the
-//! list of its events. An event is its fields, as a list if there are several. Partial matches that
-//! run out of time go to the stream `timed-out` with the same fields, and events that come too late
-//! to the stream `late`.
+//! The bolt sorts the events of a key by time. For each match it emits the key, `match_time` and,
+//! for each stage, the list of its events. `match_time` is the time of the last event or, for a
+//! pattern that ends with an absence, the watermark that proved it. An event is represented by its
+//! single field, or by a list of its fields. Partial matches that time out go to the stream
+//! `timed-out` with the same fields, and late events go to the stream `late`.
 
 use alloc::format;
 use alloc::string::String;
@@ -51,47 +51,47 @@ mod tests;
 
 use automaton::Automaton;
 pub use bolt::PatternBolt;
-use matcher::Held;
+use matcher::BufferedEvent;
 
-/// Name of the stream of partial matches that ran out of time.
+/// Name of the stream of partial matches that timed out.
 pub const TIMED_OUT: &str = "timed-out";
 
-/// Which events may lie between two of a match.
+/// Contiguity between a stage and the preceding event of a match (Flink's `ConsumingStrategy`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Contiguity {
-    /// None.
+    /// Strict: no event in between.
     Next,
-    /// Those that do not fit the second one.
+    /// Relaxed: events that do not match the stage are skipped.
     FollowedBy,
-    /// Any.
+    /// Non-deterministic relaxed: any event may be skipped.
     FollowedByAny,
-    /// The second one must not come at once.
+    /// The next event must not match the stage.
     NotNext,
-    /// The second one must not come.
+    /// No later event may match the stage.
     NotFollowedBy,
 }
 
-/// What becomes of other matches once one is found.
+/// Strategy for dropping other matches once one is found (Flink's `AfterMatchSkipStrategy`).
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub enum Skip {
-    /// All matches are found.
+    /// Emits all matches.
     #[default]
     None,
-    /// Those that begin with the same event are dropped.
+    /// Drops matches that begin with the same event.
     ToNext,
-    /// Those that begin before its end are dropped.
+    /// Drops matches that begin at or before the last event of the match.
     PastLast,
-    /// Those that begin before the first event of this stage are dropped.
+    /// Drops matches that begin before the first event of this stage.
     ToFirst(SmolStr),
-    /// Those that begin before the last event of this stage are dropped.
+    /// Drops matches that begin before the last event of this stage.
     ToLast(SmolStr),
 }
 
 /// A condition on an event.
 #[derive(Clone)]
-struct Test(Arc<dyn Fn(&Candidate<'_>) -> bool + Send + Sync>);
+struct Condition(Arc<dyn Fn(&Candidate<'_>) -> bool + Send + Sync>);
 
-impl fmt::Debug for Test {
+impl fmt::Debug for Condition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("a condition")
     }
@@ -101,14 +101,14 @@ impl fmt::Debug for Test {
 struct Stage {
     name: SmolStr,
     contiguity: Contiguity,
-    test: Test,
-    /// How often it takes an event, at least and at most. None if it takes one.
+    condition: Condition,
+    /// Minimum and optional maximum number of events. `None` for a stage that takes a single event.
     times: Option<(usize, Option<usize>)>,
     optional: bool,
     greedy: bool,
-    /// Between the events of the stage.
-    inner: Contiguity,
-    until: Option<Test>,
+    /// Contiguity between the events of a repeated stage.
+    inner_contiguity: Contiguity,
+    until: Option<Condition>,
     within: Option<i64>,
     within_step: Option<i64>,
 }
@@ -116,13 +116,14 @@ struct Stage {
 /// An event, and the partial match that may take it.
 #[derive(Clone, Copy, Debug)]
 pub struct Candidate<'a> {
-    plan: &'a Plan,
+    plan: &'a CompiledPattern,
     time: i64,
     row: &'a [Value],
+    /// Stage index and event number of each event in the partial match.
     path: &'a [(usize, i64)],
-    held: &'a [Held],
-    /// The first mistake of a condition. It becomes the error of the bolt.
-    mistake: &'a OnceCell<ComponentError>,
+    events: &'a [BufferedEvent],
+    /// First error raised by a condition; the bolt returns it.
+    error: &'a OnceCell<ComponentError>,
 }
 
 impl Candidate<'_> {
@@ -135,8 +136,7 @@ impl Candidate<'_> {
         let rule = "a condition of the pattern reads it with `int` (there are `float` and `get`)";
         self.number(field, rule, Value::as_int)
     }
-    /// A field of the event with an integer or a float; 0 if it is null. The bolt fails on other
-    /// values.
+    /// An integer or float field of the event; 0 if it is null. The bolt fails on other values.
     pub fn float(&self, field: &str) -> f64 {
         let read = |value: &Value| value.as_float().or(value.as_int().map(|number| number as f64));
         self.number(field, "a condition of the pattern reads it with `float`", read)
@@ -154,8 +154,8 @@ impl Candidate<'_> {
             self.fail(format!("a condition of the pattern reads stage `{stage}`: {help}"));
         }
         let events = self.path.iter().filter(move |(at, _)| self.plan.stages[*at].name == stage);
-        let held = events.filter_map(|(_, event)| self.held.iter().find(|of| of.number == *event));
-        held.map(move |of| self.value(matcher::list(&of.row), field))
+        let buffered = events.filter_map(|(_, event)| self.events.iter().find(|of| of.number == *event));
+        buffered.map(move |of| self.value(matcher::list_items(&of.row), field))
     }
 
     fn value<'v>(&self, row: &'v [Value], field: &str) -> &'v Value {
@@ -181,23 +181,23 @@ impl Candidate<'_> {
     }
 
     fn fail(&self, message: String) {
-        self.mistake.get_or_init(|| ComponentError(message));
+        self.error.get_or_init(|| ComponentError(message));
     }
 }
 
-/// A pattern that a bolt looks for.
+/// A compiled pattern.
 #[derive(Clone, Debug)]
-struct Plan {
+struct CompiledPattern {
     stages: Vec<Stage>,
     skip: Skip,
     automaton: Automaton,
-    /// What is kept of an event.
+    /// Fields that are stored for each event.
     fields: Vec<SmolStr>,
-    /// Events of one time come in the order of their values.
+    /// Whether events with the same time are ordered by their values.
     sorted: bool,
 }
 
-/// Stages that the events of a key go through, one after the other.
+/// A sequence of stages that the events of a key must match in order.
 #[derive(Clone, Debug)]
 pub struct Pattern {
     stages: Vec<Stage>,
@@ -211,56 +211,57 @@ impl Pattern {
         name: &str,
         test: impl Fn(&Candidate<'_>) -> bool + Send + Sync + 'static,
     ) -> Pattern {
-        let nothing = Pattern { stages: Vec::new(), skip: Skip::None, sorted: false };
-        nothing.stage(name, Contiguity::Next, test)
+        let empty = Pattern { stages: Vec::new(), skip: Skip::None, sorted: false };
+        empty.push_stage(name, Contiguity::Next, test)
     }
-    /// The next event of the key is such a one.
+    /// Appends a stage that the very next event of the key must match (strict contiguity).
     #[must_use]
     pub fn next(
         self,
         name: &str,
         test: impl Fn(&Candidate<'_>) -> bool + Send + Sync + 'static,
     ) -> Pattern {
-        self.stage(name, Contiguity::Next, test)
+        self.push_stage(name, Contiguity::Next, test)
     }
-    /// Such an event comes later; the first one counts.
+    /// Appends a stage that takes the first later event that matches (relaxed contiguity).
     #[must_use]
     pub fn followed_by(
         self,
         name: &str,
         test: impl Fn(&Candidate<'_>) -> bool + Send + Sync + 'static,
     ) -> Pattern {
-        self.stage(name, Contiguity::FollowedBy, test)
+        self.push_stage(name, Contiguity::FollowedBy, test)
     }
-    /// Such an event comes later; each one makes a match.
+    /// Appends a stage that takes any later event that matches; each one yields a separate match.
     #[must_use]
     pub fn followed_by_any(
         self,
         name: &str,
         test: impl Fn(&Candidate<'_>) -> bool + Send + Sync + 'static,
     ) -> Pattern {
-        self.stage(name, Contiguity::FollowedByAny, test)
+        self.push_stage(name, Contiguity::FollowedByAny, test)
     }
-    /// The next event of the key is not such a one.
+    /// Appends a stage that the very next event of the key must not match.
     #[must_use]
     pub fn not_next(
         self,
         name: &str,
         test: impl Fn(&Candidate<'_>) -> bool + Send + Sync + 'static,
     ) -> Pattern {
-        self.stage(name, Contiguity::NotNext, test)
+        self.push_stage(name, Contiguity::NotNext, test)
     }
-    /// No such event comes before the next stage; at the end of a pattern, before its time is over.
+    /// Forbids a matching event before the next stage or, at the end of a pattern, before the time
+    /// limit expires.
     #[must_use]
     pub fn not_followed_by(
         self,
         name: &str,
         test: impl Fn(&Candidate<'_>) -> bool + Send + Sync + 'static,
     ) -> Pattern {
-        self.stage(name, Contiguity::NotFollowedBy, test)
+        self.push_stage(name, Contiguity::NotFollowedBy, test)
     }
 
-    fn stage(
+    fn push_stage(
         mut self,
         name: &str,
         contiguity: Contiguity,
@@ -269,11 +270,11 @@ impl Pattern {
         self.stages.push(Stage {
             name: SmolStr::new(name),
             contiguity,
-            test: Test(Arc::new(test)),
+            condition: Condition(Arc::new(test)),
             times: None,
             optional: false,
             greedy: false,
-            inner: Contiguity::FollowedBy,
+            inner_contiguity: Contiguity::FollowedBy,
             until: None,
             within: None,
             within_step: None,
@@ -281,130 +282,130 @@ impl Pattern {
         self
     }
 
-    fn last(mut self, change: impl FnOnce(&mut Stage)) -> Pattern {
+    fn modify_last(mut self, change: impl FnOnce(&mut Stage)) -> Pattern {
         if let Some(stage) = self.stages.last_mut() {
             change(stage);
         }
         self
     }
-    /// The last stage may be left out.
+    /// Makes the last stage optional.
     #[must_use]
     pub fn optional(self) -> Pattern {
-        self.last(|stage| stage.optional = true)
+        self.modify_last(|stage| stage.optional = true)
     }
     /// The last stage takes one event or more.
     #[must_use]
     pub fn one_or_more(self) -> Pattern {
         self.times_or_more(1)
     }
-    /// The last stage takes this number of events.
+    /// The last stage takes exactly `number` events.
     #[must_use]
     pub fn times(self, number: usize) -> Pattern {
-        self.last(|stage| stage.times = Some((number, Some(number))))
+        self.modify_last(|stage| stage.times = Some((number, Some(number))))
     }
     /// The last stage takes from `least` to `most` events; with 0 it is optional.
     #[must_use]
     pub fn times_between(self, least: usize, most: usize) -> Pattern {
-        self.last(|stage| {
+        self.modify_last(|stage| {
             stage.optional |= least == 0;
             stage.times = Some((least.max(1), Some(most)));
         })
     }
-    /// The last stage takes this number of events or more.
+    /// The last stage takes `least` events or more.
     #[must_use]
     pub fn times_or_more(self, least: usize) -> Pattern {
-        self.last(|stage| stage.times = Some((least, None)))
+        self.modify_last(|stage| stage.times = Some((least, None)))
     }
-    /// The last stage takes every event that it can before the next one begins.
+    /// Makes the last stage take as many events as possible before the next stage begins.
     #[must_use]
     pub fn greedy(self) -> Pattern {
-        self.last(|stage| stage.greedy = true)
+        self.modify_last(|stage| stage.greedy = true)
     }
-    /// The events of the last stage come one right after the other.
+    /// Requires strict contiguity between the events of the last stage.
     #[must_use]
     pub fn consecutive(self) -> Pattern {
-        self.last(|stage| stage.inner = Contiguity::Next)
+        self.modify_last(|stage| stage.inner_contiguity = Contiguity::Next)
     }
-    /// The last stage may leave out events that it could take.
+    /// Lets the last stage skip matching events, so that every combination is a match.
     #[must_use]
     pub fn allow_combinations(self) -> Pattern {
-        self.last(|stage| stage.inner = Contiguity::FollowedByAny)
+        self.modify_last(|stage| stage.inner_contiguity = Contiguity::FollowedByAny)
     }
-    /// The last stage, which takes any number of events, ends with an event for which `test` holds.
+    /// Sets a stop condition for the last stage, which must take an unbounded number of events.
     #[must_use]
     pub fn until(self, test: impl Fn(&Candidate<'_>) -> bool + Send + Sync + 'static) -> Pattern {
-        self.last(|stage| stage.until = Some(Test(Arc::new(test))))
+        self.modify_last(|stage| stage.until = Some(Condition(Arc::new(test))))
     }
-    /// From the first event of a match to the last it takes less than this time. At any stage, it
-    /// is a limit for the whole pattern; the shortest one counts.
+    /// Requires less than `time` between the first and the last event of a match. The limit applies
+    /// to the whole pattern, at whichever stage it is set; the shortest limit wins.
     #[must_use]
     pub fn within(self, time: Span) -> Pattern {
-        self.last(|stage| stage.within = Some(time.as_millis()))
+        self.modify_last(|stage| stage.within = Some(time.as_millis()))
     }
-    /// From the event before the last stage to that of the stage it takes less than this time. No
-    /// limit for a stage that takes several events.
+    /// Requires less than `time` between the previous event and the event of the last stage.
+    /// Ignored for a repeated stage.
     #[must_use]
     pub fn within_step(self, time: Span) -> Pattern {
-        self.last(|stage| stage.within_step = Some(time.as_millis()))
+        self.modify_last(|stage| stage.within_step = Some(time.as_millis()))
     }
-    /// Sets what becomes of other matches once one is found.
+    /// Sets the after-match skip strategy.
     #[must_use]
     pub fn skip(self, skip: Skip) -> Pattern {
         Pattern { skip, ..self }
     }
-    /// Events of one time come in the order of their values, not in that of their arrival: matches
-    /// then depend on the events alone.
+    /// Orders events with the same time by their values instead of their arrival, so that matches
+    /// depend on the events alone.
     #[must_use]
     pub fn sorted(self) -> Pattern {
         Pattern { sorted: true, ..self }
     }
 
-    /// A bolt that looks for the pattern. `keys` are the fields by which its input is grouped,
-    /// `time` the one with the event time, and `fields` what is kept of an event.
+    /// Returns a bolt that detects the pattern. `keys` are the fields by which the input is
+    /// grouped, `time` is the event-time field, and `fields` are stored for each event.
     pub fn detect(self, keys: &[&str], time: &str, fields: &[&str]) -> PatternBolt {
-        let mistake = self.mistake();
+        let error = self.validation_error();
         let Pattern { stages, skip, sorted } = self;
-        let automaton = Automaton::new(if mistake.is_none() { &stages } else { &stages[..1] });
+        let automaton = Automaton::new(if error.is_none() { &stages } else { &stages[..1] });
         let fields = fields.iter().map(SmolStr::new).collect();
-        let plan = Plan { stages, skip, automaton, fields, sorted };
-        PatternBolt::new(Arc::new(plan), mistake, keys, time)
+        let plan = CompiledPattern { stages, skip, automaton, fields, sorted };
+        PatternBolt::new(Arc::new(plan), error, keys, time)
     }
 
-    /// Why there cannot be such a pattern.
-    fn mistake(&self) -> Option<String> {
-        let is_not = |stage: &Stage| {
+    /// Returns the reason why the pattern is invalid, if it is.
+    fn validation_error(&self) -> Option<String> {
+        let is_negation = |stage: &Stage| {
             matches!(stage.contiguity, Contiguity::NotNext | Contiguity::NotFollowedBy)
         };
-        let limited = |stage: &Stage| stage.within.or(stage.within_step).is_some();
-        let mut before: Option<&Stage> = None;
+        let has_time_limit = |stage: &Stage| stage.within.or(stage.within_step).is_some();
+        let mut previous: Option<&Stage> = None;
         for (at, stage) in self.stages.iter().enumerate() {
-            let (name, loops) = (&stage.name, matches!(stage.times, Some((_, None))));
-            let says = |what: &str| Some(format!("stage `{name}` of its pattern {what}"));
+            let (name, is_unbounded) = (&stage.name, matches!(stage.times, Some((_, None))));
+            let stage_error = |problem: &str| Some(format!("stage `{name}` of its pattern {problem}"));
             if self.stages[..at].iter().any(|other| other.name == *name) {
-                return says("has the name of another one: give each its own");
+                return stage_error("has the name of another one: give each its own");
             }
-            if is_not(stage) && (stage.times.is_some() || stage.optional) {
-                return says("stands for no event: it cannot be optional or repeated");
+            if is_negation(stage) && (stage.times.is_some() || stage.optional) {
+                return stage_error("stands for no event: it cannot be optional or repeated");
             }
-            if is_not(stage) && before.is_some_and(|before| before.optional) {
-                return says("forbids an event after an optional stage: use two patterns");
+            if is_negation(stage) && previous.is_some_and(|before| before.optional) {
+                return stage_error("forbids an event after an optional stage: use two patterns");
             }
-            if stage.optional && before.is_some_and(|before| before.greedy) {
-                return says("is optional after a greedy one: make one of them neither");
+            if stage.optional && previous.is_some_and(|before| before.greedy) {
+                return stage_error("is optional after a greedy one: make one of them neither");
             }
-            if let Some((least, most)) = stage.times
-                && (least == 0 || most.is_some_and(|most| most < least))
+            if let Some((min, max)) = stage.times
+                && (min == 0 || max.is_some_and(|most| most < min))
             {
-                return says("takes no event: it needs at least 1, and at most no fewer");
+                return stage_error("takes no event: it needs at least 1, and at most no fewer");
             }
-            let repeated = stage.greedy || stage.inner != Contiguity::FollowedBy;
-            if stage.until.is_some() && !loops || repeated && stage.times.is_none() {
-                return says("takes one event: only a repeated one can be greedy or have an end");
+            let needs_repetition = stage.greedy || stage.inner_contiguity != Contiguity::FollowedBy;
+            if stage.until.is_some() && !is_unbounded || needs_repetition && stage.times.is_none() {
+                return stage_error("takes one event: only a repeated one can be greedy or have an end");
             }
-            before = Some(stage);
+            previous = Some(stage);
         }
-        let last = before.filter(|stage| stage.contiguity == Contiguity::NotFollowedBy);
-        if let Some(last) = last.filter(|_| !self.stages.iter().any(limited)) {
+        let last = previous.filter(|stage| stage.contiguity == Contiguity::NotFollowedBy);
+        if let Some(last) = last.filter(|_| !self.stages.iter().any(has_time_limit)) {
             return Some(format!(
                 "its pattern ends with the absence of `{}`, which has no end: add `.within(..)`",
                 last.name

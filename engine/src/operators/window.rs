@@ -1,5 +1,5 @@
-//! Windows over event time: an ordinary bolt on top of timers. Rules after Flink's
-//! `WindowOperator`, its assigners, triggers and evictors.
+//! Event-time windows, implemented as an ordinary bolt with timers. Modeled on Flink's
+//! `WindowOperator` and its assigners, triggers and evictors.
 //!
 //! ```
 //! use stormglass_engine::api::builder::TopologyBuilder;
@@ -58,13 +58,13 @@ pub use aggregates::{AVERAGE, COLLECT, COUNT, DISTINCT, SUM};
 /// Name of the stream of late tuples.
 pub const LATE: &str = "late";
 
-/// Which windows a tuple belongs to, and when they give out their results. Times are in
+/// Window definition: assigns tuples to windows, and determines when they fire. Times are in
 /// milliseconds.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Window {
     assigner: Assigner,
     trigger: WindowTrigger,
-    purges: bool,
+    is_purging: bool,
     evictor: Option<Evictor>,
     lateness: i64,
     retention: i64,
@@ -73,77 +73,79 @@ pub struct Window {
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 enum Assigner {
-    /// A window begins at each multiple of `slide`, moved by `offset`.
+    /// A window begins at each multiple of `slide`, shifted by `offset`.
     Sliding { size: i64, slide: i64, offset: i64 },
-    /// All tuples of a key.
+    /// One window with all tuples of a key.
     Global,
-    /// From a tuple on, until none has come for a time.
+    /// A window extends until no tuple has arrived for the gap.
     Session(SessionGap),
 }
 
-/// How long a session lasts after each of its tuples.
+/// Time for which a session stays open after each of its tuples.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum SessionGap {
-    /// Always the same.
+    /// The gap is constant.
     Fixed(Span),
-    /// This span times the number in the named field of the tuple.
+    /// The gap is this span multiplied by the integer in the named field of the tuple.
     Field(SmolStr, Span),
 }
 
-/// When a window gives out its result.
+/// Condition under which a window fires, that is, emits its result.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum WindowTrigger {
-    /// When the watermark reaches the window's end, and again for each late tuple. The default.
+    /// Fires when the watermark reaches the window's end, and again for each late tuple. The
+    /// default.
     EventTime,
-    /// After this number of tuples. The end of the window gives out nothing: what has come since is
-    /// lost.
+    /// Fires each time this number of tuples has arrived. The end of the window does not fire, so
+    /// tuples since the last firing are lost.
     Count(i64),
-    /// At each multiple of this time, and at the end.
+    /// Fires at each multiple of this interval, and at the window's end.
     Continuous(Span),
-    /// When the input has ended.
+    /// Fires when the input has ended.
     EndOfStream,
 }
 
-/// Which tuples a window keeps when it gives out its result.
+/// Selects the tuples that a window keeps when it fires.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Evictor {
-    /// This number of tuples, those that came last.
+    /// Keeps this number of the most recently arrived tuples.
     Count(i64),
-    /// Those less than this time older than the newest one.
+    /// Keeps the tuples that are less than this span older than the newest one.
     Time(Span),
 }
 
 impl Window {
-    const fn of(assigner: Assigner, trigger: WindowTrigger) -> Self {
+    const fn new(assigner: Assigner, trigger: WindowTrigger) -> Self {
         let (purges, evictor, domain) = (false, None, TimeDomain::Event);
-        Window { assigner, trigger, purges, evictor, lateness: 0, retention: 0, domain }
+        Window { assigner, trigger, is_purging: purges, evictor, lateness: 0, retention: 0, domain }
     }
-    /// Windows of this length, one after the other.
+    /// Consecutive, non-overlapping windows of length `size`.
     pub const fn tumbling(size: Span) -> Self {
         Window::sliding(size, size)
     }
-    /// Windows of length `size`, one every `slide`. At least a millisecond each.
+    /// Windows of length `size`, one every `slide`. Both must be at least a millisecond.
     pub const fn sliding(size: Span, slide: Span) -> Self {
         let (size, slide, offset) = (size.as_millis(), slide.as_millis(), 0);
-        Window::of(Assigner::Sliding { size, slide, offset }, WindowTrigger::EventTime)
+        Window::new(Assigner::Sliding { size, slide, offset }, WindowTrigger::EventTime)
     }
-    /// Windows that end when no tuple of the key has come for a time. Those that touch are one.
+    /// Windows that end when no tuple of the key has arrived for `gap`. Sessions that overlap or
+    /// touch are merged.
     pub const fn session(gap: SessionGap) -> Self {
-        Window::of(Assigner::Session(gap), WindowTrigger::EventTime)
+        Window::new(Assigner::Session(gap), WindowTrigger::EventTime)
     }
-    /// One window a key, which never ends.
+    /// One window per key, which never ends.
     pub const fn global(trigger: WindowTrigger) -> Self {
-        Window::of(Assigner::Global, trigger)
+        Window::new(Assigner::Global, trigger)
     }
-    /// Windows of this number of tuples. Their results have no time: they bear [`END`].
+    /// Windows of this number of tuples. Their results have the time [`END`].
     pub const fn count(tuples: i64) -> Self {
         Window::global(WindowTrigger::Count(tuples)).purging()
     }
-    /// The last `size` tuples, each time that `slide` have come.
+    /// Windows of the last `size` tuples, which fire after every `slide` tuples.
     pub const fn sliding_count(size: i64, slide: i64) -> Self {
         Window::global(WindowTrigger::Count(slide)).evictor(Evictor::Count(size))
     }
-    /// Moves the beginnings of windows, for time zones.
+    /// Shifts the start of windows by this many milliseconds, for example for time zones.
     #[must_use]
     pub fn offset(mut self, by: i64) -> Self {
         if let Assigner::Sliding { offset, .. } = &mut self.assigner {
@@ -151,16 +153,17 @@ impl Window {
         }
         self
     }
-    /// Keeps windows this much longer: until then late tuples change their results.
+    /// Sets the allowed lateness: windows stay open this much longer, and late tuples update their
+    /// results.
     #[must_use]
     pub const fn lateness(mut self, lateness: Span) -> Self {
         self.lateness = lateness.as_millis();
         self
     }
-    /// Keeps closed windows this much longer, but for sessions. No late tuple counts in them,
-    /// unless event time began anew after a restart (`checkpoint.event-time = false`): then it is
-    /// added to what the window held, as in Kafka Streams. A result that was given out does not
-    /// come again.
+    /// Retains closed windows, except sessions, for this much longer. Late tuples are not added to
+    /// them, unless a restart has reset event time (`checkpoint.event-time = false`): then they are
+    /// added to the retained contents, as in Kafka Streams. A result that was already emitted is
+    /// not emitted again.
     #[must_use]
     pub const fn retention(mut self, retention: Span) -> Self {
         self.retention = retention.as_millis();
@@ -179,21 +182,21 @@ impl Window {
         self.trigger = trigger;
         self
     }
-    /// Forgets what a window holds each time that it gives out its result.
+    /// Clears the contents of a window each time it fires.
     #[must_use]
     pub const fn purging(mut self) -> Self {
-        self.purges = true;
+        self.is_purging = true;
         self
     }
-    /// Sets the evictor. Windows then keep each tuple by itself.
+    /// Sets the evictor. Windows then store every tuple instead of an accumulator.
     #[must_use]
     pub const fn evictor(mut self, evictor: Evictor) -> Self {
         self.evictor = Some(evictor);
         self
     }
-    /// A bolt that aggregates a field of the tuples in each window. The result is called like the
-    /// field; [`COUNT`] reads none, and takes any name. `keys` are the fields by which its input is
-    /// grouped, `time` the one with the event time; in processing time it is ignored.
+    /// Returns a bolt that aggregates a field of the tuples in each window. The result is named
+    /// after `field`; [`COUNT`] reads no field and accepts any name. `keys` are the fields by which
+    /// the input is grouped. `time` is the event-time field, and is ignored in processing time.
     pub fn aggregate(
         self,
         keys: &[&str],
@@ -201,11 +204,11 @@ impl Window {
         (field, aggregate): (&str, &'static dyn Aggregate),
     ) -> WindowBolt {
         let keys = keys.iter().map(SmolStr::new).collect();
-        let (time, field, places) = (SmolStr::new(time), SmolStr::new(field), Vec::new());
-        WindowBolt { windows: OpenWindows { window: self, aggregate }, keys, time, field, places }
+        let (time, field, positions) = (SmolStr::new(time), SmolStr::new(field), Vec::new());
+        WindowBolt { windows: WindowOperator { window: self, aggregate }, keys, time, field, positions }
     }
 
-    /// The windows of a tuple, newest first. Times wrap around as in Java.
+    /// Returns start and end of each window of a tuple, newest first. Arithmetic wraps as in Java.
     fn assign(&self, time: i64, gap: i64) -> impl Iterator<Item = (i64, i64)> + use<> {
         let ((start, end), count, slide) = match self.assigner {
             Assigner::Global => ((BEGINNING, END), 1, 0),
@@ -220,22 +223,22 @@ impl Window {
         (0..count).map(move |n| (start.wrapping_sub(n * slide), end.wrapping_sub(n * slide)))
     }
 
-    /// How long a session lasts after a tuple, in milliseconds.
+    /// Returns the session gap after a tuple, in milliseconds; 0 for other windows.
     #[inline]
     pub(crate) fn gap(&self, tuple: &Tuple<'_>) -> Result<i64, ComponentError> {
         Ok(match &self.assigner {
             Assigner::Session(SessionGap::Fixed(gap)) => gap.as_millis(),
             Assigner::Session(SessionGap::Field(name, unit)) => {
-                let value = &tuple.values[place(tuple.fields, name)?];
-                let wrong = || wrong_value(name, value, "the gap of a session is an integer");
-                value.as_int().ok_or_else(wrong)?.saturating_mul(unit.as_millis())
+                let value = &tuple.values[field_position(tuple.fields, name)?];
+                let type_error = || wrong_value(name, value, "the gap of a session is an integer");
+                value.as_int().ok_or_else(type_error)?.saturating_mul(unit.as_millis())
             }
             _ => 0,
         })
     }
 
-    /// Why no tuple would ever give a result, if that is so.
-    fn mistake(&self) -> Option<&'static str> {
+    /// Returns the reason why this window could never produce a result, if there is one.
+    fn validation_error(&self) -> Option<&'static str> {
         match (&self.assigner, self.trigger) {
             (Assigner::Sliding { size, slide, .. }, _) if *size < 1 || *slide < 1 => {
                 Some("the size and the slide of its windows must be at least `Span::millis(1)`")
@@ -245,82 +248,81 @@ impl Window {
         }
     }
 
-    /// The last millisecond of a window.
-    const fn last(end: i64) -> i64 {
+    /// Returns the last millisecond of the window that ends at `end`.
+    const fn max_timestamp(end: i64) -> i64 {
         if end == END { END } else { end.wrapping_sub(1) }
     }
 
-    /// When a window is closed.
-    const fn cleanup(&self, end: i64) -> i64 {
-        Window::last(end).saturating_add(self.lateness)
+    /// Returns the time at which a window stops accepting late tuples.
+    const fn close_time(&self, end: i64) -> i64 {
+        Window::max_timestamp(end).saturating_add(self.lateness)
     }
 
-    /// When a window is forgotten.
-    const fn deletion(&self, end: i64) -> i64 {
+    /// Returns the time at which a window's state is deleted.
+    const fn deletion_time(&self, end: i64) -> i64 {
         let retention = match self.assigner {
             Assigner::Session(_) => 0,
             _ => self.retention,
         };
-        self.cleanup(end).saturating_add(retention)
+        self.close_time(end).saturating_add(retention)
     }
 }
 
 /// A bolt that aggregates tuples in windows, see [`Window::aggregate`].
 #[derive(Clone, Debug)]
 pub struct WindowBolt {
-    windows: OpenWindows,
+    windows: WindowOperator,
     keys: Vec<SmolStr>,
     time: SmolStr,
     field: SmolStr,
-    /// By input; looked up at its first tuple.
-    places: Vec<Option<Arc<FieldPlaces>>>,
+    /// Field positions per input; resolved at the input's first tuple.
+    positions: Vec<Option<Arc<FieldPositions>>>,
 }
 
-/// Where a window's fields are in the tuples.
+/// Positions of the key, time and aggregated fields in the tuples of an input.
 #[derive(Debug)]
-struct FieldPlaces {
+struct FieldPositions {
     keys: Vec<usize>,
     time: usize,
     field: Option<usize>,
 }
 
-/// The open windows of a key, in the order in which they were opened: of each the start and the
-/// contents; of a session the end; and what the trigger remembers, if it does.
-const OPEN: Cell = Cell::new(0, "windows", CellKind::Value);
+/// Open windows of a key, in the order in which they were opened. Each has its start, its contents,
+/// its end (sessions only) and the trigger state (stateful triggers only).
+const OPEN_WINDOWS: Cell = Cell::new(0, "windows", CellKind::Value);
 
-/// The open windows of the current key, without the bolt around them.
+/// Window logic for the current key, shared by the window bolt and the window join.
 #[derive(Clone, Debug)]
-pub(crate) struct OpenWindows {
+pub(crate) struct WindowOperator {
     pub(crate) window: Window,
     pub(crate) aggregate: &'static dyn Aggregate,
 }
 
-/// What follows from a change of windows.
+/// Results to emit and timers to change after the windows were updated.
 #[derive(Default)]
-pub(crate) struct Effects {
-    /// Start, end and result.
+pub(crate) struct WindowEffects {
+    /// Start, end and result of each window that fired.
     pub(crate) results: Vec<(i64, i64, Value)>,
-    set: Vec<i64>,
-    delete: Vec<i64>,
+    timers_to_set: Vec<i64>,
+    timers_to_delete: Vec<i64>,
 }
 
-impl Effects {
-    pub(crate) fn is_none(&self) -> bool {
-        self.results.is_empty() && self.set.is_empty() && self.delete.is_empty()
+impl WindowEffects {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.results.is_empty() && self.timers_to_set.is_empty() && self.timers_to_delete.is_empty()
     }
 }
 
-impl OpenWindows {
+impl WindowOperator {
     fn is_session(&self) -> bool {
         matches!(self.window.assigner, Assigner::Session(_))
     }
-    /// Whether the trigger remembers something.
-    fn notes(&self) -> bool {
+    fn has_trigger_state(&self) -> bool {
         matches!(self.window.trigger, WindowTrigger::Count(_) | WindowTrigger::Continuous(_))
     }
-    /// Number of values per window.
-    fn width(&self) -> usize {
-        2 + usize::from(self.is_session()) + usize::from(self.notes())
+    /// Number of stored values per window.
+    fn stride(&self) -> usize {
+        2 + usize::from(self.is_session()) + usize::from(self.has_trigger_state())
     }
     /// Start and end of a window.
     #[inline]
@@ -334,21 +336,21 @@ impl OpenWindows {
         (start, end)
     }
 
-    /// Adds a tuple to a window, which lies at a place. True if the window gives out its result.
+    /// Adds a tuple to a window. Returns whether the window fires.
     fn add(
         &self,
         window: &mut [Value],
         (time, item): (i64, &Value),
         now: i64,
-        effects: &mut Effects,
+        effects: &mut WindowEffects,
     ) -> bool {
-        let last = Window::last(self.bounds(window).1);
+        let max_timestamp = Window::max_timestamp(self.bounds(window).1);
         let contents = &mut window[1];
         if self.window.evictor.is_some() {
-            let one = Value::List(Arc::new([Value::Int(time), item.clone()].into()));
+            let element = Value::List(Arc::new([Value::Int(time), item.clone()].into()));
             match contents {
-                Value::List(all) => Arc::make_mut(all).push(one),
-                none => *none = Value::List(Arc::new([one].into())),
+                Value::List(elements) => Arc::make_mut(elements).push(element),
+                none => *none = Value::List(Arc::new([element].into())),
             }
         } else {
             if *contents == Value::Null {
@@ -356,125 +358,127 @@ impl OpenWindows {
             }
             self.aggregate.add(contents, item);
         }
-        let note = window.last_mut().expect("a window has a start");
+        let trigger_state = window.last_mut().expect("a window has a start");
         match self.window.trigger {
-            WindowTrigger::EventTime => last <= now,
+            WindowTrigger::EventTime => max_timestamp <= now,
             WindowTrigger::EndOfStream => false,
             WindowTrigger::Count(tuples) => {
-                let count = note.as_int().unwrap_or(0) + 1;
-                let full = count >= tuples;
-                *note = if full { Value::Null } else { Value::Int(count) };
-                full
+                let count = trigger_state.as_int().unwrap_or(0) + 1;
+                let is_full = count >= tuples;
+                *trigger_state = if is_full { Value::Null } else { Value::Int(count) };
+                is_full
             }
             WindowTrigger::Continuous(every) => {
-                if last > now && *note == Value::Null {
+                if max_timestamp > now && *trigger_state == Value::Null {
                     let every = every.as_millis().max(1);
-                    let next = last.min(time - time % every + every);
-                    *note = Value::Int(next);
-                    effects.set.push(next);
+                    let next = max_timestamp.min(time - time % every + every);
+                    *trigger_state = Value::Int(next);
+                    effects.timers_to_set.push(next);
                 }
-                last <= now
+                max_timestamp <= now
             }
         }
     }
 
-    /// Whether a window gives out its result at a time that it has set a timer for.
-    fn is_due(&self, window: &mut [Value], at: i64, effects: &mut Effects) -> bool {
-        let last = Window::last(self.bounds(window).1);
-        let note = window.last_mut().expect("a window has a start");
+    /// Runs the trigger of a window for the timer at `at`. Returns whether the window fires.
+    fn trigger_on_timer(&self, window: &mut [Value], at: i64, effects: &mut WindowEffects) -> bool {
+        let max_timestamp = Window::max_timestamp(self.bounds(window).1);
+        let trigger_state = window.last_mut().expect("a window has a start");
         match self.window.trigger {
-            WindowTrigger::EventTime | WindowTrigger::EndOfStream => at == last,
+            WindowTrigger::EventTime | WindowTrigger::EndOfStream => at == max_timestamp,
             WindowTrigger::Count(_) => false,
-            WindowTrigger::Continuous(_) if at == last => true,
+            WindowTrigger::Continuous(_) if at == max_timestamp => true,
             WindowTrigger::Continuous(every) => {
-                let due = *note == Value::Int(at);
+                let due = *trigger_state == Value::Int(at);
                 if due {
-                    let next = last.min(at + every.as_millis().max(1));
-                    *note = Value::Int(next);
-                    effects.set.push(next);
+                    let next = max_timestamp.min(at + every.as_millis().max(1));
+                    *trigger_state = Value::Int(next);
+                    effects.timers_to_set.push(next);
                 }
                 due
             }
         }
     }
 
-    /// A window gives out its result, unless it is empty.
-    fn fire(&self, window: &mut [Value], effects: &mut Effects) {
+    /// Adds the result of a window to `effects`, unless the window is empty.
+    fn fire(&self, window: &mut [Value], effects: &mut WindowEffects) {
         let (start, end) = self.bounds(window);
         let contents = &mut window[1];
         if *contents == Value::Null {
             return;
         }
         let result = match (&self.window.evictor, &mut *contents) {
-            (Some(evictor), Value::List(all)) => {
-                evict(*evictor, Arc::make_mut(all));
+            (Some(evictor), Value::List(elements)) => {
+                evict(*evictor, Arc::make_mut(elements));
                 let mut result = self.aggregate.create();
-                all.iter().for_each(|one| self.aggregate.add(&mut result, &entry(one).1));
+                elements.iter().for_each(|one| self.aggregate.add(&mut result, &decode_element(one).1));
                 self.aggregate.result(&result)
             }
             (_, contents) => self.aggregate.result(contents),
         };
         effects.results.push((start, end, result));
-        if self.window.purges {
+        if self.window.is_purging {
             *contents = Value::Null;
         }
     }
 
-    /// Takes a tuple into its windows. False if it is late for all of them.
-    fn take(
+    /// Adds a tuple to its windows, opening them as needed. Returns false if it is late for all of
+    /// them.
+    fn add_to_windows(
         &self,
         open: &mut Vec<Value>,
         tuple: (i64, &Value),
         gap: i64,
         now: i64,
-        to: &mut Effects,
+        effects: &mut WindowEffects,
     ) -> bool {
-        let (mut counts, width) = (false, self.width());
+        let (mut accepted, stride) = (false, self.stride());
         for new in self.window.assign(tuple.0, gap) {
             let (start, end) = match self.window.assigner {
-                Assigner::Session(_) => self.merge(open, new, now, to),
+                Assigner::Session(_) => self.merge_sessions(open, new, now, effects),
                 _ => new,
             };
-            if self.window.cleanup(end) <= now && end != END {
+            if self.window.close_time(end) <= now && end != END {
                 continue;
             }
-            counts = true;
-            let found = open.chunks(width).position(|of| self.bounds(of) == (start, end));
-            let at = width * found.unwrap_or(open.len() / width);
+            accepted = true;
+            let found = open.chunks(stride).position(|of| self.bounds(of) == (start, end));
+            let at = stride * found.unwrap_or(open.len() / stride);
             if found.is_none() {
-                open.reserve_exact(width);
+                open.reserve_exact(stride);
                 open.extend([Value::Int(start), Value::Null]);
                 open.extend(Some(Value::Int(end)).filter(|_| self.is_session()));
-                open.resize(at + width, Value::Null);
-                let last = Window::last(end);
-                let ends = !matches!(self.window.trigger, WindowTrigger::Count(_));
-                to.set.extend(Some(last).filter(|last| *last > now && ends));
-                let deletion = self.window.deletion(end);
-                to.set.extend(Some(deletion).filter(|at| *at != END && (*at != last || !ends)));
+                open.resize(at + stride, Value::Null);
+                let max_timestamp = Window::max_timestamp(end);
+                let fires_at_end = !matches!(self.window.trigger, WindowTrigger::Count(_));
+                effects.timers_to_set.extend(Some(max_timestamp).filter(|last| *last > now && fires_at_end));
+                let deletion = self.window.deletion_time(end);
+                effects.timers_to_set.extend(Some(deletion).filter(|at| *at != END && (*at != max_timestamp || !fires_at_end)));
             }
-            let window = &mut open[at..at + width];
-            if self.add(window, tuple, now, to) {
-                self.fire(window, to);
+            let window = &mut open[at..at + stride];
+            if self.add(window, tuple, now, effects) {
+                self.fire(window, effects);
             }
         }
-        counts
+        accepted
     }
 
-    /// What a session becomes with those that it touches: they are one from now on.
-    fn merge(
+    /// Merges the `new` session with the open sessions that it overlaps or touches. Returns the
+    /// merged bounds.
+    fn merge_sessions(
         &self,
         open: &mut Vec<Value>,
         new: (i64, i64),
         now: i64,
-        to: &mut Effects,
+        effects: &mut WindowEffects,
     ) -> (i64, i64) {
-        let (width, bounds) = (self.width(), |of: &[Value]| self.bounds(of));
+        let (stride, bounds) = (self.stride(), |of: &[Value]| self.bounds(of));
         let touches = |of: &&[Value]| bounds(of).0 <= new.1 && bounds(of).1 >= new.0;
         let mut old: Vec<Vec<Value>> =
-            open.chunks(width).filter(touches).map(<[Value]>::to_vec).collect();
+            open.chunks(stride).filter(touches).map(<[Value]>::to_vec).collect();
         old.sort_by_key(|of| bounds(of));
-        let all = old.iter().map(|of| bounds(of)).chain([new]);
-        let (start, end) = all.fold(new, |a, b| (a.0.min(b.0), a.1.max(b.1)));
+        let all_bounds = old.iter().map(|of| bounds(of)).chain([new]);
+        let (start, end) = all_bounds.fold(new, |a, b| (a.0.min(b.0), a.1.max(b.1)));
         let Some((first, others)) = old.split_first() else { return new };
         if others.is_empty() && bounds(first) == (start, end) {
             return (start, end);
@@ -482,7 +486,7 @@ impl OpenWindows {
         let mut merged = first.clone();
         (merged[0], merged[2]) = (Value::Int(start), Value::Int(end));
         for other in others {
-            if self.notes() {
+            if self.has_trigger_state() {
                 merged[3] = match (merged[3].as_int(), other[3].as_int(), self.window.trigger) {
                     (Some(a), Some(b), WindowTrigger::Count(_)) => Value::Int(a + b),
                     (a, b, _) => a.into_iter().chain(b).min().map_or(Value::Null, Value::Int),
@@ -497,19 +501,19 @@ impl OpenWindows {
                 (_, all, more) => self.aggregate.merge(all, more),
             }
         }
-        let kept = open.chunks(width).filter(|of| !touches(of)).flatten().cloned();
-        *open = kept.chain(merged).collect();
-        let times = |end: i64| [Window::last(end), self.window.cleanup(end)];
-        let needed = |at: &i64| open.chunks(width).any(|of| times(bounds(of).1).contains(at));
-        to.delete.extend(old.iter().flat_map(|of| times(bounds(of).1)).filter(|at| !needed(at)));
-        to.set.extend(times(end).into_iter().filter(|at| *at > now));
+        let untouched = open.chunks(stride).filter(|of| !touches(of)).flatten().cloned();
+        *open = untouched.chain(merged).collect();
+        let timers = |end: i64| [Window::max_timestamp(end), self.window.close_time(end)];
+        let is_needed = |at: &i64| open.chunks(stride).any(|of| timers(bounds(of).1).contains(at));
+        effects.timers_to_delete.extend(old.iter().flat_map(|of| timers(bounds(of).1)).filter(|at| !is_needed(at)));
+        effects.timers_to_set.extend(timers(end).into_iter().filter(|at| *at > now));
         (start, end)
     }
 
     /// Declares the state and the timers.
     pub(crate) fn declare(&self, declarer: &mut Declarer) {
-        declarer.cell(OPEN);
-        if let Some(mistake) = self.window.mistake() {
+        declarer.cell(OPEN_WINDOWS);
+        if let Some(mistake) = self.window.validation_error() {
             declarer.refuse(mistake);
         }
         if let Assigner::Session(SessionGap::Field(name, _)) = &self.window.assigner {
@@ -521,16 +525,17 @@ impl OpenWindows {
         };
     }
 
-    /// The time of a tuple, and the one that has passed. `named` is the tuple's own.
+    /// Returns the time of a tuple, and the watermark or its equivalent in processing time. `value`
+    /// is the tuple's event-time field, called `name`.
     #[inline]
-    pub(crate) fn time(
+    pub(crate) fn time_and_watermark(
         &self,
         (value, name): (&Value, &str),
         cx: &mut dyn BoltContext,
     ) -> Result<(i64, i64), ComponentError> {
         match self.window.domain {
             TimeDomain::Event => Ok((event_time(value, name)?, cx.watermark())),
-            // Everything before the present has passed.
+            // In processing time, the previous millisecond acts as the watermark.
             TimeDomain::Processing => {
                 let now = cx.stamp() / 1_000_000;
                 Ok((now, now - 1))
@@ -538,7 +543,7 @@ impl OpenWindows {
         }
     }
 
-    /// Takes a tuple into its windows. False if it is late for all of them.
+    /// Adds a tuple to the current key's windows. The flag is false if it is late for all of them.
     #[inline]
     pub(crate) fn insert(
         &self,
@@ -546,38 +551,38 @@ impl OpenWindows {
         gap: i64,
         now: i64,
         cx: &mut dyn BoltContext,
-    ) -> (bool, Effects) {
-        let (mut effects, mut counts) = (Effects::default(), false);
-        cx.update(&OPEN, &mut |cell| {
+    ) -> (bool, WindowEffects) {
+        let (mut effects, mut accepted) = (WindowEffects::default(), false);
+        cx.update(&OPEN_WINDOWS, &mut |cell| {
             let mut open = core::mem::replace(cell, Value::Null);
             if open == Value::Null {
                 open = Value::List(Arc::default());
             }
-            let Value::List(all) = &mut open else { return };
-            counts = self.take(Arc::make_mut(all), (time, item), gap, now, &mut effects);
-            if !all.is_empty() {
+            let Value::List(windows) = &mut open else { return };
+            accepted = self.add_to_windows(Arc::make_mut(windows), (time, item), gap, now, &mut effects);
+            if !windows.is_empty() {
                 *cell = open;
             }
         });
-        (counts, effects)
+        (accepted, effects)
     }
 
-    /// The time of a timer has come.
-    pub(crate) fn ring(&self, at: i64, cx: &mut dyn BoltContext) -> Effects {
-        let mut effects = Effects::default();
-        cx.update(&OPEN, &mut |cell| {
-            let Value::List(all) = cell else { return };
-            let all = Arc::make_mut(all);
-            let (mut place, width) = (0, self.width());
-            while place < all.len() {
-                let window = &mut all[place..place + width];
-                if self.is_due(window, at, &mut effects) {
+    /// Fires the windows that are due at `at`, and deletes the expired ones.
+    pub(crate) fn on_timer(&self, at: i64, cx: &mut dyn BoltContext) -> WindowEffects {
+        let mut effects = WindowEffects::default();
+        cx.update(&OPEN_WINDOWS, &mut |cell| {
+            let Value::List(windows) = cell else { return };
+            let all = Arc::make_mut(windows);
+            let (mut offset, stride) = (0, self.stride());
+            while offset < all.len() {
+                let window = &mut all[offset..offset + stride];
+                if self.trigger_on_timer(window, at, &mut effects) {
                     self.fire(window, &mut effects);
                 }
                 let (_, end) = self.bounds(window);
-                match end != END && self.window.deletion(end) <= at {
-                    true => drop(all.drain(place..place + width)),
-                    false => place += width,
+                match end != END && self.window.deletion_time(end) <= at {
+                    true => drop(all.drain(offset..offset + stride)),
+                    false => offset += stride,
                 }
             }
             if all.is_empty() {
@@ -587,26 +592,26 @@ impl OpenWindows {
         effects
     }
 
-    /// Changes the timers, then calls `emit` with key, start, end and time of each window that
-    /// gives out its result, and the result.
-    pub(crate) fn conclude(
+    /// Updates the timers, then calls `emit` for each fired window, with the row prefix (key,
+    /// start, end, time) and the result.
+    pub(crate) fn apply_effects(
         &self,
-        effects: Effects,
+        effects: WindowEffects,
         key: &[Value],
         cx: &mut dyn BoltContext,
         emit: impl Fn(Vec<Value>, Value, &mut dyn BoltContext),
     ) {
         let domain = self.window.domain;
-        effects.delete.into_iter().for_each(|at| cx.change_timer(domain, at, false));
-        effects.set.into_iter().for_each(|at| cx.change_timer(domain, at, true));
+        effects.timers_to_delete.into_iter().for_each(|at| cx.change_timer(domain, at, false));
+        effects.timers_to_set.into_iter().for_each(|at| cx.change_timer(domain, at, true));
         for (start, end, result) in effects.results {
-            let window = [start, end, Window::last(end)].map(Value::Int);
+            let window = [start, end, Window::max_timestamp(end)].map(Value::Int);
             emit([key, &window].concat(), result, cx);
         }
     }
 }
 
-/// The event time in a field.
+/// Returns the event time in the field `name`. Fails if the value is not an integer.
 #[inline]
 pub(crate) fn event_time(value: &Value, name: &str) -> Result<i64, ComponentError> {
     let rule = "an event time is an integer, in milliseconds since 1970";
@@ -615,8 +620,8 @@ pub(crate) fn event_time(value: &Value, name: &str) -> Result<i64, ComponentErro
 
 /// Checks the value of a field before it is aggregated.
 #[inline]
-pub(crate) fn aggregated(value: &Value, name: &str, by: &dyn Aggregate) -> Outcome {
-    by.check(value).map_err(|rule| wrong_value(name, value, rule))
+pub(crate) fn check_aggregate_input(value: &Value, name: &str, aggregate: &dyn Aggregate) -> Outcome {
+    aggregate.check(value).map_err(|rule| wrong_value(name, value, rule))
 }
 
 /// The error for a value that breaks a rule of a ready-made bolt.
@@ -625,55 +630,55 @@ pub(crate) fn wrong_value(name: &str, value: &Value, rule: &str) -> ComponentErr
     ComponentError(format!("field `{name}` is {value}, but {rule}: convert it where it is emitted"))
 }
 
-/// The place of a field in the tuples of an input.
-pub(crate) fn place(fields: &Fields, name: &SmolStr) -> Result<usize, ComponentError> {
+/// Returns the position of a field in the tuples of an input. Fails if it is missing.
+pub(crate) fn field_position(fields: &Fields, name: &SmolStr) -> Result<usize, ComponentError> {
     let missing = || ComponentError(format!("its input has no field `{name}`"));
     fields.index_of(name).ok_or_else(missing)
 }
 
-/// Emits a result as one more value.
-fn emit(mut row: Vec<Value>, result: Value, cx: &mut dyn BoltContext) {
+/// Appends the result to `row` and emits it.
+fn emit_result(mut row: Vec<Value>, result: Value, cx: &mut dyn BoltContext) {
     row.push(result);
     cx.emit(&row);
 }
 
 impl WindowBolt {
-    /// Finds the fields, once for each input.
-    fn places(&mut self, tuple: &Tuple<'_>) -> Result<Arc<FieldPlaces>, ComponentError> {
+    /// Returns the field positions of the tuple's input, resolving them on first use.
+    fn resolve_positions(&mut self, tuple: &Tuple<'_>) -> Result<Arc<FieldPositions>, ComponentError> {
         let Tuple { fields, input, .. } = *tuple;
-        if let Some(Some(places)) = self.places.get(input) {
-            return Ok(Arc::clone(places));
+        if let Some(Some(positions)) = self.positions.get(input) {
+            return Ok(Arc::clone(positions));
         }
-        let find = |name: &SmolStr| place(fields, name);
+        let find = |name: &SmolStr| field_position(fields, name);
         let keys = self.keys.iter().map(find).collect::<Result<Vec<usize>, _>>()?;
         let time = match self.windows.window.domain {
             TimeDomain::Event => find(&self.time)?,
-            // It is not read.
+            // Unused in processing time.
             TimeDomain::Processing => 0,
         };
         let field = fields.index_of(&self.field);
-        self.places.resize(self.places.len().max(input + 1), None);
-        Ok(Arc::clone(self.places[input].insert(Arc::new(FieldPlaces { keys, time, field }))))
+        self.positions.resize(self.positions.len().max(input + 1), None);
+        Ok(Arc::clone(self.positions[input].insert(Arc::new(FieldPositions { keys, time, field }))))
     }
 }
 
-/// Time and value of a tuple that is kept by itself.
-fn entry(one: &Value) -> (i64, Value) {
-    match one {
+/// Returns time and value of a tuple stored for an evictor.
+fn decode_element(element: &Value) -> (i64, Value) {
+    match element {
         Value::List(of) => (of[0].as_int().unwrap_or(0), of[1].clone()),
         other => (0, other.clone()),
     }
 }
 
-fn evict(evictor: Evictor, all: &mut Vec<Value>) {
+fn evict(evictor: Evictor, elements: &mut Vec<Value>) {
     match evictor {
-        Evictor::Count(most) => {
-            let excess = all.len().saturating_sub(usize::try_from(most).unwrap_or(0));
-            all.drain(..excess);
+        Evictor::Count(max_count) => {
+            let excess = elements.len().saturating_sub(usize::try_from(max_count).unwrap_or(0));
+            elements.drain(..excess);
         }
         Evictor::Time(span) => {
-            let newest = all.iter().map(|one| entry(one).0).max().unwrap_or(0);
-            all.retain(|one| entry(one).0 > newest.saturating_sub(span.as_millis()));
+            let newest = elements.iter().map(|one| decode_element(one).0).max().unwrap_or(0);
+            elements.retain(|one| decode_element(one).0 > newest.saturating_sub(span.as_millis()));
         }
     }
 }
@@ -681,9 +686,9 @@ fn evict(evictor: Evictor, all: &mut Vec<Value>) {
 impl Bolt for WindowBolt {
     fn declare(&self, declarer: &mut Declarer) {
         let mut fields: Vec<&str> = self.keys.iter().map(SmolStr::as_str).collect();
-        let late = [&fields[..], &["time", &self.field]].concat();
+        let late_fields = [&fields[..], &["time", &self.field]].concat();
         fields.extend(["window_start", "window_end", "window_time", &self.field]);
-        declarer.stream(&fields).named_stream(LATE, &late);
+        declarer.stream(&fields).named_stream(LATE, &late_fields);
         declarer.input_key(.., &self.keys);
         if self.windows.window.domain == TimeDomain::Event {
             declarer.input_fields(.., &[&self.time]);
@@ -695,27 +700,27 @@ impl Bolt for WindowBolt {
     }
 
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        let places = self.places(tuple)?;
-        let FieldPlaces { keys, time, field } = &*places;
-        let (time, now) = self.windows.time((&tuple.values[*time], &self.time), cx)?;
+        let positions = self.resolve_positions(tuple)?;
+        let FieldPositions { keys, time, field } = &*positions;
+        let (time, now) = self.windows.time_and_watermark((&tuple.values[*time], &self.time), cx)?;
         let item = field.map_or(&Value::Null, |at| &tuple.values[at]);
-        aggregated(item, &self.field, self.windows.aggregate)?;
+        check_aggregate_input(item, &self.field, self.windows.aggregate)?;
         let gap = self.windows.window.gap(tuple)?;
-        let (counts, effects) = self.windows.insert((time, item), gap, now, cx);
-        if counts && effects.is_none() {
+        let (accepted, effects) = self.windows.insert((time, item), gap, now, cx);
+        if accepted && effects.is_empty() {
             return Ok(());
         }
         let key: Vec<Value> = keys.iter().map(|at| tuple.values[*at].clone()).collect();
-        if !counts && time.saturating_add(self.windows.window.lateness) <= now {
+        if !accepted && time.saturating_add(self.windows.window.lateness) <= now {
             cx.emit_to(LATE, &[&key[..], &[Value::Int(time), item.clone()]].concat());
         }
-        self.windows.conclude(effects, &key, cx, emit);
+        self.windows.apply_effects(effects, &key, cx, emit_result);
         Ok(())
     }
 
     fn timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        let effects = self.windows.ring(timer.at, cx);
-        self.windows.conclude(effects, timer.key, cx, emit);
+        let effects = self.windows.on_timer(timer.at, cx);
+        self.windows.apply_effects(effects, timer.key, cx, emit_result);
         Ok(())
     }
 }

@@ -1,4 +1,4 @@
-//! What is in the log: entries, and the snapshot that stands for the log before them.
+//! Log entries, and the snapshot that replaces a prefix of the log.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -12,59 +12,57 @@ use crate::raft::types::{Index, ReplicaId, Term};
 /// An entry of the log.
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
 pub struct Entry {
-    /// Its place.
     pub index: Index,
-    /// The term of the leader that made it.
+    /// Term of the leader that created the entry.
     pub term: Term,
-    /// What it says.
-    pub body: Body,
+    pub body: EntryBody,
 }
 
-/// What an entry says.
+/// Payload of a log entry.
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
-pub enum Body {
-    /// Nothing: a new leader's first entry, so that it can commit in its own term (3.6.2, 6.4).
+pub enum EntryBody {
+    /// No-op. A new leader's first entry, which lets it commit in its own term (3.6.2, 6.4).
     Blank,
     /// A command for the state machine.
     Command(Arc<[u8]>),
-    /// A membership, in force from the moment that it is in the log (4.3).
+    /// A membership, which takes effect as soon as it is appended to the log (4.3).
     Membership(Arc<Membership>),
 }
 
-/// A state machine's state at an index, which stands for the log up to there (section 5).
+/// State of the state machine at an index. Replaces the log up to that index (chapter 5).
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
 pub struct RaftSnapshot {
-    /// The last entry that it covers.
+    /// Index of the last entry that the snapshot covers.
     pub index: Index,
-    /// That entry's term.
+    /// Term of the entry at `index`.
     pub term: Term,
-    /// The membership in force there.
+    /// Membership that is active at `index`.
     pub membership: Membership,
-    /// The state machine's encoding.
+    /// Encoded state of the state machine.
     pub data: Arc<[u8]>,
 }
 
 impl Entry {
-    /// Bytes on the wire and in the log: a fixed head and the body's own.
+    /// Returns the size in bytes on the wire and in the log: a fixed header plus the body.
     #[must_use]
     pub fn size(&self) -> u64 {
-        const HEAD: u64 = 17;
-        HEAD + match &self.body {
-            Body::Blank => 0,
-            Body::Command(bytes) => bytes.len() as u64,
-            Body::Membership(membership) => membership.size(),
+        const HEADER: u64 = 17;
+        HEADER + match &self.body {
+            EntryBody::Blank => 0,
+            EntryBody::Command(bytes) => bytes.len() as u64,
+            EntryBody::Membership(membership) => membership.size(),
         }
     }
 }
 
-/// The fingerprint of an entry's body.
+/// Returns the fingerprint of an entry's body.
 #[must_use]
-pub fn print(body: &Body) -> u64 {
+pub fn fingerprint(body: &EntryBody) -> u64 {
     let mut mixer = Mixer::new();
     match body {
-        Body::Blank => mixer.word(1),
-        Body::Command(bytes) => mixer.text(2, bytes),
-        Body::Membership(membership) => {
+        EntryBody::Blank => mixer.word(1),
+        EntryBody::Command(bytes) => mixer.text(2, bytes),
+        EntryBody::Membership(membership) => {
             mixer.word(3);
             membership.digest(&mut mixer);
         }
@@ -72,14 +70,14 @@ pub fn print(body: &Body) -> u64 {
     mixer.finish64()
 }
 
-/// Everything that a replica finds on its disk when it starts.
+/// State that a replica recovers from its disk at startup.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Durable {
-    /// The latest term that it has seen.
+pub struct RaftDurableState {
+    /// Latest term that the replica has seen.
     pub term: Term,
-    /// Whom it voted for in that term.
+    /// Candidate that the replica voted for in `term`.
     pub vote: Option<ReplicaId>,
-    /// The snapshot that the log begins after.
+    /// Snapshot that precedes `entries`.
     pub snapshot: Option<Arc<RaftSnapshot>>,
     /// The log, without gaps.
     pub entries: Vec<Entry>,

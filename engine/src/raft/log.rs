@@ -1,4 +1,4 @@
-//! The log: entries without gaps, after a snapshot that stands for those before.
+//! In-memory log: consecutive entries after an optional snapshot.
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
@@ -15,13 +15,13 @@ pub(super) struct Log {
     snapshot: Option<Arc<RaftSnapshot>>,
     /// Invariant: index and term of the snapshot; zero without one.
     base: (Index, Term),
-    /// Invariant: the first follows on `base`, each on the one before.
+    /// Invariant: indices are consecutive and start right after `base`.
     entries: VecDeque<Entry>,
 }
 
 impl Log {
     /// # Panics
-    /// If the entries leave a gap: whoever read them off the disk has to have noticed.
+    /// If the entries have a gap, which recovery must have detected.
     pub(super) fn new(snapshot: Option<Arc<RaftSnapshot>>, entries: Vec<Entry>) -> Self {
         let base = snapshot.as_ref().map_or_else(Default::default, |s| (s.index, s.term));
         let mut log = Log { snapshot, base, entries: VecDeque::new() };
@@ -32,7 +32,7 @@ impl Log {
     pub(super) fn snapshot(&self) -> Option<&Arc<RaftSnapshot>> {
         self.snapshot.as_ref()
     }
-    /// The last index that is not an entry any more.
+    /// Returns the last index covered by the snapshot; zero without one.
     pub(super) fn base(&self) -> Index {
         self.base.0
     }
@@ -52,24 +52,24 @@ impl Log {
     pub(super) fn get(&self, index: Index) -> Option<&Entry> {
         self.entries.get(self.offset(index)?)
     }
-    /// None before the snapshot and behind the end.
+    /// Returns `None` for an index before the snapshot's or past the last entry.
     pub(super) fn term_at(&self, index: Index) -> Option<Term> {
         if index == self.base.0 {
             return Some(self.base.1);
         }
         self.get(index).map(|entry| entry.term)
     }
-    /// The entries from an index on, up to so many bytes but at least one if there is one; and
-    /// their bytes.
+    /// Returns the entries starting at `from` and their size in bytes. The size is at most `limit`,
+    /// except that the first entry is always included.
     pub(super) fn batch(&self, from: Index, limit: u64) -> (Vec<Entry>, u64) {
         let from = self.offset(from).map_or(self.entries.len(), |at| at.min(self.entries.len()));
         let (mut count, mut bytes) = (0, 0);
         for entry in self.entries.range(from..) {
-            let more = bytes + entry.size();
-            if more > limit && count > 0 {
+            let new_bytes = bytes + entry.size();
+            if new_bytes > limit && count > 0 {
                 break;
             }
-            (count, bytes) = (count + 1, more);
+            (count, bytes) = (count + 1, new_bytes);
         }
         // Counted first, so that the list is allocated once.
         let batch = self.entries.range(from..from + count).cloned().collect();
@@ -80,12 +80,12 @@ impl Log {
         assert_eq!(entry.index, self.last().next(), "the log has no gaps");
         self.entries.push_back(entry);
     }
-    /// Cuts off everything from an index on.
+    /// Removes all entries at or after `from`.
     pub(super) fn truncate(&mut self, from: Index) {
         self.entries.truncate(self.offset(from).unwrap_or(0));
     }
-    /// Puts a snapshot in the place of everything up to its index. Entries behind it stay if they
-    /// follow on it.
+    /// Replaces the log up to the snapshot's index with the snapshot. Later entries stay only if
+    /// the log matches the snapshot's index and term.
     pub(super) fn compact(&mut self, snapshot: Arc<RaftSnapshot>) {
         if self.term_at(snapshot.index) == Some(snapshot.term) {
             while self.entries.front().is_some_and(|entry| entry.index <= snapshot.index) {
@@ -98,9 +98,9 @@ impl Log {
         self.snapshot = Some(snapshot);
     }
 
-    /// The last index up to `index` whose term is at most `term`: the two logs cannot agree on
-    /// anything behind it.
-    pub(super) fn may_match(&self, index: Index, term: Term) -> (Index, Term) {
+    /// Returns the last index up to `index` whose term is at most `term`, with its term. The
+    /// leader's and the follower's logs cannot match after that index.
+    pub(super) fn last_possible_match(&self, index: Index, term: Term) -> (Index, Term) {
         let mut at = index.min(self.last());
         loop {
             match self.term_at(at) {

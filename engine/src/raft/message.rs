@@ -1,4 +1,4 @@
-//! What replicas say to each other.
+//! Messages between Raft replicas.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -11,119 +11,113 @@ use crate::raft::types::{Index, Term};
 #[cfg(test)]
 mod tests;
 
-/// One message, always with its sender's term.
+/// A message, stamped with its sender's term.
 #[derive(Clone, PartialEq, Eq, Debug, Encode)]
 pub struct RaftMessage {
-    /// The sender's term.
     pub term: Term,
-    /// What it says.
     pub kind: MessageKind,
 }
 
-/// What a message says.
+/// Type and payload of a Raft message.
 #[derive(Clone, PartialEq, Eq, Debug, Encode)]
 pub enum MessageKind {
-    /// Would you vote for me in the next term? Changes nobody's term (9.6).
+    /// Asks whether the receiver would vote for the sender in the next term. Changes no term (9.6).
     PreVote {
-        /// The term that the sender would stand in.
-        next: Term,
-        /// Its last entry.
+        /// Term in which the sender would campaign.
+        next_term: Term,
+        /// Index of the sender's last entry.
         last: Index,
-        /// That entry's term.
+        /// Term of the sender's last entry.
         last_term: Term,
     },
-    /// The answer to [`MessageKind::PreVote`].
+    /// Reply to [`MessageKind::PreVote`].
     PreVoteReply {
-        /// The term that was asked about.
-        next: Term,
-        /// Whether the sender would.
+        /// Term from the request.
+        next_term: Term,
+        /// Whether the sender would grant its vote.
         granted: bool,
     },
-    /// Vote for me in this term (3.4).
+    /// Requests a vote in the current term (RequestVote, 3.4).
     Vote {
-        /// The sender's last entry.
+        /// Index of the sender's last entry.
         last: Index,
-        /// That entry's term.
+        /// Term of the sender's last entry.
         last_term: Term,
-        /// The leader asked for this election (3.10): whoever still hears it votes all the same.
+        /// Whether the leader requested this election (3.10). If so, replicas vote even if they are
+        /// still in contact with that leader.
         transfer: bool,
     },
-    /// The answer to [`MessageKind::Vote`].
+    /// Reply to [`MessageKind::Vote`].
     VoteReply {
-        /// Whether the sender voted so.
         granted: bool,
     },
-    /// Entries that follow on one; without entries, a question whether the logs agree there (3.5).
+    /// Entries to append after `prev` (AppendEntries, 3.5). Without entries, only checks that the
+    /// logs match at `prev`.
     Append {
-        /// The entry before the first.
+        /// Index of the entry that precedes `entries`.
         prev: Index,
-        /// That entry's term.
+        /// Term of the entry at `prev`.
         prev_term: Term,
-        /// The entries.
         entries: Vec<Entry>,
         /// The leader's commit index.
         commit: Index,
     },
-    /// The sender's log equals the leader's up to there, durably.
+    /// Confirms that the sender's log is durable and matches the leader's up to `matched`.
     AppendReply {
-        /// The last index for which that is known.
         matched: Index,
     },
-    /// The sender's log has no such entry.
+    /// Reports that the sender's log does not match the leader's at `prev`.
     AppendReject {
-        /// The entry before the first that was offered.
+        /// Value of `prev` in the rejected append.
         prev: Index,
-        /// The last place where the logs may agree.
+        /// Last index at which the logs may match.
         hint: Index,
-        /// The sender's term there.
+        /// Term of the sender's entry at `hint`.
         hint_term: Term,
     },
-    /// I still lead (3.4), and ask whether you follow: the round's number comes back (6.4).
+    /// Asserts leadership (3.4). The reply echoes the round number, which confirms reads (6.4).
     Heartbeat {
-        /// The round.
         round: u64,
-        /// How far the receiver may commit: it has that much.
+        /// Index that the receiver may commit; at most its matched index.
         commit: Index,
     },
-    /// The answer to [`MessageKind::Heartbeat`].
+    /// Reply to [`MessageKind::Heartbeat`].
     HeartbeatReply {
-        /// The round.
         round: u64,
     },
-    /// A part of a snapshot.
+    /// A chunk of a snapshot (InstallSnapshot).
     Chunk {
         /// The last index that the snapshot covers.
         index: Index,
-        /// That entry's term.
+        /// Term of the entry at `index`.
         last_term: Term,
-        /// The membership in force there.
+        /// Membership that is active at `index`.
         membership: Arc<Membership>,
-        /// Bytes before this part.
+        /// Byte offset of this chunk in the snapshot.
         offset: u64,
-        /// Bytes in all.
+        /// Size of the whole snapshot in bytes.
         total: u64,
-        /// The part.
         data: Arc<[u8]>,
     },
-    /// How much of a snapshot has arrived in one piece.
+    /// Reports the progress of a snapshot transfer.
     ChunkReply {
         /// The last index that the snapshot covers.
         index: Index,
-        /// Bytes from the start.
-        arrived: u64,
+        /// Number of contiguous bytes received from the start of the snapshot.
+        received: u64,
     },
-    /// Stand for election at once (3.10).
+    /// Makes the receiver start an election immediately (3.10).
     TimeoutNow,
-    /// Your term is over.
+    /// Reports that the receiver's term is out of date.
     Stale,
 }
 
 impl RaftMessage {
-    /// Bytes on the wire, without the headers of the transport.
+    /// Returns the size in bytes on the wire, without transport headers.
     #[must_use]
     pub fn wire_size(&self) -> u64 {
-        const HEAD: u64 = 5;
-        HEAD + match &self.kind {
+        const HEADER: u64 = 5;
+        HEADER + match &self.kind {
             MessageKind::Stale | MessageKind::TimeoutNow => 0,
             MessageKind::VoteReply { .. } => 1,
             MessageKind::PreVoteReply { .. } => 5,

@@ -1,4 +1,4 @@
-//! What a replica wants done: its outputs, in order, and the points that it passes.
+//! Outputs of a replica: actions for the driver, and the protocol points that it passes.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -6,67 +6,67 @@ use alloc::vec::Vec;
 use stormglass_derive::Facts;
 
 use crate::model::codec::{Decode, Encode};
-use crate::planted::{PlantedBug, Switches};
+use crate::planted::{PlantedBug, BugSwitches};
 use crate::raft::entry::{Entry, RaftSnapshot};
 use crate::raft::message::RaftMessage;
 use crate::raft::types::{Index, ReplicaId, Term};
 
-/// Names a request to persist; they rise.
+/// Identifier of a persist request. Identifiers increase.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub struct PersistId(pub u64);
 
-/// What to make durable. All of them are one log: in order, and a later one counts.
+/// A write to make durable. All writes form one ordered log, in which later ones override earlier
+/// ones.
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
-pub enum Write {
+pub enum RaftWrite {
     /// Term and vote.
     HardState {
-        /// The term.
         term: Term,
-        /// The vote in it.
         vote: Option<ReplicaId>,
     },
-    /// These entries replace everything from the first one's index on.
+    /// Entries that replace the log from the first entry's index on.
     Entries(Vec<Entry>),
-    /// The log begins after this snapshot; entries behind it stay if they follow on it, and are
-    /// dropped if the snapshot came from a leader ([`RaftOutput::Restore`]).
+    /// Snapshot that replaces a prefix of the log. Later entries stay if the log matches the
+    /// snapshot, and are dropped if the snapshot came from a leader ([`RaftOutput::Restore`]).
     Snapshot(Arc<RaftSnapshot>),
 }
 
-/// What a replica wants done, in order.
+/// An action that the driver must execute, in output order.
 #[derive(Clone, Debug)]
 pub enum RaftOutput {
-    /// It passed a point of the protocol.
+    /// The replica passed a point of the protocol.
     Point(RaftPoint),
-    /// Make this durable, and tell [`Raft::persisted`](super::Raft::persisted).
-    Persist(PersistId, Write),
-    /// Send this. It may be lost, doubled and overtaken.
+    /// Make the write durable, then call [`Raft::on_persisted`](super::Raft::on_persisted).
+    Persist(PersistId, RaftWrite),
+    /// Send the message. The network may lose, duplicate or reorder it.
     Send(ReplicaId, RaftMessage),
-    /// This entry is committed. In order, each once in a life of the replica.
+    /// Apply a committed entry. Entries come in order, each once per incarnation of the replica.
     Apply(Entry),
-    /// The state machine is replaced by a snapshot: a leader's, or at the start one's own.
+    /// Replace the state machine with a snapshot: the leader's, or the local one at startup.
     Restore(Arc<RaftSnapshot>),
     /// A read may be served once the entry at `index` is applied.
     ReadReady {
-        /// What the driver called it.
+        /// Identifier passed to `Raft::read`.
         request: u64,
         /// The commit index when the read was accepted, or later.
         index: Index,
     },
     /// A read cannot be served here: leadership was lost.
     ReadLost {
-        /// What the driver called it.
+        /// Identifier passed to `Raft::read`.
         request: u64,
     },
-    /// A planted bug was reached: count it.
-    Reached(PlantedBug),
+    /// Count that the site of a planted bug was reached.
+    BugReached(PlantedBug),
 }
 
-/// A named point of the protocol, at which a plan may crash or delay the replica: what follows it
-/// in the list of outputs then never happens.
+/// A named point of the protocol at which a fault plan may crash or delay the replica. After a
+/// crash, the outputs that follow the point are never executed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Facts, Encode)]
 #[name = "raft-"]
 pub enum RaftPoint {
-    /// It has read its disk: first output of a life. Entries after `last` are gone.
+    /// The replica has read its disk: the first output after a start. Entries after `last` are
+    /// lost.
     #[text = "recovered its log: term {term}, last entry {last}"]
     Recovered {
         /// The durable term.
@@ -74,113 +74,114 @@ pub enum RaftPoint {
         /// The last index of the durable log (or of its snapshot).
         last: Index,
     },
-    /// It stands for election: term and own vote are set, not durable yet.
+    /// The replica starts an election: its term and own vote are set, but not durable yet.
     #[text = "stands for election in term {term}"]
     Campaigned {
         /// The new term.
         term: Term,
     },
-    /// It granted its vote to another: not durable yet, nothing is sent.
+    /// The replica granted its vote to a candidate: not durable yet, and nothing is sent.
     #[text = "votes for {to} in term {term}"]
     VoteGranted {
         /// The term.
         term: Term,
-        /// To whom.
+        /// The candidate.
         to: ReplicaId,
     },
-    /// A quorum voted for it; nothing is sent yet.
+    /// A quorum voted for the replica; nothing is sent yet.
     #[text = "is elected in term {term}"]
     Elected {
-        /// Its term.
+        /// The term of the election.
         term: Term,
     },
-    /// It was leader, and is not any more.
+    /// The replica is no longer the leader.
     #[text = "steps down from term {term}"]
     SteppedDown {
-        /// The term that it led.
+        /// The term in which the replica was the leader.
         term: Term,
     },
-    /// An entry is in its log: not durable yet.
+    /// An entry was appended to the replica's log: not durable yet.
     #[text = "appended entry {index} of term {term}"]
     Appended {
-        /// Its place.
+        /// Index of the entry.
         index: Index,
-        /// Its term.
+        /// Term of the entry.
         term: Term,
-        /// Fingerprint of its body.
+        /// Fingerprint of the entry's body.
         #[hex]
         print: u64,
     },
-    /// Entries from here on are not in its log any more.
+    /// The replica removed the entries at or after `from` from its log.
     #[text = "removed its entries from {from} on"]
     Truncated {
-        /// The first that is gone.
+        /// Index of the first removed entry.
         from: Index,
     },
-    /// Its log is durable up to here; nothing that rests on it is sent yet.
+    /// The replica's log is durable up to `last`; messages that depend on this are not sent yet.
     #[text = "made entries up to {last} durable"]
     Persisted {
         /// The last durable entry.
         last: Index,
     },
-    /// It learnt that the log is committed up to here; nothing of it is applied or told yet.
+    /// The replica learned that the log is committed up to `index`; nothing is applied or sent yet.
     #[text = "considers entries up to {index} committed"]
     Committed {
-        /// The index.
+        /// The new commit index.
         index: Index,
-        /// Its current term.
+        /// The replica's current term.
         term: Term,
     },
-    /// A membership entry is in force, by being in the log.
+    /// A membership took effect, because its entry is in the log.
     #[text = "switched to {voters:voter}{joint: (joint with the old configuration)|}"]
     MembershipChanged {
-        /// Its place.
+        /// Index of the membership entry.
         index: Index,
         /// Number of voters of the new half.
         voters: u16,
-        /// Whether it is joint.
+        /// Whether the membership is joint.
         joint: bool,
     },
-    /// The log up to here was replaced by a snapshot of its own.
+    /// The replica replaced its log up to `index` with its own snapshot.
     #[text = "replaced entries up to {index} with a snapshot"]
     Compacted {
         /// The last index that the snapshot covers.
         index: Index,
     },
-    /// It begins to send a snapshot.
+    /// The leader starts to send a snapshot.
     #[text = "sent {to} a snapshot of entries up to {index}"]
     SnapshotSent {
-        /// To whom.
+        /// The receiving follower.
         to: ReplicaId,
-        /// The last index that it covers.
+        /// The last index that the snapshot covers.
         index: Index,
     },
-    /// A leader's snapshot replaced its log: not durable yet.
+    /// A leader's snapshot replaced the replica's log: not durable yet.
     #[text = "installed a snapshot of entries up to {index}"]
     SnapshotInstalled {
-        /// The last index that it covers.
+        /// The last index that the snapshot covers.
         index: Index,
-        /// That entry's term.
+        /// Term of the entry at `index`.
         term: Term,
     },
-    /// It hands leadership to another (3.10).
+    /// The leader starts a leadership transfer (3.10).
     #[text = "hands leadership to {to}"]
     TransferBegan {
-        /// To whom.
+        /// The intended new leader.
         to: ReplicaId,
     },
 }
 
-/// Whether a planted bug acts here; counts it if so, or if its places are counted anyway. `differs`
-/// says that it would matter.
+/// Returns whether a planted bug takes effect here. `differs` is true if the bug would change the
+/// behavior at this site. In that case the site is counted if the bug is planted or all sites are
+/// counted.
 pub(super) fn bug(
-    switches: Switches,
+    switches: BugSwitches,
     bug: PlantedBug,
     differs: bool,
     out: &mut Vec<RaftOutput>,
 ) -> bool {
     if differs && switches.reports(bug) {
-        out.push(RaftOutput::Reached(bug));
+        out.push(RaftOutput::BugReached(bug));
     }
     differs && switches.has(bug)
 }

@@ -1,133 +1,134 @@
-//! What must be durable before what is said.
+//! Holds back messages until the writes that they depend on are durable.
 //!
-//! Term, vote and log are "updated on stable storage before responding to RPCs" (figure 3.1): a
-//! message that promises something is *held* until the writes that it rests on are confirmed. A
-//! leader's entries go out while its own disk is still busy (10.2.1), but it counts itself only
-//! when it has them.
+//! Term, vote and log are "updated on stable storage before responding to RPCs" (figure 3.1), so a
+//! message that promises something is *deferred* until its writes are confirmed. A leader sends
+//! entries while its own write is still in progress (10.2.1), but counts itself towards the quorum
+//! only once they are durable.
 
 use alloc::vec::Vec;
 
 use stormglass_sim::time::Instant;
 
-use crate::raft::entry::Durable;
+use crate::raft::entry::RaftDurableState;
 use crate::raft::message::{MessageKind, RaftMessage};
-use crate::raft::output::{PersistId, RaftOutput, RaftPoint, Write};
-use crate::raft::replica::{Held, Raft};
+use crate::raft::output::{PersistId, RaftOutput, RaftPoint, RaftWrite};
+use crate::raft::replica::{Deferred, Raft};
 use crate::raft::types::{Index, ReplicaId};
 
 impl Raft {
-    fn issue(&mut self, write: Write, out: &mut Vec<RaftOutput>) -> PersistId {
+    fn issue_write(&mut self, write: RaftWrite, out: &mut Vec<RaftOutput>) -> PersistId {
         self.disk.issued.0 += 1;
         out.push(RaftOutput::Persist(self.disk.issued, write));
         self.disk.issued
     }
 
     /// Writes term and vote if they changed.
-    pub(super) fn write_hard(&mut self, out: &mut Vec<RaftOutput>) {
+    pub(super) fn write_hard_state(&mut self, out: &mut Vec<RaftOutput>) {
         if self.disk.dirty {
             self.disk.dirty = false;
-            let write = Write::HardState { term: self.term, vote: self.vote };
-            self.disk.hard = self.issue(write, out);
+            let write = RaftWrite::HardState { term: self.term, vote: self.vote };
+            self.disk.hard_state_write = self.issue_write(write, out);
         }
     }
 
-    /// Writes a change of the log, which is whole in memory already.
-    pub(super) fn write_log(&mut self, write: Write, out: &mut Vec<RaftOutput>) {
-        self.write_hard(out);
-        let id = self.issue(write, out);
-        self.disk.writes.push_back((id, self.log.last()));
+    /// Persists a change that has already been applied to the in-memory log.
+    pub(super) fn write_log(&mut self, write: RaftWrite, out: &mut Vec<RaftOutput>) {
+        self.write_hard_state(out);
+        let id = self.issue_write(write, out);
+        self.disk.pending_writes.push_back((id, self.log.last()));
     }
 
-    /// Sends what promises no more than the current term, once that is durable.
+    /// Sends a message once the current term and vote are durable.
     pub(super) fn reply(&mut self, to: ReplicaId, kind: MessageKind, out: &mut Vec<RaftOutput>) {
-        self.write_hard(out);
-        self.hold(self.disk.hard, to, kind, out);
+        self.write_hard_state(out);
+        self.send_or_defer(self.disk.hard_state_write, to, kind, out);
     }
 
-    /// Sends what promises that the log up to an index is durable.
-    pub(super) fn promise(
+    /// Sends a message once the term, the vote and the log up to `through` are durable.
+    pub(super) fn send_when_durable(
         &mut self,
         through: Index,
         to: ReplicaId,
         kind: MessageKind,
         out: &mut Vec<RaftOutput>,
     ) {
-        self.write_hard(out);
-        self.hold(self.disk.of_log(through), to, kind, out);
+        self.write_hard_state(out);
+        self.send_or_defer(self.disk.required_write(through), to, kind, out);
     }
 
-    fn hold(
+    fn send_or_defer(
         &mut self,
-        rests_on: PersistId,
+        depends_on: PersistId,
         to: ReplicaId,
         kind: MessageKind,
         out: &mut Vec<RaftOutput>,
     ) {
-        if rests_on <= self.disk.confirmed {
+        if depends_on <= self.disk.confirmed {
             return self.send(to, kind, out);
         }
         let message = RaftMessage { term: self.term, kind };
-        self.disk.held.push((rests_on, Held::Send(to, message)));
+        self.disk.deferred.push((depends_on, Deferred::Send(to, message)));
     }
 
-    /// Whether term and vote are durable as they are.
-    pub(super) fn hard_is_durable(&self) -> bool {
-        !self.disk.dirty && self.disk.hard <= self.disk.confirmed
+    /// Whether the current term and vote are durable.
+    pub(super) fn is_hard_state_durable(&self) -> bool {
+        !self.disk.dirty && self.disk.hard_state_write <= self.disk.confirmed
     }
-    /// Whether the log is durable up to an index, and term and vote are.
-    pub(super) fn log_is_durable(&self, through: Index) -> bool {
-        !self.disk.dirty && self.disk.of_log(through) <= self.disk.confirmed
-    }
-
-    /// A candidate's vote for itself counts once it is durable, like any other.
-    pub(super) fn hold_own_vote(&mut self, out: &mut Vec<RaftOutput>) {
-        self.write_hard(out);
-        self.disk.held.push((self.disk.hard, Held::OwnVote(self.term)));
+    /// Whether the term, the vote and the log up to `through` are durable.
+    pub(super) fn is_log_durable(&self, through: Index) -> bool {
+        !self.disk.dirty && self.disk.required_write(through) <= self.disk.confirmed
     }
 
-    /// Forgets promises of an older term: nobody waits for them any more.
-    pub(super) fn drop_held(&mut self) {
-        self.disk.held.clear();
+    /// Defers counting a candidate's own vote until it is durable, like any other vote.
+    pub(super) fn defer_own_vote(&mut self, out: &mut Vec<RaftOutput>) {
+        self.write_hard_state(out);
+        self.disk.deferred.push((self.disk.hard_state_write, Deferred::OwnVote(self.term)));
     }
 
-    /// Takes note that everything up to a write is durable, and lets go of what waited for it.
-    pub fn persisted(&mut self, through: PersistId, now: Instant, out: &mut Vec<RaftOutput>) {
+    /// Drops the deferred actions, which are obsolete after a change of term.
+    pub(super) fn drop_deferred(&mut self) {
+        self.disk.deferred.clear();
+    }
+
+    /// Records that all writes up to `through` are durable, and releases the actions deferred on
+    /// them.
+    pub fn on_persisted(&mut self, through: PersistId, now: Instant, out: &mut Vec<RaftOutput>) {
         assert!(through <= self.disk.issued, "confirmed before it was asked for");
         if through <= self.disk.confirmed {
             return;
         }
         self.disk.confirmed = through;
-        let mut log = false;
-        while let Some((_, last)) = self.disk.writes.pop_front_if(|(id, _)| *id <= through) {
-            self.disk.last = last;
-            log = true;
+        let mut log_persisted = false;
+        while let Some((_, last)) = self.disk.pending_writes.pop_front_if(|(id, _)| *id <= through) {
+            self.disk.durable_index = last;
+            log_persisted = true;
         }
-        if log {
-            out.push(RaftOutput::Point(RaftPoint::Persisted { last: self.disk.last }));
+        if log_persisted {
+            out.push(RaftOutput::Point(RaftPoint::Persisted { last: self.disk.durable_index }));
         }
-        let held = core::mem::take(&mut self.disk.held);
-        let (free, held) = held.into_iter().partition(|(id, _)| *id <= through);
-        self.disk.held = held;
-        let _: &Vec<(PersistId, Held)> = &free;
-        for (_, what) in free {
-            match what {
-                Held::Send(to, message) => out.push(RaftOutput::Send(to, message)),
-                Held::OwnVote(term) if term == self.term => {
+        let all = core::mem::take(&mut self.disk.deferred);
+        let (released, deferred) = all.into_iter().partition(|(id, _)| *id <= through);
+        self.disk.deferred = deferred;
+        let _: &Vec<(PersistId, Deferred)> = &released;
+        for (_, action) in released {
+            match action {
+                Deferred::Send(to, message) => out.push(RaftOutput::Send(to, message)),
+                Deferred::OwnVote(term) if term == self.term => {
                     self.count_vote(self.id, true, now, out);
                 }
-                Held::OwnVote(_) => {}
+                Deferred::OwnVote(_) => {}
             }
         }
-        if log {
-            self.count_replicas(now, out);
+        if log_persisted {
+            self.advance_commit(now, out);
         }
-        self.verify();
+        self.assert_invariants();
     }
 
-    /// What a rewritten file of this replica has to hold: everything that it knows, durable or not.
+    /// Returns the state for a rewritten log file, including changes that are not durable yet.
     #[must_use]
-    pub fn durable(&self) -> Durable {
-        Durable {
+    pub fn state_to_persist(&self) -> RaftDurableState {
+        RaftDurableState {
             term: self.term,
             vote: self.vote,
             snapshot: self.log.snapshot().cloned(),

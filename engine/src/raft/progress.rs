@@ -1,8 +1,8 @@
-//! What a leader knows of one other replica, and how it feeds it.
+//! Replication state and flow control that a leader keeps for each follower.
 //!
-//! A follower is *probed* until the place is known where the logs agree: one message at a time.
-//! Then it is *replicated* to: messages follow each other without waiting (10.2.1), as many as fit
-//! into the window. If it is behind the leader's snapshot, it gets that first.
+//! The leader *probes* a follower, one message at a time, until it finds the index at which their
+//! logs match. It then *replicates*: messages are pipelined (10.2.1) up to the size of the
+//! in-flight window. A follower that is behind the leader's snapshot receives the snapshot first.
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 
 use stormglass_sim::time::Instant;
 
-use crate::planted::{PlantedBug, Switches};
+use crate::planted::{PlantedBug, BugSwitches};
 use crate::raft::entry::RaftSnapshot;
 use crate::raft::output::{RaftOutput, bug};
 use crate::raft::types::Index;
@@ -20,125 +20,126 @@ mod tests;
 
 #[derive(Clone, Debug)]
 pub(super) struct Progress {
-    /// Its log is durable and equal to the leader's up to here.
+    /// Highest index up to which the follower's log is durable and matches the leader's.
     pub(super) matched: Index,
-    /// What it is sent next. Invariant: `matched < next`.
+    /// Index of the next entry to send. Invariant: `matched < next`.
     pub(super) next: Index,
-    pub(super) state: State,
-    /// When it was last heard in this term.
-    pub(super) heard: Instant,
-    /// The latest round that it has answered.
-    pub(super) round: u64,
-    /// It was asked, and nothing got further since.
-    pub(super) idle: bool,
-    /// The last round that had begun when it was last sent entries or a part of a snapshot.
-    pub(super) sent_in: u64,
-    /// When it was last asked about what it had not answered.
-    pub(super) asked_at: Instant,
-    /// The commit index that it was last told.
-    pub(super) told: Index,
-    window: Window,
+    pub(super) state: ProgressState,
+    /// Time of the follower's last message in this term.
+    pub(super) last_contact: Instant,
+    /// Latest heartbeat round that the follower has acknowledged.
+    pub(super) acked_round: u64,
+    /// Whether the follower has made no progress since the last retry.
+    pub(super) is_stalled: bool,
+    /// Heartbeat round in which entries or a snapshot chunk were last sent.
+    pub(super) sent_round: u64,
+    /// Time of the last retry of unacknowledged messages.
+    pub(super) retried_at: Instant,
+    /// Commit index in the last append sent to the follower.
+    pub(super) sent_commit: Index,
+    inflight: Inflight,
 }
 
 #[derive(Clone, Debug)]
-pub(super) enum State {
-    /// One message at a time; `waiting` for the answer to one.
+pub(super) enum ProgressState {
+    /// One message at a time; `waiting` is set while a reply is outstanding.
     Probe { waiting: bool },
-    /// Messages follow each other.
+    /// Messages are pipelined.
     Replicate,
-    /// It is sent a snapshot.
-    Snapshot(Transmission),
+    /// A snapshot is being sent.
+    Snapshot(OutgoingSnapshot),
 }
 
-/// A snapshot on its way.
+/// A snapshot that is being sent to a follower.
 #[derive(Clone, Debug)]
-pub(super) struct Transmission {
+pub(super) struct OutgoingSnapshot {
     pub(super) snapshot: Arc<RaftSnapshot>,
-    /// Bytes that have arrived.
+    /// Number of bytes acknowledged.
     pub(super) acked: usize,
-    /// Bytes that were sent. Invariant: `acked <= sent`.
+    /// Number of bytes sent. Invariant: `acked <= sent`.
     pub(super) sent: usize,
-    /// A part was sent since the start or the last rewinding: what counts if there are no bytes.
-    pub(super) asked: bool,
+    /// Whether a chunk was sent since the start or the last rewind. Needed for empty snapshots.
+    pub(super) has_sent: bool,
 }
 
-impl Transmission {
-    /// Whether one part more may be under way; one always may.
-    pub(super) fn fits(&self, part: usize, window: usize) -> bool {
-        self.sent == self.acked || self.sent - self.acked + part <= window
+impl OutgoingSnapshot {
+    /// Whether another chunk fits into the window. One chunk always fits.
+    pub(super) fn fits(&self, chunk_bytes: usize, window: usize) -> bool {
+        self.sent == self.acked || self.sent - self.acked + chunk_bytes <= window
     }
-    /// Sends again what was not acknowledged; if all was, the last part, so that the end of it is.
-    pub(super) fn rewind(&mut self, part: usize) {
+    /// Rewinds to resend the unacknowledged bytes. If all are acknowledged, rewinds by one chunk to
+    /// get the final acknowledgement again.
+    pub(super) fn rewind(&mut self, chunk_bytes: usize) {
         if self.acked == self.snapshot.data.len() {
-            self.acked = self.acked.saturating_sub(part);
+            self.acked = self.acked.saturating_sub(chunk_bytes);
         }
         self.sent = self.acked;
-        self.asked = false;
+        self.has_sent = false;
     }
 }
 
-/// The messages with entries that are under way to a follower.
+/// Appends that are in flight to a follower.
 #[derive(Clone, Debug, Default)]
-struct Window {
-    /// The last index in each, and its bytes.
+struct Inflight {
+    /// Last index and size in bytes of each message.
     messages: VecDeque<(Index, u64)>,
-    /// Invariant: their sum.
+    /// Invariant: the sum of the sizes in `messages`.
     bytes: u64,
 }
 
 impl Progress {
     pub(super) fn new(next: Index, now: Instant) -> Self {
-        let state = State::Probe { waiting: false };
-        let window = Window::default();
-        let (matched, told) = (Index(0), Index(0));
+        let state = ProgressState::Probe { waiting: false };
+        let inflight = Inflight::default();
+        let (matched, sent_commit) = (Index(0), Index(0));
         Progress {
             matched,
             next,
             state,
-            heard: now,
-            round: 0,
-            idle: false,
-            sent_in: 0,
-            asked_at: Instant::ZERO,
-            told,
-            window,
+            last_contact: now,
+            acked_round: 0,
+            is_stalled: false,
+            sent_round: 0,
+            retried_at: Instant::ZERO,
+            sent_commit,
+            inflight,
         }
     }
-    /// Whether nothing more may be sent before something is acknowledged.
+    /// Whether the in-flight window is full, so that sending must wait for an acknowledgement.
     pub(super) fn is_full(&self, limit: u32) -> bool {
-        self.window.bytes >= limit.into()
+        self.inflight.bytes >= limit.into()
     }
-    pub(super) fn is_waiting(&self) -> bool {
-        !self.window.messages.is_empty()
+    pub(super) fn has_inflight(&self) -> bool {
+        !self.inflight.messages.is_empty()
     }
-    pub(super) fn sent(&mut self, last: Index, bytes: u64) {
+    pub(super) fn on_sent(&mut self, last: Index, bytes: u64) {
         self.next = last.next();
-        self.window.messages.push_back((last, bytes));
-        self.window.bytes += bytes;
+        self.inflight.messages.push_back((last, bytes));
+        self.inflight.bytes += bytes;
     }
-    /// Takes note that everything up to an index has arrived.
-    pub(super) fn arrived(&mut self, matched: Index) {
-        self.idle = false;
+    /// Records that the follower has acknowledged all entries up to `matched`.
+    pub(super) fn on_acked(&mut self, matched: Index) {
+        self.is_stalled = false;
         self.matched = self.matched.max(matched);
         self.next = self.next.max(matched.next());
-        while self.window.messages.front().is_some_and(|(last, _)| *last <= matched) {
-            let (_, bytes) = self.window.messages.pop_front().expect("it was just seen");
-            self.window.bytes -= bytes;
+        while self.inflight.messages.front().is_some_and(|(last, _)| *last <= matched) {
+            let (_, bytes) = self.inflight.messages.pop_front().expect("it was just seen");
+            self.inflight.bytes -= bytes;
         }
     }
 }
 
-/// Changes how a follower is fed: nothing is under way to it any more.
-pub(super) fn feed(
-    switches: Switches,
+/// Switches a follower to another replication state and clears its in-flight window.
+pub(super) fn reset_progress(
+    switches: BugSwitches,
     progress: &mut Progress,
-    state: State,
+    state: ProgressState,
     out: &mut Vec<RaftOutput>,
 ) {
-    let leaks = bug(switches, PlantedBug::RaftInflightLeak, progress.window.bytes > 0, out);
+    let leaks = bug(switches, PlantedBug::RaftInflightLeak, progress.inflight.bytes > 0, out);
     progress.state = state;
-    progress.window.messages.clear();
+    progress.inflight.messages.clear();
     if !leaks {
-        progress.window.bytes = 0;
+        progress.inflight.bytes = 0;
     }
 }

@@ -1,10 +1,10 @@
 //! Linearizable reads without writing to the log (6.4).
 //!
-//! A leader notes its commit index, makes sure that it still leads by a round of heartbeats, and
-//! serves the read when the index is applied. Rounds have numbers of their own, so that an old
-//! answer never speaks for a new read. Under a stated bound on clocks, the last round that a quorum
-//! answered is a *lease*: for the minimum election timeout after it was sent, nobody else is
-//! elected (6.4.1).
+//! A leader records its commit index, confirms its leadership with a round of heartbeats, and
+//! serves the read once that index is applied. Rounds are numbered, so an old reply never confirms
+//! a new read. With a configured bound on clock drift, the last round acknowledged by a quorum is a
+//! *lease*: no other leader can be elected for the minimum election timeout after the round was
+//! sent (6.4.1).
 
 use alloc::vec::Vec;
 
@@ -13,53 +13,54 @@ use stormglass_sim::time::{Instant, Span};
 use crate::planted::PlantedBug;
 use crate::raft::message::MessageKind;
 use crate::raft::output::{RaftOutput, bug};
-use crate::raft::replica::{Raft, Read};
-use crate::raft::types::{Index, Refusal, ReplicaId};
+use crate::raft::replica::{Raft, PendingRead};
+use crate::raft::types::{Index, RaftRefusal, ReplicaId};
 
 impl Raft {
-    /// Asks for a read: [`RaftOutput::ReadReady`] or [`RaftOutput::ReadLost`] follows. A request
-    /// that waits already is asked anew: what confirms it begins no earlier than this call.
+    /// Requests a linearizable read; [`RaftOutput::ReadReady`] or [`RaftOutput::ReadLost`] follows.
+    /// Repeating a pending request restarts it: only a round that begins after this call confirms
+    /// it.
     ///
     /// # Errors
-    /// If it does not lead.
+    /// If this replica is not the leader.
     pub fn read(
         &mut self,
         request: u64,
         now: Instant,
         out: &mut Vec<RaftOutput>,
-    ) -> Result<(), Refusal> {
-        if self.leading.is_none() {
-            return Err(Refusal::NotLeader(self.leader));
+    ) -> Result<(), RaftRefusal> {
+        if self.leader_state.is_none() {
+            return Err(RaftRefusal::NotLeader(self.leader));
         }
-        let unsettled = !self.may_lead();
-        let open = !unsettled || self.bug(PlantedBug::RaftReadBeforeOwnTerm, true, out);
+        let is_unready = !self.is_ready_leader();
+        let can_serve = !is_unready || self.bug(PlantedBug::RaftReadBeforeOwnTerm, true, out);
         let commit = self.commit;
         let switches = self.switches;
-        let confirmed = open && self.is_confirmed_for(now, out);
-        let Some(leading) = &mut self.leading else { return Ok(()) };
+        let confirmed = can_serve && self.can_read_locally(now, out);
+        let Some(leading) = &mut self.leader_state else { return Ok(()) };
         if confirmed {
-            // One answer is enough, if it was asked for before as well.
+            // Reply only once if the same request is already pending.
             leading.reads.retain(|read| read.request != request);
             out.push(RaftOutput::ReadReady { request, index: commit });
             return Ok(());
         }
-        let waits = leading.reads.iter().any(|read| read.request == request);
-        if bug(switches, PlantedBug::RaftReadRetry, waits, out) {
+        let is_pending = leading.reads.iter().any(|read| read.request == request);
+        if bug(switches, PlantedBug::RaftReadRetry, is_pending, out) {
             return Ok(());
         }
         leading.reads.retain(|read| read.request != request);
         let round = leading.round + 1;
-        let index = open.then_some(commit);
-        leading.reads.push(Read { request, index, round });
-        if open {
-            self.next_round(now, out);
+        let index = can_serve.then_some(commit);
+        leading.reads.push(PendingRead { request, index, round });
+        if can_serve {
+            self.maybe_begin_round(now, out);
         }
-        self.verify();
+        self.assert_invariants();
         Ok(())
     }
 
-    /// Whether this leader knows without asking that nobody else leads.
-    fn is_confirmed_for(&self, now: Instant, out: &mut Vec<RaftOutput>) -> bool {
+    /// Whether this leader can serve a read without a heartbeat round.
+    fn can_read_locally(&self, now: Instant, out: &mut Vec<RaftOutput>) -> bool {
         let alone = self.membership.voters == [self.id] && !self.membership.is_joint();
         self.holds_lease(now, out) || self.bug(PlantedBug::RaftReadWithoutQuorum, !alone, out)
     }
@@ -67,87 +68,87 @@ impl Raft {
     /// "Once the leader's heartbeats were acknowledged by a majority of the cluster, the leader
     /// would extend its lease to start + election timeout / clock drift bound" (6.4.1).
     fn holds_lease(&self, now: Instant, out: &mut Vec<RaftOutput>) -> bool {
-        let (Some(bound), Some(leading)) = (self.settings.lease, &self.leading) else {
+        let (Some(bound), Some(leading)) = (self.settings.lease, &self.leader_state) else {
             return false;
         };
-        let Some(start) = leading.lease_from else { return false };
+        let Some(start) = leading.lease_start else { return false };
         const MILLION: u64 = 1_000_000;
-        let whole = self.settings.election_timeout.0;
-        let lease = whole.scale(MILLION, MILLION + u64::from(bound.drift_ppm));
+        let min_timeout = self.settings.election_timeout.0;
+        let lease = min_timeout.scale(MILLION, MILLION + u64::from(bound.drift_ppm));
         let holds = |lease: Span| now.since(start) < lease;
-        // A leader that asked somebody to take over cannot tell when that happens.
-        if (leading.transfer.is_some() || leading.abdicated)
+        // After a TimeoutNow, another replica may become leader at any time.
+        if (leading.transfer.is_some() || leading.sent_timeout_now)
             && !self.bug(PlantedBug::RaftLeaseOutlivesTransfer, holds(lease), out)
         {
             return false;
         }
-        holds(lease) || self.bug(PlantedBug::RaftLeaseUnbounded, holds(whole), out)
+        holds(lease) || self.bug(PlantedBug::RaftLeaseUnbounded, holds(min_timeout), out)
     }
 
-    /// The leader has committed in its term, and so knows everything that was committed before
-    /// (6.4): what waited for that goes on.
-    pub(super) fn open_reads(&mut self, now: Instant, out: &mut Vec<RaftOutput>) {
-        if !self.may_lead() {
+    /// Starts the reads that waited for the leader to commit an entry of its term, after which it
+    /// knows every committed entry (6.4).
+    pub(super) fn unblock_reads(&mut self, now: Instant, out: &mut Vec<RaftOutput>) {
+        if !self.is_ready_leader() {
             return;
         }
         let commit = self.commit;
-        let Some(leading) = &mut self.leading else { return };
-        let mut opened = false;
+        let Some(leading) = &mut self.leader_state else { return };
+        let mut unblocked = false;
         for read in leading.reads.iter_mut().filter(|read| read.index.is_none()) {
             (read.index, read.round) = (Some(commit), leading.round + 1);
-            opened = true;
+            unblocked = true;
         }
-        if opened {
-            self.next_round(now, out);
+        if unblocked {
+            self.maybe_begin_round(now, out);
         }
     }
 
-    /// Begins the next round if reads wait for it and none is under way: reads that come meanwhile
-    /// share the one after it.
-    fn next_round(&mut self, now: Instant, out: &mut Vec<RaftOutput>) {
-        let Some(leading) = &self.leading else { return };
-        let waits = |read: &Read| read.index.is_some() && read.round > leading.round;
-        if leading.confirmed == leading.round && leading.reads.iter().any(waits) {
+    /// Begins a heartbeat round if reads need one and none is in progress. Reads that arrive during
+    /// a round share the next one.
+    fn maybe_begin_round(&mut self, now: Instant, out: &mut Vec<RaftOutput>) {
+        let Some(leading) = &self.leader_state else { return };
+        let needs_round = |read: &PendingRead| read.index.is_some() && read.round > leading.round;
+        if leading.confirmed_round == leading.round && leading.reads.iter().any(needs_round) {
             self.begin_round(now, out);
         }
     }
 
-    /// A heartbeat for all, with a number that no round had before.
+    /// Sends every follower a heartbeat with a new round number.
     pub(super) fn begin_round(&mut self, now: Instant, out: &mut Vec<RaftOutput>) {
         let (commit, switches) = (self.commit, self.switches);
-        let Some(leading) = &mut self.leading else { return };
+        let Some(leading) = &mut self.leader_state else { return };
         leading.round += 1;
         let round = leading.round;
-        leading.sent.push_back((round, now));
-        // What it has not matched may be another leader's: it must not take that for committed.
-        let upto = |matched: Index, out: &mut Vec<RaftOutput>| {
-            let past = bug(switches, PlantedBug::RaftCommitUnmatched, matched < commit, out);
-            if past { commit } else { commit.min(matched) }
+        leading.pending_rounds.push_back((round, now));
+        // A follower's unmatched entries may be from another leader, so it must not commit them.
+        let commit_for = |matched: Index, out: &mut Vec<RaftOutput>| {
+            let ignores_match = bug(switches, PlantedBug::RaftCommitUnmatched, matched < commit, out);
+            if ignores_match { commit } else { commit.min(matched) }
         };
         let heartbeat = |(id, progress): (&ReplicaId, &super::progress::Progress)| {
-            (*id, MessageKind::Heartbeat { round, commit: upto(progress.matched, out) })
+            (*id, MessageKind::Heartbeat { round, commit: commit_for(progress.matched, out) })
         };
-        let all: Vec<(ReplicaId, MessageKind)> = leading.progress.iter().map(heartbeat).collect();
-        all.into_iter().for_each(|(id, kind)| self.send(id, kind, out));
-        self.count_round(now, out);
+        let heartbeats: Vec<(ReplicaId, MessageKind)> = leading.progress.iter().map(heartbeat).collect();
+        heartbeats.into_iter().for_each(|(id, kind)| self.send(id, kind, out));
+        self.confirm_rounds(now, out);
     }
 
-    /// Serves the reads whose round a quorum has answered.
-    fn count_round(&mut self, now: Instant, out: &mut Vec<RaftOutput>) {
-        let Some(leading) = &self.leading else { return };
-        let answered = |id| match leading.progress.get(&id) {
-            Some(progress) => progress.round,
+    /// Serves the reads whose round a quorum has acknowledged.
+    fn confirm_rounds(&mut self, now: Instant, out: &mut Vec<RaftOutput>) {
+        let Some(leading) = &self.leader_state else { return };
+        let acked_round = |id| match leading.progress.get(&id) {
+            Some(progress) => progress.acked_round,
             None if id == self.id => leading.round,
             None => 0,
         };
-        let Some(round) = self.agreed(&self.membership, answered, out) else { return };
-        let Some(leading) = &mut self.leading else { return };
-        if round <= leading.confirmed {
+        let Some(round) = self.quorum_value(&self.membership, acked_round, out) else { return };
+        let Some(leading) = &mut self.leader_state else { return };
+        if round <= leading.confirmed_round {
             return;
         }
-        leading.confirmed = round;
-        while let Some((_, sent)) = leading.sent.pop_front_if(|(number, _)| *number <= round) {
-            leading.lease_from = Some(sent);
+        leading.confirmed_round = round;
+        while let Some((_, sent)) = leading.pending_rounds.pop_front_if(|(number, _)| *number <= round) {
+            leading.lease_start = Some(sent);
         }
         leading.reads.retain(|read| match read.index {
             Some(index) if read.round <= round => {
@@ -156,7 +157,7 @@ impl Raft {
             }
             _ => true,
         });
-        self.next_round(now, out);
+        self.maybe_begin_round(now, out);
     }
 
     pub(super) fn on_heartbeat_reply(
@@ -166,16 +167,16 @@ impl Raft {
         now: Instant,
         out: &mut Vec<RaftOutput>,
     ) {
-        let Some(leading) = &mut self.leading else { return };
+        let Some(leading) = &mut self.leader_state else { return };
         let Some(progress) = leading.progress.get_mut(&from) else { return };
         if round > leading.round {
             return;
         }
-        let news = round > progress.round;
-        progress.round = progress.round.max(round);
-        if news {
-            self.count_round(now, out);
-            self.ask_again(from, round, now, out);
+        let is_newer = round > progress.acked_round;
+        progress.acked_round = progress.acked_round.max(round);
+        if is_newer {
+            self.confirm_rounds(now, out);
+            self.retry_unacked(from, round, now, out);
         }
     }
 }

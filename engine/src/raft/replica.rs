@@ -1,4 +1,4 @@
-//! What a replica remembers. Its methods are in the files of the protocol's parts.
+//! State of a replica. The methods are in the module for each part of the protocol.
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
@@ -7,136 +7,134 @@ use alloc::vec::Vec;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Instant;
 
-use crate::planted::Switches;
+use crate::planted::BugSwitches;
 use crate::raft::entry::Entry;
 use crate::raft::log::Log;
-use crate::raft::membership::{Membership, Memberships};
+use crate::raft::membership::{Membership, MembershipHistory};
 use crate::raft::message::RaftMessage;
 use crate::raft::output::PersistId;
 use crate::raft::progress::Progress;
 use crate::raft::types::{Index, RaftRole, ReplicaId, ReplicaSettings, Term};
-/// One replica.
+/// A Raft replica.
 ///
-/// Whatever happens to it is a call, and what it wants done is appended to `out`, to be carried out
-/// in that order. It must be ticked when [`Raft::deadline`] has come.
+/// Every input is a method call, which appends actions to `out` for the driver to execute in order.
+/// The driver must call [`Raft::tick`] at [`Raft::deadline`].
 #[derive(Clone, Debug)]
 pub struct Raft {
     pub(super) id: ReplicaId,
     pub(super) settings: ReplicaSettings,
-    pub(super) switches: Switches,
-    pub(super) random: u64,
-    /// How many timeouts were drawn.
-    pub(super) draws: u64,
+    pub(super) switches: BugSwitches,
+    pub(super) timeout_seed: u64,
+    /// Number of election timeouts drawn so far.
+    pub(super) timeout_draws: u64,
 
     pub(super) term: Term,
     pub(super) vote: Option<ReplicaId>,
     pub(super) log: Log,
-    pub(super) disk: Disk,
+    pub(super) disk: DiskState,
     /// Invariant: `applied <= commit`, and both at least the snapshot's index.
     pub(super) commit: Index,
     pub(super) applied: Index,
 
-    pub(super) memberships: Memberships,
-    /// The one in force, and the index of its entry.
+    pub(super) memberships: MembershipHistory,
+    /// Active membership, whose entry is at `membership_index`.
     pub(super) membership: Arc<Membership>,
-    pub(super) in_force: Index,
+    pub(super) membership_index: Index,
 
     pub(super) role: RaftRole,
     pub(super) leader: Option<ReplicaId>,
-    /// When a leader of the current term or an older one was last heard.
-    pub(super) heard: Option<Instant>,
+    /// Time of the last message from a leader of the current or an earlier term.
+    pub(super) leader_seen_at: Option<Instant>,
     pub(super) election_at: Instant,
-    /// Who decides the election that is under way, and what they said.
+    /// Membership whose votes decide the current election.
     pub(super) electorate: Arc<Membership>,
     pub(super) votes: SortedMap<ReplicaId, bool>,
-    pub(super) receiving: Option<Receiving>,
-    /// Messages of the current leader that begin behind the log, until it reaches there.
-    pub(super) early: Vec<Offer>,
-    /// Invariant: there if and only if it leads.
-    pub(super) leading: Option<Leading>,
+    pub(super) incoming_snapshot: Option<IncomingSnapshot>,
+    /// Out-of-order appends from the current leader, buffered until the log has no gap before them.
+    pub(super) early_appends: Vec<AppendRequest>,
+    /// Invariant: `Some` if and only if this replica is the leader.
+    pub(super) leader_state: Option<LeaderState>,
 }
 
-/// What only a leader knows. It begins with its term and ends with it.
+/// Volatile state of a leader, valid for one term.
 #[derive(Clone, Debug)]
-pub(super) struct Leading {
-    /// The first entry of its term.
-    pub(super) blank: Index,
-    /// The others that take part.
+pub(super) struct LeaderState {
+    /// Index of the blank entry that starts the leader's term.
+    pub(super) term_start: Index,
+    /// Progress of every other member.
     pub(super) progress: SortedMap<ReplicaId, Progress>,
     pub(super) heartbeat_at: Instant,
-    /// The last round that began.
+    /// Number of the latest heartbeat round.
     pub(super) round: u64,
-    /// The last round that a quorum has answered. Invariant: `confirmed <= round`.
-    pub(super) confirmed: u64,
-    /// When the rounds after `confirmed` were sent.
-    pub(super) sent: VecDeque<(u64, Instant)>,
-    /// When the round `confirmed` was sent.
-    pub(super) lease_from: Option<Instant>,
-    pub(super) reads: Vec<Read>,
+    /// Latest round acknowledged by a quorum. Invariant: `confirmed_round <= round`.
+    pub(super) confirmed_round: u64,
+    /// Number and send time of each round after `confirmed_round`.
+    pub(super) pending_rounds: VecDeque<(u64, Instant)>,
+    /// Time at which `confirmed_round` was sent.
+    pub(super) lease_start: Option<Instant>,
+    pub(super) reads: Vec<PendingRead>,
     pub(super) transfer: Option<Transfer>,
-    /// It has told another to take over in this term: that may happen at any time from then on.
-    pub(super) abdicated: bool,
+    /// Whether TimeoutNow was sent in this term. The target may then take over at any time.
+    pub(super) sent_timeout_now: bool,
 }
 
-impl Leading {
+impl LeaderState {
     pub(super) fn new(
-        blank: Index,
+        term_start: Index,
         others: impl Iterator<Item = ReplicaId>,
         heartbeat_at: Instant,
         now: Instant,
     ) -> Self {
-        Leading {
-            blank,
-            progress: others.map(|id| (id, Progress::new(blank, now))).collect(),
+        LeaderState {
+            term_start,
+            progress: others.map(|id| (id, Progress::new(term_start, now))).collect(),
             heartbeat_at,
             round: 0,
-            confirmed: 0,
-            sent: VecDeque::new(),
-            lease_from: None,
+            confirmed_round: 0,
+            pending_rounds: VecDeque::new(),
+            lease_start: None,
             reads: Vec::new(),
             transfer: None,
-            abdicated: false,
+            sent_timeout_now: false,
         }
     }
 }
 
-/// A read that waits.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Read {
-    /// What the driver called it.
+pub(super) struct PendingRead {
+    /// Identifier passed to `Raft::read`.
     pub(super) request: u64,
-    /// The commit index when it came; none before the leader has committed in its term.
+    /// Commit index when the read was accepted; `None` until the leader has committed in its term.
     pub(super) index: Option<Index>,
-    /// The round that confirms it, begun when it came or later.
+    /// Heartbeat round that confirms the read. The round begins after the read arrived.
     pub(super) round: u64,
 }
 
-/// A handover that is under way.
+/// A leadership transfer in progress.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Transfer {
     pub(super) to: ReplicaId,
-    /// The leader resumes its work then.
-    pub(super) until: Instant,
+    /// Time at which the leader aborts the transfer.
+    pub(super) deadline: Instant,
 }
 
-/// What a leader's message offers.
+/// Payload of an append message.
 #[derive(Clone, Debug)]
-pub(super) struct Offer {
+pub(super) struct AppendRequest {
     pub(super) prev: Index,
     pub(super) prev_term: Term,
     pub(super) entries: Vec<Entry>,
     pub(super) commit: Index,
 }
 
-/// A snapshot that is arriving. Forgotten when the term ends: another leader starts anew.
+/// A partly received snapshot. Discarded when the term ends, because a new leader starts over.
 #[derive(Clone, Debug)]
-pub(super) struct Receiving {
+pub(super) struct IncomingSnapshot {
     pub(super) index: Index,
     pub(super) data: Vec<u8>,
 }
 
-/// One part of it.
-pub(super) struct Part {
+pub(super) struct SnapshotChunk {
     pub(super) index: Index,
     pub(super) term: Term,
     pub(super) membership: Arc<Membership>,
@@ -145,46 +143,46 @@ pub(super) struct Part {
     pub(super) data: Arc<[u8]>,
 }
 
-/// What a replica knows of its disk.
+/// Progress of a replica's writes, and the actions that wait for them.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Disk {
+pub(super) struct DiskState {
     pub(super) issued: PersistId,
     pub(super) confirmed: PersistId,
-    /// The last write of term and vote.
-    pub(super) hard: PersistId,
-    /// Term or vote differ from what was last written.
+    /// Last write of the term and vote.
+    pub(super) hard_state_write: PersistId,
+    /// Whether the term or vote has changed since it was last written.
     pub(super) dirty: bool,
-    /// The log is durable up to here, if nothing more is written.
-    pub(super) last: Index,
-    /// Writes of the log that are not confirmed: each makes it durable up to an index.
-    pub(super) writes: VecDeque<(PersistId, Index)>,
-    pub(super) held: Vec<(PersistId, Held)>,
+    /// Index up to which the log is durable, not counting unconfirmed writes.
+    pub(super) durable_index: Index,
+    /// Unconfirmed log writes, each with the index up to which it makes the log durable.
+    pub(super) pending_writes: VecDeque<(PersistId, Index)>,
+    pub(super) deferred: Vec<(PersistId, Deferred)>,
 }
 
 #[derive(Clone, Debug)]
-pub(super) enum Held {
+pub(super) enum Deferred {
     Send(ReplicaId, RaftMessage),
     /// A candidate's vote for itself.
     OwnVote(Term),
 }
 
-impl Disk {
+impl DiskState {
     pub(super) fn new(last: Index) -> Self {
-        Disk { last, ..Disk::default() }
+        DiskState { durable_index: last, ..DiskState::default() }
     }
-    /// The log is durable up to here.
-    pub(super) fn last(&self) -> Index {
-        self.last
+    /// Returns the index up to which the log is durable.
+    pub(super) fn durable_index(&self) -> Index {
+        self.durable_index
     }
-    /// Entries from an index on are gone, durable or not.
-    pub(super) fn cut(&mut self, from: Index) {
+    /// Records that the entries at or after `from` were removed, durable or not.
+    pub(super) fn truncate(&mut self, from: Index) {
         let last = Index(from.0 - 1);
-        self.last = self.last.min(last);
-        self.writes.iter_mut().for_each(|(_, durable)| *durable = last.min(*durable));
+        self.durable_index = self.durable_index.min(last);
+        self.pending_writes.iter_mut().for_each(|(_, durable)| *durable = last.min(*durable));
     }
-    /// What a promise about the log up to an index rests on.
-    pub(super) fn of_log(&self, index: Index) -> PersistId {
-        let write = self.writes.iter().find(|(_, last)| *last >= index);
-        write.map_or(self.hard, |(id, _)| self.hard.max(*id))
+    /// Returns the write that makes the term, the vote and the log up to `index` durable.
+    pub(super) fn required_write(&self, index: Index) -> PersistId {
+        let write = self.pending_writes.iter().find(|(_, last)| *last >= index);
+        write.map_or(self.hard_state_write, |(id, _)| self.hard_state_write.max(*id))
     }
 }

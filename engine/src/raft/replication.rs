@@ -1,24 +1,24 @@
-//! Entries on their way from a leader's log to the others' (3.5, 3.6.2, 10.2).
+//! Log replication from the leader to its followers (3.5, 3.6.2, 10.2).
 
 use alloc::vec::Vec;
 
 use stormglass_sim::time::Instant;
 
 use crate::planted::PlantedBug;
-use crate::raft::entry::{Body, Entry, print};
+use crate::raft::entry::{EntryBody, Entry, fingerprint};
 use crate::raft::message::MessageKind;
-use crate::raft::output::{RaftOutput, RaftPoint, Write};
-use crate::raft::progress::{State, feed};
-use crate::raft::replica::{Offer, Raft};
+use crate::raft::output::{RaftOutput, RaftPoint, RaftWrite};
+use crate::raft::progress::{ProgressState, reset_progress};
+use crate::raft::replica::{AppendRequest, Raft};
 use crate::raft::types::{Index, ReplicaId, Term};
 
 impl Raft {
-    /// Puts an entry into the log, in memory.
-    fn push(&mut self, entry: Entry, now: Instant, out: &mut Vec<RaftOutput>) {
+    /// Appends an entry to the in-memory log.
+    fn push_entry(&mut self, entry: Entry, now: Instant, out: &mut Vec<RaftOutput>) {
         let Entry { index, term, .. } = entry;
-        out.push(RaftOutput::Point(RaftPoint::Appended { index, term, print: print(&entry.body) }));
+        out.push(RaftOutput::Point(RaftPoint::Appended { index, term, print: fingerprint(&entry.body) }));
         let membership = match &entry.body {
-            Body::Membership(membership) => Some(membership.clone()),
+            EntryBody::Membership(membership) => Some(membership.clone()),
             _ => None,
         };
         self.log.push(entry);
@@ -30,51 +30,51 @@ impl Raft {
 
     /// "The leader appends the command to its log as a new entry, then issues AppendEntries RPCs in
     /// parallel" (3.5), and in parallel to its own disk too (10.2.1).
-    pub(super) fn append_own(
+    pub(super) fn append_as_leader(
         &mut self,
-        bodies: impl IntoIterator<Item = Body>,
+        bodies: impl IntoIterator<Item = EntryBody>,
         now: Instant,
         out: &mut Vec<RaftOutput>,
     ) -> Index {
         let first = self.log.last().next();
         for body in bodies {
             let index = self.log.last().next();
-            self.push(Entry { index, term: self.term, body }, now, out);
+            self.push_entry(Entry { index, term: self.term, body }, now, out);
         }
         let (entries, _) = self.log.batch(first, u64::MAX);
         if !entries.is_empty() {
-            self.write_log(Write::Entries(entries), out);
+            self.write_log(RaftWrite::Entries(entries), out);
             self.replicate_to_all(out);
-            self.count_replicas(now, out);
+            self.advance_commit(now, out);
         }
         first
     }
 
     pub(super) fn replicate_to_all(&mut self, out: &mut Vec<RaftOutput>) {
-        let Some(leading) = &self.leading else { return };
+        let Some(leading) = &self.leader_state else { return };
         let all: Vec<ReplicaId> = leading.progress.keys().copied().collect();
         all.into_iter().for_each(|id| self.replicate(id, out));
     }
 
-    /// Sends a follower what it lacks, as much as may be under way.
+    /// Sends a follower its missing entries, as far as the in-flight window allows.
     pub(super) fn replicate(&mut self, to: ReplicaId, out: &mut Vec<RaftOutput>) {
-        while let Some(progress) = self.leading.as_ref().and_then(|l| l.progress.get(&to)) {
-            let lacks = progress.next <= self.log.last();
-            let more = match progress.state {
-                State::Probe { waiting } => lacks && !waiting,
-                State::Replicate => lacks && !progress.is_full(self.settings.inflight_bytes),
-                State::Snapshot(_) => return self.send_chunks(to, out),
+        while let Some(progress) = self.leader_state.as_ref().and_then(|l| l.progress.get(&to)) {
+            let is_behind = progress.next <= self.log.last();
+            let can_send = match progress.state {
+                ProgressState::Probe { waiting } => is_behind && !waiting,
+                ProgressState::Replicate => is_behind && !progress.is_full(self.settings.inflight_bytes),
+                ProgressState::Snapshot(_) => return self.send_chunks(to, out),
             };
-            if !more || !self.offer(to, u64::from(self.settings.append_bytes), out) {
+            if !can_send || !self.send_append(to, u64::from(self.settings.append_bytes), out) {
                 return;
             }
         }
     }
 
-    /// Sends one message of entries; of no entries if `limit` is 0. False if the follower needs a
-    /// snapshot instead, and gets it.
-    fn offer(&mut self, to: ReplicaId, limit: u64, out: &mut Vec<RaftOutput>) -> bool {
-        let Some(leading) = &mut self.leading else { return false };
+    /// Sends one append with up to `limit` bytes of entries, or none if `limit` is 0. Returns false
+    /// if the follower needs a snapshot instead, and starts sending it.
+    fn send_append(&mut self, to: ReplicaId, limit: u64, out: &mut Vec<RaftOutput>) -> bool {
+        let Some(leading) = &mut self.leader_state else { return false };
         let Some(progress) = leading.progress.get_mut(&to) else { return false };
         let prev = Index(progress.next.0 - 1);
         let Some(prev_term) = self.log.term_at(prev) else {
@@ -84,13 +84,13 @@ impl Raft {
         let (entries, bytes) =
             if limit == 0 { Default::default() } else { self.log.batch(progress.next, limit) };
         if let Some(last) = entries.last() {
-            progress.sent_in = leading.round;
+            progress.sent_round = leading.round;
             match &mut progress.state {
-                State::Probe { waiting } => *waiting = true,
-                _ => progress.sent(last.index, bytes),
+                ProgressState::Probe { waiting } => *waiting = true,
+                _ => progress.on_sent(last.index, bytes),
             }
         }
-        progress.told = self.commit;
+        progress.sent_commit = self.commit;
         self.send(to, MessageKind::Append { prev, prev_term, entries, commit: self.commit }, out);
         true
     }
@@ -98,106 +98,106 @@ impl Raft {
     pub(super) fn on_append(
         &mut self,
         from: ReplicaId,
-        offer: Offer,
+        request: AppendRequest,
         now: Instant,
         out: &mut Vec<RaftOutput>,
     ) {
-        self.weigh(from, offer, now, out);
-        let fits = |raft: &Raft| raft.early.iter().position(|early| early.prev <= raft.log.last());
-        while let Some(at) = fits(self) {
-            let offer = self.early.remove(at);
-            // It may have come in another message meanwhile, and be answered already.
-            if offer.entries.last().is_some_and(|entry| entry.index > self.log.last()) {
-                self.weigh(from, offer, now, out);
+        self.process_append(from, request, now, out);
+        let find_ready = |raft: &Raft| raft.early_appends.iter().position(|early| early.prev <= raft.log.last());
+        while let Some(at) = find_ready(self) {
+            let request = self.early_appends.remove(at);
+            // Another message may have delivered these entries meanwhile.
+            if request.entries.last().is_some_and(|entry| entry.index > self.log.last()) {
+                self.process_append(from, request, now, out);
             }
         }
     }
 
-    /// Keeps a message that has overtaken the one before it, as if the network had: when the gap is
-    /// filled, it is weighed again. As much is kept as a leader has under way.
-    fn keep_early(&mut self, offer: Offer) {
-        let size = |offer: &Offer| offer.entries.iter().map(Entry::size).sum::<u64>();
-        let kept: u64 = self.early.iter().map(size).sum();
-        let known = self.early.iter().any(|early| early.prev == offer.prev);
-        if !known && kept + size(&offer) <= self.settings.inflight_bytes.into() {
-            self.early.push(offer);
+    /// Buffers an append that overtook an earlier one, to be processed when the gap is filled. The
+    /// buffer is limited to the size of the leader's in-flight window.
+    fn buffer_append(&mut self, request: AppendRequest) {
+        let size = |offer: &AppendRequest| offer.entries.iter().map(Entry::size).sum::<u64>();
+        let buffered: u64 = self.early_appends.iter().map(size).sum();
+        let is_duplicate = self.early_appends.iter().any(|early| early.prev == request.prev);
+        if !is_duplicate && buffered + size(&request) <= self.settings.inflight_bytes.into() {
+            self.early_appends.push(request);
         }
     }
 
-    /// Takes an offer or refuses it.
-    fn weigh(&mut self, from: ReplicaId, offer: Offer, now: Instant, out: &mut Vec<RaftOutput>) {
-        let gap = offer.prev > self.log.last() && !offer.entries.is_empty();
-        // With an entry of this leader's term at its end, the log is no other than the leader's.
+    /// Accepts or rejects an append.
+    fn process_append(&mut self, from: ReplicaId, request: AppendRequest, now: Instant, out: &mut Vec<RaftOutput>) {
+        let gap = request.prev > self.log.last() && !request.entries.is_empty();
+        // If the last entry has this leader's term, the log is a prefix of the leader's.
         if gap && self.log.last_term() == self.term {
-            self.keep_early(offer.clone());
+            self.buffer_append(request.clone());
         }
-        let Offer { prev, prev_term, mut entries, commit } = offer;
-        let numbered =
+        let AppendRequest { prev, prev_term, mut entries, commit } = request;
+        let is_consecutive =
             |(entry, number): (&Entry, u64)| prev.0.checked_add(number) == Some(entry.index.0);
-        if !entries.iter().zip(1..).all(numbered) {
+        if !entries.iter().zip(1..).all(is_consecutive) {
             return;
         }
         let matched = entries.last().map_or(prev, |entry| entry.index);
         let base = self.log.base();
         if matched < base {
-            // Late, and settled long ago.
-            return self.promise(base, from, MessageKind::AppendReply { matched: base }, out);
+            // A late message: the snapshot already covers its entries.
+            return self.send_when_durable(base, from, MessageKind::AppendReply { matched: base }, out);
         }
         if prev >= base && self.log.term_at(prev) != Some(prev_term) {
-            let (hint, hint_term) = self.log.may_match(prev, prev_term);
+            let (hint, hint_term) = self.log.last_possible_match(prev, prev_term);
             return self.reply(from, MessageKind::AppendReject { prev, hint, hint_term }, out);
         }
         entries.retain(|entry| entry.index > base);
-        self.take(entries, now, out);
+        self.merge_entries(entries, now, out);
         self.commit_to(commit.min(matched), now, out);
-        let early = !self.log_is_durable(matched);
-        if self.bug(PlantedBug::RaftAckBeforeSync, early, out) {
+        let is_unsynced = !self.is_log_durable(matched);
+        if self.bug(PlantedBug::RaftAckBeforeSync, is_unsynced, out) {
             return self.send(from, MessageKind::AppendReply { matched }, out);
         }
-        self.promise(matched, from, MessageKind::AppendReply { matched }, out);
+        self.send_when_durable(matched, from, MessageKind::AppendReply { matched }, out);
     }
 
     /// "If an existing entry conflicts with a new one (same index but different terms), delete the
     /// existing entry and all that follow it. Append any new entries not already in the log"
     /// (figure 3.1).
-    fn take(&mut self, mut entries: Vec<Entry>, now: Instant, out: &mut Vec<RaftOutput>) {
+    fn merge_entries(&mut self, mut entries: Vec<Entry>, now: Instant, out: &mut Vec<RaftOutput>) {
         let Some(last) = entries.last().map(|entry| entry.index) else { return };
-        let have = entries
+        let matching = entries
             .iter()
             .take_while(|entry| self.log.term_at(entry.index) == Some(entry.term))
             .count();
-        let cuts = have == entries.len() && self.log.last() > last;
-        if !self.bug(PlantedBug::RaftTruncateAlways, cuts, out) {
-            entries.drain(..have);
+        let would_truncate = matching == entries.len() && self.log.last() > last;
+        if !self.bug(PlantedBug::RaftTruncateAlways, would_truncate, out) {
+            entries.drain(..matching);
         }
         let Some(first) = entries.first().map(|entry| entry.index) else { return };
         if first <= self.log.last() {
             self.truncate(first, now, out);
         }
         for entry in &entries {
-            self.push(entry.clone(), now, out);
+            self.push_entry(entry.clone(), now, out);
         }
-        self.write_log(Write::Entries(entries), out);
+        self.write_log(RaftWrite::Entries(entries), out);
     }
 
     fn truncate(&mut self, from: Index, now: Instant, out: &mut Vec<RaftOutput>) {
-        assert!(from > self.commit || self.is_planted(), "what is committed stays");
+        assert!(from > self.commit || self.has_planted_bug(), "what is committed stays");
         out.push(RaftOutput::Point(RaftPoint::Truncated { from }));
         self.log.truncate(from);
-        self.disk.cut(from);
+        self.disk.truncate(from);
         if self.memberships.truncate(from) {
             self.reconfigure(now, out);
         }
     }
 
-    /// Follower and leader alike: everything up to an index is committed.
+    /// Advances the commit index and applies the newly committed entries, in any role.
     pub(super) fn commit_to(&mut self, index: Index, now: Instant, out: &mut Vec<RaftOutput>) {
         if index <= self.commit {
             return;
         }
         self.commit = index;
         out.push(RaftOutput::Point(RaftPoint::Committed { index, term: self.term }));
-        if self.in_force != self.memberships.newest().0 {
+        if self.membership_index != self.memberships.newest().0 {
             self.reconfigure(now, out);
         }
         while let Some(entry) = self.log.get(self.applied.next()) {
@@ -212,51 +212,51 @@ impl Raft {
     /// "A leader ... knows that an entry from its current term is committed once that entry is
     /// stored on a majority of the servers"; "Raft never commits log entries from previous terms by
     /// counting replicas" (3.6.2).
-    pub(super) fn count_replicas(&mut self, now: Instant, out: &mut Vec<RaftOutput>) {
-        let Some(mut index) = self.replicated(self.disk.last(), out) else { return };
+    pub(super) fn advance_commit(&mut self, now: Instant, out: &mut Vec<RaftOutput>) {
+        let Some(mut index) = self.quorum_index(self.disk.durable_index(), out) else { return };
         if self.switches.reports(PlantedBug::RaftSelfAck) {
-            let told = self.replicated(self.log.last(), out).unwrap_or(index);
-            if self.bug(PlantedBug::RaftSelfAck, told > index.max(self.commit), out) {
-                index = told;
+            let unsynced_index = self.quorum_index(self.log.last(), out).unwrap_or(index);
+            if self.bug(PlantedBug::RaftSelfAck, unsynced_index > index.max(self.commit), out) {
+                index = unsynced_index;
             }
         }
         if index <= self.commit {
             return;
         }
-        let own = self.log.term_at(index) == Some(self.term);
-        if !own && !self.bug(PlantedBug::RaftCommitByCounting, true, out) {
+        let is_own_term = self.log.term_at(index) == Some(self.term);
+        if !is_own_term && !self.bug(PlantedBug::RaftCommitByCounting, true, out) {
             return;
         }
         self.commit_to(index, now, out);
-        self.tell_commit(out);
-        self.open_reads(now, out);
-        self.settle_membership(now, out);
+        self.broadcast_commit(out);
+        self.unblock_reads(now, out);
+        self.advance_membership(now, out);
     }
 
-    /// What a quorum has, if this leader has so much itself.
-    fn replicated(&self, own: Index, out: &mut Vec<RaftOutput>) -> Option<Index> {
-        let leading = self.leading.as_ref()?;
+    /// Returns the highest index stored on a quorum, counting the leader's log up to `own_index`.
+    fn quorum_index(&self, own_index: Index, out: &mut Vec<RaftOutput>) -> Option<Index> {
+        let leading = self.leader_state.as_ref()?;
         let matched = |id| match leading.progress.get(&id) {
             Some(progress) => progress.matched,
-            None if id == self.id => own,
+            None if id == self.id => own_index,
             None => Index(0),
         };
-        self.agreed(&self.membership, matched, out)
+        self.quorum_value(&self.membership, matched, out)
     }
 
-    /// Followers to whom nothing is under way hear at once that more is committed; the others with
+    /// Sends the new commit index to followers with nothing in flight. The others receive it with
     /// their next message.
-    fn tell_commit(&mut self, out: &mut Vec<RaftOutput>) {
-        let Some(leading) = &self.leading else { return };
+    fn broadcast_commit(&mut self, out: &mut Vec<RaftOutput>) {
+        let Some(leading) = &self.leader_state else { return };
         let idle: Vec<ReplicaId> = (leading.progress.iter())
             .filter(|(_, progress)| {
-                let idle = matches!(progress.state, State::Replicate) && !progress.is_waiting();
-                // Whoever lacks entries hears it with them.
-                idle && progress.told < self.commit && progress.next > self.log.last()
+                let idle = matches!(progress.state, ProgressState::Replicate) && !progress.has_inflight();
+                // A follower that lacks entries receives the commit index with them.
+                idle && progress.sent_commit < self.commit && progress.next > self.log.last()
             })
             .map(|(id, _)| *id)
             .collect();
-        idle.into_iter().for_each(|id| _ = self.offer(id, 0, out));
+        idle.into_iter().for_each(|id| _ = self.send_append(id, 0, out));
     }
 
     pub(super) fn on_append_reply(
@@ -266,29 +266,29 @@ impl Raft {
         now: Instant,
         out: &mut Vec<RaftOutput>,
     ) {
-        let Some(progress) = self.leading.as_mut().and_then(|l| l.progress.get_mut(&from)) else {
+        let Some(progress) = self.leader_state.as_mut().and_then(|l| l.progress.get_mut(&from)) else {
             return;
         };
         if matched > self.log.last() {
             return;
         }
-        let news = matched > progress.matched;
-        progress.arrived(matched);
+        let has_advanced = matched > progress.matched;
+        progress.on_acked(matched);
         match &mut progress.state {
-            State::Probe { waiting } if matched < progress.matched => *waiting = false,
-            State::Snapshot(sending) if matched < sending.snapshot.index => {}
-            State::Replicate => {}
-            State::Probe { .. } | State::Snapshot(_) => {
+            ProgressState::Probe { waiting } if matched < progress.matched => *waiting = false,
+            ProgressState::Snapshot(sending) if matched < sending.snapshot.index => {}
+            ProgressState::Replicate => {}
+            ProgressState::Probe { .. } | ProgressState::Snapshot(_) => {
                 progress.next = progress.matched.next();
-                feed(self.switches, progress, State::Replicate, out);
+                reset_progress(self.switches, progress, ProgressState::Replicate, out);
             }
         }
-        if news {
-            self.count_replicas(now, out);
+        if has_advanced {
+            self.advance_commit(now, out);
         }
         self.replicate(from, out);
-        self.tell_commit(out);
-        self.urge_transfer(out);
+        self.broadcast_commit(out);
+        self.maybe_send_timeout_now(out);
     }
 
     /// "After a rejection, the leader decrements nextIndex and retries" (3.5): by whole terms, as
@@ -300,46 +300,46 @@ impl Raft {
         (hint, hint_term): (Index, Term),
         out: &mut Vec<RaftOutput>,
     ) {
-        let Some(progress) = self.leading.as_mut().and_then(|l| l.progress.get_mut(&from)) else {
+        let Some(progress) = self.leader_state.as_mut().and_then(|l| l.progress.get_mut(&from)) else {
             return;
         };
         let stale = match progress.state {
-            State::Snapshot(_) => true,
-            State::Replicate => prev <= progress.matched || prev >= progress.next,
-            State::Probe { .. } => prev.next() != progress.next || prev <= progress.matched,
+            ProgressState::Snapshot(_) => true,
+            ProgressState::Replicate => prev <= progress.matched || prev >= progress.next,
+            ProgressState::Probe { .. } => prev.next() != progress.next || prev <= progress.matched,
         };
         if stale {
             return;
         }
-        let (agree, _) = self.log.may_match(hint.min(Index(prev.0 - 1)), hint_term);
-        progress.next = agree.max(progress.matched).next();
-        feed(self.switches, progress, State::Probe { waiting: false }, out);
+        let (possible_match, _) = self.log.last_possible_match(hint.min(Index(prev.0 - 1)), hint_term);
+        progress.next = possible_match.max(progress.matched).next();
+        reset_progress(self.switches, progress, ProgressState::Probe { waiting: false }, out);
         self.replicate(from, out);
     }
 
-    /// A follower answered a heartbeat. What it was sent before that and has not answered may be
-    /// lost, or its disk takes long: it is asked, at most once a heartbeat.
-    pub(super) fn ask_again(
+    /// Retries after a heartbeat reply, at most once per heartbeat interval. Unacknowledged
+    /// messages sent before that heartbeat may be lost, or the follower's disk may be slow.
+    pub(super) fn retry_unacked(
         &mut self,
         to: ReplicaId,
         round: u64,
         now: Instant,
         out: &mut Vec<RaftOutput>,
     ) {
-        let Some(progress) = self.leading.as_mut().and_then(|l| l.progress.get_mut(&to)) else {
+        let Some(progress) = self.leader_state.as_mut().and_then(|l| l.progress.get_mut(&to)) else {
             return;
         };
-        let since = now.since(progress.asked_at);
-        if round > progress.sent_in && since >= self.settings.heartbeat {
-            progress.asked_at = now;
-            progress.idle = true;
-            let under_way = progress.is_waiting();
+        let since = now.since(progress.retried_at);
+        if round > progress.sent_round && since >= self.settings.heartbeat {
+            progress.retried_at = now;
+            progress.is_stalled = true;
+            let has_inflight = progress.has_inflight();
             match &mut progress.state {
-                State::Probe { waiting } => *waiting = false,
-                // Are the logs equal up to the last that was sent? If not, something was lost.
-                State::Replicate if under_way => _ = self.offer(to, 0, out),
-                State::Replicate => {}
-                State::Snapshot(sending) => {
+                ProgressState::Probe { waiting } => *waiting = false,
+                // An empty append is rejected if any of the sent entries was lost.
+                ProgressState::Replicate if has_inflight => _ = self.send_append(to, 0, out),
+                ProgressState::Replicate => {}
+                ProgressState::Snapshot(sending) => {
                     sending.rewind(self.settings.chunk_bytes.max(1) as usize)
                 }
             }

@@ -1,4 +1,4 @@
-//! Numbers, settings and roles of Raft.
+//! Identifiers, settings and roles of Raft.
 
 use core::fmt;
 
@@ -6,7 +6,7 @@ use stormglass_sim::time::Span;
 
 use crate::model::codec::{Decode, Encode};
 
-/// A replica: its number in the cluster's list of coordinators, from 0.
+/// Zero-based position of a replica in the cluster's list of coordinators.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Decode)]
 pub struct ReplicaId(pub u16);
 
@@ -16,68 +16,66 @@ impl fmt::Display for ReplicaId {
     }
 }
 
-/// A term: at most one leader each (section 3.3). 0 before the first election.
+/// A term, which has at most one leader (section 3.3). 0 before the first election.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Encode, Decode)]
 pub struct Term(pub u32);
 
-/// A place in the log, from 1; 0 is before the first.
+/// Position in the log, starting at 1; 0 is before the first entry.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Encode, Decode)]
 pub struct Index(pub u64);
 
 impl Index {
-    /// The one after it.
     pub(crate) fn next(self) -> Index {
         Index(self.0 + 1)
     }
 }
 
-/// How a replica is tuned.
+/// Tuning parameters of a replica.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ReplicaSettings {
-    /// An election timeout is drawn from here, anew each time (3.4); bounds included.
+    /// Inclusive range from which each election timeout is drawn (3.4).
     pub election_timeout: (Span, Span),
-    /// A leader is heard at least so often.
+    /// Interval between a leader's heartbeats.
     pub heartbeat: Span,
-    /// Bytes of entries in one message; a message with one entry may be larger.
+    /// Maximum bytes of entries per message; a message with one entry may be larger.
     pub append_bytes: u32,
-    /// Bytes of entries under way to one follower.
+    /// Maximum bytes in flight to one follower.
     pub inflight_bytes: u32,
-    /// Bytes of a snapshot in one message.
+    /// Maximum bytes of a snapshot per message.
     pub chunk_bytes: u32,
-    /// Reads are served under a lease where the stated bound on clocks allows it (6.4.1); else by
-    /// a round to a quorum.
+    /// Clock bound that enables lease reads (6.4.1). Without a valid lease, a read needs a
+    /// heartbeat round to a quorum.
     pub lease: Option<ClockBound>,
 }
 
-/// How far two machines' clocks may differ in rate, in millionths: what a lease rests on.
+/// Bound on the difference in rate between two machines' clocks, on which leases depend.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ClockBound {
-    /// One clock may run so much faster than another.
+    /// Maximum by which one clock runs faster than another, in parts per million.
     pub drift_ppm: u32,
 }
 
-/// Why something cannot be done here.
+/// Reason why a replica refuses a request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Refusal {
-    /// Somebody else leads, perhaps this one.
+pub enum RaftRefusal {
+    /// This replica is not the leader. Holds the leader, if known.
     NotLeader(Option<ReplicaId>),
-    /// Leadership is being handed over.
+    /// A leadership transfer is in progress.
     Transferring,
-    /// A change of membership is under way, or nothing is committed in this term yet (4.1).
+    /// A membership change is pending, or nothing is committed in this term yet (4.1).
     ChangePending,
-    /// The membership makes no sense, or the replica is not in it.
+    /// The new membership is invalid, or the target of a transfer is not a voter.
     BadMembership,
 }
 
-/// What a replica is at the moment.
+/// Role of a replica.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum RaftRole {
-    /// It follows, or waits for a leader.
+    /// Follows a leader or waits for one.
     Follower,
-    /// It asks whether it would win, without a new term (9.6).
+    /// Asks whether it would win an election, without starting a new term (9.6).
     PreCandidate,
-    /// It asks for votes.
+    /// Requests votes.
     Candidate,
-    /// It leads.
     Leader,
 }

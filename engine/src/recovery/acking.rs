@@ -1,111 +1,111 @@
-//! A task where trees of tuples are acked and stateful bolts commit: sources follow their records,
-//! bolts and sinks take checkpoint tuples.
+//! Task half of acking and stateful bolts: sources track their records, and bolts and sinks handle
+//! checkpoint tuples.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::stateful_bolts::bolt_commit::Stepping;
+use super::stateful_bolts::bolt_commit::StepExecutor;
 use crate::cluster::Cluster;
 use crate::message::acking::{Ack, Offsets, OffsetsRequest};
 use crate::message::fetch::Records;
 use crate::message::{Data, Deployment, Message, not_to};
 use crate::model::ids::{CheckpointId, Partition, Root, TaskId};
 use crate::planted::PlantedBug;
-use crate::recovery::interface::{Participation, Woken};
+use crate::recovery::interface::{TaskRecovery, Woken};
 use crate::state::snapshot::Snapshot;
 use crate::task::links::{Env, Failed};
-use crate::task::restore::Reading;
-use crate::task::runtime::{Body, Role, Stage};
+use crate::task::restore::FileDownload;
+use crate::task::runtime::{TaskRuntime, Role, RestoreStage};
 use crate::task::timer_tokens;
 use crate::task::timer_tokens::Token;
 
-/// The task's part in trees and transactions.
+/// Acking and transaction state of one task.
 #[derive(Clone, Debug)]
-pub(crate) struct Commits {
-    /// None for a source.
-    stepping: Option<Stepping>,
-    /// The checkpoint that the generation restores.
-    restores: Option<CheckpointId>,
-    /// Whether state is committed.
-    commits: bool,
-    /// What a source may emit when its positions behind it are durable.
-    held: Option<Arc<Records>>,
+pub(crate) struct AckingTask {
+    /// `None` for a source.
+    steps: Option<StepExecutor>,
+    /// Checkpoint that the generation restores.
+    restored_checkpoint: Option<CheckpointId>,
+    /// Whether the mechanism commits bolt state.
+    commits_state: bool,
+    /// Fetched records that a source may emit once the offsets after them are committed.
+    held_records: Option<Arc<Records>>,
 }
 
-impl Commits {
-    pub(crate) fn new(cluster: &Cluster, body: &Body) -> Self {
-        let follows = !matches!(body.role, Role::Source(_));
-        let (topology, commits) = (&cluster.topology, cluster.recovery.commits());
+impl AckingTask {
+    pub(crate) fn new(cluster: &Cluster, body: &TaskRuntime) -> Self {
+        let has_inputs = !matches!(body.role, Role::Source(_));
+        let (topology, commits_state) = (&cluster.topology, cluster.recovery.has_stateful_bolts());
         let component = topology.component_of(body.id);
-        let stepping = follows.then(|| Stepping::new(topology, component, body.id));
-        Commits { stepping, restores: None, commits, held: None }
+        let steps = has_inputs.then(|| StepExecutor::new(topology, component, body.id));
+        AckingTask { steps, restored_checkpoint: None, commits_state, held_records: None }
     }
 
-    /// It has its state.
-    fn has_state(&mut self, body: &mut Body, deployment: &Deployment, env: &mut Env) {
-        if let (Role::Bolt(bolt), Some(stepping)) = (&mut body.role, &mut self.stepping)
-            && self.commits
+    /// Marks the task as ready once its state is loaded.
+    fn on_state_loaded(&mut self, body: &mut TaskRuntime, deployment: &Deployment, env: &mut Env) {
+        if let (Role::Bolt(bolt), Some(stepping)) = (&mut body.role, &mut self.steps)
+            && self.commits_state
             && !bolt.states.is_empty()
         {
-            stepping.restored(&mut bolt.states, self.restores, deployment.transaction, env);
+            stepping.on_restored(&mut bolt.states, self.restored_checkpoint, deployment.transaction, env);
         }
-        body.become_ready(self.restores, env);
+        body.become_ready(self.restored_checkpoint, env);
     }
 
-    /// The broker says which positions are durable.
-    fn offsets(&mut self, offsets: &Offsets, body: &mut Body, env: &mut Env) {
+    /// Handles the broker's reply with the committed offsets.
+    fn on_offsets(&mut self, offsets: &Offsets, body: &mut TaskRuntime, env: &mut Env) {
         let Role::Source(source) = &mut body.role else { return };
         if offsets.request == OffsetsRequest::Commit {
             if let Some(tracker) = &mut source.tracker {
-                tracker.kept.clone_from(&offsets.positions);
+                tracker.committed.clone_from(&offsets.positions);
             }
-            if let Some(records) = self.held.take() {
+            if let Some(records) = self.held_records.take() {
                 env.cx.post(records.lane, Message::Records(records));
             }
-        } else if matches!(body.stage, Stage::Recovering) {
-            let kept = |start: Root| {
-                let of_it = offsets.positions.iter().find(|(p, _)| *p == start.partition());
-                of_it.map_or(start, |(partition, offset)| Root::new(*partition, *offset))
+        } else if matches!(body.stage, RestoreStage::Recovering) {
+            let committed_or = |start: Root| {
+                let committed = offsets.positions.iter().find(|(p, _)| *p == start.partition());
+                committed.map_or(start, |(partition, offset)| Root::new(*partition, *offset))
             };
-            let mut positions: Vec<Root> = source.beginning(env).into_iter().map(kept).collect();
+            let mut positions: Vec<Root> = source.initial_positions(env).into_iter().map(committed_or).collect();
             for next in positions.iter_mut().filter(|next| next.offset() > 0) {
-                if !env.cluster.recovery.follows() && env.cx.bug(PlantedBug::CommitOffByOne) {
+                if !env.cluster.recovery.tracks_tuples() && env.cx.bug(PlantedBug::CommitOffByOne) {
                     *next = Root::new(next.partition(), next.offset() - 1);
                 }
             }
             source.seek(positions);
-            body.become_ready(self.restores, env);
+            body.become_ready(self.restored_checkpoint, env);
         }
     }
 }
 
-impl Participation for Commits {
-    fn copy(&self) -> Box<dyn Participation> {
+impl TaskRecovery for AckingTask {
+    fn clone_box(&self) -> Box<dyn TaskRecovery> {
         Box::new(self.clone())
     }
 
-    /// A source asks for its positions, a keyed bolt for its file. The others have no state.
-    fn deploy(&mut self, body: &mut Body, deployment: &Deployment, env: &mut Env) {
-        self.restores = deployment.restore.as_ref().map(|(completed, _)| completed.checkpoint);
+    /// Requests a source's offsets or a keyed bolt's state files. Other tasks have no state.
+    fn deploy(&mut self, body: &mut TaskRuntime, deployment: &Deployment, env: &mut Env) {
+        self.restored_checkpoint = deployment.restore.as_ref().map(|(completed, _)| completed.checkpoint);
         if let Role::Source(source) = &body.role {
             return match source.tracker {
                 Some(_) => body.become_ready(None, env),
-                None => begin(body.id, env),
+                None => request_start_offsets(body.id, env),
             };
         }
         let restore = deployment.restore.as_ref();
         let part = restore.map(|(completed, _)| &completed.parts[usize::from(body.id.0) - 1]);
         match part.filter(|part| !part.files.is_empty()) {
-            Some(part) => body.stage = Stage::Reading(Reading::begin(body.id, &part.files, env)),
-            None => self.has_state(body, deployment, env),
+            Some(part) => body.stage = RestoreStage::Reading(FileDownload::begin(body.id, &part.files, env)),
+            None => self.on_state_loaded(body, deployment, env),
         }
     }
 
     fn restore(
         &mut self,
         snapshot: Snapshot,
-        body: &mut Body,
+        body: &mut TaskRuntime,
         deployment: &Deployment,
         env: &mut Env,
     ) -> bool {
@@ -116,17 +116,17 @@ impl Participation for Commits {
             Role::Source(_) | Role::Sink(_) => false,
         };
         if fits {
-            self.has_state(body, deployment, env);
+            self.on_state_loaded(body, deployment, env);
         }
         fits
     }
 
-    /// Sources begin to keep time.
-    fn start(&mut self, body: &mut Body, env: &mut Env) -> Woken {
+    /// Starts a source's timers for offset commits and message timeouts.
+    fn start(&mut self, body: &mut TaskRuntime, env: &mut Env) -> Woken {
         let Some(acking) = env.cluster.recovery.acking() else { return false };
         if let Role::Source(_) = &body.role {
             let (lane, generation) = (env.lane(body.id), env.generation);
-            if !env.cluster.recovery.follows() {
+            if !env.cluster.recovery.tracks_tuples() {
                 return false;
             }
             env.cx.set_timer(
@@ -134,7 +134,7 @@ impl Participation for Commits {
                 acking.commit_interval,
                 timer_tokens::commit(body.id, generation),
             );
-            // One of an executor's tasks stands for all of them.
+            // One task sets the tick for its whole executor.
             if lane.0 == body.id.0 {
                 env.cx.set_timer(
                     lane,
@@ -146,53 +146,53 @@ impl Participation for Commits {
         false
     }
 
-    fn takes(&self, message: &Message, _: &Body) -> bool {
-        let first = self.stepping.as_ref().is_some_and(|stepping| stepping.is_first);
-        first && matches!(message, Message::Step(_))
+    fn handles(&self, message: &Message, _: &TaskRuntime) -> bool {
+        let follows_spout = self.steps.as_ref().is_some_and(|stepping| stepping.follows_spout);
+        follows_spout && matches!(message, Message::Step(_))
     }
 
-    fn message(
+    fn on_message(
         &mut self,
         message: Message,
-        body: &mut Body,
+        body: &mut TaskRuntime,
         env: &mut Env,
     ) -> Result<Woken, Failed> {
         match message {
             Message::Step(step) => {
-                let Some(stepping) = &mut self.stepping else { return Ok(false) };
+                let Some(stepping) = &mut self.steps else { return Ok(false) };
                 let states = match &mut body.role {
                     Role::Bolt(bolt) => Some(&mut bolt.states).filter(|states| !states.is_empty()),
                     Role::Source(_) | Role::Sink(_) => None,
                 };
-                return Ok(stepping.step(step, states, &mut body.parts, &mut body.outbox, env));
+                return Ok(stepping.on_checkpoint_tuple(step, states, &mut body.uploads, &mut body.outbox, env));
             }
-            // What the receiver said before its connection ended does not count: the generation
-            // cannot continue.
+            // Ignore replies from a connection that has since closed: the generation cannot
+            // continue.
             Message::PreCommitted { checkpoint, .. } if env.links.receiver.conn.is_some() => {
-                if let (Some(stepping), Role::Sink(sink)) = (&mut self.stepping, &mut body.role) {
-                    sink.pre_committed(checkpoint);
-                    stepping.confirmed(checkpoint, env);
+                if let (Some(stepping), Role::Sink(sink)) = (&mut self.steps, &mut body.role) {
+                    sink.on_pre_committed(checkpoint);
+                    stepping.on_confirmed(checkpoint, env);
                 }
             }
-            Message::Acks(acks) => acked(&acks.acks, body, env),
-            Message::Offsets(offsets) => self.offsets(&offsets, body, env),
+            Message::Acks(acks) => on_acks(&acks.acks, body, env),
+            Message::Offsets(offsets) => self.on_offsets(&offsets, body, env),
             Message::PreCommitted { .. } | not_to!(bolts_task) => {}
         }
         Ok(false)
     }
 
-    fn timer(&mut self, token: Token, body: &mut Body, env: &mut Env) -> Result<Woken, Failed> {
+    fn on_timer(&mut self, token: Token, body: &mut TaskRuntime, env: &mut Env) -> Result<Woken, Failed> {
         match token {
             Token::Acks(..) => {
-                if let Some(stepping) = &mut self.stepping {
+                if let Some(stepping) = &mut self.steps {
                     stepping.flush(env);
                 }
             }
             Token::Commit(..) => commit_offsets(body, env),
-            // The message timeout of an executor's source tasks makes a turn.
+            // Advances the message timeout of an executor's source tasks.
             Token::Tick(..) => {
                 if let Role::Source(source) = &mut body.role {
-                    source.turn(env);
+                    source.on_timeout_tick(env);
                 }
                 body.poll(env);
             }
@@ -201,109 +201,111 @@ impl Participation for Commits {
         Ok(false)
     }
 
-    /// A keyed bolt waits until its state is initialised.
+    /// A keyed bolt waits until its state is initialized.
     fn may_execute(&self) -> bool {
-        self.stepping.as_ref().is_none_or(Stepping::may_execute)
+        self.steps.as_ref().is_none_or(StepExecutor::may_execute)
     }
 
-    /// A sink acks what it has written when the receiver has it.
-    fn executed(&mut self, data: &Data, body: &mut Body, env: &mut Env) {
-        if let (Some(stepping), Role::Sink(sink)) = (&mut self.stepping, &mut body.role)
-            && env.cluster.recovery.follows()
+    /// A sink acks a written batch once the receiver confirms it.
+    fn on_batch_executed(&mut self, data: &Data, body: &mut TaskRuntime, env: &mut Env) {
+        if let (Some(stepping), Role::Sink(sink)) = (&mut self.steps, &mut body.role)
+            && env.cluster.recovery.tracks_tuples()
         {
-            sink.confirm(stepping.written(data), env);
+            sink.request_confirmation(stepping.on_written(data), env);
         }
     }
 
-    /// Without acking, records are emitted when the positions behind them are durable: so none is
-    /// ever read again.
-    fn admits(&mut self, records: &Arc<Records>, body: &mut Body, env: &mut Env) -> bool {
+    /// Without acking, records are emitted only after the offsets past them are committed, so none
+    /// is ever read twice.
+    fn accepts_records(&mut self, records: &Arc<Records>, body: &mut TaskRuntime, env: &mut Env) -> bool {
         let Role::Source(source) = &body.role else { return true };
-        let Some(tracker) = source.tracker.as_ref().filter(|_| !env.cluster.recovery.follows())
+        let Some(tracker) = source.tracker.as_ref().filter(|_| !env.cluster.recovery.tracks_tuples())
         else {
             return true;
         };
-        let mut positions = source.read_after(records);
-        let early = positions != source.read_up_to() && env.cx.bug(PlantedBug::EmittedBeforeCommit);
-        if early {
-            positions = source.read_up_to();
+        let mut positions = source.next_offsets_after(records);
+        let emits_early = positions != source.next_offsets() && env.cx.bug(PlantedBug::EmittedBeforeCommit);
+        if emits_early {
+            positions = source.next_offsets();
         }
-        if tracker.has_kept(&positions) {
+        if tracker.is_committed(&positions) {
             return true;
         }
-        self.held = Some(records.clone()).filter(|_| !early);
-        ask(body.id, positions, OffsetsRequest::Commit, env);
-        early
+        self.held_records = Some(records.clone()).filter(|_| !emits_early);
+        send_offsets_request(body.id, positions, OffsetsRequest::Commit, env);
+        emits_early
     }
 
-    /// The broker is back: what it has not answered is asked again.
-    fn broker_back(&mut self, body: &mut Body, env: &mut Env) {
-        if matches!((&body.stage, &body.role), (Stage::Recovering, Role::Source(_))) {
-            begin(body.id, env);
+    /// Repeats a restoring source's request for its offsets.
+    fn on_broker_reconnected(&mut self, body: &mut TaskRuntime, env: &mut Env) {
+        if matches!((&body.stage, &body.role), (RestoreStage::Recovering, Role::Source(_))) {
+            request_start_offsets(body.id, env);
         }
     }
 
-    fn settle(&mut self, body: &mut Body, env: &mut Env) {
-        if let Some(stepping) = &mut self.stepping {
-            body.outbox.take_acks().for_each(|ack| stepping.executed(ack));
-            stepping.settle(env);
+    fn after_event(&mut self, body: &mut TaskRuntime, env: &mut Env) {
+        if let Some(stepping) = &mut self.steps {
+            body.outbox.take_acks().for_each(|ack| stepping.on_executed(ack));
+            stepping.schedule_flush(env);
         }
     }
 }
 
-/// Asks the broker where a source begins.
-fn begin(task: TaskId, env: &mut Env) {
-    let window = env.cluster.recovery.replays();
+/// Requests a source's start offsets from the broker.
+fn request_start_offsets(task: TaskId, env: &mut Env) {
+    let window = env.cluster.recovery.replay_window();
     let request = match window.is_zero() || env.cx.bug(PlantedBug::WindowNotReplayed) {
         true => OffsetsRequest::Committed,
         false => OffsetsRequest::Before(window),
     };
-    ask(task, Vec::new(), request, env);
+    send_offsets_request(task, Vec::new(), request, env);
 }
 
-/// Asks the broker to keep a source's positions, or for those that it keeps.
-fn ask(task: TaskId, positions: Vec<(Partition, u64)>, request: OffsetsRequest, env: &mut Env) {
+/// Sends the broker a request to commit or to return a source's offsets.
+fn send_offsets_request(task: TaskId, positions: Vec<(Partition, u64)>, request: OffsetsRequest, env: &mut Env) {
     let component = env.cluster.topology.component_of(task).id;
     let (generation, lane) = (env.generation, env.lane(task));
     let offsets = Offsets { task, generation, component, positions, request, lane };
     env.links.broker.send(Message::CommitOffsets(Arc::new(offsets)), env.cx);
 }
 
-/// Has the positions of a source kept, if they have moved. A queue keeps each record instead.
-fn commit_offsets(body: &Body, env: &mut Env) {
+/// Commits a source's offsets if they have advanced. With a queue, each record is acknowledged
+/// instead.
+fn commit_offsets(body: &TaskRuntime, env: &mut Env) {
     let acking = env.cluster.recovery.acking().filter(|_| !env.cluster.medium.is_queue());
     let Some(acking) = acking else { return };
     let Role::Source(source) = &body.role else { return };
     let Some(tracker) = &source.tracker else { return };
     let (task, lane, generation) = (body.id, env.lane(body.id), env.generation);
     env.cx.set_timer(lane, acking.commit_interval, timer_tokens::commit(task, generation));
-    let (mut positions, read) = (tracker.pending.positions(), source.read_up_to());
+    let (mut positions, read) = (tracker.pending.positions(), source.next_offsets());
     if positions != read && env.cx.bug(PlantedBug::OffsetsAheadOfAcks) {
         positions = read;
     }
-    if !tracker.has_kept(&positions) && env.running {
-        ask(task, positions, OffsetsRequest::Commit, env);
+    if !tracker.is_committed(&positions) && env.is_running {
+        send_offsets_request(task, positions, OffsetsRequest::Commit, env);
     }
 }
 
-/// The acker of a source hears of tuples.
-fn acked(acks: &[Ack], body: &mut Body, env: &mut Env) {
+/// Passes acks and failures to a source's acker.
+fn on_acks(acks: &[Ack], body: &mut TaskRuntime, env: &mut Env) {
     let Role::Source(source) = &mut body.role else { return };
     for ack in acks {
         let Some(tracker) = &mut source.tracker else { return };
-        let (root, number) = (ack.root, ack.tree.number());
+        let (root, attempt) = (ack.root, ack.tree.number());
         let verdict = match ack.edges {
-            Some(edges) => tracker.acker.ack(root, number, edges),
-            None => tracker.acker.fail(root, number),
+            Some(edges) => tracker.acker.ack(root, attempt, edges),
+            None => tracker.acker.fail(root, attempt),
         };
-        source.judged(root, number, verdict, env);
+        source.on_tree_verdict(root, attempt, verdict, env);
     }
-    source.settle(env);
+    source.report_outcomes(env);
     body.poll(env);
 }
 
-/// How often the timers of an executor's source tasks turn at one tick. Storm delivered the tick to
-/// each task of the executor, and the handler turned the timers of all of them each time.
-pub(crate) fn turns(sources: usize, env: &mut Env) -> usize {
+/// Returns how often one tick rotates the timeouts of an executor's source tasks. The planted bug
+/// is Storm's: it delivered the tick to each task, and each delivery rotated the timeouts of all
+/// tasks.
+pub(crate) fn rotations_per_tick(sources: usize, env: &mut Env) -> usize {
     if sources > 1 && env.cx.bug(PlantedBug::TickPerTask) { sources } else { 1 }
 }

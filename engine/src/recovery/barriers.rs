@@ -1,8 +1,8 @@
 //! Checkpoints by barriers, as in Flink.
 //!
-//! * The coordinator's half: `coordinator` triggers checkpoints and decides their completion,
-//!   [`checkpoints`] has its books, without any I/O.
-//! * The task's half: `task` takes and uploads the task's part of each checkpoint.
+//! * Coordinator half: `coordinator` triggers and completes checkpoints; [`checkpoints`] does the
+//!   bookkeeping, without I/O.
+//! * Task half: `task` takes and uploads the task's snapshot for each checkpoint.
 
 pub mod checkpoints;
 pub(crate) mod coordinator;

@@ -1,15 +1,15 @@
-//! Changelogs, as in Kafka Streams: what is between two tasks lies in a topic, and so does what
-//! changes of a task's state. A transaction of the task covers its place in its inbox, its changes
-//! and what it emits. So nobody waits for others: when a worker is lost, its tasks go on elsewhere
-//! from their last transactions, and those of other workers keep their state.
+//! Changelog-based recovery, as in Kafka Streams. Tasks exchange tuples through topics and write
+//! their state changes to a changelog topic. A task's transaction covers its inbox offset, its
+//! state changes and its output, so tasks need no coordination. When a worker is lost, its tasks
+//! resume elsewhere from their last transactions, and all other tasks keep their state.
 //!
-//! With *active replication* (VoltDB, SEMANTICS 1.10) several workers have a copy of each task. All
-//! consume the same inbox, so bolts and sinks make the same transactions, and each counts once,
-//! whoever is first. What sources read depends on time: a copy that comes second begins again where
-//! the first one is. If a worker is lost, the other copies are at work already.
+//! With *active replication* (as in VoltDB), several workers run a replica of each task. All
+//! replicas consume the same inbox, so bolts and sinks produce identical transactions, and the
+//! first to arrive counts. Sources depend on timing, so a source replica that comes second restarts
+//! from the position of the first. When a worker is lost, the other replicas are already running.
 //!
-//! This is the task's half; the [receiver](crate::connectors::receiver) has the topics. There is
-//! nothing that a coordinator would have to decide.
+//! This is the task half; the [receiver](crate::services::receiver) stores the topics. The
+//! coordinator has no part in this mechanism.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -17,18 +17,18 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::connectors::receiver::log::TransactionRecords;
-use crate::message::topics::{Come, Held, TaskLife, TaskTransaction, TopicRead, TopicState};
-use crate::message::{Data, Deployment, Message, Transaction, not_to};
+use crate::message::topics::{InboxOffset, RetainedTaskState, TaskIncarnation, TaskTransaction, TopicRead, TopicState};
+use crate::message::{Data, Deployment, Message, ReceiverRequest, not_to};
 use crate::model::ids::Root;
 use crate::names::Site;
 use crate::observation::Observation;
-use crate::observation::acking::Acking;
+use crate::observation::acking::AckingEvent;
 use crate::planted::PlantedBug;
-use crate::recovery::interface::{Participation, Woken};
+use crate::recovery::interface::{TaskRecovery, Woken};
 use crate::state::backend::Backend;
 use crate::state::snapshot::Snapshot;
 use crate::task::links::{Env, Failed};
-use crate::task::runtime::{Body, Role, Stage};
+use crate::task::runtime::{TaskRuntime, Role, RestoreStage};
 use crate::task::timer_tokens;
 use crate::task::timer_tokens::Token;
 
@@ -36,127 +36,128 @@ mod local;
 
 use local::LocalChangelog;
 
-/// So many transactions may be on their way before a task takes no more input.
-const MOST_UNCONFIRMED: usize = 64;
+/// Number of unconfirmed transactions at which a task stops taking input.
+const MAX_UNCONFIRMED: usize = 64;
 
-/// How far a task has come. It outlives a generation with its task.
+/// Transactional progress of a task. Survives a change of generation together with the task.
 #[derive(Clone, Debug)]
-pub(crate) struct Progress {
-    life: TaskLife,
-    /// Its transactions so far, in all its lives.
+pub(crate) struct ChangelogProgress {
+    incarnation: TaskIncarnation,
+    /// Number of transactions so far, over all incarnations of the task.
     transactions: u64,
-    /// What it has consumed, and the next batch that it expects.
-    come: Come,
-    next: u64,
-    /// What it has made since its last transaction.
+    /// Inbox offset up to which the task has consumed.
+    consumed: InboxOffset,
+    /// Number of the next batch expected from the inbox.
+    next_batch: u64,
+    /// Batches emitted since the last transaction.
     emitted: Vec<Arc<Data>>,
     records: TransactionRecords,
-    /// What its last transaction covers.
-    covered: (Come, Vec<Root>),
+    /// Inbox offset and source positions in the last transaction.
+    committed: (InboxOffset, Vec<Root>),
     /// Transactions that are not known to be durable, in order.
     unconfirmed: VecDeque<Arc<TaskTransaction>>,
-    /// What a key weighs in memory, as far as is known.
-    key_weight: u64,
-    /// What the machine's disk has of it, if anything.
+    /// Estimated memory per key, in bytes.
+    bytes_per_key: u64,
+    /// Copy of the changelog on the local disk, if any.
     local: Option<LocalChangelog>,
 }
 
-impl Progress {
-    /// Whether something is in its state that is not known to be durable.
-    fn is_open(&self) -> bool {
-        self.come != self.covered.0 || !self.unconfirmed.is_empty()
+impl ChangelogProgress {
+    /// Whether the state has changes that are not known to be durable.
+    fn is_dirty(&self) -> bool {
+        self.consumed != self.committed.0 || !self.unconfirmed.is_empty()
     }
 }
 
-/// The transactions of a task in one generation.
+/// Task half of changelog-based recovery, for one generation.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Transactions {
-    /// The timer for the next one is set.
-    armed: bool,
-    /// Another worker has the task, and this one follows its changelog.
-    standby: bool,
+pub(crate) struct ChangelogTask {
+    /// Whether the commit timer is set.
+    is_timer_set: bool,
+    /// Whether another worker runs the task and this replica only follows its changelog.
+    is_standby: bool,
 }
 
-impl Transactions {
-    /// Collects what the task has made, and sees to it that it is committed in time.
-    fn collect(&mut self, body: &mut Body, env: &mut Env) {
-        let works = body.is_ready() && !self.standby;
-        let Some(progress) = body.progress.as_mut().filter(|_| works) else { return };
-        body.outbox.take_sent(&mut progress.emitted);
+impl ChangelogTask {
+    /// Collects the task's output, and commits or schedules a commit if anything has changed.
+    fn collect_output(&mut self, body: &mut TaskRuntime, env: &mut Env) {
+        let is_active = body.is_ready() && !self.is_standby;
+        let Some(progress) = body.progress.as_mut().filter(|_| is_active) else { return };
+        body.outbox.take_topic_output(&mut progress.emitted);
         let moved = match &mut body.role {
-            Role::Source(source) => source.positions() != progress.covered.1,
+            Role::Source(source) => source.positions() != progress.committed.1,
             Role::Sink(sink) => {
                 sink.take_published(&mut progress.records);
                 false
             }
             Role::Bolt(_) => false,
         };
-        let news = moved || progress.come != progress.covered.0 || !progress.emitted.is_empty();
-        if !news || self.armed {
+        let has_changes = moved || progress.consumed != progress.committed.0 || !progress.emitted.is_empty();
+        if !has_changes || self.is_timer_set {
             return;
         }
         let interval = env.cluster.recovery.commit_interval().unwrap_or_default();
         if interval.is_zero() {
             return commit(body, env);
         }
-        self.armed = true;
+        self.is_timer_set = true;
         let token = timer_tokens::commit(body.id, env.generation);
         env.cx.set_timer(env.lane(body.id), interval, token);
     }
 
-    /// The task reads its topics.
-    fn read(&mut self, read: &TopicRead, body: &mut Body, env: &mut Env) -> Woken {
-        if read.piece > 0 && read.state.is_none() {
+    /// Handles data from the task's topics: state, missed transactions and inbox batches.
+    fn on_topic_read(&mut self, read: &TopicRead, body: &mut TaskRuntime, env: &mut Env) -> Woken {
+        if read.chunk_size > 0 && read.state.is_none() {
             let (task, generation) = (body.id, env.generation);
-            send(Transaction::More { task, generation }, env);
+            send(ReceiverRequest::ChunkReceived { task, generation }, env);
             return false;
         }
-        let begins = !body.is_ready();
+        let is_starting = !body.is_ready();
         if let Some(state) = &read.state {
-            begin(read.durable, state, body, env);
+            restore_state(read.durable, state, body, env);
         }
-        read.missed.iter().for_each(|transaction| follow(transaction, body, env));
+        read.missed.iter().for_each(|transaction| apply_transaction(transaction, body, env));
         let task = body.id;
         let Some(progress) = &mut body.progress else { return false };
-        let was_standby = begins && progress.life == TaskLife::default();
+        let was_standby = is_starting && progress.incarnation == TaskIncarnation::default();
         let is_new = read.state.is_some() || !read.missed.is_empty() || was_standby;
         let confirmed = progress.unconfirmed.iter().take_while(|of| of.number < read.durable);
         for durable in progress.unconfirmed.drain(..confirmed.count()).collect::<Vec<_>>() {
-            keep(progress, &durable, env);
+            append_local(progress, &durable, env);
         }
-        if is_new && !self.standby {
-            let alike = env.cluster.recovery.all_copies_work();
-            let node = Some(env.cx.me()).filter(|_| !alike || is_source(&body.role));
-            progress.life = TaskLife { node, before: progress.transactions };
+        if is_new && !self.is_standby {
+            let is_replicated = env.cluster.recovery.is_active_replication();
+            let node = Some(env.cx.me()).filter(|_| !is_replicated || is_source(&body.role));
+            progress.incarnation = TaskIncarnation { node, first_transaction: progress.transactions };
             if !is_source(&body.role) {
-                let (generation, tuples) = (env.generation, progress.come.tuples);
-                env.cx.observe(Observation::Acking(Acking::Began { task, generation, tuples }));
+                let (generation, tuples) = (env.generation, progress.consumed.tuples);
+                env.cx.observe(Observation::Acking(AckingEvent::Began { task, generation, tuples }));
             }
         }
-        if self.standby {
-            progress.life = TaskLife::default();
+        if self.is_standby {
+            progress.incarnation = TaskIncarnation::default();
             progress.unconfirmed.clear();
             progress.emitted.clear();
         }
-        if begins {
-            // What came through the connections of an older generation is known.
+        if is_starting {
+            // Resend the unconfirmed transactions; the receiver recognizes duplicates.
             for transaction in &progress.unconfirmed {
                 let (generation, transaction) = (env.generation, transaction.clone());
-                send(Transaction::Task { generation, transaction }, env);
+                send(ReceiverRequest::CommitTask { generation, transaction }, env);
             }
-            progress.next = progress.come.batches;
+            progress.next_batch = progress.consumed.batches;
             body.become_ready(None, env);
         }
-        body.stage = Stage::Ready;
+        body.stage = RestoreStage::Ready;
         let Some(progress) = &mut body.progress else { return false };
-        let held = self.standby || progress.unconfirmed.len() >= MOST_UNCONFIRMED;
-        let resumed = body.outbox.is_stalled() && !held;
-        body.outbox.hold(held);
-        let unread = progress.next.saturating_sub(read.first) as usize;
-        progress.next = progress.next.max(read.first + read.batches.len() as u64);
+        let is_paused = self.is_standby || progress.unconfirmed.len() >= MAX_UNCONFIRMED;
+        let resumed = body.outbox.is_stalled() && !is_paused;
+        body.outbox.set_topic_full(is_paused);
+        let already_received = progress.next_batch.saturating_sub(read.first_batch) as usize;
+        progress.next_batch = progress.next_batch.max(read.first_batch + read.batches.len() as u64);
         if let Some(inputs) = body.inputs() {
-            for data in read.batches.iter().skip(unread) {
-                inputs.keep_waiting(data.clone());
+            for data in read.batches.iter().skip(already_received) {
+                inputs.enqueue(data.clone());
             }
         }
         if (resumed || is_new) && body.may_poll() {
@@ -166,90 +167,90 @@ impl Transactions {
     }
 }
 
-impl Participation for Transactions {
-    fn copy(&self) -> Box<dyn Participation> {
+impl TaskRecovery for ChangelogTask {
+    fn clone_box(&self) -> Box<dyn TaskRecovery> {
         Box::new(self.clone())
     }
 
-    /// Asks for its inbox, and for its state if it has none, or not the newest. Of the copies of a
-    /// source only one is ahead. Who has no state needs no standby.
-    fn deploy(&mut self, body: &mut Body, _: &Deployment, env: &mut Env) {
+    /// Subscribes to the task's inbox, and requests its state if the local one is missing or stale.
+    /// Source replicas always reload, because only one is ahead. Stateless tasks need no standby.
+    fn deploy(&mut self, body: &mut TaskRuntime, _: &Deployment, env: &mut Env) {
         let (task, generation, lane) = (body.id, env.generation, env.lane(body.id));
-        let all_work = env.cluster.recovery.all_copies_work();
-        self.standby = !all_work && env.assignment.worker_of(task) != env.cx.me();
-        if self.standby && !matches!(&body.role, Role::Bolt(bolt) if !bolt.states.is_empty()) {
+        let is_replicated = env.cluster.recovery.is_active_replication();
+        self.is_standby = !is_replicated && env.assignment.worker_of(task) != env.cx.me();
+        if self.is_standby && !matches!(&body.role, Role::Bolt(bolt) if !bolt.states.is_empty()) {
             return;
         }
         if body.progress.is_none()
             && matches!(&body.role, Role::Bolt(bolt) if !bolt.states.is_empty())
-            && let Some((transactions, state)) = local::take(task, env)
+            && let Some((transactions, state)) = local::load(task, env)
         {
-            begin(transactions, &state, body, env);
+            restore_state(transactions, &state, body, env);
         }
-        let alone = !all_work || !is_source(&body.role);
-        // What it has not committed nobody will.
-        let dirty = self.standby && body.progress.as_ref().is_some_and(Progress::is_open);
-        let held = body.progress.as_ref().filter(|_| alone && !dirty).map(|progress| {
-            let (come, received) = (progress.come.batches, progress.next);
-            let early = received > come && env.cx.bug(PlantedBug::PrefetchedConsumed);
-            Held {
-                life: progress.life,
+        let can_reuse_state = !is_replicated || !is_source(&body.role);
+        // A standby's uncommitted changes will never be committed.
+        let dirty = self.is_standby && body.progress.as_ref().is_some_and(ChangelogProgress::is_dirty);
+        let retained = body.progress.as_ref().filter(|_| can_reuse_state && !dirty).map(|progress| {
+            let (consumed, received) = (progress.consumed.batches, progress.next_batch);
+            let skips_prefetched = received > consumed && env.cx.bug(PlantedBug::PrefetchedConsumed);
+            RetainedTaskState {
+                incarnation: progress.incarnation,
                 transactions: progress.transactions,
-                next: if early { received } else { come },
+                next_batch: if skips_prefetched { received } else { consumed },
             }
         });
-        let standby = self.standby;
+        let standby = self.is_standby;
         let local = matches!(env.cluster.state.backend, Backend::Log);
-        send(Transaction::Subscribe { task, generation, lane, held, standby, local }, env);
+        send(ReceiverRequest::Subscribe { task, generation, lane, retained, standby, local }, env);
     }
 
-    /// No files are read.
-    fn restore(&mut self, _: Snapshot, _: &mut Body, _: &Deployment, _: &mut Env) -> bool {
+    /// Always fails, because this mechanism reads no checkpoint files.
+    fn restore(&mut self, _: Snapshot, _: &mut TaskRuntime, _: &Deployment, _: &mut Env) -> bool {
         false
     }
 
-    fn start(&mut self, body: &mut Body, env: &mut Env) -> Woken {
-        self.collect(body, env);
+    fn start(&mut self, body: &mut TaskRuntime, env: &mut Env) -> Woken {
+        self.collect_output(body, env);
         true
     }
 
-    fn takes(&self, _: &Message, _: &Body) -> bool {
+    fn handles(&self, _: &Message, _: &TaskRuntime) -> bool {
         false
     }
 
-    fn message(
+    fn on_message(
         &mut self,
         message: Message,
-        body: &mut Body,
+        body: &mut TaskRuntime,
         env: &mut Env,
     ) -> Result<Woken, Failed> {
         Ok(match message {
-            Message::Topic(read) => self.read(&read, body, env),
+            Message::Topic(read) => self.on_topic_read(&read, body, env),
             not_to!(changelog_task) => false,
         })
     }
 
-    fn timer(&mut self, token: Token, body: &mut Body, env: &mut Env) -> Result<Woken, Failed> {
+    fn on_timer(&mut self, token: Token, body: &mut TaskRuntime, env: &mut Env) -> Result<Woken, Failed> {
         if let Token::Commit(..) = token {
-            self.armed = false;
+            self.is_timer_set = false;
             commit(body, env);
         }
         Ok(false)
     }
 
-    fn read(&mut self, body: &mut Body, env: &mut Env) {
-        self.collect(body, env);
+    fn on_records_read(&mut self, body: &mut TaskRuntime, env: &mut Env) {
+        self.collect_output(body, env);
     }
 
-    fn executed(&mut self, data: &Data, body: &mut Body, _: &mut Env) {
+    fn on_batch_executed(&mut self, data: &Data, body: &mut TaskRuntime, _: &mut Env) {
         if let Some(progress) = &mut body.progress {
-            progress.come.batches += 1;
-            progress.come.tuples += data.batch.len() as u64;
+            progress.consumed.batches += 1;
+            progress.consumed.tuples += data.batch.len() as u64;
         }
     }
 
-    fn settle(&mut self, body: &mut Body, env: &mut Env) {
-        self.collect(body, env);
+    fn after_event(&mut self, body: &mut TaskRuntime, env: &mut Env) {
+        self.collect_output(body, env);
     }
 }
 
@@ -257,13 +258,13 @@ fn is_source(role: &Role) -> bool {
     matches!(role, Role::Source(_))
 }
 
-/// A task begins with this state. It had none, or an old one.
-fn begin(durable: u64, state: &TopicState, body: &mut Body, env: &mut Env) {
+/// Initializes a task from the state after `durable` transactions, replacing any older state.
+fn restore_state(durable: u64, state: &TopicState, body: &mut TaskRuntime, env: &mut Env) {
     let (cluster, task) = (env.cluster, body.id);
     if body.progress.is_some() {
-        let before = core::mem::replace(body, Body::new(task, env));
+        let before = core::mem::replace(body, TaskRuntime::new(task, env));
         if let (Role::Source(source), Role::Source(before)) = (&mut body.role, &before.role) {
-            source.awaits_as(before);
+            source.inherit_pending(before);
         }
     }
     let component = cluster.topology.component_of(task);
@@ -279,56 +280,56 @@ fn begin(durable: u64, state: &TopicState, body: &mut Body, env: &mut Env) {
             {
                 snapshot.groups = all_but_last.into();
             }
-            bolt.states.begin_changelog(&snapshot, component, env)
+            bolt.states.restore_changelog(&snapshot, component, env)
         }
         Role::Sink(_) => true,
     };
     assert!(fits, "a task's changelog has its own state");
     let local = match &body.role {
         Role::Bolt(bolt) if !bolt.states.is_empty() => {
-            LocalChangelog::begin(task, durable, state, env)
+            LocalChangelog::create(task, durable, state, env)
         }
         _ => None,
     };
-    body.progress = Some(Progress {
-        life: TaskLife::default(),
+    body.progress = Some(ChangelogProgress {
+        incarnation: TaskIncarnation::default(),
         transactions: durable,
-        come: state.come,
-        next: state.come.batches,
+        consumed: state.inbox_offset,
+        next_batch: state.inbox_offset.batches,
         emitted: Vec::new(),
         records: TransactionRecords::default(),
-        covered: (state.come, state.snapshot.positions.clone()),
+        committed: (state.inbox_offset, state.snapshot.positions.clone()),
         unconfirmed: VecDeque::new(),
-        key_weight: 0,
+        bytes_per_key: 0,
         local,
     });
 }
 
-/// Another worker has made a transaction of a task.
-fn follow(transaction: &TaskTransaction, body: &mut Body, env: &mut Env) {
+/// Applies a transaction that another worker made for this task.
+fn apply_transaction(transaction: &TaskTransaction, body: &mut TaskRuntime, env: &mut Env) {
     let cluster = env.cluster;
     let component = cluster.topology.component_of(body.id);
     if let Role::Bolt(bolt) = &mut body.role {
-        let fits = bolt.states.follow_changelog(&transaction.changes, component, env);
+        let fits = bolt.states.apply_changelog(&transaction.changes, component, env);
         assert!(fits, "a task's changelog has its own state");
     }
     if let Some(progress) = &mut body.progress {
         progress.transactions = transaction.number + 1;
-        (progress.come, progress.next) = (transaction.come, transaction.come.batches);
-        progress.covered.0 = transaction.come;
-        keep(progress, transaction, env);
+        (progress.consumed, progress.next_batch) = (transaction.inbox_offset, transaction.inbox_offset.batches);
+        progress.committed.0 = transaction.inbox_offset;
+        append_local(progress, transaction, env);
     }
 }
 
-/// A transaction of the task is durable: its machine's disk has it, too.
-fn keep(progress: &mut Progress, durable: &TaskTransaction, env: &mut Env) {
+/// Appends a durable transaction to the local changelog, if there is one.
+fn append_local(progress: &mut ChangelogProgress, durable: &TaskTransaction, env: &mut Env) {
     if let Some(local) = &mut progress.local {
-        local.add(durable.number, durable.come, &durable.changes, env);
+        local.append(durable.number, durable.inbox_offset, &durable.changes, env);
     }
 }
 
-/// Commits what a task has made since its last transaction.
-fn commit(body: &mut Body, env: &mut Env) {
+/// Commits the task's input, state changes and output since its last transaction.
+fn commit(body: &mut TaskRuntime, env: &mut Env) {
     let Some(progress) = &mut body.progress else { return };
     let changes = match &mut body.role {
         Role::Source(source) => source.snapshot(env),
@@ -341,26 +342,26 @@ fn commit(body: &mut Body, env: &mut Env) {
         && let Some(keyed) = &bolt.states.keyed
     {
         let changed = changes.increment.iter().flat_map(|of| &of.changed);
-        let heaviest = changed.map(|group| group.data.size() / u64::from(group.keys.max(1))).max();
-        progress.key_weight = key_weight.or(heaviest).unwrap_or(progress.key_weight);
-        if !env.reserve(Site::TaskState, body.id, keyed.keys() * progress.key_weight) {
+        let largest = changed.map(|group| group.data.size() / u64::from(group.keys.max(1))).max();
+        progress.bytes_per_key = key_weight.or(largest).unwrap_or(progress.bytes_per_key);
+        if !env.reserve(Site::TaskState, body.id, keyed.keys() * progress.bytes_per_key) {
             let me = env.cx.me();
-            env.broken(me, Some(body.id));
+            env.report_broken(me, Some(body.id));
             return env.cx.exit();
         }
     }
-    let consumed = progress.come != progress.covered.0;
-    let come = match consumed && env.cx.bug(PlantedBug::PositionBehindState) {
-        true => progress.covered.0,
-        false => progress.come,
+    let has_consumed = progress.consumed != progress.committed.0;
+    let offset = match has_consumed && env.cx.bug(PlantedBug::PositionBehindState) {
+        true => progress.committed.0,
+        false => progress.consumed,
     };
-    progress.covered = (progress.come, changes.positions.clone());
+    progress.committed = (progress.consumed, changes.positions.clone());
     let transaction = Arc::new(TaskTransaction {
         task: body.id,
         component: env.cluster.topology.component_of(body.id).id,
         number: progress.transactions,
-        life: progress.life,
-        come,
+        incarnation: progress.incarnation,
+        inbox_offset: offset,
         emitted: core::mem::take(&mut progress.emitted),
         records: core::mem::take(&mut progress.records),
         changes,
@@ -368,13 +369,13 @@ fn commit(body: &mut Body, env: &mut Env) {
     });
     progress.transactions += 1;
     if progress.local.is_some() && env.cx.bug(PlantedBug::UncommittedKept) {
-        keep(progress, &transaction, env);
+        append_local(progress, &transaction, env);
     }
     progress.unconfirmed.push_back(transaction.clone());
-    body.outbox.hold(progress.unconfirmed.len() >= MOST_UNCONFIRMED);
-    send(Transaction::Task { generation: env.generation, transaction }, env);
+    body.outbox.set_topic_full(progress.unconfirmed.len() >= MAX_UNCONFIRMED);
+    send(ReceiverRequest::CommitTask { generation: env.generation, transaction }, env);
 }
 
-fn send(transaction: Transaction, env: &mut Env) {
+fn send(transaction: ReceiverRequest, env: &mut Env) {
     env.links.receiver.send(Message::Transaction(Arc::new(transaction)), env.cx);
 }

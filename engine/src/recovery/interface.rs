@@ -6,137 +6,139 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use crate::coordinator::env::Env as CoordinatorEnv;
-use crate::coordinator::metadata::{Applied, Metadata};
+use crate::coordinator::metadata::{ApplyResult, Metadata};
 use crate::message::fetch::Records;
 use crate::message::{Data, Deployment, Message};
 use crate::model::assignment::Assignment;
 use crate::model::checkpoint::{Barrier, CheckpointKind};
-use crate::model::command::{Asker, Request};
+use crate::model::command::{ClientRequestId, Request};
 use crate::model::files::FileId;
 use crate::model::ids::{CheckpointId, TaskId};
 use crate::state::snapshot::Snapshot;
 use crate::task::links::{Env, Failed};
-use crate::task::runtime::Body;
+use crate::task::runtime::TaskRuntime;
 use crate::task::timer_tokens::Token;
 
-/// What the coordinator has to do after a call of a mechanism.
+/// Action that the coordinator must take after a call into the recovery mechanism.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Then {
-    /// Nothing.
+pub(crate) enum CoordinatorAction {
     Nothing,
-    /// A generation that waited for a checkpoint may be replaced; then [`Coordination::resume`].
-    Covered,
-    /// The generation must be replaced: its checkpoints fail; then [`Coordination::resume`].
+    /// Replace the generation if it was waiting for a checkpoint, then call
+    /// [`CoordinatorRecovery::resume`].
+    CheckpointCompleted,
+    /// Replace the generation because its checkpoints fail, then call
+    /// [`CoordinatorRecovery::resume`].
     FailOver,
 }
 
-/// The coordinator's half.
-pub(crate) trait Coordination: fmt::Debug + Send + Sync {
-    /// A copy.
-    fn copy(&self) -> Box<dyn Coordination>;
-    /// A new generation replaces the current one.
-    fn replaced(&mut self, _assignment: &Assignment, _env: &mut CoordinatorEnv) {}
-    /// All tasks of a generation run.
-    fn started(&mut self, env: &mut CoordinatorEnv);
-    /// The generation is about to be replaced: a checkpoint is wanted at once.
-    fn hurry(&mut self, env: &mut CoordinatorEnv);
-    /// Continues after the coordinator has done what [`Then`] said.
-    fn resume(&mut self, then: Then, env: &mut CoordinatorEnv);
+/// Coordinator half of a recovery mechanism.
+pub(crate) trait CoordinatorRecovery: fmt::Debug + Send + Sync {
+    fn clone_box(&self) -> Box<dyn CoordinatorRecovery>;
+    /// Called when a new generation replaces the current one.
+    fn on_generation_replaced(&mut self, _assignment: &Assignment, _env: &mut CoordinatorEnv) {}
+    /// Called when all tasks of a generation are running.
+    fn on_generation_started(&mut self, env: &mut CoordinatorEnv);
+    /// Requests a checkpoint as soon as possible, because the generation is about to be replaced.
+    fn request_checkpoint(&mut self, env: &mut CoordinatorEnv);
+    /// Continues after the coordinator has executed a [`CoordinatorAction`].
+    fn resume(&mut self, action: CoordinatorAction, env: &mut CoordinatorEnv);
     /// Called at every monitor interval.
-    fn look(&mut self, _env: &mut CoordinatorEnv) {}
-    /// A message of a worker.
-    fn message(&mut self, message: Message, env: &mut CoordinatorEnv) -> Then;
-    /// A timer of the mechanism.
-    fn timer(&mut self, token: u64, env: &mut CoordinatorEnv) -> Then;
-    /// A command was applied.
-    fn applied(&mut self, request: &Request, applied: &Applied, env: &mut CoordinatorEnv) -> Then;
-    /// An operator wants a savepoint. A mechanism that has none refuses.
-    fn savepoint(&mut self, _kind: CheckpointKind, asker: Asker, env: &mut CoordinatorEnv) {
-        env.refuse(asker);
+    fn on_monitor_tick(&mut self, _env: &mut CoordinatorEnv) {}
+    /// Handles a message from a worker.
+    fn on_message(&mut self, message: Message, env: &mut CoordinatorEnv) -> CoordinatorAction;
+    /// Handles a timer that the mechanism has set.
+    fn on_timer(&mut self, token: u64, env: &mut CoordinatorEnv) -> CoordinatorAction;
+    /// Called after a replicated command was applied.
+    fn on_applied(&mut self, request: &Request, applied: &ApplyResult, env: &mut CoordinatorEnv) -> CoordinatorAction;
+    /// Handles an operator's savepoint request. Refuses it by default.
+    fn on_savepoint_request(&mut self, _kind: CheckpointKind, requester: ClientRequestId, env: &mut CoordinatorEnv) {
+        env.refuse(requester);
     }
-    /// All files that are still needed.
-    fn needed(&self, metadata: &Metadata) -> Vec<FileId> {
-        let kept = metadata.retained().iter().chain(metadata.savepoints());
-        kept.flat_map(|completed| completed.files()).collect()
+    /// Returns all files that must not be deleted.
+    fn referenced_files(&self, metadata: &Metadata) -> Vec<FileId> {
+        let checkpoints = metadata.retained().iter().chain(metadata.savepoints());
+        checkpoints.flat_map(|completed| completed.files()).collect()
     }
-    /// The coordinator does not lead any more.
-    fn resign(&mut self, _env: &mut CoordinatorEnv) {}
+    /// Called when the coordinator loses leadership.
+    fn on_leadership_lost(&mut self, _env: &mut CoordinatorEnv) {}
 }
 
-impl Clone for Box<dyn Coordination> {
+impl Clone for Box<dyn CoordinatorRecovery> {
     fn clone(&self) -> Self {
-        self.copy()
+        self.clone_box()
     }
 }
 
-/// Whether a task may have work that it could not do before.
+/// Whether a task may have been unblocked and should look for work.
 pub(crate) type Woken = bool;
 
-/// The task's half. `body` is the task at work: its component, channels and files.
-pub(crate) trait Participation: fmt::Debug + Send + Sync {
-    /// A copy.
-    fn copy(&self) -> Box<dyn Participation>;
-    /// Asks for the state that a new task starts with; the body becomes ready when it has it.
-    fn deploy(&mut self, body: &mut Body, deployment: &Deployment, env: &mut Env);
-    /// All files of the task's part of the checkpoint are here. False if they do not fit.
+/// Task half of a recovery mechanism. `body` is the task's runtime: its component, channels and
+/// files.
+pub(crate) trait TaskRecovery: fmt::Debug + Send + Sync {
+    fn clone_box(&self) -> Box<dyn TaskRecovery>;
+    /// Starts loading the initial state of a new task, which becomes ready once the state is there.
+    fn deploy(&mut self, body: &mut TaskRuntime, deployment: &Deployment, env: &mut Env);
+    /// Restores the task once all files of its snapshot are read. Returns false if the snapshot
+    /// does not fit the task.
     fn restore(
         &mut self,
         snapshot: Snapshot,
-        body: &mut Body,
+        body: &mut TaskRuntime,
         deployment: &Deployment,
         env: &mut Env,
     ) -> bool;
-    /// All tasks of the generation are deployed.
-    fn start(&mut self, body: &mut Body, env: &mut Env) -> Woken;
-    /// Whether a message from the coordinator to all tasks concerns this one.
-    fn takes(&self, message: &Message, body: &Body) -> bool;
-    /// A message of the mechanism.
-    fn message(
+    /// Starts the task once all tasks of the generation are deployed.
+    fn start(&mut self, body: &mut TaskRuntime, env: &mut Env) -> Woken;
+    /// Whether a message that the coordinator broadcasts to all tasks concerns this one.
+    fn handles(&self, message: &Message, body: &TaskRuntime) -> bool;
+    /// Handles a message of the mechanism.
+    fn on_message(
         &mut self,
         message: Message,
-        body: &mut Body,
+        body: &mut TaskRuntime,
         env: &mut Env,
     ) -> Result<Woken, Failed>;
-    /// A timer of the mechanism.
-    fn timer(&mut self, token: Token, body: &mut Body, env: &mut Env) -> Result<Woken, Failed>;
+    /// Handles a timer that the mechanism has set.
+    fn on_timer(&mut self, token: Token, body: &mut TaskRuntime, env: &mut Env) -> Result<Woken, Failed>;
     /// Whether inputs may be executed.
     fn may_execute(&self) -> bool {
         true
     }
-    /// An answer of the broker came for a source. False if it takes that later.
-    fn admits(&mut self, _records: &Arc<Records>, _body: &mut Body, _env: &mut Env) -> bool {
+    /// Whether a source may process fetched records now. If not, the mechanism passes them on
+    /// later.
+    fn accepts_records(&mut self, _records: &Arc<Records>, _body: &mut TaskRuntime, _env: &mut Env) -> bool {
         true
     }
-    /// A source has taken an answer of the broker.
-    fn read(&mut self, _body: &mut Body, _env: &mut Env) {}
-    /// The task's thread is about to take its next batch.
-    fn before_work(&mut self, _body: &mut Body, _env: &mut Env) -> Result<(), Failed> {
+    /// Called after a source has processed a fetch reply.
+    fn on_records_read(&mut self, _body: &mut TaskRuntime, _env: &mut Env) {}
+    /// Called before the task's thread takes its next batch.
+    fn before_batch(&mut self, _body: &mut TaskRuntime, _env: &mut Env) -> Result<(), Failed> {
         Ok(())
     }
-    /// The tuples of a batch were executed.
-    fn executed(&mut self, _data: &Data, _body: &mut Body, _env: &mut Env) {}
-    /// A barrier followed them.
-    fn barrier(
+    /// Called after the tuples of a batch were executed.
+    fn on_batch_executed(&mut self, _data: &Data, _body: &mut TaskRuntime, _env: &mut Env) {}
+    /// Called when a barrier follows an executed batch.
+    fn on_barrier(
         &mut self,
         _barrier: Barrier,
         _from: TaskId,
-        _body: &mut Body,
+        _body: &mut TaskRuntime,
         _env: &mut Env,
     ) -> Result<(), Failed> {
         Ok(())
     }
-    /// Batches or credit have come.
-    fn moved(&mut self, _body: &mut Body, _env: &mut Env) {}
-    /// A checkpoint has to be given up here.
-    fn abort(&mut self, _checkpoint: CheckpointId, _body: &mut Body, _env: &mut Env) {}
-    /// The broker can be reached again: what it has not answered must be asked again.
-    fn broker_back(&mut self, _body: &mut Body, _env: &mut Env) {}
-    /// After a handler that may have executed something.
-    fn settle(&mut self, _body: &mut Body, _env: &mut Env) {}
+    /// Called when batches or credit have arrived.
+    fn on_channel_progress(&mut self, _body: &mut TaskRuntime, _env: &mut Env) {}
+    /// Aborts a checkpoint at this task.
+    fn abort(&mut self, _checkpoint: CheckpointId, _body: &mut TaskRuntime, _env: &mut Env) {}
+    /// Called when the broker is reachable again, to resend unanswered requests.
+    fn on_broker_reconnected(&mut self, _body: &mut TaskRuntime, _env: &mut Env) {}
+    /// Called after every handler that may have executed tuples.
+    fn after_event(&mut self, _body: &mut TaskRuntime, _env: &mut Env) {}
 }
 
-impl Clone for Box<dyn Participation> {
+impl Clone for Box<dyn TaskRecovery> {
     fn clone(&self) -> Self {
-        self.copy()
+        self.clone_box()
     }
 }

@@ -1,45 +1,46 @@
-//! Acking without commits, as Storm's plain bolts use it: a record is read again until its tree is
-//! complete. State lasts as long as its task; tasks whose worker lives continue with theirs.
+//! Acking without commits, as in Storm's plain bolts: a record is replayed until its tuple tree is
+//! complete. State lives only in the task's memory, so only tasks whose worker survives keep it.
 //!
-//! With `recovery = "replay"` all tasks of a new generation start empty, and sources begin a while
-//! before their committed positions: the records of that time give bolts their state back. Storm's
-//! windowed bolts and Kafka consumers that seek back do this. It fits state that forgets.
+//! With `recovery = "replay"`, all tasks of a new generation start empty, and sources rewind to
+//! some time before their committed offsets. The replayed records rebuild the bolts' state. Storm's
+//! windowed bolts and Kafka consumers that seek back do this. It suits state that depends only on
+//! recent records.
 //!
-//! The tasks' half is that of stateful bolts, without versions.
+//! The task half is that of stateful bolts, without state versions.
 
 use alloc::boxed::Box;
 
 use stormglass_sim::time::Span;
 
 use crate::coordinator::env::{Env, TimerKind};
-use crate::coordinator::metadata::Applied;
+use crate::coordinator::metadata::ApplyResult;
 use crate::message::Message;
 use crate::model::command::Request;
-use crate::recovery::interface::{Coordination, Then};
+use crate::recovery::interface::{CoordinatorRecovery, CoordinatorAction};
 
-const COVERED: u64 = TimerKind::Covered.token();
+const REPLACE_TIMER: u64 = TimerKind::Covered.token();
 
-/// The coordinator's half: there is nothing to commit.
+/// Coordinator half of the mechanisms in which the coordinator commits nothing.
 #[derive(Clone, Debug)]
 pub(crate) struct NoCommits;
 
-impl Coordination for NoCommits {
-    fn copy(&self) -> Box<dyn Coordination> {
+impl CoordinatorRecovery for NoCommits {
+    fn clone_box(&self) -> Box<dyn CoordinatorRecovery> {
         Box::new(NoCommits)
     }
-    fn started(&mut self, _: &mut Env) {}
+    fn on_generation_started(&mut self, _: &mut Env) {}
     /// A generation can be replaced at any time.
-    fn hurry(&mut self, env: &mut Env) {
-        env.timer(Span::ZERO, COVERED);
+    fn request_checkpoint(&mut self, env: &mut Env) {
+        env.set_timer(Span::ZERO, REPLACE_TIMER);
     }
-    fn resume(&mut self, _: Then, _: &mut Env) {}
-    fn message(&mut self, _: Message, _: &mut Env) -> Then {
-        Then::Nothing
+    fn resume(&mut self, _: CoordinatorAction, _: &mut Env) {}
+    fn on_message(&mut self, _: Message, _: &mut Env) -> CoordinatorAction {
+        CoordinatorAction::Nothing
     }
-    fn timer(&mut self, token: u64, _: &mut Env) -> Then {
-        if token == COVERED { Then::Covered } else { Then::Nothing }
+    fn on_timer(&mut self, token: u64, _: &mut Env) -> CoordinatorAction {
+        if token == REPLACE_TIMER { CoordinatorAction::CheckpointCompleted } else { CoordinatorAction::Nothing }
     }
-    fn applied(&mut self, _: &Request, _: &Applied, _: &mut Env) -> Then {
-        Then::Nothing
+    fn on_applied(&mut self, _: &Request, _: &ApplyResult, _: &mut Env) -> CoordinatorAction {
+        CoordinatorAction::Nothing
     }
 }

@@ -1,117 +1,116 @@
-//! A file that is replaced as a whole: at every instant, whatever fails, the old one or the new one
-//! is there.
+//! Atomic replacement of a file: after any failure, either the old or the new contents exist.
 //!
-//! The new one is written under a name of its own and synced. It gets the old one's name when that
-//! has come back, and not before: the name may survive a loss of power that the content does not,
-//! and then neither is there. It counts once the names are synced, too. If anything fails, nothing
-//! more is asked for, and which of the two a later reading finds is not known.
+//! The new file is written under a temporary name and synced. It is renamed only after the sync has
+//! completed, because a rename may survive a power loss that the contents do not. The replacement
+//! is done once the directory is synced too. After a failure no further operation is issued, and a
+//! later read may find either file.
 
 use alloc::vec::Vec;
 
 use stormglass_sim::node::{DiskError, DiskOp, DiskReply, DiskTicket, FileName};
 use stormglass_sim::payload::Payload;
 
-/// A file that is to take the place of another. It knows no context: whoever holds it hands in how
-/// an operation is submitted, and tells it of what comes back.
+/// State machine that replaces a file. The caller supplies the function that submits disk
+/// operations, and passes their results back.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Replacement {
-    new: FileName,
+pub struct FileReplacement {
+    temp_file: FileName,
     file: FileName,
-    /// What was asked for and has not come back. None of it once something has failed.
-    under_way: Vec<DiskTicket>,
-    /// What follows when all of it has.
-    next: Next,
+    /// Operations that have not completed. Cleared after a failure.
+    pending: Vec<DiskTicket>,
+    /// Step to take when all pending operations have completed.
+    next: NextStep,
 }
 
-/// What has to be known of a new file before it gets its name.
+/// Check that a new file must pass before it is renamed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum ReplacementProof {
-    /// That it was synced.
+pub enum ReplacementCheck {
+    /// The sync succeeded.
     Synced,
-    /// That a reading finds it there, besides: the disk may have lost it without a word, and the
-    /// old one is the only copy.
+    /// The contents can also be read back. This guards against a silently lost write when the old
+    /// file is the only copy.
     ReadBack,
 }
 
-/// How far it has come.
+/// Status of a replacement after a disk operation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ReplacementProgress {
-    /// It is not done, or what came back was not its own.
-    More,
-    /// The new file has the name, and both are durable.
+    /// The replacement is not finished, or the operation did not belong to it.
+    Pending,
+    /// The new file is renamed, and both contents and name are durable.
     Done,
-    /// What is durable is unknown: only reading the file again can tell.
+    /// The durable contents are unknown until the file is read again.
     Failed,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Next {
-    /// To read the new file, whose contents have this fingerprint.
+enum NextStep {
+    /// Read back the new file, whose contents must have this fingerprint.
     Read(u64),
-    /// To look at what was read, and then as below.
+    /// Compare the data read with this fingerprint, then rename.
     Compare(u64),
-    /// To give it the name.
-    Name,
-    /// To say so.
+    /// Rename the new file and sync the directory.
+    Rename,
+    /// Report success.
     Done,
 }
 
-impl Replacement {
-    /// Writes `data` as the file `new`, which is to become `file`.
+impl FileReplacement {
+    /// Writes `data` to `temp_file`, which will replace `file`.
     pub fn begin(
-        new: FileName,
+        temp_file: FileName,
         file: FileName,
         data: Payload,
-        proof: ReplacementProof,
+        check: ReplacementCheck,
         mut disk: impl FnMut(DiskOp) -> DiskTicket,
     ) -> Self {
-        let next = match proof {
-            ReplacementProof::Synced => Next::Name,
-            ReplacementProof::ReadBack => Next::Read(data.fingerprint()),
+        let next = match check {
+            ReplacementCheck::Synced => NextStep::Rename,
+            ReplacementCheck::ReadBack => NextStep::Read(data.fingerprint()),
         };
-        let write = disk(DiskOp::Write { file: new.clone(), data });
-        let sync = disk(DiskOp::Sync { file: new.clone() });
-        Replacement { new, file, under_way: Vec::from([write, sync]), next }
+        let write = disk(DiskOp::Write { file: temp_file.clone(), data });
+        let sync = disk(DiskOp::Sync { file: temp_file.clone() });
+        FileReplacement { temp_file, file, pending: Vec::from([write, sync]), next }
     }
 
-    /// Takes what came back from the disk, and asks for what is next.
+    /// Handles a completed disk operation and submits the next ones.
     pub fn on_disk(
         &mut self,
         ticket: DiskTicket,
         result: Result<&DiskReply, &DiskError>,
         mut disk: impl FnMut(DiskOp) -> DiskTicket,
     ) -> ReplacementProgress {
-        let Some(at) = self.under_way.iter().position(|of| *of == ticket) else {
-            return ReplacementProgress::More;
+        let Some(at) = self.pending.iter().position(|of| *of == ticket) else {
+            return ReplacementProgress::Pending;
         };
-        self.under_way.remove(at);
+        self.pending.remove(at);
         let Ok(reply) = result else { return self.fail() };
-        if !self.under_way.is_empty() {
-            return ReplacementProgress::More;
+        if !self.pending.is_empty() {
+            return ReplacementProgress::Pending;
         }
         match (self.next, reply) {
-            (Next::Read(print), _) => {
-                self.under_way.push(disk(DiskOp::Read { file: self.new.clone() }));
-                self.next = Next::Compare(print);
+            (NextStep::Read(expected), _) => {
+                self.pending.push(disk(DiskOp::Read { file: self.temp_file.clone() }));
+                self.next = NextStep::Compare(expected);
             }
-            (Next::Compare(print), DiskReply::Data(data)) if data.fingerprint() == print => {
-                self.name(disk);
+            (NextStep::Compare(expected), DiskReply::Data(data)) if data.fingerprint() == expected => {
+                self.rename(disk);
             }
-            (Next::Compare(_), _) => return self.fail(),
-            (Next::Name, _) => self.name(disk),
-            (Next::Done, _) => return ReplacementProgress::Done,
+            (NextStep::Compare(_), _) => return self.fail(),
+            (NextStep::Rename, _) => self.rename(disk),
+            (NextStep::Done, _) => return ReplacementProgress::Done,
         }
-        ReplacementProgress::More
+        ReplacementProgress::Pending
     }
 
-    fn name(&mut self, mut disk: impl FnMut(DiskOp) -> DiskTicket) {
-        let (from, to) = (self.new.clone(), self.file.clone());
-        self.under_way.extend([disk(DiskOp::Rename { from, to }), disk(DiskOp::SyncDir)]);
-        self.next = Next::Done;
+    fn rename(&mut self, mut disk: impl FnMut(DiskOp) -> DiskTicket) {
+        let (from, to) = (self.temp_file.clone(), self.file.clone());
+        self.pending.extend([disk(DiskOp::Rename { from, to }), disk(DiskOp::SyncDir)]);
+        self.next = NextStep::Done;
     }
 
     fn fail(&mut self) -> ReplacementProgress {
-        self.under_way.clear();
+        self.pending.clear();
         ReplacementProgress::Failed
     }
 }

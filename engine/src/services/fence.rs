@@ -1,4 +1,4 @@
-//! The fence of a resource: it serves the newest generation it knows of, and refuses older ones.
+//! Fencing: a resource serves the newest generation that it knows and rejects older ones.
 
 use stormglass_sim::node::ConnId;
 
@@ -9,7 +9,7 @@ use crate::observation::{Observation, Resource};
 use crate::planted::PlantedBug;
 use crate::protocol::Cx;
 
-/// The newest generation that a resource knows of.
+/// The newest generation that a resource knows.
 #[derive(Clone, Copy, Debug)]
 pub struct Fence {
     resource: Resource,
@@ -17,37 +17,37 @@ pub struct Fence {
 }
 
 impl Fence {
-    /// A fence that lets every generation pass.
+    /// Creates a fence that knows no generation yet.
     pub const fn new(resource: Resource) -> Self {
         Fence { resource, newest: Generation(0) }
     }
 
-    /// The newest generation known.
     pub const fn newest(&self) -> Generation {
         self.newest
     }
 
-    /// The resource starts. Who had it running before may look for what its disk lost.
-    pub fn started(&self, cx: &mut Cx) {
+    /// Reports a restart of the resource, so that checkers can look for data that its disk lost.
+    pub fn on_start(&self, cx: &mut Cx) {
         let (resource, incarnation) = (self.resource, cx.incarnation());
         if incarnation > 1 {
             cx.observe(Observation::ServiceReturned { resource, incarnation });
         }
     }
 
-    /// Learns of a generation. True if it is news.
+    /// Raises the fence to a generation. Returns true if it is newer than the known one.
     pub fn raise(&mut self, generation: Generation, cx: &mut Cx) -> bool {
-        let news = generation > self.newest;
-        if news {
+        let is_newer = generation > self.newest;
+        if is_newer {
             self.newest = generation;
             let (resource, node) = (self.resource, cx.me());
             cx.observe(Observation::Fenced { resource, node, generation });
         }
-        news
+        is_newer
     }
 
-    /// Whether a request of this generation may pass; if not, its sender is told. A resource that
-    /// has just started knows no generation: it hangs up, until the coordinator has told it.
+    /// Whether a request of this generation may pass; a stale sender receives an error reply. A
+    /// resource that has just started closes the connection until the coordinator has sent it the
+    /// generation.
     pub fn admits(&self, generation: Generation, task: TaskId, conn: ConnId, cx: &mut Cx) -> bool {
         let resource = self.resource;
         if self.newest == Generation(0) {
@@ -60,7 +60,7 @@ impl Fence {
         }
         cx.probe(Probe::ZombieRefused);
         cx.observe(Observation::Refused { resource, generation, task });
-        let _ = cx.write(conn, Message::Stale { generation: self.newest });
+        let _ = cx.write(conn, Message::StaleGeneration { generation: self.newest });
         false
     }
 }

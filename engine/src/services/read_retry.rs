@@ -1,45 +1,45 @@
-//! What a disk gives is not always what is there: a read may fail in silence, more than once, and
-//! more than once in the same way. So what looks wrong is read again before anybody acts on it.
+//! Rereading of data that looks corrupt. A disk read may silently return wrong data, even the same
+//! wrong data several times, so a service repeats the read before it acts on the corruption.
 
 use stormglass_sim::payload::Payload;
 
-/// How often in a row the same has to be read for it to be what is there.
-pub const ALIKE: u8 = 8;
+/// Number of consecutive identical reads after which the data is accepted as the file's content.
+pub const REQUIRED_READS: u8 = 8;
 
-/// What was read and looked wrong, and how often in a row.
+/// Data that looks corrupt, and the number of consecutive reads that returned it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Misread {
+pub struct SuspectRead {
     data: Payload,
     times: u8,
 }
 
-/// What follows from reading it once more.
+/// Result of comparing a suspect read with the previous ones.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum SecondReading {
-    /// It has to be read again.
-    Again(Misread),
-    /// It is what is there.
-    Sure,
-    /// It was something else before: the disk cannot be believed at the moment.
+pub enum RereadResult {
+    /// The data must be read again.
+    Retry(SuspectRead),
+    /// The data is really on the disk.
+    Confirmed,
+    /// The previous read returned other data, so the disk is unreliable at the moment.
     Differs,
 }
 
-impl Misread {
-    /// Looks at what was read now and looks wrong; `before` is what this gave the last time.
-    pub fn look(before: Option<Misread>, data: &Payload) -> SecondReading {
+impl SuspectRead {
+    /// Checks data that looks corrupt. `before` is the result of the previous check, if any.
+    pub fn check(before: Option<SuspectRead>, data: &Payload) -> RereadResult {
         let times = match before {
-            Some(before) if before.data != *data => return SecondReading::Differs,
+            Some(before) if before.data != *data => return RereadResult::Differs,
             Some(before) => before.times + 1,
             None => 1,
         };
-        if times < ALIKE {
-            return SecondReading::Again(Misread { data: data.clone(), times });
+        if times < REQUIRED_READS {
+            return RereadResult::Retry(SuspectRead { data: data.clone(), times });
         }
-        SecondReading::Sure
+        RereadResult::Confirmed
     }
 
-    /// Whether this is what was read.
-    pub fn is(&self, data: &Payload) -> bool {
+    /// Whether `data` equals the suspect data.
+    pub fn matches(&self, data: &Payload) -> bool {
         self.data == *data
     }
 }

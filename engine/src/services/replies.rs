@@ -1,7 +1,7 @@
-//! Answers of a service, and orders of the coordinator, that wait for room in their connections.
+//! Buffer for a service's replies and the coordinator's commands while their connections are full.
 //!
-//! Somebody waits for each: one that does not fit into a clogged connection's buffer is kept until
-//! there is room, and forgotten with its connection, for then all is asked and ordered anew.
+//! A peer waits for each of these messages, so one that does not fit is queued until there is room.
+//! The queue is dropped with its connection, because all requests and commands are then repeated.
 
 use alloc::collections::VecDeque;
 
@@ -12,12 +12,12 @@ use crate::message::Message;
 use crate::planted::PlantedBug;
 use crate::protocol::Cx;
 
-/// The answers that wait, by connection.
+/// Queued messages, by connection.
 #[derive(Clone, Debug, Default)]
 pub struct Replies(SortedMap<ConnId, VecDeque<Message>>);
 
 impl Replies {
-    /// Writes an answer, or keeps it until there is room.
+    /// Writes a message, or queues it until the connection has room.
     pub fn write(&mut self, conn: ConnId, message: Message, cx: &mut Cx) {
         if let Some(waiting) = self.0.get_mut(&conn) {
             return waiting.push_back(message);
@@ -29,12 +29,12 @@ impl Replies {
         }
     }
 
-    /// A connection is closed at this end.
+    /// Drops the messages queued for a closed connection.
     pub fn forget(&mut self, conn: ConnId) {
         self.0.remove(&conn);
     }
 
-    /// Takes an event that concerns connections: room, or their end.
+    /// Handles the events that report a connection as writable or closed.
     pub fn on_event(&mut self, event: &Event<Message>, cx: &mut Cx) {
         match event {
             Event::Writable { conn } => self.drain(*conn, cx),

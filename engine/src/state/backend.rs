@@ -1,16 +1,16 @@
-//! State backends: where keyed state lies besides the heap, and what engines may stand there.
+//! State backends, and the interface to embedded storage engines.
 //!
-//! A task that keeps its state on its machine's disk, too, need not download it when it starts
-//! again there. What lies there may be newer than the checkpoint to restore, older, torn or another
-//! attempt's: a [`CutMark`] says of which cut it is, and only that very one will do. [`log`] is a
-//! store of our own.
+//! A task that also keeps its state on the local disk need not download it after a restart on the
+//! same machine. The local copy may be newer or older than the checkpoint to restore, torn, or from
+//! another attempt. A [`CheckpointMarker`] identifies the snapshot that it holds, and only an exact
+//! match is used. [`log`] is the built-in local store.
 //!
-//! A [`StorageEngine`] is an embedded key-value engine that works on the blocking view of a
-//! machine's disk. It has no state of its own: a store is a file, and is open only within one call.
-//! Between two calls only the file's bytes exist, so a run can be cloned there; within a call each
-//! write and sync takes its device time, so a crash can fall between any two of them.
+//! A [`StorageEngine`] is an embedded key-value engine that uses the blocking interface of a
+//! machine's disk. The engine is stateless: a store is a file that is open only during one call.
+//! Between calls only the file's bytes exist, so a run can be cloned there. During a call each
+//! write and sync takes device time, so a crash can occur between any two of them.
 //!
-//! **Invariant:** this crate knows no engine but by this trait.
+//! **Invariant:** this crate uses engines only through this trait.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -19,109 +19,108 @@ use core::ops::Range;
 
 use stormglass_sim::node::{BlockingDisk, DiskError};
 
-use crate::model::checkpoint::Completed;
+use crate::model::checkpoint::CompletedCheckpoint;
 use crate::model::codec::{Decode, Encode};
 use crate::model::ids::{Attempt, CheckpointId, Generation};
 
 pub mod log;
 
-/// Where the keyed state of tasks lies, besides the heap.
+/// State backend: the place where keyed state is stored in addition to the heap.
 #[derive(Clone, Debug)]
 pub enum Backend {
-    /// Nowhere else; a checkpoint's part travels with its acknowledgement, and lies in the
-    /// coordinators' memory. For small state: [`MEMORY_MOST`] bytes of a task at most.
+    /// Heap only. A task's snapshot is sent with its checkpoint acknowledgement and kept in the
+    /// coordinators' memory. Limited to [`MAX_MEMORY_STATE_BYTES`] per task.
     Memory,
-    /// Nowhere else; a checkpoint's part goes to the durable store.
+    /// Heap only. Snapshots are written to the durable store.
     File,
-    /// In a log on the machine's disk, to which every change is written.
+    /// A log on the local disk, to which every change is appended.
     Log,
-    /// In an embedded engine on the machine's disk, which holds what is newer in no later than the
-    /// next checkpoint's cut: that is made of what the engine gives back.
+    /// An embedded engine on the local disk. Changes are committed to it by the next checkpoint at
+    /// the latest, and the snapshot is built from the entries that the engine reads back.
     Embedded(Arc<dyn StorageEngine>),
-    /// In the durable store: a task has the rows of some keys on the heap, and asks for others when
-    /// tuples come for them.
+    /// The durable store. A task caches some rows on the heap and fetches others when tuples arrive
+    /// for their keys.
     Remote,
 }
 
 impl Backend {
-    /// Whether state lies on the machine's disk, too.
+    /// Whether state is also stored on the local disk.
     pub const fn is_local(&self) -> bool {
         matches!(self, Backend::Log | Backend::Embedded(_))
     }
 }
 
-/// The most logical bytes of a task's part that the coordinators keep in memory, as in Flink's
+/// Maximum logical size of a task's snapshot that the coordinators keep in memory, as in Flink's
 /// `MemoryStateBackend`.
-pub const MEMORY_MOST: u64 = 5 * 1024 * 1024;
+pub const MAX_MEMORY_STATE_BYTES: u64 = 5 * 1024 * 1024;
 
-/// Which cut of a task's state a store holds: an attempt is part of the name.
+/// Identifies the snapshot that a local store holds. Two attempts at one checkpoint have different
+/// markers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Encode, Decode)]
-pub struct CutMark {
-    /// The checkpoint.
+pub struct CheckpointMarker {
     pub checkpoint: CheckpointId,
-    /// The generation that made the cut.
+    /// Generation that took the snapshot.
     pub generation: Generation,
-    /// The execution attempt that made it.
+    /// Execution attempt that took the snapshot.
     pub attempt: Attempt,
 }
 
-impl CutMark {
-    /// The cut of a completed checkpoint.
-    pub fn of(completed: &Completed) -> Self {
-        let Completed { checkpoint, generation, attempt, .. } = *completed;
-        CutMark { checkpoint, generation, attempt }
+impl CheckpointMarker {
+    /// Returns the marker of a completed checkpoint.
+    pub fn of(completed: &CompletedCheckpoint) -> Self {
+        let CompletedCheckpoint { checkpoint, generation, attempt, .. } = *completed;
+        CheckpointMarker { checkpoint, generation, attempt }
     }
 }
 
 /// A key and its value, as bytes.
 pub type StoredEntry = (Vec<u8>, Vec<u8>);
 
-/// What becomes of a key: a new value, or none.
+/// A put or a delete of one key.
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
 pub struct EntryChange {
-    /// Which key.
     pub key: Vec<u8>,
-    /// Its value from now on; none removes it.
+    /// New value; `None` deletes the key.
     pub value: Option<Vec<u8>>,
 }
 
 /// A range of keys, in the order of their bytes.
 pub type KeyRange = Range<Vec<u8>>;
 
-/// Why a store did not do what it was asked.
+/// Failure of an operation on a store.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum StorageError {
-    /// There is no such file.
+    /// The file does not exist.
     Missing,
-    /// The file is no store, or a broken one: torn while it was created, or rotten.
-    Refused,
-    /// The disk failed. Of a change it is not known whether it happened: the store must not be used
-    /// again before it was made anew.
-    Unknown(DiskError),
+    /// The file is not a valid store: torn during creation, or corrupted.
+    Corrupt,
+    /// The disk failed, so the outcome of a change is unknown. The store must be recreated before
+    /// it is used again.
+    Disk(DiskError),
 }
 
 impl fmt::Display for StorageError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             StorageError::Missing => f.write_str("there is no store"),
-            StorageError::Refused => f.write_str("the store is broken"),
-            StorageError::Unknown(error) => write!(f, "the disk failed: {error:?}"),
+            StorageError::Corrupt => f.write_str("the store is broken"),
+            StorageError::Disk(error) => write!(f, "the disk failed: {error:?}"),
         }
     }
 }
 
 /// An embedded key-value engine: ordered tables of bytes, each in a file of its own.
 ///
-/// A commit is atomic: after a crash at any instant within it, the store holds all of its changes
-/// or none. If a disk lies about what is durable a store may be found as an older commit left it,
-/// and cannot know: who needs a certain commit has to write down which one it is, and look, before
-/// each commit too.
+/// A commit is atomic: after a crash during a commit, the store holds all of its changes or none.
+/// If the disk reports syncs falsely, a store may revert to an older commit without noticing. A
+/// caller that needs a particular commit must store a marker entry and verify it, also before each
+/// commit.
 pub trait StorageEngine: fmt::Debug + Send + Sync {
-    /// Makes a store with these entries, in the place of any that has its name. It and its name are
-    /// durable when this returns. A crash before that leaves what was there before, or nothing.
+    /// Creates a store with these entries, replacing any store of that name. The contents and the
+    /// name are durable on return. An earlier crash leaves the previous store or nothing.
     ///
     /// # Errors
-    /// [`StorageError::Unknown`] if the disk failed.
+    /// [`StorageError::Disk`] if the disk failed.
     fn create(
         &self,
         disk: &mut dyn BlockingDisk,
@@ -129,24 +128,24 @@ pub trait StorageEngine: fmt::Debug + Send + Sync {
         entries: &[StoredEntry],
     ) -> Result<(), StorageError>;
 
-    /// Does all changes, the later ones last, makes them durable, and reads these ranges back: from
-    /// what the engine has stored, one after the other, each in key order. All that only if the
-    /// store holds an entry, as its last commit has left it: one that has gone back to an older
-    /// commit, behind its user's back, must not be gone on with.
+    /// Applies `changes` in order, makes them durable, and reads the ranges in `read` back from
+    /// storage, each in key order.
+    ///
+    /// Does nothing unless the store contains `expected`, an entry that the last commit left. This
+    /// detects a store that has silently reverted to an older commit.
     ///
     /// # Errors
-    /// See [`StorageError`]; [`StorageError::Refused`] if it does not hold that entry.
+    /// See [`StorageError`]; [`StorageError::Corrupt`] if the store does not contain `expected`.
     fn commit(
         &self,
         disk: &mut dyn BlockingDisk,
         file: &str,
-        held: &StoredEntry,
+        expected: &StoredEntry,
         changes: &[EntryChange],
         read: &[KeyRange],
     ) -> Result<Vec<StoredEntry>, StorageError>;
 
-    /// Reads a range in key order. What the engine finds is verified first: a broken store is
-    /// refused, not believed.
+    /// Reads a range in key order. Verifies the data first, so that a corrupt store gives an error.
     ///
     /// # Errors
     /// See [`StorageError`].

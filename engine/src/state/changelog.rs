@@ -1,70 +1,72 @@
-//! The changelog of a task's state: what changed with each of its transactions, compacted.
+//! The compacted changelog of a task's state, with one increment per transaction.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::snapshot::Snapshot;
 
-/// It is compacted after so many changes, once they are four times as long as what they change.
-const COMPACTED_AFTER: usize = 64;
+/// Minimum number of increments before compaction. The increments must also be four times as large
+/// as the base state.
+const COMPACTION_THRESHOLD: usize = 64;
 
-/// A state, and what changed since.
+/// A base state and the increments since.
 #[derive(Clone, Debug)]
 pub(crate) struct Changelog {
-    /// The whole state, and then increments in order.
-    parts: Vec<Snapshot>,
-    /// Bytes of the whole state, and of the increments.
-    whole: u64,
-    changes: u64,
-    /// What a key weighs in the whole state, if not its bytes.
+    /// The full state, followed by the increments in order.
+    snapshots: Vec<Snapshot>,
+    /// Encoded size of the full state.
+    base_bytes: u64,
+    /// Logical size of the increments.
+    increment_bytes: u64,
+    /// Logical bytes per key in the full state; `None` to use the encoded size.
     pub(crate) key_weight: Option<u64>,
 }
 
 impl Default for Changelog {
     fn default() -> Self {
-        Changelog::of(Snapshot::default(), None)
+        Changelog::new(Snapshot::default(), None)
     }
 }
 
 impl Changelog {
-    /// One that begins with this state.
-    pub(crate) fn of(state: Snapshot, key_weight: Option<u64>) -> Self {
-        let whole = bytes(&state);
-        Changelog { parts: alloc::vec![state], whole, changes: 0, key_weight }
+    /// Creates a changelog with `state` as its base.
+    pub(crate) fn new(state: Snapshot, key_weight: Option<u64>) -> Self {
+        let base_bytes = encoded_size(&state);
+        Changelog { snapshots: alloc::vec![state], base_bytes, increment_bytes: 0, key_weight }
     }
 
-    /// Adds an increment, and says what a key weighs in the whole state.
+    /// Appends an increment, and updates `key_weight` if one is given.
     pub(crate) fn add(&mut self, changes: &Snapshot, key_weight: Option<u64>) {
         self.key_weight = key_weight.or(self.key_weight);
-        self.changes += changes.changed_size();
-        self.parts.push(changes.clone());
-        if self.parts.len() > COMPACTED_AFTER && self.changes > 4 * self.whole {
+        self.increment_bytes += changes.changed_size();
+        self.snapshots.push(changes.clone());
+        if self.snapshots.len() > COMPACTION_THRESHOLD && self.increment_bytes > 4 * self.base_bytes {
             self.compact();
         }
     }
 
-    /// The state after the last change.
+    /// Compacts the changelog and returns the latest state.
     pub(crate) fn compacted(&mut self) -> &Snapshot {
-        if self.parts.len() > 1 {
+        if self.snapshots.len() > 1 {
             self.compact();
         }
-        &self.parts[0]
+        &self.snapshots[0]
     }
 
     fn compact(&mut self) {
-        let parts = core::mem::take(&mut self.parts);
-        let mut state = Snapshot::over(parts).expect("the increments of one task fit");
+        let parts = core::mem::take(&mut self.snapshots);
+        let mut state = Snapshot::merge(parts).expect("the increments of one task fit");
         if let Some(weight) = self.key_weight {
             for group in Arc::make_mut(&mut state.groups) {
-                group.data = group.data.clone().weighed(weight * u64::from(group.keys));
+                group.data = group.data.clone().with_logical_size(weight * u64::from(group.keys));
             }
         }
-        (self.whole, self.changes) = (bytes(&state), 0);
-        self.parts.push(state);
+        (self.base_bytes, self.increment_bytes) = (encoded_size(&state), 0);
+        self.snapshots.push(state);
     }
 }
 
-/// The bytes of a whole state, whatever it weighs.
-fn bytes(state: &Snapshot) -> u64 {
+/// Returns the encoded, not the logical, size of a full state in bytes.
+fn encoded_size(state: &Snapshot) -> u64 {
     state.groups.iter().map(|group| group.data.bytes().len() as u64).sum()
 }

@@ -1,9 +1,9 @@
-//! Parts of keyed state: what changed of a group, and rows as the entries of a local store.
+//! Deltas of keyed state, and rows as entries of a local store.
 //!
-//! Encoding of the changes of a group: the number of keys as `u32`, then for each key in order its
-//! values and its row, as in the canonical encoding; in the place of a row that is gone stands the
-//! count `0xffff`. As an entry of a local store a row has for its key the group (`u16`, big-endian,
-//! so that a group is a range) and the key's values, and for its value the row.
+//! The delta of a key group is encoded as the number of keys (`u32`), then each key and its row in
+//! key order, as in the canonical encoding. A deleted row is encoded as the count `0xffff`. In a
+//! local store, an entry's key is the key group (`u16`, big-endian, so that a group is a range)
+//! followed by the key's values. The entry's value is the row.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -20,40 +20,40 @@ use crate::state::backend::{EntryChange, KeyRange, StoredEntry};
 #[cfg(test)]
 mod tests;
 
-/// In the place of a row's count: the row is gone.
-const GONE: u16 = u16::MAX;
+/// Cell count that marks a deleted row.
+const TOMBSTONE: u16 = u16::MAX;
 
-/// Names of rows: groups and keys, in order.
+/// Ordered set of keys, each with its key group.
 pub type Keys = BTreeSet<(KeyGroup, Key)>;
 
-/// Encodings of key groups, laid one over the other: rows stay encoded, keys give the order.
+/// Merges encoded key groups and deltas. Only the keys are decoded, to order the rows.
 #[derive(Clone, Debug, Default)]
-pub struct Layers {
+pub struct GroupMerger {
     groups: SortedMap<KeyGroup, BTreeMap<Key, Vec<u8>>>,
 }
 
-impl Layers {
-    /// Lays whole groups over what is there. None if they are no encodings.
+impl GroupMerger {
+    /// Replaces key groups by full snapshots. Returns `None` if one is malformed.
     #[must_use]
-    pub fn lay(&mut self, groups: &[GroupSnapshot]) -> Option<()> {
+    pub fn apply_groups(&mut self, groups: &[GroupSnapshot]) -> Option<()> {
         groups.iter().try_for_each(|group| {
             let rows = self.groups.entry(group.group).or_default();
             rows.clear();
-            over(rows, &group.data)
+            merge_rows(rows, &group.data)
         })
     }
 
-    /// Lays changes of groups over what is there. None if they are no encodings.
+    /// Applies deltas of key groups. Returns `None` if one is malformed.
     #[must_use]
-    pub fn lay_changes(&mut self, changed: &[GroupSnapshot]) -> Option<()> {
+    pub fn apply_deltas(&mut self, changed: &[GroupSnapshot]) -> Option<()> {
         changed
             .iter()
-            .try_for_each(|group| over(self.groups.entry(group.group).or_default(), &group.data))
+            .try_for_each(|group| merge_rows(self.groups.entry(group.group).or_default(), &group.data))
     }
 
-    /// Lays the entries of a local store over what is there. None if they are no rows.
+    /// Applies the entries of a local store. Returns `None` if a key is malformed.
     #[must_use]
-    pub fn lay_entries(&mut self, entries: &[StoredEntry]) -> Option<()> {
+    pub fn apply_entries(&mut self, entries: &[StoredEntry]) -> Option<()> {
         entries.iter().try_for_each(|(key, row)| {
             let (group, mut rest) = key.split_first_chunk()?;
             let key = decode_values(&mut rest).filter(|_| rest.is_empty())?;
@@ -63,11 +63,11 @@ impl Layers {
         })
     }
 
-    /// The groups that are not empty, in order, in their canonical encoding. They weigh their
-    /// bytes: what they weigh by their cells is known to who takes them in.
+    /// Returns the non-empty key groups in order, canonically encoded. Their logical size is the
+    /// encoded size: the task that restores them recomputes it from its cells.
     pub fn finish(self) -> Vec<GroupSnapshot> {
-        let full = self.groups.into_iter().filter(|(_, rows)| !rows.is_empty());
-        full.map(|(group, rows)| {
+        let non_empty = self.groups.into_iter().filter(|(_, rows)| !rows.is_empty());
+        non_empty.map(|(group, rows)| {
             let keys = rows.len() as u32;
             let mut out = keys.to_le_bytes().to_vec();
             for (key, row) in rows {
@@ -80,38 +80,38 @@ impl Layers {
     }
 }
 
-fn over(rows: &mut BTreeMap<Key, Vec<u8>>, data: &Payload) -> Option<()> {
-    each_row(data, |key, row| match row {
+fn merge_rows(rows: &mut BTreeMap<Key, Vec<u8>>, data: &Payload) -> Option<()> {
+    for_each_row(data, |key, row| match row {
         Some(row) => drop(rows.insert(key, row.to_vec())),
         None => drop(rows.remove(&key)),
     })
 }
 
-/// Gives the rows of a group's encoding in order, whole or of changes; one that is gone is none.
-/// None if it is no such encoding.
-pub(super) fn each_row(data: &Payload, mut take: impl FnMut(Key, Option<&[u8]>)) -> Option<()> {
+/// Calls `visit` for each row of an encoded key group or delta, in order, with `None` for a deleted
+/// row. Returns `None` if the encoding is malformed.
+pub(super) fn for_each_row(data: &Payload, mut visit: impl FnMut(Key, Option<&[u8]>)) -> Option<()> {
     let (count, mut bytes) = data.bytes().split_first_chunk::<4>()?;
     for _ in 0..u32::from_le_bytes(*count) {
         let key = decode_values(&mut bytes)?;
-        match bytes.strip_prefix(&GONE.to_le_bytes()) {
+        match bytes.strip_prefix(&TOMBSTONE.to_le_bytes()) {
             Some(rest) => {
-                take(key, None);
+                visit(key, None);
                 bytes = rest;
             }
             None => {
                 let before = bytes;
                 decode_values(&mut bytes)?;
-                take(key, Some(&before[..before.len() - bytes.len()]));
+                visit(key, Some(&before[..before.len() - bytes.len()]));
             }
         }
     }
     bytes.is_empty().then_some(())
 }
 
-/// The entries of a group.
+/// Returns the range of entry keys that belong to a key group.
 pub fn range_of(group: KeyGroup) -> KeyRange {
     let end = u32::from(group.0) + 1;
-    // Behind the last group comes what no key begins with: three bytes of the highest value.
+    // The last group ends at three bytes of `0xff`, which sort after every key.
     let end = u16::try_from(end).map_or(alloc::vec![0xff; 3], |end| end.to_be_bytes().to_vec());
     group.0.to_be_bytes().to_vec()..end
 }
@@ -129,18 +129,18 @@ fn entry_row(row: &[Value]) -> Vec<u8> {
 }
 
 impl KeyedState {
-    /// What a row weighs.
+    /// Returns the logical size of a row in bytes.
     pub(crate) fn weight(&self, row: &[Value]) -> u64 {
-        self.sizes.of(row).unwrap_or_else(|| row.iter().map(Value::size).sum())
+        self.sizes.row_size(row).unwrap_or_else(|| row.iter().map(Value::size).sum())
     }
 
-    /// All rows with their groups and keys; in no particular order.
+    /// Returns all rows with their groups and keys, in no particular order.
     pub(super) fn all_rows(&self) -> impl Iterator<Item = (KeyGroup, &[Value], &[Value])> {
-        self.rows.entries().map(|(at, key, row)| (KeyGroup(self.first + at), key, row))
+        self.rows.entries().map(|(at, key, row)| (KeyGroup(self.first_group + at), key, row))
     }
 
-    /// What has become of these rows, group by group, in the encoding of changes. It weighs what
-    /// the rows weigh.
+    /// Encodes the current rows of `keys` as one delta per key group. The logical size of a delta
+    /// is that of its rows.
     pub fn delta(&self, keys: &Keys) -> Vec<GroupSnapshot> {
         let mut groups: Vec<GroupSnapshot> = Vec::new();
         let mut keys = keys.iter().peekable();
@@ -155,33 +155,33 @@ impl KeyedState {
                         encode_values(row, &mut out);
                         weight += self.weight(row);
                     }
-                    None => out.extend_from_slice(&GONE.to_le_bytes()),
+                    None => out.extend_from_slice(&TOMBSTONE.to_le_bytes()),
                 }
             }
             out[..4].copy_from_slice(&count.to_le_bytes());
             let data = Payload::new(out);
             let data = match self.sizes {
                 RowSizes::Encoded => data,
-                _ => data.weighed(weight),
+                _ => data.with_logical_size(weight),
             };
             groups.push(GroupSnapshot { group, keys: count, data });
         }
         groups
     }
 
-    /// Takes what has become of rows elsewhere, in the encoding of changes. False if it is none.
+    /// Applies deltas from another copy of the state. Returns false if one is malformed.
     #[must_use]
-    pub fn take_delta(&mut self, changed: &[GroupSnapshot]) -> bool {
-        let taken = changed.iter().all(|group| self.take_rows(group.data.bytes()).is_some());
-        self.forget_timers();
-        taken
+    pub fn apply_delta(&mut self, changed: &[GroupSnapshot]) -> bool {
+        let is_valid = changed.iter().all(|group| self.apply_rows(group.data.bytes()).is_some());
+        self.invalidate_timer_index();
+        is_valid
     }
 
-    fn take_rows(&mut self, data: &[u8]) -> Option<()> {
+    fn apply_rows(&mut self, data: &[u8]) -> Option<()> {
         let (count, mut bytes) = data.split_first_chunk::<4>()?;
         for _ in 0..u32::from_le_bytes(*count) {
             let key = decode_values(&mut bytes)?;
-            let row = match bytes.strip_prefix(&GONE.to_le_bytes()) {
+            let row = match bytes.strip_prefix(&TOMBSTONE.to_le_bytes()) {
                 Some(rest) => {
                     bytes = rest;
                     alloc::vec![Value::Null; usize::from(self.cells)]
@@ -196,7 +196,7 @@ impl KeyedState {
         bytes.is_empty().then_some(())
     }
 
-    /// What has become of these rows, as changes of a local store, and what the rows weigh.
+    /// Returns the current rows of `keys` as changes for a local store, and their logical size.
     pub fn changed_entries(&self, keys: &Keys) -> (Vec<EntryChange>, u64) {
         let mut weight = 0;
         let changes = keys.iter().map(|(group, key)| {
@@ -207,8 +207,7 @@ impl KeyedState {
         (changes.collect(), weight)
     }
 
-    /// All rows as entries of a local store, in the order of the entries' bytes, and what they
-    /// weigh.
+    /// Returns all rows as entries of a local store, sorted by their bytes, and their logical size.
     pub fn entries(&self) -> (Vec<StoredEntry>, u64) {
         let (mut all, mut weight) = (Vec::new(), 0);
         for (group, key, row) in self.all_rows() {

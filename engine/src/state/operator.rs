@@ -1,4 +1,4 @@
-//! The state of a task that belongs to no key: operator lists and broadcast maps.
+//! Non-keyed state of a task: operator lists and broadcast maps.
 //!
 //! Canonical encoding: the number of cells as `u16`, then each cell's value; a cell never set is
 //! null. Its fingerprint is `hash::checksum` of that encoding.
@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 
 use stormglass_sim::payload::Payload;
 
-use super::schema::{Mapping, StateName};
+use super::schema::{Mapping, StateSchema};
 use super::{decode_values, encode_values};
 use crate::api::cell::{Cell, CellKind};
 use crate::api::value::Value;
@@ -22,18 +22,18 @@ mod tests;
 pub struct OperatorState {
     cells: Arc<[Cell]>,
     row: Vec<Value>,
-    /// The encoding of `row`; none if it changed since it was made.
+    /// Cached encoding of `row`; `None` after a change.
     encoded: Option<Payload>,
 }
 
 impl OperatorState {
-    /// Empty state of these cells.
+    /// Creates empty state with these cells.
     pub fn new(cells: &[Cell]) -> Self {
         let row = vec![Value::Null; cells.len()];
         OperatorState { cells: cells.into(), row, encoded: None }
     }
 
-    /// What is in a cell; none if it was never set.
+    /// Returns the value of a cell; `None` if it was never set.
     pub fn get(&self, slot: u16) -> Option<&Value> {
         self.row.get(usize::from(slot)).filter(|value| !matches!(value, Value::Null))
     }
@@ -43,7 +43,7 @@ impl OperatorState {
         &self.row
     }
 
-    /// Hands out what is in a cell, to be changed in place.
+    /// Changes the value of a cell in place.
     ///
     /// # Panics
     /// If the cell is not declared.
@@ -54,7 +54,8 @@ impl OperatorState {
         change(contents);
     }
 
-    /// Its encoding, which weighs what its cells weigh; shared while nothing changes.
+    /// Returns the encoded state, whose logical size is that of its cells. The result is cached
+    /// until the next change.
     pub fn snapshot(&mut self) -> Payload {
         if let Some(encoded) = &self.encoded {
             return encoded.clone();
@@ -65,7 +66,7 @@ impl OperatorState {
         let encoded = match self.cells.iter().any(|cell| cell.weight.is_some()) {
             true => {
                 let sizes = self.cells.iter().zip(&self.row).map(|(cell, value)| cell.size(value));
-                encoded.weighed(sizes.sum())
+                encoded.with_logical_size(sizes.sum())
             }
             false => encoded,
         };
@@ -76,7 +77,8 @@ impl OperatorState {
     /// Replaces all contents by a snapshot's.
     ///
     /// # Errors
-    /// False if it is no encoding of as many cells as the mapping was made for.
+    /// Returns false if `data` is malformed or has a different number of cells than `mapping`
+    /// expects.
     #[must_use]
     pub fn restore(&mut self, data: &Payload, mapping: &Mapping) -> bool {
         let Some(row) = decode(data, mapping) else { return false };
@@ -85,12 +87,14 @@ impl OperatorState {
     }
 }
 
-/// What falls to the `index`-th of `tasks` tasks of the states that other tasks wrote, in the order
-/// of those tasks. As many as before keep what each had. Others are dealt the elements of lists one
-/// by one, those of the first task first; the broadcast map is that of one part, for all are the
-/// same (Flink's `RoundRobinOperatorStateRepartitioner`). A list of which nothing falls to a task
-/// is as one never set. None if a part is no encoding of these states.
-pub fn deal(parts: &[Payload], states: &[StateName], index: u16, tasks: u16) -> Option<Payload> {
+/// Returns the operator state for task `index` of `tasks`, given the snapshots of the previous
+/// tasks in order (Flink's `RoundRobinOperatorStateRepartitioner`).
+///
+/// With unchanged parallelism each task keeps its state. Otherwise list elements are distributed
+/// round-robin, starting with those of the first task, and a list that gets no element is unset.
+/// The broadcast map is copied from one snapshot, because all are equal. Returns `None` if a
+/// snapshot is not an encoding of `states`.
+pub fn repartition(parts: &[Payload], states: &[StateSchema], index: u16, tasks: u16) -> Option<Payload> {
     if parts.len() == usize::from(tasks) {
         return parts.get(usize::from(index)).cloned();
     }
@@ -98,7 +102,7 @@ pub fn deal(parts: &[Payload], states: &[StateName], index: u16, tasks: u16) -> 
     if rows.is_empty() || rows.iter().any(|row| row.len() != states.len()) {
         return None;
     }
-    let share = |(slot, state): (usize, &StateName)| {
+    let repartition_cell = |(slot, state): (usize, &StateSchema)| {
         if state.kind == CellKind::Broadcast {
             return rows[usize::from(index) % rows.len()][slot].clone();
         }
@@ -106,13 +110,13 @@ pub fn deal(parts: &[Payload], states: &[StateName], index: u16, tasks: u16) -> 
             Value::List(items) => Some(items.iter()),
             _ => None,
         });
-        let mine = all.flatten().skip(usize::from(index)).step_by(usize::from(tasks.max(1)));
-        match mine.cloned().collect::<Vec<Value>>() {
+        let assigned = all.flatten().skip(usize::from(index)).step_by(usize::from(tasks.max(1)));
+        match assigned.cloned().collect::<Vec<Value>>() {
             none if none.is_empty() => Value::Null,
-            mine => Value::List(Arc::new(mine)),
+            items => Value::List(Arc::new(items)),
         }
     };
-    let row: Vec<Value> = states.iter().enumerate().map(share).collect();
+    let row: Vec<Value> = states.iter().enumerate().map(repartition_cell).collect();
     let mut out = Vec::new();
     encode_values(&row, &mut out);
     Some(Payload::new(out))
@@ -120,7 +124,7 @@ pub fn deal(parts: &[Payload], states: &[StateName], index: u16, tasks: u16) -> 
 
 fn decode(data: &Payload, mapping: &Mapping) -> Option<Vec<Value>> {
     let stored = decode_row(data)?;
-    (stored.len() == mapping.stored()).then(|| mapping.apply(&stored))
+    (stored.len() == mapping.stored_cells()).then(|| mapping.apply(&stored))
 }
 
 fn decode_row(data: &Payload) -> Option<Vec<Value>> {

@@ -1,12 +1,11 @@
-//! Rows one by one: those of a checkpoint's file, found by their keys, and those that a task has in
-//! memory for a while.
+//! Access to single rows: lookup by key in a checkpoint file, and loading and evicting cached rows.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use stormglass_sim::payload::Payload;
 
-use super::delta::each_row;
+use super::delta::for_each_row;
 use super::snapshot::Snapshot;
 use super::{Key, KeyedState, decode_values};
 use crate::api::value::Value;
@@ -14,42 +13,43 @@ use crate::grouping::java;
 use crate::model::ids::KeyGroup;
 
 /// A key and its group.
-pub type KeyName = (KeyGroup, Key);
+pub type GroupedKey = (KeyGroup, Key);
 
-/// The rows of a file, each in its encoding. One that is gone since the files before is none.
+/// Encoded rows of a checkpoint file. `None` is a tombstone for a row of an earlier file.
 #[derive(Clone, Debug, Default)]
-pub struct FileRows(BTreeMap<KeyName, Option<Payload>>);
+pub struct FileRows(BTreeMap<GroupedKey, Option<Payload>>);
 
 impl FileRows {
-    /// Those of a file's contents; none if it is not a snapshot.
-    pub fn of(file: &Payload) -> Option<Self> {
+    /// Parses a file. Returns `None` if it is not a snapshot.
+    pub fn parse(file: &Payload) -> Option<Self> {
         let snapshot = Snapshot::decode(file)?;
         let changed = snapshot.increment.as_ref().map_or(&[][..], |of| &of.changed);
         let mut rows = BTreeMap::new();
         for group in snapshot.groups.iter().chain(changed) {
-            // What a group weighs it has from all of its rows.
+            // Divide the group's logical size evenly among its rows.
             let weight = group.data.size() / u64::from(group.keys.max(1));
-            each_row(&group.data, |key, row| {
-                let row = row.map(|row| Payload::weighing(row, weight));
+            for_each_row(&group.data, |key, row| {
+                let row = row.map(|row| Payload::with_size(row, weight));
                 rows.insert((group.group, key), row);
             })?;
         }
         Some(FileRows(rows))
     }
 
-    /// What the file says of a key; none if it says nothing.
-    pub fn find(&self, name: &KeyName) -> Option<Option<&Payload>> {
-        self.0.get(name).map(Option::as_ref)
+    /// Looks up a key. Returns `None` if the file does not contain it, and `Some(None)` for a
+    /// tombstone.
+    pub fn find(&self, key: &GroupedKey) -> Option<Option<&Payload>> {
+        self.0.get(key).map(Option::as_ref)
     }
 }
 
-/// The values of a row in its encoding.
+/// Decodes a row. Returns `None` if it is malformed.
 pub fn decode_row(mut row: &[u8]) -> Option<Vec<Value>> {
     decode_values(&mut row).filter(|_| row.is_empty())
 }
 
 impl KeyedState {
-    /// Takes a row in that has not changed: it is the same elsewhere.
+    /// Inserts a row that is already stored remotely, without recording a change.
     pub fn load(&mut self, key: &[Value], row: Vec<Value>) {
         let changes = self.changes.take();
         self.select(java::deep_hash_code(key.iter()), key);
@@ -57,8 +57,8 @@ impl KeyedState {
         self.changes = changes;
     }
 
-    /// Drops a row that is the same elsewhere. False, and nothing is done, if it has timers: they
-    /// are found here alone.
+    /// Evicts a row that is stored remotely, without recording a change. Returns false and keeps
+    /// the row if it has timers, because only rows in memory are searched for timers.
     #[must_use]
     pub fn unload(&mut self, key: &[Value]) -> bool {
         self.select(java::deep_hash_code(key.iter()), key);
@@ -71,17 +71,17 @@ impl KeyedState {
         true
     }
 
-    /// The group of a key with this hash.
+    /// Returns the key group of a key hash.
     pub fn group_of(&self, hash: i32) -> KeyGroup {
-        KeyGroup(self.all.of(hash))
+        KeyGroup(self.key_groups.group_of(hash))
     }
 
-    /// The names of all keys that have a row.
-    pub fn names(&self) -> impl Iterator<Item = KeyName> {
+    /// Returns all keys that have a row.
+    pub fn grouped_keys(&self) -> impl Iterator<Item = GroupedKey> {
         self.all_rows().map(|(group, key, _)| (group, key.to_vec()))
     }
 
-    /// What all rows weigh.
+    /// Returns the logical size of all rows in bytes.
     pub fn weight_of_rows(&self) -> u64 {
         self.all_rows().map(|(.., row)| self.weight(row)).sum()
     }

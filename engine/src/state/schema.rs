@@ -1,10 +1,10 @@
-//! What a snapshot says of the states in it, and how it fits what a bolt declares.
+//! State schemas in snapshots, and their compatibility with the states that a bolt declares.
 //!
-//! A state is known by its name. One of the declared name, kind and version is restored as it is;
-//! an older version through a migration that its descriptor registers; a declared state of which
-//! the snapshot says nothing starts empty. Everything else is refused with what does not fit: a
-//! state that is dropped or misread in silence is lost (Flink refuses a savepoint whose state none
-//! claims, unless told to drop it, and a serializer that does not fit).
+//! States are matched by name. A state with the declared kind and version is restored unchanged. An
+//! older version is restored through a migration that its descriptor registers. A declared state
+//! that is not in the snapshot starts empty. Any other mismatch is an error, because silently
+//! dropping or misreading state loses data. Flink also rejects incompatible serializers and, by
+//! default, savepoints with unclaimed state.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -18,32 +18,26 @@ use crate::model::codec::{Decode, Encode};
 #[cfg(test)]
 mod tests;
 
-/// What a snapshot says of one state. Those of each scope come in the order of their slots.
+/// Schema of one state in a snapshot. The states of each scope are listed in slot order.
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
-pub struct StateName {
-    /// Its name.
+pub struct StateSchema {
     pub name: SmolStr,
-    /// What it is.
     pub kind: CellKind,
-    /// The version of its contents.
     pub version: u16,
-    /// Whether times of writing lie in its contents.
-    pub expires: bool,
+    /// Whether the state has a time-to-live, so that its contents include write times.
+    pub has_ttl: bool,
 }
 
-/// Why a state cannot be restored.
+/// Reason why a state cannot be restored.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum RestoreError {
     /// The checkpoint holds a state that the bolt does not declare.
     Undeclared {
-        /// Its name.
         name: SmolStr,
-        /// Its version.
         version: u16,
     },
-    /// The versions differ, and no migration leads from the one to the other.
+    /// The versions differ, and the bolt registers no migration from the stored one.
     Version {
-        /// The state.
         name: SmolStr,
         /// The version in the checkpoint.
         stored: u16,
@@ -52,18 +46,16 @@ pub enum RestoreError {
     },
     /// The kinds differ.
     Kind {
-        /// The state.
         name: SmolStr,
         /// The kind in the checkpoint.
         stored: CellKind,
         /// The kind that the bolt declares.
         declared: CellKind,
     },
-    /// One has a time-to-live, the other has not.
+    /// Only one of the stored and the declared state has a time-to-live.
     Expiry {
-        /// The state.
         name: SmolStr,
-        /// Whether that in the checkpoint has.
+        /// Whether the state in the checkpoint has a time-to-live.
         stored: bool,
     },
 }
@@ -100,55 +92,55 @@ impl fmt::Display for RestoreError {
     }
 }
 
-impl StateName {
-    /// What a snapshot says of a declared cell.
+impl StateSchema {
+    /// Returns the schema of a declared cell.
     pub fn of(cell: &Cell) -> Self {
         let (name, expires) = (SmolStr::new_static(cell.name), cell.ttl.is_some());
-        StateName { name, kind: cell.kind, version: cell.version, expires }
+        StateSchema { name, kind: cell.kind, version: cell.version, has_ttl: expires }
     }
 }
 
-/// Where each declared cell of one scope comes from.
+/// Maps the stored cells of one scope to the declared cells.
 #[derive(Clone, Debug)]
 pub struct Mapping {
-    /// By declared slot: the stored slot, and what becomes of its contents.
-    from: Vec<Option<(usize, Option<Change>)>>,
+    /// For each declared slot, the stored slot and the migration to apply to it.
+    sources: Vec<Option<(usize, Option<Change>)>>,
     cells: Vec<Cell>,
-    stored: usize,
+    stored_cells: usize,
 }
 
 impl Mapping {
-    /// How the states of one scope that a snapshot holds fit the declared ones.
+    /// Matches the stored states of one scope with the declared states.
     ///
     /// # Errors
-    /// The first state that does not fit.
-    pub fn new(declared: &[Cell], stored: &[StateName]) -> Result<Self, RestoreError> {
-        let mut from = alloc::vec![None; declared.len()];
+    /// For the first stored state that is undeclared or incompatible.
+    pub fn new(declared: &[Cell], stored: &[StateSchema]) -> Result<Self, RestoreError> {
+        let mut sources = alloc::vec![None; declared.len()];
         for (at, state) in stored.iter().enumerate() {
             let Some(slot) = declared.iter().position(|cell| cell.name == state.name) else {
                 let (name, version) = (state.name.clone(), state.version);
                 return Err(RestoreError::Undeclared { name, version });
             };
-            from[slot] = Some((at, fits(&declared[slot], state)?));
+            sources[slot] = Some((at, check_compatible(&declared[slot], state)?));
         }
-        Ok(Mapping { from, cells: declared.to_vec(), stored: stored.len() })
+        Ok(Mapping { sources, cells: declared.to_vec(), stored_cells: stored.len() })
     }
 
-    /// Whether rows can be taken as they are.
+    /// Whether stored rows need no conversion.
     pub fn is_identity(&self) -> bool {
         let same =
             |(slot, from): (usize, &Option<_>)| matches!(from, Some((at, None)) if *at == slot);
-        self.stored == self.from.len() && self.from.iter().enumerate().all(same)
+        self.stored_cells == self.sources.len() && self.sources.iter().enumerate().all(same)
     }
 
-    /// Cells in a stored row.
-    pub fn stored(&self) -> usize {
-        self.stored
+    /// Returns the number of cells in a stored row.
+    pub fn stored_cells(&self) -> usize {
+        self.stored_cells
     }
 
-    /// A stored row as the bolt declares it.
+    /// Converts a stored row to the declared layout and versions.
     pub fn apply(&self, stored: &[Value]) -> Vec<Value> {
-        let cells = self.from.iter().zip(&self.cells).map(|(from, cell)| {
+        let cells = self.sources.iter().zip(&self.cells).map(|(from, cell)| {
             let Some((at, change)) = from else { return Value::Null };
             let contents = stored.get(*at).cloned().unwrap_or(Value::Null);
             match change {
@@ -160,14 +152,14 @@ impl Mapping {
     }
 }
 
-/// What becomes of the contents of a stored state; none if they stay.
-fn fits(cell: &Cell, state: &StateName) -> Result<Option<Change>, RestoreError> {
+/// Checks that a stored state is compatible with `cell`, and returns the migration that it needs.
+fn check_compatible(cell: &Cell, state: &StateSchema) -> Result<Option<Change>, RestoreError> {
     let name = state.name.clone();
     if cell.kind != state.kind {
         return Err(RestoreError::Kind { name, stored: state.kind, declared: cell.kind });
     }
-    if cell.ttl.is_some() != state.expires {
-        return Err(RestoreError::Expiry { name, stored: state.expires });
+    if cell.ttl.is_some() != state.has_ttl {
+        return Err(RestoreError::Expiry { name, stored: state.has_ttl });
     }
     if cell.version == state.version {
         return Ok(None);

@@ -1,9 +1,9 @@
-//! What a task puts into a checkpoint, and its file format.
+//! A task's snapshot, and its file format.
 //!
-//! A file is a checksum of everything after it (`u64`), then the snapshot's fields. The checksum
-//! takes the bytes of state by their fingerprint, which was computed when they were encoded. A file
-//! whose checksum or shape is wrong is no snapshot. A file weighs its bytes, but state weighs its
-//! logical size.
+//! A file consists of a checksum (`u64`) followed by the snapshot's fields. The checksum covers
+//! state payloads through the fingerprints computed when they were encoded. A file with a wrong
+//! checksum or structure is rejected. In the size of a file, state counts with its logical size and
+//! everything else with its encoded size.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -15,74 +15,76 @@ use crate::model::codec::{Decode, Encode, Reader, Sink};
 use crate::model::files::{FileRef, TransactionId};
 use crate::model::ids::{CheckpointId, Root};
 use crate::state::GroupSnapshot;
-use crate::state::delta::Layers;
-use crate::state::schema::StateName;
+use crate::state::delta::GroupMerger;
+use crate::state::schema::StateSchema;
 
 pub mod in_flight;
 
 use in_flight::InFlight;
 
-/// One task's part of a checkpoint.
+/// State that one task contributes to a checkpoint.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Snapshot {
-    /// For a source: the record to read next, for each of its partitions.
+    /// For a source: the next record to read in each of its partitions.
     pub positions: Vec<Root>,
-    /// For a keyed bolt: its key groups that are not empty.
+    /// For a keyed bolt: its non-empty key groups.
     pub groups: Arc<[GroupSnapshot]>,
     /// For a sink: its pre-committed transactions, with the checkpoint that ends each.
     pub transactions: Vec<(TransactionId, CheckpointId)>,
     /// For a bolt: the states that it declares, keyed ones first.
-    pub states: Vec<StateName>,
-    /// For a bolt with operator or broadcast state: its encoding. For a source that makes
-    /// watermarks: how far event time has come.
+    pub states: Vec<StateSchema>,
+    /// For a bolt with operator or broadcast state: its encoding. For a source that generates
+    /// watermarks: its event-time progress.
     pub operator: Option<Payload>,
-    /// What a barrier overtook: of each channel in order.
+    /// Tuples that an unaligned barrier overtook, in order per channel.
     pub in_flight: Vec<InFlight>,
-    /// For a keyed bolt whose groups are in files of earlier checkpoints: what has changed since.
+    /// For an incremental snapshot of a keyed bolt: the changes since the files of earlier
+    /// checkpoints.
     pub increment: Option<Increment>,
 }
 
-/// What has changed of a task's key groups since an earlier checkpoint.
+/// Changes to a task's key groups since an earlier checkpoint.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Increment {
-    /// The files that hold the rest, in order. The new file does not say which.
+    /// Earlier files that this increment applies to, in order. Not encoded in the file.
     pub base: Vec<FileRef>,
     /// The logical size of all groups in bytes.
     pub size: u64,
     /// The changes, in the encoding of `state::delta`.
     pub changed: Vec<GroupSnapshot>,
-    /// The rest has to be read and written again with them. The file does not say so.
-    pub merges: bool,
+    /// Whether the base files must be read and merged with the changes into a new file. Not encoded
+    /// in the file.
+    pub needs_merge: bool,
 }
 
 impl Snapshot {
-    /// The logical size of the state that it stands for, in bytes.
+    /// Returns the logical size in bytes of the full state, including any base files.
     pub fn state_size(&self) -> u64 {
         let operator = self.operator.as_ref().map_or(0, Payload::size);
         let groups = self.groups.iter().map(|group| group.data.size());
         self.increment.as_ref().map_or_else(|| groups.sum(), |of| of.size) + operator
     }
 
-    /// The size of what it brings itself, in bytes: of an increment that of the changes.
+    /// Returns the logical size in bytes of the state in this snapshot, excluding base files.
     pub fn changed_size(&self) -> u64 {
-        self.state().map(Payload::size).sum()
+        self.payloads().map(Payload::size).sum()
     }
 
-    /// The files that hold what is not in its own.
+    /// Returns the earlier files that an incremental snapshot depends on.
     pub fn base(&self) -> &[FileRef] {
         self.increment.as_ref().map_or(&[], |of| &of.base)
     }
 
-    /// State of all kinds, as it lies in the file.
-    fn state(&self) -> impl Iterator<Item = &Payload> {
+    /// Returns all state payloads in file order.
+    fn payloads(&self) -> impl Iterator<Item = &Payload> {
         let changed = self.increment.as_ref().map_or(&[][..], |of| &of.changed);
         self.groups.iter().chain(changed).map(|group| &group.data).chain(&self.operator)
     }
 
-    /// What files make together: a whole one, and increments in order, each over those before it.
-    /// None if they are no such files.
-    pub fn over(files: Vec<Snapshot>) -> Option<Snapshot> {
-        let mut layers = Layers::default();
+    /// Merges a full snapshot with the increments that follow it, in order. Returns `None` if
+    /// `files` is not such a sequence or is malformed.
+    pub fn merge(files: Vec<Snapshot>) -> Option<Snapshot> {
+        let mut merger = GroupMerger::default();
         let (first, increments) = files.split_first()?;
         if first.increment.is_some() {
             return None;
@@ -90,48 +92,48 @@ impl Snapshot {
         if increments.is_empty() {
             return files.into_iter().next();
         }
-        layers.lay(&first.groups)?;
+        merger.apply_groups(&first.groups)?;
         for file in increments.iter() {
             if !file.groups.is_empty() {
                 return None;
             }
-            layers.lay_changes(file.increment.as_ref().map_or(&[], |of| &of.changed))?;
+            merger.apply_deltas(file.increment.as_ref().map_or(&[], |of| &of.changed))?;
         }
         let last = files.into_iter().next_back()?;
-        Some(Snapshot { groups: layers.finish().into(), increment: None, ..last })
+        Some(Snapshot { groups: merger.finish().into(), increment: None, ..last })
     }
 
-    /// The file's contents.
+    /// Encodes the snapshot as a file.
     pub fn encode(&self) -> Payload {
         self.encode_with(self.checksum())
     }
 
-    /// The file's contents with this checksum, which is also the file's fingerprint.
-    pub(crate) fn encode_with(&self, sum: u64) -> Payload {
-        let bytes: usize = self.state().map(|data| data.bytes().len()).sum();
-        let logical: u64 = self.state().map(Payload::size).sum();
+    /// Encodes the snapshot with a precomputed checksum, which is also the file's fingerprint.
+    pub(crate) fn encode_with(&self, checksum: u64) -> Payload {
+        let bytes: usize = self.payloads().map(|data| data.bytes().len()).sum();
+        let logical: u64 = self.payloads().map(Payload::size).sum();
         let mut out = Vec::with_capacity(bytes + 24 * self.groups.len() + 256);
-        sum.put(&mut out);
+        checksum.put(&mut out);
         self.put(&mut out);
         let weight = (out.len() - bytes) as u64 + logical;
-        Payload::vouched(out, sum).weighed(weight)
+        Payload::with_fingerprint(out, checksum).with_logical_size(weight)
     }
 
-    /// The checksum over all fields.
+    /// Computes the checksum over all fields.
     pub(crate) fn checksum(&self) -> u64 {
         let mut mixer = Mixer::new();
         self.digest(&mut mixer);
         mixer.finish64()
     }
 
-    /// Reads a file; none if it is torn, rotten or not a snapshot.
+    /// Decodes a file. Returns `None` if it is torn, corrupted or not a snapshot.
     pub fn decode(file: &Payload) -> Option<Snapshot> {
         let (sum, snapshot) = <(u64, Snapshot)>::decode(file.bytes())?;
         (snapshot.checksum() == sum).then_some(snapshot)
     }
 }
 
-/// Its file does not say which others hold the rest.
+/// Encodes only the changes, not the list of base files.
 impl Encode for Increment {
     fn put(&self, to: &mut impl Sink) {
         self.changed.put(to);

@@ -125,13 +125,12 @@ fn a_key_of_another_task_is_a_bug() {
     }
 }
 
-/// A word count of 1,000,000 users, each with a count of 4 bytes: 4 MB, not the 40 MB that Rust
-/// needs here.
+/// A count for 1,000,000 users at 4 logical bytes each is 4 MB, not the 40 MB used in memory.
 #[test]
 fn a_million_users_at_4_bytes_are_4_megabytes() {
     const COUNT: ValueState = ValueState::new(0, "count").weight(4);
     let mut state =
-        KeyedState::new(0..GROUPS, KeyGroups::plain(GROUPS), 1).weighing(None, &[*COUNT]);
+        KeyedState::new(0..GROUPS, KeyGroups::plain(GROUPS), 1).with_sizes(None, &[*COUNT]);
     for user in 0..1_000_000 {
         let key = [Value::Int(user)];
         state.select(java::deep_hash_code(key.iter()), &key);
@@ -140,8 +139,8 @@ fn a_million_users_at_4_bytes_are_4_megabytes() {
     let snapshot = state.snapshot();
     assert_eq!(snapshot.iter().map(|group| group.data.size()).sum::<u64>(), 4_000_000);
     let mut other =
-        KeyedState::new(0..GROUPS, KeyGroups::plain(GROUPS), 1).weighing(None, &[*COUNT]);
-    // A file keeps bytes; what they weigh is found again.
+        KeyedState::new(0..GROUPS, KeyGroups::plain(GROUPS), 1).with_sizes(None, &[*COUNT]);
+    // A file stores only bytes. The logical size is recomputed on restore.
     let plain = Payload::new(snapshot[0].data.bytes());
     assert_ne!(plain, snapshot[0].data);
     assert!(other.restore(&GroupSnapshot { data: plain, ..snapshot[0].clone() }));
@@ -221,10 +220,10 @@ fn many_keys_go_and_the_others_stay() {
     let key = |number: i64| [Value::Int(number)];
     (0..2_000).for_each(|number| state.load(&key(number), vec![number.into()]));
     state.snapshot();
-    let stays = |number: &i64| number % 100 == 0;
-    assert!((0..2_000).filter(|number| !stays(number)).all(|number| state.unload(&key(number))));
+    let is_retained = |number: &i64| number % 100 == 0;
+    assert!((0..2_000).filter(|number| !is_retained(number)).all(|number| state.unload(&key(number))));
     let mut fresh = self::state();
-    (0..2_000).filter(stays).for_each(|number| fresh.load(&key(number), vec![number.into()]));
+    (0..2_000).filter(is_retained).for_each(|number| fresh.load(&key(number), vec![number.into()]));
     assert!((0..2_000).all(|number| state.row(&key(number)) == fresh.row(&key(number))));
     assert_eq!(state.snapshot(), fresh.snapshot());
 }
@@ -255,8 +254,8 @@ proptest! {
     fn equality_is_that_of_the_order(a in values(), b in values()) {
         prop_assert_eq!(a == b, a.cmp(&b).is_eq());
         prop_assert!(a == a.clone());
-        let prints = [&a, &b].map(|value| fingerprint(core::slice::from_ref(value)));
-        prop_assert_eq!(a == b, prints[0] == prints[1]);
+        let fingerprints = [&a, &b].map(|value| fingerprint(core::slice::from_ref(value)));
+        prop_assert_eq!(a == b, fingerprints[0] == fingerprints[1]);
     }
 
     /// Sorting by rank first gives the order of keys.
@@ -266,7 +265,7 @@ proptest! {
         prop_assert!(rank(&low) <= rank(&high), "{low:?} {high:?}");
     }
 
-    /// A restore replaces what a group has, and leaves the other groups alone.
+    /// A restore replaces the rows of a group, and leaves the other groups unchanged.
     #[test]
     fn a_restored_group_replaces_its_rows(old in prop::collection::vec(keys(), 0..90),
         new in prop::collection::vec(keys(), 0..90)) {
@@ -282,16 +281,16 @@ proptest! {
             expected.retain(|other| other.group != group.group);
             super::insert_group(&mut expected, group.clone());
         }
-        // Writing each row again makes the encodings from the rows.
-        for (_, key) in state.names().collect::<Vec<_>>() {
+        // Rewrite each row to force a fresh encoding.
+        for (_, key) in state.grouped_keys().collect::<Vec<_>>() {
             let row = state.row(&key).unwrap().to_vec();
             state.load(&key, row);
         }
         prop_assert_eq!(state.snapshot().to_vec(), expected);
     }
 
-    /// Whatever happens, state is what an ordered map of the same steps says, through snapshots,
-    /// clones and restores.
+    /// State matches an ordered map after any sequence of steps, including snapshots, clones and
+    /// restores.
     #[test]
     fn state_is_a_map(steps in steps()) {
         let mut state = state();
@@ -338,7 +337,7 @@ proptest! {
         }
     }
 
-    /// An encoding that copies what did not change is the one that is made from nothing.
+    /// An encoding that copies unchanged rows equals one built from scratch.
     #[test]
     fn a_patched_encoding_equals_a_fresh_one(steps in steps()) {
         let mut state = state();
@@ -346,7 +345,7 @@ proptest! {
         for step in steps {
             match step {
                 Step::Put(key, slot, value) => {
-                    // Of two kinds and several lengths.
+                    // Use two value types and several lengths.
                     let value = match value % 7 {
                         0 | 1 => Value::Int(value),
                         length => Value::from(&"values"[..length.unsigned_abs() as usize]),
@@ -384,7 +383,7 @@ proptest! {
         }
     }
 
-    /// Equal contents have equal encodings, whatever the history.
+    /// Equal contents have equal encodings, regardless of history.
     #[test]
     fn encoding_forgets_history(keys in prop::collection::vec(0u8..50, 1..60)) {
         let mut forward = state();
@@ -406,7 +405,7 @@ proptest! {
     }
 }
 
-/// A key and a time: set it, delete it, take the next one up to it, or restore a snapshot.
+/// An operation: set or delete a key's timer, pop the next due timer, or restore a snapshot.
 #[derive(Clone, Copy, Debug)]
 enum TimerStep {
     Set(u8, i64),
@@ -426,8 +425,8 @@ fn timer_steps() -> impl Strategy<Value = Vec<TimerStep>> {
 }
 
 proptest! {
-    /// Timers come in the order of time and then of their keys' hashes, each once, also after a
-    /// restore; and a key without anything else is gone with its last one.
+    /// Timers fire once each, ordered by time and then by key hash, also after a restore. A key
+    /// without other state is removed with its last timer.
     #[test]
     fn timers_are_an_ordered_set(steps in timer_steps()) {
         let fresh = || state().with_timers(Some(1));
@@ -452,7 +451,7 @@ proptest! {
                     let due = model.first().filter(|(at, _)| *at <= until).cloned();
                     due.iter().for_each(|first| _ = model.remove(first));
                     let due = due.map(|(at, (_, key))| (at, vec![Value::from(key)]));
-                    prop_assert_eq!(state.next_timer(TimeDomain::Event, until), due);
+                    prop_assert_eq!(state.pop_timer(TimeDomain::Event, until), due);
                 }
                 TimerStep::Restore => {
                     let snapshot = state.snapshot();

@@ -1,10 +1,10 @@
 //! Timers of keyed state.
 //!
-//! The timers of a key lie in a cell of its row: a time, or a list of several, ascending. A time is
-//! an integer in event time and a float in processing time. So they are saved, restored and spread
-//! anew like any other state. An index has them in the order of time; those of one time in the
-//! order of the hashes of their keys, so that it does not depend on history. It is made of the rows
-//! when it is needed first after a restore.
+//! The timers of a key are stored in a cell of its row, as one time or an ascending list of times.
+//! Event times are integers and processing times are floats. Timers are therefore checkpointed,
+//! restored and rescaled like any other state. An index orders them by time and then by key hash,
+//! so that the order does not depend on history. The index is rebuilt from the rows on first use
+//! after a restore.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -19,19 +19,18 @@ use crate::grouping::java;
 #[derive(Clone, Debug)]
 pub(super) struct Timers {
     slot: u16,
-    /// Times, each with the hash of the key; none until the rows have been looked through.
-    due: Option<BTreeSet<(TimeDomain, i64, i32)>>,
+    /// Time and key hash of each timer; `None` until the rows have been scanned.
+    index: Option<BTreeSet<(TimeDomain, i64, i32)>>,
 }
 
-/// A time as it lies in a cell.
-const fn value(domain: TimeDomain, at: i64) -> Value {
+const fn encode_time(domain: TimeDomain, at: i64) -> Value {
     match domain {
         TimeDomain::Event => Value::Int(at),
         TimeDomain::Processing => Value::Float(at as f64),
     }
 }
 
-fn read(value: &Value) -> Option<(TimeDomain, i64)> {
+fn decode_time(value: &Value) -> Option<(TimeDomain, i64)> {
     match value {
         Value::Int(at) => Some((TimeDomain::Event, *at)),
         Value::Float(at) => Some((TimeDomain::Processing, *at as i64)),
@@ -48,28 +47,28 @@ fn times(cell: &Value) -> &[Value] {
     }
 }
 
-/// Adds a time to a cell, or takes it out. False if it was there already, or was not.
-fn change(cell: &mut Value, at: Value, adds: bool) -> bool {
-    let mut all: Vec<Value> = times(cell).to_vec();
-    let found = all.binary_search(&at);
+/// Adds a time to a cell or removes it. Returns whether the cell changed.
+fn update_times(cell: &mut Value, at: Value, is_set: bool) -> bool {
+    let mut sorted: Vec<Value> = times(cell).to_vec();
+    let found = sorted.binary_search(&at);
     match found {
-        Err(place) if adds => all.insert(place, at),
-        Ok(place) if !adds => drop(all.remove(place)),
+        Err(place) if is_set => sorted.insert(place, at),
+        Ok(place) if !is_set => drop(sorted.remove(place)),
         _ => return false,
     }
-    *cell = match all.len() {
+    *cell = match sorted.len() {
         0 => Value::Null,
-        1 => all.remove(0),
-        _ => Value::List(Arc::new(all)),
+        1 => sorted.remove(0),
+        _ => Value::List(Arc::new(sorted)),
     };
     true
 }
 
 impl KeyedState {
-    /// Keeps timers in this cell.
+    /// Stores timers in the cell at `slot`, if given.
     #[must_use]
     pub fn with_timers(mut self, slot: Option<u16>) -> Self {
-        self.timers = slot.map(|slot| Timers { slot, due: None });
+        self.timers = slot.map(|slot| Timers { slot, index: None });
         self
     }
 
@@ -78,94 +77,94 @@ impl KeyedState {
         self.timers.as_ref().map(|timers| timers.slot)
     }
 
-    /// Rows were replaced: the index has to be made again.
-    pub(super) fn forget_timers(&mut self) {
+    /// Drops the timer index. Must be called after rows are replaced.
+    pub(super) fn invalidate_timer_index(&mut self) {
         if let Some(timers) = &mut self.timers {
-            timers.due = None;
+            timers.index = None;
         }
     }
 
-    /// Whether there is a timer.
     pub fn has_timers(&mut self) -> bool {
         self.index_timers();
-        let due = self.timers.as_ref().and_then(|timers| timers.due.as_ref());
-        due.is_some_and(|due| !due.is_empty())
+        let index = self.timers.as_ref().and_then(|timers| timers.index.as_ref());
+        index.is_some_and(|due| !due.is_empty())
     }
 
-    /// A planted bug: none of the timers that there are will ever be found.
+    /// Planted bug: empties the index, so that the existing timers never fire.
     pub(crate) fn lose_timers(&mut self) {
         if let Some(timers) = &mut self.timers {
-            timers.due = Some(BTreeSet::new());
+            timers.index = Some(BTreeSet::new());
         }
     }
 
-    /// A planted bug: a timer stays in the current key's row, though it was taken.
+    /// Planted bug: puts a fired timer back into the current key's row.
     pub(crate) fn keep_timer(&mut self, at: i64) {
         if let Some(slot) = self.timers_cell() {
-            self.update(slot, &mut |cell| _ = change(cell, Value::Int(at), true));
+            self.update(slot, &mut |cell| _ = update_times(cell, Value::Int(at), true));
         }
     }
 
-    /// The position of the first key with this hash that has a timer at this time.
-    fn holder(&self, at: &Value, hash: i32) -> Option<usize> {
+    /// Returns the position of the lowest key with this hash that has a timer at this time.
+    fn timer_owner(&self, at: &Value, hash: i32) -> Option<usize> {
         let (slot, rows) = (self.timers_cell()?, &self.rows);
-        let holds = |position: &usize| times(rows.cell(*position, slot)).contains(at);
-        rows.with_hash(hash).filter(holds).min_by_key(|position| rows.key(*position))
+        let has_timer = |position: &usize| times(rows.cell(*position, slot)).contains(at);
+        rows.with_hash(hash).filter(has_timer).min_by_key(|position| rows.key(*position))
     }
 
-    /// Sets a timer of the current key, or deletes it. False if no timers are declared.
-    pub fn change_timer(&mut self, domain: TimeDomain, at: i64, adds: bool) -> bool {
+    /// Sets or deletes a timer of the current key. Returns false if no timers are declared.
+    pub fn change_timer(&mut self, domain: TimeDomain, at: i64, is_set: bool) -> bool {
         let Some(slot) = self.timers_cell() else { return false };
         self.index_timers();
         let key = self.position.map(|position| self.rows.key(position));
         let hash = java::deep_hash_code(key.unwrap_or(&self.key).iter());
-        let time = value(domain, at);
-        self.update(slot, &mut |cell| _ = change(cell, time.clone(), adds));
-        let held = self.holder(&time, hash).is_some();
-        if let Some(Timers { due: Some(due), .. }) = &mut self.timers {
-            match held {
-                true => due.insert((domain, at, hash)),
-                false => due.remove(&(domain, at, hash)),
+        let time = encode_time(domain, at);
+        self.update(slot, &mut |cell| _ = update_times(cell, time.clone(), is_set));
+        let has_owner = self.timer_owner(&time, hash).is_some();
+        if let Some(Timers { index: Some(index), .. }) = &mut self.timers {
+            match has_owner {
+                true => index.insert((domain, at, hash)),
+                false => index.remove(&(domain, at, hash)),
             };
         }
         true
     }
 
-    /// The time of the first timer by a clock.
+    /// Returns the time of the earliest timer in a time domain.
     pub fn first_timer(&mut self, domain: TimeDomain) -> Option<i64> {
         self.index_timers();
-        let due = self.timers.as_ref()?.due.as_ref()?;
-        let first = due.range((domain, i64::MIN, i32::MIN)..).next()?;
+        let index = self.timers.as_ref()?.index.as_ref()?;
+        let first = index.range((domain, i64::MIN, i32::MIN)..).next()?;
         (first.0 == domain).then_some(first.1)
     }
 
-    /// Takes the first timer by a clock up to a time, and makes its key the current one.
-    pub fn next_timer(&mut self, domain: TimeDomain, until: i64) -> Option<(i64, Key)> {
+    /// Removes the earliest timer in a time domain if it is due by `until`, and makes its key
+    /// current.
+    pub fn pop_timer(&mut self, domain: TimeDomain, until: i64) -> Option<(i64, Key)> {
         self.index_timers();
         loop {
-            let due = self.timers.as_ref()?.due.as_ref()?;
-            let first = *due.range((domain, i64::MIN, i32::MIN)..).next()?;
-            let (of, at, hash) = first;
-            if of != domain || at > until {
+            let index = self.timers.as_ref()?.index.as_ref()?;
+            let first = *index.range((domain, i64::MIN, i32::MIN)..).next()?;
+            let (timer_domain, at, hash) = first;
+            if timer_domain != domain || at > until {
                 return None;
             }
-            let holder = self.holder(&value(domain, at), hash);
-            if let Some(position) = holder {
+            let owner = self.timer_owner(&encode_time(domain, at), hash);
+            if let Some(position) = owner {
                 let key = self.rows.key(position).to_vec();
                 self.select(hash, &key);
                 self.change_timer(domain, at, false);
                 return Some((at, key));
             }
-            self.timers.as_mut()?.due.as_mut()?.remove(&first);
+            self.timers.as_mut()?.index.as_mut()?.remove(&first);
         }
     }
 
     fn index_timers(&mut self) {
-        let Some(Timers { slot, due: due @ None }) = &mut self.timers else { return };
+        let Some(Timers { slot, index: due @ None }) = &mut self.timers else { return };
         let rows = self.rows.entries();
         *due = Some(
             rows.flat_map(|(_, key, row)| {
-                let all = times(&row[usize::from(*slot)]).iter().filter_map(read);
+                let all = times(&row[usize::from(*slot)]).iter().filter_map(decode_time);
                 all.map(|(domain, at)| (domain, at, java::deep_hash_code(key.iter())))
             })
             .collect(),

@@ -1,4 +1,4 @@
-//! A user's bolt at work: each tuple with the state of its key.
+//! Execution of a user's bolt: each tuple with the state of its key.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -12,7 +12,7 @@ use crate::api::time::{TimeDomain, Timer};
 use crate::api::topology::{Component, Grouping};
 use crate::api::tuple::{Head, MessageId, Tuple};
 use crate::api::value::Value;
-use crate::event_time::clock::{Clock, Mark};
+use crate::event_time::clock::{WatermarkValve, WatermarkEvent};
 use crate::message::Data;
 use crate::message::table::LookUpAnswer;
 use crate::model::ids::{Child, KeyGroup, Root, TaskId, Tree};
@@ -20,56 +20,57 @@ use crate::observation::Observation;
 use crate::planted::PlantedBug;
 use crate::state::{Key, KeyedState};
 use crate::task::emitter::Emitter;
-use crate::task::foreign_state::Reads;
+use crate::task::foreign_state::ForeignReads;
 use crate::task::inputs::Inputs;
 use crate::task::links::{Env, Failed};
 use crate::task::outbox::Outbox;
 use crate::task::states::States;
 use crate::task::timer_tokens;
 
-/// A user's bolt.
+/// Runtime state of a bolt task.
 #[derive(Clone, Debug)]
 pub(crate) struct BoltTask {
     pub(crate) bolt: Box<dyn Bolt>,
     pub(crate) inputs: Inputs,
     pub(crate) states: States,
-    /// Where a key of several fields is put together.
-    pub(crate) key: Key,
-    /// The first timer in processing time that a timer of the machine is set for.
-    pub(crate) armed: Option<i64>,
-    /// How often such timers were called in this generation.
-    pub(crate) rung: u32,
-    /// Whether it has taken its part of a savepoint that ends the job. Its timers are in that
-    /// savepoint, and are called by the job that starts from it.
-    pub(crate) ended: bool,
-    /// Rows that were looked up, and that the bolt has not been given.
-    pub(crate) found: Vec<Arc<LookUpAnswer>>,
-    /// What it reads of other components, if it does.
-    pub(crate) reads: Option<Box<Reads>>,
+    /// Scratch buffer for keys of several fields.
+    pub(crate) key_buffer: Key,
+    /// Earliest processing time, in milliseconds, for which a machine timer is set.
+    pub(crate) armed_for: Option<i64>,
+    /// Number of times that processing-time timers or lookup replies were handled in this
+    /// generation.
+    pub(crate) timer_rounds: u32,
+    /// Whether the task has taken its snapshot for a savepoint that ends the job. Its timers are in
+    /// that savepoint, and fire in the job that starts from it.
+    pub(crate) is_stopped: bool,
+    /// Replies to table lookups that have not been passed to the bolt yet.
+    pub(crate) lookup_replies: Vec<Arc<LookUpAnswer>>,
+    /// Reads of other components' state, if the bolt declares any.
+    pub(crate) reads: Option<Box<ForeignReads>>,
 }
 
-/// A task that has no room for what its timers emit looks again after this time.
-const HELD_UP: Span = Span::millis(10);
+/// Delay before a task under back-pressure tries to fire its timers again.
+const STALLED_RETRY_DELAY: Span = Span::millis(10);
 
 impl BoltTask {
-    /// Sets a timer of the machine for the next one of the bolt in processing time.
-    pub(crate) fn arm(&mut self, task: TaskId, stalled: bool, env: &mut Env) {
+    /// Sets a machine timer for the bolt's next processing-time timer or pending lookup reply.
+    pub(crate) fn arm_timer(&mut self, task: TaskId, stalled: bool, env: &mut Env) {
         let keyed = self.states.keyed.as_mut().map(Arc::make_mut);
         let next = keyed.and_then(|keyed| keyed.first_timer(TimeDomain::Processing));
-        let next = if self.found.is_empty() { next } else { Some(0) };
+        let next = if self.lookup_replies.is_empty() { next } else { Some(0) };
         let Some(next) = next else { return };
-        if self.armed.is_none_or(|armed| next < armed) {
-            self.armed = Some(next);
+        if self.armed_for.is_none_or(|armed| next < armed) {
+            self.armed_for = Some(next);
             let at = Instant(u64::try_from(next).unwrap_or(0).saturating_mul(1_000_000));
             let after = at.since(env.cx.wall_clock());
-            let after = if stalled { after.max(HELD_UP) } else { after };
-            env.cx.set_timer(env.lane(task), after, timer_tokens::ring(task, env.generation));
+            let after = if stalled { after.max(STALLED_RETRY_DELAY) } else { after };
+            env.cx.set_timer(env.lane(task), after, timer_tokens::processing_time(task, env.generation));
         }
     }
 
-    /// Calls the timers that the clock of the machine has reached, and hands the bolt the rows that
-    /// it has looked up. No record is their cause: what they emit has a root of its own.
-    pub(crate) fn ring(
+    /// Fires the processing-time timers that are due, and passes lookup replies to the bolt. No
+    /// record causes these calls, so their emissions have their own root.
+    pub(crate) fn fire_processing_timers(
         &mut self,
         task: TaskId,
         component: &Component,
@@ -80,30 +81,30 @@ impl BoltTask {
         let States { keyed, operator, clock, .. } = &mut self.states;
         let mut keyed = keyed.as_mut().map(Arc::make_mut);
         let first = keyed.as_mut().and_then(|keyed| keyed.first_timer(TimeDomain::Processing));
-        if first.is_none_or(|first| first > now as i64) && self.found.is_empty() {
+        if first.is_none_or(|first| first > now as i64) && self.lookup_replies.is_empty() {
             return Ok(());
         }
         let cluster = env.cluster;
-        self.rung += 1;
+        self.timer_rounds += 1;
         let (generation, group) = (env.generation, None);
-        let (root, child) = (Root::timer(generation, self.rung), Child::tick(task.0.into()));
+        let (root, child) = (Root::timer(generation, self.timer_rounds), Child::tick(task.0.into()));
         let mut cx = Emitter::new((task, component), (keyed, operator.as_mut()), outbox, env);
         if let Some(clock) = clock {
-            cx.set_watermark(clock.now());
+            cx.set_watermark(clock.watermark());
         }
         cx.begin(root, child, true);
-        cx.env.note(Observation::Executed { task, from: task, generation, root, child, group });
-        cx.outbox.follow(Tree::NONE);
+        cx.env.buffer_observation(Observation::Executed { task, from: task, generation, root, child, group });
+        cx.outbox.begin_tree(Tree::NONE);
         while let Some((at, key)) = cx.next_processing_timer() {
             let timer = Timer { domain: TimeDomain::Processing, at, key: &key };
             self.bolt.timer(&timer, &mut cx).map_err(|error| cx.on_error(error))?;
         }
-        for found in core::mem::take(&mut self.found) {
-            let table = &*cluster.topology.component(found.table).name;
-            let row = FoundRow { table, key: &found.key, values: found.values.as_deref() };
+        for reply in core::mem::take(&mut self.lookup_replies) {
+            let table = &*cluster.topology.component(reply.table).name;
+            let row = FoundRow { table, key: &reply.key, values: reply.values.as_deref() };
             self.bolt.found(&row, &mut cx).map_err(|error| cx.on_error(error))?;
         }
-        env.tell();
+        env.flush_observations();
         Ok(())
     }
 
@@ -129,16 +130,16 @@ impl BoltTask {
         let (reads, mut rows) = (!rows.is_empty(), rows.chunks(component.reads.len().max(1)));
         let mut cx = Emitter::new((task, component), states, outbox, env);
         if let Some(clock) = clock {
-            cx.set_watermark(clock.now());
+            cx.set_watermark(clock.watermark());
         }
-        for (stream, of_stream) in data.batch.by_stream() {
+        for (stream, tuples) in data.batch.by_stream() {
             let input = component.input(source, stream);
             let input = input.expect("only what a component subscribes to is sent to it");
             if let Some(clock) = clock.as_mut().filter(|_| emitter.timing.stream == Some(stream)) {
-                for (head, values) in of_stream {
-                    cx.found = rows.next().unwrap_or_default();
-                    let mark = (from, Mark::of(&values[0]));
-                    advance(&mut *self.bolt, clock, head, mark, &mut cx)
+                for (head, values) in tuples {
+                    cx.foreign_rows = rows.next().unwrap_or_default();
+                    let mark = (from, WatermarkEvent::from_value(&values[0]));
+                    on_time_mark(&mut *self.bolt, clock, head, mark, &mut cx)
                         .map_err(|error| cx.on_error(error))?;
                 }
                 continue;
@@ -148,69 +149,69 @@ impl BoltTask {
             let Stream { fields, name: stream, .. } = &emitter.streams[usize::from(stream.0)];
             let (root, id) = (Root(0), MessageId::default());
             let mut tuple = Tuple { values: &[], fields, source, stream, input, root, id };
-            for (head, values) in of_stream {
+            for (head, values) in tuples {
                 let (root, child) = (head.root, head.child);
                 if reads {
-                    cx.found = rows.next().unwrap_or_default();
+                    cx.foreign_rows = rows.next().unwrap_or_default();
                 }
                 cx.begin(root, child, broadcast);
-                let key = &mut self.key;
-                let group = cx.state().map(|state| select(state, head.hash, grouping, values, key));
-                cx.env.note(Observation::Executed { task, from, generation, root, child, group });
-                (tuple.values, tuple.root, tuple.id) = (values, root, cx.take(head));
+                let key = &mut self.key_buffer;
+                let group = cx.state().map(|state| select_key(state, head.hash, grouping, values, key));
+                cx.env.buffer_observation(Observation::Executed { task, from, generation, root, child, group });
+                (tuple.values, tuple.root, tuple.id) = (values, root, cx.anchor_to(head));
                 let outcome = self.bolt.execute(&tuple, &mut cx);
-                let unused = cx.unused();
-                if unused != 0 && !cx.is_open() {
-                    cx.env.note(Observation::Ended { task, generation, root, unused });
+                let unused = cx.unused_streams();
+                if unused != 0 && !cx.is_unacked() {
+                    cx.env.buffer_observation(Observation::Ended { task, generation, root, unused });
                 }
                 if outcome.is_err() || cx.has_failed() {
                     return Err(cx.on_error(outcome.err().unwrap_or_else(ComponentError::failed)));
                 }
-                cx.executed(head, from);
+                cx.finish_tuple(head, from);
             }
         }
-        env.tell();
+        env.flush_observations();
         Ok(())
     }
 }
 
-/// Event time came from a task: calls the timers that it has reached, then passes it on. What they
-/// emit must not be late for those who get it.
+/// Handles a watermark or status from an upstream task. Fires the due timers before forwarding the
+/// watermark, so that their emissions are not late downstream.
 #[inline(never)]
-fn advance(
+fn on_time_mark(
     bolt: &mut dyn Bolt,
-    clock: &mut Clock,
+    clock: &mut WatermarkValve,
     head: &Head,
-    (from, mark): (TaskId, Mark),
+    (from, mark): (TaskId, WatermarkEvent),
     cx: &mut Emitter,
 ) -> Outcome {
     let (task, generation, group) = (cx.task(), cx.env.generation, None);
     let Head { root, child, tree, .. } = *head;
-    cx.begin_time(root, child);
-    cx.env.note(Observation::Executed { task, from, generation, root, child, group });
-    cx.outbox.follow(tree);
-    let (now, status) = clock.hear(from, mark, |bug| cx.env.cx.bug(bug));
-    cx.keep_clock(clock);
+    cx.begin_watermark(root, child);
+    cx.env.buffer_observation(Observation::Executed { task, from, generation, root, child, group });
+    cx.outbox.begin_tree(tree);
+    let (now, status) = clock.on_event(from, mark, |bug| cx.env.cx.bug(bug));
+    cx.store_clock(clock);
     if let Some(now) = now {
-        let early = cx.env.cx.bug(PlantedBug::WatermarkOvertakesResults);
-        if early {
-            cx.mark(Mark::Watermark(now));
+        let forwards_first = cx.env.cx.bug(PlantedBug::WatermarkOvertakesResults);
+        if forwards_first {
+            cx.emit_mark(WatermarkEvent::Watermark(now));
         }
-        while let Some((at, key)) = cx.next_timer(now) {
+        while let Some((at, key)) = cx.next_event_timer(now) {
             bolt.timer(&Timer { domain: TimeDomain::Event, at, key: &key }, cx)?;
         }
-        if !early {
-            cx.mark(Mark::Watermark(now));
+        if !forwards_first {
+            cx.emit_mark(WatermarkEvent::Watermark(now));
         }
     }
-    status.into_iter().for_each(|status| cx.mark(status));
-    cx.outbox.executed(head, from);
+    status.into_iter().for_each(|status| cx.emit_mark(status));
+    cx.outbox.ack_executed(head, from);
     Ok(())
 }
 
-/// Makes the key of a tuple the current one.
+/// Makes the key of a tuple the current key.
 #[inline(always)]
-fn select(
+fn select_key(
     state: &mut KeyedState,
     hash: i32,
     grouping: &Grouping,
@@ -222,14 +223,14 @@ fn select(
     };
     let key = match *fields.as_slice() {
         [field] => core::slice::from_ref(&values[usize::from(field)]),
-        _ => gather(fields, values, scratch),
+        _ => assemble_key(fields, values, scratch),
     };
     state.select(hash, key)
 }
 
-/// Puts a key of several fields together.
+/// Assembles a key of several fields in a buffer.
 #[inline(never)]
-fn gather<'a>(fields: &[u16], values: &[Value], key: &'a mut Key) -> &'a [Value] {
+fn assemble_key<'a>(fields: &[u16], values: &[Value], key: &'a mut Key) -> &'a [Value] {
     key.clear();
     key.extend(fields.iter().map(|at| values[usize::from(*at)].clone()));
     key

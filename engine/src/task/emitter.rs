@@ -1,5 +1,5 @@
-//! What user code sees of a task: the collector, the keyed state of the current tuple's key, and
-//! the task's own state.
+//! A task's interface to user code: the collector, the keyed state of the current key, and the
+//! task's operator state.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -20,82 +20,83 @@ use crate::api::topology::Component;
 use crate::api::tuple::{Head, MessageId};
 use crate::api::value::Value;
 use crate::connectors::cassandra::client;
-use crate::event_time::clock::{Clock, Mark};
+use crate::event_time::clock::{WatermarkValve, WatermarkEvent};
 use crate::model::ids::{Child, ComponentId, Root, StreamId, TaskId, Tree};
 use crate::observation::Observation;
-use crate::observation::acking::Acking;
+use crate::observation::acking::AckingEvent;
 use crate::observation::detail::Detail;
 use crate::operators::window::LATE;
 use crate::planted::PlantedBug;
 use crate::state::operator::OperatorState;
 use crate::state::{Key, KeyedState};
 
-/// The context in which a task executes one input after the other.
+/// Context in which a task executes its inputs, one at a time.
 pub(crate) struct Emitter<'a, 'b, 'c> {
     pub(crate) env: &'a mut Env<'b, 'c>,
     pub(crate) outbox: &'a mut Outbox,
     component: &'a Component,
     task: TaskId,
-    /// None if the bolt has no keyed state.
+    /// `None` if the bolt has no keyed state.
     keyed: Option<&'a mut KeyedState>,
     operator: Option<&'a mut OperatorState>,
     input: Execution,
     /// The task's watermark.
     watermark: i64,
-    /// Of a source that makes watermarks: where the time is in what it emits, and the highest one
-    /// since it was taken last.
-    time: Option<(StreamId, u16)>,
-    highest: Option<i64>,
-    /// The error of such a source, if it has emitted a tuple without a time.
-    pub(crate) untimed: Option<ComponentError>,
-    /// The input of the last report of a late tuple, and the number of earlier reports about it.
-    reported: Option<(Root, Child, u32)>,
-    /// Whether acking follows tuples.
-    follows: bool,
-    /// The declared streams, one bit each; streams from 15 on share a bit.
-    streams: u16,
-    /// Number of fields of the default stream, if that is the first one and has no event time;
-    /// otherwise more than any tuple has.
+    /// For a source that generates watermarks: the stream and the field that hold the event time.
+    time_field: Option<(StreamId, u16)>,
+    /// Highest event time emitted since the last call of `take_max_time`.
+    max_time: Option<i64>,
+    /// Error of a watermark-generating source that emitted a tuple without an event time.
+    pub(crate) missing_time_error: Option<ComponentError>,
+    /// Input for which a late tuple was last reported, and the number of earlier reports for it.
+    last_late_report: Option<(Root, Child, u32)>,
+    /// Whether acking tracks tuple trees.
+    tracks_trees: bool,
+    /// Declared streams, one bit each; streams from 15 on share a bit.
+    declared_streams: u16,
+    /// Number of fields of the default stream, if it is stream 0 and carries no event time;
+    /// otherwise `usize::MAX`. Selects the fast path of `emit`.
     plain_arity: usize,
-    /// Of a spout that declares it: the state of the partition that is read.
-    pub(crate) remembered: Option<Value>,
-    /// What the tuple reads of other components: by declaration, the row.
-    pub(crate) found: &'a [Option<Arc<[Value]>>],
+    /// State of the current partition, if the spout declares partition state.
+    pub(crate) partition_state: Option<Value>,
+    /// Rows of other components' state that the current tuple reads, one per declared read.
+    pub(crate) foreign_rows: &'a [Option<Arc<[Value]>>],
 }
 
-/// Tuples that nobody follows are numbered from here.
-const UNFOLLOWED: u32 = 1 << 20;
+/// First child number of unanchored tuples.
+const UNANCHORED_BASE: u32 = 1 << 20;
 
 /// The execution of one input.
 ///
-/// The order of the fields is fixed. Otherwise all zeros are written together, in pieces that
-/// overlap, and the processor stalls when it reads one of them back.
+/// The field order is fixed. Otherwise the compiler writes the zero fields with overlapping stores,
+/// and reading one of them back stalls the CPU.
 #[repr(C)]
 struct Execution {
     root: Root,
     parent: Child,
-    /// The number of the next emission, and how far the one after it is.
+    /// Child number of the next emission, and the increment per emission.
     next: (u32, u32),
-    /// The streams that got a tuple, one bit each; streams from 15 on share a bit.
-    used: u16,
-    /// Every task gets this tuple: broadcast state may be written, and there is no key.
-    broadcast: bool,
-    /// What the bolt has said of the tuple that is executed.
+    /// Streams that received a tuple, one bit each; streams from 15 on share a bit.
+    used_streams: u16,
+    /// Whether every task receives this input. Broadcast state may then be written, and there is no
+    /// current key.
+    is_broadcast: bool,
+    /// Result of an explicit ack or fail of the current tuple.
     verdict: Option<TreeVerdict>,
-    /// The number of that tuple; 0 if it is none.
+    /// Sequence number of the current tuple; 0 if the input is not a tuple.
     number: u64,
-    /// The streams that got a tuple which nobody follows, and the number of such tuples.
-    unfollowed: (u16, u32),
-    /// What the wall clock has shown, if it was asked.
-    clock: Option<i64>,
+    /// Streams that received an unanchored tuple, and the number of such tuples.
+    unanchored: (u16, u32),
+    /// Wall-clock reading in nanoseconds, cached for this input.
+    wall_clock: Option<i64>,
 }
 
 impl Execution {
     #[inline]
-    fn of(root: Root, parent: Child, broadcast: bool) -> Self {
+    fn new(root: Root, parent: Child, broadcast: bool) -> Self {
         let (next, used, unfollowed) = ((0, 1), 0, (0, 0));
         let (clock, number, verdict) = (None, 0, None);
-        Execution { root, parent, broadcast, next, used, unfollowed, clock, number, verdict }
+        Execution { root, parent, is_broadcast: broadcast, next, used_streams: used, unanchored: unfollowed, wall_clock: clock, number, verdict }
     }
 }
 
@@ -106,14 +107,14 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         outbox: &'a mut Outbox,
         env: &'a mut Env<'b, 'c>,
     ) -> Self {
-        let input = Execution::of(Root(0), Child::ROOT, false);
+        let input = Execution::new(Root(0), Child::ROOT, false);
         let time = component.timing.source.map(|(stream, field, _)| (stream, field));
-        let follows = env.cluster.recovery.follows();
+        let tracks_trees = env.cluster.recovery.tracks_tuples();
         let declared = component.streams.len() - usize::from(component.timing.stream.is_some());
         let is_plain = component.default_stream == Some(StreamId(0)) && time.is_none();
         Emitter {
             plain_arity: if is_plain { component.streams[0].fields.0.len() } else { usize::MAX },
-            streams: ((1u32 << declared.min(16)) - 1) as u16,
+            declared_streams: ((1u32 << declared.min(16)) - 1) as u16,
             env,
             outbox,
             component,
@@ -122,126 +123,126 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
             operator,
             input,
             watermark: BEGINNING,
-            time,
-            highest: None,
-            untimed: None,
-            reported: None,
-            follows,
-            remembered: None,
-            found: &[],
+            time_field: time,
+            max_time: None,
+            missing_time_error: None,
+            last_late_report: None,
+            tracks_trees,
+            partition_state: None,
+            foreign_rows: &[],
         }
     }
 
-    /// Begins with the next input. Every task gets those that are broadcast.
+    /// Starts the execution of an input. `broadcast` is true if every task receives it.
     #[inline]
     pub(crate) fn begin(&mut self, root: Root, parent: Child, broadcast: bool) {
-        self.input = Execution::of(root, parent, broadcast);
+        self.input = Execution::new(root, parent, broadcast);
     }
 
-    /// The input is a tuple that a bolt executes: what is emitted belongs to its tree.
+    /// Anchors subsequent emissions to the tuple that the bolt is about to execute, and returns its
+    /// id.
     #[inline]
-    pub(crate) fn take(&mut self, head: &Head) -> MessageId {
-        self.outbox.follow(head.tree);
-        self.input.number = self.outbox.unacked.number();
+    pub(crate) fn anchor_to(&mut self, head: &Head) -> MessageId {
+        self.outbox.begin_tree(head.tree);
+        self.input.number = self.outbox.unacked.next_number();
         MessageId { generation: self.env.generation, number: self.input.number }
     }
 
-    /// Whether the bolt has failed the tuple where only a restart can bring it back.
+    /// Whether the bolt failed the tuple without acking, so that only a restart can replay it.
     #[inline]
     pub(crate) fn has_failed(&self) -> bool {
         self.input.verdict == Some(TreeVerdict::Failed)
             && self.env.cluster.recovery.acking().is_none()
     }
 
-    /// Whether something is still to come of the tuple: it has failed, or the bolt will ack it.
+    /// Whether the tuple is not acked on return: it has failed, or the bolt acks it later.
     #[inline]
-    pub(crate) fn is_open(&self) -> bool {
+    pub(crate) fn is_unacked(&self) -> bool {
         match self.input.verdict {
             None => self.component.manual_ack,
             Some(verdict) => verdict == TreeVerdict::Failed,
         }
     }
 
-    /// The tuple was executed. It is acked, unless the bolt wants something else.
+    /// Completes the execution of a tuple: acks it, unless the bolt failed it or acks manually.
     #[inline]
-    pub(crate) fn executed(&mut self, head: &Head, from: TaskId) {
-        match self.is_open() {
-            false => self.outbox.executed(head, from),
-            true => self.leave_open(head, from),
+    pub(crate) fn finish_tuple(&mut self, head: &Head, from: TaskId) {
+        match self.is_unacked() {
+            false => self.outbox.ack_executed(head, from),
+            true => self.hold_or_fail(head, from),
         }
     }
 
     #[cold]
-    fn leave_open(&mut self, head: &Head, from: TaskId) {
-        let Execution { next: (next, _), used, unfollowed, number, verdict, .. } = self.input;
+    fn hold_or_fail(&mut self, head: &Head, from: TaskId) {
+        let Execution { next: (next, _), used_streams: used, unanchored: unfollowed, number, verdict, .. } = self.input;
         let (edges, used) = (self.outbox.edges_with(head, from), used & !unfollowed.0);
         if verdict.is_some() {
-            return self.give_up(head, edges);
+            return self.fail_tuple(head, edges);
         }
         if self.env.cx.bug(PlantedBug::AckedOnReturn) {
             self.outbox.ack(head, Some(edges));
         }
-        self.outbox.unacked.hold(number, HeldTuple { head: *head, edges, next, used });
+        self.outbox.unacked.hold(number, HeldTuple { head: *head, edges, next_child: next, used_streams: used });
     }
 
-    /// The bolt has failed a tuple.
-    fn give_up(&mut self, head: &Head, edges: u64) {
+    /// Reports a tuple that the bolt has failed to the acker.
+    fn fail_tuple(&mut self, head: &Head, edges: u64) {
         let acks = self.env.cx.bug(PlantedBug::FailTakenForAck);
         self.outbox.ack(head, Some(edges).filter(|_| acks));
     }
 
-    /// The number of a tuple of this generation.
+    /// Returns the sequence number of a tuple, or `u64::MAX` if it is of another generation.
     fn number_of(&self, tuple: MessageId) -> u64 {
         if tuple.generation == self.env.generation { tuple.number } else { u64::MAX }
     }
 
-    /// The place in the tree of a tuple that nobody follows: it may be lost. Those that are
-    /// followed are numbered without it, so that they have the same places when their record is
-    /// read again.
+    /// Allocates the child id of an unanchored tuple, which may be lost. Anchored tuples are
+    /// numbered separately, so that they get the same ids when their record is replayed.
     #[cold]
-    fn step_unfollowed(&mut self, stream: StreamId) -> Child {
+    fn next_unanchored_child(&mut self, stream: StreamId) -> Child {
         self.charge();
-        let Execution { root, parent, unfollowed: (streams, number), .. } = &mut self.input;
+        let Execution { root, parent, unanchored: (streams, number), .. } = &mut self.input;
         *streams |= 1 << stream.0.min(15);
         *number += 1;
-        let child = parent.step(UNFOLLOWED + *number);
+        let child = parent.step(UNANCHORED_BASE + *number);
         let (task, generation, root) = (self.task, self.env.generation, *root);
         if !root.is_timer() {
-            let told = Acking::Unanchored { task, generation, root, child };
-            self.env.note(Observation::Acking(told));
+            let event = AckingEvent::Unanchored { task, generation, root, child };
+            self.env.buffer_observation(Observation::Acking(event));
         }
         child
     }
 
-    /// Begins with a watermark. All tasks of the component get it, and each may emit something for
-    /// it: their emissions are numbered in turns.
-    pub(crate) fn begin_time(&mut self, root: Root, parent: Child) {
+    /// Starts the execution of a watermark. Every task of the component receives it and may emit,
+    /// so their child numbers are interleaved.
+    pub(crate) fn begin_watermark(&mut self, root: Root, parent: Child) {
         self.begin(root, parent, true);
         let Component { first_task, parallelism, .. } = *self.component;
         self.input.next = ((self.task.0 - first_task.0).into(), parallelism.into());
     }
 
-    /// Takes the next timer that event time has reached: its key becomes the current one.
-    pub(crate) fn next_timer(&mut self, now: i64) -> Option<(i64, Key)> {
+    /// Pops the next event-time timer that is due at `now`, and makes its key current.
+    pub(crate) fn next_event_timer(&mut self, now: i64) -> Option<(i64, Key)> {
         self.count_timer();
         let too_late = self.env.cx.bug(PlantedBug::TimerTooLate);
         let until = if too_late { now - 1 } else { now };
-        let timer = self.keyed.as_mut()?.next_timer(TimeDomain::Event, until);
+        let timer = self.keyed.as_mut()?.pop_timer(TimeDomain::Event, until);
         if let (Some((at, _)), Some(keyed)) = (&timer, &mut self.keyed)
             && self.env.cx.bug(PlantedBug::CalledTimerKept)
         {
             keyed.keep_timer(*at);
         }
-        self.input.broadcast = timer.is_none();
+        self.input.is_broadcast = timer.is_none();
         timer
     }
 
-    /// Takes the next timer that the clock of the machine has reached, likewise.
+    /// Pops the next processing-time timer that is due, and makes its key current.
     pub(crate) fn next_processing_timer(&mut self) -> Option<(i64, Key)> {
         self.count_timer();
         let now = self.stamp() / 1_000_000;
-        let timer = self.keyed.as_mut()?.next_timer(TimeDomain::Processing, now);
-        self.input.broadcast = timer.is_none();
+        let timer = self.keyed.as_mut()?.pop_timer(TimeDomain::Processing, now);
+        self.input.is_broadcast = timer.is_none();
         timer
     }
 
@@ -249,60 +250,61 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         self.watermark = now;
     }
 
-    /// Keeps the state of the task's clock.
-    pub(crate) fn keep_clock(&mut self, clock: &Clock) {
-        if self.watermark == clock.now() || !self.env.cx.bug(PlantedBug::StaleWatermarkSeen) {
-            self.watermark = clock.now();
+    /// Updates the watermark from `clock`, and stores the clock in operator state.
+    pub(crate) fn store_clock(&mut self, clock: &WatermarkValve) {
+        if self.watermark == clock.watermark() || !self.env.cx.bug(PlantedBug::StaleWatermarkSeen) {
+            self.watermark = clock.watermark();
         }
-        if let (Some(operator), Some(slot)) = (&mut self.operator, self.component.timing.clock) {
-            operator.update(slot, &mut |cell| *cell = clock.value());
+        if let (Some(operator), Some(slot)) = (&mut self.operator, self.component.timing.watermark_slot) {
+            operator.update(slot, &mut |cell| *cell = clock.to_value());
         }
     }
 
-    /// Sends a mark of event time to those who need it.
+    /// Sends a watermark or a status change downstream.
     #[cold]
-    pub(crate) fn mark(&mut self, mark: Mark) {
+    pub(crate) fn emit_mark(&mut self, mark: WatermarkEvent) {
         if let Some(stream) = self.component.timing.stream {
             let child = self.next_child();
-            self.outbox.emit(stream, self.input.root, child, &[mark.value()], self.env);
+            self.outbox.emit(stream, self.input.root, child, &[mark.to_value()], self.env);
         }
     }
 
-    /// The highest time in what was emitted since this was asked last.
-    pub(crate) fn take_highest(&mut self) -> Option<i64> {
-        self.highest.take()
+    /// Returns and resets the highest event time emitted.
+    pub(crate) fn take_max_time(&mut self) -> Option<i64> {
+        self.max_time.take()
     }
 
-    /// The keyed state, if there is some and the input has a key.
+    /// Returns the keyed state, if the bolt has any and the input has a key.
     #[inline]
     pub(crate) fn state(&mut self) -> Option<&mut KeyedState> {
-        self.keyed.as_deref_mut().filter(|_| !self.input.broadcast)
+        self.keyed.as_deref_mut().filter(|_| !self.input.is_broadcast)
     }
 
     #[inline(never)]
     fn emit_on(&mut self, stream: StreamId, values: &[Value]) {
-        let child = self.step(stream, values);
+        let child = self.prepare_emit(stream, values);
         self.outbox.emit(stream, self.input.root, child, values, self.env);
     }
 
-    /// Takes the next place in the tree, and marks the stream.
+    /// Records an emission on `stream`, and allocates its child id.
     ///
     /// # Panics
-    /// If the values are not as many as the stream has fields (Storm refuses that, too).
+    /// If the number of values differs from the stream's number of fields, which Storm also
+    /// rejects.
     #[inline(always)]
-    fn step(&mut self, stream: StreamId, values: &[Value]) -> Child {
+    fn prepare_emit(&mut self, stream: StreamId, values: &[Value]) -> Child {
         if self.component.streams[usize::from(stream.0)].fields.0.len() != values.len() {
             self.wrong_arity(stream, values.len());
         }
-        self.input.used |= 1 << stream.0.min(15);
-        if let Some((_, field)) = self.time.filter(|(of, _)| *of == stream) {
+        self.input.used_streams |= 1 << stream.0.min(15);
+        if let Some((_, field)) = self.time_field.filter(|(of, _)| *of == stream) {
             match &values[usize::from(field)] {
-                Value::Int(time) => self.highest = self.highest.max(Some(*time)),
-                other => self.untimed = Some(self.component.no_event_time(other)),
+                Value::Int(time) => self.max_time = self.max_time.max(Some(*time)),
+                other => self.missing_time_error = Some(self.component.no_event_time(other)),
             }
         }
-        match self.follows && self.outbox.is_unfollowed() {
-            true => self.step_unfollowed(stream),
+        match self.tracks_trees && self.outbox.is_unanchored() {
+            true => self.next_unanchored_child(stream),
             false => self.next_child(),
         }
     }
@@ -352,7 +354,7 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
             };
         }
         assert!(
-            cell.kind != CellKind::Broadcast || self.input.broadcast,
+            cell.kind != CellKind::Broadcast || self.input.is_broadcast,
             "component `{component}` writes broadcast state `{}` for a tuple that only one of its \
              tasks gets: write it for tuples of an input grouped by all",
             cell.name,
@@ -363,10 +365,11 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         }
     }
 
-    /// A table, which has the name of a component. If there is none, `setting` makes one.
-    fn table(&self, table: &str, is_there: bool, setting: &str) -> ComponentId {
+    /// Resolves the name of a table to its component. Panics unless `exists`, naming the `setting`
+    /// that creates tables.
+    fn table(&self, table: &str, exists: bool, setting: &str) -> ComponentId {
         let name = &self.component.name;
-        assert!(is_there, "component `{name}` uses a table, but there is none: set {setting}");
+        assert!(exists, "component `{name}` uses a table, but there is none: set {setting}");
         match self.env.cluster.topology.find(table) {
             Some(component) => component.id,
             None => panic!("component `{name}` uses the table of `{table}`, which is no component"),
@@ -393,50 +396,51 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         panic!("component `{component}` has declared no keyed state, and uses `{state}`")
     }
 
-    /// The declared streams that got no tuple, as bits.
+    /// Returns the declared streams that received no anchored tuple, as bits.
     #[inline]
-    pub(crate) fn unused(&self) -> u16 {
-        self.streams & !(self.input.used & !self.input.unfollowed.0)
+    pub(crate) fn unused_streams(&self) -> u16 {
+        self.declared_streams & !(self.input.used_streams & !self.input.unanchored.0)
     }
 
-    /// Reports the error of a spout or bolt. The task ends.
+    /// Reports the error of a spout or bolt, which fails the task.
     #[cold]
     pub(crate) fn on_error(&mut self, error: ComponentError) -> Failed {
         let (task, generation) = (self.task, self.env.generation);
         let in_callback = self.input.number == 0 && !self.component.inputs.is_empty();
         self.env.cx.detail(&Detail::Error { task, in_callback, error });
-        self.env.note(Observation::TaskFailed { task, generation });
-        self.env.tell();
+        self.env.buffer_observation(Observation::TaskFailed { task, generation });
+        self.env.flush_observations();
         Failed
     }
 
-    /// Notes what the input's user code was answered to a question about time or chance.
-    fn answered(&mut self, word: u64) {
+    /// Records a nondeterministic result (time, random number, state read) given to user code, for
+    /// the oracle.
+    fn record_answer(&mut self, word: u64) {
         let (task, generation) = (self.task, self.env.generation);
-        self.env.note(Observation::Answered { task, generation, word });
+        self.env.buffer_observation(Observation::Answered { task, generation, word });
     }
 }
 
 #[cold]
 #[inline(never)]
-fn expires(state: &str, remedy: &str) -> ! {
+fn panic_ttl_access(state: &str, remedy: &str) -> ! {
     panic!("state `{state}` expires: {remedy}")
 }
 
 impl Collector for Emitter<'_, '_, '_> {
     fn emit(&mut self, values: &[Value]) {
-        if self.plain_arity != values.len() || self.follows && self.outbox.is_unfollowed() {
+        if self.plain_arity != values.len() || self.tracks_trees && self.outbox.is_unanchored() {
             let default = self.component.default_stream;
             return self.emit_on(default.unwrap_or_else(|| self.stream(DEFAULT_STREAM)), values);
         }
-        self.input.used |= 1;
+        self.input.used_streams |= 1;
         let child = self.next_child();
         self.outbox.emit(StreamId(0), self.input.root, child, values, self.env);
     }
     fn emit_to(&mut self, stream: &str, values: &[Value]) {
         let id = self.stream(stream);
         self.emit_on(id, values);
-        if stream == LATE && self.component.timing.timers.is_some() {
+        if stream == LATE && self.component.timing.timer_slot.is_some() {
             let time = self.component.streams[usize::from(id.0)].fields.index_of("time");
             let time = time.and_then(|at| values[at].as_int());
             self.late(LateKind::Dropped, time.unwrap_or(BEGINNING), values);
@@ -444,7 +448,7 @@ impl Collector for Emitter<'_, '_, '_> {
     }
     fn emit_direct(&mut self, task: TaskId, stream: &str, values: &[Value]) {
         let stream = self.stream(stream);
-        let child = self.step(stream, values);
+        let child = self.prepare_emit(stream, values);
         self.outbox.emit_direct(task, stream, self.input.root, child, values);
     }
     fn task(&self) -> TaskId {
@@ -452,19 +456,19 @@ impl Collector for Emitter<'_, '_, '_> {
     }
     fn now(&mut self) -> Instant {
         let now = self.env.cx.now();
-        self.answered(now.nanos());
+        self.record_answer(now.nanos());
         now
     }
     fn random(&mut self) -> u64 {
         let word = self.env.cx.random();
-        self.answered(word);
+        self.record_answer(word);
         word
     }
 }
 
 impl SpoutContext for Emitter<'_, '_, '_> {
     fn state(&mut self) -> &mut Value {
-        match &mut self.remembered {
+        match &mut self.partition_state {
             Some(value) => value,
             None => panic!(
                 "component `{}` uses the state of a partition: declare `.partition_state()`",
@@ -477,15 +481,15 @@ impl SpoutContext for Emitter<'_, '_, '_> {
 impl BoltContext for Emitter<'_, '_, '_> {
     fn get(&self, state: ValueState) -> Option<&Value> {
         if state.ttl.is_some() {
-            expires(state.name, "read it by its own get");
+            panic_ttl_access(state.name, "read it by its own get");
         }
-        self.keyed.as_deref().filter(|_| !self.input.broadcast)?.get(state.slot)
+        self.keyed.as_deref().filter(|_| !self.input.is_broadcast)?.get(state.slot)
     }
     fn put(&mut self, state: ValueState, value: Value) {
         if state.ttl.is_some() {
-            expires(state.name, "write it by its own put");
+            panic_ttl_access(state.name, "write it by its own put");
         }
-        if value.plain_size().is_none() {
+        if value.inline_size().is_none() {
             self.count_growth(self.get(state).map_or(0, outer_size), outer_size(&value));
         }
         match self.state() {
@@ -500,7 +504,7 @@ impl BoltContext for Emitter<'_, '_, '_> {
     }
     fn cell(&self, cell: &Cell) -> Option<&Value> {
         match cell.kind.is_keyed() {
-            true => self.keyed.as_deref().filter(|_| !self.input.broadcast)?.get(cell.slot),
+            true => self.keyed.as_deref().filter(|_| !self.input.is_broadcast)?.get(cell.slot),
             false => self.operator.as_ref()?.get(cell.slot),
         }
     }
@@ -516,18 +520,18 @@ impl BoltContext for Emitter<'_, '_, '_> {
         }
     }
     fn stamp(&mut self) -> i64 {
-        if let Some(shown) = self.input.clock {
-            return shown;
+        if let Some(cached) = self.input.wall_clock {
+            return cached;
         }
         let word = self.env.cx.wall_clock().nanos();
-        self.answered(word);
-        *self.input.clock.insert(word as i64)
+        self.record_answer(word);
+        *self.input.wall_clock.insert(word as i64)
     }
     fn horizon(&mut self, ttl: Ttl) -> i64 {
-        let shown = self.stamp();
+        let now = self.stamp();
         match self.env.cx.bug(PlantedBug::TtlIgnored) {
             true => i64::MIN,
-            false => shown.saturating_sub_unsigned(ttl.after.as_nanos()),
+            false => now.saturating_sub_unsigned(ttl.after.as_nanos()),
         }
     }
     fn change_timer(&mut self, domain: TimeDomain, at: i64, sets: bool) {
@@ -536,8 +540,8 @@ impl BoltContext for Emitter<'_, '_, '_> {
             return;
         }
         let (declared, declare) = match domain {
-            TimeDomain::Event => (self.component.timing.clock.is_some(), "timers"),
-            TimeDomain::Processing => (self.component.timing.processing, "processing_timers"),
+            TimeDomain::Event => (self.component.timing.watermark_slot.is_some(), "timers"),
+            TimeDomain::Processing => (self.component.timing.has_processing_timers, "processing_timers"),
         };
         let state = self.state().filter(|_| declared);
         if !state.is_some_and(|state| state.change_timer(domain, at, sets)) {
@@ -553,9 +557,9 @@ impl BoltContext for Emitter<'_, '_, '_> {
     }
     fn late(&mut self, kind: LateKind, time: i64, values: &[Value]) {
         let input = (self.input.root, self.input.parent);
-        let earlier = self.reported.filter(|(root, child, _)| (*root, *child) == input);
+        let earlier = self.last_late_report.filter(|(root, child, _)| (*root, *child) == input);
         let execution = (input.0, input.1, earlier.map_or(0, |(.., number)| number + 1));
-        self.reported = Some(execution);
+        self.last_late_report = Some(execution);
         let (bolt, watermark) = (self.component.name.clone(), self.watermark);
         let tuple = LateTuple { bolt, kind, time, watermark, values: values.to_vec() };
         self.env.cx.detail(&Detail::Late { task: self.task, execution, tuple });
@@ -564,13 +568,13 @@ impl BoltContext for Emitter<'_, '_, '_> {
         let number = self.number_of(tuple);
         if number == self.input.number {
             self.input.verdict.get_or_insert(TreeVerdict::Acked);
-        } else if let Some(HeldTuple { head, edges, used, .. }) =
+        } else if let Some(HeldTuple { head, edges, used_streams: used, .. }) =
             self.outbox.unacked.release(number)
         {
             let (task, generation, root) = (self.task, self.env.generation, head.root);
-            let unused = self.streams & !used;
+            let unused = self.declared_streams & !used;
             if unused != 0 {
-                self.env.note(Observation::Ended { task, generation, root, unused });
+                self.env.buffer_observation(Observation::Ended { task, generation, root, unused });
             }
             self.outbox.ack(&head, Some(edges));
         }
@@ -580,7 +584,7 @@ impl BoltContext for Emitter<'_, '_, '_> {
         if number == self.input.number {
             self.input.verdict = Some(TreeVerdict::Failed);
         } else if let Some(tuple) = self.outbox.unacked.release(number) {
-            self.give_up(&tuple.head, tuple.edges);
+            self.fail_tuple(&tuple.head, tuple.edges);
         }
     }
     fn emit_anchored(&mut self, anchor: Option<MessageId>, stream: &str, values: &[Value]) {
@@ -589,27 +593,27 @@ impl BoltContext for Emitter<'_, '_, '_> {
             return self.emit_to(stream, values);
         }
         let Some(held) = self.outbox.unacked.get_mut(number).copied() else {
-            let before = self.outbox.turn_to((Tree::NONE, 0));
+            let before = self.outbox.swap_tree((Tree::NONE, 0));
             self.emit_to(stream, values);
-            self.outbox.turn_to(before);
+            self.outbox.swap_tree(before);
             return;
         };
-        let HeldTuple { head, edges, next, used } = held;
-        let of_anchor = Execution::of(head.root, head.child, false);
-        let of_anchor = Execution { next: (next, 1), used, ..of_anchor };
-        let executed = core::mem::replace(&mut self.input, of_anchor);
-        let before = self.outbox.turn_to((head.tree, edges));
+        let HeldTuple { head, edges, next_child: next, used_streams: used } = held;
+        let anchor_execution = Execution::new(head.root, head.child, false);
+        let of_anchor = Execution { next: (next, 1), used_streams: used, ..anchor_execution };
+        let current = core::mem::replace(&mut self.input, of_anchor);
+        let before = self.outbox.swap_tree((head.tree, edges));
         self.emit_to(stream, values);
-        let (_, mut sent) = self.outbox.turn_to(before);
+        let (_, mut sent) = self.outbox.swap_tree(before);
         if self.env.cx.bug(PlantedBug::LateAnchorIgnored) {
             sent = edges;
         }
-        let Execution { next: (next, _), used, .. } = core::mem::replace(&mut self.input, executed);
-        self.outbox.unacked.hold(number, HeldTuple { head, edges: sent, next, used });
+        let Execution { next: (next, _), used_streams: used, .. } = core::mem::replace(&mut self.input, current);
+        self.outbox.unacked.hold(number, HeldTuple { head, edges: sent, next_child: next, used_streams: used });
     }
     fn look_up(&mut self, table: &str, key: &[Value]) {
-        let is_there = self.env.cluster.row_at(self.env.cx.me(), 0).is_some();
-        let sink = self.table(table, is_there, "`cluster.table-nodes`, or `sink.database`");
+        let exists = self.env.cluster.lookup_target(self.env.cx.me(), 0).is_some();
+        let sink = self.table(table, exists, "`cluster.table-nodes`, or `sink.database`");
         client::look_up(self.task, sink, key, self.env);
     }
     fn update_table(&mut self, table: &str, update: TableUpdate) {
@@ -618,7 +622,7 @@ impl BoltContext for Emitter<'_, '_, '_> {
     }
     fn read(&mut self, component: &str, state: ValueState) -> Option<Value> {
         let at = self.component.reads.iter().position(|read| read.name == component);
-        let Some(row) = at.and_then(|at| self.found.get(at)?.as_ref()) else {
+        let Some(row) = at.and_then(|at| self.foreign_rows.get(at)?.as_ref()) else {
             panic!(
                 "component `{}` reads state of `{component}` for a tuple that has no key there: \
                  declare it with `.reads(..)`, and read it only for tuples with these fields",
@@ -629,11 +633,11 @@ impl BoltContext for Emitter<'_, '_, '_> {
         // For the oracle: the length of the encoding, then the encoding.
         let mut bytes = Vec::new();
         value.encode(&mut bytes);
-        self.answered(bytes.len() as u64);
+        self.record_answer(bytes.len() as u64);
         for part in bytes.chunks(8) {
             let mut word = [0; 8];
             word[..part.len()].copy_from_slice(part);
-            self.answered(u64::from_le_bytes(word));
+            self.record_answer(u64::from_le_bytes(word));
         }
         (value != Value::Null).then_some(value)
     }

@@ -12,11 +12,11 @@ use alloc::vec::Vec;
 
 use stormglass_sim::sorted::SortedSet;
 
-use super::links::{Env, Place};
-use crate::api::stream::writes_to;
+use super::links::{Env, TaskLocation};
+use crate::api::stream::write_stream_name;
 use crate::api::topology::{Component, Topology};
 use crate::message::{Credit, Data, Message};
-use crate::model::checkpoint::Barriers;
+use crate::model::checkpoint::BarrierMode;
 use crate::model::ids::{CheckpointId, TaskId};
 use crate::names::{Probe, Site};
 use crate::observation::CheckpointStep;
@@ -24,53 +24,53 @@ use crate::planted::PlantedBug;
 
 pub(crate) mod unaligned;
 
-use unaligned::Overtaking;
+use unaligned::UnalignedCheckpoint;
 
-const NONE: u16 = u16::MAX;
-/// How many checkpoints that were given up are remembered. The coordinator has far fewer under way.
-const MOST_ABORTED: usize = 128;
+const NO_CHANNEL: u16 = u16::MAX;
+/// Maximum number of aborted checkpoints to remember. Far fewer are ever pending at once.
+const MAX_ABORTED: usize = 128;
 
 /// The receiving side of one task for one attempt.
 #[derive(Clone, Debug)]
 pub(crate) struct Inputs {
     task: TaskId,
     channels: Vec<Channel>,
-    /// The channel from each task from 1 on.
+    /// Index in `channels`, by the sender's task id minus 1.
     channel_from: Vec<u16>,
-    /// Batches that are not executed yet, in order of arrival, each with its number.
-    waiting: VecDeque<(u64, Arc<Data>)>,
-    /// How many batches were ever kept.
-    kept: u64,
-    /// Bytes that wait.
-    bytes: u64,
-    /// The memory that is reserved for them, because they wait for a barrier.
-    reserved: u64,
-    /// Where barriers may overtake data: the newest checkpoint of which one has arrived.
-    newest: Option<Overtaking>,
-    aligning: Option<Aligning>,
+    /// Batches not yet executed, in order of arrival, each with its sequence number.
+    queue: VecDeque<(u64, Arc<Data>)>,
+    /// Sequence number of the next batch to be queued.
+    next_sequence: u64,
+    queued_bytes: u64,
+    /// Memory reserved for batches that are queued during alignment.
+    reserved_bytes: u64,
+    /// With unaligned checkpoints: the newest checkpoint for which a barrier has arrived.
+    unaligned: Option<UnalignedCheckpoint>,
+    aligning: Option<BarrierCount>,
     /// At-least-once: checkpoints whose barriers are being counted, ascending.
-    tracked: Vec<Aligning>,
-    /// The newest checkpoint that is taken or obsolete.
-    settled: CheckpointId,
-    /// Newer ones that were given up before the task took part: their barriers may still come.
+    tracked: Vec<BarrierCount>,
+    /// Newest checkpoint that is taken or obsolete.
+    last_finished: CheckpointId,
+    /// Newer checkpoints that were aborted before the task's snapshot. Their barriers may still
+    /// arrive.
     aborted: SortedSet<CheckpointId>,
 }
 
 #[derive(Clone, Debug)]
 struct Channel {
     from: TaskId,
-    blocked: bool,
-    /// Where barriers may overtake data: the newest one that arrived, and how many batches had
-    /// been kept before it.
+    is_blocked: bool,
+    /// With unaligned checkpoints: the newest barrier received, and the sequence number of the
+    /// first batch after it.
     barrier: Option<(CheckpointId, u64)>,
-    /// Tuples executed but not yet granted again.
-    owed: u32,
-    /// All that comes over it is written to the task's state by another component.
-    writes: bool,
+    /// Tuples executed for which credit has not been returned yet.
+    credit_owed: u32,
+    /// Whether the channel carries only another component's writes to this task's state.
+    carries_state_writes: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Aligning {
+struct BarrierCount {
     checkpoint: CheckpointId,
     arrived: usize,
 }
@@ -78,18 +78,18 @@ struct Aligning {
 impl Inputs {
     pub(crate) fn new(topology: &Topology, component: &Component, task: TaskId) -> Self {
         let mut channels = Vec::new();
-        let mut channel_from = alloc::vec![NONE; usize::from(topology.tasks())];
+        let mut channel_from = alloc::vec![NO_CHANNEL; usize::from(topology.tasks())];
         for input in &component.inputs {
             let emitter = topology.component(input.from);
-            let of_it = component.inputs.iter().filter(|other| other.from == input.from);
-            let writes = writes_to(&component.name);
-            let mut streams = of_it.map(|of| &emitter.streams[usize::from(of.stream.0)]);
-            let writes = streams.all(|stream| stream.name == writes);
+            let from_emitter = component.inputs.iter().filter(|other| other.from == input.from);
+            let write_stream = write_stream_name(&component.name);
+            let mut streams = from_emitter.map(|of| &emitter.streams[usize::from(of.stream.0)]);
+            let writes = streams.all(|stream| stream.name == write_stream);
             for from in emitter.tasks() {
                 let slot = &mut channel_from[usize::from(from.0) - 1];
-                if *slot == NONE {
+                if *slot == NO_CHANNEL {
                     *slot = channels.len() as u16;
-                    channels.push(Channel { from, blocked: false, barrier: None, owed: 0, writes });
+                    channels.push(Channel { from, is_blocked: false, barrier: None, credit_owed: 0, carries_state_writes: writes });
                 }
             }
         }
@@ -97,36 +97,36 @@ impl Inputs {
             task,
             channels,
             channel_from,
-            waiting: VecDeque::new(),
-            kept: 0,
-            bytes: 0,
-            reserved: 0,
-            newest: None,
+            queue: VecDeque::new(),
+            next_sequence: 0,
+            queued_bytes: 0,
+            reserved_bytes: 0,
+            unaligned: None,
             aligning: None,
             tracked: Vec::new(),
-            settled: CheckpointId(0),
+            last_finished: CheckpointId(0),
             aborted: SortedSet::new(),
         }
     }
 
-    /// Whether tuples have arrived that are not executed, for whatever reason.
+    /// Whether any tuples are queued, including those on blocked channels.
     pub(crate) fn has_tuples(&self) -> bool {
-        self.waiting.iter().any(|(_, data)| !data.batch.is_empty())
+        self.queue.iter().any(|(_, data)| !data.batch.is_empty())
     }
 
-    fn at(&self, from: TaskId) -> usize {
+    fn channel_index(&self, from: TaskId) -> usize {
         usize::from(self.channel_from[usize::from(from.0) - 1])
     }
 
-    /// A batch arrived. Returned if it may be executed at once, kept otherwise.
-    pub(crate) fn arrive(
+    /// Returns an arriving batch if it may be executed immediately, and queues it otherwise.
+    pub(crate) fn admit(
         &mut self,
         data: Arc<Data>,
         stalled: bool,
         env: &mut Env,
     ) -> Option<Arc<Data>> {
-        let blocked = self.channels[self.at(data.from)].blocked;
-        // It may not pass what waits and is not blocked.
+        let blocked = self.channels[self.channel_index(data.from)].is_blocked;
+        // A batch must not overtake queued batches that are not blocked.
         if !blocked && !stalled && !self.has_next() {
             return Some(data);
         }
@@ -137,181 +137,184 @@ impl Inputs {
         None
     }
 
-    /// The batches that wait, from this number on.
-    pub(crate) fn waiting_from(&self, number: u64) -> impl Iterator<Item = (u64, &Arc<Data>)> {
-        let later = self.waiting.iter().filter(move |(of, _)| *of >= number);
+    /// Returns the queued batches from sequence number `number` on.
+    pub(crate) fn queued_from(&self, number: u64) -> impl Iterator<Item = (u64, &Arc<Data>)> {
+        let later = self.queue.iter().filter(move |(of, _)| *of >= number);
         later.map(|(number, data)| (*number, data))
     }
 
-    /// A batch that waits, with its number.
-    pub(crate) fn waiting_at(&self, at: usize) -> Option<(u64, &Data)> {
-        self.waiting.get(at).map(|(number, data)| (*number, &**data))
+    /// Returns the batch at a queue index, with its sequence number.
+    pub(crate) fn queued_at(&self, at: usize) -> Option<(u64, &Data)> {
+        self.queue.get(at).map(|(number, data)| (*number, &**data))
     }
 
-    /// The first batch that may be executed and is ready, as this says of its number. It does not
-    /// overtake another one of its channel, unless a planted bug lets it.
-    pub(crate) fn ready_at(
+    /// Returns the queue index of the first unblocked batch whose sequence number satisfies
+    /// `is_ready`. Preserves the order within each channel unless `overtakes` is set, which is a
+    /// planted bug.
+    pub(crate) fn find_ready(
         &self,
         is_ready: impl Fn(u64) -> bool,
         overtakes: bool,
     ) -> Option<usize> {
-        let mut passed = alloc::vec![false; self.channels.len()];
-        self.waiting.iter().position(|(number, data)| {
-            let at = self.at(data.from);
-            let behind = core::mem::replace(&mut passed[at], true) && !overtakes;
-            !behind && !self.channels[at].blocked && is_ready(*number)
+        let mut seen = alloc::vec![false; self.channels.len()];
+        self.queue.iter().position(|(number, data)| {
+            let at = self.channel_index(data.from);
+            let is_behind_another = core::mem::replace(&mut seen[at], true) && !overtakes;
+            !is_behind_another && !self.channels[at].is_blocked && is_ready(*number)
         })
     }
 
-    /// Takes a batch that waits, with its number.
+    /// Removes the batch at a queue index, and returns it with its sequence number.
     pub(crate) fn take(&mut self, at: usize, env: &mut Env) -> Option<(u64, Arc<Data>)> {
-        let number = self.waiting.get(at)?.0;
+        let number = self.queue.get(at)?.0;
         Some((number, self.remove(at, env)?))
     }
 
-    /// A batch arrived that the task takes when it is told.
-    pub(crate) fn keep_waiting(&mut self, data: Arc<Data>) {
+    /// Queues a batch for later execution.
+    pub(crate) fn enqueue(&mut self, data: Arc<Data>) {
         self.push(data);
     }
 
     fn push(&mut self, data: Arc<Data>) {
-        self.bytes += data.batch.size();
-        self.waiting.push_back((self.kept, data));
-        self.kept += 1;
+        self.queued_bytes += data.batch.size();
+        self.queue.push_back((self.next_sequence, data));
+        self.next_sequence += 1;
     }
 
-    /// Asks for the memory of what waits, if that is for a barrier. The checkpoint that has to be
-    /// given up for it if it is refused: what is executed needs no memory.
-    pub(crate) fn crowded(&mut self, env: &mut Env) -> Option<CheckpointId> {
+    /// Reserves memory for the batches queued during alignment. If that is refused, returns the
+    /// checkpoint to abort: executing the batches needs no extra memory.
+    pub(crate) fn reserve_alignment_memory(&mut self, env: &mut Env) -> Option<CheckpointId> {
         let checkpoint = self.aligning?.checkpoint;
-        let bytes = self.bytes;
-        if bytes > self.reserved && !env.reserve(Site::InputBuffers, self.task, bytes) {
+        let bytes = self.queued_bytes;
+        if bytes > self.reserved_bytes && !env.reserve(Site::InputBuffers, self.task, bytes) {
             return Some(checkpoint);
         }
-        self.reserved = self.reserved.max(bytes);
+        self.reserved_bytes = self.reserved_bytes.max(bytes);
         None
     }
 
-    /// Nothing waits for a barrier any more.
-    fn release(&mut self, env: &mut Env) {
-        if core::mem::take(&mut self.reserved) > 0 {
+    /// Releases the memory reserved for alignment.
+    fn release_memory(&mut self, env: &mut Env) {
+        if core::mem::take(&mut self.reserved_bytes) > 0 {
             env.reserve(Site::InputBuffers, self.task, 0);
         }
     }
 
     fn remove(&mut self, at: usize, env: &mut Env) -> Option<Arc<Data>> {
-        let (_, data) = self.waiting.remove(at)?;
-        self.bytes -= data.batch.size();
-        if self.waiting.is_empty() {
-            self.release(env);
+        let (_, data) = self.queue.remove(at)?;
+        self.queued_bytes -= data.batch.size();
+        if self.queue.is_empty() {
+            self.release_memory(env);
         }
         Some(data)
     }
 
-    /// A batch was executed: its tuples become credit again, in portions. One that a restore put
-    /// back used none: it came on a channel of an older generation.
-    pub(crate) fn executed(&mut self, data: &Data, env: &mut Env) {
+    /// Returns credit for an executed batch, in portions of at least a quarter of the window. A
+    /// batch restored from an older generation used no credit.
+    pub(crate) fn return_credit(&mut self, data: &Data, env: &mut Env) {
         if data.generation != env.generation {
             return;
         }
-        let at = self.at(data.from);
+        let at = self.channel_index(data.from);
         let channel = &mut self.channels[at];
-        channel.owed += data.batch.len() as u32;
+        channel.credit_owed += data.batch.len() as u32;
         let window = env.cluster.flow.credits;
-        if channel.owed == 0 || channel.owed < window / 4 {
+        if channel.credit_owed == 0 || channel.credit_owed < window / 4 {
             return;
         }
         let (from, to) = (channel.from, self.task);
-        let credit = Credit { generation: env.generation, from, to, tuples: channel.owed };
-        match env.place(from) {
-            Place::Here => {
+        let credit = Credit { generation: env.generation, from, to, tuples: channel.credit_owed };
+        match env.location(from) {
+            TaskLocation::Local => {
                 env.cx.post(stormglass_sim::node::Lane(0), Message::Credit(Arc::new([credit])));
             }
-            Place::Peer(peer) => {
+            TaskLocation::Peer(peer) => {
                 let link = &mut env.links.peers[usize::from(peer)];
-                link.riding.push(credit);
-                // No data took earlier credits along: they cannot wait any longer. Nor can half of
-                // the window: together with what is owed below, the emitter could stand still.
-                if link.riding.len() > 1 || window < 64 || credit.tuples >= window / 2 {
-                    let credits = core::mem::take(&mut link.riding);
+                link.pending_credits.push(credit);
+                // Send now if no data message has carried the earlier credits. Also send half a
+                // window at once: together with the credit still owed, withholding it could stall
+                // the sender.
+                if link.pending_credits.len() > 1 || window < 64 || credit.tuples >= window / 2 {
+                    let credits = core::mem::take(&mut link.pending_credits);
                     env.send(peer, self.task, Message::Credit(credits.into()));
                 }
             }
         }
-        channel.owed = 0;
+        channel.credit_owed = 0;
     }
 
-    /// A barrier follows on a channel. Some if it was the last: the task takes its part now.
-    pub(crate) fn barrier(
+    /// Handles a barrier on a channel. Returns the checkpoint if this was its last barrier, so that
+    /// the task must take its snapshot.
+    pub(crate) fn on_barrier(
         &mut self,
         from: TaskId,
         checkpoint: CheckpointId,
         env: &mut Env,
     ) -> Option<CheckpointId> {
-        if checkpoint <= self.settled {
+        if checkpoint <= self.last_finished {
             return None;
         }
         if self.aborted.contains(&checkpoint) {
             env.cx.probe(Probe::AbortedBarrier);
             return None;
         }
-        if env.cluster.barriers == Barriers::Tracked {
+        if env.cluster.barriers == BarrierMode::Tracked {
             return self.track(checkpoint);
         }
         match self.aligning {
             Some(aligning) if checkpoint < aligning.checkpoint => return None,
             Some(aligning) if checkpoint > aligning.checkpoint => {
                 env.cx.probe(Probe::BarrierOvertook);
-                self.settle(aligning.checkpoint);
+                self.finish_checkpoint(aligning.checkpoint);
             }
             _ => {}
         }
-        let at = self.at(from);
-        let passes = self.channels[at].writes && env.cx.bug(PlantedBug::WritesPassBarriers);
-        self.channels[at].blocked = !passes;
-        let aligning = self.aligning.get_or_insert(Aligning { checkpoint, arrived: 0 });
+        let at = self.channel_index(from);
+        let passes = self.channels[at].carries_state_writes && env.cx.bug(PlantedBug::WritesPassBarriers);
+        self.channels[at].is_blocked = !passes;
+        let aligning = self.aligning.get_or_insert(BarrierCount { checkpoint, arrived: 0 });
         aligning.arrived += 1;
         let arrived = aligning.arrived;
         assert!(arrived <= self.channels.len(), "one barrier a channel");
         if arrived == 1 && self.channels.len() > 1 {
-            env.stepped(CheckpointStep::Aligning, self.task, checkpoint);
+            env.observe_step(CheckpointStep::Aligning, self.task, checkpoint);
         }
         (arrived == self.channels.len()).then_some(checkpoint)
     }
 
-    /// Counts a barrier that blocks nothing. Some if it was the last (Flink's
-    /// `CheckpointBarrierTracker`).
+    /// Counts a barrier without blocking (Flink's `CheckpointBarrierTracker`). Returns the
+    /// checkpoint if this was its last barrier.
     fn track(&mut self, checkpoint: CheckpointId) -> Option<CheckpointId> {
         let found = self.tracked.binary_search_by_key(&checkpoint, |of| of.checkpoint);
         let at = found.unwrap_or_else(|at| {
-            self.tracked.insert(at, Aligning { checkpoint, arrived: 0 });
+            self.tracked.insert(at, BarrierCount { checkpoint, arrived: 0 });
             at
         });
         self.tracked[at].arrived += 1;
         (self.tracked[at].arrived == self.channels.len()).then_some(checkpoint)
     }
 
-    /// A checkpoint is taken or obsolete: no channel waits for it any more, nor for older ones.
-    pub(crate) fn settle(&mut self, checkpoint: CheckpointId) {
-        self.settled = self.settled.max(checkpoint);
-        self.aborted.retain(|aborted| *aborted >= self.settled);
+    /// Marks a checkpoint and all older ones as taken or obsolete, and unblocks their channels.
+    pub(crate) fn finish_checkpoint(&mut self, checkpoint: CheckpointId) {
+        self.last_finished = self.last_finished.max(checkpoint);
+        self.aborted.retain(|aborted| *aborted >= self.last_finished);
         self.tracked.retain(|of| of.checkpoint > checkpoint);
-        self.newest.take_if(|of| of.checkpoint() <= checkpoint);
+        self.unaligned.take_if(|of| of.checkpoint() <= checkpoint);
         if self.aligning.is_some_and(|aligning| aligning.checkpoint <= checkpoint) {
             self.unblock();
         }
     }
 
-    /// A checkpoint is given up. Older ones may still be taken.
+    /// Aborts a checkpoint. Older ones may still be taken.
     pub(crate) fn abort(&mut self, checkpoint: CheckpointId) {
-        if checkpoint > self.settled {
+        if checkpoint > self.last_finished {
             self.aborted.insert(checkpoint);
         }
-        if self.aborted.len() > MOST_ABORTED {
+        if self.aborted.len() > MAX_ABORTED {
             self.aborted.pop_first();
         }
         self.tracked.retain(|of| of.checkpoint != checkpoint);
-        self.newest.take_if(|of| of.checkpoint() == checkpoint);
+        self.unaligned.take_if(|of| of.checkpoint() == checkpoint);
         if self.aligning.is_some_and(|aligning| aligning.checkpoint == checkpoint) {
             self.unblock();
         }
@@ -319,6 +322,6 @@ impl Inputs {
 
     fn unblock(&mut self) {
         self.aligning = None;
-        self.channels.iter_mut().for_each(|channel| channel.blocked = false);
+        self.channels.iter_mut().for_each(|channel| channel.is_blocked = false);
     }
 }

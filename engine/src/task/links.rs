@@ -1,4 +1,4 @@
-//! A worker's connections, and what a task needs of its surroundings.
+//! A worker's connections, and the environment in which its tasks run.
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
@@ -11,7 +11,7 @@ use stormglass_sim::time::Span;
 use super::store_client::Stores;
 use crate::cluster::Cluster;
 use crate::connectors::cassandra::client::TableClient;
-use crate::coordinator::rebalance::Tally;
+use crate::coordinator::rebalance::LoadCounter;
 use crate::message::{Credit, Message};
 use crate::model::assignment::Assignment;
 use crate::model::ids::{Attempt, CheckpointId, Generation, TaskId};
@@ -20,44 +20,44 @@ use crate::observation::{CheckpointStep, Observation};
 use crate::planted::PlantedBug;
 use crate::protocol::Cx;
 
-/// A connection that this worker opened, with what did not fit into its buffer.
+/// An outgoing connection, with a backlog of messages that did not fit into its buffer.
 #[derive(Clone, Debug)]
 pub(crate) struct Link {
     pub(crate) node: NodeId,
     pub(crate) conn: Option<ConnId>,
-    pub(crate) open: bool,
-    /// An earlier connection was lost: what had been asked through it must be asked again.
-    pub(crate) again: bool,
+    pub(crate) is_open: bool,
+    /// Whether an earlier connection was lost, so that its requests must be resent.
+    pub(crate) is_reconnect: bool,
     backlog: VecDeque<Message>,
-    /// Credits waiting for a data message to ride on.
-    pub(crate) riding: Vec<Credit>,
+    /// Credits to piggyback on the next data message.
+    pub(crate) pending_credits: Vec<Credit>,
 }
 
 impl Link {
     pub(crate) fn connect(node: NodeId, cx: &mut Cx) -> Self {
         let conn = Some(cx.connect(node));
         let (backlog, riding) = (VecDeque::new(), Vec::new());
-        Link { node, conn, open: false, again: false, backlog, riding }
+        Link { node, conn, is_open: false, is_reconnect: false, backlog, pending_credits: riding }
     }
 
-    /// Connects again after the connection was lost; what had not been written is forgotten.
+    /// Reconnects after a lost connection, and drops the backlog.
     pub(crate) fn reconnect(&mut self, cx: &mut Cx) {
         self.backlog.clear();
-        self.open = false;
-        self.again = true;
+        self.is_open = false;
+        self.is_reconnect = true;
         self.conn = Some(cx.connect(self.node));
     }
 
-    /// Closes the connection: what comes over it does not count any more.
+    /// Closes the connection.
     pub(crate) fn close(&mut self, cx: &mut Cx) {
-        self.open = false;
+        self.is_open = false;
         if let Some(conn) = self.conn.take() {
             cx.close(conn);
         }
     }
 
-    /// Writes, or keeps the message until there is room. Without a connection it is dropped: its
-    /// sender learns of the loss by the connection's end.
+    /// Writes a message, or queues it until the buffer has room. Without a connection the message
+    /// is dropped; the sender learns of that from the connection's close event.
     pub(crate) fn send(&mut self, message: Message, cx: &mut Cx) {
         let Some(conn) = self.conn else { return };
         if !self.backlog.is_empty() && !cx.bug(PlantedBug::BacklogOvertaken) {
@@ -68,7 +68,7 @@ impl Link {
         }
     }
 
-    /// There is room again.
+    /// Writes the backlog until the buffer is full.
     pub(crate) fn drain(&mut self, cx: &mut Cx) {
         let Some(conn) = self.conn else { return };
         while let Some(message) = self.backlog.pop_front() {
@@ -82,7 +82,7 @@ impl Link {
 /// All connections of one generation.
 #[derive(Clone, Debug)]
 pub(crate) struct Links {
-    /// To workers that run tasks of this generation, this one excepted.
+    /// Links to the other workers of this generation.
     pub(crate) peers: Vec<Link>,
     pub(crate) broker: Link,
     pub(crate) stores: Stores,
@@ -91,7 +91,7 @@ pub(crate) struct Links {
 }
 
 impl Links {
-    /// The link that owns a connection.
+    /// Returns the link that owns a connection.
     pub(crate) fn find(&mut self, conn: ConnId) -> Option<&mut Link> {
         let services = [&mut self.broker, &mut self.receiver];
         let stores = &mut self.stores.links;
@@ -101,17 +101,17 @@ impl Links {
 
     pub(crate) fn all_open(&self, cluster: &Cluster) -> bool {
         let mut needed = self.peers.iter().chain([&self.receiver]);
-        let broker = self.broker.open || !cluster.uses_broker();
-        broker && needed.all(|link| link.open) && self.stores.are_open()
+        let broker = self.broker.is_open || !cluster.uses_broker();
+        broker && needed.all(|link| link.is_open) && self.stores.is_any_open()
     }
 
-    /// Whether everything is there that cannot be connected again within a generation.
-    pub(crate) fn intact(&self, cluster: &Cluster) -> bool {
-        let receiver = Some(&self.receiver).filter(|_| !cluster.publishes);
+    /// Whether all connections that cannot be reopened within a generation still exist.
+    pub(crate) fn is_intact(&self, cluster: &Cluster) -> bool {
+        let receiver = Some(&self.receiver).filter(|_| !cluster.receiver_is_queue);
         self.peers.iter().chain(receiver).all(|link| link.conn.is_some())
     }
 
-    /// Closes everything.
+    /// Closes all connections.
     pub(crate) fn close(&mut self, cx: &mut Cx) {
         // In the order in which they were opened.
         let broker = core::iter::once(&mut self.broker);
@@ -122,104 +122,104 @@ impl Links {
     }
 }
 
-/// What a task needs of its surroundings while it reacts.
+/// Environment of a task while it handles an event.
 pub(crate) struct Env<'a, 'b> {
     pub(crate) cx: &'a mut Cx<'b>,
-    /// Observations of tuples that are not reported yet.
-    pub(crate) notes: &'a mut Vec<Observation>,
-    /// Some of them are not executions.
-    pub(crate) mixed: bool,
+    /// Buffered observations of tuples.
+    pub(crate) observations: &'a mut Vec<Observation>,
+    /// Whether the buffer contains observations other than `Executed`.
+    pub(crate) has_mixed_observations: bool,
     pub(crate) links: &'a mut Links,
     pub(crate) cluster: &'a Arc<Cluster>,
     pub(crate) control: &'a mut Option<Link>,
-    /// What the tasks do, if somebody wants to know.
-    pub(crate) tally: &'a mut Option<Tally>,
+    /// Load statistics of the tasks, if the scheduler is load-based.
+    pub(crate) load_stats: &'a mut Option<LoadCounter>,
     pub(crate) generation: Generation,
     pub(crate) attempt: Attempt,
     /// Whether sources may run.
-    pub(crate) running: bool,
+    pub(crate) is_running: bool,
     /// The checkpoint that the generation restores.
     pub(crate) restored: Option<CheckpointId>,
     pub(crate) assignment: &'a Assignment,
-    /// For each task from 1 on: this worker, or the index of the peer that runs it.
-    pub(crate) places: &'a [Place],
-    /// Number of frames that the process has sent in this life.
-    pub(crate) frames: &'a mut u64,
-    /// Number of the worker's tasks whose files are being taken into their state.
-    pub(crate) restoring: &'a mut u32,
+    /// Location of each task, by task id minus 1.
+    pub(crate) locations: &'a [TaskLocation],
+    /// Number of frames sent by this incarnation of the process.
+    pub(crate) frames_sent: &'a mut u64,
+    /// Number of the worker's tasks that are still loading files into their state.
+    pub(crate) restoring_tasks: &'a mut u32,
 }
 
-/// Where a task runs.
+/// Location of a task: this worker, or an index in `Links::peers`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Place {
-    Here,
+pub(crate) enum TaskLocation {
+    Local,
     Peer(u16),
 }
 
-/// Reports what was noted, also if user code has panicked.
+/// Flushes buffered observations, even if user code has panicked.
 impl Drop for Env<'_, '_> {
     fn drop(&mut self) {
-        self.tell();
+        self.flush_observations();
     }
 }
 
 impl Env<'_, '_> {
-    /// Notes an observation of one tuple of a batch. [`Env::tell`] has to follow before any other
-    /// observation.
+    /// Buffers an observation of one tuple. [`Env::flush_observations`] must be called before any
+    /// unbuffered observation.
     #[inline(always)]
-    pub(crate) fn note(&mut self, observation: Observation) {
-        self.mixed |= !matches!(observation, Observation::Executed { .. });
-        // Unlike `push`, this builds the observation in its place.
-        self.notes.extend(core::iter::once(observation));
+    pub(crate) fn buffer_observation(&mut self, observation: Observation) {
+        self.has_mixed_observations |= !matches!(observation, Observation::Executed { .. });
+        // Unlike `push`, this constructs the observation in place.
+        self.observations.extend(core::iter::once(observation));
     }
 
-    /// Reports the noted observations.
+    /// Reports the buffered observations.
     #[inline]
-    pub(crate) fn tell(&mut self) {
-        if !self.notes.is_empty() {
-            self.report_notes();
+    pub(crate) fn flush_observations(&mut self) {
+        if !self.observations.is_empty() {
+            self.report_buffered();
         }
     }
 
-    /// Reports observations of one kind together.
-    pub(crate) fn tell_all(&mut self, observations: impl Iterator<Item = Observation>) {
-        self.tell();
-        self.notes.extend(observations);
-        self.tell();
+    /// Reports observations of one kind as a batch.
+    pub(crate) fn observe_batch(&mut self, observations: impl Iterator<Item = Observation>) {
+        self.flush_observations();
+        self.observations.extend(observations);
+        self.flush_observations();
     }
 
-    fn report_notes(&mut self) {
-        if core::mem::take(&mut self.mixed) {
-            let alike = |a: &Observation, b: &Observation| discriminant(a) == discriminant(b);
-            for run in self.notes.chunk_by(alike) {
+    fn report_buffered(&mut self) {
+        if core::mem::take(&mut self.has_mixed_observations) {
+            let same_kind = |a: &Observation, b: &Observation| discriminant(a) == discriminant(b);
+            for run in self.observations.chunk_by(same_kind) {
                 match run[0] {
                     Observation::Executed { .. } => self.cx.observe_all(run),
                     _ => run.iter().for_each(|one| self.cx.observe(*one)),
                 }
             }
         } else {
-            self.cx.observe_all(self.notes);
+            self.cx.observe_all(self.observations);
         }
-        self.notes.clear();
+        self.observations.clear();
     }
 
-    pub(crate) fn place(&self, task: TaskId) -> Place {
-        self.places[usize::from(task.0) - 1]
+    pub(crate) fn location(&self, task: TaskId) -> TaskLocation {
+        self.locations[usize::from(task.0) - 1]
     }
 
-    /// Tells that a task went through a step of a checkpoint.
-    pub(crate) fn stepped(&mut self, step: CheckpointStep, task: TaskId, checkpoint: CheckpointId) {
+    /// Reports that a task has reached a step of a checkpoint.
+    pub(crate) fn observe_step(&mut self, step: CheckpointStep, task: TaskId, checkpoint: CheckpointId) {
         let generation = self.generation;
         self.cx.observe(Observation::Stepped { step, task, generation, checkpoint });
     }
 
-    /// The thread of a task, here or elsewhere.
+    /// Returns the thread of a local or remote task.
     pub(crate) fn lane(&self, task: TaskId) -> Lane {
         self.assignment.lane_of(task)
     }
 
-    /// The thread that takes data for a task. Where barriers may overtake data it is the main
-    /// thread: in the queue of a busy task nobody could see it.
+    /// Returns the thread that receives data for a task. With unaligned checkpoints this is the
+    /// main thread, because a barrier would go unnoticed in the queue of a busy task.
     pub(crate) fn data_lane(&self, task: TaskId) -> Lane {
         match self.cluster.barriers.may_overtake() {
             true => Lane(0),
@@ -227,25 +227,25 @@ impl Env<'_, '_> {
         }
     }
 
-    /// Says how many bytes a task needs at a site from now on. False if it wants more than before
-    /// and is refused.
+    /// Sets a task's memory reservation at a site to `bytes`. Returns false if an increase is
+    /// refused.
     pub(crate) fn reserve(&mut self, site: Site, task: TaskId, bytes: u64) -> bool {
         let granted = self.cx.reserve(site, task.0.into(), bytes);
         if !granted {
-            self.cx.probe(site.refused());
+            self.cx.probe(site.failure_probe());
         }
         granted
     }
 
-    /// Tells the coordinator what cannot go on: with the process that it concerns.
-    pub(crate) fn broken(&mut self, peer: NodeId, task: Option<TaskId>) {
+    /// Reports to the coordinator that the generation cannot continue because of `peer`.
+    pub(crate) fn report_broken(&mut self, peer: NodeId, task: Option<TaskId>) {
         let generation = self.generation;
-        self.tell_coordinator(Message::Broken { generation, peer, task });
+        self.send_to_coordinator(Message::FailureReport { generation, peer, task });
     }
 
-    /// Sends to the coordinator; while it is out of reach the message is lost, and the coordinator
-    /// that comes next starts from what is durable.
-    pub(crate) fn tell_coordinator(&mut self, message: Message) {
+    /// Sends a message to the coordinator. The message is lost if none is connected; the next
+    /// coordinator starts from durable state.
+    pub(crate) fn send_to_coordinator(&mut self, message: Message) {
         if let Some(control) = self.control {
             control.send(message, self.cx);
         }
@@ -253,26 +253,26 @@ impl Env<'_, '_> {
 }
 
 impl Env<'_, '_> {
-    /// A task works on so many tuples.
-    pub(crate) fn work(&mut self, task: TaskId, cpu_each: Span, tuples: u64) {
+    /// Charges a task the CPU time for `tuples` tuples.
+    pub(crate) fn spend_cpu(&mut self, task: TaskId, cpu_each: Span, tuples: u64) {
         let cpu = cpu_each * tuples;
         let lane = self.lane(task);
         self.cx.spend(lane, cpu);
-        if let Some(tally) = self.tally {
+        if let Some(tally) = self.load_stats {
             tally.add(task, tuples, cpu);
         }
     }
 }
 
-/// A task works for no longer than this before it looks whether it is still wanted, unless a single
-/// tuple takes longer: so it can be cancelled, as Flink's mailbox lets it between two records.
-const SLICE: Span = Span::millis(100);
+/// Maximum time for which a task runs without checking for cancellation, unless a single tuple
+/// takes longer. Flink's mailbox similarly checks between records.
+const TIME_SLICE: Span = Span::millis(100);
 
-/// How many tuples a task takes at once if each needs so much CPU time: at least one.
-pub(crate) fn at_once(cpu_each: Span, most: u32) -> u32 {
-    let fit = SLICE.as_nanos() / cpu_each.as_nanos().max(1);
-    most.min(u32::try_from(fit).unwrap_or(u32::MAX)).max(1)
+/// Returns the number of tuples that fit into a time slice: at least 1, at most `max`.
+pub(crate) fn tuples_per_slice(cpu_each: Span, max: u32) -> u32 {
+    let fit = TIME_SLICE.as_nanos() / cpu_each.as_nanos().max(1);
+    max.min(u32::try_from(fit).unwrap_or(u32::MAX)).max(1)
 }
 
-/// A user's spout or bolt returned an error; the worker has to end.
+/// Marks that a user's spout or bolt returned an error, so that the worker must exit.
 pub(crate) struct Failed;

@@ -1,14 +1,14 @@
-//! The tuples of a bolt that acks by itself (Storm's `OutputCollector`): each is held from its
+//! Pending tuples of a bolt that acks manually (Storm's `OutputCollector`). Each is held from its
 //! execution until the bolt acks or fails it.
 
 use alloc::collections::BTreeMap;
 
 use crate::api::tuple::Head;
 
-/// They, by their number among the tuples of this task and generation.
+/// Pending tuples, by sequence number within this task and generation.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct HeldTuples {
-    /// Number of tuples that were executed.
+    /// Number of tuples executed.
     executed: u64,
     held: BTreeMap<u64, HeldTuple>,
 }
@@ -17,18 +17,18 @@ pub(crate) struct HeldTuples {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct HeldTuple {
     pub(crate) head: Head,
-    /// Its own edge and those of what was anchored to it, by exclusive or.
+    /// XOR of the tuple's own edge and the edges of the tuples anchored to it.
     pub(crate) edges: u64,
-    /// The number of the next tuple that is anchored to it.
-    pub(crate) next: u32,
-    /// The streams that got a tuple, one bit each.
-    pub(crate) used: u16,
+    /// Child number of the next tuple anchored to it.
+    pub(crate) next_child: u32,
+    /// Streams that received an anchored tuple, one bit each.
+    pub(crate) used_streams: u16,
 }
 
 impl HeldTuples {
-    /// The number of the tuple that is executed next, from 1.
+    /// Allocates the sequence number of the next tuple, starting at 1.
     #[inline]
-    pub(crate) fn number(&mut self) -> u64 {
+    pub(crate) fn next_number(&mut self) -> u64 {
         self.executed += 1;
         self.executed
     }
@@ -41,8 +41,7 @@ impl HeldTuples {
     pub(crate) fn release(&mut self, number: u64) -> Option<HeldTuple> {
         self.held.remove(&number)
     }
-    /// Releases all.
-    pub(crate) fn take(&mut self) -> impl Iterator<Item = HeldTuple> + use<> {
+    pub(crate) fn release_all(&mut self) -> impl Iterator<Item = HeldTuple> + use<> {
         core::mem::take(&mut self.held).into_values()
     }
 }

@@ -1,4 +1,4 @@
-//! Counts the work of user code, so that the simulator can end a job that runs away.
+//! Meters the work of user code, so that the simulator can stop a runaway job.
 
 use stormglass_sim::node::Work;
 
@@ -6,11 +6,11 @@ use crate::api::value::Value;
 use crate::model::ids::TaskId;
 use crate::protocol::Cx;
 
-/// Bytes of real memory for a tuple besides its values: its head, and the records of checkers.
+/// Real memory per tuple in addition to its values: its head, and the checkers' records.
 const TUPLE_BYTES: u64 = 160;
-/// Bytes of real memory for a value besides its contents.
+/// Real memory per value in addition to its contents.
 const VALUE_BYTES: u64 = 24;
-/// Bytes that are collected before they are charged, to keep the call out of the hot path.
+/// Bytes to accumulate before charging, which keeps the call out of the hot path.
 const CHARGE_EVERY: u64 = 1 << 16;
 
 /// Work of one task that is not charged yet.
@@ -25,7 +25,7 @@ impl Meter {
         self.0.bytes += TUPLE_BYTES + footprint(values);
     }
 
-    /// Counts a timer that is set or called.
+    /// Counts a timer that is set or fired.
     pub(crate) fn count_timer(&mut self) {
         self.0.events += 1;
         self.0.bytes += VALUE_BYTES;
@@ -36,7 +36,7 @@ impl Meter {
         self.0.bytes += after.saturating_sub(before);
     }
 
-    /// Charges the collected work to a task, if there is enough of it.
+    /// Charges the accumulated work to a task once it reaches `CHARGE_EVERY` bytes.
     #[inline(always)]
     pub(crate) fn charge(&mut self, task: TaskId, cx: &mut Cx) {
         if self.0.bytes >= CHARGE_EVERY {

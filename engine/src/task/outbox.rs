@@ -7,14 +7,14 @@ use alloc::vec::Vec;
 use stormglass_sim::node::TimerId;
 use stormglass_sim::time::{Instant, Span};
 
-use super::links::{Env, Place, at_once};
+use super::links::{Env, TaskLocation, tuples_per_slice};
 use super::manual_acks::HeldTuples;
 use super::meter::Meter;
-use crate::acker::edge;
+use crate::acker::edge_id;
 use crate::api::topology::{Component, ComponentKind};
 use crate::api::tuple::{Batch, Head, OpenBatch};
 use crate::api::value::Value;
-use crate::grouping::{Emitting, FULL_LOAD, Locality, Route, Router};
+use crate::grouping::{RouterContext, FULL_LOAD, Locality, Route, Router};
 use crate::message::acking::Ack;
 use crate::message::{Data, Message};
 use crate::model::checkpoint::Barrier;
@@ -26,44 +26,44 @@ use crate::task::timer_tokens;
 
 mod unaligned;
 
-use unaligned::let_last;
+use unaligned::add_barrier_age;
 
-/// Load-aware routers hear of loads about this often (Storm's `refreshLoadTimer`).
+/// Approximate interval at which load-aware routers are updated (Storm's `refreshLoadTimer`).
 const LOAD_REFRESH: Span = Span::secs(1);
-/// No channel.
-const NONE: u16 = u16::MAX;
+const NO_CHANNEL: u16 = u16::MAX;
 
 /// The emitting side of one task for one attempt.
 ///
-/// Invariant: `stalled` is the number of channels whose `queue` is not empty.
+/// Invariant: `stalled_channels` is the number of channels whose `queue` is not empty.
 #[derive(Clone, Debug)]
 pub(crate) struct Outbox {
     task: TaskId,
     generation: Generation,
     routers: Vec<Router>,
     channels: Vec<Channel>,
-    /// The channel to each task from 1 on.
+    /// Index in `channels`, by the receiver's task id minus 1.
     channel_to: Vec<u16>,
-    stalled: u16,
-    /// Channels with an open batch that is not empty.
-    filling: u16,
-    /// Channels whose open batch is full.
-    full: bool,
+    stalled_channels: u16,
+    /// Number of channels whose open batch is not empty.
+    open_batches: u16,
+    /// Whether any channel's open batch is full.
+    has_full_batch: bool,
     flush_timer: Option<TimerId>,
-    /// When the newest barrier was sent, or began to wait.
+    /// Time at which the newest barrier was sent or queued.
     barrier_at: Instant,
-    /// When routers are due to hear of loads; none if no router wants to.
+    /// Time of the next load update; `None` if no router is load-aware.
     next_refresh: Option<Instant>,
-    /// The tree of what is executed now, if acking follows it, and the edges sent for it.
+    /// Tuple tree of the current input, if acking tracks it.
     tree: Tree,
+    /// XOR of the edges emitted for the current input.
     edges: u64,
-    /// Tuples of trees that were executed and not yet acked.
+    /// Acks and failures not yet sent to the ackers.
     acks: Vec<Ack>,
-    /// What has left, if it goes to topics instead of tasks.
-    sent: Option<Vec<Arc<Data>>>,
-    /// Topics have no room for more.
-    held: bool,
-    /// Those that the bolt acks by itself.
+    /// Emitted batches, if output goes to topics instead of tasks.
+    topic_output: Option<Vec<Arc<Data>>>,
+    /// Whether the output topics exert back-pressure.
+    is_topic_full: bool,
+    /// Tuples that the bolt acks manually.
     pub(crate) unacked: HeldTuples,
     pub(crate) meter: Meter,
 }
@@ -74,58 +74,58 @@ struct Channel {
     to: TaskId,
     to_bolt: bool,
     open: OpenBatch,
-    /// Tuples in a full batch.
-    full: usize,
-    /// The task needs so much time for a tuple that it never gets more than a full batch at once:
-    /// it can be cancelled between two.
-    slow: bool,
-    /// How many tuples batches had of late, at most: the next one is hardly longer.
-    usual: usize,
-    /// Tuples that may still be sent; at most one batch below zero.
+    /// Number of tuples in a full batch.
+    batch_size: usize,
+    /// Whether the target is slow enough that oversized batches are split, so that it can be
+    /// cancelled between them.
+    is_slow_target: bool,
+    /// Decaying maximum of recent batch lengths, used to size the next batch.
+    recent_batch_len: usize,
+    /// Number of tuples that may still be sent. Can be negative by up to one batch.
     credit: i64,
     /// Batches that wait for credit, in order.
     queue: VecDeque<Arc<Data>>,
-    /// A batch had to wait for credit since loads were looked at.
-    waited: bool,
+    /// Whether a batch has waited for credit since the last load update.
+    has_stalled: bool,
 }
 
 impl Outbox {
     pub(crate) fn new(component: &Component, task: TaskId, env: &mut Env) -> Self {
-        let Env { cx, links, cluster, generation, places, .. } = env;
+        let Env { cx, links, cluster, generation, locations: places, .. } = env;
         let (topology, flow, generation, me) =
             (&cluster.topology, &cluster.flow, *generation, cx.me());
-        let near = |target: TaskId| match places[usize::from(target.0) - 1] {
-            Place::Here => Locality::Worker,
-            Place::Peer(peer) if links.peers[usize::from(peer)].node.machine == me.machine => {
+        let locality = |target: TaskId| match places[usize::from(target.0) - 1] {
+            TaskLocation::Local => Locality::Worker,
+            TaskLocation::Peer(peer) if links.peers[usize::from(peer)].node.machine == me.machine => {
                 Locality::Host
             }
-            Place::Peer(_) => Locality::Rack,
+            TaskLocation::Peer(_) => Locality::Rack,
         };
-        let mut emitting = Emitting { task, generation, near: &near, chance: &mut || cx.random() };
+        let mut emitting = RouterContext { task, generation, locality: &locality, rng: &mut || cx.random() };
         let mut routers = Vec::new();
         let mut channels: Vec<Channel> = Vec::new();
-        let mut channel_to = alloc::vec![NONE; usize::from(topology.tasks())];
+        let mut channel_to = alloc::vec![NO_CHANNEL; usize::from(topology.tasks())];
         for (subscriber, input) in topology.subscribers(component.id) {
             routers.push(Router::new(topology, subscriber, input, &mut emitting));
             for to in subscriber.tasks() {
                 let slot = &mut channel_to[usize::from(to.0) - 1];
-                if *slot == NONE {
+                if *slot == NO_CHANNEL {
                     *slot = channels.len() as u16;
                     let credit = i64::from(flow.credits);
                     let (open, queue) = (OpenBatch::default(), VecDeque::new());
                     let (usual, waited) = (0, false);
-                    let full = at_once(subscriber.cpu, flow.batch) as usize;
+                    let full = tuples_per_slice(subscriber.cpu, flow.batch) as usize;
                     let to_bolt = matches!(subscriber.kind, ComponentKind::Bolt(_));
                     channels.push(Channel {
                         to,
                         to_bolt,
                         open,
-                        full,
-                        slow: full < flow.batch as usize,
-                        usual,
+                        batch_size: full,
+                        is_slow_target: full < flow.batch as usize,
+                        recent_batch_len: usual,
                         credit,
                         queue,
-                        waited,
+                        has_stalled: waited,
                     });
                 }
             }
@@ -137,60 +137,59 @@ impl Outbox {
             routers,
             channels,
             channel_to,
-            stalled: 0,
-            filling: 0,
-            full: false,
+            stalled_channels: 0,
+            open_batches: 0,
+            has_full_batch: false,
             flush_timer: None,
             tree: Tree::NONE,
             edges: 0,
             acks: Vec::new(),
-            sent: env.cluster.recovery.commit_interval().map(|_| Vec::new()),
-            held: false,
+            topic_output: env.cluster.recovery.commit_interval().map(|_| Vec::new()),
+            is_topic_full: false,
             unacked: HeldTuples::default(),
             meter: Meter::default(),
             barrier_at: Instant::ZERO,
         }
     }
 
-    /// What is emitted from now on belongs to this tree.
-    pub(crate) fn follow(&mut self, tree: Tree) {
+    /// Assigns subsequent emissions to a tuple tree.
+    pub(crate) fn begin_tree(&mut self, tree: Tree) {
         (self.tree, self.edges) = (tree, 0);
     }
 
-    /// The edges that were sent since, by exclusive or.
+    /// Returns the XOR of the edges emitted for the current input.
     pub(crate) fn edges(&self) -> u64 {
         self.edges
     }
 
-    /// What is emitted from now on belongs to this tree, of which these edges were sent. Returns
-    /// what was the case before.
-    pub(crate) fn turn_to(&mut self, (tree, edges): (Tree, u64)) -> (Tree, u64) {
+    /// Replaces the current tree and its emitted edges, and returns the previous ones.
+    pub(crate) fn swap_tree(&mut self, (tree, edges): (Tree, u64)) -> (Tree, u64) {
         let before = (self.tree, self.edges);
         (self.tree, self.edges) = (tree, edges);
         before
     }
 
-    /// Whether what is emitted now belongs to no tree.
-    pub(crate) fn is_unfollowed(&self) -> bool {
+    /// Whether current emissions belong to no tuple tree.
+    pub(crate) fn is_unanchored(&self) -> bool {
         self.tree == Tree::NONE
     }
 
-    /// The tuple that is followed was executed.
+    /// Acks the current tuple, if it belongs to a tree.
     #[inline]
-    pub(crate) fn executed(&mut self, head: &Head, from: TaskId) {
+    pub(crate) fn ack_executed(&mut self, head: &Head, from: TaskId) {
         if head.tree != Tree::NONE {
             let edges = self.edges_with(head, from);
             self.ack(head, Some(edges));
         }
     }
 
-    /// The edge of the tuple that is followed, and those that were sent for it.
+    /// Returns the XOR of the current tuple's own edge and the edges emitted for it.
     #[inline]
     pub(crate) fn edges_with(&self, head: &Head, from: TaskId) -> u64 {
-        self.edges ^ edge(head.root, head.tree, head.child, from, self.task)
+        self.edges ^ edge_id(head.root, head.tree, head.child, from, self.task)
     }
 
-    /// A tuple is acked with these edges, or has failed.
+    /// Queues an ack with these edges, or a failure if `edges` is `None`.
     pub(crate) fn ack(&mut self, head: &Head, edges: Option<u64>) {
         let Head { root, tree, .. } = *head;
         if tree != Tree::NONE {
@@ -200,60 +199,60 @@ impl Outbox {
 
     /// Fails all tuples that the bolt has not acked yet.
     pub(crate) fn fail_held(&mut self) {
-        for tuple in self.unacked.take() {
+        for tuple in self.unacked.release_all() {
             self.ack(&tuple.head, None);
         }
     }
 
-    /// What was executed since this was asked last.
+    /// Takes the queued acks and failures.
     pub(crate) fn take_acks(&mut self) -> impl Iterator<Item = Ack> {
         core::mem::take(&mut self.acks).into_iter()
     }
 
-    /// True while a channel waits for credit: the task then takes no input.
+    /// Whether back-pressure from a channel or a topic prevents the task from taking input.
     pub(crate) fn is_stalled(&self) -> bool {
-        self.awaits_credit() || self.held
+        self.awaits_credit() || self.is_topic_full
     }
 
-    /// Whether another task has to grant credit first.
+    /// Whether any channel is waiting for credit.
     pub(crate) fn awaits_credit(&self) -> bool {
-        self.stalled > 0
+        self.stalled_channels > 0
     }
 
-    /// How many tuples wait for each task that this one sends to, at least: credit comes back for
-    /// half a window at once.
-    pub(crate) fn waiting(&self, window: u32) -> impl Iterator<Item = (TaskId, u64)> {
+    /// Returns a lower bound on the tuples queued for each target task. Up to half a window of
+    /// executed tuples may not have been credited yet.
+    pub(crate) fn backlogs(&self, window: u32) -> impl Iterator<Item = (TaskId, u64)> {
         let half = i64::from(window) - i64::from(window / 2);
         self.channels.iter().map(move |channel| {
-            let held: usize = channel.queue.iter().map(|data| data.batch.len()).sum();
-            (channel.to, (half - channel.credit).max(0) as u64 + held as u64)
+            let queued: usize = channel.queue.iter().map(|data| data.batch.len()).sum();
+            (channel.to, (half - channel.credit).max(0) as u64 + queued as u64)
         })
     }
 
-    /// Before a handler that may emit: tells load-aware routers how loaded their targets are, if
-    /// the last time was a while ago. An idle task does nothing, and needs no timer.
+    /// Updates load-aware routers with their targets' loads, if an update is due. Called before a
+    /// handler that may emit, so that an idle task needs no timer.
     #[inline]
     pub(crate) fn refresh_loads(&mut self, env: &mut Env) {
         if self.next_refresh.is_some_and(|next| env.cx.now() >= next) {
             self.next_refresh = Some(env.cx.now() + LOAD_REFRESH);
             let Outbox { routers, channels, channel_to, .. } = self;
-            let places = env.places;
-            let is_local = |to: TaskId| places[usize::from(to.0) - 1] == Place::Here;
-            let ignores = channels.iter().any(|channel| channel.waited && is_local(channel.to))
+            let places = env.locations;
+            let is_local = |to: TaskId| places[usize::from(to.0) - 1] == TaskLocation::Local;
+            let ignores_local = channels.iter().any(|channel| channel.has_stalled && is_local(channel.to))
                 && env.cx.bug(PlantedBug::LocalLoadIgnored);
             let load = |to: TaskId| {
-                if ignores && is_local(to) {
+                if ignores_local && is_local(to) {
                     return 0;
                 }
                 let at = channel_to[usize::from(to.0) - 1];
                 channels[usize::from(at)].load(env.cluster.flow.credits)
             };
             routers.iter_mut().for_each(|router| router.refresh_load(load));
-            channels.iter_mut().for_each(|channel| channel.waited = false);
+            channels.iter_mut().for_each(|channel| channel.has_stalled = false);
         }
     }
 
-    /// Routes one emission. Targets that chance or load chose are told.
+    /// Routes one emission. Targets chosen at random or by load are recorded as observations.
     #[inline(always)]
     pub(crate) fn emit(
         &mut self,
@@ -263,7 +262,7 @@ impl Outbox {
         values: &[Value],
         env: &mut Env,
     ) {
-        // Most components have one subscriber: then the channels are in the order of its tasks.
+        // Fast path for a single subscriber, where the channels are in the order of its tasks.
         if let [router] = &mut self.routers[..]
             && router.stream == stream
             && let Some((index, hash)) = router.route_common(values)
@@ -292,10 +291,10 @@ impl Outbox {
             }
             match router.route(values) {
                 Route::One(to, hash) => self.add_for((at, to), Head { hash, ..head }, values),
-                Route::Drawn(to, index) => {
+                Route::Random(to, index) => {
                     self.add_for((at, to), head, values);
                     let (task, generation, word) = (self.task, self.generation, index.into());
-                    env.note(Observation::Answered { task, generation, word });
+                    env.buffer_observation(Observation::Answered { task, generation, word });
                 }
                 Route::Several(targets) => {
                     targets.into_iter().for_each(|to| self.add_for((at, to), head, values));
@@ -304,7 +303,7 @@ impl Outbox {
         }
     }
 
-    /// Adds a tuple to the open batch for a task, which the router at this position has chosen.
+    /// Adds a tuple to the open batch for a task that the router at this index has chosen.
     #[inline(never)]
     fn add_for(&mut self, (router, to): (usize, TaskId), head: Head, values: &[Value]) {
         let head = Head { child: self.routers[router].child_at(head.child, to), ..head };
@@ -320,18 +319,18 @@ impl Outbox {
         self.meter.count_tuple(values);
         let channel = &mut self.channels[usize::from(at)];
         if channel.open.is_empty() {
-            self.filling += 1;
-            channel.begin(values.len());
+            self.open_batches += 1;
+            channel.open_batch(values.len());
         }
-        self.full |= channel.open.len() + 1 >= channel.full;
+        self.has_full_batch |= channel.open.len() + 1 >= channel.batch_size;
         channel.open.push(head, values);
     }
 
-    /// On its own, because the compiler would compute the edge of each tuple before it asks.
+    /// Kept out of line, or the compiler would compute the edge even for tuples without a tree.
     #[cold]
     fn add_edge(&mut self, root: Root, child: Child, channel: u16) {
         let to = self.channels[usize::from(channel)].to;
-        self.edges ^= edge(root, self.tree, child, self.task, to);
+        self.edges ^= edge_id(root, self.tree, child, self.task, to);
     }
 
     /// Routes one direct emission.
@@ -343,42 +342,42 @@ impl Outbox {
         child: Child,
         values: &[Value],
     ) {
-        let takes = |router: &Router| router.stream == stream && router.takes_direct(to);
+        let accepts = |router: &Router| router.stream == stream && router.accepts_direct(to);
         let (arity, tree) = (values.len() as u16, self.tree);
-        if let Some(at) = self.routers.iter().position(takes) {
+        if let Some(at) = self.routers.iter().position(accepts) {
             self.add_for((at, to), Head { root, child, hash: 0, stream, arity, tree }, values);
         }
     }
 
-    /// Adds what has left for topics.
-    pub(crate) fn take_sent(&mut self, onto: &mut Vec<Arc<Data>>) {
-        onto.append(self.sent.as_mut().unwrap_or(&mut Vec::new()));
+    /// Moves the batches emitted to topics into `onto`.
+    pub(crate) fn take_topic_output(&mut self, onto: &mut Vec<Arc<Data>>) {
+        onto.append(self.topic_output.as_mut().unwrap_or(&mut Vec::new()));
     }
 
-    /// Whether topics have no room for more, so that the task takes no input.
-    pub(crate) fn hold(&mut self, held: bool) {
-        self.held = held;
+    /// Sets whether the output topics exert back-pressure, so that the task takes no input.
+    pub(crate) fn set_topic_full(&mut self, is_full: bool) {
+        self.is_topic_full = is_full;
     }
 
-    /// After a handler that may have emitted: sends full batches, and sees to it that the others
-    /// leave in time.
-    pub(crate) fn settle(&mut self, env: &mut Env) {
-        if self.sent.is_some() {
-            self.full = false;
-            if self.filling > 0 {
+    /// Sends full batches, and sets the flush timer for the others. Called after a handler that may
+    /// have emitted.
+    pub(crate) fn after_event(&mut self, env: &mut Env) {
+        if self.topic_output.is_some() {
+            self.has_full_batch = false;
+            if self.open_batches > 0 {
                 self.flush(env);
             }
             return;
         }
-        if self.full {
-            self.full = false;
+        if self.has_full_batch {
+            self.has_full_batch = false;
             for at in 0..self.channels.len() {
-                if self.channels[at].open.len() >= self.channels[at].full {
+                if self.channels[at].open.len() >= self.channels[at].batch_size {
                     self.dispatch(at, None, env);
                 }
             }
         }
-        if self.filling > 0 && self.flush_timer.is_none() {
+        if self.open_batches > 0 && self.flush_timer.is_none() {
             if env.cx.rare(RareEvent::BatchLeavesEarly) {
                 return self.flush(env);
             }
@@ -393,7 +392,7 @@ impl Outbox {
         self.channels.iter().map(|channel| channel.to)
     }
 
-    /// The flush timer fired.
+    /// Sends all open batches. Called when the flush timer fires.
     pub(crate) fn flush(&mut self, env: &mut Env) {
         self.flush_timer = None;
         for at in 0..self.channels.len() {
@@ -403,7 +402,7 @@ impl Outbox {
         }
     }
 
-    /// Sends everything that is open at once.
+    /// Cancels the flush timer and sends all open batches.
     pub(crate) fn flush_now(&mut self, env: &mut Env) {
         if let Some(timer) = self.flush_timer {
             env.cx.cancel_timer(timer);
@@ -411,14 +410,14 @@ impl Outbox {
         self.flush(env);
     }
 
-    /// Sends everything that is open, followed by a barrier, on every channel.
-    pub(crate) fn barrier(&mut self, barrier: Barrier, env: &mut Env) {
+    /// Sends the open batch and then a barrier on every channel.
+    pub(crate) fn broadcast_barrier(&mut self, barrier: Barrier, env: &mut Env) {
         self.barrier_at = env.cx.now();
         for at in 0..self.channels.len() {
             self.dispatch(at, Some(barrier), env);
         }
         if !self.channels.is_empty() {
-            env.stepped(CheckpointStep::BarrierSent, self.task, barrier.checkpoint);
+            env.observe_step(CheckpointStep::BarrierSent, self.task, barrier.checkpoint);
         }
         self.cancel_flush(env);
     }
@@ -431,33 +430,33 @@ impl Outbox {
 
     fn dispatch(&mut self, at: usize, barrier: Option<Barrier>, env: &mut Env) {
         let channel = &mut self.channels[at];
-        channel.usual = channel.open.len().max(channel.usual - channel.usual / 8);
+        channel.recent_batch_len = channel.open.len().max(channel.recent_batch_len - channel.recent_batch_len / 8);
         let mut batch = core::mem::take(&mut channel.open).close(channel.to_bolt);
-        self.filling -= u16::from(!batch.is_empty());
-        if channel.slow && batch.len() > channel.full {
-            let mut pieces = batch.split(channel.full);
+        self.open_batches -= u16::from(!batch.is_empty());
+        if channel.is_slow_target && batch.len() > channel.batch_size {
+            let mut pieces = batch.split(channel.batch_size);
             batch = pieces.pop().unwrap_or_default();
             pieces.into_iter().for_each(|piece| self.send(at, piece, None, env));
         }
         self.send(at, batch, barrier, env);
     }
 
-    /// Sends a batch to a task, or to the topic that leads there.
+    /// Sends a batch to its task or topic, or queues it until there is credit.
     fn send(&mut self, at: usize, batch: Batch, barrier: Option<Barrier>, env: &mut Env) {
         let (generation, from) = (self.generation, self.task);
         let channel = &mut self.channels[at];
         let to = channel.to;
-        if let Some(sent) = &mut self.sent {
+        if let Some(sent) = &mut self.topic_output {
             let (credits, lane) = (Vec::new(), env.data_lane(to));
             sent.push(Arc::new(Data { generation, from, to, batch, barrier, credits, lane }));
             return;
         }
         let starved = channel.credit <= 0 && !batch.is_empty();
         let waits = starved || !channel.queue.is_empty();
-        // A batch that waits for credit takes none along: two workers could wait for each other's.
-        let credits = match env.place(to) {
-            Place::Peer(peer) if !waits || holds_back(peer, env) => {
-                core::mem::take(&mut env.links.peers[usize::from(peer)].riding)
+        // Never piggyback credits on a batch that waits for credit: two workers could deadlock.
+        let credits = match env.location(to) {
+            TaskLocation::Peer(peer) if !waits || withholds_credits(peer, env) => {
+                core::mem::take(&mut env.links.peers[usize::from(peer)].pending_credits)
             }
             _ => Vec::new(),
         };
@@ -472,22 +471,22 @@ impl Outbox {
         });
         if waits {
             env.cx.probe(Probe::CreditExhausted);
-            self.stalled += u16::from(channel.queue.is_empty());
-            channel.waited = true;
+            self.stalled_channels += u16::from(channel.queue.is_empty());
+            channel.has_stalled = true;
             return channel.queue.push_back(data);
         }
         channel.send(data, env);
     }
 
-    /// More credit came. True if the task should be told to go on.
-    pub(crate) fn credit(&mut self, to: TaskId, tuples: u32) -> bool {
+    /// Adds credit to a channel. Returns whether queued batches can now be sent.
+    pub(crate) fn add_credit(&mut self, to: TaskId, tuples: u32) -> bool {
         let at = self.channel_to[usize::from(to.0) - 1];
         let channel = &mut self.channels[usize::from(at)];
         channel.credit += i64::from(tuples);
         !channel.queue.is_empty() && channel.credit > 0
     }
 
-    /// Sends what credit now allows. True if nothing waits any more.
+    /// Sends the queued batches for which there is credit. Returns whether all queues are empty.
     pub(crate) fn resume(&mut self, env: &mut Env) -> bool {
         for channel in &mut self.channels {
             while let Some(data) = channel.queue.front() {
@@ -495,46 +494,46 @@ impl Outbox {
                     break;
                 }
                 let mut data = channel.queue.pop_front().expect("just seen");
-                let_last(&mut data, env.cx.now().since(self.barrier_at));
+                add_barrier_age(&mut data, env.cx.now().since(self.barrier_at));
                 channel.send(data, env);
-                self.stalled -= u16::from(channel.queue.is_empty());
+                self.stalled_channels -= u16::from(channel.queue.is_empty());
             }
         }
-        self.stalled == 0
+        self.stalled_channels == 0
     }
 }
 
-/// A planted bug: credits for a peer ride with a batch that waits for credit.
-fn holds_back(peer: u16, env: &mut Env) -> bool {
-    let riding = !env.links.peers[usize::from(peer)].riding.is_empty();
-    riding && env.cx.bug(PlantedBug::CreditsHeldBack)
+/// Planted bug: credits for a peer are piggybacked on a batch that waits for credit.
+fn withholds_credits(peer: u16, env: &mut Env) -> bool {
+    let has_credits = !env.links.peers[usize::from(peer)].pending_credits.is_empty();
+    has_credits && env.cx.bug(PlantedBug::CreditsHeldBack)
 }
 
 impl Channel {
-    /// Makes room for the next batch.
+    /// Allocates the next batch.
     #[inline(never)]
-    fn begin(&mut self, arity: usize) {
+    fn open_batch(&mut self, arity: usize) {
         self.open =
-            OpenBatch::with_capacity((self.usual + self.usual / 4 + 1).next_multiple_of(4), arity);
+            OpenBatch::with_capacity((self.recent_batch_len + self.recent_batch_len / 4 + 1).next_multiple_of(4), arity);
     }
 
-    /// How much of its window of credit the target holds back, in parts of [`FULL_LOAD`]. An idle
-    /// target grants credit in portions, and may keep half of the window: that is no load. One that
-    /// has made the emitter wait is fully loaded, though it must have granted something since.
+    /// Returns the target's load, up to [`FULL_LOAD`]: the fraction of the credit window that it
+    /// withholds. The first half does not count, because an idle target returns credit in portions.
+    /// A target that has stalled the sender is fully loaded, even if it has granted credit since.
     fn load(&self, window: u32) -> u32 {
-        if self.waited {
+        if self.has_stalled {
             return FULL_LOAD;
         }
         let (window, half) = (i64::from(window), i64::from(window / 2));
-        let held = (window - self.credit - half).clamp(0, window - half);
-        (held * i64::from(FULL_LOAD) / (window - half).max(1)) as u32
+        let withheld = (window - self.credit - half).clamp(0, window - half);
+        (withheld * i64::from(FULL_LOAD) / (window - half).max(1)) as u32
     }
 
     fn send(&mut self, data: Arc<Data>, env: &mut Env) {
         self.credit -= data.batch.len() as i64;
-        match env.place(data.to) {
-            Place::Here => env.cx.post(data.lane, Message::Data(data)),
-            Place::Peer(peer) => env.send(peer, data.from, Message::Data(data)),
+        match env.location(data.to) {
+            TaskLocation::Local => env.cx.post(data.lane, Message::Data(data)),
+            TaskLocation::Peer(peer) => env.send(peer, data.from, Message::Data(data)),
         }
     }
 }

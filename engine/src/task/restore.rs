@@ -1,11 +1,9 @@
-//! What a task reads from the stores: the files of the checkpoint that it starts from, or of its
-//! input.
+//! Download of files from the stores: those of the checkpoint to restore, or of a source's input.
 //!
-//! Each file is asked of one store after the other, the preferred replica first, until one gives
-//! what was written. A store that answers that it has no sound copy is not asked again, and the
-//! coordinator is told; one that cannot be reached, or whose disk could not say, is asked when it
-//! is back. Only when every store has answered so is the file unreadable: that the bytes are gone
-//! is then known, not guessed from a silence.
+//! Each file is requested from one store after another, preferred replica first, until one returns
+//! intact contents. A store without an intact copy is not asked again, and is reported to the
+//! coordinator. A store that is unreachable or has a disk error is asked again later. A file counts
+//! as lost only when every store has denied having it, never because of silence.
 
 use alloc::vec::Vec;
 
@@ -15,227 +13,226 @@ use stormglass_sim::time::{Instant, Span};
 
 use super::links::Env;
 use super::source::state::SourceState;
-use crate::checkpoint_store::pipeline::join;
+use crate::checkpoint_store::pipeline::join_packets;
 use crate::message::{Get, Message};
-use crate::model::checkpoint::Completed;
-use crate::model::files::{FileId, FileRef, Flaw, Replicas, checksum};
+use crate::model::checkpoint::CompletedCheckpoint;
+use crate::model::files::{FileId, FileRef, FileReadError, Replicas, checksum};
 use crate::model::ids::{Partition, TaskId};
 use crate::planted::PlantedBug;
 use crate::state::insert_group;
-use crate::state::operator::deal;
+use crate::state::operator::repartition;
 use crate::state::snapshot::Snapshot;
 
-/// The files of a part, as far as they have come.
+/// Download of a set of files.
 #[derive(Clone, Debug)]
-pub(crate) struct Reading {
+pub(crate) struct FileDownload {
     task: TaskId,
-    since: Instant,
+    started_at: Instant,
     files: Vec<File>,
 }
 
-/// One file.
+/// Download state of one file.
 #[derive(Clone, Debug)]
 struct File {
     file: FileRef,
     /// Stores in the order in which they are asked.
     order: Vec<u16>,
-    /// Who is asked now.
-    asked: Option<u16>,
-    /// Who has no sound copy.
-    flawed: Replicas,
-    /// Packets that came from who is asked.
+    /// Store to which a request is in flight.
+    requested_from: Option<u16>,
+    /// Stores that have no intact copy.
+    bad_replicas: Replicas,
+    /// Packets received for the current request.
     packets: Vec<Payload>,
-    whole: Option<Payload>,
+    contents: Option<Payload>,
 }
 
-/// What a message from a store has made of it.
-pub(crate) enum Read {
-    /// More is to come.
-    More,
-    /// All files are here, in order.
-    Whole(Vec<Payload>),
-    /// A file is not to be had anywhere.
+/// State of a download after a store's reply.
+pub(crate) enum DownloadStatus {
+    InProgress,
+    /// Contents of all files, in order.
+    Complete(Vec<Payload>),
+    /// No store can currently supply one of the files.
     Unreadable,
 }
 
-impl Reading {
-    /// Asks for files, for `task`.
+impl FileDownload {
+    /// Starts downloading `files` for `task`.
     pub(crate) fn begin(task: TaskId, files: &[FileRef], env: &mut Env) -> Self {
         let file = |file: &FileRef| File {
             file: *file,
-            order: env.links.stores.readers(file),
-            asked: None,
-            flawed: Replicas::default(),
+            order: env.links.stores.read_order(file),
+            requested_from: None,
+            bad_replicas: Replicas::default(),
             packets: Vec::new(),
-            whole: None,
+            contents: None,
         };
         let files = files.iter().map(file).collect();
-        let mut reading = Reading { task, since: env.cx.now(), files };
-        reading.ask(env);
+        let mut reading = FileDownload { task, started_at: env.cx.now(), files };
+        reading.request_missing(env);
         reading
     }
 
-    /// CPU time that these files still need when the last of them has come: a task takes them into
-    /// its state while they come.
-    pub(crate) fn rest(&self, files: &[Payload], env: &Env) -> Span {
-        let Some(rate) = env.cluster.control.replacement.restored else { return Span::ZERO };
+    /// Returns the CPU time still needed to load these files after the last has arrived. Loading
+    /// overlaps with the download.
+    pub(crate) fn remaining_load_time(&self, files: &[Payload], env: &Env) -> Span {
+        let Some(rate) = env.cluster.control.replacement.restore_rate else { return Span::ZERO };
         let bytes: u64 = files.iter().map(Payload::size).sum();
         let nanos = u128::from(bytes) * 1_000_000_000 / u128::from(rate.max(1));
-        (self.since + Span(nanos as u64)).since(env.cx.now())
+        (self.started_at + Span(nanos as u64)).since(env.cx.now())
     }
 
-    /// Asks for what is asked of nobody.
-    pub(crate) fn ask(&mut self, env: &mut Env) {
+    /// Requests each incomplete file that has no request in flight.
+    pub(crate) fn request_missing(&mut self, env: &mut Env) {
         let (task, generation) = (self.task, env.generation);
-        for file in self.files.iter_mut().filter(|f| f.whole.is_none() && f.asked.is_none()) {
+        for file in self.files.iter_mut().filter(|f| f.contents.is_none() && f.requested_from.is_none()) {
             let stores = &mut env.links.stores;
-            let flawed = file.flawed;
-            let next = |store: &&u16| !flawed.has(**store) && stores.reachable(**store);
-            let Some(&store) = file.order.iter().find(next) else { continue };
-            file.asked = Some(store);
-            let get = Get { id: file.file.id, print: file.file.print, task, generation };
+            let flawed = file.bad_replicas;
+            let is_usable = |store: &&u16| !flawed.contains(**store) && stores.is_reachable(**store);
+            let Some(&store) = file.order.iter().find(is_usable) else { continue };
+            file.requested_from = Some(store);
+            let get = Get { id: file.file.id, checksum: file.file.checksum, task, generation };
             stores.get(store, get, env.cx);
         }
     }
 
-    /// A store cannot be reached any more: another one is asked. True if that is taken for the loss
-    /// of what it has, which a planted bug does.
-    pub(crate) fn store_lost(&mut self, store: u16, env: &mut Env) -> bool {
-        for file in self.files.iter_mut().filter(|file| file.asked == Some(store)) {
-            file.asked = None;
+    /// Redirects requests away from an unreachable store. Returns true only under the planted bug
+    /// that mistakes this for data loss.
+    pub(crate) fn on_store_lost(&mut self, store: u16, env: &mut Env) -> bool {
+        for file in self.files.iter_mut().filter(|file| file.requested_from == Some(store)) {
+            file.requested_from = None;
             file.packets.clear();
         }
-        self.ask(env);
-        let nobody = |file: &File| file.whole.is_none() && file.asked.is_none();
-        self.files.iter().any(nobody) && env.cx.bug(PlantedBug::UnreadableForgotten)
+        self.request_missing(env);
+        let is_unrequested = |file: &File| file.contents.is_none() && file.requested_from.is_none();
+        self.files.iter().any(is_unrequested) && env.cx.bug(PlantedBug::UnreadableForgotten)
     }
 
-    /// A packet came from who was asked, or the answer that there is none.
-    pub(crate) fn take(
+    /// Handles a packet of a file, or the store's error.
+    pub(crate) fn on_packet(
         &mut self,
         id: FileId,
         packets: (u32, u32),
-        data: Result<Payload, Flaw>,
+        data: Result<Payload, FileReadError>,
         env: &mut Env,
-    ) -> Read {
-        let of_it = |file: &&mut File| file.file.id == id && file.whole.is_none();
-        let Some(file) = self.files.iter_mut().find(of_it) else { return Read::More };
-        let Some(store) = file.asked else { return Read::More };
+    ) -> DownloadStatus {
+        let is_pending = |file: &&mut File| file.file.id == id && file.contents.is_none();
+        let Some(file) = self.files.iter_mut().find(is_pending) else { return DownloadStatus::InProgress };
+        let Some(store) = file.requested_from else { return DownloadStatus::InProgress };
         let flaw = match data {
             Ok(data) => file.add(packets, data),
             Err(flaw) => Some(flaw),
         };
         if let Some(flaw) = flaw {
-            return self.flawed(id, store, flaw, env);
+            return self.on_read_error(id, store, flaw, env);
         }
-        let all: Option<Vec<Payload>> = self.files.iter().map(|file| file.whole.clone()).collect();
-        all.map_or(Read::More, Read::Whole)
+        let all: Option<Vec<Payload>> = self.files.iter().map(|file| file.contents.clone()).collect();
+        all.map_or(DownloadStatus::InProgress, DownloadStatus::Complete)
     }
 
-    /// A store has no sound copy, or cannot say.
-    fn flawed(&mut self, id: FileId, store: u16, flaw: Flaw, env: &mut Env) -> Read {
+    /// Handles a store's reply that its copy is missing, corrupt or unreadable.
+    fn on_read_error(&mut self, id: FileId, store: u16, flaw: FileReadError, env: &mut Env) -> DownloadStatus {
         let file = self.files.iter_mut().find(|file| file.file.id == id).expect("it was asked for");
         file.packets.clear();
-        file.asked = None;
-        if flaw == Flaw::Unknown {
-            // Asked again at once it would say the same: another one may know better, and if all
-            // are like this one, the next generation asks again.
+        file.requested_from = None;
+        if flaw == FileReadError::Unknown {
+            // An immediate retry would fail again, so try another store. If there is none, the next
+            // generation retries.
             file.order.retain(|other| *other != store);
             file.order.push(store);
             let others = file.order.iter().any(|other| {
-                *other != store && !file.flawed.has(*other) && env.links.stores.reachable(*other)
+                *other != store && !file.bad_replicas.contains(*other) && env.links.stores.is_reachable(*other)
             });
             if !others {
-                return Read::Unreadable;
+                return DownloadStatus::Unreadable;
             }
         } else {
-            file.flawed = file.flawed.with(store);
-            if file.file.replicas.has(store) {
-                env.tell_coordinator(Message::Flawed { id, store });
+            file.bad_replicas = file.bad_replicas.with(store);
+            if file.file.replicas.contains(store) {
+                env.send_to_coordinator(Message::ReplicaDamaged { id, store });
             }
         }
-        if file.flawed.count() as usize == file.order.len() {
-            return Read::Unreadable;
+        if file.bad_replicas.count() as usize == file.order.len() {
+            return DownloadStatus::Unreadable;
         }
-        self.ask(env);
-        Read::More
+        self.request_missing(env);
+        DownloadStatus::InProgress
     }
 
-    /// Whether a store that can be reached has been asked for a file that is not here yet.
-    pub(crate) fn is_answered(&self) -> bool {
-        self.files.iter().any(|file| file.whole.is_none() && file.asked.is_some())
+    /// Whether a request for an incomplete file is in flight.
+    pub(crate) fn has_request_in_flight(&self) -> bool {
+        self.files.iter().any(|file| file.contents.is_none() && file.requested_from.is_some())
     }
 
-    /// Whether a file is known to be gone: every store has said so.
+    /// Whether every store has reported that it has no intact copy of some file.
     pub(crate) fn is_lost(&self) -> bool {
-        self.files.iter().any(|file| file.flawed.count() as usize == file.order.len())
+        self.files.iter().any(|file| file.bad_replicas.count() as usize == file.order.len())
     }
 }
 
 impl File {
-    /// Adds the next packet; the last one shows whether the file is what was written.
-    fn add(&mut self, (packet, packets): (u32, u32), data: Payload) -> Option<Flaw> {
+    /// Adds the next packet, and verifies the checksum after the last.
+    fn add(&mut self, (packet, packets): (u32, u32), data: Payload) -> Option<FileReadError> {
         if packet as usize != self.packets.len() {
-            // It belongs to an answer that was given up.
+            // The packet belongs to an abandoned request.
             return None;
         }
         self.packets.push(data);
         if self.packets.len() < packets as usize {
             return None;
         }
-        let whole = join(&core::mem::take(&mut self.packets));
-        if checksum(&whole) != self.file.print {
-            return Some(Flaw::Rotten);
+        let contents = join_packets(&core::mem::take(&mut self.packets));
+        if checksum(&contents) != self.file.checksum {
+            return Some(FileReadError::Rotten);
         }
-        self.whole = Some(whole);
+        self.contents = Some(contents);
         None
     }
 }
 
-/// What of the savepoint that the job started from is a task's now, if that is what it restores: of
-/// all tasks of its component there were.
-pub(crate) fn share(task: TaskId, of: &Completed, env: &mut Env) -> Option<Snapshot> {
+/// Returns a task's state if `completed` is the savepoint that the job started from. The state is
+/// redistributed from the snapshots of all previous tasks of its component.
+pub(crate) fn rescaled_snapshot(task: TaskId, completed: &CompletedCheckpoint, env: &mut Env) -> Option<Snapshot> {
     let cluster = env.cluster;
     let origin = cluster.origin.as_ref()?;
-    if origin.completed.checkpoint != of.checkpoint {
+    if origin.completed.checkpoint != completed.checkpoint {
         return None;
     }
     let component = cluster.topology.component_of(task);
     let (index, tasks) = (task.0 - component.first_task.0, component.parallelism);
     let groups = cluster.topology.key_groups(index, tasks);
-    let (mut mine, mut operators) = (Snapshot::default(), Vec::new());
-    let (mut of_source, mut kept) = (SourceState::default(), Vec::new());
-    for (of, part) in (0..).zip(origin.parts_of(component.id)) {
+    let (mut snapshot, mut operators) = (Snapshot::default(), Vec::new());
+    let (mut source_state, mut key_groups) = (SourceState::default(), Vec::new());
+    for (old_index, part) in (0..).zip(origin.parts_of(component.id)) {
         let part = part.inline.as_ref().and_then(Snapshot::decode);
         let part = part.expect("what a job starts from was checked when it was gathered");
-        let mut read_here = part.positions;
-        read_here.retain(|position| component.reader_of(position.partition()) == Some(index));
-        let moved = of != index && !read_here.is_empty();
+        let mut positions = part.positions;
+        positions.retain(|position| component.reader_of(position.partition()) == Some(index));
+        let moved = old_index != index && !positions.is_empty();
         if !moved || !env.cx.bug(PlantedBug::RestoredPartitionsLost) {
-            mine.positions.extend(read_here);
+            snapshot.positions.extend(positions);
         }
         if component.inputs.is_empty() {
             let reads = |partition: Partition| component.reader_of(partition) == Some(index);
             let state = SourceState::decode(component, &cluster.recovery, part.operator.as_ref());
-            state.share(&mut of_source, reads);
+            state.merge_into(&mut source_state, reads);
         }
-        let kept_here = part.groups.iter().filter(|g| groups.contains(&g.group.0));
-        kept_here.for_each(|group| insert_group(&mut kept, group.clone()));
-        if mine.states.is_empty() {
-            mine.states = part.states;
+        let owned = part.groups.iter().filter(|g| groups.contains(&g.group.0));
+        owned.for_each(|group| insert_group(&mut key_groups, group.clone()));
+        if snapshot.states.is_empty() {
+            snapshot.states = part.states;
         }
-        // A sink may keep something else there.
+        // A sink may use this field for something else.
         operators.extend(part.operator.filter(|_| !component.operator_cells.is_empty()));
     }
     if !operators.is_empty() {
-        let first = mine.states.iter().position(|state| !state.kind.is_keyed());
-        let own = &mine.states[first.unwrap_or(mine.states.len())..];
-        mine.operator = deal(&operators, own, index, tasks);
-        assert!(mine.operator.is_some(), "a part's checksum covers its operator state");
+        let first = snapshot.states.iter().position(|state| !state.kind.is_keyed());
+        let operator_states = &snapshot.states[first.unwrap_or(snapshot.states.len())..];
+        snapshot.operator = repartition(&operators, operator_states, index, tasks);
+        assert!(snapshot.operator.is_some(), "a part's checksum covers its operator state");
     }
     if component.inputs.is_empty() {
-        mine.operator = of_source.encode(component, &cluster.recovery);
+        snapshot.operator = source_state.encode(component, &cluster.recovery);
     }
-    (mine.positions, mine.groups) = (ascending(mine.positions), kept.into());
-    Some(mine)
+    (snapshot.positions, snapshot.groups) = (ascending(snapshot.positions), key_groups.into());
+    Some(snapshot)
 }

@@ -1,4 +1,4 @@
-//! A task at work: its component, its channels, and the files that it writes and reads.
+//! Runtime of a task: its component, its channels, and its checkpoint uploads and downloads.
 
 use alloc::boxed::Box;
 
@@ -8,40 +8,40 @@ use super::bolt::BoltTask;
 use super::inputs::Inputs;
 use super::links::Env;
 use super::outbox::Outbox;
-use super::restore::Reading;
+use super::restore::FileDownload;
 use super::sink::Sink;
-use super::snapshot_upload::Parts;
+use super::snapshot_upload::SnapshotUploads;
 use super::source::Source;
 use super::states::States;
-use super::states::remote::Remote;
+use super::states::remote::RemoteState;
 use crate::api::topology::ComponentKind;
 use crate::api::value::Value;
 use crate::message::Message;
 use crate::model::checkpoint::Barrier;
-use crate::model::files::{FileId, Flaw};
+use crate::model::files::{FileId, FileReadError};
 use crate::model::ids::{CheckpointId, TaskId};
 use crate::names::Probe;
-use crate::observation::acking::Acking;
+use crate::observation::acking::AckingEvent;
 use crate::observation::{AbortReason, Observation};
-use crate::recovery::changelog::Progress;
+use crate::recovery::changelog::ChangelogProgress;
 use crate::state::Key;
 use crate::state::snapshot::Snapshot;
 
-/// What a recovery mechanism works with of a task.
+/// The part of a task on which a recovery mechanism operates.
 #[derive(Clone, Debug)]
-pub(crate) struct Body {
+pub(crate) struct TaskRuntime {
     pub(crate) id: TaskId,
     pub(crate) role: Role,
     pub(crate) outbox: Outbox,
-    pub(crate) parts: Parts,
-    pub(crate) stage: Stage,
-    /// It has what it had in an older generation.
-    continues: bool,
-    /// How far it has come, if it keeps a changelog.
-    pub(crate) progress: Option<Progress>,
+    pub(crate) uploads: SnapshotUploads,
+    pub(crate) stage: RestoreStage,
+    /// Whether the task has kept its state from an older generation.
+    is_continued: bool,
+    /// Progress of the task, if it keeps a changelog.
+    pub(crate) progress: Option<ChangelogProgress>,
 }
 
-/// What a task does.
+/// Kind of a task, with the state specific to that kind.
 #[derive(Clone, Debug)]
 pub(crate) enum Role {
     Source(Box<Source>),
@@ -51,17 +51,17 @@ pub(crate) enum Role {
 
 /// Progress of a task's restore.
 #[derive(Clone, Debug)]
-pub(crate) enum Stage {
-    /// Its files are being read.
-    Reading(Reading),
-    /// A service is asked for what only it knows.
+pub(crate) enum RestoreStage {
+    /// Downloading checkpoint files.
+    Reading(FileDownload),
+    /// Waiting for a service to supply recovery information.
     Recovering,
-    /// It has its state.
+    /// State is restored.
     Ready,
 }
 
-impl Body {
-    /// A task without state.
+impl TaskRuntime {
+    /// Creates a task without state.
     pub(crate) fn new(id: TaskId, env: &mut Env) -> Self {
         let cluster = env.cluster;
         let topology = &cluster.topology;
@@ -79,11 +79,11 @@ impl Body {
                     bolt,
                     inputs,
                     states,
-                    key: Key::new(),
-                    armed: None,
-                    rung: 0,
-                    ended: false,
-                    found: alloc::vec::Vec::new(),
+                    key_buffer: Key::new(),
+                    armed_for: None,
+                    timer_rounds: 0,
+                    is_stopped: false,
+                    lookup_replies: alloc::vec::Vec::new(),
                     reads: (!component.reads.is_empty()).then(Box::default),
                 }))
             }
@@ -93,27 +93,27 @@ impl Body {
             }
         };
         let outbox = Outbox::new(component, id, env);
-        let (parts, stage) = (Parts::new(id), Stage::Recovering);
-        Body { id, role, outbox, parts, stage, continues: false, progress: None }
+        let (parts, stage) = (SnapshotUploads::new(id), RestoreStage::Recovering);
+        TaskRuntime { id, role, outbox, uploads: parts, stage, is_continued: false, progress: None }
     }
 
-    /// Continues with the state that it had in an older generation. What was on its way is lost.
-    pub(crate) fn continue_from(&mut self, before: Body, env: &mut Env) {
-        match (&mut self.role, before.role) {
+    /// Takes over the task's state from an older generation. In-flight data is lost.
+    pub(crate) fn continue_from(&mut self, previous: TaskRuntime, env: &mut Env) {
+        match (&mut self.role, previous.role) {
             (Role::Source(source), Role::Source(before)) => source.continue_from(*before, env),
             (Role::Bolt(bolt), Role::Bolt(before)) => {
                 (bolt.bolt, bolt.states) = (before.bolt, before.states);
             }
             _ => {}
         }
-        (self.continues, self.progress) = (true, before.progress);
+        (self.is_continued, self.progress) = (true, previous.progress);
     }
 
-    /// The row of a key, empty if it has none; none if this task has no keyed state yet, or not of
-    /// this key.
+    /// Returns the row of a key, which is empty if the key has no state. Returns `None` if keyed
+    /// state is not restored yet, the key belongs to another task, or the row must be fetched.
     pub(crate) fn row(&self, hash: i32, key: &[Value]) -> Option<&[Value]> {
         match &self.role {
-            Role::Bolt(bolt) if self.is_ready() && !bolt.lacks(hash, key) => {
+            Role::Bolt(bolt) if self.is_ready() && !bolt.needs_fetch(hash, key) => {
                 bolt.states.keyed.as_ref()?.peek(hash, key)
             }
             _ => None,
@@ -121,15 +121,15 @@ impl Body {
     }
 
     pub(crate) fn is_ready(&self) -> bool {
-        matches!(self.stage, Stage::Ready)
+        matches!(self.stage, RestoreStage::Ready)
     }
 
-    /// It has the state of a checkpoint, or starts with none.
+    /// Marks the task as restored from `checkpoint`, or as started without state.
     pub(crate) fn become_ready(&mut self, checkpoint: Option<CheckpointId>, env: &mut Env) {
-        self.stage = Stage::Ready;
+        self.stage = RestoreStage::Ready;
         let (task, generation, attempt) = (self.id, env.generation, env.attempt);
-        if core::mem::take(&mut self.continues) {
-            env.cx.observe(Observation::Acking(Acking::Continued { task, generation }));
+        if core::mem::take(&mut self.is_continued) {
+            env.cx.observe(Observation::Acking(AckingEvent::Continued { task, generation }));
         }
         env.cx.observe(Observation::Restored { task, generation, attempt, checkpoint });
     }
@@ -142,7 +142,7 @@ impl Body {
         }
     }
 
-    /// Whether what it makes of its inputs has nowhere to go.
+    /// Whether back-pressure blocks the task's output.
     pub(crate) fn is_stalled(&self, env: &mut Env) -> bool {
         match &self.role {
             Role::Sink(sink) => sink.is_full(env),
@@ -150,17 +150,17 @@ impl Body {
         }
     }
 
-    /// Whether it is a source that reads no more, because the job was to end.
+    /// Whether the task is a source that has stopped for a savepoint that ends the job.
     pub(crate) fn has_stopped(&self) -> bool {
         matches!(&self.role, Role::Source(source) if source.has_stopped())
     }
 
-    /// Whether it is a source that has room for records and waits for none.
+    /// Whether the task is an idle source without back-pressure.
     pub(crate) fn may_poll(&self) -> bool {
         matches!(&self.role, Role::Source(source) if source.is_idle() && !self.outbox.is_stalled())
     }
 
-    /// Asks for records if there is room, and it knows which it needs.
+    /// Fetches records if the task is a restored source without back-pressure.
     pub(crate) fn poll(&mut self, env: &mut Env) {
         let is_ready = self.is_ready();
         if let Role::Source(source) = &mut self.role
@@ -170,19 +170,19 @@ impl Body {
         }
     }
 
-    /// What it reads from the stores now.
-    fn reading(&mut self) -> Option<&mut Reading> {
+    /// Returns the download in progress, if any.
+    fn download(&mut self) -> Option<&mut FileDownload> {
         match (&mut self.stage, &mut self.role) {
-            (Stage::Reading(reading), _) => Some(reading),
-            (_, Role::Source(source)) => source.reading(),
-            (_, Role::Bolt(bolt)) => bolt.states.remote()?.0.merges.reading(),
+            (RestoreStage::Reading(reading), _) => Some(reading),
+            (_, Role::Source(source)) => source.download(),
+            (_, Role::Bolt(bolt)) => bolt.states.remote_mut()?.0.merges.download(),
             _ => None,
         }
     }
 
-    /// Sends the task's part of a checkpoint to the stores. If it has to be whole and is not, the
-    /// rest is read first.
-    pub(crate) fn save(
+    /// Uploads the task's snapshot. An increment that must become a full snapshot is first merged
+    /// with its base files.
+    pub(crate) fn save_snapshot(
         &mut self,
         barrier: Barrier,
         snapshot: Snapshot,
@@ -190,79 +190,79 @@ impl Body {
         env: &mut Env,
     ) {
         if let Role::Bolt(bolt) = &mut self.role
-            && let Some((remote, _)) = bolt.states.remote()
-            && snapshot.increment.as_ref().is_some_and(|of| of.merges)
+            && let Some((remote, _)) = bolt.states.remote_mut()
+            && snapshot.increment.as_ref().is_some_and(|of| of.needs_merge)
         {
             return remote.merges.add(barrier, snapshot, env);
         }
-        self.parts.upload(barrier, &snapshot, awaits_receiver, env);
+        self.uploads.upload(barrier, &snapshot, awaits_receiver, env);
     }
 
-    /// A file came of which a part of a checkpoint is made, or the answer that there is none.
-    pub(crate) fn merge(
+    /// Handles a packet of a base file that is downloaded for a merge, or the store's error.
+    pub(crate) fn on_merge_packet(
         &mut self,
         id: FileId,
         packets: (u32, u32),
-        data: Result<Payload, Flaw>,
+        data: Result<Payload, FileReadError>,
         env: &mut Env,
     ) {
         let Role::Bolt(bolt) = &mut self.role else { return };
         let merged =
-            bolt.states.remote().and_then(|(remote, _)| remote.merges.read(id, packets, data, env));
+            bolt.states.remote_mut().and_then(|(remote, _)| remote.merges.on_packet(id, packets, data, env));
         match merged {
             Some((barrier, Some(whole))) => {
                 env.cx.probe(Probe::FilesMerged);
-                self.parts.upload(barrier, &whole, None, env);
+                self.uploads.upload(barrier, &whole, None, env);
             }
-            Some((barrier, None)) => self.parts.decline(barrier.checkpoint, AbortReason::Io, env),
+            Some((barrier, None)) => self.uploads.decline(barrier.checkpoint, AbortReason::Io, env),
             None => {}
         }
     }
 
-    /// A checkpoint is given up.
-    pub(crate) fn forget(&mut self, checkpoint: CheckpointId, env: &mut Env) {
+    /// Drops the pending merge and uploads of an aborted checkpoint.
+    pub(crate) fn abort_checkpoint(&mut self, checkpoint: CheckpointId, env: &mut Env) {
         if let Role::Bolt(bolt) = &mut self.role
-            && let Some((remote, _)) = bolt.states.remote()
+            && let Some((remote, _)) = bolt.states.remote_mut()
         {
-            remote.merges.forget(checkpoint, env);
+            remote.merges.abort(checkpoint, env);
         }
-        self.parts.forget(checkpoint, env);
+        self.uploads.abort(checkpoint, env);
     }
 
-    /// A store can be reached: what waits for one is asked of it.
-    pub(crate) fn store_opened(&mut self, env: &mut Env) {
-        if let Some(reading) = self.reading() {
-            reading.ask(env);
+    /// Sends the requests that were waiting for a reachable store.
+    pub(crate) fn on_store_opened(&mut self, env: &mut Env) {
+        if let Some(reading) = self.download() {
+            reading.request_missing(env);
         }
-        self.look_ahead(env);
+        self.prefetch(env);
     }
 
-    /// A store cannot be reached any more.
-    pub(crate) fn store_lost(&mut self, store: u16, env: &mut Env) {
+    /// Redirects pending requests away from an unreachable store.
+    pub(crate) fn on_store_lost(&mut self, store: u16, env: &mut Env) {
         if let Role::Bolt(bolt) = &mut self.role
-            && let Some((remote, _)) = bolt.states.remote()
+            && let Some((remote, _)) = bolt.states.remote_mut()
         {
-            remote.store_lost(store, env);
+            remote.on_store_lost(store, env);
         }
-        if let Some(reading) = self.reading()
-            && reading.store_lost(store, env)
+        if let Some(reading) = self.download()
+            && reading.on_store_lost(store, env)
             && let Some(checkpoint) = env.restored
         {
             let (generation, task) = (env.generation, self.id);
-            env.tell_coordinator(Message::Unreadable { checkpoint, generation, task });
+            env.send_to_coordinator(Message::Unreadable { checkpoint, generation, task });
         }
     }
 
-    /// Whether a store is sending what it restores.
-    pub(crate) fn is_reading(&self) -> bool {
-        matches!(&self.stage, Stage::Reading(reading) if reading.is_answered())
+    /// Whether a request for a file to restore is in flight.
+    pub(crate) fn is_downloading(&self) -> bool {
+        matches!(&self.stage, RestoreStage::Reading(reading) if reading.has_request_in_flight())
     }
 
-    /// Whether what it must restore is known to be gone.
-    pub(crate) fn is_lost(&self) -> bool {
+    /// Whether the state to restore is known to be lost.
+    pub(crate) fn is_state_lost(&self) -> bool {
         match (&self.stage, &self.role) {
-            (Stage::Reading(reading), _) => reading.is_lost(),
-            (_, Role::Bolt(bolt)) => bolt.states.known().is_some_and(Remote::is_lost),
+            (RestoreStage::Reading(reading), _) => reading.is_lost(),
+            (_, Role::Bolt(bolt)) => bolt.states.remote_ref().is_some_and(RemoteState::is_origin_lost),
             _ => false,
         }
     }

@@ -1,12 +1,12 @@
-//! A sink task: what it receives goes to the receiver, in one of three ways.
+//! A sink task, which writes its input to the receiver in one of three ways.
 //!
-//! [`two_phase`] writes transactions that checkpoints end and their completions commit; [`direct`]
-//! writes at once, plain or under keys, or the sums of each batch, and has everything durable
-//! before it participates in a checkpoint. If the receiver is a queue broker, [`publisher`] keeps
-//! what that has not confirmed.
+//! [`two_phase`] writes transactions, which are pre-committed at checkpoints and committed on their
+//! completion. [`direct`] writes immediately (appends, upserts, or the sums of each batch), and
+//! waits for durability before it acknowledges a checkpoint. If the receiver is a queue broker,
+//! [`publisher`] retains the unconfirmed messages.
 //!
-//! A receiver that is slow slows the sink down, and with it whoever sends to the sink: no more than
-//! a window of records is on its way that the receiver has not said to have taken.
+//! A slow receiver exerts back-pressure on the sink and its upstream tasks: at most a window of
+//! records is unacknowledged.
 
 use alloc::sync::Arc;
 
@@ -15,8 +15,8 @@ use super::links::Env;
 use crate::api::topology::Delivery;
 use crate::api::tuple::Head;
 use crate::cluster::Cluster;
-use crate::connectors::receiver::log::{Output, TransactionRecords};
-use crate::message::{Data, Gone, Message};
+use crate::connectors::receiver::log::{SinkOutput, TransactionRecords};
+use crate::message::{Data, ExpiredTransaction, Message};
 use crate::model::checkpoint::Barrier;
 use crate::model::ids::{CheckpointId, TaskId};
 use crate::model::permit::CommitPermit;
@@ -29,48 +29,47 @@ use crate::task::links::Failed;
 mod direct;
 mod two_phase;
 
-use direct::Direct;
-use two_phase::TwoPhase;
+use direct::DirectWriter;
+use two_phase::TwoPhaseWriter;
 
-/// Records that may be on their way to the receiver, besides those of the end of a transaction:
-/// twice what a sink sends at once.
-const WINDOW: u32 = 2 * two_phase::WRITE_AFTER as u32;
+/// Maximum number of unacknowledged records, not counting those sent with a pre-commit. Twice the
+/// size of one write.
+const WINDOW: u32 = 2 * two_phase::WRITE_THRESHOLD as u32;
 
-/// A sink task.
 #[derive(Clone, Debug)]
 pub(crate) struct Sink {
     task: TaskId,
     pub(crate) inputs: Inputs,
-    way: Way,
-    /// Records that the receiver has not said to have taken.
-    sent: u32,
+    writer: SinkWriter,
+    /// Number of records that the receiver has not acknowledged.
+    unacked_records: u32,
 }
 
 #[derive(Clone, Debug)]
-enum Way {
-    TwoPhase(TwoPhase),
-    Direct(Direct),
-    /// What it publishes belongs to a transaction of its task.
+enum SinkWriter {
+    TwoPhase(TwoPhaseWriter),
+    Direct(DirectWriter),
+    /// Output is published as part of the task's own transaction.
     Topic(TransactionRecords),
 }
 
 impl Sink {
     pub(crate) fn new(task: TaskId, inputs: Inputs, delivery: Delivery, cluster: &Cluster) -> Self {
         let recovery = &cluster.recovery;
-        let way = match recovery.delivers(delivery) {
-            _ if recovery.commit_interval().is_some() => Way::Topic(TransactionRecords::default()),
-            Delivery::Transactional => Way::TwoPhase(TwoPhase::new(task)),
-            direct => Way::Direct(Direct::new(task, direct, cluster.publishes)),
+        let writer = match recovery.effective_delivery(delivery) {
+            _ if recovery.commit_interval().is_some() => SinkWriter::Topic(TransactionRecords::default()),
+            Delivery::Transactional => SinkWriter::TwoPhase(TwoPhaseWriter::new(task)),
+            direct => SinkWriter::Direct(DirectWriter::new(task, direct, cluster.receiver_is_queue)),
         };
-        Sink { task, inputs, way, sent: 0 }
+        Sink { task, inputs, writer, unacked_records: 0 }
     }
 
-    /// Whether it may send more before the receiver has taken some.
+    /// Whether the window allows more records to be sent.
     pub(crate) fn has_room(&self) -> bool {
-        self.sent < WINDOW
+        self.unacked_records < WINDOW
     }
 
-    /// Whether it has to wait until the receiver has taken more.
+    /// Whether the sink must wait for the receiver's acknowledgements.
     pub(crate) fn is_full(&self, env: &mut Env) -> bool {
         let full = !self.has_room();
         if full {
@@ -79,19 +78,20 @@ impl Sink {
         full && !env.cx.bug(PlantedBug::SinkWindowIgnored)
     }
 
-    /// The receiver has taken so many more.
-    pub(crate) fn taken(&mut self, tuples: u32) {
-        self.sent = self.sent.saturating_sub(tuples);
+    /// Handles the receiver's acknowledgement of `tuples` records.
+    pub(crate) fn on_records_acked(&mut self, tuples: u32) {
+        self.unacked_records = self.unacked_records.saturating_sub(tuples);
     }
 
-    /// The connection to the receiver is open again: publishes what that has not confirmed.
-    pub(crate) fn publish_again(&mut self, env: &mut Env) {
-        if let Way::Direct(way) = &mut self.way {
-            self.sent = way.publish_again(env);
+    /// Republishes the unconfirmed messages after a reconnect to the receiver.
+    pub(crate) fn republish(&mut self, env: &mut Env) {
+        if let SinkWriter::Direct(writer) = &mut self.writer {
+            self.unacked_records = writer.republish(env);
         }
     }
 
-    /// Commits what a restored checkpoint covers and throws away what older generations left.
+    /// Commits the transactions in a restored checkpoint, and aborts the others of older
+    /// generations.
     pub(crate) fn recover(
         &mut self,
         snapshot: &Snapshot,
@@ -101,117 +101,118 @@ impl Sink {
         two_phase::recover(self.task, snapshot, permit, env);
     }
 
-    /// Takes a batch.
+    /// Writes a batch.
     pub(crate) fn execute(&mut self, data: &Arc<Data>, env: &mut Env) {
         let (task, from, generation) = (self.task, data.from, env.generation);
         env.cx.show(&Message::Data(Arc::clone(data)));
-        env.notes.extend(data.batch.heads().map(|&(Head { root, child, .. }, _)| {
+        env.observations.extend(data.batch.heads().map(|&(Head { root, child, .. }, _)| {
             Observation::Executed { task, from, generation, root, child, group: None }
         }));
-        env.tell();
-        self.sent += match &mut self.way {
-            Way::TwoPhase(way) => way.execute(data, env),
-            Way::Direct(way) => way.execute(data, env),
-            Way::Topic(records) => {
-                records.outputs.extend(data.batch.heads().map(Output::new));
-                records.values += data.batch.values_size();
+        env.flush_observations();
+        self.unacked_records += match &mut self.writer {
+            SinkWriter::TwoPhase(writer) => writer.execute(data, env),
+            SinkWriter::Direct(writer) => writer.execute(data, env),
+            SinkWriter::Topic(records) => {
+                records.outputs.extend(data.batch.heads().map(SinkOutput::new));
+                records.value_bytes += data.batch.values_size();
                 0
             }
         };
     }
 
-    /// Gives what it has published since, if a transaction of its task publishes it.
+    /// Moves the output since the last call into `onto`, if the task's own transaction publishes
+    /// it.
     pub(crate) fn take_published(&mut self, onto: &mut TransactionRecords) {
-        if let Way::Topic(records) = &mut self.way {
+        if let SinkWriter::Topic(records) = &mut self.writer {
             onto.outputs.append(&mut records.outputs);
-            onto.values += core::mem::take(&mut records.values);
+            onto.value_bytes += core::mem::take(&mut records.value_bytes);
         }
     }
 
-    /// Takes its part of a checkpoint. Some if the receiver has to confirm what came before it: up
-    /// to which checkpoint. That may be one that was given up.
-    pub(crate) fn cut(
+    /// Takes the sink's snapshot. Returns the checkpoint up to which the receiver must still
+    /// confirm writes, if any. That checkpoint may be an aborted one.
+    pub(crate) fn snapshot_state(
         &mut self,
         barrier: &Barrier,
         snapshot: &mut Snapshot,
         env: &mut Env,
     ) -> Option<CheckpointId> {
         let checkpoint = barrier.checkpoint;
-        match &mut self.way {
-            Way::TwoPhase(way) => way.cut(checkpoint, snapshot, env),
-            Way::Direct(way) => {
-                way.end_batch(barrier, env);
-                way.cut(checkpoint, env)
+        match &mut self.writer {
+            SinkWriter::TwoPhase(writer) => writer.pre_commit(checkpoint, snapshot, env),
+            SinkWriter::Direct(writer) => {
+                writer.end_batch(barrier, env);
+                writer.flush(checkpoint, env)
             }
-            Way::Topic(_) => None,
+            SinkWriter::Topic(_) => None,
         }
     }
 
-    /// Where acking takes the place of barriers: asks the receiver to confirm what was written,
-    /// under a number.
-    pub(crate) fn confirm(&mut self, number: CheckpointId, env: &mut Env) {
-        if let Way::Direct(way) = &mut self.way {
-            way.cut(number, env);
+    /// With acking instead of barriers: asks the receiver to confirm all writes, under a request
+    /// number.
+    pub(crate) fn request_confirmation(&mut self, number: CheckpointId, env: &mut Env) {
+        if let SinkWriter::Direct(writer) = &mut self.writer {
+            writer.flush(number, env);
         }
     }
 
-    /// The receiver has confirmed everything up to a checkpoint: its log is in order.
-    pub(crate) fn pre_committed(&mut self, checkpoint: CheckpointId) {
-        match &mut self.way {
-            Way::TwoPhase(way) => way.pre_committed(checkpoint),
-            Way::Direct(way) => way.flushed(checkpoint),
-            Way::Topic(_) => {}
+    /// Handles the receiver's confirmation of a checkpoint, which covers all earlier writes.
+    pub(crate) fn on_pre_committed(&mut self, checkpoint: CheckpointId) {
+        match &mut self.writer {
+            SinkWriter::TwoPhase(writer) => writer.on_pre_committed(checkpoint),
+            SinkWriter::Direct(writer) => writer.on_flushed(checkpoint),
+            SinkWriter::Topic(_) => {}
         }
     }
 
-    /// A checkpoint is complete: everything up to it becomes visible.
+    /// Commits all transactions up to a completed checkpoint.
     pub(crate) fn commit(&mut self, permit: CommitPermit, env: &mut Env) -> Result<(), Failed> {
-        match &mut self.way {
-            Way::TwoPhase(way) => way.commit(permit, env),
-            Way::Direct(_) | Way::Topic(_) => Ok(()),
+        match &mut self.writer {
+            SinkWriter::TwoPhase(writer) => writer.commit(permit, env),
+            SinkWriter::Direct(_) | SinkWriter::Topic(_) => Ok(()),
         }
     }
 
-    /// The receiver has made everything up to a checkpoint visible.
-    pub(crate) fn committed(&mut self, checkpoint: CheckpointId) {
-        if let Way::TwoPhase(way) = &mut self.way {
-            way.committed(checkpoint);
+    /// Handles the receiver's confirmation that all transactions up to a checkpoint are committed.
+    pub(crate) fn on_committed(&mut self, checkpoint: CheckpointId) {
+        if let SinkWriter::TwoPhase(writer) = &mut self.writer {
+            writer.on_committed(checkpoint);
         }
     }
 
-    /// A checkpoint is given up. Its transaction stays pending, and is committed with a later one.
-    pub(crate) fn abandoned(&mut self, checkpoint: CheckpointId, env: &mut Env) {
-        if let Way::TwoPhase(way) = &mut self.way {
-            way.abandoned(checkpoint, env);
+    /// Handles an aborted checkpoint. Its transaction stays pending, and is committed with a later
+    /// one.
+    pub(crate) fn on_checkpoint_aborted(&mut self, checkpoint: CheckpointId, env: &mut Env) {
+        if let SinkWriter::TwoPhase(writer) = &mut self.writer {
+            writer.on_checkpoint_aborted(checkpoint, env);
         }
     }
 
-    /// The receiver cannot commit at this moment.
-    pub(crate) fn busy(&mut self, env: &mut Env) {
-        if let Way::TwoPhase(way) = &mut self.way {
-            way.busy(env);
+    /// Handles the receiver's reply that it cannot commit right now.
+    pub(crate) fn on_busy(&mut self, env: &mut Env) {
+        if let SinkWriter::TwoPhase(writer) = &mut self.writer {
+            writer.on_busy(env);
         }
     }
 
-    /// Asks again for what the receiver was too busy to commit.
-    pub(crate) fn retry(&mut self, env: &mut Env) {
-        if let Way::TwoPhase(way) = &mut self.way {
-            way.retry(env);
+    /// Resends the commit that the receiver was too busy for.
+    pub(crate) fn retry_commit(&mut self, env: &mut Env) {
+        if let SinkWriter::TwoPhase(writer) = &mut self.writer {
+            writer.retry_commit(env);
         }
     }
 
-    /// A transaction timed out at the receiver: its records are lost.
-    pub(crate) fn gone(&mut self, gone: &Gone, env: &mut Env) {
-        if let Way::TwoPhase(way) = &mut self.way {
-            way.gone(gone, env);
+    /// Handles a transaction that timed out at the receiver.
+    pub(crate) fn on_transaction_expired(&mut self, gone: &ExpiredTransaction, env: &mut Env) {
+        if let SinkWriter::TwoPhase(writer) = &mut self.writer {
+            writer.on_transaction_expired(gone, env);
         }
     }
 
-    /// Whether nothing is left to commit.
-    pub(crate) fn is_settled(&self) -> bool {
-        match &self.way {
-            Way::TwoPhase(way) => way.is_settled(),
-            Way::Direct(_) | Way::Topic(_) => true,
+    pub(crate) fn is_fully_committed(&self) -> bool {
+        match &self.writer {
+            SinkWriter::TwoPhase(writer) => writer.is_fully_committed(),
+            SinkWriter::Direct(_) | SinkWriter::Topic(_) => true,
         }
     }
 }

@@ -8,10 +8,10 @@ use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Instant;
 
 use super::emitter::Emitter;
-use super::links::{Env, at_once};
+use super::links::{Env, tuples_per_slice};
 use super::outbox::Outbox;
 use crate::acker::TreeVerdict;
-use crate::acker::tracker::Tracker;
+use crate::acker::tracker::SourceTracker;
 use crate::api::component::{Record, Spout};
 use crate::api::topology::Component;
 use crate::api::value::Value;
@@ -24,7 +24,7 @@ use crate::model::checkpoint::Barrier;
 use crate::model::ids::{CheckpointId, Child, Partition, Root, TaskId, Tree};
 use crate::names::Probe;
 use crate::observation::Observation;
-use crate::observation::acking::Acking;
+use crate::observation::acking::AckingEvent;
 use crate::observation::input::InputEvent;
 use crate::planted::PlantedBug;
 use crate::state::snapshot::Snapshot;
@@ -35,7 +35,7 @@ mod brokerless;
 pub(crate) mod state;
 mod watermarks;
 
-use brokerless::Alone;
+use brokerless::Brokerless;
 use state::SourceState;
 use watermarks::SourceTime;
 
@@ -45,140 +45,141 @@ pub(crate) struct Source {
     pub(crate) task: TaskId,
     spout: Box<dyn Spout>,
     index: u16,
-    /// The record to read next, for each of its partitions.
+    /// Next record to read in each of the task's partitions.
     positions: Vec<Root>,
-    /// Partitions whose next record is gone for good.
-    lost: Vec<Partition>,
-    fetching: bool,
-    /// The poll timer is set.
-    resting: bool,
-    /// The topology is inactive: nothing is read until that changes.
-    inactive: bool,
-    /// What it reads without a broker.
-    alone: Alone,
-    last_cut: CheckpointId,
-    /// The job ends with the savepoint that was cut last: nothing more is read.
-    ended: bool,
-    /// Follows what becomes of its records, if acking is used.
-    pub(crate) tracker: Option<Box<Tracker>>,
-    /// Its event time, if it makes watermarks.
+    /// Partitions whose next record has been deleted from the log.
+    lost_partitions: Vec<Partition>,
+    is_fetching: bool,
+    is_poll_timer_set: bool,
+    /// Whether the topology is deactivated, so that nothing is read.
+    is_inactive: bool,
+    /// State for reading without a broker.
+    brokerless: Brokerless,
+    /// Newest checkpoint that was taken or aborted.
+    last_checkpoint: CheckpointId,
+    /// Whether the last snapshot was for a savepoint that ends the job, so that nothing more is
+    /// read.
+    is_stopped: bool,
+    /// Tracks the outcome of emitted records, if acking is used.
+    pub(crate) tracker: Option<Box<SourceTracker>>,
+    /// Event-time state, if the source generates watermarks.
     time: Option<Box<SourceTime>>,
-    /// The spout's state of each partition, if it keeps one.
-    partitions: SortedMap<Partition, Value>,
-    /// With micro-batches: since when it has been reading one.
-    batch: Option<Instant>,
-    /// Where its batches end, if they have the same records each time.
-    ends: Option<Box<BatchEnds>>,
-    /// Records of a queue that are done, and that have failed. The queue does not know yet.
-    pub(crate) settled: (Vec<Root>, Vec<Root>),
+    /// The spout's state per partition, if it declares any.
+    partition_states: SortedMap<Partition, Value>,
+    /// With micro-batches: the start time of the batch being read.
+    batch_started_at: Option<Instant>,
+    /// End offsets of batches, if a replayed batch must have the same records.
+    batch_ends: Option<Box<BatchEnds>>,
+    /// Acked and failed records that have not been reported to the queue yet.
+    pub(crate) unreported: (Vec<Root>, Vec<Root>),
 }
 
 impl Source {
     pub(crate) fn new(task: TaskId, spout: Box<dyn Spout>, component: &Component) -> Self {
         let index = task.0 - component.first_task.0;
         let (positions, last_cut, tracker) = (Vec::new(), CheckpointId(0), None);
-        let (fetching, resting, alone) = (false, false, Alone::default());
+        let (fetching, resting, alone) = (false, false, Brokerless::default());
         let (lost, ended) = (Vec::new(), false);
         Source {
             task,
             spout,
             index,
             positions,
-            lost,
-            fetching,
-            resting,
-            inactive: false,
-            alone,
-            last_cut,
-            ended,
+            lost_partitions: lost,
+            is_fetching: fetching,
+            is_poll_timer_set: resting,
+            is_inactive: false,
+            brokerless: alone,
+            last_checkpoint: last_cut,
+            is_stopped: ended,
             tracker,
             time: SourceTime::new(component),
-            partitions: SortedMap::new(),
-            batch: None,
-            ends: None,
-            settled: (Vec::new(), Vec::new()),
+            partition_states: SortedMap::new(),
+            batch_started_at: None,
+            batch_ends: None,
+            unreported: (Vec::new(), Vec::new()),
         }
     }
 
-    /// Its partitions, from their beginning.
-    pub(crate) fn beginning(&self, env: &Env) -> Vec<Root> {
+    /// Returns offset 0 of each of the task's partitions.
+    pub(crate) fn initial_positions(&self, env: &Env) -> Vec<Root> {
         let component = env.cluster.topology.component_of(self.task);
         let all = component.partitions.start..component.partitions.end.min(env.cluster.partitions);
-        let mine = all.map(Partition).filter(|p| component.reader_of(*p) == Some(self.index));
-        mine.map(|partition| Root::new(partition, 0)).collect()
+        let owned = all.map(Partition).filter(|p| component.reader_of(*p) == Some(self.index));
+        owned.map(|partition| Root::new(partition, 0)).collect()
     }
 
-    /// Reads on at these positions; everything below is done.
+    /// Continues reading at these positions, and treats all earlier records as acked.
     pub(crate) fn seek(&mut self, positions: Vec<Root>) {
-        self.tracker = Some(Box::new(Tracker::new(&positions)));
+        self.tracker = Some(Box::new(SourceTracker::new(&positions)));
         self.positions = positions;
     }
 
-    /// Continues where `before` was. Answers that it awaited will not come.
-    pub(crate) fn continue_from(&mut self, before: Source, env: &mut Env) {
-        let (fetching, resting, alone) = (false, false, Alone::default());
-        *self = Source { fetching, resting, alone, ..before };
+    /// Takes over the state of `previous`, whose pending replies will not arrive.
+    pub(crate) fn continue_from(&mut self, previous: Source, env: &mut Env) {
+        let (fetching, resting, alone) = (false, false, Brokerless::default());
+        *self = Source { is_fetching: fetching, is_poll_timer_set: resting, brokerless: alone, ..previous };
         if env.cluster.medium.is_queue() {
-            self.lose_queue(env);
-        } else if self.is_waiting() && env.cx.bug(PlantedBug::PendingForgotten) {
+            self.on_queue_lost(env);
+        } else if self.has_pending_records() && env.cx.bug(PlantedBug::PendingForgotten) {
             self.seek(self.positions.clone());
         }
     }
 
-    /// Takes the place of `before`: answers and timers that it awaited are still to come, and an
-    /// inactive topology stays inactive.
-    pub(crate) fn awaits_as(&mut self, before: &Source) {
-        self.inactive = before.inactive;
-        (self.fetching, self.resting) = (before.fetching, before.resting);
+    /// Copies the pending fetch, the poll timer and the activation state from `previous`, which
+    /// this source replaces within a generation.
+    pub(crate) fn inherit_pending(&mut self, previous: &Source) {
+        self.is_inactive = previous.is_inactive;
+        (self.is_fetching, self.is_poll_timer_set) = (previous.is_fetching, previous.is_poll_timer_set);
     }
 
-    /// Reads, or reads nothing until told otherwise. What it has asked for counts.
+    /// Activates or deactivates reading. A fetch in flight is not cancelled.
     pub(crate) fn activate(&mut self, active: bool) {
-        self.inactive = !active;
+        self.is_inactive = !active;
     }
 
     pub(crate) fn is_inactive(&self) -> bool {
-        self.inactive
+        self.is_inactive
     }
 
-    /// Whether records are under way.
-    fn is_waiting(&self) -> bool {
-        self.tracker.as_ref().is_some_and(|tracker| tracker.pending.under_way() > 0)
+    /// Whether any emitted records are neither acked nor failed.
+    fn has_pending_records(&self) -> bool {
+        self.tracker.as_ref().is_some_and(|tracker| tracker.pending.in_flight_count() > 0)
     }
 
-    /// For each of its partitions, the offset of the record to read next.
-    pub(crate) fn read_up_to(&self) -> Vec<(Partition, u64)> {
+    /// Returns the offset of the next record to read in each partition.
+    pub(crate) fn next_offsets(&self) -> Vec<(Partition, u64)> {
         self.positions.iter().map(|next| (next.partition(), next.offset())).collect()
     }
 
-    /// The same, once it has read an answer.
-    pub(crate) fn read_after(&self, records: &Records) -> Vec<(Partition, u64)> {
-        let mut positions = self.read_up_to();
+    /// Returns the next offset of each partition as it will be after reading `records`.
+    pub(crate) fn next_offsets_after(&self, records: &Records) -> Vec<(Partition, u64)> {
+        let mut positions = self.next_offsets();
         for (partition, next) in &mut positions {
-            let of_it = records.ranges.iter().filter(|range| range.0 == *partition);
-            *next = of_it.map(|(_, _, to)| *to).fold(*next, u64::max);
+            let ranges = records.ranges.iter().filter(|range| range.0 == *partition);
+            *next = ranges.map(|(_, _, to)| *to).fold(*next, u64::max);
         }
         positions
     }
 
-    /// Takes its positions from a snapshot, or starts at the beginning of its partitions.
+    /// Restores the positions from a snapshot, or starts at the beginning of each partition.
     pub(crate) fn restore(&mut self, snapshot: &Snapshot, from_checkpoint: bool, env: &mut Env) {
         let cluster = env.cluster;
         let component = cluster.topology.component_of(self.task);
-        let kept = SourceState::decode(component, &cluster.recovery, snapshot.operator.as_ref());
+        let saved = SourceState::decode(component, &cluster.recovery, snapshot.operator.as_ref());
         if snapshot.operator.is_some() && !env.cx.bug(PlantedBug::SourceTimeForgotten) {
-            self.partitions = kept.partitions;
+            self.partition_states = saved.partitions;
             if let Some(time) = &mut self.time {
                 time.progress = match cluster.checkpoint.event_time {
-                    true => kept.time,
-                    false => SourceProgress { ticks: kept.time.ticks, ..SourceProgress::default() },
+                    true => saved.time,
+                    false => SourceProgress { ticks: saved.time.ticks, ..SourceProgress::default() },
                 };
             }
         }
         if !from_checkpoint {
-            self.positions = self.beginning(env);
+            self.positions = self.initial_positions(env);
             let repeats = cluster.recovery.repeats_batches();
-            self.ends = repeats.then(|| Box::new(BatchEnds::new(&self.positions, &[])));
+            self.batch_ends = repeats.then(|| Box::new(BatchEnds::new(&self.positions, &[])));
             return;
         }
         self.positions.clone_from(&snapshot.positions);
@@ -188,29 +189,29 @@ impl Source {
             }
         }
         if cluster.recovery.repeats_batches() && !env.cx.bug(PlantedBug::BatchEndForgotten) {
-            self.ends = Some(Box::new(BatchEnds::new(&self.positions, &kept.ends)));
+            self.batch_ends = Some(Box::new(BatchEnds::new(&self.positions, &saved.batch_ends)));
         }
     }
 
-    /// Asks the broker, unless an answer is awaited, the task is stalled or may not run.
+    /// Fetches records, unless a fetch is in flight or the task is stalled or may not run.
     pub(crate) fn poll(&mut self, stalled: bool, env: &mut Env) {
-        let may = env.running
-            && !self.ended
-            && !self.inactive
+        let may_run = env.is_running
+            && !self.is_stopped
+            && !self.is_inactive
             && !self.awaits_batch(&env.cluster.recovery);
         let has_input = !self.positions.is_empty() || env.cluster.medium.is_queue();
-        if self.fetching || stalled || !may || !has_input {
+        if self.is_fetching || stalled || !may_run || !has_input {
             return;
         }
         let (mut from, limit) = match &mut self.tracker {
-            None => (self.fetched().to_vec(), self.limit(env)),
-            Some(tracker) => match tracker.wanted(&self.positions, env) {
+            None => (self.fetch_positions().to_vec(), self.fetch_limit(env)),
+            Some(tracker) => match tracker.next_fetch(&self.positions, env) {
                 Some(wanted) => wanted,
                 None => return,
             },
         };
-        if !self.lost.is_empty() {
-            from.retain(|root| !self.lost.contains(&root.partition()));
+        if !self.lost_partitions.is_empty() {
+            from.retain(|root| !self.lost_partitions.contains(&root.partition()));
             if from.is_empty() {
                 return;
             }
@@ -218,7 +219,7 @@ impl Source {
         if let Some(time) = &mut self.time {
             time.align(&mut from, self.task, env);
             if from.is_empty() {
-                return self.rest(env);
+                return self.set_poll_timer(env);
             }
         }
         let fetch = Fetch {
@@ -229,91 +230,91 @@ impl Source {
             lane: env.lane(self.task),
         };
         if env.cluster.medium.log().is_some() {
-            return self.read_alone(&fetch, env);
+            return self.fetch_brokerless(&fetch, env);
         }
-        self.fetching = true;
+        self.is_fetching = true;
         env.links.broker.send(Message::Fetch(Arc::new(fetch)), env.cx);
     }
 
-    /// Begins to read the batch after a completed checkpoint. False if it has nothing to read.
+    /// Starts reading the batch after a completed checkpoint. Returns false if the task has no
+    /// partitions.
     pub(crate) fn begin_batch(&mut self, after: Option<CheckpointId>, now: Instant) -> bool {
-        self.batch = Some(now).filter(|_| !self.positions.is_empty());
-        if let Some(ends) = &mut self.ends {
+        self.batch_started_at = Some(now).filter(|_| !self.positions.is_empty());
+        if let Some(ends) = &mut self.batch_ends {
             ends.begin(after, &self.positions);
         }
-        self.batch.is_some()
+        self.batch_started_at.is_some()
     }
 
-    /// Whether it is reading a batch.
-    pub(crate) fn reads_batch(&self) -> bool {
-        self.batch.is_some()
+    pub(crate) fn is_reading_batch(&self) -> bool {
+        self.batch_started_at.is_some()
     }
 
-    /// Whether it has to wait until the next batch begins.
+    /// Whether the source must wait for the next micro-batch to begin.
     fn awaits_batch(&self, recovery: &Recovery) -> bool {
-        recovery.batches().is_some() && self.batch.is_none()
+        recovery.micro_batches().is_some() && self.batch_started_at.is_none()
     }
 
-    /// The record to fetch next, for each of its partitions.
-    fn fetched(&self) -> &[Root] {
-        self.ends.as_ref().map_or(&self.positions, |ends| ends.seen())
+    /// Returns the next record to fetch in each partition.
+    fn fetch_positions(&self) -> &[Root] {
+        self.batch_ends.as_ref().map_or(&self.positions, |ends| ends.fetched())
     }
 
-    /// Whether no answer is awaited and no timer is set that would ask for one.
+    /// Whether the source has no fetch in flight and no poll timer set, and has not stopped.
     pub(crate) fn is_idle(&self) -> bool {
-        !self.fetching && !self.resting && !self.ended
+        !self.is_fetching && !self.is_poll_timer_set && !self.is_stopped
     }
 
-    /// How many records it takes at once from each partition. Of hundreds of them it takes a few
-    /// each, most of which have none: it would ask again for each record otherwise.
-    fn limit(&self, env: &Env) -> u32 {
+    /// Returns the maximum number of records per partition in one fetch. With over 100 partitions
+    /// most are empty, so a few records are allowed to avoid one fetch per record.
+    fn fetch_limit(&self, env: &Env) -> u32 {
         let (partitions, fetch) = (self.positions.len() as u64, env.cluster.flow.fetch);
         let cpu = env.cluster.topology.component_of(self.task).cpu;
-        let least = if partitions > 100 { fetch.min(8) } else { 1 };
-        at_once(cpu * partitions, fetch).max(least)
+        let minimum = if partitions > 100 { fetch.min(8) } else { 1 };
+        tuples_per_slice(cpu * partitions, fetch).max(minimum)
     }
 
-    /// Whether it may read new records: the job is not about to end, the broker still has the next
-    /// ones, no slower source may have to come first, and few enough are under way.
+    /// Whether the source can read new records: it is active and not stopped, has lost no
+    /// partition, is not subject to watermark alignment or waiting for a batch, and is below
+    /// `max_pending`.
     pub(crate) fn may_read(&self, recovery: &Recovery) -> bool {
         let max_pending = recovery.acking().map_or(u32::MAX, |of| of.max_pending);
-        let under_way = self.tracker.as_ref().map_or(0, |tracker| tracker.pending.under_way());
-        let waits = self.time.as_ref().is_some_and(|time| time.may_wait());
+        let pending = self.tracker.as_ref().map_or(0, |tracker| tracker.pending.in_flight_count());
+        let waits = self.time.as_ref().is_some_and(|time| time.is_aligned());
         let waits = waits || self.awaits_batch(recovery);
-        !self.ended
-            && !self.inactive
-            && self.lost.is_empty()
+        !self.is_stopped
+            && !self.is_inactive
+            && self.lost_partitions.is_empty()
             && !waits
-            && under_way < max_pending as usize
+            && pending < max_pending as usize
     }
 
-    /// Whether an answer is awaited.
     pub(crate) fn is_fetching(&self) -> bool {
-        self.fetching
+        self.is_fetching
     }
 
-    /// The awaited answer will not come.
-    pub(crate) fn forget_fetch(&mut self) {
-        self.fetching = false;
+    /// Abandons the fetch in flight, whose reply will not arrive.
+    pub(crate) fn abandon_fetch(&mut self) {
+        self.is_fetching = false;
     }
 
-    /// After an answer: asks again at once if there was a full one, rests otherwise.
-    pub(crate) fn poll_again(&mut self, stalled: bool, env: &mut Env) {
+    /// Schedules the next poll after a reply, unless the source is already fetching or must wait.
+    pub(crate) fn schedule_poll(&mut self, stalled: bool, env: &mut Env) {
         if !self.is_idle() || stalled || self.awaits_batch(&env.cluster.recovery) {
             return;
         }
-        self.rest(env);
+        self.set_poll_timer(env);
     }
 
-    fn rest(&mut self, env: &mut Env) {
-        if !core::mem::replace(&mut self.resting, true) {
+    fn set_poll_timer(&mut self, env: &mut Env) {
+        if !core::mem::replace(&mut self.is_poll_timer_set, true) {
             let token = timer_tokens::poll(self.task, env.generation);
             env.cx.set_timer(env.lane(self.task), env.cluster.flow.poll, token);
         }
     }
 
-    /// The slowest of all sources that wait for one another has come to this time.
-    pub(crate) fn align(&mut self, slowest: i64) {
+    /// Sets the event time of the slowest source, for watermark alignment.
+    pub(crate) fn set_slowest_time(&mut self, slowest: i64) {
         if let Some(time) = &mut self.time {
             time.slowest = slowest;
         }
@@ -321,33 +322,32 @@ impl Source {
 
     /// The partitions with aligned watermarks.
     pub(crate) fn aligned_partitions(&self) -> impl Iterator<Item = AlignedPartition> {
-        self.positions.iter().filter_map(|next| self.time.as_ref()?.aligned(*next))
+        self.positions.iter().filter_map(|next| self.time.as_ref()?.aligned_partition(*next))
     }
 
-    /// The poll timer fired.
-    pub(crate) fn rested(&mut self) {
-        self.resting = false;
+    pub(crate) fn on_poll_timer(&mut self) {
+        self.is_poll_timer_set = false;
     }
 
-    /// Turns records into tuples.
-    pub(crate) fn records(
+    /// Handles a fetch reply by passing its records to the spout.
+    pub(crate) fn on_records(
         &mut self,
         records: &Records,
         outbox: &mut Outbox,
         env: &mut Env,
     ) -> Result<(), Failed> {
-        self.fetching = false;
-        if self.ended {
+        self.is_fetching = false;
+        if self.is_stopped {
             return Ok(());
         }
         let cluster = env.cluster;
         let component = cluster.topology.component_of(self.task);
         let count: u64 = records.ranges.iter().map(|(_, from, to)| to - from).sum();
-        env.work(self.task, component.cpu, count);
-        let (mut full, limit) = (false, u64::from(self.limit(env)));
+        env.spend_cpu(self.task, component.cpu, count);
+        let (mut is_full_fetch, limit) = (false, u64::from(self.fetch_limit(env)));
         let mut cx = Emitter::new((self.task, component), (None, None), outbox, env);
         if let Some(time) = &mut self.time
-            && let Some(next) = time.answered(records, &self.positions, &mut cx)
+            && let Some(next) = time.on_fetch_reply(records, &self.positions, &mut cx)
         {
             time.tick(next, self.task, &mut cx);
         }
@@ -356,60 +356,61 @@ impl Source {
             if cluster.medium.is_queue() {
                 for offset in from..to {
                     let root = Root::new(partition, offset);
-                    self.read_seldom(root, &log.records()[offset as usize], &mut cx)?;
+                    self.read_cold(root, &log.records()[offset as usize], &mut cx)?;
                 }
-                full = true;
+                is_full_fetch = true;
                 continue;
             }
-            if let Some(tracker) = self.tracker.as_ref().filter(|tracker| tracker.reads_again()) {
-                // One record each, wherever it lies.
+            if let Some(tracker) = self.tracker.as_ref().filter(|tracker| tracker.is_replaying()) {
+                // A replay fetches single records at arbitrary offsets.
                 let root = Root::new(partition, from);
-                if !tracker.pending.is_waiting(root) {
+                if !tracker.pending.awaits_replay(root) {
                     cx.env.cx.probe(Probe::OldRecordsSkipped);
                     continue;
                 }
-                self.read_seldom(root, &log.records()[from as usize], &mut cx)?;
+                self.read_cold(root, &log.records()[from as usize], &mut cx)?;
                 let next = Root::new(partition, from + 1);
                 let is_old = |at: &Root| at.partition() == partition && next < *at;
                 if self.positions.iter().any(is_old) && cx.env.cx.bug(PlantedBug::NextReadAgain) {
-                    self.read_seldom(next, &log.records()[next.offset() as usize], &mut cx)?;
+                    self.read_cold(next, &log.records()[next.offset() as usize], &mut cx)?;
                 }
                 continue;
             }
-            let Some((at, from)) = self.wanted(partition, from, to, cx.env) else { continue };
-            full |= to - from == limit;
-            let to = self.ends.as_mut().map_or(to, |ends| ends.look(at, to));
-            let of_partition = || self.partitions.remove(&partition).unwrap_or(Value::Null);
-            cx.remembered = component.remembers.then(of_partition);
+            let Some((at, from)) = self.first_unread(partition, from, to, cx.env) else { continue };
+            is_full_fetch |= to - from == limit;
+            let to = self.batch_ends.as_mut().map_or(to, |ends| ends.advance_fetched(at, to));
+            let take_state = || self.partition_states.remove(&partition).unwrap_or(Value::Null);
+            cx.partition_state = component.has_partition_state.then(take_state);
             let first = Root::new(partition, from);
             let unread = &log.records()[from as usize..to.max(from) as usize];
             for (root, record) in (first.0..).zip(unread) {
                 self.positions[at] = Root(root + 1);
                 self.read(Root(root), record, &mut cx)?;
             }
-            if let Some(value) = cx.remembered.take().filter(|value| *value != Value::Null) {
-                self.partitions.insert(partition, value);
+            if let Some(value) = cx.partition_state.take().filter(|value| *value != Value::Null) {
+                self.partition_states.insert(partition, value);
             }
         }
-        env.tell();
-        self.settle(env);
-        for &(partition, asked, start) in &records.gone {
-            self.gone(Root::new(partition, asked), start, env);
+        env.flush_observations();
+        self.report_outcomes(env);
+        for &(partition, asked, start) in &records.trimmed {
+            self.on_offset_out_of_range(Root::new(partition, asked), start, env);
         }
-        // A batch ends where there is no more, and with the interval at the latest; one that must
-        // have the same records each time, when it has them.
+        // A batch ends when the input is drained, or at the latest after the checkpoint interval. A
+        // repeatable batch must also have reached its end offsets.
         let interval = cluster.checkpoint.interval;
-        let is_whole = self.ends.as_ref().is_none_or(|ends| ends.is_whole(&self.positions));
-        self.batch.take_if(|since| is_whole && (!full || env.cx.now().since(*since) >= interval));
-        if full {
+        let is_complete = self.batch_ends.as_ref().is_none_or(|ends| ends.is_complete(&self.positions));
+        self.batch_started_at.take_if(|since| is_complete && (!is_full_fetch || env.cx.now().since(*since) >= interval));
+        if is_full_fetch {
             self.poll(outbox.is_stalled(), env);
         }
         Ok(())
     }
 
-    /// What of an answer is to be read: in which of its partitions, and from which offset on.
-    /// Records from before its position have been read; beyond it, some would be missing.
-    fn wanted(
+    /// Returns the partition's index and the first offset to read from a fetched range. Returns
+    /// `None` if the whole range was already read, or if it starts beyond the position and would
+    /// leave a gap.
+    fn first_unread(
         &mut self,
         partition: Partition,
         from: u64,
@@ -417,7 +418,7 @@ impl Source {
         env: &mut Env,
     ) -> Option<(usize, u64)> {
         let at = self.positions.iter().position(|root| root.partition() == partition)?;
-        let next = self.fetched()[at].offset();
+        let next = self.fetch_positions()[at].offset();
         if from == next {
             return Some((at, from));
         }
@@ -428,68 +429,68 @@ impl Source {
         (from < next && next < to).then_some((at, next))
     }
 
-    /// The record that is next in a partition is not kept any more. What is missing cannot be read
-    /// by anybody: this source says so and leaves the partition alone, for its owner to decide.
-    fn gone(&mut self, asked: Root, start: u64, env: &mut Env) {
-        let partition = asked.partition();
+    /// Handles a partition whose next record has been deleted. Reports the loss and stops reading
+    /// the partition, leaving the decision to the job's operator.
+    fn on_offset_out_of_range(&mut self, requested: Root, start: u64, env: &mut Env) {
+        let partition = requested.partition();
         if env.cx.bug(PlantedBug::OffsetResetSilent) {
-            let next = self.positions.iter_mut().find(|next| **next == asked);
+            let next = self.positions.iter_mut().find(|next| **next == requested);
             return next.into_iter().for_each(|next| *next = Root::new(partition, start));
         }
-        if !self.lost.contains(&partition) {
-            self.lost.push(partition);
+        if !self.lost_partitions.contains(&partition) {
+            self.lost_partitions.push(partition);
             let (task, generation) = (self.task, env.generation);
-            let told = InputEvent::Lost { task, generation, next: asked, start };
-            env.cx.observe(Observation::Input(told));
+            let event = InputEvent::Lost { task, generation, next: requested, start };
+            env.cx.observe(Observation::Input(event));
         }
     }
 
-    /// A checkpoint is given up: its trigger, should it come yet, is no news.
+    /// Records an aborted checkpoint, so that a late trigger for it is ignored.
     pub(crate) fn abort(&mut self, checkpoint: CheckpointId) {
-        self.last_cut = self.last_cut.max(checkpoint);
+        self.last_checkpoint = self.last_checkpoint.max(checkpoint);
     }
 
     #[inline(never)]
-    fn read_seldom(&mut self, root: Root, record: &Record, cx: &mut Emitter) -> Result<(), Failed> {
+    fn read_cold(&mut self, root: Root, record: &Record, cx: &mut Emitter) -> Result<(), Failed> {
         self.read(root, record, cx)
     }
 
-    /// Turns one record into tuples.
+    /// Passes one record to the spout.
     #[inline(always)]
     fn read(&mut self, root: Root, record: &Record, cx: &mut Emitter) -> Result<(), Failed> {
         let (task, generation, child) = (self.task, cx.env.generation, Child::ROOT);
-        let number = self.tracker.as_mut().map(|tracker| tracker.pending.emitted(root));
+        let number = self.tracker.as_mut().map(|tracker| tracker.pending.on_emitted(root));
         if let Some(number) = number {
-            let follows = cx.env.cluster.recovery.follows();
-            cx.outbox.follow(if follows { Tree::new(task, number) } else { Tree::NONE });
+            let follows = cx.env.cluster.recovery.tracks_tuples();
+            cx.outbox.begin_tree(if follows { Tree::new(task, number) } else { Tree::NONE });
         }
         let (from, group) = (TaskId::BROKER, None);
-        cx.env.note(Observation::Executed { task, from, generation, root, child, group });
+        cx.env.buffer_observation(Observation::Executed { task, from, generation, root, child, group });
         cx.begin(root, child, false);
         if let Some(time) = &mut self.time {
-            time.before(root, cx);
+            time.before_record(root, cx);
         }
         let outcome = self.spout.next(record, cx);
-        let unused = cx.unused();
+        let unused = cx.unused_streams();
         if unused != 0 {
-            cx.env.note(Observation::Ended { task, generation, root, unused });
+            cx.env.buffer_observation(Observation::Ended { task, generation, root, unused });
         }
         outcome.map_err(|error| cx.on_error(error))?;
         if let Some(time) = &mut self.time {
-            if let Some(error) = cx.untimed.take() {
+            if let Some(error) = cx.missing_time_error.take() {
                 return Err(cx.on_error(error));
             }
-            time.after(root, cx);
+            time.after_record(root, cx);
         }
         if let (Some(number), Some(tracker)) = (number, &mut self.tracker) {
             let verdict = tracker.acker.init(root, number, cx.outbox.edges());
-            self.judged(root, number, verdict, cx.env);
+            self.on_tree_verdict(root, number, verdict, cx.env);
         }
         Ok(())
     }
 
-    /// Something became of a tree.
-    pub(crate) fn judged(
+    /// Handles the outcome of a tuple tree, if it has one.
+    pub(crate) fn on_tree_verdict(
         &mut self,
         root: Root,
         number: u16,
@@ -498,50 +499,50 @@ impl Source {
     ) {
         let (Some(tracker), Some(verdict)) = (&mut self.tracker, verdict) else { return };
         let (task, generation) = (self.task, env.generation);
-        let (news, told) = match verdict {
+        let (is_new, event) = match verdict {
             TreeVerdict::Acked => {
-                let told = Acking::Acked { task, generation, root };
-                (tracker.pending.acked(root, number), told)
+                let told = AckingEvent::Acked { task, generation, root };
+                (tracker.pending.on_acked(root, number), told)
             }
             TreeVerdict::Failed => {
                 let timed_out = false;
-                let told = Acking::Failed { task, generation, root, timed_out };
-                (tracker.pending.failed(root, number), told)
+                let told = AckingEvent::Failed { task, generation, root, timed_out };
+                (tracker.pending.on_failed(root, number), told)
             }
         };
-        if !news {
+        if !is_new {
             return env.cx.probe(Probe::LateTree);
         }
-        env.tell();
-        env.cx.observe(Observation::Acking(told));
+        env.flush_observations();
+        env.cx.observe(Observation::Acking(event));
         match verdict {
             TreeVerdict::Acked => self.spout.ack(root),
             TreeVerdict::Failed => {
-                tracker.gave_up(task, root, env);
+                tracker.on_record_failed(task, root, env);
                 self.spout.fail(root);
             }
         }
         if env.cluster.medium.is_queue() {
-            let (done, failed) = &mut self.settled;
+            let (done, failed) = &mut self.unreported;
             if verdict == TreeVerdict::Acked { done } else { failed }.push(root);
         }
     }
 
-    /// The time of its records makes a turn.
-    pub(crate) fn turn(&mut self, env: &mut Env) {
+    /// Advances the message timeout by one tick, and fails the records that have timed out.
+    pub(crate) fn on_timeout_tick(&mut self, env: &mut Env) {
         let Some(tracker) = &mut self.tracker else { return };
-        if !tracker.acker.is_due() || !env.cx.bug(PlantedBug::AckerWithoutTicks) {
+        if !tracker.acker.has_expiring() || !env.cx.bug(PlantedBug::AckerWithoutTicks) {
             tracker.acker.rotate();
         }
         let timed_out = tracker.pending.rotate();
         self.fail(&timed_out, true, env);
         if env.cluster.medium.is_queue() {
-            self.settled.1.extend(timed_out);
-            self.settle(env);
+            self.unreported.1.extend(timed_out);
+            self.report_outcomes(env);
         }
     }
 
-    /// Gives records up: their time is over, or they are lost.
+    /// Fails records that have timed out or were lost with a connection.
     pub(crate) fn fail(&mut self, roots: &[Root], timed_out: bool, env: &mut Env) {
         let Some(tracker) = &mut self.tracker else { return };
         let (task, generation) = (self.task, env.generation);
@@ -549,41 +550,41 @@ impl Source {
             if timed_out {
                 env.cx.probe(Probe::TreeTimedOut);
             }
-            let told = Acking::Failed { task, generation, root, timed_out };
-            env.cx.observe(Observation::Acking(told));
-            tracker.gave_up(task, root, env);
+            let event = AckingEvent::Failed { task, generation, root, timed_out };
+            env.cx.observe(Observation::Acking(event));
+            tracker.on_record_failed(task, root, env);
             self.spout.fail(root);
         }
     }
 
-    /// Number of trees that its acker has not seen the end of.
-    pub(crate) fn trees(&self) -> u64 {
-        self.tracker.as_ref().map_or(0, |tracker| tracker.acker.trees())
+    /// Returns the number of incomplete tuple trees in the source's acker.
+    pub(crate) fn pending_trees(&self) -> u64 {
+        self.tracker.as_ref().map_or(0, |tracker| tracker.acker.pending_trees())
     }
 
-    /// Event time in its partitions; none unless it makes watermarks.
-    pub(crate) fn times(&self) -> &[PartitionTime] {
+    /// Returns the event time of each partition; empty unless the source generates watermarks.
+    pub(crate) fn partition_times(&self) -> &[PartitionTime] {
         self.time.as_ref().map_or(&[], |time| &time.progress.partitions)
     }
 
-    /// Whether it reads no more in this generation, because the job was to end with a savepoint.
+    /// Whether the source has stopped in this generation for a savepoint that ends the job.
     pub(crate) fn has_stopped(&self) -> bool {
-        self.ended
+        self.is_stopped
     }
 
-    /// Whether a trigger is news.
-    pub(crate) fn may_cut(&self, checkpoint: CheckpointId) -> bool {
-        checkpoint > self.last_cut
+    /// Whether a checkpoint is newer than all that were taken or aborted.
+    pub(crate) fn is_new_checkpoint(&self, checkpoint: CheckpointId) -> bool {
+        checkpoint > self.last_checkpoint
     }
 
-    /// This source's part of a checkpoint: its positions.
-    pub(crate) fn cut(&mut self, barrier: Barrier, env: &mut Env) -> Snapshot {
+    /// Takes the source's snapshot for a checkpoint, and reports its positions.
+    pub(crate) fn take_snapshot(&mut self, barrier: Barrier, env: &mut Env) -> Snapshot {
         let checkpoint = barrier.checkpoint;
-        self.last_cut = checkpoint;
-        if let Some(ends) = &mut self.ends {
-            ends.cut(checkpoint);
+        self.last_checkpoint = checkpoint;
+        if let Some(ends) = &mut self.batch_ends {
+            ends.on_checkpoint(checkpoint);
         }
-        self.ended |= barrier.kind.stops();
+        self.is_stopped |= barrier.kind.stops_job();
         let (task, generation) = (self.task, env.generation);
         env.cx.observe(Observation::Cut { task, generation, checkpoint });
         for &next in &self.positions {
@@ -592,18 +593,18 @@ impl Source {
         self.snapshot(env)
     }
 
-    /// The record to read next, for each of its partitions.
+    /// Returns the next record to read in each partition.
     pub(crate) fn positions(&self) -> &[Root] {
         &self.positions
     }
 
-    /// All that it has to know to continue elsewhere.
+    /// Returns the state needed to resume reading in another task.
     pub(crate) fn snapshot(&self, env: &Env) -> Snapshot {
         let time = self.time.as_ref().map(|time| time.progress.clone()).unwrap_or_default();
-        let ends = self.ends.as_ref().map_or_else(Vec::new, |ends| ends.next().to_vec());
-        let kept = SourceState { partitions: self.partitions.clone(), time, ends };
+        let ends = self.batch_ends.as_ref().map_or_else(Vec::new, |ends| ends.next_end().to_vec());
+        let state = SourceState { partitions: self.partition_states.clone(), time, batch_ends: ends };
         let component = env.cluster.topology.component_of(self.task);
-        let operator = kept.encode(component, &env.cluster.recovery);
+        let operator = state.encode(component, &env.cluster.recovery);
         Snapshot { positions: self.positions.clone(), operator, ..Snapshot::default() }
     }
 }

@@ -1,172 +1,173 @@
-//! The inputs of a task whose keyed state is remote, or that reads state of other components: it
-//! looks ahead, and executes a batch when the rows that it needs are here.
+//! State prefetching for a task that has remote keyed state or reads the state of other components.
+//! The task inspects queued batches, requests their rows, and executes a batch once its rows have
+//! arrived.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::bolt::BoltTask;
 use super::links::Env;
-use super::runtime::{Body, Role};
-use super::snapshot_upload::Parts;
+use super::runtime::{TaskRuntime, Role};
+use super::snapshot_upload::SnapshotUploads;
 use crate::api::topology::{Component, Grouping, Topology};
 use crate::api::value::Value;
 use crate::grouping::java;
 use crate::message::Data;
-use crate::message::lookup::Looked;
+use crate::message::lookup::LookupResponse;
 use crate::model::ids::{KeyGroup, TaskId};
 use crate::names::Probe;
 use crate::planted::PlantedBug;
-use crate::state::rows::KeyName;
+use crate::state::rows::GroupedKey;
 
-/// The keys of a batch's tuples.
-pub(crate) fn names_of(data: &Data, component: &Component, topology: &Topology) -> Vec<KeyName> {
+/// Returns the keys of a batch's tuples.
+pub(crate) fn batch_keys(data: &Data, component: &Component, topology: &Topology) -> Vec<GroupedKey> {
     let emitter = topology.component_of(data.from);
     let keyed = data.batch.iter().filter_map(|(head, values)| {
         let input = component.input(emitter.id, head.stream)?;
-        let timed = emitter.timing.stream == Some(head.stream);
+        let is_time_stream = emitter.timing.stream == Some(head.stream);
         let Grouping::Fields(fields) = &component.inputs[input].grouping else { return None };
         let key = fields.iter().map(|at| values[usize::from(*at)].clone()).collect();
-        (!timed).then(|| (KeyGroup(topology.groups().of(head.hash)), key))
+        (!is_time_stream).then(|| (KeyGroup(topology.groups().group_of(head.hash)), key))
     });
     keyed.collect()
 }
 
 impl BoltTask {
-    fn look_ahead(&mut self, task: TaskId, parts: &Parts, env: &mut Env) {
-        self.fetch_ahead(task, parts, env);
-        self.read_ahead(task, env);
+    fn prefetch(&mut self, task: TaskId, parts: &SnapshotUploads, env: &mut Env) {
+        self.prefetch_own_rows(task, parts, env);
+        self.prefetch_foreign_rows(task, env);
     }
 
-    /// Asks the stores for what batches need of this task's state.
-    fn fetch_ahead(&mut self, task: TaskId, parts: &Parts, env: &mut Env) {
-        let Some((remote, _)) = self.states.remote() else { return };
+    /// Requests from the stores the rows of this task's state that queued batches need.
+    fn prefetch_own_rows(&mut self, task: TaskId, parts: &SnapshotUploads, env: &mut Env) {
+        let Some((remote, _)) = self.states.remote_mut() else { return };
         let topology = &env.cluster.topology;
         let component = topology.component_of(task);
-        for (number, data) in self.inputs.waiting_from(remote.next()) {
-            remote.expect(number, names_of(data, component, topology));
+        for (number, data) in self.inputs.queued_from(remote.next_batch()) {
+            remote.register_batch(number, batch_keys(data, component, topology));
             if !remote.is_ready(number) {
                 env.cx.probe(Probe::RowsAwaited);
             }
         }
-        remote.ask(parts, env);
+        remote.send_lookups(parts, env);
     }
 
-    /// Asks other tasks for what the next batch needs of their state.
-    fn read_ahead(&mut self, task: TaskId, env: &mut Env) {
+    /// Requests from other tasks the rows of their state that the next batch reads.
+    fn prefetch_foreign_rows(&mut self, task: TaskId, env: &mut Env) {
         let BoltTask { reads: Some(reads), inputs, states, .. } = self else { return };
-        let has_rows = |number| states.known().is_none_or(|remote| remote.is_ready(number));
-        let may_be_next = |number| inputs.ready_at(|of| of == number, false).is_some();
-        if reads.next().is_some_and(may_be_next) {
+        let has_rows = |number| states.remote_ref().is_none_or(|remote| remote.is_ready(number));
+        let may_be_next = |number| inputs.find_ready(|of| of == number, false).is_some();
+        if reads.current_batch().is_some_and(may_be_next) {
             return;
         }
         let cluster = env.cluster;
         let component = cluster.topology.component_of(task);
-        if let Some(batch) = inputs.ready_at(has_rows, false).and_then(|at| inputs.waiting_at(at)) {
-            reads.expect(batch, (task, component), env);
+        if let Some(batch) = inputs.find_ready(has_rows, false).and_then(|at| inputs.queued_at(at)) {
+            reads.begin_batch(batch, (task, component), env);
         }
     }
 
-    /// Whether everything is here that a batch needs.
+    /// Whether all rows that a batch needs have arrived.
     fn is_ready(&self, number: u64) -> bool {
-        self.states.known().is_none_or(|remote| remote.is_ready(number))
+        self.states.remote_ref().is_none_or(|remote| remote.is_ready(number))
             && self.reads.as_ref().is_none_or(|reads| reads.is_ready(number))
     }
 
-    fn looks_ahead(&self) -> bool {
-        self.states.known().is_some() || self.reads.is_some()
+    fn needs_prefetch(&self) -> bool {
+        self.states.remote_ref().is_some() || self.reads.is_some()
     }
 
-    /// Whether tuples have arrived that are not executed, and wait for no row.
+    /// Whether tuples are queued that are not waiting for rows.
     pub(crate) fn has_tuples(&self) -> bool {
-        let is_ready = || self.inputs.ready_at(|number| self.is_ready(number), false).is_some();
-        self.inputs.has_tuples() && (!self.looks_ahead() || is_ready())
+        let is_ready = || self.inputs.find_ready(|number| self.is_ready(number), false).is_some();
+        self.inputs.has_tuples() && (!self.needs_prefetch() || is_ready())
     }
 
-    /// Stores that could not answer are asked again.
-    pub(crate) fn ask_again(&mut self, env: &mut Env) {
-        if let Some((remote, _)) = self.states.remote() {
-            remote.ask_again(env);
+    /// Retries row lookups at stores that could not answer.
+    pub(crate) fn retry_lookups(&mut self, env: &mut Env) {
+        if let Some((remote, _)) = self.states.remote_mut() {
+            remote.retry_lookups(env);
         }
     }
 
-    /// Whether the row of a key lies in the stores alone.
-    pub(crate) fn lacks(&self, hash: i32, key: &[Value]) -> bool {
-        let (Some(remote), Some(state)) = (self.states.known(), &self.states.keyed) else {
+    /// Whether the row of a key must be fetched from the stores.
+    pub(crate) fn needs_fetch(&self, hash: i32, key: &[Value]) -> bool {
+        let (Some(remote), Some(state)) = (self.states.remote_ref(), &self.states.keyed) else {
             return false;
         };
-        remote.lacks(&(state.group_of(hash), key.to_vec()))
+        remote.needs_fetch(&(state.group_of(hash), key.to_vec()))
     }
 }
 
-impl Body {
-    /// Whether it has to look at a batch before it can execute it.
-    pub(crate) fn looks_ahead(&self) -> bool {
-        matches!(&self.role, Role::Bolt(bolt) if bolt.looks_ahead())
+impl TaskRuntime {
+    /// Whether the task must request rows before it can execute a batch.
+    pub(crate) fn needs_prefetch(&self) -> bool {
+        matches!(&self.role, Role::Bolt(bolt) if bolt.needs_prefetch())
     }
 
-    /// Owners of other components' state that have not answered are asked again.
-    pub(crate) fn read_again(&mut self, env: &mut Env) {
+    /// Resends the unanswered reads of other components' state.
+    pub(crate) fn retry_state_reads(&mut self, env: &mut Env) {
         if let Role::Bolt(bolt) = &mut self.role
             && let Some(reads) = &mut bolt.reads
         {
-            reads.ask(self.id, env);
+            reads.send_queries(self.id, env);
         }
     }
 
-    /// Asks for the rows that batches need which have come.
-    pub(crate) fn look_ahead(&mut self, env: &mut Env) {
+    /// Requests the rows that queued batches need.
+    pub(crate) fn prefetch(&mut self, env: &mut Env) {
         if let Role::Bolt(bolt) = &mut self.role {
-            bolt.look_ahead(self.id, &self.parts, env);
+            bolt.prefetch(self.id, &self.uploads, env);
         }
     }
 
-    /// Asks for the row of a key that lies in the stores alone.
-    pub(crate) fn fetch(&mut self, key: &[Value], env: &mut Env) {
+    /// Requests the row of a key, if it must be fetched from the stores.
+    pub(crate) fn fetch_row(&mut self, key: &[Value], env: &mut Env) {
         let hash = java::deep_hash_code(key.iter());
         if let Role::Bolt(bolt) = &mut self.role
-            && bolt.lacks(hash, key)
-            && let Some((remote, state)) = bolt.states.remote()
+            && bolt.needs_fetch(hash, key)
+            && let Some((remote, state)) = bolt.states.remote_mut()
         {
-            remote.want(&(state.group_of(hash), key.to_vec()));
-            remote.ask(&self.parts, env);
+            remote.queue_lookup(&(state.group_of(hash), key.to_vec()));
+            remote.send_lookups(&self.uploads, env);
         }
     }
 
-    /// A store has answered a question for a row. False if that is gone.
-    pub(crate) fn looked(&mut self, looked: &Looked, env: &mut Env) -> bool {
+    /// Handles a store's reply to a row lookup. Returns false if state is known to be lost.
+    pub(crate) fn on_state_reply(&mut self, looked: &LookupResponse, env: &mut Env) -> bool {
         let Role::Bolt(bolt) = &mut self.role else { return true };
-        let Some((remote, state)) = bolt.states.remote() else { return true };
-        remote.looked(looked, &self.parts, Arc::make_mut(state), env);
-        !remote.has_lost()
+        let Some((remote, state)) = bolt.states.remote_mut() else { return true };
+        remote.on_state_reply(looked, &self.uploads, Arc::make_mut(state), env);
+        !remote.has_lost_file()
     }
 
-    /// The place of the next batch to execute, if its task looks ahead.
-    fn ready_at(&mut self, env: &mut Env) -> Option<usize> {
+    /// Returns the queue index of the next executable batch of a task that prefetches.
+    fn next_ready_index(&mut self, env: &mut Env) -> Option<usize> {
         let Role::Bolt(bolt) = &self.role else { return None };
-        let ready = |overtakes| bolt.inputs.ready_at(|number| bolt.is_ready(number), overtakes);
+        let ready = |overtakes| bolt.inputs.find_ready(|number| bolt.is_ready(number), overtakes);
         ready(false)
             .or_else(|| ready(true).filter(|_| env.cx.bug(PlantedBug::WaitingBatchOvertaken)))
     }
 
-    /// Whether there is a batch to execute.
-    pub(crate) fn has_next(&mut self, env: &mut Env) -> bool {
-        match self.looks_ahead() {
-            true => self.ready_at(env).is_some(),
+    /// Whether a batch can be executed.
+    pub(crate) fn has_next_batch(&mut self, env: &mut Env) -> bool {
+        match self.needs_prefetch() {
+            true => self.next_ready_index(env).is_some(),
             false => self.inputs().is_some_and(|inputs| inputs.has_next()),
         }
     }
 
-    /// The next batch to execute.
-    pub(crate) fn next(&mut self, env: &mut Env) -> Option<Arc<Data>> {
-        if !self.looks_ahead() {
+    /// Dequeues the next executable batch.
+    pub(crate) fn next_batch(&mut self, env: &mut Env) -> Option<Arc<Data>> {
+        if !self.needs_prefetch() {
             return self.inputs()?.next(env);
         }
-        self.look_ahead(env);
-        let at = self.ready_at(env)?;
+        self.prefetch(env);
+        let at = self.next_ready_index(env)?;
         let Role::Bolt(bolt) = &mut self.role else { return None };
         let (number, data) = bolt.inputs.take(at, env)?;
-        if let Some((remote, _)) = bolt.states.remote() {
-            remote.begun(number);
+        if let Some((remote, _)) = bolt.states.remote_mut() {
+            remote.unpin_batch(number);
         }
         Some(data)
     }

@@ -1,4 +1,4 @@
-//! The states of a bolt's task: of its keys, and of its own.
+//! Keyed and operator state of a bolt task.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -10,19 +10,19 @@ use super::links::Env;
 use crate::api::topology::Component;
 use crate::api::value::Value;
 use crate::cluster::Cluster;
-use crate::event_time::clock::Clock;
-use crate::model::checkpoint::{Barrier, Completed};
+use crate::event_time::clock::WatermarkValve;
+use crate::model::checkpoint::{Barrier, CompletedCheckpoint};
 use crate::model::ids::{CheckpointId, TaskId};
 use crate::observation::Observation;
 use crate::planted::PlantedBug;
 use crate::state::KeyedState;
 use crate::state::backend::Backend;
 use crate::state::operator::OperatorState;
-use crate::state::rows::KeyName;
-use crate::state::schema::{Mapping, RestoreError, StateName};
+use crate::state::rows::GroupedKey;
+use crate::state::schema::{Mapping, RestoreError, StateSchema};
 use crate::state::snapshot::{Increment, Snapshot};
-use crate::task::snapshot_upload::Parts;
-use crate::task::states::remote::Remote;
+use crate::task::snapshot_upload::SnapshotUploads;
+use crate::task::states::remote::RemoteState;
 use crate::task::states::saving::Backing;
 
 pub(crate) mod local;
@@ -30,20 +30,20 @@ pub(crate) mod remote;
 mod row_cache;
 pub(crate) mod saving;
 
-/// What a task of a bolt has of each scope; none where it declares nothing.
+/// State of a bolt task; `None` for a scope in which the bolt declares no state.
 #[derive(Clone, Debug)]
 pub(crate) struct States {
-    /// Clones share it until the next batch is executed.
+    /// Shared between clones until the next write.
     pub(crate) keyed: Option<Arc<KeyedState>>,
     pub(crate) operator: Option<OperatorState>,
-    /// The task's event time, which lies in a cell of `operator`.
-    pub(crate) clock: Option<Clock>,
-    /// What keyed state has besides the heap.
+    /// The task's event time, which is stored in a cell of `operator`.
+    pub(crate) clock: Option<WatermarkValve>,
+    /// Storage of keyed state outside the heap.
     backing: Backing,
 }
 
 impl States {
-    /// Empty states of a component's task.
+    /// Creates the empty state of a task.
     pub(crate) fn new(cluster: &Cluster, component: &Component, task: TaskId) -> Self {
         let topology = &cluster.topology;
         let keyed = component.is_keyed().then(|| {
@@ -51,14 +51,14 @@ impl States {
             let groups = topology.key_groups(index, component.parallelism);
             let (all, cells) = (topology.groups(), &component.cells);
             let state = KeyedState::new(groups, all, cells.len() as u16)
-                .weighing(topology.bytes_per_key(), cells)
-                .with_timers(component.timing.timers);
+                .with_sizes(topology.bytes_per_key(), cells)
+                .with_timers(component.timing.timer_slot);
             Arc::new(state)
         });
         let cells = &component.operator_cells;
         let operator = (!cells.is_empty()).then(|| OperatorState::new(cells));
-        let clock = component.timing.clock;
-        let clock = clock.map(|_| Clock::new(topology, component, cluster.partitions));
+        let clock = component.timing.watermark_slot;
+        let clock = clock.map(|_| WatermarkValve::new(topology, component, cluster.partitions));
         States { keyed, operator, clock, backing: Backing::default() }
     }
 
@@ -66,15 +66,13 @@ impl States {
         self.keyed.as_mut().map(Arc::make_mut)
     }
 
-    /// Whether the component declares none.
+    /// Whether the component declares no state.
     pub(crate) fn is_empty(&self) -> bool {
         self.keyed.is_none() && self.operator.is_none()
     }
 
-    /// A fingerprint of all of them.
-    ///
-    /// The operator state at `without` is left out.
-    pub(crate) fn print(&mut self, without: Option<u16>) -> u64 {
+    /// Returns a fingerprint of all state, except the operator state in slot `without`.
+    pub(crate) fn fingerprint(&mut self, without: Option<u16>) -> u64 {
         let mut mixer = Mixer::new();
         for part in self.keyed().map(KeyedState::snapshot).unwrap_or_default().iter() {
             let name = u64::from(part.group.0) << 32 | u64::from(part.keys);
@@ -92,10 +90,11 @@ impl States {
         mixer.finish64()
     }
 
-    /// Takes its states from a snapshot. False if that is damaged or another task's.
+    /// Restores the state from a snapshot. Returns false if it is damaged or belongs to another
+    /// task.
     ///
     /// # Panics
-    /// If the snapshot's states do not fit the declared ones: no new attempt could mend that.
+    /// If the snapshot's states are incompatible with the declared ones, which a retry cannot fix.
     #[must_use]
     pub(crate) fn restore(
         &mut self,
@@ -105,10 +104,10 @@ impl States {
     ) -> bool {
         let (keyed, operator) = match mappings(&snapshot.states, component) {
             Ok(mappings) => mappings,
-            Err(refusal) => panic!("component `{}` cannot be restored: {refusal}", component.name),
+            Err(error) => panic!("component `{}` cannot be restored: {error}", component.name),
         };
         let mut groups = snapshot.groups.iter();
-        let fits = match self.keyed() {
+        let is_valid = match self.keyed() {
             Some(state) => groups.all(|group| state.restore_mapped(group, &keyed)),
             None => snapshot.groups.is_empty(),
         };
@@ -118,15 +117,15 @@ impl States {
         {
             state.lose_timers();
         }
-        if !fits || env.cx.bug(PlantedBug::OperatorStateLost) {
-            return fits;
+        if !is_valid || env.cx.bug(PlantedBug::OperatorStateLost) {
+            return is_valid;
         }
-        let fits = match (&mut self.operator, &snapshot.operator) {
+        let is_valid = match (&mut self.operator, &snapshot.operator) {
             (Some(state), Some(data)) => state.restore(data, &operator),
             (_, None) => true,
-            (None, Some(_)) => operator.stored() == 0,
+            (None, Some(_)) => operator.stored_cells() == 0,
         };
-        let slot = component.timing.clock;
+        let slot = component.timing.watermark_slot;
         if let (Some(operator), Some(slot), false) =
             (&mut self.operator, slot, env.cluster.checkpoint.event_time)
         {
@@ -138,60 +137,61 @@ impl States {
         {
             clock.restore(state);
         }
-        fits
+        is_valid
     }
 
-    /// Begins to keep its keyed state besides the heap, too: it starts with that of a checkpoint,
-    /// or with none.
-    pub(crate) fn begin(
+    /// Initializes the state backend, with the state of a checkpoint or with none.
+    pub(crate) fn init_backend(
         &mut self,
         task: TaskId,
-        restored: Option<(&Completed, &Snapshot)>,
+        restored: Option<(&CompletedCheckpoint, &Snapshot)>,
         env: &mut Env,
     ) {
         let Some(state) = self.keyed.as_mut().map(Arc::make_mut) else { return };
-        // Rows that were brought to a new version are not what any file holds.
-        let declared = declared(env.cluster.topology.component_of(task));
+        // Migrated rows differ from those in the files, so the files cannot serve as a base.
+        let declared = declared_schemas(env.cluster.topology.component_of(task));
         let restored = restored.filter(|(_, snapshot)| snapshot.states == declared);
-        self.backing = Backing::begin(task, state, restored, env);
+        self.backing = Backing::new(task, state, restored, env);
     }
 
-    /// Begins with the state of a changelog, and notes what changes. False if it does not fit.
+    /// Restores the state from a changelog and starts tracking changes. Returns false if it is
+    /// invalid.
     #[must_use]
-    pub(crate) fn begin_changelog(
+    pub(crate) fn restore_changelog(
         &mut self,
         state: &Snapshot,
         component: &Component,
         env: &mut Env,
     ) -> bool {
-        let state = Snapshot { states: declared(component), ..state.clone() };
-        let fits = self.restore(&state, component, env);
+        let state = Snapshot { states: declared_schemas(component), ..state.clone() };
+        let is_valid = self.restore(&state, component, env);
         if let Some(keyed) = self.keyed() {
             keyed.track_changes();
         }
-        fits
+        is_valid
     }
 
-    /// Takes what another life of its task has changed. False if it does not fit.
+    /// Applies changes that another instance of the task has logged. Returns false if they are
+    /// invalid.
     #[must_use]
-    pub(crate) fn follow_changelog(
+    pub(crate) fn apply_changelog(
         &mut self,
         changes: &Snapshot,
         component: &Component,
         env: &mut Env,
     ) -> bool {
         let changed = changes.increment.as_ref().map_or(&[][..], |of| &of.changed);
-        let fits = self.keyed().is_none_or(|keyed| {
-            let fits = keyed.take_delta(changed);
-            // They are in the changelog.
+        let is_valid = self.keyed().is_none_or(|keyed| {
+            let fits = keyed.apply_delta(changed);
+            // These changes are already in the changelog.
             keyed.take_changes();
             fits
         });
-        let own = Snapshot { operator: changes.operator.clone(), ..Snapshot::default() };
-        fits && self.begin_changelog(&own, component, env)
+        let operator_only = Snapshot { operator: changes.operator.clone(), ..Snapshot::default() };
+        is_valid && self.restore_changelog(&operator_only, component, env)
     }
 
-    /// What has changed since this was asked last.
+    /// Returns the changes since the last call, as an incremental snapshot.
     pub(crate) fn take_changes(&mut self) -> Snapshot {
         let changed = self.keyed().map_or(Vec::new(), |keyed| {
             let keys = keyed.take_changes();
@@ -204,23 +204,23 @@ impl States {
         Snapshot { operator, increment, ..Snapshot::default() }
     }
 
-    /// Reads from the machine's disk what tuples need that are executed next.
-    pub(crate) fn read(&mut self, names: impl FnOnce() -> Vec<KeyName>, env: &mut Env) {
+    /// Charges the local disk reads for the uncached rows of the tuples about to be executed.
+    pub(crate) fn load_rows(&mut self, keys: impl FnOnce() -> Vec<GroupedKey>, env: &mut Env) {
         if let Some(state) = &self.keyed {
-            self.backing.read(names, state, env);
+            self.backing.load_rows(keys, state, env);
         }
     }
 
-    /// A batch was executed.
+    /// Passes the changes of an executed batch to the state backend.
     #[inline]
-    pub(crate) fn executed(&mut self, env: &mut Env) {
+    pub(crate) fn after_batch(&mut self, env: &mut Env) {
         if let Some(state) = self.keyed.as_mut().map(Arc::make_mut) {
-            self.backing.executed(state, env);
+            self.backing.after_batch(state, env);
         }
     }
 
-    /// Puts its states into a snapshot, and tells of them.
-    pub(crate) fn cut(
+    /// Writes the state into `snapshot`, and reports its fingerprints to the checkers.
+    pub(crate) fn snapshot_state(
         &mut self,
         task: TaskId,
         checkpoint: CheckpointId,
@@ -228,60 +228,59 @@ impl States {
         env: &mut Env,
     ) {
         let generation = env.generation;
-        snapshot.states = declared(env.cluster.topology.component_of(task));
+        snapshot.states = declared_schemas(env.cluster.topology.component_of(task));
         snapshot.operator = self.operator.as_mut().map(OperatorState::snapshot);
         if let Some(state) = self.keyed.as_mut().map(Arc::make_mut) {
-            self.backing.cut(checkpoint, state, snapshot, env);
+            self.backing.snapshot_state(checkpoint, state, snapshot, env);
         }
-        tell_groups(task, checkpoint, snapshot, env);
+        observe_groups(task, checkpoint, snapshot, env);
         if let Some(data) = &snapshot.operator {
             let print = data.fingerprint();
             env.cx.observe(Observation::OperatorCut { task, generation, checkpoint, print });
         }
     }
 
-    /// Leaves only what has changed since an earlier checkpoint, if the one of this barrier may
-    /// name the files of others. These are the parts that this attempt has made.
-    pub(crate) fn reduce(
+    /// Reduces `snapshot` to the changes since the barrier's base checkpoint, if it may share files
+    /// with that checkpoint.
+    pub(crate) fn make_incremental(
         &mut self,
         barrier: &Barrier,
-        parts: &Parts,
+        uploads: &SnapshotUploads,
         snapshot: &mut Snapshot,
         env: &mut Env,
     ) {
         let Some(state) = &self.keyed else { return };
         if let Some(remote) = &mut self.backing.remote {
-            remote.reduce(barrier, parts, state, snapshot, env);
+            remote.make_incremental(barrier, uploads, state, snapshot, env);
         } else if let Some(base) = barrier.base.filter(|_| !barrier.kind.is_savepoint()) {
-            self.backing.reduce(base, parts.files_of(base), state, snapshot, env);
+            self.backing.make_incremental(base, uploads.files_of(base), state, snapshot, env);
         }
     }
 
-    /// Remote state, and the rows of it that are here.
-    pub(crate) fn remote(&mut self) -> Option<(&mut Remote, &mut Arc<KeyedState>)> {
+    /// Returns the remote backend, if used, and its cached rows.
+    pub(crate) fn remote_mut(&mut self) -> Option<(&mut RemoteState, &mut Arc<KeyedState>)> {
         Some((self.backing.remote.as_deref_mut()?, self.keyed.as_mut()?))
     }
 
-    /// What is known of remote state.
-    pub(crate) fn known(&self) -> Option<&Remote> {
+    /// Returns the remote backend, if used.
+    pub(crate) fn remote_ref(&self) -> Option<&RemoteState> {
         self.backing.remote.as_deref()
     }
 
-    /// Whether a task of this component can start before it has any of its state: it asks for the
-    /// rows that it needs.
-    pub(crate) fn starts_empty(component: &Component, env: &Env) -> bool {
-        let rows_alone = component.operator_cells.is_empty() && component.timing.timers.is_none();
-        // What a barrier has overtaken lies in the files, too.
+    /// Whether a task of this component can start without state, and fetch rows on demand.
+    pub(crate) fn restores_lazily(component: &Component, env: &Env) -> bool {
+        let has_only_rows = component.operator_cells.is_empty() && component.timing.timer_slot.is_none();
+        // In-flight data of unaligned checkpoints is in the files too, and must be read first.
         let remote = matches!(env.cluster.state.backend, Backend::Remote);
-        remote && component.is_keyed() && rows_alone && !env.cluster.barriers.may_overtake()
+        remote && component.is_keyed() && has_only_rows && !env.cluster.barriers.may_overtake()
     }
 
-    /// What a task starts with that has none of its state yet.
-    pub(crate) fn nothing_yet(component: &Component) -> Snapshot {
-        Snapshot { states: declared(component), ..Snapshot::default() }
+    /// Returns the snapshot from which a lazily restored task starts.
+    pub(crate) fn empty_snapshot(component: &Component) -> Snapshot {
+        Snapshot { states: declared_schemas(component), ..Snapshot::default() }
     }
 
-    /// Bytes of memory for the state that a snapshot was made of, or was restored from.
+    /// Returns the memory in bytes of the state that a snapshot was taken of or restored from.
     pub(crate) fn memory(&self, snapshot: &Snapshot) -> u64 {
         match (&self.backing.remote, &self.keyed) {
             (Some(_), Some(state)) => state.weight_of_rows(),
@@ -290,23 +289,23 @@ impl States {
     }
 }
 
-/// Tells of the groups in a task's part of a checkpoint.
-fn tell_groups(task: TaskId, checkpoint: CheckpointId, snapshot: &Snapshot, env: &mut Env) {
+/// Reports the fingerprint of each key group in a snapshot to the checkers.
+fn observe_groups(task: TaskId, checkpoint: CheckpointId, snapshot: &Snapshot, env: &mut Env) {
     let generation = env.generation;
-    env.tell_all(snapshot.groups.iter().map(|part| {
+    env.observe_batch(snapshot.groups.iter().map(|part| {
         let (group, keys, print) = (part.group, part.keys, part.data.fingerprint());
         Observation::GroupCut { task, generation, checkpoint, group, keys, print }
     }));
 }
 
-/// The states that a component declares, keyed ones first.
-fn declared(component: &Component) -> Vec<StateName> {
-    component.cells.iter().chain(&component.operator_cells).map(StateName::of).collect()
+/// Returns the schemas of the states that a component declares, keyed ones first.
+fn declared_schemas(component: &Component) -> Vec<StateSchema> {
+    component.cells.iter().chain(&component.operator_cells).map(StateSchema::of).collect()
 }
 
-/// How a snapshot's keyed and operator states fit the declared ones.
+/// Maps a snapshot's keyed and operator states to the declared ones.
 fn mappings(
-    stored: &[StateName],
+    stored: &[StateSchema],
     component: &Component,
 ) -> Result<(Mapping, Mapping), RestoreError> {
     let first = stored.iter().position(|state| !state.kind.is_keyed()).unwrap_or(stored.len());

@@ -1,7 +1,7 @@
-//! A worker's way to the durable store: connections to all stores, and the files that its tasks
-//! write there.
+//! A worker's client for the durable store: connections to all stores, and the uploads of its
+//! tasks.
 //!
-//! What an object store refuses is sent again: later each time, and not by all workers at once.
+//! Requests that an object store throttles are resent with exponential backoff and jitter.
 
 use alloc::vec::Vec;
 
@@ -10,7 +10,7 @@ use stormglass_sim::payload::Payload;
 use stormglass_sim::time::Span;
 
 use super::links::Link;
-use crate::checkpoint_store::pipeline::{Upload, preferred};
+use crate::checkpoint_store::pipeline::{Upload, preferred_stores};
 use crate::cluster::{Cluster, StoreSettings};
 use crate::message::lookup::Lookup;
 use crate::message::{Get, Message};
@@ -20,56 +20,55 @@ use crate::planted::PlantedBug;
 use crate::protocol::Cx;
 use crate::task::timer_tokens;
 
-/// Milliseconds after which a refused request is sent again at the earliest. They double each time.
-const SLOWER: u64 = 100;
-/// Number of times that they double at most.
-const MOST_SLOWER: u32 = 5;
+/// Minimum delay in milliseconds before a throttled request is resent. Doubles with each round.
+const BACKOFF_MS: u64 = 100;
+const MAX_BACKOFF_DOUBLINGS: u32 = 5;
 
-/// What became of a file at the end of a pipeline.
-pub(crate) enum Done {
-    /// It is durable.
+/// State of an upload after a store's reply.
+pub(crate) enum UploadStatus {
     Durable,
-    /// It is on its way again, or nobody waits for it.
-    Waiting,
-    /// It was tried often enough.
+    /// The upload continues, is being retried, or is no longer needed.
+    Pending,
+    /// All retries are exhausted.
     Failed,
 }
 
-/// The stores, by their places, and what is being written to them.
+/// Connections to the stores, by index, and the uploads in progress.
 #[derive(Clone, Debug)]
 pub(crate) struct Stores {
     pub(crate) links: Vec<Link>,
     settings: StoreSettings,
-    /// How often a write that failed everywhere is tried again.
+    /// Number of retries of a write that failed on every store.
     retries: u16,
     uploads: Vec<Upload>,
-    /// Requests that an object store refused.
-    refused: Vec<Message>,
-    /// Number of times in a row that some were refused.
-    refusals: u32,
+    /// Requests that an object store throttled.
+    throttled: Vec<Message>,
+    /// Number of consecutive rounds of throttling.
+    backoff_rounds: u32,
 }
 
 impl Stores {
-    /// Connects to all of them.
+    /// Connects to all stores.
     pub(crate) fn connect(cluster: &Cluster, cx: &mut Cx) -> Self {
         let links = cluster.stores.iter().map(|node| Link::connect(*node, cx)).collect();
         let retries = cluster.checkpoint.retries;
         let (uploads, refused) = (Vec::new(), Vec::new());
-        Stores { links, settings: cluster.store, retries, uploads, refused, refusals: 0 }
+        Stores { links, settings: cluster.store, retries, uploads, throttled: refused, backoff_rounds: 0 }
     }
 
-    /// The store at the other end of a connection.
-    pub(crate) fn at(&self, conn: ConnId) -> Option<u16> {
+    /// Returns the index of the store at the other end of a connection.
+    pub(crate) fn index_of(&self, conn: ConnId) -> Option<u16> {
         self.links.iter().position(|link| link.conn == Some(conn)).map(|at| at as u16)
     }
 
-    /// Whether a restore can begin: with one of them, for the others may be down for long.
-    pub(crate) fn are_open(&self) -> bool {
-        self.links.iter().any(|link| link.open)
+    /// Whether any store is connected. That suffices to begin a restore, because the others may be
+    /// down for a long time.
+    pub(crate) fn is_any_open(&self) -> bool {
+        self.links.iter().any(|link| link.is_open)
     }
 
-    /// Starts to write a file; [`Stores::done`] tells when it is durable. Gives back what is known
-    /// of it now.
+    /// Starts uploading a file, and returns a provisional reference to it. [`Stores::on_put_done`]
+    /// reports when it is durable.
     pub(crate) fn put(
         &mut self,
         id: FileId,
@@ -84,22 +83,22 @@ impl Stores {
         file
     }
 
-    /// Chooses a pipeline among the stores that can be reached and have not failed the file. A file
-    /// that finds too few of them waits: with fewer replicas it would not be safe from writers of
-    /// older generations (see [`Cluster::fenced_stores`]).
+    /// Chooses a pipeline among the reachable stores that have not failed this file. With too few
+    /// such stores the upload waits: fewer replicas would not fence writers of older generations
+    /// (see [`Cluster::fenced_stores`]).
     fn start(&mut self, upload: &mut Upload, cx: &mut Cx) {
-        let usable = |at: &u16| self.links[usize::from(*at)].open && !upload.failed().has(*at);
+        let usable = |at: &u16| self.links[usize::from(*at)].is_open && !upload.failed().contains(*at);
         let all = 0..self.links.len() as u16;
-        let mut route = preferred(upload.file().id, all.filter(usable));
+        let mut route = preferred_stores(upload.file().id, all.filter(usable));
         let replication = usize::from(self.settings.replication);
         if route.len() >= replication {
             route.truncate(replication);
             upload.begin(route);
-            pump(&mut self.links, upload, cx);
+            send_packets(&mut self.links, upload, cx);
         }
     }
 
-    /// Starts what waits.
+    /// Starts the uploads that have no pipeline.
     fn start_waiting(&mut self, cx: &mut Cx) {
         let mut uploads = core::mem::take(&mut self.uploads);
         for upload in uploads.iter_mut().filter(|upload| upload.head().is_none()) {
@@ -108,42 +107,43 @@ impl Stores {
         self.uploads = uploads;
     }
 
-    /// Packets have come to the end of a pipeline. Objects have to be completed then.
-    pub(crate) fn taken(&mut self, id: FileId, pipeline: u32, packets: u32, cx: &mut Cx) -> Done {
-        self.refusals = 0;
+    /// Handles the acknowledgement of packets by the end of a pipeline. With an object store,
+    /// completes the upload after the last packet.
+    pub(crate) fn on_packets_acked(&mut self, id: FileId, pipeline: u32, packets: u32, cx: &mut Cx) -> UploadStatus {
+        self.backoff_rounds = 0;
         let at = self.uploads.iter().position(|upload| upload.file().id == id);
-        let Some(at) = at else { return Done::Waiting };
+        let Some(at) = at else { return UploadStatus::Pending };
         let upload = &mut self.uploads[at];
-        upload.taken(pipeline, packets);
-        pump(&mut self.links, upload, cx);
-        if self.settings.objects.is_some() && upload.is_taken(pipeline) {
+        upload.on_acked(pipeline, packets);
+        send_packets(&mut self.links, upload, cx);
+        if self.settings.objects.is_some() && upload.is_acked(pipeline) {
             if cx.bug(PlantedBug::UploadNotCompleted) {
                 self.uploads.remove(at);
-                return Done::Durable;
+                return UploadStatus::Durable;
             }
             let generation = id.generation;
             self.links[0].send(Message::CompleteUpload { id, pipeline, generation }, cx);
         }
-        Done::Waiting
+        UploadStatus::Pending
     }
 
-    /// An object store has refused a request, for there are too many.
-    pub(crate) fn refused(&mut self, request: &Message, generation: Generation, cx: &mut Cx) {
+    /// Schedules the resend of a request that an object store throttled.
+    pub(crate) fn on_throttled(&mut self, request: &Message, generation: Generation, cx: &mut Cx) {
         if cx.bug(PlantedBug::RefusedRequestForgotten) {
             return;
         }
-        if self.refused.is_empty() {
-            let after = SLOWER << self.refusals.min(MOST_SLOWER);
+        if self.throttled.is_empty() {
+            let after = BACKOFF_MS << self.backoff_rounds.min(MAX_BACKOFF_DOUBLINGS);
             let after = after + cx.random() % after;
-            self.refusals += 1;
+            self.backoff_rounds += 1;
             cx.set_timer(Lane(0), Span::millis(after), timer_tokens::resend(generation));
         }
-        self.refused.push(request.clone());
+        self.throttled.push(request.clone());
     }
 
-    /// Sends again what was refused, unless nobody waits for it any more.
-    pub(crate) fn send_again(&mut self, cx: &mut Cx) {
-        let Stores { links, uploads, refused, .. } = self;
+    /// Resends the throttled requests that are still needed.
+    pub(crate) fn resend_throttled(&mut self, cx: &mut Cx) {
+        let Stores { links, uploads, throttled: refused, .. } = self;
         let is_current = |id: FileId, pipeline: u32| {
             uploads.iter().any(|upload| upload.file().id == id && upload.pipeline() == pipeline)
         };
@@ -155,90 +155,91 @@ impl Stores {
         refused.drain(..).for_each(|request| links[0].send(request, cx));
     }
 
-    /// A pipeline is done. If the file is not durable, another pipeline is tried, if there are
-    /// stores for one that have not failed it; else the same again, as often as the settings say.
-    pub(crate) fn done(
+    /// Handles the result of a pipeline. On failure, tries stores that have not failed this file.
+    /// If too few remain, tries all stores again, up to the configured number of retries.
+    pub(crate) fn on_put_done(
         &mut self,
         id: FileId,
         pipeline: u32,
         durable: bool,
         stores: Replicas,
         cx: &mut Cx,
-    ) -> Done {
-        self.refusals = 0;
+    ) -> UploadStatus {
+        self.backoff_rounds = 0;
         let current = |upload: &Upload| upload.file().id == id && upload.pipeline() == pipeline;
-        let Some(at) = self.uploads.iter().position(current) else { return Done::Waiting };
+        let Some(at) = self.uploads.iter().position(current) else { return UploadStatus::Pending };
         let mut upload = self.uploads.remove(at);
         if durable {
-            return Done::Durable;
+            return UploadStatus::Durable;
         }
-        upload.broken(stores);
+        upload.on_pipeline_failed(stores);
         self.start(&mut upload, cx);
-        let open = self.links.iter().filter(|link| link.open).count();
+        let open = self.links.iter().filter(|link| link.is_open).count();
         if upload.head().is_none() && open >= usize::from(self.settings.replication) {
-            if upload.failed_everywhere() > self.retries {
-                return Done::Failed;
+            if upload.on_all_failed() > self.retries {
+                return UploadStatus::Failed;
             }
             self.start(&mut upload, cx);
         }
         self.uploads.push(upload);
-        Done::Waiting
+        UploadStatus::Pending
     }
 
-    /// The connection to a store is gone.
-    pub(crate) fn lost(&mut self, store: u16, cx: &mut Cx) {
+    /// Restarts the uploads that were sent to a store whose connection is lost.
+    pub(crate) fn on_store_lost(&mut self, store: u16, cx: &mut Cx) {
         let link = &mut self.links[usize::from(store)];
-        (link.conn, link.open) = (None, false);
-        self.refused.clear();
+        (link.conn, link.is_open) = (None, false);
+        self.throttled.clear();
         for upload in self.uploads.iter_mut().filter(|upload| upload.head() == Some(store)) {
-            upload.broken(Replicas::default());
+            upload.on_pipeline_failed(Replicas::default());
         }
         self.start_waiting(cx);
     }
 
-    /// A store can be reached.
-    pub(crate) fn opened(&mut self, store: u16, cx: &mut Cx) {
-        self.links[usize::from(store)].open = true;
-        self.uploads.iter_mut().for_each(|upload| upload.forgive(store));
+    /// Marks a store as reachable, and starts the waiting uploads.
+    pub(crate) fn on_store_opened(&mut self, store: u16, cx: &mut Cx) {
+        self.links[usize::from(store)].is_open = true;
+        self.uploads.iter_mut().for_each(|upload| upload.allow_retry(store));
         self.start_waiting(cx);
     }
 
-    /// A task's part of a checkpoint is given up.
-    pub(crate) fn forget(&mut self, task: TaskId, checkpoint: CheckpointId) {
-        let over = |id: FileId| id.task == task && id.checkpoint == checkpoint;
-        self.uploads.retain(|upload| !over(upload.file().id));
+    /// Drops a task's uploads for an aborted checkpoint.
+    pub(crate) fn abort_uploads(&mut self, task: TaskId, checkpoint: CheckpointId) {
+        let is_aborted = |id: FileId| id.task == task && id.checkpoint == checkpoint;
+        self.uploads.retain(|upload| !is_aborted(upload.file().id));
     }
 
-    /// Asks a store for a file.
+    /// Requests a file from a store.
     pub(crate) fn get(&mut self, store: u16, get: Get, cx: &mut Cx) {
         self.links[usize::from(store)].send(Message::Get(get.into()), cx);
     }
 
-    /// Asks a store for a row.
+    /// Requests a row from a store.
     pub(crate) fn look_up(&mut self, store: u16, lookup: Lookup, cx: &mut Cx) {
         self.links[usize::from(store)].send(Message::Lookup(lookup.into()), cx);
     }
 
-    /// The stores to ask for a file, best first: those that should have it, then all others.
-    pub(crate) fn readers(&self, file: &FileRef) -> Vec<u16> {
+    /// Returns the stores to read a file from, best first: its replicas, then all others.
+    pub(crate) fn read_order(&self, file: &FileRef) -> Vec<u16> {
         let all = 0..self.links.len() as u16;
-        let mut order = preferred(file.id, file.replicas.iter());
+        let mut order = preferred_stores(file.id, file.replicas.iter());
         order.retain(|store| all.contains(store));
-        order.extend(all.filter(|store| !file.replicas.has(*store)));
+        order.extend(all.filter(|store| !file.replicas.contains(*store)));
         order
     }
 
-    /// Whether a store can be asked now. The only one is asked while the connection to it opens.
-    pub(crate) fn reachable(&self, store: u16) -> bool {
+    /// Whether requests can be sent to a store. A sole store accepts them while its connection is
+    /// still opening.
+    pub(crate) fn is_reachable(&self, store: u16) -> bool {
         let link = &self.links[usize::from(store)];
-        link.open || self.links.len() == 1 && link.conn.is_some()
+        link.is_open || self.links.len() == 1 && link.conn.is_some()
     }
 }
 
-/// Sends what may be under way of a file.
-fn pump(links: &mut [Link], upload: &mut Upload, cx: &mut Cx) {
+/// Sends the packets of an upload that fit into its window.
+fn send_packets(links: &mut [Link], upload: &mut Upload, cx: &mut Cx) {
     let Some(head) = upload.head() else { return };
-    while let Some(put) = upload.packet() {
+    while let Some(put) = upload.next_packet() {
         links[usize::from(head)].send(Message::Put(put), cx);
     }
 }

@@ -2,46 +2,46 @@
 
 use crate::model::ids::{Generation, TaskId};
 
-/// What a timer is for.
+/// Purpose of a timer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Token {
-    /// Send what is in open batches.
+    /// Send the open batches.
     Flush(TaskId, Generation),
-    /// Ask the broker for records, or the stores for rows.
+    /// Fetch records from the broker, or retry row lookups at the stores.
     Poll(TaskId, Generation),
-    /// See whether barriers have waited long enough.
+    /// Check for an alignment timeout.
     Alignment(TaskId, Generation),
-    /// Say that the worker lives.
+    /// Send a heartbeat.
     Heartbeat,
-    /// Look again for the coordinator that leads.
-    Seek,
-    /// Tell the ackers what was acked.
+    /// Search again for the leading coordinator.
+    FindLeader,
+    /// Send the queued acks to the ackers.
     Acks(TaskId, Generation),
-    /// The message timeout of an executor's source tasks makes a turn.
+    /// Advance the message timeout of an executor's source tasks.
     Tick(TaskId, Generation),
-    /// Have a source's position kept.
+    /// Commit a source's offsets, or the task's transaction.
     Commit(TaskId, Generation),
-    /// Connect to a service again.
+    /// Reconnect to a service.
     Reconnect(Service, Generation),
-    /// A timer of a bolt in processing time.
-    Ring(TaskId, Generation),
-    /// Ask the receiver again to commit.
-    Retry(TaskId, Generation),
-    /// Repeat what the distributed table has not answered.
+    /// Fire a bolt's processing-time timers.
+    ProcessingTime(TaskId, Generation),
+    /// Retry a commit at the receiver.
+    RetryCommit(TaskId, Generation),
+    /// Resend table requests that have timed out.
     Table(Generation),
-    /// Send again what an object store refused.
+    /// Resend requests that an object store throttled.
     Resend(Generation),
-    /// Ask the owners of other components' state again.
+    /// Resend reads of other components' state.
     Reads(TaskId, Generation),
-    /// A thread has finished taking files into the state of a task.
+    /// A task has finished loading files into its state.
     Restored,
 }
 
-/// A service whose connection is opened again after a loss.
+/// A service whose connection is reopened after a loss.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Service {
     Broker,
-    /// A store, by its place.
+    /// A store, by index.
     Store(u16),
     /// The receiver, if it is a queue broker.
     Receiver,
@@ -54,7 +54,7 @@ pub(crate) const fn poll(task: TaskId, generation: Generation) -> u64 {
     pack(2, task.0, generation)
 }
 pub(crate) const HEARTBEAT: u64 = pack(3, 0, Generation(0));
-pub(crate) const SEEK: u64 = pack(4, 0, Generation(0));
+pub(crate) const FIND_LEADER: u64 = pack(4, 0, Generation(0));
 pub(crate) const fn reconnect(service: Service, generation: Generation) -> u64 {
     let number = match service {
         Service::Broker => 0,
@@ -72,14 +72,14 @@ pub(crate) const fn tick(executor: TaskId, generation: Generation) -> u64 {
 pub(crate) const fn commit(task: TaskId, generation: Generation) -> u64 {
     pack(8, task.0, generation)
 }
-pub(crate) const fn retry(task: TaskId, generation: Generation) -> u64 {
+pub(crate) const fn retry_commit(task: TaskId, generation: Generation) -> u64 {
     pack(9, task.0, generation)
 }
 pub(crate) const fn alignment(task: TaskId, generation: Generation) -> u64 {
     pack(10, task.0, generation)
 }
 
-pub(crate) const fn ring(task: TaskId, generation: Generation) -> u64 {
+pub(crate) const fn processing_time(task: TaskId, generation: Generation) -> u64 {
     pack(11, task.0, generation)
 }
 
@@ -107,16 +107,16 @@ pub(crate) fn unpack(token: u64) -> Token {
         1 => Token::Flush(TaskId(number), generation),
         2 => Token::Poll(TaskId(number), generation),
         3 => Token::Heartbeat,
-        4 => Token::Seek,
+        4 => Token::FindLeader,
         5 if number == 0 => Token::Reconnect(Service::Broker, generation),
         5 if number == u16::MAX => Token::Reconnect(Service::Receiver, generation),
         5 => Token::Reconnect(Service::Store(number - 1), generation),
         6 => Token::Acks(TaskId(number), generation),
         7 => Token::Tick(TaskId(number), generation),
         8 => Token::Commit(TaskId(number), generation),
-        9 => Token::Retry(TaskId(number), generation),
+        9 => Token::RetryCommit(TaskId(number), generation),
         10 => Token::Alignment(TaskId(number), generation),
-        11 => Token::Ring(TaskId(number), generation),
+        11 => Token::ProcessingTime(TaskId(number), generation),
         12 => Token::Table(generation),
         13 => Token::Resend(generation),
         14 => Token::Reads(TaskId(number), generation),

@@ -1,17 +1,18 @@
-//! Frames: a head, a message, and a seal that covers both.
+//! Frames: a header, a message, and a trailer that protects both.
 //!
 //! | bytes | |
 //! |---|---|
 //! | 4 | length of what follows, big-endian, as in Thrift's framed transport |
 //! | 1 | version |
 //! | 1 | how the message is compressed |
-//! | 4 | life of the sending process, big-endian |
-//! | 8 | number of the frame in that life, big-endian |
+//! | 4 | incarnation of the sending process, big-endian |
+//! | 8 | number of the frame in that incarnation, big-endian |
 //! | | the message |
 //! | 16 or 8 | the tag of its encryption, or a checksum |
 //!
-//! The nonce of an encryption consists of the sender's address, its life and the number. None comes
-//! twice, because a process that starts again has another life and a running one counts on.
+//! The encryption nonce consists of the sender's address, its incarnation and the frame number. A
+//! nonce is never reused, because a restarted process has a new incarnation and a running process
+//! only counts up.
 
 use alloc::vec::Vec;
 
@@ -27,36 +28,36 @@ use crate::wire::thrift::binary::BinaryProtocol;
 use crate::wire::thrift::compact::CompactProtocol;
 
 const VERSION: u8 = 1;
-const LENGTH: usize = 4;
-const HEAD: usize = LENGTH + 1 + 1 + 4 + 8;
-const TAG: usize = 16;
-const CHECKSUM: usize = 8;
-/// Shorter messages are not compressed: they would get longer.
-const SHORT: usize = 100;
+const LENGTH_BYTES: usize = 4;
+const HEADER_BYTES: usize = LENGTH_BYTES + 1 + 1 + 4 + 8;
+const TAG_BYTES: usize = 16;
+const CHECKSUM_BYTES: usize = 8;
+/// Shorter messages are not compressed, because they would grow.
+const MIN_COMPRESSED_BYTES: usize = 100;
 
-/// The number of a frame, unique among all frames of a process.
+/// Identifier of a frame, unique across all incarnations of a process.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub struct Number {
-    /// Which life of the process sends it.
-    pub life: u32,
-    /// The frames that this life has sent, this one included.
+pub struct FrameId {
+    /// Incarnation of the sending process.
+    pub incarnation: u32,
+    /// Number of frames that this incarnation has sent, including this one.
     pub count: u64,
 }
 
-/// CPU time of a step: for each message, and per byte in picoseconds. Measured by
-/// `cargo bench -p stormglass-engine --bench wire --profile campaign`.
+/// CPU cost of a step: nanoseconds per message, and picoseconds per byte. Measured by `cargo bench
+/// -p stormglass-engine --bench wire --profile campaign`.
 #[derive(Clone, Copy)]
 struct Cost(u64, u64);
 
 const WRITE: Cost = Cost(100, 800);
 const READ: Cost = Cost(100, 1_500);
 const LZ4: (Cost, Cost) = (Cost(300, 1_500), Cost(100, 400));
-/// Those of the C library at level 1, which clusters use.
+/// Costs to compress and decompress with the C library at level 1, which real clusters use.
 const ZSTD: (Cost, Cost) = (Cost(8_000, 4_000), Cost(2_000, 2_000));
 const ENCRYPTION: Cost = Cost(700, 1_500);
 
 impl Cost {
-    const fn of(self, bytes: usize) -> Span {
+    const fn for_bytes(self, bytes: usize) -> Span {
         Span::nanos(self.0 + self.1 * bytes as u64 / 1_000)
     }
 }
@@ -65,45 +66,44 @@ fn cipher(key: &[u8; 32]) -> XChaCha20Poly1305 {
     XChaCha20Poly1305::new(key.into())
 }
 
-fn nonce(from: NodeId, number: Number) -> XNonce {
+fn nonce(from: NodeId, number: FrameId) -> XNonce {
     let mut nonce = [0; 24];
     nonce[..8].copy_from_slice(&from.word().to_be_bytes());
-    nonce[8..12].copy_from_slice(&number.life.to_be_bytes());
+    nonce[8..12].copy_from_slice(&number.incarnation.to_be_bytes());
     nonce[12..20].copy_from_slice(&number.count.to_be_bytes());
     nonce.into()
 }
 
-/// Writes a message that leaves at an instant of the sender's wall clock. Returns the frame, and
-/// the CPU time that it took.
+/// Encodes a message sent at wall-clock time `sent`. Returns the frame and the CPU time to charge.
 pub fn write(
     message: &Message,
     sent: Instant,
     settings: &WireSettings,
     key: &[u8; 32],
-    (from, number): (NodeId, Number),
+    (from, number): (NodeId, FrameId),
 ) -> (Vec<u8>, Span) {
-    let mut frame = Vec::with_capacity(HEAD + message::room(message) + TAG);
-    frame.resize(HEAD, 0);
+    let mut frame = Vec::with_capacity(HEADER_BYTES + message::size_hint(message) + TAG_BYTES);
+    frame.resize(HEADER_BYTES, 0);
     match settings.thrift {
         Some(WireProtocol::Binary) => message::write::<BinaryProtocol>(message, sent, &mut frame),
         _ => message::write::<CompactProtocol>(message, sent, &mut frame),
     }
-    let len = frame.len() - HEAD;
-    let mut cpu = WRITE.of(len);
+    let len = frame.len() - HEADER_BYTES;
+    let mut cpu = WRITE.for_bytes(len);
     let mut compression = Compression::None;
-    if len >= SHORT && settings.compression != Compression::None {
+    if len >= MIN_COMPRESSED_BYTES && settings.compression != Compression::None {
         cpu += compress(settings.compression, &mut frame);
         compression = settings.compression;
     }
-    let seal = if settings.encryption { TAG } else { CHECKSUM };
-    let length = (frame.len() - LENGTH + seal) as u32;
+    let trailer_len = if settings.encryption { TAG_BYTES } else { CHECKSUM_BYTES };
+    let length = (frame.len() - LENGTH_BYTES + trailer_len) as u32;
     frame[..4].copy_from_slice(&length.to_be_bytes());
     frame[4..6].copy_from_slice(&[VERSION, compression as u8]);
-    frame[6..10].copy_from_slice(&number.life.to_be_bytes());
-    frame[10..HEAD].copy_from_slice(&number.count.to_be_bytes());
+    frame[6..10].copy_from_slice(&number.incarnation.to_be_bytes());
+    frame[10..HEADER_BYTES].copy_from_slice(&number.count.to_be_bytes());
     if settings.encryption {
-        cpu += ENCRYPTION.of(frame.len());
-        let (head, body) = frame.split_at_mut(HEAD);
+        cpu += ENCRYPTION.for_bytes(frame.len());
+        let (head, body) = frame.split_at_mut(HEADER_BYTES);
         let tag = cipher(key).encrypt_inout_detached(&nonce(from, number), head, body.into());
         frame.extend_from_slice(&tag.expect("a message is shorter than 256 GiB"));
     } else {
@@ -112,32 +112,32 @@ pub fn write(
     (frame, cpu)
 }
 
-/// Compresses what follows the head.
-fn compress(by: Compression, frame: &mut Vec<u8>) -> Span {
-    let body = &frame[HEAD..];
-    let (compressed, cost) = match by {
+/// Compresses the bytes after the header. Returns the CPU time to charge.
+fn compress(codec: Compression, frame: &mut Vec<u8>) -> Span {
+    let body = &frame[HEADER_BYTES..];
+    let (compressed, cost) = match codec {
         Compression::Zstd => {
             let level = ruzstd::encoding::CompressionLevel::Fastest;
             (ruzstd::encoding::compress_to_vec(body, level), ZSTD.0)
         }
         _ => (lz4_flex::block::compress(body), LZ4.0),
     };
-    let (cpu, len) = (cost.of(body.len()), body.len() as u32);
-    frame.truncate(HEAD);
+    let (cpu, len) = (cost.for_bytes(body.len()), body.len() as u32);
+    frame.truncate(HEADER_BYTES);
     frame.extend_from_slice(&len.to_be_bytes());
     frame.extend_from_slice(&compressed);
     cpu
 }
 
-/// The uncompressed message; none if it is no compressed one.
-fn decompress(by: Compression, body: &[u8]) -> Option<Vec<u8>> {
+/// Decompresses a message. Returns `None` if it is malformed.
+fn decompress(codec: Compression, body: &[u8]) -> Option<Vec<u8>> {
     let (len, body) = body.split_first_chunk()?;
     let len = u32::from_be_bytes(*len) as usize;
-    // No byte of either format stands for more. What is corrupt must not take all memory.
+    // Neither format expands further than this. A corrupt length must not exhaust memory.
     if len > body.len().saturating_mul(1 << 15) {
         return None;
     }
-    match by {
+    match codec {
         Compression::Zstd => {
             let mut message = Vec::with_capacity(len);
             let mut decoder = ruzstd::decoding::FrameDecoder::new();
@@ -148,60 +148,60 @@ fn decompress(by: Compression, body: &[u8]) -> Option<Vec<u8>> {
     }
 }
 
-/// Verifies and reads a frame that a process sent. Returns its number, its message, and the CPU
-/// time that it took.
+/// Verifies and decodes a frame from `from`. Returns its id, its message, and the CPU time to
+/// charge.
 ///
 /// # Errors
-/// What is wrong with it.
+/// If the frame is truncated, has an unknown version, or is corrupt.
 pub fn read(
     frame: &[u8],
     settings: &WireSettings,
     key: &[u8; 32],
     from: NodeId,
-) -> Result<(Number, Message, Span), WireFault> {
+) -> Result<(FrameId, Message, Span), WireFault> {
     let length = frame.first_chunk().map(|length| u32::from_be_bytes(*length) as usize);
-    let seal = if settings.encryption { TAG } else { CHECKSUM };
-    if length != frame.len().checked_sub(LENGTH) || frame.len() < HEAD + seal {
+    let trailer_len = if settings.encryption { TAG_BYTES } else { CHECKSUM_BYTES };
+    if length != frame.len().checked_sub(LENGTH_BYTES) || frame.len() < HEADER_BYTES + trailer_len {
         return Err(WireFault::Truncated);
     }
     if frame[4] != VERSION {
         return Err(WireFault::Version);
     }
-    let (sealed, seal) = frame.split_at(frame.len() - seal);
-    let (head, body) = sealed.split_at(HEAD);
-    let life = u32::from_be_bytes(head[6..10].try_into().expect("4 bytes"));
+    let (content, seal) = frame.split_at(frame.len() - trailer_len);
+    let (head, body) = content.split_at(HEADER_BYTES);
+    let incarnation = u32::from_be_bytes(head[6..10].try_into().expect("4 bytes"));
     let count = u64::from_be_bytes(head[10..].try_into().expect("8 bytes"));
-    let number = Number { life, count };
+    let number = FrameId { incarnation, count };
     if !settings.encryption {
-        let sound = seal == checksum(sealed).to_be_bytes();
-        let read = if sound { opened(head, body, settings) } else { None };
+        let is_intact = seal == checksum(content).to_be_bytes();
+        let read = if is_intact { decode_body(head, body, settings) } else { None };
         return read.map(|(message, cpu)| (number, message, cpu)).ok_or(WireFault::Corrupt);
     }
     let (mut body, tag) = (body.to_vec(), Tag::try_from(seal).expect("it has that length"));
     cipher(key)
         .decrypt_inout_detached(&nonce(from, number), head, (&mut body[..]).into(), &tag)
         .map_err(|_| WireFault::Corrupt)?;
-    let (message, cpu) = opened(head, &body, settings).ok_or(WireFault::Corrupt)?;
-    Ok((number, message, cpu + ENCRYPTION.of(frame.len())))
+    let (message, cpu) = decode_body(head, &body, settings).ok_or(WireFault::Corrupt)?;
+    Ok((number, message, cpu + ENCRYPTION.for_bytes(frame.len())))
 }
 
-/// The message of a frame behind its head, in plain.
-fn opened(head: &[u8], body: &[u8], settings: &WireSettings) -> Option<(Message, Span)> {
-    let by = *Compression::ALL.get(usize::from(head[5]))?;
+/// Decompresses and decodes the plaintext body of a frame.
+fn decode_body(head: &[u8], body: &[u8], settings: &WireSettings) -> Option<(Message, Span)> {
+    let codec = *Compression::ALL.get(usize::from(head[5]))?;
     let (unpacked, mut cpu);
-    let body = match by {
+    let body = match codec {
         Compression::None => {
             cpu = Span::ZERO;
             body
         }
         _ => {
-            unpacked = decompress(by, body)?;
-            let cost = if by == Compression::Zstd { ZSTD.1 } else { LZ4.1 };
-            cpu = cost.of(unpacked.len());
+            unpacked = decompress(codec, body)?;
+            let cost = if codec == Compression::Zstd { ZSTD.1 } else { LZ4.1 };
+            cpu = cost.for_bytes(unpacked.len());
             &unpacked[..]
         }
     };
-    cpu += READ.of(body.len());
+    cpu += READ.for_bytes(body.len());
     let message = match settings.thrift {
         Some(WireProtocol::Binary) => message::read::<BinaryProtocol>(body),
         _ => message::read::<CompactProtocol>(body),

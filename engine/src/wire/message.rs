@@ -1,4 +1,4 @@
-//! What workers say to each other, in Thrift:
+//! Thrift encoding of the messages between workers:
 //!
 //! ```thrift
 //! union Value { 1: bool flag, 2: i64 number, 3: double real, 4: string text, 5: binary bytes,
@@ -25,9 +25,9 @@
 //! }
 //! ```
 //!
-//! Fields that are 0 are left out. The timestamp is the wall clock of the sender in microseconds;
-//! nothing depends on it. What is `binary` has the form in which the engine stores it. A reader
-//! skips fields that it does not know; those of a tuple come in the order of their numbers.
+//! Fields that are 0 are omitted. The timestamp is the sender's wall clock in microseconds, and is
+//! informational only. `binary` fields use the engine's own encoding. A reader skips unknown
+//! fields. The fields of a tuple must be in id order.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -46,11 +46,11 @@ use crate::model::ids::{Child, Generation, Root, StreamId, TaskId, Tree};
 use crate::wire::thrift::ThriftType::{Binary, Bool, Double, I16, I32, I64, List, Struct};
 use crate::wire::thrift::{ThriftMessage, ThriftMessageKind, ThriftProtocol, skip, write_stop};
 
-/// Lists of values in each other, at most.
-const DEPTH: u32 = 64;
+/// Maximum nesting depth of lists of values.
+const MAX_DEPTH: u32 = 64;
 
-/// Bytes for which a message needs room, roughly.
-pub(super) fn room(message: &Message) -> usize {
+/// Estimates the encoded size of a message in bytes.
+pub(super) fn size_hint(message: &Message) -> usize {
     match message {
         Message::Data(data) => 64 + data.batch.size() as usize,
         _ => 64,
@@ -60,29 +60,29 @@ pub(super) fn room(message: &Message) -> usize {
 /// Appends a message.
 ///
 /// # Panics
-/// If workers do not send it to each other.
+/// If the message is not one that workers exchange.
 pub fn write<P: ThriftProtocol>(message: &Message, sent: Instant, to: &mut Vec<u8>) {
-    let head = |name, to: &mut Vec<u8>| {
-        P::write_message(&ThriftMessage { kind: ThriftMessageKind::Oneway, name, number: 0 }, to);
+    let write_header = |name, to: &mut Vec<u8>| {
+        P::write_message(&ThriftMessage { kind: ThriftMessageKind::Oneway, name, sequence_id: 0 }, to);
     };
     let mut last = 0;
     match message {
         Message::Data(data) => {
-            head("data", to);
+            write_header("data", to);
             write_data::<P>(data, sent, to);
         }
         Message::Credit(credits) => {
-            head("credit", to);
+            write_header("credit", to);
             P::write_field(&mut last, 1, List, to);
             write_credits::<P>(credits, to);
         }
         Message::Step(step) => {
-            head("step", to);
+            write_header("step", to);
             P::write_field(&mut last, 1, Binary, to);
             P::write_bytes(&step.encode(), to);
         }
         Message::Acks(acks) => {
-            head("acks", to);
+            write_header("acks", to);
             P::write_field(&mut last, 1, Binary, to);
             P::write_bytes(&acks.encode(), to);
         }
@@ -91,7 +91,7 @@ pub fn write<P: ThriftProtocol>(message: &Message, sent: Instant, to: &mut Vec<u
     write_stop(to);
 }
 
-/// Reads a message; none if the bytes are anything else.
+/// Decodes a message. Returns `None` if it is malformed or followed by other bytes.
 pub fn read<P: ThriftProtocol>(mut bytes: &[u8]) -> Option<Message> {
     let from = &mut bytes;
     let message = match P::read_message(from)?.name {
@@ -99,7 +99,7 @@ pub fn read<P: ThriftProtocol>(mut bytes: &[u8]) -> Option<Message> {
         "credit" => {
             let (mut last, mut credits) = (0, Vec::new());
             while let Some(field) = P::read_field(&mut last, from)? {
-                match (field.number, field.of) {
+                match (field.id, field.field_type) {
                     (1, List) => credits = read_credits::<P>(from)?,
                     _ => skip::<P>(&field, from)?,
                 }
@@ -113,11 +113,11 @@ pub fn read<P: ThriftProtocol>(mut bytes: &[u8]) -> Option<Message> {
     from.is_empty().then_some(message)
 }
 
-/// Reads a struct with one field that matters.
+/// Reads a struct and decodes its binary field 1. Skips other fields.
 fn read_binary<P: ThriftProtocol, T: Decode>(from: &mut &[u8]) -> Option<T> {
     let (mut last, mut value) = (0, None);
     while let Some(field) = P::read_field(&mut last, from)? {
-        match (field.number, field.of) {
+        match (field.id, field.field_type) {
             (1, Binary) => value = Some(T::decode(P::read_bytes(from)?)?),
             _ => skip::<P>(&field, from)?,
         }
@@ -125,24 +125,24 @@ fn read_binary<P: ThriftProtocol, T: Decode>(from: &mut &[u8]) -> Option<T> {
     value
 }
 
-// Numbers without a sign are written as those with the same bits.
+// Unsigned numbers are written as the signed numbers with the same bits.
 
-const fn short(number: u16) -> i64 {
+const fn as_i16(number: u16) -> i64 {
     number as i16 as i64
 }
-const fn long(number: u32) -> i64 {
+const fn as_i32(number: u32) -> i64 {
     number as i32 as i64
 }
 
 fn write_data<P: ThriftProtocol>(data: &Data, sent: Instant, to: &mut Vec<u8>) {
     let last = &mut 0;
-    P::write_number::<4>(last, 1, long(data.generation.0), to);
-    P::write_number::<2>(last, 2, short(data.from.0), to);
-    P::write_number::<2>(last, 3, short(data.to.0), to);
-    P::write_number::<8>(last, 4, (sent.nanos() / 1_000) as i64, to);
-    P::write_number::<2>(last, 5, short(data.lane.0), to);
+    P::write_int_field::<4>(last, 1, as_i32(data.generation.0), to);
+    P::write_int_field::<2>(last, 2, as_i16(data.from.0), to);
+    P::write_int_field::<2>(last, 3, as_i16(data.to.0), to);
+    P::write_int_field::<8>(last, 4, (sent.nanos() / 1_000) as i64, to);
+    P::write_int_field::<2>(last, 5, as_i16(data.lane.0), to);
     if !data.batch.is_to_bolt() {
-        P::write_flag_field(last, 6, true, to);
+        P::write_bool_field(last, 6, true, to);
     }
     P::write_field(last, 7, List, to);
     P::write_list(Struct, data.batch.len(), to);
@@ -171,19 +171,19 @@ fn read_data<P: ThriftProtocol>(from: &mut &[u8]) -> Option<Data> {
         lane: Lane(0),
     };
     while let Some(field) = P::read_field(&mut last, from)? {
-        match (field.number, field.of) {
+        match (field.id, field.field_type) {
             (1, I32) => data.generation = Generation(P::read_integer::<4>(from)? as u32),
             (2, I16) => data.from = TaskId(P::read_integer::<2>(from)? as u16),
             (3, I16) => data.to = TaskId(P::read_integer::<2>(from)? as u16),
             (5, I16) => data.lane = Lane(P::read_integer::<2>(from)? as u16),
-            (6, Bool) => to_bolt = !P::read_flag_of(&field, from)?,
+            (6, Bool) => to_bolt = !P::read_bool_field(&field, from)?,
             (7, List) => {
                 let (Struct, len) = P::read_list(from)? else { return None };
-                // A tuple has several bytes.
+                // Bound the capacity by the input: a tuple takes several bytes.
                 let mut batch = OpenBatch::with_capacity(len.min(from.len() / 4), 1);
                 let mut rest = *from;
                 for _ in 0..len {
-                    batch.push_read(|values| read_tuple::<P>(&mut rest, values))?;
+                    batch.push_with(|values| read_tuple::<P>(&mut rest, values))?;
                 }
                 data.batch = batch.close(to_bolt);
                 *from = rest;
@@ -199,20 +199,20 @@ fn read_data<P: ThriftProtocol>(from: &mut &[u8]) -> Option<Data> {
 #[inline]
 fn write_tuple<P: ThriftProtocol>(head: &Head, values: &[Value], to: &mut Vec<u8>) {
     let last = &mut 0;
-    P::write_number::<8>(last, 1, head.root.0 as i64, to);
-    P::write_number::<4>(last, 2, long(head.child.0), to);
-    P::write_number::<2>(last, 3, short(head.stream.0), to);
+    P::write_int_field::<8>(last, 1, head.root.0 as i64, to);
+    P::write_int_field::<4>(last, 2, as_i32(head.child.0), to);
+    P::write_int_field::<2>(last, 3, as_i16(head.stream.0), to);
     P::write_field(last, 4, List, to);
     P::write_list(Struct, values.len(), to);
     for value in values {
         write_value::<P>(value, to);
     }
-    P::write_number::<4>(last, 5, head.hash.into(), to);
-    P::write_number::<4>(last, 6, long(head.tree.0), to);
+    P::write_int_field::<4>(last, 5, head.hash.into(), to);
+    P::write_int_field::<4>(last, 6, as_i32(head.tree.0), to);
     write_stop(to);
 }
 
-/// Appends the values of a tuple, and returns the rest of it.
+/// Reads a tuple: appends its values to `values`, and returns its head.
 #[inline]
 fn read_tuple<P: ThriftProtocol>(from: &mut &[u8], values: &mut Vec<Value>) -> Option<Head> {
     let (root, child, stream) = (Root(0), Child(0), StreamId(0));
@@ -228,7 +228,7 @@ fn read_tuple<P: ThriftProtocol>(from: &mut &[u8], values: &mut Vec<Value>) -> O
         head.stream = StreamId(P::read_integer::<2>(from)? as u16);
     }
     if P::take_field(last, 4, List, from) {
-        read_values::<P>(from, values, DEPTH)?;
+        read_values::<P>(from, values, MAX_DEPTH)?;
     }
     if P::take_field(last, 5, I32, from) {
         head.hash = P::read_integer::<4>(from)? as i32;
@@ -236,7 +236,7 @@ fn read_tuple<P: ThriftProtocol>(from: &mut &[u8], values: &mut Vec<Value>) -> O
     if P::take_field(last, 6, I32, from) {
         head.tree = Tree(P::read_integer::<4>(from)? as u32);
     }
-    read_rest::<P>(*last, 6, from)?;
+    finish_struct::<P>(*last, 6, from)?;
     Some(head)
 }
 
@@ -245,7 +245,7 @@ fn write_value<P: ThriftProtocol>(value: &Value, to: &mut Vec<u8>) {
     let last = &mut 0;
     match value {
         Value::Null => {}
-        Value::Bool(flag) => P::write_flag_field(last, 1, *flag, to),
+        Value::Bool(flag) => P::write_bool_field(last, 1, *flag, to),
         Value::Int(number) => {
             P::write_field(last, 2, I64, to);
             P::write_integer::<8>(*number, to);
@@ -281,20 +281,20 @@ fn read_values<P: ThriftProtocol>(from: &mut &[u8], to: &mut Vec<Value>, depth: 
         } else if P::take_field(last, 2, I64, from) {
             Value::Int(P::read_integer::<8>(from)?)
         } else {
-            let (value, rest) = read_rare::<P>(last, from, depth)?;
+            let (value, rest) = read_other_value::<P>(last, from, depth)?;
             *from = rest;
             value
         });
-        read_rest::<P>(*last, i16::MAX, from)?;
+        finish_struct::<P>(*last, i16::MAX, from)?;
     }
     Some(())
 }
 
-/// Reads over the fields of a struct that are behind those that this version knows.
+/// Reads to the end of a struct, skipping unknown fields. Fails on a field id up to `known`.
 #[inline]
-fn read_rest<P: ThriftProtocol>(last: i16, known: i16, from: &mut &[u8]) -> Option<()> {
+fn finish_struct<P: ThriftProtocol>(last: i16, known: i16, from: &mut &[u8]) -> Option<()> {
     if from.first() != Some(&0) {
-        *from = read_unknown::<P>(last, known, from)?;
+        *from = skip_unknown_fields::<P>(last, known, from)?;
         return Some(());
     }
     *from = &from[1..];
@@ -302,9 +302,9 @@ fn read_rest<P: ThriftProtocol>(last: i16, known: i16, from: &mut &[u8]) -> Opti
 }
 
 #[cold]
-fn read_unknown<P: ThriftProtocol>(mut last: i16, known: i16, mut from: &[u8]) -> Option<&[u8]> {
+fn skip_unknown_fields<P: ThriftProtocol>(mut last: i16, known: i16, mut from: &[u8]) -> Option<&[u8]> {
     while let Some(field) = P::read_field(&mut last, &mut from)? {
-        if field.number <= known {
+        if field.id <= known {
             return None;
         }
         skip::<P>(&field, &mut from)?;
@@ -314,7 +314,7 @@ fn read_unknown<P: ThriftProtocol>(mut last: i16, known: i16, mut from: &[u8]) -
 
 /// Reads a value that is neither a string nor an integer.
 #[cold]
-fn read_rare<'a, P: ThriftProtocol>(
+fn read_other_value<'a, P: ThriftProtocol>(
     last: &mut i16,
     mut from: &'a [u8],
     depth: u32,
@@ -323,8 +323,8 @@ fn read_rare<'a, P: ThriftProtocol>(
         return Some((Value::Null, from));
     }
     let field = P::read_field(last, &mut from)??;
-    let value = match (field.number, field.of) {
-        (1, Bool) => Value::Bool(P::read_flag_of(&field, &mut from)?),
+    let value = match (field.id, field.field_type) {
+        (1, Bool) => Value::Bool(P::read_bool_field(&field, &mut from)?),
         (3, Double) => Value::Float(P::read_double(&mut from)?),
         (5, Binary) => Value::Bytes(P::read_bytes(&mut from)?.into()),
         (6, List) => {
@@ -332,7 +332,7 @@ fn read_rare<'a, P: ThriftProtocol>(
             read_values::<P>(&mut from, &mut values, depth.checked_sub(1)?)?;
             Value::List(Arc::new(values))
         }
-        // A kind of value that this version does not know.
+        // A value type that this version does not know.
         _ => return None,
     };
     Some((value, from))
@@ -342,10 +342,10 @@ fn write_credits<P: ThriftProtocol>(credits: &[Credit], to: &mut Vec<u8>) {
     P::write_list(Struct, credits.len(), to);
     for credit in credits {
         let last = &mut 0;
-        P::write_number::<4>(last, 1, long(credit.generation.0), to);
-        P::write_number::<2>(last, 2, short(credit.from.0), to);
-        P::write_number::<2>(last, 3, short(credit.to.0), to);
-        P::write_number::<4>(last, 4, long(credit.tuples), to);
+        P::write_int_field::<4>(last, 1, as_i32(credit.generation.0), to);
+        P::write_int_field::<2>(last, 2, as_i16(credit.from.0), to);
+        P::write_int_field::<2>(last, 3, as_i16(credit.to.0), to);
+        P::write_int_field::<4>(last, 4, as_i32(credit.tuples), to);
         write_stop(to);
     }
 }
@@ -357,7 +357,7 @@ fn read_credits<P: ThriftProtocol>(from: &mut &[u8]) -> Option<Vec<Credit>> {
         let (generation, task) = (Generation(0), TaskId(0));
         let (mut last, mut credit) = (0, Credit { generation, from: task, to: task, tuples: 0 });
         while let Some(field) = P::read_field(&mut last, from)? {
-            match (field.number, field.of) {
+            match (field.id, field.field_type) {
                 (1, I32) => credit.generation = Generation(P::read_integer::<4>(from)? as u32),
                 (2, I16) => credit.from = TaskId(P::read_integer::<2>(from)? as u16),
                 (3, I16) => credit.to = TaskId(P::read_integer::<2>(from)? as u16),

@@ -1,4 +1,4 @@
-//! Settings of the wire, and what can be wrong with a frame.
+//! Wire settings, and the reasons for rejecting a frame.
 
 use stormglass_derive::Words;
 
@@ -42,16 +42,16 @@ stormglass_sim::settings! {
 /// Why a worker refuses a frame.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Encode, Words)]
 pub enum WireFault {
-    /// It is of another version.
+    /// The frame has another version.
     #[text = "of another version"]
     Version,
-    /// Its end is missing.
+    /// The end of the frame is missing.
     #[text = "truncated"]
     Truncated,
-    /// Its checksum or its seal is wrong.
+    /// The checksum or the authentication tag is wrong.
     #[text = "corrupt"]
     Corrupt,
-    /// It has come before.
+    /// The frame was received before.
     #[text = "replayed"]
     Replayed,
 }

@@ -5,19 +5,19 @@ use alloc::vec::Vec;
 use stormglass_sim::node::{Lane, NodeId};
 use stormglass_sim::time::Instant;
 
-use super::frame::{self, Number};
+use super::frame::{self, FrameId};
 use super::settings::{Compression, WireFault, WireProtocol, WireSettings};
 use crate::api::tuple::{Head, OpenBatch};
 use crate::api::value::Value;
 use crate::message::acking::{Ack, Acks};
 use crate::message::{Credit, Data, Message};
-use crate::model::checkpoint::{Barrier, CheckpointKind, Pace};
+use crate::model::checkpoint::{Barrier, CheckpointKind, BarrierAlignment};
 use crate::model::codec::Decode;
 use crate::model::ids::{CheckpointId, Child, Generation, Root, StreamId, TaskId, Tree};
 
 const FROM: NodeId = NodeId::new(3, 1);
 const KEY: [u8; 32] = [9; 32];
-const NUMBER: Number = Number { life: 2, count: 77 };
+const NUMBER: FrameId = FrameId { incarnation: 2, count: 77 };
 
 fn all_settings() -> Vec<WireSettings> {
     let mut all = Vec::new();
@@ -32,7 +32,7 @@ fn all_settings() -> Vec<WireSettings> {
     all
 }
 
-/// A batch with every kind of value, for a bolt or a sink.
+/// Builds a batch with every kind of value, for a bolt or a sink.
 fn data(to_bolt: bool) -> Data {
     let list = Value::List(Arc::new(vec![Value::Null, Value::from("x"), Value::Int(-1)]));
     let rows: [&[Value]; 5] = [
@@ -61,13 +61,13 @@ fn data(to_bolt: bool) -> Data {
         from: TaskId(1),
         to: TaskId(u16::MAX),
         batch: batch.close(to_bolt),
-        barrier: Some(Barrier { checkpoint, kind, base: None, pace: Pace::Overtakes }),
+        barrier: Some(Barrier { checkpoint, kind, base: None, alignment: BarrierAlignment::Unaligned }),
         credits: vec![credit; 2],
         lane: Lane(7),
     }
 }
 
-fn written(message: &Message, settings: &WireSettings) -> Vec<u8> {
+fn encode_frame(message: &Message, settings: &WireSettings) -> Vec<u8> {
     frame::write(message, Instant(1_234_567), settings, &KEY, (FROM, NUMBER)).0
 }
 
@@ -75,39 +75,39 @@ fn written(message: &Message, settings: &WireSettings) -> Vec<u8> {
 fn what_is_written_is_read() {
     for settings in all_settings() {
         let read = |message: &Message| {
-            let frame = written(message, &settings);
+            let frame = encode_frame(message, &settings);
             let (number, message, _) = frame::read(&frame, &settings, &KEY, FROM).unwrap();
             assert_eq!(number, NUMBER);
             message
         };
         for data in [data(true), data(false)] {
-            let Message::Data(again) = read(&Message::Data(Arc::new(data.clone()))) else {
+            let Message::Data(decoded) = read(&Message::Data(Arc::new(data.clone()))) else {
                 panic!("it was data")
             };
-            assert_eq!(*again, data, "{settings:?}");
-            assert_eq!(again.batch.fingerprint(), data.batch.fingerprint());
-            assert_eq!(again.batch.size(), data.batch.size());
+            assert_eq!(*decoded, data, "{settings:?}");
+            assert_eq!(decoded.batch.fingerprint(), data.batch.fingerprint());
+            assert_eq!(decoded.batch.size(), data.batch.size());
         }
         let credits: Arc<[Credit]> = data(true).credits.into();
-        let Message::Credit(again) = read(&Message::Credit(credits.clone())) else {
+        let Message::Credit(decoded) = read(&Message::Credit(credits.clone())) else {
             panic!("it was credit")
         };
-        assert_eq!(again, credits);
+        assert_eq!(decoded, credits);
         let ack = Ack { root: Root(5), tree: Tree(6), edges: None };
         let (generation, to, lane) = (Generation(1), TaskId(2), Lane(2));
         let acks = Acks { generation, to, lane, acks: vec![ack; 3] };
         let bytes = acks.encode();
-        let Message::Acks(again) = read(&Message::Acks(Arc::new(acks))) else {
+        let Message::Acks(decoded) = read(&Message::Acks(Arc::new(acks))) else {
             panic!("it was acks")
         };
-        assert_eq!(again.encode(), bytes);
+        assert_eq!(decoded.encode(), bytes);
     }
 }
 
 #[test]
 fn what_is_damaged_is_refused() {
     for settings in all_settings() {
-        let frame = written(&Message::Data(Arc::new(data(true))), &settings);
+        let frame = encode_frame(&Message::Data(Arc::new(data(true))), &settings);
         let fault = |frame: &[u8]| frame::read(frame, &settings, &KEY, FROM).err();
         for bit in (0..8 * frame.len()).step_by(5) {
             let mut flipped = frame.clone();

@@ -1,4 +1,4 @@
-//! A worker and the coordinator that leads: who that is, and what it is told.
+//! A worker's control connection: finding the leading coordinator, and reporting to it.
 
 use alloc::sync::Arc;
 
@@ -11,59 +11,59 @@ use crate::protocol::Cx;
 use crate::raft::Term;
 use crate::task::links::Link;
 use crate::task::timer_tokens;
-use crate::worker::{MAIN, RECONNECT, Worker};
+use crate::worker::{MAIN, RECONNECT_DELAY, Worker};
 
 impl Worker {
-    pub(crate) fn heartbeat(&self, cx: &mut Cx) {
+    pub(crate) fn send_heartbeat(&self, cx: &mut Cx) {
         if cx.rare(RareEvent::HeartbeatSkipped) {
             return;
         }
-        let beat = self.beat(cx);
+        let heartbeat = self.heartbeat_message(cx);
         for coordinator in &self.cluster.coordinators {
-            cx.send(*coordinator, beat.clone());
+            cx.send(*coordinator, heartbeat.clone());
         }
     }
 
-    fn beat(&self, cx: &Cx) -> Message {
-        let (generation, dismissed) = (self.generation(), self.dismissed);
+    fn heartbeat_message(&self, cx: &Cx) -> Message {
+        let (generation, dismissed) = (self.generation(), self.unassigned_in);
         Message::Heartbeat { generation, dismissed, sent: cx.wall_clock() }
     }
 
-    /// Says that tasks are reading their state: however long that takes, they are getting on.
+    /// Reports that tasks are still restoring, so that a slow restore is not mistaken for a stall.
     pub(crate) fn report_restore(&mut self, cx: &mut Cx) {
         let (Some(job), Some(control)) = (&self.job, &mut self.control) else { return };
-        if self.restoring > 0 || job.tasks.iter().any(|task| task.body.is_reading()) {
+        if self.restoring_tasks > 0 || job.tasks.iter().any(|task| task.runtime.is_downloading()) {
             control.send(Message::Restoring { generation: job.generation }, cx);
         }
     }
 
-    /// Says what its tasks did, if load decides where they run.
+    /// Reports the load of the tasks, if the scheduler is load-based.
     pub(crate) fn report_load(&mut self, cx: &mut Cx) {
         let (Some(job), Some(control)) = (&mut self.job, &mut self.control) else { return };
-        let Some(tally) = &mut job.tally else { return };
+        let Some(tally) = &mut job.load_stats else { return };
         let load = tally.report(cx.now());
         control.send(Message::Load(Arc::new(load)), cx);
     }
 
-    /// Looks for the coordinator that leads: it answers the heartbeat of a worker that has no
+    /// Searches for the leading coordinator, which replies to the heartbeat of a worker that has no
     /// connection to it.
-    pub(crate) fn seek(&mut self, cx: &mut Cx) {
-        self.heartbeat(cx);
-        if !self.seeking {
-            self.seeking = true;
-            cx.set_timer(MAIN, RECONNECT, timer_tokens::SEEK);
+    pub(crate) fn find_leader(&mut self, cx: &mut Cx) {
+        self.send_heartbeat(cx);
+        if !self.is_finding_leader {
+            self.is_finding_leader = true;
+            cx.set_timer(MAIN, RECONNECT_DELAY, timer_tokens::FIND_LEADER);
         }
     }
 
-    /// A coordinator says that it leads. If there is a connection to it, it may know nothing of
-    /// that any more (one that is half open, for all that this end can tell): to write shows it.
-    pub(crate) fn follow(&mut self, leader: NodeId, term: Term, cx: &mut Cx) {
+    /// Handles a coordinator's announcement that it leads. An existing connection to it may be half
+    /// open, so a heartbeat is written to detect that.
+    pub(crate) fn on_leader(&mut self, leader: NodeId, term: Term, cx: &mut Cx) {
         if term < self.term && !cx.bug(PlantedBug::DeposedLeaderFollowed) {
             return;
         }
-        let beat = self.beat(cx);
+        let heartbeat = self.heartbeat_message(cx);
         match &mut self.control {
-            Some(control) if term == self.term => return control.send(beat, cx),
+            Some(control) if term == self.term => return control.send(heartbeat, cx),
             Some(old) => old.close(cx),
             None => {}
         }
@@ -74,13 +74,13 @@ impl Worker {
 
     pub(crate) fn register(&mut self, cx: &mut Cx) {
         let (incarnation, generation) = (cx.incarnation(), self.generation());
-        // A job that has lost a connection for good does not run, whoever still believes it does.
-        // Nor does one whose sources have stopped: a new coordinator knows nothing of the savepoint
+        // A job that has permanently lost a connection does not count as running. Neither does a
+        // job whose sources have stopped, because a new coordinator does not know of the savepoint
         // that was to end it.
         let running = self.job.as_ref().is_some_and(|job| {
-            let stopped = job.tasks.iter().any(|task| task.body.has_stopped());
-            let intact = job.links.intact(&self.cluster);
-            job.running && !stopped && (intact || cx.bug(PlantedBug::BrokenJobAdopted))
+            let stopped = job.tasks.iter().any(|task| task.runtime.has_stopped());
+            let intact = job.links.is_intact(&self.cluster);
+            job.is_running && !stopped && (intact || cx.bug(PlantedBug::BrokenJobAdopted))
         });
         if let Some(control) = &mut self.control {
             control.send(Message::Register { incarnation, generation, running }, cx);

@@ -1,4 +1,4 @@
-//! Messages to and from other workers, as frames if they are written as bytes.
+//! Sending and receiving messages between workers, as frames if the wire format is enabled.
 
 use alloc::vec::Vec;
 
@@ -14,26 +14,26 @@ use crate::observation::wire::WireEvent;
 use crate::planted::PlantedBug;
 use crate::protocol::Cx;
 use crate::task::links::Env;
-use crate::wire::frame::{self, Number};
+use crate::wire::frame::{self, FrameId};
 use crate::wire::settings::WireFault;
 
-/// What a worker remembers of a connection over which frames come.
+/// Receiver state of a connection that carries frames.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Heard {
-    /// A frame was refused: what follows has a gap before it.
-    refused: bool,
-    /// The last number for each thread. A connection keeps its order, but threads do not wait for
-    /// each other.
-    last: Vec<(Lane, Number)>,
+pub(crate) struct InboundConnection {
+    /// Whether a frame was rejected. Later frames are dropped, because they follow a gap.
+    is_rejected: bool,
+    /// Id of the last frame per thread. A connection preserves order, but threads run
+    /// independently.
+    last_ids: Vec<(Lane, FrameId)>,
 }
 
-impl Heard {
-    /// Whether a frame for a thread is newer than those before it.
-    fn is_new(&mut self, lane: Lane, number: Number) -> bool {
-        match self.last.iter_mut().find(|(of, _)| *of == lane) {
+impl InboundConnection {
+    /// Whether a frame is newer than all earlier frames for its thread. Records its id if so.
+    fn advance_if_new(&mut self, lane: Lane, number: FrameId) -> bool {
+        match self.last_ids.iter_mut().find(|(of, _)| *of == lane) {
             Some((_, last)) if number <= *last => return false,
             Some((_, last)) => *last = number,
-            None => self.last.push((lane, number)),
+            None => self.last_ids.push((lane, number)),
         }
         true
     }
@@ -44,59 +44,59 @@ impl Env<'_, '_> {
     #[inline]
     pub(crate) fn send(&mut self, peer: u16, task: TaskId, message: Message) {
         let message = match self.cluster.wire.thrift {
-            Some(_) => self.framed(task, message),
+            Some(_) => self.encode_frame(task, message),
             None => message,
         };
         self.links.peers[usize::from(peer)].send(message, self.cx);
     }
 
-    /// A message as a frame. No two frames that a process ever sends have the same number, in
-    /// whatever life: an encryption whose number comes twice can be broken.
-    fn framed(&mut self, task: TaskId, message: Message) -> Message {
-        self.tell();
+    /// Encodes a message as a frame. Frame ids are unique across incarnations, because a reused
+    /// nonce breaks the encryption.
+    fn encode_frame(&mut self, task: TaskId, message: Message) -> Message {
+        self.flush_observations();
         let Cluster { wire, wire_key, .. } = &**self.cluster;
-        let (from, mut life) = (self.cx.me(), self.cx.incarnation());
-        if wire.encryption && life > 1 && self.cx.bug(PlantedBug::NoncesStartAgain) {
-            life = 1;
+        let (from, mut incarnation) = (self.cx.me(), self.cx.incarnation());
+        if wire.encryption && incarnation > 1 && self.cx.bug(PlantedBug::NoncesStartAgain) {
+            incarnation = 1;
         }
-        *self.frames += 1;
-        let number = Number { life, count: *self.frames };
+        *self.frames_sent += 1;
+        let number = FrameId { incarnation, count: *self.frames_sent };
         let sent = self.cx.wall_clock();
         let (bytes, cpu) = frame::write(&message, sent, wire, wire_key, (from, number));
         let lane = self.lane(task);
         self.cx.spend(lane, cpu);
         if wire.encryption {
             let count = number.count;
-            self.cx.observe(Observation::Wire(WireEvent::Sealed { nonce_life: life, count }));
+            self.cx.observe(Observation::Wire(WireEvent::Sealed { nonce_life: incarnation, count }));
         }
         Message::Frame { lane: message.lane(), bytes: Payload::new(bytes) }
     }
 }
 
-/// The message in a frame that came over a connection; none if the connection does not count any
-/// more.
+/// Decodes a received frame. Returns `None` and closes the connection if the frame is invalid or
+/// replayed. All later frames on that connection are dropped.
 pub(crate) fn receive(
-    heard: &mut SortedMap<ConnId, Heard>,
+    inbound: &mut SortedMap<ConnId, InboundConnection>,
     cluster: &Cluster,
     (conn, peer): (ConnId, NodeId),
     (lane, bytes): (Lane, &Payload),
     cx: &mut Cx,
 ) -> Option<Message> {
-    let heard = heard.entry(conn).or_default();
-    if heard.refused {
+    let connection = inbound.entry(conn).or_default();
+    if connection.is_rejected {
         return None;
     }
     let Cluster { wire, wire_key, .. } = cluster;
     let read =
         frame::read(bytes.bytes(), wire, wire_key, peer).and_then(|(number, message, cpu)| {
             cx.spend(lane, cpu);
-            let new = heard.is_new(lane, number) || cx.bug(PlantedBug::ReplayedFrameTaken);
-            if new { Ok(message) } else { Err(WireFault::Replayed) }
+            let is_new = connection.advance_if_new(lane, number) || cx.bug(PlantedBug::ReplayedFrameTaken);
+            if is_new { Ok(message) } else { Err(WireFault::Replayed) }
         });
     read.map_err(|fault| {
         cx.observe(Observation::Wire(WireEvent::FrameRefused { peer, fault }));
         if fault == WireFault::Replayed || !cx.bug(PlantedBug::DamagedFrameSkipped) {
-            heard.refused = true;
+            connection.is_rejected = true;
             cx.close(conn);
         }
     })
@@ -109,11 +109,11 @@ mod tests {
 
     #[test]
     fn what_comes_twice_is_not_new() {
-        let mut heard = Heard::default();
-        let number = |count| Number { life: 1, count };
-        assert!(heard.is_new(Lane(1), number(5)));
-        assert!(heard.is_new(Lane(2), number(4)), "threads do not wait for each other");
-        assert!(!heard.is_new(Lane(1), number(5)) && !heard.is_new(Lane(1), number(4)));
-        assert!(heard.is_new(Lane(1), number(6)));
+        let mut connection = InboundConnection::default();
+        let number = |count| FrameId { incarnation: 1, count };
+        assert!(connection.advance_if_new(Lane(1), number(5)));
+        assert!(connection.advance_if_new(Lane(2), number(4)), "threads do not wait for each other");
+        assert!(!connection.advance_if_new(Lane(1), number(5)) && !connection.advance_if_new(Lane(1), number(4)));
+        assert!(connection.advance_if_new(Lane(1), number(6)));
     }
 }

@@ -1,9 +1,9 @@
-//! Queries from outside: a worker answers for the keys that its tasks own, in its own generation.
+//! Queryable state: a worker answers external queries for the keys that its tasks own in its
+//! generation.
 //!
-//! It reads what its tasks have executed so far, on its main thread: between two executions, never
-//! in the middle of one, so all changes of a tuple are seen or none. Whether the worker still is
-//! the owner it cannot know; the client asks the coordinators. A row that lies in the stores alone
-//! is fetched, and there when the client asks again.
+//! Queries run on the main thread between executions, so they see all changes of a tuple or none. A
+//! worker cannot know whether it is still the owner; the client checks that with the coordinators.
+//! A row that is only in the stores is fetched, so that it is available when the client retries.
 
 use alloc::sync::Arc;
 
@@ -18,18 +18,18 @@ use crate::message::Message;
 use crate::observation::{Observation, OperationId};
 use crate::protocol::Cx;
 
-/// CPU time of a look at one key.
-const LOOK: Span = Span::micros(5);
+/// CPU time per query.
+const QUERY_CPU: Span = Span::micros(5);
 
 impl Worker {
-    /// A client asks for a key.
-    pub(crate) fn query(&mut self, client: NodeId, query: &Query, cx: &mut Cx) {
-        cx.spend(MAIN, LOOK);
+    /// Answers a client's query for a key.
+    pub(crate) fn on_query(&mut self, client: NodeId, query: &Query, cx: &mut Cx) {
+        cx.spend(MAIN, QUERY_CPU);
         let generation = self.generation();
         let row = self.row_of(query);
         if row.is_none() {
             self.with_task(query.task, query.generation, cx, |task, env| {
-                task.body.fetch(&query.key, env);
+                task.runtime.fetch_row(&query.key, env);
                 Ok(())
             });
         }
@@ -45,17 +45,17 @@ impl Worker {
                 row: value::fingerprint(row),
             });
         }
-        cx.send(client, Message::Queried { number: query.number, generation, row });
+        cx.send(client, Message::QueryReply { number: query.number, generation, row });
     }
 
-    /// The row, if this worker runs the task in the generation that was asked for.
+    /// Returns the row, if this worker runs the task in the requested generation.
     fn row_of(&self, query: &Query) -> Option<Arc<[Value]>> {
-        let job = self.job.as_ref().filter(|job| job.running)?;
+        let job = self.job.as_ref().filter(|job| job.is_running)?;
         if job.generation != query.generation {
             return None;
         }
-        let at = job.local.get(usize::from(query.task.0).wrapping_sub(1)).copied().flatten()?;
+        let at = job.local_index.get(usize::from(query.task.0).wrapping_sub(1)).copied().flatten()?;
         let hash = java::deep_hash_code(query.key.iter());
-        job.tasks[usize::from(at)].body.row(hash, &query.key).map(Arc::from)
+        job.tasks[usize::from(at)].runtime.row(hash, &query.key).map(Arc::from)
     }
 }

@@ -1,7 +1,7 @@
 //! A task: one parallel instance of a component, in one execution attempt.
 //!
-//! It takes its inputs batch by batch, each in an event of its own when it has waited: so it is
-//! seen to work, and a crash finds it in between.
+//! A task executes each queued batch in a separate event, so that its work takes simulated time and
+//! a crash can occur between batches.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -13,360 +13,358 @@ use stormglass_sim::time::Span;
 use crate::api::value::Value;
 use crate::cluster::Recovery;
 use crate::message::fetch::Records;
-use crate::message::lookup::Looked;
+use crate::message::lookup::LookupResponse;
 use crate::message::table::LookUpAnswer;
 use crate::message::{Data, Deployment, Message};
-use crate::model::files::{FileId, Flaw};
+use crate::model::files::{FileId, FileReadError};
 use crate::model::ids::{Generation, TaskId};
 use crate::names::Site;
 use crate::observation::AbortReason;
 use crate::planted::PlantedBug;
-use crate::recovery::interface::{Participation, Woken};
-use crate::recovery::participation;
+use crate::recovery::interface::{TaskRecovery, Woken};
+use crate::recovery::task_recovery;
 use crate::state::snapshot::Snapshot;
 use crate::task::links::{Env, Failed};
-use crate::task::restore::Read;
-use crate::task::runtime::{Body, Role, Stage};
-use crate::task::state_prefetch::names_of;
+use crate::task::restore::DownloadStatus;
+use crate::task::runtime::{TaskRuntime, Role, RestoreStage};
+use crate::task::state_prefetch::batch_keys;
 use crate::task::timer_tokens;
 use crate::task::timer_tokens::Token;
 
-/// A task.
 #[derive(Clone, Debug)]
 pub(crate) struct Task {
-    pub(crate) body: Body,
-    recovery: Box<dyn Participation>,
-    /// It has been told that there is work.
-    awake: bool,
+    pub(crate) runtime: TaskRuntime,
+    recovery: Box<dyn TaskRecovery>,
+    /// Whether a `Wake` message is pending.
+    is_wake_pending: bool,
 }
 
 impl Task {
-    /// A task of a new generation; it begins to restore at once. It may continue from what it was
-    /// before.
+    /// Creates a task of a new generation and starts its restore. `previous` is the task's runtime
+    /// from an older generation, whose state it may take over.
     pub(crate) fn deploy(
         id: TaskId,
-        before: Option<Body>,
+        previous: Option<TaskRuntime>,
         deployment: &Deployment,
         env: &mut Env,
     ) -> Self {
-        let mut body = Body::new(id, env);
-        if let Some(before) = before.filter(Body::is_ready) {
-            body.continue_from(before, env);
+        let mut runtime = TaskRuntime::new(id, env);
+        if let Some(before) = previous.filter(TaskRuntime::is_ready) {
+            runtime.continue_from(before, env);
         }
-        let mut recovery = participation(env.cluster, &body);
-        recovery.deploy(&mut body, deployment, env);
-        Task { body, recovery, awake: false }
+        let mut recovery = task_recovery(env.cluster, &runtime);
+        recovery.deploy(&mut runtime, deployment, env);
+        Task { runtime, recovery, is_wake_pending: false }
     }
 
-    /// A packet of a file came, or the answer that there is none. False if it is unreadable.
+    /// Handles a packet of a file, or the store's error. Returns false if the state to restore is
+    /// unreadable.
     #[must_use]
-    pub(crate) fn read(
+    pub(crate) fn on_file_packet(
         &mut self,
         id: FileId,
         packets: (u32, u32),
-        data: Result<Payload, Flaw>,
+        data: Result<Payload, FileReadError>,
         deployment: &Deployment,
         env: &mut Env,
     ) -> bool {
-        let Stage::Reading(reading) = &mut self.body.stage else {
-            if let Role::Bolt(_) = &self.body.role {
-                self.body.merge(id, packets, data, env);
+        let RestoreStage::Reading(download) = &mut self.runtime.stage else {
+            if let Role::Bolt(_) = &self.runtime.role {
+                self.runtime.on_merge_packet(id, packets, data, env);
                 return true;
             }
-            if let Role::Source(source) = &mut self.body.role
-                && source.file_read(id, packets, data, env)
+            if let Role::Source(source) = &mut self.runtime.role
+                && source.on_file_packet(id, packets, data, env)
             {
-                self.body.poll(env);
+                self.runtime.poll(env);
             }
             return true;
         };
-        match reading.take(id, packets, data, env) {
-            Read::More => true,
-            Read::Whole(files) => {
-                let rest = reading.rest(&files, env);
-                if !rest.is_zero() {
-                    let lane = env.lane(self.body.id);
-                    env.cx.spend(lane, rest);
+        match download.on_packet(id, packets, data, env) {
+            DownloadStatus::InProgress => true,
+            DownloadStatus::Complete(files) => {
+                let load_time = download.remaining_load_time(&files, env);
+                if !load_time.is_zero() {
+                    let lane = env.lane(self.runtime.id);
+                    env.cx.spend(lane, load_time);
                     env.cx.set_timer(lane, Span::ZERO, timer_tokens::RESTORED);
-                    *env.restoring += 1;
+                    *env.restoring_tasks += 1;
                 }
                 let files: Option<Vec<_>> = files.iter().map(Snapshot::decode).collect();
-                let snapshot = files.and_then(Snapshot::over);
+                let snapshot = files.and_then(Snapshot::merge);
                 snapshot.is_some_and(|snapshot| {
-                    self.recovery.restore(snapshot, &mut self.body, deployment, env)
+                    self.recovery.restore(snapshot, &mut self.runtime, deployment, env)
                 })
             }
-            Read::Unreadable => false,
+            DownloadStatus::Unreadable => false,
         }
     }
 
-    /// A store has answered a question for a row. False if that is gone.
+    /// Handles a store's reply to a row lookup. Returns false if state is known to be lost.
     #[must_use]
-    pub(crate) fn looked(&mut self, looked: &Looked, env: &mut Env) -> bool {
-        let found = self.body.looked(looked, env);
+    pub(crate) fn on_state_reply(&mut self, looked: &LookupResponse, env: &mut Env) -> bool {
+        let is_readable = self.runtime.on_state_reply(looked, env);
         self.wake(env);
-        found
+        is_readable
     }
 
-    /// An owner of another component's state has answered.
-    pub(crate) fn answered(
+    /// Handles the reply to a read of another component's state.
+    pub(crate) fn on_query_reply(
         &mut self,
-        question: (u32, Generation),
+        query: (u32, Generation),
         row: Option<Arc<[Value]>>,
         env: &mut Env,
     ) {
-        let id = self.body.id;
-        if let Role::Bolt(bolt) = &mut self.body.role
+        let id = self.runtime.id;
+        if let Role::Bolt(bolt) = &mut self.runtime.role
             && let Some(reads) = &mut bolt.reads
         {
-            reads.answered(id, question, row, env);
+            reads.on_reply(id, query, row, env);
             self.wake(env);
         }
     }
 
-    /// Sources may run from now on, and every task takes data.
+    /// Starts processing: sources begin to poll, and other tasks execute their input.
     pub(crate) fn start(&mut self, env: &mut Env) {
-        if self.recovery.start(&mut self.body, env) {
+        if self.recovery.start(&mut self.runtime, env) {
             self.wake(env);
         }
-        self.body.poll(env);
-        if let Body { id, role: Role::Bolt(bolt), .. } = &mut self.body {
-            bolt.arm(*id, false, env);
+        self.runtime.poll(env);
+        if let TaskRuntime { id, role: Role::Bolt(bolt), .. } = &mut self.runtime {
+            bolt.arm_timer(*id, false, env);
         }
     }
 
-    /// Whether a message from the coordinator to all tasks concerns this one.
-    pub(crate) fn takes(&self, message: &Message) -> bool {
-        self.recovery.takes(message, &self.body)
+    /// Whether this task handles a message that the coordinator sent to all tasks.
+    pub(crate) fn handles(&self, message: &Message) -> bool {
+        self.recovery.handles(message, &self.runtime)
     }
 
-    /// A message or a timer of the recovery mechanism.
-    pub(crate) fn recover(
+    /// Handles a message (`Ok`) or a timer (`Err`) of the recovery mechanism.
+    pub(crate) fn on_recovery_event(
         &mut self,
         event: Result<Message, Token>,
         env: &mut Env,
     ) -> Result<(), Failed> {
-        let was_ready = self.body.is_ready();
+        let was_ready = self.runtime.is_ready();
         let woken: Woken = match event {
-            Ok(message) => self.recovery.message(message, &mut self.body, env)?,
-            Err(token) => self.recovery.timer(token, &mut self.body, env)?,
+            Ok(message) => self.recovery.on_message(message, &mut self.runtime, env)?,
+            Err(token) => self.recovery.on_timer(token, &mut self.runtime, env)?,
         };
-        if !was_ready && self.body.is_ready() && env.running {
-            // The others have not waited for its state.
+        if !was_ready && self.runtime.is_ready() && env.is_running {
+            // The job started without waiting for this task's state.
             self.start(env);
         }
         if woken {
             self.wake(env);
-            self.settle(env);
+            self.after_event(env);
         }
         Ok(())
     }
 
-    /// The poll timer fired.
-    pub(crate) fn rested(&mut self, env: &mut Env) -> Result<(), Failed> {
-        match &mut self.body.role {
-            Role::Source(source) => source.rested(),
-            Role::Bolt(bolt) => bolt.ask_again(env),
+    pub(crate) fn on_poll_timer(&mut self, env: &mut Env) -> Result<(), Failed> {
+        match &mut self.runtime.role {
+            Role::Source(source) => source.on_poll_timer(),
+            Role::Bolt(bolt) => bolt.retry_lookups(env),
             Role::Sink(_) => {}
         }
-        self.body.poll(env);
+        self.runtime.poll(env);
         Ok(())
     }
 
-    /// The topology was activated or deactivated.
+    /// Activates or deactivates a source.
     pub(crate) fn activate(&mut self, active: bool, env: &mut Env) {
-        if let Role::Source(source) = &mut self.body.role {
+        if let Role::Source(source) = &mut self.runtime.role {
             source.activate(active);
-            self.body.poll(env);
+            self.runtime.poll(env);
         }
     }
 
-    /// The slowest source has come to this event time.
-    pub(crate) fn align(&mut self, slowest: i64) {
-        if let Role::Source(source) = &mut self.body.role {
-            source.align(slowest);
+    /// Sets the event time of the slowest source, for watermark alignment.
+    pub(crate) fn set_slowest_time(&mut self, slowest: i64) {
+        if let Role::Source(source) = &mut self.runtime.role {
+            source.set_slowest_time(slowest);
         }
     }
 
-    /// A timer in processing time may be due.
-    pub(crate) fn ring(&mut self, env: &mut Env) -> Result<(), Failed> {
-        let may_execute = env.running && self.may_execute(env);
-        let Body { id, role: Role::Bolt(bolt), outbox, .. } = &mut self.body else { return Ok(()) };
-        if bolt.ended {
+    /// Fires the bolt's due processing-time timers, or tries again later under back-pressure.
+    pub(crate) fn on_processing_timer(&mut self, env: &mut Env) -> Result<(), Failed> {
+        let may_execute = env.is_running && self.may_execute(env);
+        let TaskRuntime { id, role: Role::Bolt(bolt), outbox, .. } = &mut self.runtime else { return Ok(()) };
+        if bolt.is_stopped {
             return Ok(());
         }
-        bolt.armed = None;
+        bolt.armed_for = None;
         if may_execute {
             let cluster = env.cluster;
-            bolt.ring(*id, cluster.topology.component_of(*id), outbox, env)?;
-            bolt.states.executed(env);
+            bolt.fire_processing_timers(*id, cluster.topology.component_of(*id), outbox, env)?;
+            bolt.states.after_batch(env);
         }
-        bolt.arm(*id, !may_execute, env);
-        self.settle(env);
+        bolt.arm_timer(*id, !may_execute, env);
+        self.after_event(env);
         Ok(())
     }
 
-    /// A bolt has looked a row up, and is given it as soon as there is room for what it emits.
-    pub(crate) fn found(&mut self, row: Arc<LookUpAnswer>, env: &mut Env) -> Result<(), Failed> {
-        if let Role::Bolt(bolt) = &mut self.body.role {
-            bolt.found.push(row);
+    /// Queues the reply to a table lookup. The bolt receives it once there is no back-pressure.
+    pub(crate) fn on_lookup_reply(&mut self, row: Arc<LookUpAnswer>, env: &mut Env) -> Result<(), Failed> {
+        if let Role::Bolt(bolt) = &mut self.runtime.role {
+            bolt.lookup_replies.push(row);
         }
-        self.ring(env)
+        self.on_processing_timer(env)
     }
 
-    /// The broker is out of reach: the answer that is awaited will not come.
-    pub(crate) fn broker_lost(&mut self, env: &mut Env) {
-        let Role::Source(source) = &mut self.body.role else { return };
+    /// Abandons the fetch in flight after the connection to the broker is lost.
+    pub(crate) fn on_broker_lost(&mut self, env: &mut Env) {
+        let Role::Source(source) = &mut self.runtime.role else { return };
         if source.is_fetching() && !env.cx.bug(PlantedBug::FetchAwaitedForever) {
-            source.forget_fetch();
+            source.abandon_fetch();
         }
         if env.cluster.medium.is_queue() {
-            source.lose_queue(env);
+            source.on_queue_lost(env);
         }
     }
 
-    /// The broker can be reached again.
-    pub(crate) fn broker_back(&mut self, env: &mut Env) {
-        self.recovery.broker_back(&mut self.body, env);
-        self.body.poll(env);
+    pub(crate) fn on_broker_reconnected(&mut self, env: &mut Env) {
+        self.recovery.on_broker_reconnected(&mut self.runtime, env);
+        self.runtime.poll(env);
     }
 
-    /// Records came.
-    pub(crate) fn records(&mut self, records: &Arc<Records>, env: &mut Env) -> Result<(), Failed> {
-        if !self.recovery.admits(records, &mut self.body, env) {
+    /// Handles the reply to a fetch.
+    pub(crate) fn on_records(&mut self, records: &Arc<Records>, env: &mut Env) -> Result<(), Failed> {
+        if !self.recovery.accepts_records(records, &mut self.runtime, env) {
             return Ok(());
         }
-        let Body { id, role: Role::Source(source), outbox, .. } = &mut self.body else {
+        let TaskRuntime { id, role: Role::Source(source), outbox, .. } = &mut self.runtime else {
             return Ok(());
         };
         // A queue answers a fetch when it has a message, which may be long after a deactivation.
         let is_unwanted = source.is_inactive() && env.cluster.medium.is_queue();
         if is_unwanted || !env.reserve(Site::Fetch, *id, records.size()) {
-            // As if they had never come.
-            source.forget_fetch();
+            // Drop the records, so that they are fetched again.
+            source.abandon_fetch();
             if env.cluster.medium.is_queue() {
-                source.give_back(records, env);
+                source.requeue(records, env);
             }
-            source.poll_again(outbox.is_stalled(), env);
+            source.schedule_poll(outbox.is_stalled(), env);
             return Ok(());
         }
         outbox.refresh_loads(env);
-        source.records(records, outbox, env)?;
+        source.on_records(records, outbox, env)?;
         env.reserve(Site::Fetch, *id, 0);
-        outbox.settle(env);
-        source.poll_again(outbox.is_stalled(), env);
-        self.recovery.read(&mut self.body, env);
+        outbox.after_event(env);
+        source.schedule_poll(outbox.is_stalled(), env);
+        self.recovery.on_records_read(&mut self.runtime, env);
         Ok(())
     }
 
-    /// A batch arrived. Where barriers may overtake data the main thread notices it, and the task's
-    /// own thread does the rest.
-    pub(crate) fn data(&mut self, data: Arc<Data>, env: &mut Env) -> Result<(), Failed> {
-        let looks_ahead = self.body.looks_ahead();
+    /// Handles an arriving batch. With unaligned checkpoints this runs on the main thread, which
+    /// only queues the batch for the task's own thread.
+    pub(crate) fn on_data(&mut self, data: Arc<Data>, env: &mut Env) -> Result<(), Failed> {
+        let needs_prefetch = self.runtime.needs_prefetch();
         let stalled =
-            !env.cluster.barriers.may_overtake() && (looks_ahead || !self.may_execute(env));
-        let Some(inputs) = self.body.inputs() else { return Ok(()) };
+            !env.cluster.barriers.may_overtake() && (needs_prefetch || !self.may_execute(env));
+        let Some(inputs) = self.runtime.inputs() else { return Ok(()) };
         if env.cluster.barriers.may_overtake() {
-            inputs.keep(data, env);
-            self.recovery.moved(&mut self.body, env);
+            inputs.receive_unaligned(data, env);
+            self.recovery.on_channel_progress(&mut self.runtime, env);
             self.wake(env);
             return Ok(());
         }
-        if let Some(data) = inputs.arrive(data, stalled, env) {
+        if let Some(data) = inputs.admit(data, stalled, env) {
             self.execute(&data, env)?;
-            if !self.is_left_asleep(&data, env) {
+            if !self.misses_wakeup(&data, env) {
                 self.wake(env);
             }
-        } else if let Some(checkpoint) = inputs.crowded(env) {
-            self.body.parts.decline(checkpoint, AbortReason::Declined, env);
-            self.recovery.abort(checkpoint, &mut self.body, env);
+        } else if let Some(checkpoint) = inputs.reserve_alignment_memory(env) {
+            self.runtime.uploads.decline(checkpoint, AbortReason::Declined, env);
+            self.recovery.abort(checkpoint, &mut self.runtime, env);
             self.wake(env);
-        } else if looks_ahead {
+        } else if needs_prefetch {
             self.wake(env);
         }
-        self.settle(env);
+        self.after_event(env);
         Ok(())
     }
 
-    /// A planted bug: nobody tells the task of what has waited for the barrier that has just come.
-    fn is_left_asleep(&mut self, data: &Data, env: &mut Env) -> bool {
-        let has_next = data.barrier.is_some() && self.body.inputs().is_some_and(|of| of.has_next());
+    /// Planted bug: the task is not woken for batches that a barrier has just unblocked.
+    fn misses_wakeup(&mut self, data: &Data, env: &mut Env) -> bool {
+        let has_next = data.barrier.is_some() && self.runtime.inputs().is_some_and(|of| of.has_next());
         has_next && env.cx.bug(PlantedBug::InputUnnoticed)
     }
 
-    /// Whether it has its state, room for what it makes of more input, and input, as far as it can
-    /// know. It may wait for barriers.
-    pub(crate) fn is_free(&self, recovery: &Recovery) -> bool {
-        let has_input = match &self.body.role {
+    /// Whether the task is restored, has input as far as it knows, and is not under back-pressure.
+    /// The input may be blocked by alignment.
+    pub(crate) fn is_runnable(&self, recovery: &Recovery) -> bool {
+        let has_input = match &self.runtime.role {
             Role::Source(source) => source.may_read(recovery),
             Role::Bolt(bolt) => bolt.has_tuples(),
             Role::Sink(sink) => sink.inputs.has_tuples() && sink.has_room(),
         };
-        let is_ready = self.body.is_ready();
-        has_input && is_ready && self.recovery.may_execute() && !self.body.outbox.is_stalled()
+        let is_ready = self.runtime.is_ready();
+        has_input && is_ready && self.recovery.may_execute() && !self.runtime.outbox.is_stalled()
     }
 
     /// Whether an input may be executed now.
     fn may_execute(&self, env: &mut Env) -> bool {
-        self.recovery.may_execute() && !self.body.is_stalled(env)
+        self.recovery.may_execute() && !self.runtime.is_stalled(env)
     }
 
-    /// Tells the task that there is work, unless it knows.
+    /// Prefetches rows, and posts a `Wake` message if there is work and none is pending.
     fn wake(&mut self, env: &mut Env) {
-        self.body.look_ahead(env);
+        self.runtime.prefetch(env);
         let stalled = !self.may_execute(env);
-        if self.awake {
+        if self.is_wake_pending {
             return;
         }
-        let is_due = self.body.inputs().is_some_and(|inputs| inputs.due().is_some());
-        if is_due || !stalled && self.body.has_next(env) {
-            self.awake = true;
-            let (task, generation) = (self.body.id, env.generation);
+        let is_due = self.runtime.inputs().is_some_and(|inputs| inputs.due_barrier().is_some());
+        if is_due || !stalled && self.runtime.has_next_batch(env) {
+            self.is_wake_pending = true;
+            let (task, generation) = (self.runtime.id, env.generation);
             env.cx.post(env.lane(task), Message::Wake { task, generation });
         }
     }
 
-    /// On its own thread: executes a batch.
-    pub(crate) fn work(&mut self, env: &mut Env) -> Result<(), Failed> {
-        self.awake = false;
-        self.recovery.before_work(&mut self.body, env)?;
+    /// Executes the next batch on the task's own thread.
+    pub(crate) fn on_wake(&mut self, env: &mut Env) -> Result<(), Failed> {
+        self.is_wake_pending = false;
+        self.recovery.before_batch(&mut self.runtime, env)?;
         let may_execute = self.may_execute(env);
-        if may_execute && let Some(data) = self.body.next(env) {
+        if may_execute && let Some(data) = self.runtime.next_batch(env) {
             self.execute(&data, env)?;
-            self.settle(env);
+            self.after_event(env);
         }
         self.wake(env);
         Ok(())
     }
 
-    /// The receiver has taken more of what this sink sent.
-    pub(crate) fn taken(&mut self, tuples: u32, env: &mut Env) -> Result<(), Failed> {
-        if let Role::Sink(sink) = &mut self.body.role {
-            sink.taken(tuples);
+    /// Handles the receiver's acknowledgement of a sink's records.
+    pub(crate) fn on_records_acked(&mut self, tuples: u32, env: &mut Env) -> Result<(), Failed> {
+        if let Role::Sink(sink) = &mut self.runtime.role {
+            sink.on_records_acked(tuples);
             self.wake(env);
-            self.settle(env);
+            self.after_event(env);
         }
         Ok(())
     }
 
-    /// The receiver can be reached again.
-    pub(crate) fn receiver_back(&mut self, env: &mut Env) {
-        if let Role::Sink(sink) = &mut self.body.role {
-            sink.publish_again(env);
+    /// Republishes a sink's unconfirmed messages.
+    pub(crate) fn on_receiver_reconnected(&mut self, env: &mut Env) {
+        if let Role::Sink(sink) = &mut self.runtime.role {
+            sink.republish(env);
             self.wake(env);
-            self.settle(env);
+            self.after_event(env);
         }
     }
 
-    /// Credit came for a channel that had run out.
+    /// Resumes sending after credit has arrived for a stalled channel.
     pub(crate) fn resume(&mut self, env: &mut Env) -> Result<(), Failed> {
-        let resumed = self.body.outbox.resume(env);
-        self.recovery.moved(&mut self.body, env);
+        let resumed = self.runtime.outbox.resume(env);
+        self.recovery.on_channel_progress(&mut self.runtime, env);
         if resumed {
             self.wake(env);
-            self.settle(env);
-            if !self.body.may_poll() || !env.cx.bug(PlantedBug::SourceLeftThrottled) {
-                self.body.poll(env);
+            self.after_event(env);
+            if !self.runtime.may_poll() || !env.cx.bug(PlantedBug::SourceLeftThrottled) {
+                self.runtime.poll(env);
             }
         }
         Ok(())
@@ -374,37 +372,38 @@ impl Task {
 
     /// Executes a batch.
     fn execute(&mut self, data: &Arc<Data>, env: &mut Env) -> Result<(), Failed> {
-        let Body { id, role, outbox, .. } = &mut self.body;
+        let TaskRuntime { id, role, outbox, .. } = &mut self.runtime;
         if !data.batch.is_empty() {
             let cluster = env.cluster;
             let component = cluster.topology.component_of(*id);
             outbox.refresh_loads(env);
-            env.work(*id, component.cpu, data.batch.len() as u64);
+            env.spend_cpu(*id, component.cpu, data.batch.len() as u64);
             match role {
                 Role::Bolt(bolt) => {
-                    bolt.states.read(|| names_of(data, component, &cluster.topology), env);
+                    bolt.states.load_rows(|| batch_keys(data, component, &cluster.topology), env);
                     bolt.execute(*id, component, data, outbox, env)?;
-                    bolt.states.executed(env);
-                    if component.timing.processing {
-                        bolt.arm(*id, false, env);
+                    bolt.states.after_batch(env);
+                    if component.timing.has_processing_timers {
+                        bolt.arm_timer(*id, false, env);
                     }
                 }
                 Role::Sink(sink) => sink.execute(data, env),
                 Role::Source(_) => {}
             }
-            self.recovery.executed(data, &mut self.body, env);
+            self.recovery.on_batch_executed(data, &mut self.runtime, env);
         }
-        let inputs = self.body.inputs().expect("only bolts and sinks execute batches");
-        inputs.executed(data, env);
+        let inputs = self.runtime.inputs().expect("only bolts and sinks execute batches");
+        inputs.return_credit(data, env);
         match data.barrier {
-            Some(barrier) => self.recovery.barrier(barrier, data.from, &mut self.body, env),
+            Some(barrier) => self.recovery.on_barrier(barrier, data.from, &mut self.runtime, env),
             None => Ok(()),
         }
     }
 
-    /// After a handler that may have emitted.
-    fn settle(&mut self, env: &mut Env) {
-        self.body.outbox.settle(env);
-        self.recovery.settle(&mut self.body, env);
+    /// Sends full batches and notifies the recovery mechanism. Called after a handler that may have
+    /// emitted.
+    fn after_event(&mut self, env: &mut Env) {
+        self.runtime.outbox.after_event(env);
+        self.recovery.after_event(&mut self.runtime, env);
     }
 }

@@ -1,8 +1,8 @@
-//! Alignment holds in whatever order the channels of a task deliver.
+//! Barrier alignment is correct for any interleaving of a task's channels.
 //!
-//! A worker with one counting task and two channels is driven by hand. The batches of a channel
-//! keep their order; how the channels interleave, when credit runs out and comes back, and which
-//! checkpoints are given up, is drawn.
+//! The test drives a worker with one counting task and two channels. Batches keep their order
+//! within a channel. The interleaving, the arrival of credit and the aborted checkpoints are
+//! random.
 
 use std::collections::BTreeMap;
 
@@ -13,19 +13,19 @@ use stormglass_sim::time::Span;
 
 use crate::host::Host;
 use crate::host::cluster::Variant;
-use crate::host::speech::{WordsOf, parse};
+use crate::host::speech::{LineTokens, parse};
 
-/// Checkpoints whose barriers each channel carries.
+/// Number of checkpoints whose barriers each channel carries.
 const CHECKPOINTS: u32 = 4;
 
-/// What comes next in a history.
+/// One step of a generated history.
 #[derive(Clone, Copy, Debug)]
 enum Step {
-    /// A batch of that many tuples on channel 0 or 1, perhaps with the next barrier.
+    /// A batch: the channel (0 or 1), the number of tuples, and whether the next barrier follows.
     Batch(usize, u32, bool),
     /// Credit for the task's own output.
     Credit(u32),
-    /// The coordinator gives a checkpoint up.
+    /// The coordinator aborts a checkpoint.
     Abort(u32),
 }
 
@@ -41,29 +41,29 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 }
 
 /// A worker that runs `count` (t1), fed by t3 and t4 on the other worker.
-struct Bench {
+struct Fixture {
     host: Host,
     offset: u64,
     log: Vec<Observation>,
 }
 
-impl Bench {
+impl Fixture {
     fn new() -> Self {
         let me = crate::host::cluster::address("worker-1");
         let variant = Variant { credits: 12, ..Variant::default() };
         let host = Host::new(crate::host::cluster::image("worker-1", &variant), me);
-        let mut bench = Bench { host, offset: 0, log: Vec::new() };
-        bench.host.event(Default::default(), stormglass_sim::node::Event::Start);
-        bench.lead("coordinator");
-        bench.open("coordinator");
-        bench.say("coordinator", "deploy g1 worker-1 worker-2 worker-2 worker-2");
-        ["worker-2", "broker", "store", "receiver"].into_iter().for_each(|name| bench.open(name));
-        bench.say("coordinator", "go g1");
-        bench
+        let mut fixture = Fixture { host, offset: 0, log: Vec::new() };
+        fixture.host.event(Default::default(), stormglass_sim::node::Event::Start);
+        fixture.announce_leader("coordinator");
+        fixture.open("coordinator");
+        fixture.deliver("coordinator", "deploy g1 worker-1 worker-2 worker-2 worker-2");
+        ["worker-2", "broker", "store", "receiver"].into_iter().for_each(|name| fixture.open(name));
+        fixture.deliver("coordinator", "go g1");
+        fixture
     }
-    fn lead(&mut self, name: &str) {
+    fn announce_leader(&mut self, name: &str) {
         let from = crate::host::cluster::address(name);
-        let message = parse(&mut WordsOf::new("leads 1"), &mut self.offset, &[]);
+        let message = parse(&mut LineTokens::new("leads 1"), &mut self.offset, &[]);
         let leads = stormglass_sim::node::Event::Datagram { from, message };
         self.host.event(Default::default(), leads);
     }
@@ -73,12 +73,12 @@ impl Bench {
         let opened = stormglass_sim::node::Event::Opened { conn, peer };
         self.host.event(Default::default(), opened);
     }
-    fn say(&mut self, from: &str, line: &str) {
-        let message = parse(&mut WordsOf::new(line), &mut self.offset, &[]);
+    fn deliver(&mut self, from: &str, line: &str) {
+        let message = parse(&mut LineTokens::new(line), &mut self.offset, &[]);
         let conn = self.host.conn_with(crate::host::cluster::address(from));
         self.host.receive(conn, message);
         while self.host.deliver_post() {}
-        self.log.append(&mut self.host.hands.observations);
+        self.log.append(&mut self.host.context.observations);
     }
 }
 
@@ -87,13 +87,13 @@ proptest! {
 
     #[test]
     fn no_tuple_passes_its_barrier(steps in steps()) {
-        let mut bench = Bench::new();
-        // For each channel: the tuples sent, and where among them its barriers stood.
+        let mut bench = Fixture::new();
+        // For each channel: the tuples sent, and the positions of its barriers among them.
         let mut sent = [Vec::new(), Vec::new()];
         let mut barriers = [BTreeMap::new(), BTreeMap::new()];
         let mut aborted = Vec::new();
         let mut steps = steps;
-        // In the end all barriers come, and credit enough.
+        // Finally deliver all barriers and enough credit.
         for channel in 0..2 {
             steps.extend((0..CHECKPOINTS).map(|_| Step::Batch(channel, 1, true)));
         }
@@ -112,15 +112,15 @@ proptest! {
                     if barrier && next <= CHECKPOINTS {
                         barriers[channel].insert(next, sent[channel].len());
                     }
-                    bench.say("worker-2", &line);
+                    bench.deliver("worker-2", &line);
                 }
                 Step::Credit(tuples) => {
-                    bench.say("worker-2", &format!("credit g1 t1>t2:{tuples}"));
+                    bench.deliver("worker-2", &format!("credit g1 t1>t2:{tuples}"));
                     bench.host.wait(Span::millis(50));
-                    bench.log.append(&mut bench.host.hands.observations);
+                    bench.log.append(&mut bench.host.context.observations);
                 }
                 Step::Abort(checkpoint) => {
-                    bench.say("coordinator", &format!("abort chk{checkpoint} g1"));
+                    bench.deliver("coordinator", &format!("abort chk{checkpoint} g1"));
                     aborted.push(checkpoint);
                 }
             }
@@ -133,7 +133,7 @@ proptest! {
                     done[usize::from(from.0) - 3].push(root.offset());
                 }
                 Observation::Cut { task: TaskId(1), checkpoint, .. } => {
-                    // Exactly what came before the barriers is in.
+                    // The snapshot covers exactly the tuples before the barriers.
                     for channel in 0..2 {
                         let before = barriers[channel][&checkpoint.0];
                         let executed = done[channel].len();
@@ -144,10 +144,10 @@ proptest! {
                 _ => {}
             }
         }
-        // Every channel kept its order, and nothing was forgotten.
+        // Every channel kept its order, and no tuple was lost.
         prop_assert_eq!(&done, &sent);
         prop_assert!(cuts.is_sorted());
-        // The last checkpoint is taken unless somebody gave it up.
+        // The last checkpoint is taken unless it was aborted.
         prop_assert!(cuts.contains(&CHECKPOINTS) || aborted.contains(&CHECKPOINTS));
         if aborted.is_empty() {
             let none_overtaken = cuts.len() == CHECKPOINTS as usize;

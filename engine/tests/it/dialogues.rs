@@ -1,7 +1,7 @@
-//! Dialogues with single processes of the engine, on a host that is not the world.
+//! Scripted dialogues with single processes of the engine, on a test host instead of the simulator.
 //!
-//! Each file of `dialogues/` is a situation, what happens, and what the process does; see
-//! `host::script` for the words. `UPDATE_DIALOGUES=1` writes what happened into the files.
+//! Each file in `dialogues/` lists a setup, input events and the expected effects; see
+//! `host::script` for the syntax. `UPDATE_DIALOGUES=1` rewrites the files with the actual effects.
 #![expect(clippy::disallowed_methods, reason = "the dialogues are files beside this test")]
 
 use std::path::{Path, PathBuf};
@@ -20,16 +20,16 @@ fn processes_say_what_the_dialogues_say() {
     assert!(differing.is_empty(), "\n{}\n{hint}", differing.join("\n"));
 }
 
-/// Plays a file and compares. The first difference, shown, if there is one.
+/// Plays a dialogue file. Returns the first difference from its expected output as an error.
 fn check(path: &Path) -> Result<(), String> {
     let expected = std::fs::read_to_string(path).expect("the dialogue can be read");
-    let told = play(&expected);
-    if told == expected {
+    let actual = play(&expected);
+    if actual == expected {
         return Ok(());
     }
     if std::env::var_os("UPDATE_DIALOGUES").is_some() {
-        std::fs::write(path, told).expect("the dialogue can be written");
+        std::fs::write(path, actual).expect("the dialogue can be written");
         return Ok(());
     }
-    Err(format!("{}\n{}", path.display(), difference(&expected, &told)))
+    Err(format!("{}\n{}", path.display(), difference(&expected, &actual)))
 }

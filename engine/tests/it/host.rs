@@ -1,7 +1,7 @@
-//! The second host: drives one process of the engine by hand, without the world.
+//! A test host that drives one process of the engine without the simulator.
 //!
-//! It implements the vocabulary of nodes and nothing else. Every effect becomes a line of text, in
-//! order; time, disk, timers and posted messages move only when a test says so.
+//! The host implements only the `Context` of a node. Every effect is recorded as a line of text, in
+//! order. Time, disk operations, timers and posted messages advance only when the test requests it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -10,7 +10,7 @@ use stormglass_engine::names::{Probe, Site};
 use stormglass_engine::node::Node;
 use stormglass_engine::observation::Observation;
 use stormglass_engine::planted::{PlantedBug, RareEvent};
-use stormglass_engine::protocol::{ClusterProtocol, WorkerOf};
+use stormglass_engine::protocol::{ClusterProtocol, WorkerImage};
 use stormglass_sim::node::{
     BlockingDisk, ConnId, Context, DiskError, DiskOp, DiskReply, DiskTicket, Event, FileName, Lane,
     Message as _, NodeId, Process, TimerId, WriteError,
@@ -26,21 +26,19 @@ pub(crate) mod script;
 pub(crate) mod speech;
 pub(crate) mod topics;
 
-/// One process and its surroundings.
+/// One process and its environment.
 pub(crate) struct Host {
     image: Node,
     node: Option<Node>,
-    /// The hands of the process: what it may do.
-    pub(crate) hands: Hands,
+    pub(crate) context: HostContext,
 }
 
-/// Everything but the process itself.
-pub(crate) struct Hands {
-    /// Its address.
+/// Environment of the process, which records its effects.
+pub(crate) struct HostContext {
+    /// Address of the process.
     pub(crate) me: NodeId,
-    /// Which life it is in.
     pub(crate) incarnation: u32,
-    /// What its clocks say.
+    /// Time on both the monotonic clock and the wall clock.
     pub(crate) now: Instant,
     /// Effects since they were last taken, one line each.
     pub(crate) lines: Vec<String>,
@@ -52,24 +50,23 @@ pub(crate) struct Hands {
     pub(crate) conns: Vec<NodeId>,
     /// Connections whose buffer is full.
     pub(crate) full: BTreeSet<ConnId>,
-    /// Connections that are gone.
-    pub(crate) gone: BTreeSet<ConnId>,
-    /// Planted bugs that are on.
+    pub(crate) closed: BTreeSet<ConnId>,
+    /// Planted bugs that are enabled.
     pub(crate) bugs: Vec<PlantedBug>,
-    /// Sites at which no memory is to be had.
-    pub(crate) refusals: Vec<Site>,
-    /// Contents of the disk; everything that is done is durable.
+    /// Sites at which memory reservations are refused.
+    pub(crate) refused_sites: Vec<Site>,
+    /// Contents of the disk. Every completed operation is durable.
     pub(crate) files: BTreeMap<FileName, Vec<u8>>,
     posted: VecDeque<(Lane, Message)>,
     timers: BTreeMap<(Instant, TimerId), (Lane, u64)>,
     disk: VecDeque<(DiskTicket, Lane, DiskOp)>,
-    next: u64,
+    last_id: u64,
 }
 
 impl Host {
-    /// A host of one process at an address.
+    /// Creates a host for one process at address `me`.
     pub(crate) fn new(image: Node, me: NodeId) -> Self {
-        let hands = Hands {
+        let context = HostContext {
             me,
             incarnation: 1,
             now: Instant::ZERO,
@@ -78,90 +75,91 @@ impl Host {
             written: Vec::new(),
             conns: Vec::new(),
             full: BTreeSet::new(),
-            gone: BTreeSet::new(),
+            closed: BTreeSet::new(),
             bugs: Vec::new(),
-            refusals: Vec::new(),
+            refused_sites: Vec::new(),
             files: BTreeMap::new(),
             posted: VecDeque::new(),
             timers: BTreeMap::new(),
             disk: VecDeque::new(),
-            next: 0,
+            last_id: 0,
         };
-        Host { node: Some(image.clone()), image, hands }
+        Host { node: Some(image.clone()), image, context }
     }
 
-    /// Lets one event happen.
+    /// Delivers one event to the process.
     pub(crate) fn event(&mut self, lane: Lane, event: Event<Message>) {
         let node = self.node.as_mut().expect("the process lives");
-        node.on_event(lane, event, &mut self.hands);
+        node.on_event(lane, event, &mut self.context);
     }
 
-    /// A message arrives through a connection.
+    /// Delivers a message over a connection.
     pub(crate) fn receive(&mut self, conn: ConnId, message: Message) {
-        let peer = self.hands.conns[conn.0 as usize - 1];
+        let peer = self.context.conns[conn.0 as usize - 1];
         self.event(message.lane(), Event::Received { conn, peer, message });
     }
 
-    /// The newest connection with a peer that lives; a new one, accepted, if there is none.
+    /// Returns the newest open connection to a peer, or accepts a new one.
     pub(crate) fn conn_with(&mut self, peer: NodeId) -> ConnId {
-        let ids = (1..).map(ConnId).zip(&self.hands.conns);
-        let alive = ids.filter(|(id, node)| **node == peer && !self.hands.gone.contains(id));
+        let ids = (1..).map(ConnId).zip(&self.context.conns);
+        let alive = ids.filter(|(id, node)| **node == peer && !self.context.closed.contains(id));
         if let Some((id, _)) = alive.last() {
             return id;
         }
-        self.hands.conns.push(peer);
-        let conn = ConnId(self.hands.conns.len() as u64);
+        self.context.conns.push(peer);
+        let conn = ConnId(self.context.conns.len() as u64);
         self.event(Lane(0), Event::Accepted { conn, peer });
         conn
     }
 
-    /// Delivers what the process posted to itself. False if there was nothing.
+    /// Delivers the oldest message that the process posted to itself. Returns false if there is
+    /// none.
     pub(crate) fn deliver_post(&mut self) -> bool {
-        let Some((lane, message)) = self.hands.posted.pop_front() else { return false };
+        let Some((lane, message)) = self.context.posted.pop_front() else { return false };
         self.event(lane, Event::Posted { message });
         true
     }
 
-    /// Finishes the oldest disk operation. False if there is none.
+    /// Completes the oldest disk operation. Returns false if there is none.
     pub(crate) fn finish_disk(&mut self, fails: bool) -> bool {
-        let Some((ticket, lane, op)) = self.hands.disk.pop_front() else { return false };
-        let result = if fails { Err(DiskError::Io) } else { self.hands.perform(op) };
+        let Some((ticket, lane, op)) = self.context.disk.pop_front() else { return false };
+        let result = if fails { Err(DiskError::Io) } else { self.context.perform(op) };
         self.event(lane, Event::Disk { ticket, result });
         true
     }
 
-    /// Lets time pass; timers fire.
+    /// Advances time, and fires the timers that become due.
     pub(crate) fn wait(&mut self, span: Span) {
-        let until = self.hands.now + span;
-        while let Some(entry) = self.hands.timers.first_entry() {
+        let until = self.context.now + span;
+        while let Some(entry) = self.context.timers.first_entry() {
             let (at, timer) = *entry.key();
             if at > until {
                 break;
             }
             let (lane, token) = entry.remove();
-            self.hands.now = self.hands.now.max(at);
+            self.context.now = self.context.now.max(at);
             self.event(lane, Event::Timer { timer, token });
         }
-        self.hands.now = until;
+        self.context.now = until;
     }
 
-    /// The process dies and starts again; what it had asked of the disk and not got is lost.
+    /// Crashes and restarts the process. Pending disk operations are lost.
     pub(crate) fn crash(&mut self) {
-        let hands = &mut self.hands;
-        hands.incarnation += 1;
-        hands.gone.extend((1..=hands.conns.len() as u64).map(ConnId));
-        hands.posted.clear();
-        hands.timers.clear();
-        hands.disk.clear();
+        let context = &mut self.context;
+        context.incarnation += 1;
+        context.closed.extend((1..=context.conns.len() as u64).map(ConnId));
+        context.posted.clear();
+        context.timers.clear();
+        context.disk.clear();
         self.node = Some(self.image.clone());
         self.event(Lane(0), Event::Start);
     }
 }
 
-impl Hands {
-    fn id(&mut self) -> u64 {
-        self.next += 1;
-        self.next
+impl HostContext {
+    fn next_id(&mut self) -> u64 {
+        self.last_id += 1;
+        self.last_id
     }
 
     fn perform(&mut self, op: DiskOp) -> Result<DiskReply, DiskError> {
@@ -189,7 +187,7 @@ impl Hands {
     }
 }
 
-impl Context<ClusterProtocol> for Hands {
+impl Context<ClusterProtocol> for HostContext {
     fn me(&self) -> NodeId {
         self.me
     }
@@ -203,7 +201,7 @@ impl Context<ClusterProtocol> for Hands {
         self.now
     }
     fn send(&mut self, to: NodeId, message: Message) {
-        self.lines.push(format!("send {}: {}", speech::node(to), speech::say(&message)));
+        self.lines.push(format!("send {}: {}", speech::node(to), speech::format_message(&message)));
     }
     fn connect(&mut self, to: NodeId) -> ConnId {
         self.conns.push(to);
@@ -211,29 +209,29 @@ impl Context<ClusterProtocol> for Hands {
         ConnId(self.conns.len() as u64)
     }
     fn write(&mut self, conn: ConnId, message: Message) -> Result<(), WriteError<Message>> {
-        if self.gone.contains(&conn) {
+        if self.closed.contains(&conn) {
             return Err(WriteError::Gone(message));
         }
         if self.full.contains(&conn) {
-            self.lines.push(format!("refused c{}: {}", conn.0, speech::say(&message)));
+            self.lines.push(format!("refused c{}: {}", conn.0, speech::format_message(&message)));
             return Err(WriteError::Full(message));
         }
         let peer = speech::node(self.conns[conn.0 as usize - 1]);
-        self.lines.push(format!("write c{} to {peer}: {}", conn.0, speech::say(&message)));
+        self.lines.push(format!("write c{} to {peer}: {}", conn.0, speech::format_message(&message)));
         self.written.push((conn, message));
         Ok(())
     }
     fn close(&mut self, conn: ConnId) {
-        self.gone.insert(conn);
+        self.closed.insert(conn);
         let peer = speech::node(self.conns[conn.0 as usize - 1]);
         self.lines.push(format!("close c{} to {peer}", conn.0));
     }
     fn post(&mut self, lane: Lane, message: Message) {
-        self.lines.push(format!("post to lane {}: {}", lane.0, speech::say(&message)));
+        self.lines.push(format!("post to lane {}: {}", lane.0, speech::format_message(&message)));
         self.posted.push_back((lane, message));
     }
     fn set_timer(&mut self, lane: Lane, after: Span, token: u64) -> TimerId {
-        let timer = TimerId(self.id());
+        let timer = TimerId(self.next_id());
         self.timers.insert((self.now + after, timer), (lane, token));
         timer
     }
@@ -243,7 +241,7 @@ impl Context<ClusterProtocol> for Hands {
         self.timers.len() < before
     }
     fn disk(&mut self, lane: Lane, op: DiskOp) -> DiskTicket {
-        let ticket = DiskTicket(self.id());
+        let ticket = DiskTicket(self.next_id());
         self.lines.push(format!("disk: {}", speech::disk(&op)));
         self.disk.push_back((ticket, lane, op));
         ticket
@@ -252,17 +250,17 @@ impl Context<ClusterProtocol> for Hands {
         unreachable!("no process of the engine blocks on its disk")
     }
     fn random(&mut self) -> u64 {
-        self.id()
+        self.next_id()
     }
     fn spend(&mut self, _lane: Lane, _duration: Span) {}
     fn reserve(&mut self, site: Site, part: u32, bytes: u64) -> bool {
-        let refused = self.refusals.contains(&site) && bytes > 0;
+        let refused = self.refused_sites.contains(&site) && bytes > 0;
         if refused {
             self.lines.push(format!("refused {bytes} B of {} for {part}", site.name()));
         }
         !refused
     }
-    fn launch(&mut self, port: u16, _: WorkerOf) -> bool {
+    fn launch(&mut self, port: u16, _: WorkerImage) -> bool {
         self.lines.push(format!("launch a worker at port {port}"));
         true
     }

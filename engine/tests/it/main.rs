@@ -1,5 +1,5 @@
-//! Single processes of the engine on hosts that are not the simulated cluster. One program, because
-//! each one takes seconds to link.
+//! Tests of single engine processes, hosted outside the simulated cluster. They form one binary,
+//! because each binary takes seconds to link.
 
 mod alignment;
 mod dialogues;

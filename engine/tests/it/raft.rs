@@ -1,8 +1,8 @@
-//! Raft on a table: replicas whose messages, disks and time are moved by hand.
+//! Raft tests in which messages, disks and time are advanced by hand.
 //!
-//! `paper` holds them to the paper's sentences; the files of `raft/dialogues/` say what they do in
-//! a situation (see `script` for the words; `UPDATE_DIALOGUES=1` writes what happened into them).
-//! Random schedules against the laws are in `raft_laws`.
+//! `paper` checks statements of the Raft thesis. The files in `raft/dialogues/` list the expected
+//! behaviour in specific situations (`script` has the syntax; `UPDATE_DIALOGUES=1` rewrites them).
+//! Randomized invariant tests are in `raft_laws`.
 #![expect(clippy::disallowed_methods, reason = "the dialogues are files beside this test")]
 
 mod lab;
@@ -25,18 +25,18 @@ fn replicas_do_what_the_dialogues_say() {
     assert!(differing.is_empty(), "\n{}\n{hint}", differing.join("\n"));
 }
 
-/// Plays a file and compares. The first line that differs, if there is one.
+/// Runs a dialogue file. Returns the first differing line as an error.
 fn check(path: &Path) -> Result<(), String> {
     let expected = std::fs::read_to_string(path).expect("the dialogue can be read");
-    let told = script::play(&expected);
-    if told == expected {
+    let actual = script::play(&expected);
+    if actual == expected {
         return Ok(());
     }
     if std::env::var_os("UPDATE_DIALOGUES").is_some() {
-        std::fs::write(path, told).expect("the dialogue can be written");
+        std::fs::write(path, actual).expect("the dialogue can be written");
         return Ok(());
     }
-    let (mut want, mut got) = (expected.lines(), told.lines());
+    let (mut want, mut got) = (expected.lines(), actual.lines());
     let first = (1..).find_map(|number| {
         let (want, got) = (want.next(), got.next());
         (want != got).then(|| format!("line {number}\n  expected {want:?}\n  told     {got:?}"))

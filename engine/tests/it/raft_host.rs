@@ -1,19 +1,19 @@
-//! One replica of Raft as a process of the simulated world, with a client inside that always has
-//! something to propose.
+//! A Raft replica as a simulated process, with a built-in client that proposes continuously.
 //!
-//! It drives its replica as a coordinator would: writes of one handler are appended to a file and
-//! synced together, one sync at a time; messages are datagrams; one timer follows the deadline.
+//! The process drives its replica as a coordinator would. The writes of one handler are appended to
+//! a file and synced together, one sync at a time. Messages are datagrams, and one timer follows
+//! the deadline.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use stormglass_engine::model::codec::Encode;
-use stormglass_engine::model::frame::Frames;
-use stormglass_engine::planted::Switches;
+use stormglass_engine::model::frame::FrameEncoder;
+use stormglass_engine::planted::BugSwitches;
 use stormglass_engine::raft::storage::{recover, rewrite};
 use stormglass_engine::raft::{
     Index, Membership, PersistId, Raft, RaftMessage, RaftOutput, RaftRole, ReplicaId,
-    ReplicaSettings, Term, Write,
+    ReplicaSettings, Term, RaftWrite,
 };
 use stormglass_sim::hash::Mixer;
 use stormglass_sim::machine::{DiskSpec, MachineSpec};
@@ -26,7 +26,7 @@ use stormglass_sim::payload::Payload;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::world::World;
 
-/// What a replica says on the network.
+/// Raft message on the simulated network.
 #[derive(Clone, Debug)]
 pub(crate) struct Packet(RaftMessage);
 
@@ -39,27 +39,27 @@ impl stormglass_sim::node::Message for Packet {
     }
 }
 
-/// It tells nothing.
+/// Observation type of a process that reports nothing.
 #[derive(Clone, Debug)]
-pub(crate) enum Nothing {}
+pub(crate) enum NoObservation {}
 
-impl stormglass_sim::node::Observation for Nothing {
+impl stormglass_sim::node::Observation for NoObservation {
     fn digest(&self, _: &mut Mixer) {
         match *self {}
     }
 }
 
-/// What the clients want.
+/// Workload of the built-in client.
 #[derive(Clone, Debug)]
 pub(crate) struct Load {
-    /// Commands in one proposal.
+    /// Number of commands per proposal.
     pub(crate) batch: u64,
-    /// Commands that are under way at once; none for no load.
+    /// Maximum number of commands in flight. Zero disables the load.
     pub(crate) outstanding: u64,
-    /// What each of them says.
+    /// Payload of every command.
     pub(crate) command: Arc<[u8]>,
-    /// A snapshot is made after so many entries.
-    pub(crate) compact: u64,
+    /// Number of applied entries between snapshots.
+    pub(crate) compact_every: u64,
 }
 
 /// A replica and its driver.
@@ -70,21 +70,23 @@ pub(crate) struct Replica {
     settings: ReplicaSettings,
     load: Load,
     raft: Option<Raft>,
-    /// Bytes of its file.
+    /// Length of the log file in bytes.
     len: usize,
-    /// What goes into the next frame, and the last operation for the one under way.
-    waiting: Vec<(PersistId, Write)>,
-    flight: Option<(DiskTicket, PersistId)>,
+    /// Writes for the next frame.
+    waiting: Vec<(PersistId, RaftWrite)>,
+    /// Last disk operation of the frame being written, and the last write that the frame covers.
+    in_flight: Option<(DiskTicket, PersistId)>,
     timer: Option<(TimerId, Instant)>,
     proposed: VecDeque<Index>,
     applied: Index,
     compacted: Index,
-    /// The term that it led when it last applied an entry of it for the first time, and when.
-    pub(crate) led: Option<(Term, Instant)>,
+    /// Latest term in which this replica led, and the time at which it applied that term's first
+    /// entry.
+    pub(crate) last_led: Option<(Term, Instant)>,
 }
 
 const FILE: &str = "raft";
-const FRESH: &str = "raft.new";
+const TEMP_FILE: &str = "raft.new";
 
 impl Replica {
     fn new(id: u16, voters: u16, settings: ReplicaSettings, load: Load) -> Self {
@@ -96,16 +98,16 @@ impl Replica {
             raft: None,
             len: 0,
             waiting: Vec::new(),
-            flight: None,
+            in_flight: None,
             timer: None,
             proposed: VecDeque::new(),
             applied: Index(0),
             compacted: Index(0),
-            led: None,
+            last_led: None,
         }
     }
 
-    /// Its replica, once it has read its disk.
+    /// Returns the Raft replica, once the disk has been read.
     pub(crate) fn raft(&self) -> Option<&Raft> {
         self.raft.as_ref()
     }
@@ -116,26 +118,26 @@ impl Replica {
             Err(DiskError::NotFound) => Payload::empty(),
             other => panic!("a file is read: {other:?}"),
         };
-        let (durable, whole) = recover(data.bytes()).expect("the disk is sound");
-        if whole < data.bytes().len() {
-            let data = Payload::new(&data.bytes()[..whole]);
+        let (durable, valid_len) = recover(data.bytes()).expect("the disk is sound");
+        if valid_len < data.bytes().len() {
+            let data = Payload::new(&data.bytes()[..valid_len]);
             cx.disk(Lane(0), DiskOp::Write { file: FILE.into(), data });
         }
-        self.len = whole;
+        self.len = valid_len;
         let membership = Membership {
             voters: (0..self.voters).map(ReplicaId).collect(),
             ..Membership::default()
         };
-        let (switches, random) = (Switches::default(), cx.random());
+        let (switches, random) = (BugSwitches::default(), cx.random());
         let (settings, now) = (self.settings, cx.now());
         let mut out = Vec::new();
         let raft =
             Raft::new(self.id, membership, settings, durable, switches, random, now, &mut out);
         self.raft = Some(raft);
-        self.carry_out(out, cx);
+        self.handle_outputs(out, cx);
     }
 
-    fn carry_out(&mut self, out: Vec<RaftOutput>, cx: &mut dyn Context<Self>) {
+    fn handle_outputs(&mut self, out: Vec<RaftOutput>, cx: &mut dyn Context<Self>) {
         for output in out {
             match output {
                 RaftOutput::Persist(id, write) => self.waiting.push((id, write)),
@@ -145,8 +147,8 @@ impl Replica {
                     while self.proposed.pop_front_if(|index| *index <= entry.index).is_some() {}
                     let raft = self.raft.as_ref().expect("it applies");
                     let leads = raft.role() == RaftRole::Leader && raft.term() == entry.term;
-                    if leads && self.led.is_none_or(|led| led.0 < entry.term) {
-                        self.led = Some((entry.term, cx.now()));
+                    if leads && self.last_led.is_none_or(|led| led.0 < entry.term) {
+                        self.last_led = Some((entry.term, cx.now()));
                     }
                 }
                 RaftOutput::Restore(snapshot) => {
@@ -155,22 +157,22 @@ impl Replica {
                 RaftOutput::Point(_)
                 | RaftOutput::ReadReady { .. }
                 | RaftOutput::ReadLost { .. }
-                | RaftOutput::Reached(_) => {}
+                | RaftOutput::BugReached(_) => {}
             }
         }
     }
 
-    /// Everything that follows an event: proposals, snapshots, a sync, the timer.
-    fn settle(&mut self, cx: &mut dyn Context<Self>) {
+    /// Runs after every event: proposes, compacts, starts a write and updates the timer.
+    fn after_event(&mut self, cx: &mut dyn Context<Self>) {
         let Some(raft) = &mut self.raft else { return };
         let (now, mut out) = (cx.now(), Vec::new());
-        let room = |proposed: &VecDeque<Index>, load: &Load| {
+        let has_room = |proposed: &VecDeque<Index>, load: &Load| {
             proposed.len() as u64 + load.batch <= load.outstanding
         };
         if raft.role() != RaftRole::Leader {
             self.proposed.clear();
-        } else if raft.may_lead() {
-            while room(&self.proposed, &self.load) {
+        } else if raft.is_ready_leader() {
+            while has_room(&self.proposed, &self.load) {
                 let commands = (0..self.load.batch).map(|_| Arc::clone(&self.load.command));
                 match raft.propose(commands.collect(), now, &mut out) {
                     Ok((first, _)) => {
@@ -180,38 +182,38 @@ impl Replica {
                 }
             }
         }
-        if self.applied.0 >= self.compacted.0 + self.load.compact {
+        if self.applied.0 >= self.compacted.0 + self.load.compact_every {
             self.compacted = self.applied;
             raft.compact(self.applied, self.applied.0.to_le_bytes().into(), &mut out);
         }
-        self.carry_out(out, cx);
+        self.handle_outputs(out, cx);
         self.write(cx);
         self.set_timer(cx);
     }
 
-    /// Writes all that waits as one frame, if none is under way.
+    /// Writes all waiting writes as one frame, unless a frame is in flight.
     fn write(&mut self, cx: &mut dyn Context<Self>) {
-        let Some((through, _)) = self.waiting.last().filter(|_| self.flight.is_none()) else {
+        let Some((through, _)) = self.waiting.last().filter(|_| self.in_flight.is_none()) else {
             return;
         };
         let through = *through;
-        let writes: Vec<Write> = self.waiting.drain(..).map(|(_, write)| write).collect();
-        let anew = writes.iter().any(|write| matches!(write, Write::Snapshot(_)));
-        let ticket = if anew || self.len == 0 {
-            let held = self.raft.as_ref().expect("it writes").durable();
-            let file = rewrite(&held, Switches::default(), |_| {});
+        let writes: Vec<RaftWrite> = self.waiting.drain(..).map(|(_, write)| write).collect();
+        let has_snapshot = writes.iter().any(|write| matches!(write, RaftWrite::Snapshot(_)));
+        let ticket = if has_snapshot || self.len == 0 {
+            let durable = self.raft.as_ref().expect("it writes").state_to_persist();
+            let file = rewrite(&durable, BugSwitches::default(), |_| {});
             self.len = file.len();
-            cx.disk(Lane(0), DiskOp::Write { file: FRESH.into(), data: Payload::new(file) });
-            cx.disk(Lane(0), DiskOp::Sync { file: FRESH.into() });
-            cx.disk(Lane(0), DiskOp::Rename { from: FRESH.into(), to: FILE.into() });
+            cx.disk(Lane(0), DiskOp::Write { file: TEMP_FILE.into(), data: Payload::new(file) });
+            cx.disk(Lane(0), DiskOp::Sync { file: TEMP_FILE.into() });
+            cx.disk(Lane(0), DiskOp::Rename { from: TEMP_FILE.into(), to: FILE.into() });
             cx.disk(Lane(0), DiskOp::SyncDir)
         } else {
-            let frame = Frames::after(self.len).encode(&writes);
+            let frame = FrameEncoder::after(self.len).encode(&writes);
             self.len += frame.len();
             cx.disk(Lane(0), DiskOp::Append { file: FILE.into(), data: Payload::new(frame) });
             cx.disk(Lane(0), DiskOp::Sync { file: FILE.into() })
         };
-        self.flight = Some((ticket, through));
+        self.in_flight = Some((ticket, through));
     }
 
     fn set_timer(&mut self, cx: &mut dyn Context<Self>) {
@@ -231,7 +233,7 @@ impl Replica {
 
 impl Protocol for Replica {
     type Message = Packet;
-    type Observation = Nothing;
+    type Observation = NoObservation;
     type Probe = NoName;
     type PlantedBug = NoName;
     type RareEvent = NoName;
@@ -251,8 +253,8 @@ impl Process for Replica {
             (Event::Disk { result, .. }, None) => self.start(result, cx),
             (Event::Disk { ticket, result }, Some(raft)) => {
                 result.expect("the disk is sound");
-                if let Some((_, through)) = self.flight.take_if(|flight| flight.0 == ticket) {
-                    raft.persisted(through, now, &mut out);
+                if let Some((_, through)) = self.in_flight.take_if(|flight| flight.0 == ticket) {
+                    raft.on_persisted(through, now, &mut out);
                 }
             }
             (Event::Datagram { from, message }, Some(raft)) => {
@@ -266,12 +268,11 @@ impl Process for Replica {
             }
             _ => {}
         }
-        self.carry_out(out, cx);
-        self.settle(cx);
+        self.handle_outputs(out, cx);
+        self.after_event(cx);
     }
 }
 
-/// How replicas are tuned here.
 pub(crate) fn settings() -> ReplicaSettings {
     ReplicaSettings {
         election_timeout: (Span::millis(150), Span::millis(300)),
@@ -283,7 +284,7 @@ pub(crate) fn settings() -> ReplicaSettings {
     }
 }
 
-/// A world of replicas that are all members.
+/// Builds a world in which all replicas are voters.
 pub(crate) fn world(
     seed: u64,
     replicas: u16,
@@ -299,11 +300,11 @@ pub(crate) fn world(
     world
 }
 
-/// Who leads the highest term.
+/// Returns the leader with the highest term.
 pub(crate) fn leader(world: &World<Replica, ()>) -> Option<(Term, NodeId)> {
     let leads = |node: NodeId| {
         let raft = world.process(node)?.raft()?;
-        raft.may_lead().then(|| (raft.term(), node))
+        raft.is_ready_leader().then(|| (raft.term(), node))
     };
     world.nodes().filter_map(leads).max()
 }

@@ -1,13 +1,13 @@
-//! Random schedules against Raft's laws.
+//! Randomized tests of Raft's invariants.
 //!
-//! A cluster of one to seven replicas lives through a *plan*: crashes (at points of the protocol
-//! too), cuts, lost, doubled and late messages, slow disks, clocks that run apart, proposals,
-//! reads, memberships, transfers, snapshots. The laws are asked after every step. Plans come from a
-//! seed and a profile; one that fails is cut down to the actions that it needs and printed.
+//! A cluster of one to seven replicas runs a *plan*: crashes (also at protocol points), partitions,
+//! lost, duplicated and late messages, slow disks, clock drift, proposals, reads, membership
+//! changes, leadership transfers and snapshots. The invariants are checked after every step. A plan
+//! is generated from a seed and a profile. A failing plan is shrunk and printed.
 //!
-//! `RAFT_LAWS=5000` runs so many plans of each profile, `RAFT_LAWS_FROM=300` begins at a seed,
-//! `RAFT_LAWS_TRACE=500` shows so many last steps of a failure. `RAFT_LAWS_PLANTED` and
-//! `RAFT_LAWS_HARM` say how many plans a planted bug may take until it is found.
+//! `RAFT_LAWS=5000` sets the number of plans per profile, `RAFT_LAWS_FROM=300` the first seed, and
+//! `RAFT_LAWS_TRACE=500` the number of steps printed for a failure. `RAFT_LAWS_PLANTED` and
+//! `RAFT_LAWS_HARM` limit the number of plans in which a planted bug must be found.
 
 #![expect(
     clippy::disallowed_macros,
@@ -23,37 +23,37 @@ mod plan;
 mod planted;
 mod profile;
 
-use cluster::{Tally, run, traced};
-use laws::Asked;
+use cluster::{RunStats, run, run_traced};
+use laws::CheckScope;
 use plan::{Action, Plan};
 use profile::Profile;
 use stormglass_engine::planted::PlantedBug;
 
-/// Plans of each profile, unless the environment wants more.
+/// Default number of plans per profile.
 const PLANS: u64 = 400;
 
-/// A number from the environment.
-fn number(name: &str, default: u64) -> u64 {
+/// Reads a number from an environment variable.
+fn env_number(name: &str, default: u64) -> u64 {
     let text = std::env::var(name).ok();
     text.map_or(default, |text| text.parse().expect("a number"))
 }
 
-/// The failure of a plan, cut down, with its last steps.
+/// Shrinks a failing plan and formats it with its last steps.
 fn report(profile: Profile, plan: Plan, bug: Option<PlantedBug>) -> String {
     let Err(violation) = run(&plan, bug) else { return "it passes".to_string() };
-    let law = violation.law;
-    let fails = |plan: &Plan| run(plan, bug).is_err_and(|violation| violation.law == law);
+    let invariant = violation.invariant;
+    let fails = |plan: &Plan| run(plan, bug).is_err_and(|violation| violation.invariant == invariant);
     let plan = plan.shrink(fails);
-    let (_, trace) = traced(&plan, bug, Asked::All, true);
+    let (_, trace) = run_traced(&plan, bug, CheckScope::All, true);
     let last =
-        trace[trace.len().saturating_sub(number("RAFT_LAWS_TRACE", 60) as usize)..].join("\n");
+        trace[trace.len().saturating_sub(env_number("RAFT_LAWS_TRACE", 60) as usize)..].join("\n");
     format!("{violation}\n{profile:?}, {}\n{last}", plan.describe())
 }
 
-/// Runs so many plans of a profile.
-fn campaign(profile: Profile, count: u64) -> Tally {
-    let from = number("RAFT_LAWS_FROM", 0);
-    let mut all = Tally::default();
+/// Runs `count` plans of a profile and returns their summed statistics.
+fn campaign(profile: Profile, count: u64) -> RunStats {
+    let from = env_number("RAFT_LAWS_FROM", 0);
+    let mut all = RunStats::default();
     for seed in from..from + count {
         let plan = profile.plan(seed);
         match run(&plan, None) {
@@ -64,40 +64,40 @@ fn campaign(profile: Profile, count: u64) -> Tally {
     all
 }
 
-/// What a profile promises to do to each plan at the mean, in hundredths.
-fn promised(profile: Profile) -> Tally {
-    let least = Tally { events: 40_000, elections: 200, committed: 1000, ..Tally::default() };
+/// Returns the minimum mean activity that a profile must produce, per 100 plans.
+fn min_activity(profile: Profile) -> RunStats {
+    let least = RunStats { events: 40_000, elections: 200, committed: 1000, ..RunStats::default() };
     match profile {
-        Profile::Swarm => Tally { crashes: 100, aimed: 30, memberships: 100, reads: 300, ..least },
-        Profile::Points => Tally { crashes: 300, aimed: 100, ..least },
-        Profile::Isolation => Tally { crashes: 100, reads: 100, ..least },
-        Profile::Membership => Tally { memberships: 2000, installed: 3, ..least },
-        Profile::Reads | Profile::Lease => Tally { reads: 1000, ..least },
-        Profile::Snapshots => Tally { installed: 30, ..least },
-        Profile::Votes => Tally { crashes: 500, aimed: 300, ..least },
-        Profile::Flow => Tally { committed: 20_000, ..least },
+        Profile::Swarm => RunStats { crashes: 100, targeted: 30, memberships: 100, reads: 300, ..least },
+        Profile::Points => RunStats { crashes: 300, targeted: 100, ..least },
+        Profile::Isolation => RunStats { crashes: 100, reads: 100, ..least },
+        Profile::Membership => RunStats { memberships: 2000, installed: 3, ..least },
+        Profile::Reads | Profile::Lease => RunStats { reads: 1000, ..least },
+        Profile::Snapshots => RunStats { installed: 30, ..least },
+        Profile::Votes => RunStats { crashes: 500, targeted: 300, ..least },
+        Profile::Flow => RunStats { committed: 20_000, ..least },
     }
 }
 
 #[test]
-fn the_laws_hold() {
-    let count = number("RAFT_LAWS", PLANS);
+fn the_invariants_hold() {
+    let count = env_number("RAFT_LAWS", PLANS);
     for profile in Profile::ALL {
         let all = campaign(*profile, count);
         println!("{profile:?} {all:?}");
-        let least = promised(*profile);
+        let least = min_activity(*profile);
         let enough = count < PLANS || all.reaches(&least, count);
         assert!(enough, "{profile:?} was too calm: {all:?} in {count} plans, promised {least:?}");
     }
 }
 
 #[test]
-fn a_plan_has_one_fate() {
+fn a_plan_is_deterministic() {
     for profile in Profile::ALL {
         let plan = profile.plan(7);
         assert_eq!(plan, profile.plan(7));
-        let once = traced(&plan, None, Asked::All, true);
-        assert_eq!(once, traced(&plan, None, Asked::All, true), "{profile:?}");
+        let once = run_traced(&plan, None, CheckScope::All, true);
+        assert_eq!(once, run_traced(&plan, None, CheckScope::All, true), "{profile:?}");
     }
 }
 

@@ -1,4 +1,4 @@
-//! A new leader commits soon after the old one crashed.
+//! Tests that a new leader commits soon after the old one crashes.
 
 #![expect(clippy::disallowed_macros, reason = "what was measured is printed")]
 
@@ -9,18 +9,18 @@ use stormglass_sim::time::{Instant, Span};
 
 use crate::raft_host::{Load, leader, settings, world};
 
-/// The time from the crash of a leader to the first entry that another one commits.
+/// Returns the time from a leader's crash to the first commit of its successor.
 fn recovery(seed: u64) -> Span {
     let network = NetworkSpec::uniform(Span::millis(1), Span::millis(1));
-    let load = Load { batch: 1, outstanding: 4, command: [7; 32].into(), compact: 1000 };
+    let load = Load { batch: 1, outstanding: 4, command: [7; 32].into(), compact_every: 1000 };
     let mut world = world(seed, 3, network, load);
-    // Crashes fall anywhere between two heartbeats.
+    // Vary the crash time between two heartbeats.
     world.run_until(Instant(2_000_000_000 + seed * 7_300_000));
     let (term, old) = leader(&world).expect("it is calm");
     let crashed = world.now();
     assert!(world.inject(&Fault::CrashMachine { machine: old.machine }).expect("fine").took_effect);
     while world.now() < crashed + Span::secs(10) {
-        let led = |node: NodeId| world.process(node)?.led.filter(|led| led.0 > term);
+        let led = |node: NodeId| world.process(node)?.last_led.filter(|led| led.0 > term);
         if let Some((_, at)) = world.nodes().filter_map(led).min() {
             return at.since(crashed);
         }

@@ -50,7 +50,7 @@ fn a_commit_has_seeds_of_its_own() {
 
 #[test]
 fn shards_are_counted_from_one() {
-    let read = |text| shard(text).map(|shard| (shard.number, shard.of));
+    let read = |text| shard(text).map(|shard| (shard.number, shard.total));
     assert_eq!(read("2/5"), Ok((2, 5)));
     assert!(read("0/5").unwrap_err().contains("from 1/5 to 5/5"));
     assert!(read("6/5").unwrap_err().contains("5/5"));
@@ -102,7 +102,7 @@ fn a_verdict_decides_the_exit_code() {
 
 #[test]
 fn recipes_use_options_that_exist() {
-    const OF_OTHERS: [&str; 4] = ["profile", "parsable", "dependency", "wrap"];
+    const FOREIGN_OPTIONS: [&str; 4] = ["profile", "parsable", "dependency", "wrap"];
     let recipes = [
         include_str!("../../recipes/github.yml"),
         include_str!("../../recipes/gitlab.yml"),
@@ -113,7 +113,7 @@ fn recipes_use_options_that_exist() {
     let commands = ["campaign", "merge"].map(|name| cli.find_subcommand(name).unwrap());
     let known = |option: &str| {
         let mut arguments = commands.iter().flat_map(|command| command.get_arguments());
-        OF_OTHERS.contains(&option) || arguments.any(|arg| arg.get_long() == Some(option))
+        FOREIGN_OPTIONS.contains(&option) || arguments.any(|arg| arg.get_long() == Some(option))
     };
     for recipe in recipes {
         let lines = recipe.lines().filter(|line| !line.starts_with("#SBATCH"));

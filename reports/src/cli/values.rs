@@ -1,4 +1,4 @@
-//! Values of arguments: an option of one name takes the same forms in all commands.
+//! Parsers of argument values, so that an option accepts the same forms in all commands.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -8,55 +8,56 @@ use stormglass_format::units::{Share, Text};
 use stormglass_scenarios::campaign::Shard;
 use stormglass_sim::time::{Instant, Span};
 
-/// Begins the name of a commit where a seed is expected.
-const COMMIT: &str = "commit:";
-/// Begins a date where a seed is expected.
-const DAY: &str = "day:";
-/// A commit or a day has two to the power of this many seeds.
-const OF_A_COMMIT: u32 = 20;
+/// Prefix of a seed that is derived from a commit hash.
+const COMMIT_PREFIX: &str = "commit:";
+/// Prefix of a seed that is derived from a date.
+const DAY_PREFIX: &str = "day:";
+/// Each commit or day has its own block of `2^SEED_BLOCK_BITS` seeds.
+const SEED_BLOCK_BITS: u32 = 20;
 
-/// One seed: `7`, `0x2a`, `commit:HASH` or `day:2026-12-31`.
+/// Parses one seed: `7`, `0x2a`, `commit:HASH` or `day:2026-12-31`.
 pub(crate) fn seed(text: &str) -> Result<u64, String> {
-    if let Some(hash) = text.strip_prefix(COMMIT) {
-        return commit(hash);
+    if let Some(hash) = text.strip_prefix(COMMIT_PREFIX) {
+        return commit_seed(hash);
     }
-    if let Some(date) = text.strip_prefix(DAY) {
-        return day(date);
+    if let Some(date) = text.strip_prefix(DAY_PREFIX) {
+        return day_seed(date);
     }
     Seed::parse(text)
         .map(|seed| seed.0)
         .map_err(|error| format!("{}; {}", error.message, error.help))
 }
 
-/// The first seed of a commit. Seven digits decide, as many as Git shows: longer forms of the same
-/// hash mean the same seeds.
-fn commit(hash: &str) -> Result<u64, String> {
+/// Returns the first seed of a commit. Only the first seven digits count, so the short and long
+/// forms of a hash give the same seeds.
+fn commit_seed(hash: &str) -> Result<u64, String> {
     let digits = hash.get(..7).filter(|_| hash.chars().all(|c| c.is_ascii_hexdigit()));
     let number = digits.and_then(|digits| u64::from_str_radix(digits, 16).ok());
-    number.map(|number| number << OF_A_COMMIT).ok_or_else(|| {
+    number.map(|number| number << SEED_BLOCK_BITS).ok_or_else(|| {
         format!("`{hash}` is not a commit's hash; write at least seven digits of it")
     })
 }
 
-/// The first seed of a day. No commit has the seeds of a day.
-fn day(date: &str) -> Result<u64, String> {
+/// Returns the first seed of a day. The seeds of days and of commits never overlap.
+fn day_seed(date: &str) -> Result<u64, String> {
     let parts: Option<Vec<u64>> = date.split('-').map(|part| part.parse().ok()).collect();
     match parts.as_deref() {
         Some([year @ 1000..=9999, month @ 1..=12, day @ 1..=31]) => {
-            Ok(((1 << 28) + year * 10_000 + month * 100 + day) << OF_A_COMMIT)
+            Ok(((1 << 28) + year * 10_000 + month * 100 + day) << SEED_BLOCK_BITS)
         }
         _ => Err(format!("`{date}` is not a date; write it as `date +%F` does: 2026-12-31")),
     }
 }
 
-/// Seeds: `100` (0 to 99), `5..10`, `5..=9`, `commit:HASH+100` or `day:2026-12-31+100`.
+/// Parses a range of seeds: `100` (0 to 99), `5..10`, `5..=9`, `commit:HASH+100` or
+/// `day:2026-12-31+100`.
 pub(crate) fn seeds(text: &str) -> Result<Range<u64>, String> {
-    let is_named = text.starts_with(COMMIT) || text.starts_with(DAY);
+    let is_named = text.starts_with(COMMIT_PREFIX) || text.starts_with(DAY_PREFIX);
     if let Some((first, count)) = text.split_once('+').filter(|_| is_named) {
         let start = seed(first)?;
-        let count = count.parse().ok().filter(|count| (1..=1 << OF_A_COMMIT).contains(count));
+        let count = count.parse().ok().filter(|count| (1..=1 << SEED_BLOCK_BITS).contains(count));
         let count: u64 =
-            count.ok_or(format!("a commit or a day has 1 to {} seeds", 1u64 << OF_A_COMMIT))?;
+            count.ok_or(format!("a commit or a day has 1 to {} seeds", 1u64 << SEED_BLOCK_BITS))?;
         return Ok(start..start + count);
     }
     let range = match text.split_once("..") {
@@ -82,17 +83,17 @@ pub(crate) fn seeds(text: &str) -> Result<Range<u64>, String> {
     }
 }
 
-/// A part of a campaign or sweep: `2/5`.
+/// Parses a shard of a campaign or sweep, such as `2/5`.
 pub(crate) fn shard(text: &str) -> Result<Shard, String> {
     let parts = text.split_once('/').and_then(|(k, n)| Some((k.parse().ok()?, n.parse().ok()?)));
     match parts {
-        Some((number, of)) if (1..=of).contains(&number) => Ok(Shard { number, of }),
+        Some((number, of)) if (1..=of).contains(&number) => Ok(Shard { number, total: of }),
         Some((_, of)) if of > 0 => Err(format!("shards run from 1/{of} to {of}/{of}")),
         _ => Err("write a shard as K/N, e.g. 2/5 for the second of five".to_string()),
     }
 }
 
-/// A duration of virtual time. Minutes and days may be written as `m` and `d`, as in wall times.
+/// Parses a duration of virtual time. Also accepts `m` for minutes and `d` for days.
 pub(crate) fn span(text: &str) -> Result<Span, String> {
     let number = |unit: char| {
         text.strip_suffix(unit).filter(|rest| rest.trim_end().ends_with(|c: char| c.is_numeric()))
@@ -109,17 +110,17 @@ pub(crate) fn span(text: &str) -> Result<Span, String> {
         .map_err(|error| format!("{}; {}", error.message, error.help))
 }
 
-/// A virtual time: how long after the start of the run.
+/// Parses a virtual time, given as the duration since the start of the run.
 pub(crate) fn instant(text: &str) -> Result<Instant, String> {
     span(text).map(|span| Instant::ZERO + span)
 }
 
-/// A duration of the machine's time.
+/// Parses a wall-clock duration.
 pub(crate) fn wall(text: &str) -> Result<Duration, String> {
     span(text).map(|span| Duration::from_nanos(span.as_nanos()))
 }
 
-/// A number of parallel runs.
+/// Parses a number of parallel runs.
 pub(crate) fn jobs(text: &str) -> Result<usize, String> {
     match text.parse() {
         Ok(0) => Err("the number of jobs must be at least 1".to_string()),
@@ -128,12 +129,12 @@ pub(crate) fn jobs(text: &str) -> Result<usize, String> {
     }
 }
 
-/// A share of a whole, such as `5%`.
+/// Parses a share, such as `5%`.
 pub(crate) fn share(text: &str) -> Result<Share, String> {
     unit(text)
 }
 
-/// A number with a unit, as in scenarios.
+/// Parses a number with a unit, in the syntax of scenario files.
 pub(crate) fn unit<T: Text>(text: &str) -> Result<T, String> {
     T::parse(text).map_err(|error| format!("{}; {}", error.message, error.help))
 }

@@ -1,7 +1,7 @@
-//! `advise`: which checkpoint interval and heartbeat timeout fit a cluster.
+//! `advise`: recommends a checkpoint interval and a heartbeat timeout for a cluster.
 //!
-//! This file reads the question; `page` is the answer in words and numbers, `figure` the plot with
-//! its title.
+//! This file parses the arguments and computes the advice. `page` formats it as text, and `figure`
+//! plots it.
 
 use std::path::PathBuf;
 
@@ -9,7 +9,7 @@ use clap::Args;
 use serde::Serialize;
 use stormglass_format::units::{Bandwidth, Rate, Share, Size};
 use stormglass_scenarios::studies::advise::{
-    BestInterval, ClusterNumbers, Doubled, RUNS, Simulated,
+    BestInterval, ClusterProfile, Sensitivity, RUNS, SimulatedCosts,
 };
 use stormglass_sim::time::Span;
 use stormglass_topologies::Registry;
@@ -61,105 +61,106 @@ pub struct AdviseArgs {
     pub json: bool,
 }
 
-/// A cluster with all that is said about it.
+/// A cluster with its simulation results and recommendations.
 struct Advice {
-    cluster: ClusterNumbers,
-    simulated: Simulated,
-    /// Each with the name of its kind of checkpoint; the first one is recommended.
+    cluster: ClusterProfile,
+    simulated: SimulatedCosts,
+    /// Best interval for each kind of checkpoint, with the kind's name. The first is the
+    /// recommendation.
     answers: Vec<(&'static str, BestInterval)>,
 }
 
-/// Answers the question.
+/// Runs the `advise` command.
 ///
 /// # Errors
-/// What is wrong with the arguments, or that the folder cannot be written.
+/// If the arguments are invalid, or the output folder cannot be written.
 pub fn advise(args: &AdviseArgs, registry: &Registry) -> Result<CommandResult, Error> {
     let &AdviseArgs { state, rate, bandwidth, mtbf, standstill, workers, load, pause, .. } = args;
-    let cluster = ClusterNumbers { state, rate, bandwidth, mtbf, standstill, workers, load, pause };
+    let cluster = ClusterProfile { state, rate, bandwidth, mtbf, standstill, workers, load, pause };
     cluster.check()?;
     if let Some(folder) = &args.out {
-        super::new_folder(folder)?;
+        super::create_output_folder(folder)?;
     }
     let mut progress = Progress::new("advise", RUNS);
-    let step = &mut |seed| progress.step(seed, false, None);
-    let simulated = cluster.simulate(registry, super::jobs(args.jobs), step)?;
+    let step = &mut |seed| progress.record_run(seed, false, None);
+    let simulated = cluster.simulate(registry, super::job_count(args.jobs), step)?;
     progress.finish();
     let advice = Advice::new(cluster, simulated);
     let text = match args.json {
-        true => advice.json(),
+        true => advice.to_json(),
         false => page::page(&advice, Terminal::of_stdout()),
     };
-    let mut answer = CommandResult::new(text, ExitStatus::Holds);
+    let mut result = CommandResult::new(text, ExitStatus::Holds);
     if let Some(folder) = &args.out {
         let plot = figure::plot(&advice);
         let files = [
             ("figure.svg", svg(&plot).into_bytes()),
             ("figure.png", png(&plot)),
-            ("advice.json", advice.json().into_bytes()),
+            ("advice.json", advice.to_json().into_bytes()),
         ];
         let write =
             |(name, bytes): &(&str, Vec<u8>)| crate::files::write(&folder.join(name), bytes);
-        answer.unwritten(files.iter().try_for_each(write));
+        result.record_write_error(files.iter().try_for_each(write));
         if !args.json {
             let folder = folder.display();
-            answer.text += &format!("\nfigure.svg, figure.png and advice.json are in {folder}\n");
+            result.text += &format!("\nfigure.svg, figure.png and advice.json are in {folder}\n");
         }
     }
-    Ok(answer)
+    Ok(result)
 }
 
 impl Advice {
-    fn new(cluster: ClusterNumbers, simulated: Simulated) -> Advice {
+    fn new(cluster: ClusterProfile, simulated: SimulatedCosts) -> Advice {
         let names: &[&str] = match cluster.standstill {
             Some(_) => &["checkpoint"],
             None => &["asynchronous", "blocking"],
         };
-        let standstills = cluster.standstills(&simulated);
-        let answers = standstills.iter().map(|standstill| cluster.answer(&simulated, *standstill));
+        let standstills = cluster.blocking_times(&simulated);
+        let answers = standstills.iter().map(|standstill| cluster.best_interval(&simulated, *standstill));
         let answers = names.iter().copied().zip(answers).collect();
         Advice { cluster, simulated, answers }
     }
 
-    /// What the simulation says in the place of the formulas.
-    fn simulated(&self, answer: &BestInterval) -> BestInterval {
+    /// Returns the simulated counterpart of an answer from the formulas.
+    fn simulated_answer(&self, answer: &BestInterval) -> BestInterval {
         let BestInterval { standstill, interval, .. } = *answer;
         BestInterval {
             standstill,
-            interval: self.simulated.best(standstill, self.cluster.mtbf),
-            recovery: self.simulated.recovery(interval),
+            interval: self.simulated.best_interval(standstill, self.cluster.mtbf),
+            recovery: self.simulated.recovery_time(interval),
             latency: interval / 2.0 + self.simulated.latency,
-            lost: self.simulated.lost(interval, standstill, self.cluster.mtbf),
+            lost: self.simulated.lost_per_day(interval, standstill, self.cluster.mtbf),
         }
     }
 
-    fn json(&self) -> String {
-        let answers = self.answers.iter().map(|(checkpoint, formula)| ToldAnswer {
+    fn to_json(&self) -> String {
+        let answers = self.answers.iter().map(|(checkpoint, formula)| AnswerJson {
             checkpoint,
             formula: *formula,
-            simulated: self.simulated(formula),
+            simulated: self.simulated_answer(formula),
         });
-        super::json(&ToldAdvice {
+        super::to_json(&AdviceJson {
             title: figure::title(self),
-            heartbeat_timeout: self.cluster.timeout(),
+            heartbeat_timeout: self.cluster.heartbeat_timeout(),
             answers: answers.collect(),
-            doubled: self.cluster.doubled(&self.simulated),
+            doubled: self.cluster.sensitivities(&self.simulated),
             simulated: &self.simulated,
         })
     }
 }
 
-/// All times are in seconds.
+/// JSON output of `advise`. All times are in seconds.
 #[derive(Serialize)]
-struct ToldAdvice<'a> {
+struct AdviceJson<'a> {
     title: String,
     heartbeat_timeout: f64,
-    answers: Vec<ToldAnswer<'a>>,
-    doubled: Vec<Doubled>,
-    simulated: &'a Simulated,
+    answers: Vec<AnswerJson<'a>>,
+    doubled: Vec<Sensitivity>,
+    simulated: &'a SimulatedCosts,
 }
 
 #[derive(Serialize)]
-struct ToldAnswer<'a> {
+struct AnswerJson<'a> {
     checkpoint: &'a str,
     formula: BestInterval,
     simulated: BestInterval,

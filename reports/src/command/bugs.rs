@@ -1,14 +1,14 @@
 //! `planted_bugs`: checks that the checkers catch every planted bug.
 //!
-//! `general` searches the general catalog, which is not tailored to any bug; `folder` saves the
-//! results, `prove` makes a case of each catch, `page` shows it all; `directed` runs the scenario
-//! that reaches a bug soon.
+//! `general` searches the general catalog, which is not tailored to any bug. `folder` saves the
+//! results, `prove` turns each detection into a case, and `page` formats the results. `directed`
+//! runs the scenario that is designed to reach each bug.
 
 use std::ops::Range;
 use std::path::PathBuf;
 
 use clap::Args;
-use stormglass_format::problem::Problem;
+use stormglass_format::problem::Diagnostic;
 use stormglass_scenarios::studies::planted_bugs;
 use stormglass_scenarios::studies::planted_bugs::{ALL, Bug};
 
@@ -67,8 +67,8 @@ pub fn bugs(args: &BugsArgs) -> Result<CommandResult, Error> {
     }
 }
 
-/// The bugs with these names; all if there are no names.
-fn chosen(names: &[String]) -> Result<Vec<&'static Bug>, Problem> {
+/// Returns the bugs with these names, or all bugs if `names` is empty.
+fn select_bugs(names: &[String]) -> Result<Vec<&'static Bug>, Diagnostic> {
     if names.is_empty() {
         return Ok(ALL.iter().collect());
     }

@@ -1,11 +1,12 @@
-//! `calibrate`: repeats measured failures of a real cluster, and fits the costs of its workers.
+//! `calibrate`: simulates the measured failures of a real cluster, and fits the workers' deploy and
+//! load times to them.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use clap::Args;
 use stormglass_scenarios::studies::calibrate::{
-    CalibratedCosts, Calibration, MeasuredFailures, RepeatedFailure, ratio,
+    CalibratedCosts, Calibration, MeasuredFailures, ReplayedFailure, ratio,
 };
 use stormglass_scenarios::studies::sweep::grid::Unit;
 use stormglass_sim::time::Span;
@@ -44,31 +45,30 @@ pub struct CalibrateArgs {
 /// Calibrates a scenario.
 ///
 /// # Errors
-/// What is wrong with the arguments or with a file that they name, or that the profile cannot be
-/// written.
+/// If the arguments or an input file are invalid, or the output file cannot be written.
 pub fn calibrate(args: &CalibrateArgs, registry: &Registry) -> Result<CommandResult, Error> {
-    let (scenario, of_scenario) = files::scenario(&args.scenario, &args.settings)?;
+    let (scenario, scenario_files) = files::load_scenario(&args.scenario, &args.settings)?;
     let source = args.measured.display().to_string();
     let measured = MeasuredFailures::parse(&files::read(&args.measured)?, &source, &scenario)?;
     let (failures, fitted) = (measured.failures.len(), args.fit.min(measured.failures.len()));
     let calibration = Calibration {
         scenario: &scenario,
         registry,
-        loader: &|file| of_scenario.load(file),
-        jobs: super::jobs(args.jobs),
+        loader: &|file| scenario_files.load(file),
+        jobs: super::job_count(args.jobs),
     };
     let mut progress = Progress::new("repeat failures", failures as u64);
-    let mut costs = calibration.repeat(&measured, fitted, &mut || progress.step(0, false, None))?;
+    let mut costs = calibration.replay(&measured, fitted, &mut || progress.record_run(0, false, None))?;
     progress.finish();
-    let fits = fitted > 0 && costs.differs();
-    if fits {
+    let needs_fit = fitted > 0 && costs.differs_significantly();
+    if needs_fit {
         let runs = Calibration::runs(failures as u64, fitted as u64);
         let mut progress = Progress::new("fit costs", runs);
-        calibration.fit(&mut costs, &mut || progress.step(0, false, None))?;
+        calibration.fit(&mut costs, &mut || progress.record_run(0, false, None))?;
         progress.finish();
     }
-    let profile = profile(&costs, &source);
-    let mut text = page(&costs, &measured, fits, Terminal::of_stdout());
+    let profile = settings_file(&costs, &source);
+    let mut text = page(&costs, &measured, needs_fit, Terminal::of_stdout());
     match &args.out {
         Some(path) => {
             files::write(path, profile.as_bytes()).map_err(Error::unwritable)?;
@@ -80,8 +80,8 @@ pub fn calibrate(args: &CalibrateArgs, registry: &Registry) -> Result<CommandRes
     Ok(CommandResult::new(text, ExitStatus::Holds))
 }
 
-/// The settings as a file for `--set`.
-fn profile(costs: &CalibratedCosts, source: &str) -> String {
+/// Formats the fitted costs as a settings file for `--set`.
+fn settings_file(costs: &CalibratedCosts, source: &str) -> String {
     let millis = |span: Span| format!("\"{}ms\"", (span.as_nanos() + 500_000) / 1_000_000);
     format!(
         "# Costs of workers, compared with {source}.\n\
@@ -90,26 +90,26 @@ fn profile(costs: &CalibratedCosts, source: &str) -> String {
          calibration = {{ measured = {source:?}, failures = {}, error = \"{:.1}%\" }}\n",
         millis(costs.deploy_time),
         millis(costs.load_time),
-        costs.judged().count(),
-        costs.error() * 100.0
+        costs.validation_set().count(),
+        costs.mean_error() * 100.0
     )
 }
 
 fn page(
     costs: &CalibratedCosts,
     measured: &MeasuredFailures,
-    fits: bool,
+    is_fitted: bool,
     terminal: Terminal,
 ) -> String {
     let lines = |text: &str| wrap(text, terminal.width());
     let title = format!(
         "Simulated and real recovery times differ by {} on average",
-        quantity(costs.error(), Unit::Share)
+        quantity(costs.mean_error(), Unit::Share)
     );
-    let bold = |line: &String| terminal.text(Style::Bold, line) + "\n";
+    let bold = |line: &String| terminal.styled(Style::Bold, line) + "\n";
     let mut out: String = lines(&title).iter().map(bold).collect();
-    let (fitted, judged) = (costs.chosen().count(), costs.judged().count());
-    let told = match (fitted, fits) {
+    let (fitted, judged) = (costs.training_set().count(), costs.validation_set().count());
+    let fit_note = match (fitted, is_fitted) {
         (0, _) => "Nothing was fitted.".to_string(),
         (_, false) => format!(
             "The differences of {fitted} of them (*) can be chance, so the costs of the scenario \
@@ -122,16 +122,16 @@ fn page(
         false => format!(" The first line is about the other {judged}."),
     };
     let all = plural(costs.failures.len() as u64, "failure");
-    out += &(lines(&format!("{all}. {told}{others}")).join("\n") + "\n\n");
-    out += &table(costs, fits, terminal);
-    if !measured.unused.is_empty() {
-        let unused = format!("Columns without a meaning here: {}.", measured.unused.join(", "));
+    out += &(lines(&format!("{all}. {fit_note}{others}")).join("\n") + "\n\n");
+    out += &table(costs, is_fitted, terminal);
+    if !measured.unused_columns.is_empty() {
+        let unused = format!("Columns without a meaning here: {}.", measured.unused_columns.join(", "));
         out += &format!("{}\n", lines(&unused).join("\n"));
     }
     out
 }
 
-/// A line for each failure, and below the failures with the same settings their means.
+/// Renders one row per failure, grouped by settings, with the means below each group.
 fn table(costs: &CalibratedCosts, fitted: bool, terminal: Terminal) -> String {
     let mut columns = vec![
         ("line", Align::Right),
@@ -143,44 +143,44 @@ fn table(costs: &CalibratedCosts, fitted: bool, terminal: Terminal) -> String {
     if fitted {
         columns.extend([("fitted", Align::Right), ("ratio", Align::Right)]);
     }
-    // In the order in which the table has them.
-    let mut groups: Vec<(&[String], Vec<&RepeatedFailure>)> = Vec::new();
-    let mut places = BTreeMap::new();
+    // Groups keep the order of their first appearance in the CSV file.
+    let mut groups: Vec<(&[String], Vec<&ReplayedFailure>)> = Vec::new();
+    let mut group_indices = BTreeMap::new();
     for failure in &costs.failures {
         let settings = &failure.measured.settings[..];
-        let place = *places.entry(settings).or_insert(groups.len());
-        if place == groups.len() {
+        let index = *group_indices.entry(settings).or_insert(groups.len());
+        if index == groups.len() {
             groups.push((settings, Vec::new()));
         }
-        groups[place].1.push(failure);
+        groups[index].1.push(failure);
     }
     let time = |seconds: f64| quantity(seconds, Unit::Seconds);
     let mut out = String::new();
     for (settings, failures) in groups {
         let mut table = Table::new(&columns);
-        for of in &failures {
-            let mark = if of.fitted { "*" } else { "" };
+        for failure in &failures {
+            let mark = if failure.is_training { "*" } else { "" };
             let simulated = |span: Span| {
-                [time(span.as_secs_f64()), format!("{:.2}", ratio(span, &of.measured))]
+                [time(span.as_secs_f64()), format!("{:.2}", ratio(span, &failure.measured))]
             };
             let mut row = vec![
-                format!("{}{mark}", of.measured.line),
-                time(of.measured.age.as_secs_f64()),
-                time(of.measured.recovery.as_secs_f64()),
+                format!("{}{mark}", failure.measured.line),
+                time(failure.measured.checkpoint_age.as_secs_f64()),
+                time(failure.measured.recovery.as_secs_f64()),
             ];
-            row.extend(simulated(of.before));
+            row.extend(simulated(failure.before));
             if fitted {
-                row.extend(simulated(of.after));
+                row.extend(simulated(failure.after));
             }
             table.row(row);
         }
-        let mean = |of: fn(&RepeatedFailure) -> Span| {
-            let all = failures.iter().map(|failure| of(failure).as_secs_f64());
+        let mean = |field: fn(&ReplayedFailure) -> Span| {
+            let all = failures.iter().map(|failure| field(failure).as_secs_f64());
             all.sum::<f64>() / failures.len() as f64
         };
         let real = mean(|of| of.measured.recovery);
         let simulated = |mean: f64| [time(mean), format!("{:.2}", mean / real.max(1e-3))];
-        let mut row = vec!["mean".to_string(), time(mean(|of| of.measured.age)), time(real)];
+        let mut row = vec!["mean".to_string(), time(mean(|of| of.measured.checkpoint_age)), time(real)];
         row.extend(simulated(mean(|of| of.before)));
         if fitted {
             row.extend(simulated(mean(|of| of.after)));

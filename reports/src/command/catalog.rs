@@ -6,7 +6,7 @@ use serde::Serialize;
 use stormglass_format::catalog::CatalogEntry;
 use stormglass_format::scenario::{ActionEntry, ActionKind};
 use stormglass_format::{catalog, schema};
-use stormglass_scenarios::studies::planted_bugs::{ALL, Bug, Plant};
+use stormglass_scenarios::studies::planted_bugs::{ALL, Bug, BugSite};
 use stormglass_scenarios::studies::sweep::facts::Measure;
 use stormglass_topologies::Registry;
 
@@ -40,42 +40,42 @@ struct Item {
 
 /// Lists scenarios, planted bugs or faults.
 pub fn list(args: &ListArgs) -> CommandResult {
-    let (title, first, others, help) = match args {
+    let (title, main_items, special_items, help) = match args {
         ListArgs { bugs: true, .. } => (
             "Planted bugs",
-            bugs(),
+            bug_items(),
             Vec::new(),
             "See one caught: PROGRAM bugs --directed NAME\n\
              Shrink a failure: PROGRAM campaign SCENARIO --bug NAME --seeds 300 --max-fail 1",
         ),
         ListArgs { faults: true, .. } => {
-            ("Faults", faults(), Vec::new(), "The keys of each fault: PROGRAM schema")
+            ("Faults", fault_items(), Vec::new(), "The keys of each fault: PROGRAM schema")
         }
         _ => {
-            let others = scenarios(special());
+            let others = scenario_items(special_scenarios());
             (
                 "General catalog",
-                scenarios(catalog::list().iter()),
+                scenario_items(catalog::list().iter()),
                 others,
                 "Run one: PROGRAM run NAME",
             )
         }
     };
     if args.json {
-        let all: Vec<Item> = first.into_iter().chain(others).collect();
-        return CommandResult::new(super::json(&all), ExitStatus::Holds);
+        let all: Vec<Item> = main_items.into_iter().chain(special_items).collect();
+        return CommandResult::new(super::to_json(&all), ExitStatus::Holds);
     }
     let terminal = Terminal::of_stdout();
-    let widest = first.iter().chain(&others).map(|item| item.name.len()).max().unwrap_or(0);
+    let widest = main_items.iter().chain(&special_items).map(|item| item.name.len()).max().unwrap_or(0);
     let mut text = String::new();
-    for (title, items) in [(title, first), ("For one planted bug or figure each", others)] {
+    for (title, items) in [(title, main_items), ("For one planted bug or figure each", special_items)] {
         if items.is_empty() {
             continue;
         }
-        text.push_str(&format!("{}\n", terminal.text(Style::Bold, title)));
+        text.push_str(&format!("{}\n", terminal.styled(Style::Bold, title)));
         for item in items {
-            let place = item.scenario.map_or(String::new(), |name| format!(" (in {name})"));
-            let words = format!("{}{place}", item.description);
+            let location = item.scenario.map_or(String::new(), |name| format!(" (in {name})"));
+            let words = format!("{}{location}", item.description);
             text.push_str(&labelled(item.name, &words, 2, widest + 2, terminal));
         }
         text.push('\n');
@@ -84,12 +84,12 @@ pub fn list(args: &ListArgs) -> CommandResult {
     CommandResult::new(format!("{text}{help}\n"), ExitStatus::Holds)
 }
 
-/// Scenarios outside of the general catalog.
-fn special() -> impl Iterator<Item = &'static CatalogEntry> + Clone {
-    catalog::of_bugs().iter().chain(catalog::of_figures())
+/// Returns the scenarios outside the general catalog.
+fn special_scenarios() -> impl Iterator<Item = &'static CatalogEntry> + Clone {
+    catalog::bug_scenarios().iter().chain(catalog::figure_scenarios())
 }
 
-fn scenarios(entries: impl Iterator<Item = &'static CatalogEntry>) -> Vec<Item> {
+fn scenario_items(entries: impl Iterator<Item = &'static CatalogEntry>) -> Vec<Item> {
     let item = |entry: &CatalogEntry| {
         let scenario = entry.scenario().expect("shipped scenarios are tested");
         Item { name: entry.name, description: scenario.summary, scenario: None }
@@ -97,12 +97,12 @@ fn scenarios(entries: impl Iterator<Item = &'static CatalogEntry>) -> Vec<Item> 
     entries.map(item).collect()
 }
 
-fn bugs() -> Vec<Item> {
+fn bug_items() -> Vec<Item> {
     let item = |bug: &Bug| Item {
         name: bug.name,
-        description: bug.story.to_string(),
-        scenario: match bug.plant {
-            Plant::Bug(_) if bug.settings.is_empty() && bug.harmless.is_none() => {
+        description: bug.description.to_string(),
+        scenario: match bug.site {
+            BugSite::Bug(_) if bug.settings.is_empty() && bug.harmless.is_none() => {
                 Some(bug.scenario)
             }
             _ => None,
@@ -111,7 +111,7 @@ fn bugs() -> Vec<Item> {
     ALL.iter().map(item).collect()
 }
 
-fn faults() -> Vec<Item> {
+fn fault_items() -> Vec<Item> {
     let entries = ActionKind::ALL.iter().map(|kind| kind.entry());
     let item = |entry: ActionEntry| Item {
         name: entry.kind.name(),
@@ -121,27 +121,28 @@ fn faults() -> Vec<Item> {
     entries.map(item).collect()
 }
 
-/// The JSON schema of scenario files.
+/// Returns the JSON schema of scenario files.
 pub fn schema(registry: &Registry) -> CommandResult {
-    CommandResult::new(super::json(&schema::of_scenarios(registry)), ExitStatus::Holds)
+    CommandResult::new(super::to_json(&schema::scenario_schema(registry)), ExitStatus::Holds)
 }
 
-/// The JSON schema of observations.
-pub fn observations() -> CommandResult {
-    CommandResult::new(super::json(&facts::schema()), ExitStatus::Holds)
+/// Returns the JSON schema of observations.
+pub fn observation_schema() -> CommandResult {
+    CommandResult::new(super::to_json(&facts::schema()), ExitStatus::Holds)
 }
 
-/// Completions for a shell, with the names of scenarios, planted bugs, measures and figures.
+/// Generates shell completions, including the names of scenarios, planted bugs, measures and
+/// figures.
 pub fn completions(shell: clap_complete::Shell) -> CommandResult {
     let mut text = Vec::new();
-    clap_complete::generate(shell, &mut with_names(Cli::command()), "stormglass", &mut text);
+    clap_complete::generate(shell, &mut with_possible_values(Cli::command()), "stormglass", &mut text);
     CommandResult::new(String::from_utf8_lossy(&text).into_owned(), ExitStatus::Holds)
 }
 
-/// The command line with the known values of arguments.
-fn with_names(cli: Command) -> Command {
-    let scenarios = catalog::list().iter().chain(special()).map(|entry| entry.name);
-    // The command line keeps static names only; this happens once in a process.
+/// Adds the known names as possible values of the arguments.
+fn with_possible_values(cli: Command) -> Command {
+    let scenarios = catalog::list().iter().chain(special_scenarios()).map(|entry| entry.name);
+    // clap needs static strings. The leak happens only once per process.
     let figures = figure::presets().into_iter().map(|preset| &*preset.name.leak());
     let names: [(&str, Vec<&'static str>); 5] = [
         ("scenario", scenarios.clone().collect()),

@@ -1,14 +1,14 @@
-//! `compare`: runs variants under the same faults, and says how they differ.
+//! `compare`: runs variants under the same faults and reports their differences.
 //!
-//! `variants` reads what is to be compared; this file runs it; `results` has what is said of each
-//! variant; `page` is the table for the terminal, and `figure` the plot with its title.
+//! `variants` builds the variants from the arguments, and this file runs them. `results` aggregates
+//! the runs of each variant, `page` renders the table for the terminal, and `figure` plots it.
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use stormglass_format::problem::Problem;
+use stormglass_format::problem::Diagnostic;
 use stormglass_format::units::Share;
 use stormglass_scenarios::campaign::{self, Next};
 use stormglass_topologies::Registry;
@@ -31,8 +31,7 @@ mod variants;
 use results::Results;
 use variants::Variants;
 
-/// Default number of seeds.
-const SEEDS: u64 = 50;
+const DEFAULT_SEEDS: u64 = 50;
 
 /// Arguments of `compare`.
 #[derive(Clone, Debug, Args)]
@@ -77,69 +76,68 @@ pub struct CompareArgs {
 /// Compares variants.
 ///
 /// # Errors
-/// What is wrong with the arguments or with a file that they name, or that the folder cannot be
-/// written.
+/// If the arguments or an input file are invalid, or the output folder cannot be written.
 pub fn compare(args: &CompareArgs, registry: &Registry) -> Result<CommandResult, Error> {
     let mut variants = variants::read(args, registry)?;
     variants.comparison.bugs = super::bugs(&args.bugs)?;
     if let Some(folder) = &args.out {
-        super::new_folder(folder)?;
+        super::create_output_folder(folder)?;
     }
     let signals = Signals::listen();
     let results = run(args, registry, &variants, &signals)?;
-    let _ = cli::last_panic();
+    let _ = cli::take_last_panic();
     let text = match args.json {
         true => results.json(),
         false => page::page(&results, Terminal::of_stdout()),
     };
-    let mut answer = CommandResult::new(text, results.exit(args.max_unjudged));
+    let mut output = CommandResult::new(text, results.exit_status(args.max_unjudged));
     if let Some(folder) = &args.out {
-        answer.unwritten(write(folder, &results));
+        output.record_write_error(write_outputs(folder, &results));
         if !args.json {
             let folder = folder.display();
-            answer.text +=
+            output.text +=
                 &format!("\nfigure.svg, figure.png, comparison.csv and runs.csv are in {folder}\n");
         }
     }
-    answer.exit = signals.exit().unwrap_or(answer.exit);
-    Ok(answer)
+    output.exit = signals.exit_status().unwrap_or(output.exit);
+    Ok(output)
 }
 
-/// Runs all seeds, or as many as there is time for.
+/// Runs all seeds, unless the time limit or a signal stops the comparison.
 fn run(
     args: &CompareArgs,
     registry: &Registry,
     variants: &Variants,
     signals: &Signals,
-) -> Result<Results, Problem> {
-    let seeds = args.seeds.clone().unwrap_or(0..SEEDS);
-    let until = args.time_limit.map(|limit| Instant::now() + limit);
-    let mut results = Results::new(variants, seeds.clone(), shell::command(&repeat(args, &seeds)));
+) -> Result<Results, Diagnostic> {
+    let seeds = args.seeds.clone().unwrap_or(0..DEFAULT_SEEDS);
+    let deadline = args.time_limit.map(|limit| Instant::now() + limit);
+    let mut results = Results::new(variants, seeds.clone(), shell::command(&repeat_arguments(args, &seeds)));
     let comparison = &variants.comparison;
     let runs = (seeds.end - seeds.start).saturating_mul(comparison.variants.len() as u64);
     let mut progress = Progress::new(&results.name, runs);
-    let one = |seed| comparison.run(registry, &|of, file| variants.files[of].load(file), seed);
-    campaign::run(&one, super::jobs(args.jobs), seeds, &|_| true, |runs| {
+    let run_seed = |seed| comparison.run(registry, &|variant, file| variants.files[variant].load(file), seed);
+    campaign::run(&run_seed, super::job_count(args.jobs), seeds, &|_| true, |runs| {
         for (number, run) in runs.iter().enumerate() {
             let broken = results.add(number, run, args.out.as_deref());
             let broken =
                 broken.map(|guarantee| format!("{guarantee} with {}", results.label(number)));
-            progress.step(run.outcome.seed, run.outcome.is_vacuous(), broken);
+            progress.record_run(run.outcome.seed, run.outcome.is_vacuous(), broken);
         }
-        if until.is_some_and(|until| Instant::now() >= until) {
-            results.stopped = Some("stopped by the time limit");
+        if deadline.is_some_and(|until| Instant::now() >= until) {
+            results.stop_reason = Some("stopped by the time limit");
         }
-        if signals.exit().is_some() {
-            results.stopped = Some("interrupted");
+        if signals.exit_status().is_some() {
+            results.stop_reason = Some("interrupted");
         }
-        if results.stopped.is_some() { Next::Stop } else { Next::Continue }
+        if results.stop_reason.is_some() { Next::Stop } else { Next::Continue }
     })?;
     progress.finish();
     Ok(results)
 }
 
-/// The arguments that repeat a comparison.
-fn repeat(args: &CompareArgs, seeds: &Range<u64>) -> Vec<String> {
+/// Returns the arguments that repeat the comparison.
+fn repeat_arguments(args: &CompareArgs, seeds: &Range<u64>) -> Vec<String> {
     let mut words = vec!["compare".to_string()];
     words.extend(args.scenarios.iter().cloned());
     let mut option = |name: &str, value: &str| {
@@ -155,15 +153,15 @@ fn repeat(args: &CompareArgs, seeds: &Range<u64>) -> Vec<String> {
     words
 }
 
-/// Writes everything into the folder.
-fn write(folder: &Path, results: &Results) -> Result<(), Problem> {
+/// Writes the figure, the tables and the JSON results into `folder`.
+fn write_outputs(folder: &Path, results: &Results) -> Result<(), Diagnostic> {
     let plot = figure::plot(results);
     let all = [
         ("figure.svg", svg(&plot).into_bytes()),
         ("figure.png", png(&plot)),
         ("comparison.csv", results.csv().into_bytes()),
         ("comparison.json", results.json().into_bytes()),
-        ("runs.csv", table::runs(&results.runs).into_bytes()),
+        ("runs.csv", table::runs_csv(&results.runs).into_bytes()),
     ];
     all.iter().try_for_each(|(name, bytes)| files::write(&folder.join(name), bytes))
 }

@@ -3,18 +3,18 @@
 use std::path::{Path, PathBuf};
 
 use serde::Serialize;
-use stormglass_format::problem::Problem;
+use stormglass_format::problem::Diagnostic;
 use stormglass_scenarios::checkers::finding::Violation;
-use stormglass_scenarios::failure::explain::chain::{Chain, What};
-use stormglass_scenarios::failure::explain::critical::{Critical, MOVED};
-use stormglass_scenarios::failure::explain::likelihood::Chance;
-use stormglass_scenarios::failure::explain::{Ending, chain, critical, likelihood, state};
+use stormglass_scenarios::failure::explain::chain::{CausalChain, ChainEvent};
+use stormglass_scenarios::failure::explain::critical::{FaultSensitivity, TIME_SHIFT};
+use stormglass_scenarios::failure::explain::likelihood::ForkResults;
+use stormglass_scenarios::failure::explain::{RerunResult, chain, critical, likelihood, state};
 use stormglass_scenarios::failure::shrink::Shrinkage;
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Instant;
 use stormglass_topologies::Registry;
 
-use super::progress::Status;
+use super::progress::StatusLine;
 use crate::cli::{CommandResult, ExitStatus, values};
 use crate::files::{self, Files};
 use crate::page::{Align, Style, Table, Terminal};
@@ -53,21 +53,19 @@ pub struct ExplainArgs {
     pub json: bool,
 }
 
-/// An explanation as JSON.
 #[derive(Serialize)]
-struct Explained<'a> {
+struct ExplanationJson<'a> {
     violation: serde_json::Value,
-    chain: Vec<Step>,
-    faults: &'a [Critical],
-    without_any_fault: Ending,
-    curve: &'a [Chance],
+    chain: Vec<ChainLinkJson>,
+    faults: &'a [FaultSensitivity],
+    without_any_fault: RerunResult,
+    curve: &'a [ForkResults],
     #[serde(skip_serializing_if = "Option::is_none")]
     inevitable_from_ns: Option<u64>,
 }
 
-/// A link of the causal chain as JSON.
 #[derive(Serialize)]
-struct Step {
+struct ChainLinkJson {
     at_ns: u64,
     node: Option<String>,
     what: String,
@@ -78,69 +76,69 @@ struct Step {
 /// Explains a case.
 ///
 /// # Errors
-/// If it is not a case, not one that this program can read, or one that does not fail.
-pub fn explain(args: &ExplainArgs, registry: &Registry) -> Result<CommandResult, Problem> {
-    let (setup, shrunk) = setup(&args.case, registry)?;
+/// If the file is not a case that this program can read, or if the case does not fail.
+pub fn explain(args: &ExplainArgs, registry: &Registry) -> Result<CommandResult, Diagnostic> {
+    let (setup, shrunk) = load_case(&args.case, registry)?;
     if let Some(node) = &args.state {
         return show_state(&setup, args, node);
     }
-    let progress = Status::new();
+    let progress = StatusLine::new();
     progress.show("repeating the run");
     let (outcome, chain) = chain::chain(&setup, args.all_causes);
     let Some(violation) = outcome.violations().first() else {
         let message = format!("the run does not fail: {}", outcome.verdict.name());
         let help = "`replay` says whether the code has changed since the case was written";
-        return Err(Problem::new(&args.case.display().to_string(), message).help(help));
+        return Err(Diagnostic::new(&args.case.display().to_string(), message).help(help));
     };
     let faults = {
         let mut runs = 0;
-        critical::critical(&setup, &outcome, violation.invariant(), || {
+        critical::test_faults(&setup, &outcome, violation.invariant(), || {
             runs += 1;
             progress.show(&format!("without each fault: run {runs}"));
         })
     };
-    let without_any = critical::without_any(&setup, violation.invariant());
+    let without_any = critical::run_without_faults(&setup, violation.invariant());
     let points = likelihood::points(&outcome, violation.at, args.points);
-    let all = points.len() as u64 * args.forks;
+    let total_runs = points.len() as u64 * args.forks;
     let mut runs = 0;
-    let curve = likelihood::fate(&setup, violation.invariant(), &points, args.forks, || {
+    let curve = likelihood::failure_curve(&setup, violation.invariant(), &points, args.forks, || {
         runs += 1;
-        progress.show(&format!("continuations: run {runs} of {all}"));
+        progress.show(&format!("continuations: run {runs} of {total_runs}"));
     });
     drop(progress);
     let terminal = Terminal::of_stdout();
-    let repeat = shell::replay(&args.case);
+    let replay_command = shell::replay(&args.case);
     let report = Report {
         scenario: &setup.scenario,
         topology: &setup.topology,
         outcome: &outcome,
-        repeat: &repeat,
-        timeline: false,
+        rerun_command: &replay_command,
+        show_timeline: false,
         shrunk,
         terminal,
     };
-    let told = Told {
+    let explanation = Explanation {
         report,
         violation,
         chain: &chain,
         faults: &faults,
         without_any,
-        curve: &curve,
+        failure_curve: &curve,
         all_causes: args.all_causes,
     };
-    let text = if args.json { told.json() } else { told.page() };
+    let text = if args.json { explanation.json() } else { explanation.page() };
     Ok(CommandResult::new(text, ExitStatus::Broken))
 }
 
-/// The run of a case, and how far it was shrunk.
-fn setup(path: &Path, registry: &Registry) -> Result<(Setup, Option<Shrinkage>), Problem> {
-    let case = files::case(path)?;
+/// Loads a case, and returns its run setup and its shrink statistics.
+fn load_case(path: &Path, registry: &Registry) -> Result<(Setup, Option<Shrinkage>), Diagnostic> {
+    let case = files::read_case(path)?;
     let files = Files::of_case(&case);
     let setup = case.setup(registry, &|name| files.load(name))?;
     Ok((setup, case.shrunk))
 }
 
-fn show_state(setup: &Setup, args: &ExplainArgs, node: &str) -> Result<CommandResult, Problem> {
+fn show_state(setup: &Setup, args: &ExplainArgs, node: &str) -> Result<CommandResult, Diagnostic> {
     let until = match args.at {
         Some(at) => at,
         None => {
@@ -156,30 +154,30 @@ fn show_state(setup: &Setup, args: &ExplainArgs, node: &str) -> Result<CommandRe
     Ok(CommandResult::new(text, ExitStatus::Holds))
 }
 
-/// What has been found.
-struct Told<'a> {
+/// Results of analysing one failure, ready to be rendered.
+struct Explanation<'a> {
     report: Report<'a>,
     violation: &'a Violation,
-    chain: &'a Chain,
-    faults: &'a [Critical],
-    without_any: Ending,
-    curve: &'a [Chance],
+    chain: &'a CausalChain,
+    faults: &'a [FaultSensitivity],
+    without_any: RerunResult,
+    failure_curve: &'a [ForkResults],
     all_causes: bool,
 }
 
-impl Told<'_> {
+impl Explanation<'_> {
     fn page(&self) -> String {
-        let parts = [failure::page(&self.report), self.came(), self.needed(), self.curve()];
-        let tail = format!(
+        let parts = [failure::page(&self.report), self.chain_section(), self.faults_section(), self.curve_section()];
+        let footer = format!(
             "digest  {}\nseed    {}\nreplay  {}\n",
-            self.report.outcome.digest, self.report.outcome.seed, self.report.repeat
+            self.report.outcome.digest, self.report.outcome.seed, self.report.rerun_command
         );
-        let parts = parts.into_iter().chain([tail]).filter(|part| !part.is_empty());
+        let parts = parts.into_iter().chain([footer]).filter(|part| !part.is_empty());
         parts.collect::<Vec<_>>().join("\n")
     }
 
-    /// The chain: a line an event, causes first.
-    fn came(&self) -> String {
+    /// Renders the causal chain: one line per event, causes first.
+    fn chain_section(&self) -> String {
         let names = self.report.names();
         let mut table = Table::new(&[
             ("", Align::Right),
@@ -189,24 +187,24 @@ impl Told<'_> {
             ("after", Align::Left),
         ]);
         for (number, link) in self.chain.links.iter().enumerate() {
-            let who = link.node.map(|node| names.node(node)).unwrap_or_default();
-            let what = match (&link.what, link.node) {
-                (What::Observed(what), Some(node)) => names.observation_by(node, what),
-                (what, _) => self.what(&names, what),
+            let process = link.node.map(|node| names.node(node)).unwrap_or_default();
+            let event = match (&link.event, link.node) {
+                (ChainEvent::Observed(what), Some(node)) => names.observation_by(node, what),
+                (what, _) => self.describe_event(&names, what),
             };
-            let mut after: Vec<String> = link.after.iter().map(|at| (at + 1).to_string()).collect();
-            if let Some(letter) = &link.by {
+            let mut causes: Vec<String> = link.predecessors.iter().map(|at| (at + 1).to_string()).collect();
+            if let Some(message) = &link.message {
                 let links = &self.chain.links;
-                let known = link.after.iter().any(|at| links[*at].node == Some(letter.from));
-                let from = if known { String::new() } else { names.node(letter.from) };
-                after.push(format!("{} {from}", letter.name).trim_end().to_string());
+                let is_sender_listed = link.predecessors.iter().any(|at| links[*at].node == Some(message.from));
+                let from = if is_sender_listed { String::new() } else { names.node(message.from) };
+                causes.push(format!("{} {from}", message.name).trim_end().to_string());
             }
-            let style = match link.what {
-                What::Fault(_) => Style::Yellow,
-                What::Observed(_) => Style::Plain,
+            let style = match link.event {
+                ChainEvent::Fault(_) => Style::Yellow,
+                ChainEvent::Observed(_) => Style::Plain,
             };
             let cells =
-                [(number + 1).to_string(), words::instant(link.at), who, what, after.join(", ")];
+                [(number + 1).to_string(), words::instant(link.at), process, event, causes.join(", ")];
             table.styled_row(cells.map(|cell| (cell, style)));
         }
         if self.chain.links.is_empty() {
@@ -214,37 +212,37 @@ impl Told<'_> {
         }
         let mut out = self.heading("Causal chain (\"after\" lists the direct causes)");
         out.push_str(&table.render(2, self.report.terminal));
-        if self.chain.left_out > 0 {
-            let left = words::plural(self.chain.left_out as u64, "earlier cause");
-            let more = if self.all_causes { "" } else { "; see --all-causes" };
-            let line = format!("  ({left} omitted{more})");
-            out.push_str(&self.report.terminal.text(Style::Dim, &line));
+        if self.chain.omitted > 0 {
+            let omitted = words::plural(self.chain.omitted as u64, "earlier cause");
+            let hint = if self.all_causes { "" } else { "; see --all-causes" };
+            let line = format!("  ({omitted} omitted{hint})");
+            out.push_str(&self.report.terminal.styled(Style::Dim, &line));
             out.push('\n');
         }
         out
     }
 
-    fn what(&self, names: &Names<'_>, what: &What) -> String {
+    fn describe_event(&self, names: &Names<'_>, what: &ChainEvent) -> String {
         match what {
-            What::Fault(place) => {
-                let fault = &self.report.outcome.faults[*place];
+            ChainEvent::Fault(index) => {
+                let fault = &self.report.outcome.faults[*index];
                 let damage = match fault.files_damaged {
                     0 => String::new(),
                     files => format!(", {} damaged", words::plural(files, "file")),
                 };
                 format!("fault {}: {}{damage}", fault.number, fault.planned.action.words())
             }
-            What::Observed(observation) => names.observation(observation),
+            ChainEvent::Observed(observation) => names.observation(observation),
         }
     }
 
-    /// The faults that the failure depends on, and whether their timing matters.
-    fn needed(&self) -> String {
+    /// Renders the faults that the failure depends on, and whether their timing matters.
+    fn faults_section(&self) -> String {
         if self.faults.is_empty() {
             return String::new();
         }
-        let moved = words::span(MOVED);
-        let (sooner, later) = (format!("{moved} earlier"), format!("{moved} later"));
+        let shift = words::span(TIME_SHIFT);
+        let (sooner, later) = (format!("{shift} earlier"), format!("{shift} later"));
         let mut table = Table::new(&[
             ("fault", Align::Right),
             ("action", Align::Left),
@@ -260,53 +258,53 @@ impl Told<'_> {
                 plain(&critical.fault.to_string()),
                 plain(&fault.planned.action.words()),
                 plain(&fault.target.0),
-                ending(Some(critical.without)),
-                ending(critical.sooner),
-                ending(critical.later),
+                ending_cell(Some(critical.without)),
+                ending_cell(critical.sooner),
+                ending_cell(critical.later),
             ]);
         }
         let mut out = self.heading("Required faults");
         out.push_str(&table.render(2, self.report.terminal));
-        out + &self.report.terminal.paragraph(&self.verdict_of_faults())
+        out + &self.report.terminal.paragraph(&self.faults_conclusion())
     }
 
-    /// The required faults in a sentence.
-    fn verdict_of_faults(&self) -> String {
-        let needed: Vec<&Critical> = self.faults.iter().filter(|fault| fault.is_needed()).collect();
-        let other = needed.iter().find_map(|fault| match fault.without {
-            Ending::Other(invariant) => Some((fault.fault, invariant.name())),
-            Ending::Passes | Ending::Same => None,
+    /// Summarises the required faults in one sentence.
+    fn faults_conclusion(&self) -> String {
+        let needed: Vec<&FaultSensitivity> = self.faults.iter().filter(|fault| fault.is_needed()).collect();
+        let other_failure = needed.iter().find_map(|fault| match fault.without {
+            RerunResult::Other(invariant) => Some((fault.fault, invariant.name())),
+            RerunResult::Passes | RerunResult::Same => None,
         });
-        if let Some((fault, invariant)) = other {
+        if let Some((fault, invariant)) = other_failure {
             let numbers: Vec<String> = needed.iter().map(|one| one.fault.to_string()).collect();
             let faults = if numbers.len() == 1 { "fault" } else { "faults" };
             return format!(
                 "This failure needs {faults} {}, but the run also fails without fault {fault}: \
                  then it breaks {invariant}.",
-                listed(&numbers)
+                join_with_and(&numbers)
             );
         }
         match &needed[..] {
-            [] if self.without_any == Ending::Same => {
+            [] if self.without_any == RerunResult::Same => {
                 "No fault is required: it also fails without faults.".to_string()
             }
             [] => "No single fault is required: it fails without any one of them, but not without \
                    all."
                 .to_string(),
             [one] => {
-                let timing = if one.is_exact() { ", and its timing matters" } else { "" };
+                let timing = if one.is_timing_critical() { ", and its timing matters" } else { "" };
                 format!("Fault {} is required{timing}.", one.fault)
             }
             many => {
                 let numbers: Vec<String> = many.iter().map(|one| one.fault.to_string()).collect();
-                format!("Faults {} are required together.", listed(&numbers))
+                format!("Faults {} are required together.", join_with_and(&numbers))
             }
         }
     }
 
-    /// The probability of the failure over time.
-    fn curve(&self) -> String {
-        let names: Vec<(Instant, usize)> = self
+    /// Renders the probability of the failure over time.
+    fn curve_section(&self) -> String {
+        let fault_times: Vec<(Instant, usize)> = self
             .report
             .outcome
             .faults
@@ -314,7 +312,7 @@ impl Told<'_> {
             .filter(|fault| fault.took_effect)
             .filter_map(|fault| Some((fault.at?, fault.number)))
             .collect();
-        let forks = self.curve.first().map_or(0, |chance| chance.forks);
+        let forks = self.failure_curve.first().map_or(0, |chance| chance.forks);
         let title = format!("Point of no return: {forks} reseeded continuations from each instant");
         let mut table = Table::new(&[
             ("at", Align::Right),
@@ -323,37 +321,37 @@ impl Told<'_> {
             ("", Align::Left),
             ("", Align::Left),
         ]);
-        let mut before = Instant::ZERO;
-        for chance in self.curve {
-            let struck = names.iter().filter(|(at, _)| *at >= before && *at < chance.at);
-            let struck: Vec<String> = struck.map(|(_, fault)| fault.to_string()).collect();
+        let mut previous = Instant::ZERO;
+        for point in self.failure_curve {
+            let injected = fault_times.iter().filter(|(at, _)| *at >= previous && *at < point.at);
+            let struck: Vec<String> = injected.map(|(_, fault)| fault.to_string()).collect();
             let note = match &struck[..] {
                 [] => String::new(),
                 [one] => format!("after fault {one}"),
-                many => format!("after faults {}", listed(many)),
+                many => format!("after faults {}", join_with_and(many)),
             };
-            let bar = (chance.same + chance.other) as usize * BAR / forks.max(1) as usize;
+            let bar = (point.same + point.other) as usize * BAR_WIDTH / forks.max(1) as usize;
             table.row([
-                words::instant(chance.at),
-                chance.same.to_string(),
-                chance.other.to_string(),
-                format!("{}{}", "█".repeat(bar), "·".repeat(BAR - bar)),
+                words::instant(point.at),
+                point.same.to_string(),
+                point.other.to_string(),
+                format!("{}{}", "█".repeat(bar), "·".repeat(BAR_WIDTH - bar)),
                 note,
             ]);
-            before = chance.at;
+            previous = point.at;
         }
         let mut out = self.heading(&title);
         out.push_str(&table.render(2, self.report.terminal));
-        out + &self.report.terminal.paragraph(&self.verdict_of_fate())
+        out + &self.report.terminal.paragraph(&self.curve_conclusion())
     }
 
-    fn verdict_of_fate(&self) -> String {
-        let all = |chance: &Chance| chance.same + chance.other == chance.forks;
-        match likelihood::inevitable_from(self.curve) {
+    fn curve_conclusion(&self) -> String {
+        let always_fails = |point: &ForkResults| point.same + point.other == point.forks;
+        match likelihood::inevitable_from(self.failure_curve) {
             Some(at) => {
                 format!("All continuations fail from {} on.", words::instant(at))
             }
-            None if self.curve.iter().all(all) => {
+            None if self.failure_curve.iter().all(always_fails) => {
                 "All continuations fail from the start: chance plays no part.".to_string()
             }
             None => "Some continuations pass until the end: chance plays a part.".to_string(),
@@ -361,43 +359,43 @@ impl Told<'_> {
     }
 
     fn heading(&self, text: &str) -> String {
-        self.report.terminal.text(Style::Bold, text) + "\n"
+        self.report.terminal.styled(Style::Bold, text) + "\n"
     }
 
     fn json(&self) -> String {
         let names = self.report.names();
-        let chain = self.chain.links.iter().map(|link| Step {
+        let chain = self.chain.links.iter().map(|link| ChainLinkJson {
             at_ns: link.at.nanos(),
             node: link.node.map(|node| names.node(node)),
-            what: self.what(&names, &link.what),
-            after: link.after.iter().map(|at| at + 1).collect(),
-            message: link.by.as_ref().map(|letter| letter.name.clone()),
+            what: self.describe_event(&names, &link.event),
+            after: link.predecessors.iter().map(|at| at + 1).collect(),
+            message: link.message.as_ref().map(|letter| letter.name.clone()),
         });
-        super::json(&Explained {
+        super::to_json(&ExplanationJson {
             violation: text::json::violation(self.violation, &names),
             chain: chain.collect(),
             faults: self.faults,
             without_any_fault: self.without_any,
-            curve: self.curve,
-            inevitable_from_ns: likelihood::inevitable_from(self.curve).map(Instant::nanos),
+            curve: self.failure_curve,
+            inevitable_from_ns: likelihood::inevitable_from(self.failure_curve).map(Instant::nanos),
         })
     }
 }
 
-/// Columns of a bar of the curve.
-const BAR: usize = 24;
+/// Width of a bar in the failure curve, in columns.
+const BAR_WIDTH: usize = 24;
 
-fn ending(ending: Option<Ending>) -> (String, Style) {
+fn ending_cell(ending: Option<RerunResult>) -> (String, Style) {
     match ending {
         None => ("-".to_string(), Style::Dim),
-        Some(Ending::Passes) => ("passes".to_string(), Style::Green),
-        Some(Ending::Same) => ("same failure".to_string(), Style::Plain),
-        Some(Ending::Other(law)) => (format!("breaks {}", law.name()), Style::Yellow),
+        Some(RerunResult::Passes) => ("passes".to_string(), Style::Green),
+        Some(RerunResult::Same) => ("same failure".to_string(), Style::Plain),
+        Some(RerunResult::Other(invariant)) => (format!("breaks {}", invariant.name()), Style::Yellow),
     }
 }
 
-/// `1, 2 and 4`.
-fn listed(words: &[String]) -> String {
+/// Joins words as in `1, 2 and 4`.
+fn join_with_and(words: &[String]) -> String {
     match words {
         [] => String::new(),
         [one] => one.clone(),

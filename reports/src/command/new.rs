@@ -1,14 +1,14 @@
-//! `new`: a crate with a topology of one's own.
+//! `new`: creates a crate for a user's own topology.
 //!
-//! It is a copy of `reports/parcels`, under another name and with a `Cargo.toml` that works
-//! outside of this workspace.
+//! The crate is a copy of `reports/parcels`, under another name and with a `Cargo.toml` that works
+//! outside this workspace.
 
 use std::path::Path;
 
-use stormglass_format::problem::Problem;
+use stormglass_format::problem::Diagnostic;
 
 use crate::cli::{CommandResult, Error, ExitStatus};
-use crate::files::reason;
+use crate::files::describe_io_error;
 use crate::shell;
 
 #[cfg(test)]
@@ -24,7 +24,7 @@ pub struct NewArgs {
     pub git: Option<String>,
 }
 
-/// The name of the example.
+/// Name of the example crate.
 const EXAMPLE: &str = "parcels";
 
 macro_rules! example {
@@ -42,7 +42,7 @@ const FILES: [(&str, &str); 8] = [
     example!("tests/snapshots/faults__each_scan_is_counted_once.snap"),
     example!("scenarios/faults.toml"),
     example!("scenarios/scans.csv"),
-    // The versions that Stormglass is tested with, which are downloaded already.
+    // Pins the versions that Stormglass is tested with, which are already downloaded.
     ("Cargo.lock", include_str!("../../../Cargo.lock")),
 ];
 
@@ -62,7 +62,7 @@ pub fn new(args: &NewArgs) -> Result<CommandResult, Error> {
     let name = folder.file_name().map(|name| name.to_string_lossy()).unwrap_or_default();
     check_name(&name)?;
     check_folder(folder)?;
-    for (path, text) in files(&name, &dependency(args.git.as_deref())?) {
+    for (path, text) in crate_files(&name, &dependency(args.git.as_deref())?) {
         write(&folder.join(path), &text).map_err(Error::unwritable)?;
     }
     let text = format!(
@@ -76,15 +76,15 @@ pub fn new(args: &NewArgs) -> Result<CommandResult, Error> {
     Ok(CommandResult::new(text, ExitStatus::Holds))
 }
 
-/// All files of a new crate, with their paths.
-fn files(name: &str, dependency: &str) -> Vec<(&'static str, String)> {
-    let (rust, crate_name) = (env!("CARGO_PKG_RUST_VERSION"), name.replace('-', "_"));
+/// Returns the path and contents of each file of a new crate.
+fn crate_files(name: &str, dependency: &str) -> Vec<(&'static str, String)> {
+    let (rust_version, crate_name) = (env!("CARGO_PKG_RUST_VERSION"), name.replace('-', "_"));
     let manifest = format!(
         r#"[package]
 name = "{name}"
 version = "0.1.0"
 edition = "2024"
-rust-version = "{rust}"
+rust-version = "{rust_version}"
 
 [dependencies]
 stormglass = {{ {dependency} }}
@@ -118,29 +118,29 @@ overflow-checks = true
             .replace(&format!("# {EXAMPLE}\n"), &format!("# {name}\n"));
         (*path, text)
     });
-    let ignored = "/target\n/stormglass-runs\n".to_string();
-    [("Cargo.toml", manifest), (".gitignore", ignored)].into_iter().chain(renamed).collect()
+    let gitignore = "/target\n/stormglass-runs\n".to_string();
+    [("Cargo.toml", manifest), (".gitignore", gitignore)].into_iter().chain(renamed).collect()
 }
 
-/// Where Cargo finds Stormglass, as keys of a dependency.
-fn dependency(git: Option<&str>) -> Result<String, Problem> {
+/// Returns the `git` or `path` key of the Cargo dependency on Stormglass.
+fn dependency(git: Option<&str>) -> Result<String, Diagnostic> {
     if let Some(url) = git {
-        return Ok(format!("git = {}", quoted(url)));
+        return Ok(format!("git = {}", toml_string(url)));
     }
     let source = env!("CARGO_MANIFEST_DIR");
     if !Path::new(source).join("Cargo.toml").exists() {
         let message = "the source code that this program was built from no longer exists";
-        return Err(Problem::new(source, message).help("name a repository with --git URL"));
+        return Err(Diagnostic::new(source, message).help("name a repository with --git URL"));
     }
-    Ok(format!("path = {}", quoted(source)))
+    Ok(format!("path = {}", toml_string(source)))
 }
 
-/// A string of TOML; a string of JSON is one.
-fn quoted(text: &str) -> String {
+/// Quotes a text as a TOML string. Every JSON string is also a valid TOML string.
+fn toml_string(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }
 
-fn check_name(name: &str) -> Result<(), Problem> {
+fn check_name(name: &str) -> Result<(), Diagnostic> {
     let valid = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
     let reserved = RESERVED.split_whitespace().any(|word| word == name);
     let message = if reserved {
@@ -153,28 +153,28 @@ fn check_name(name: &str) -> Result<(), Problem> {
              only letters from a to z, digits, `-` and `_`"
         )
     };
-    // The nearest valid name.
+    // Suggest the closest valid name.
     let parts = name.split(|c| !valid(c)).filter(|part| !part.is_empty());
-    let mut near = parts.collect::<Vec<_>>().join("-").to_lowercase();
-    if reserved || !near.starts_with(|c: char| c.is_ascii_alphabetic()) {
-        near = format!("my-{}", if near.is_empty() { "topology" } else { &near });
+    let mut suggestion = parts.collect::<Vec<_>>().join("-").to_lowercase();
+    if reserved || !suggestion.starts_with(|c: char| c.is_ascii_alphabetic()) {
+        suggestion = format!("my-{}", if suggestion.is_empty() { "topology" } else { &suggestion });
     }
-    Err(Problem::new("", message).help(format!("stormglass new {near}")))
+    Err(Diagnostic::new("", message).help(format!("stormglass new {suggestion}")))
 }
 
-fn check_folder(folder: &Path) -> Result<(), Problem> {
-    let wrong = |message: &str| Problem::new(&folder.display().to_string(), message);
+fn check_folder(folder: &Path) -> Result<(), Diagnostic> {
+    let problem = |message: &str| Diagnostic::new(&folder.display().to_string(), message);
     match std::fs::read_dir(folder).map(|mut entries| entries.next().is_none()) {
         Ok(true) => Ok(()),
-        Ok(false) => Err(wrong("the folder exists and is not empty").help("choose another name")),
+        Ok(false) => Err(problem("the folder exists and is not empty").help("choose another name")),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
-        Err(error) => Err(wrong(&format!("cannot be used as a folder: {}", reason(&error)))),
+        Err(error) => Err(problem(&format!("cannot be used as a folder: {}", describe_io_error(&error)))),
     }
 }
 
-fn write(path: &Path, text: &str) -> Result<(), Problem> {
-    let made = path.parent().map_or(Ok(()), std::fs::create_dir_all);
-    made.and_then(|()| std::fs::write(path, text)).map_err(|error| {
-        Problem::new(&path.display().to_string(), format!("cannot be written: {}", reason(&error)))
+fn write(path: &Path, text: &str) -> Result<(), Diagnostic> {
+    let created = path.parent().map_or(Ok(()), std::fs::create_dir_all);
+    created.and_then(|()| std::fs::write(path, text)).map_err(|error| {
+        Diagnostic::new(&path.display().to_string(), format!("cannot be written: {}", describe_io_error(&error)))
     })
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use stormglass_engine::planted::RareEvent;
 use stormglass_format::plan::{Plan, Trigger};
-use stormglass_format::problem::Problem;
+use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
 use stormglass_format::units::Text;
 use stormglass_scenarios::run::Setup;
@@ -15,12 +15,12 @@ use crate::cli::{CommandResult, ExitStatus, PlanArgs};
 use crate::files;
 use crate::page::{Align, Table, Terminal};
 
-/// Prints a plan.
+/// Prints the fault plan of a seed.
 ///
 /// # Errors
-/// What is wrong with the arguments, or with a file that they name.
-pub fn plan(args: &PlanArgs, registry: &Registry) -> Result<CommandResult, Problem> {
-    let (scenario, files) = files::scenario(&args.scenario, &args.settings)?;
+/// If the arguments, or a file that they name, are invalid.
+pub fn plan(args: &PlanArgs, registry: &Registry) -> Result<CommandResult, Diagnostic> {
+    let (scenario, files) = files::load_scenario(&args.scenario, &args.settings)?;
     let scenario = Arc::new(scenario);
     let setup = Setup::new(&scenario, registry, &|name: &str| files.load(name), args.seed)?;
     let text = match args.json {
@@ -32,12 +32,12 @@ pub fn plan(args: &PlanArgs, registry: &Registry) -> Result<CommandResult, Probl
 
 fn page(scenario: &Scenario, plan: &Plan, terminal: Terminal) -> String {
     let mut out = format!("{} with seed {}", scenario.name, plan.seed);
-    let drew: Vec<String> =
+    let drawn_choices: Vec<String> =
         scenario.drew.iter().map(|(name, label)| format!("{name} {label}")).collect();
     let coordinators = scenario.cluster.coordinators.min;
     let plural = if coordinators == 1 { "" } else { "s" };
     out.push_str(&format!(": {coordinators} coordinator{plural}"));
-    drew.iter().for_each(|one| out.push_str(&format!(", {one}")));
+    drawn_choices.iter().for_each(|one| out.push_str(&format!(", {one}")));
     out.push_str("\n\n");
     let columns = [
         ("#", Align::Right),
@@ -51,8 +51,8 @@ fn page(scenario: &Scenario, plan: &Plan, terminal: Terminal) -> String {
             Trigger::At(at) => at.since(Instant::ZERO).to_string(),
             Trigger::On(on) => on.to_string(),
         };
-        let whom = fault.target.to_string();
-        table.row([number.to_string(), when, whom, fault.action.words()]);
+        let target = fault.target.to_string();
+        table.row([number.to_string(), when, target, fault.action.words()]);
     }
     if plan.faults.is_empty() {
         out.push_str("  no faults\n");

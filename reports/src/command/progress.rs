@@ -13,197 +13,198 @@ use stormglass_sim::time;
 use crate::stderr::{self, note};
 use crate::words;
 
-/// Interval of progress lines without a terminal.
-const EVERY: Duration = Duration::from_secs(10);
-/// Interval of progress on a terminal.
-const REWRITTEN: Duration = Duration::from_millis(100);
-/// A run that takes longer shows its virtual time on a terminal.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// Interval between progress lines when standard error is not a terminal.
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
+/// Interval between updates of the status line on a terminal.
+const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
+/// Wall-clock time after which a single run starts to show its virtual time on a terminal.
+const SHOW_AFTER: Duration = Duration::from_secs(2);
 
 static QUIET: AtomicBool = AtomicBool::new(false);
 
-/// Shows no progress from now on.
-pub(crate) fn be_quiet() {
+/// Disables progress output for the rest of the process.
+pub(crate) fn set_quiet() {
     QUIET.store(true, Ordering::Relaxed);
 }
 
-pub(super) fn quiet() -> bool {
+pub(super) fn is_quiet() -> bool {
     QUIET.load(Ordering::Relaxed)
 }
 
-/// Columns of the terminal; without one, lines are not broken.
-pub(crate) fn columns() -> usize {
+/// Returns the terminal's width in columns, or `usize::MAX` without a terminal.
+pub(crate) fn terminal_width() -> usize {
     let size = terminal_size::terminal_size_of(std::io::stderr());
     size.map_or(usize::MAX, |(terminal_size::Width(width), _)| usize::from(width.max(20)))
 }
 
-/// One line that is rewritten, if standard error is a terminal; cleared at the end.
-pub(super) struct Status {
-    shown: bool,
+/// Status line that is rewritten in place and cleared on drop. Shown only if standard error is a
+/// terminal.
+pub(super) struct StatusLine {
+    is_visible: bool,
 }
 
-impl Status {
-    pub(super) fn new() -> Status {
-        Status { shown: std::io::stderr().is_terminal() && !quiet() }
+impl StatusLine {
+    pub(super) fn new() -> StatusLine {
+        StatusLine { is_visible: std::io::stderr().is_terminal() && !is_quiet() }
     }
 
-    /// Shows a text, cut off at the width of the terminal.
+    /// Shows a text, truncated to the width of the terminal.
     pub(super) fn show(&self, text: &str) {
-        if self.shown {
-            let text: String = text.chars().take(columns() - 1).collect();
+        if self.is_visible {
+            let text: String = text.chars().take(terminal_width() - 1).collect();
             stderr::write(format_args!("\r\x1b[K{text}"));
         }
     }
 }
 
-impl Drop for Status {
+impl Drop for StatusLine {
     fn drop(&mut self) {
         self.show("");
     }
 }
 
-/// Shows the virtual time of a single run that takes long. A thread of its own does so, because one
-/// event of a large cluster may take long, too.
-pub(crate) struct Clock {
-    now: Arc<AtomicU64>,
-    /// Closed when the run ends.
-    ends: Option<mpsc::Sender<()>>,
+/// Shows the virtual time of a single slow run. Uses its own thread, because even one event of a
+/// large cluster may take long.
+pub(crate) struct VirtualTimeDisplay {
+    now_nanos: Arc<AtomicU64>,
+    /// Dropped when the run ends, which stops the thread.
+    stop_sender: Option<mpsc::Sender<()>>,
     thread: Option<JoinHandle<()>>,
 }
 
-impl Clock {
-    pub(crate) fn new() -> Clock {
+impl VirtualTimeDisplay {
+    pub(crate) fn new() -> VirtualTimeDisplay {
         let now = Arc::new(AtomicU64::new(0));
-        let (ends, ended) = mpsc::channel();
-        let thread = (!quiet()).then(|| {
+        let (stop_sender, stop_receiver) = mpsc::channel();
+        let thread = (!is_quiet()).then(|| {
             let now = Arc::clone(&now);
-            std::thread::spawn(move || show(&now, &ended))
+            std::thread::spawn(move || show_virtual_time(&now, &stop_receiver))
         });
-        Clock { now, ends: Some(ends), thread }
+        VirtualTimeDisplay { now_nanos: now, stop_sender: Some(stop_sender), thread }
     }
 
     pub(crate) fn set(&self, now: time::Instant) {
-        self.now.store(now.nanos(), Ordering::Relaxed);
+        self.now_nanos.store(now.nanos(), Ordering::Relaxed);
     }
 }
 
-impl Drop for Clock {
+impl Drop for VirtualTimeDisplay {
     fn drop(&mut self) {
-        self.ends = None;
+        self.stop_sender = None;
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();
         }
     }
 }
 
-fn show(now: &AtomicU64, ended: &mpsc::Receiver<()>) {
-    let (began, status) = (Instant::now(), Status::new());
-    let mut wait = if status.shown { PATIENCE } else { EVERY };
-    while ended.recv_timeout(wait) == Err(mpsc::RecvTimeoutError::Timeout) {
+fn show_virtual_time(now: &AtomicU64, stop_receiver: &mpsc::Receiver<()>) {
+    let (started_at, status) = (Instant::now(), StatusLine::new());
+    let mut wait = if status.is_visible { SHOW_AFTER } else { LOG_INTERVAL };
+    while stop_receiver.recv_timeout(wait) == Err(mpsc::RecvTimeoutError::Timeout) {
         let now = time::Instant::ZERO + time::Span::nanos(now.load(Ordering::Relaxed));
-        let seconds = began.elapsed().as_secs();
+        let seconds = started_at.elapsed().as_secs();
         let text = format!("virtual time {}, after {seconds} s", words::instant(now));
         status.show(&text);
-        if !status.shown {
+        if !status.is_visible {
             note!("{text}");
         }
-        wait = if status.shown { PATIENCE / 4 } else { EVERY };
+        wait = if status.is_visible { SHOW_AFTER / 4 } else { LOG_INTERVAL };
     }
 }
 
-/// Progress of many runs.
+/// Progress display for a batch of runs.
 pub(super) struct Progress {
     name: String,
-    /// What is running now.
-    part: String,
-    status: Status,
-    began: Instant,
-    /// When the last line was written.
-    told: Instant,
+    /// Name of the part of the batch that is running.
+    current_part: String,
+    status: StatusLine,
+    started_at: Instant,
+    /// Time at which the last progress line was written.
+    last_shown_at: Instant,
     runs: u64,
     vacuous: u64,
-    of: u64,
+    total: u64,
     failures: u64,
-    ways: BTreeSet<String>,
+    /// Distinct kinds of failure seen so far.
+    failure_kinds: BTreeSet<String>,
 }
 
 impl Progress {
-    pub(super) fn new(name: &str, of: u64) -> Progress {
-        let began = Instant::now();
+    pub(super) fn new(name: &str, total: u64) -> Progress {
+        let started_at = Instant::now();
         Progress {
             name: name.to_string(),
-            part: name.to_string(),
-            status: Status::new(),
-            began,
-            told: began,
+            current_part: name.to_string(),
+            status: StatusLine::new(),
+            started_at,
+            last_shown_at: started_at,
             runs: 0,
             vacuous: 0,
-            of,
+            total,
             failures: 0,
-            ways: BTreeSet::new(),
+            failure_kinds: BTreeSet::new(),
         }
     }
 
-    /// Names the part that runs now.
-    pub(super) fn part(&mut self, name: &str) {
-        self.part = name.to_string();
+    pub(super) fn set_part(&mut self, name: &str) {
+        self.current_part = name.to_string();
     }
 
-    /// Counts a run: its seed, whether it was vacuous, and what it broke, if anything.
-    pub(super) fn step(&mut self, seed: u64, vacuous: bool, broken: Option<String>) {
+    /// Counts a finished run. `broken` names the kind of failure, if the run failed.
+    pub(super) fn record_run(&mut self, seed: u64, vacuous: bool, broken: Option<String>) {
         self.runs += 1;
         self.vacuous += u64::from(vacuous);
         self.failures += u64::from(broken.is_some());
-        let new = broken.filter(|way| self.ways.insert(way.clone()));
-        let every = if self.status.shown { REWRITTEN } else { EVERY };
-        let due = self.told.elapsed() >= every;
-        if due {
-            self.told = Instant::now();
+        let new_kind = broken.filter(|way| self.failure_kinds.insert(way.clone()));
+        let interval = if self.status.is_visible { REFRESH_INTERVAL } else { LOG_INTERVAL };
+        let is_due = self.last_shown_at.elapsed() >= interval;
+        if is_due {
+            self.last_shown_at = Instant::now();
         }
-        match new {
-            _ if quiet() => {}
-            _ if self.status.shown && due => self.status.show(&self.line()),
-            _ if self.status.shown => {}
-            Some(way) => note!("{}: seed {seed} is the first to break {way}", self.part),
-            None if due => note!("{}", self.summary()),
+        match new_kind {
+            _ if is_quiet() => {}
+            _ if self.status.is_visible && is_due => self.status.show(&self.status_text()),
+            _ if self.status.is_visible => {}
+            Some(kind) => note!("{}: seed {seed} is the first to break {kind}", self.current_part),
+            None if is_due => note!("{}", self.summary()),
             None => {}
         }
     }
 
     pub(super) fn finish(&mut self) {
         self.status.show("");
-        if !quiet() {
+        if !is_quiet() {
             note!("{}", self.summary());
         }
     }
 
-    /// For a terminal. The number of failures comes first: a narrow terminal cuts off the end.
-    fn line(&self) -> String {
-        let Progress { part, runs, of, .. } = self;
-        let left = self.began.elapsed().as_secs() * of.saturating_sub(*runs) / (*runs).max(1);
+    /// Formats the status line. Failures come first, because a narrow terminal cuts off the end.
+    fn status_text(&self) -> String {
+        let Progress { current_part: part, runs, total: of, .. } = self;
+        let left = self.started_at.elapsed().as_secs() * of.saturating_sub(*runs) / (*runs).max(1);
         let left = match left {
             0..60 => format!("{left} s"),
             _ => format!("{} min", left.div_ceil(60)),
         };
-        format!("{part}  {}  {runs}/{of}  {left} left", self.broken())
+        format!("{part}  {}  {runs}/{of}  {left} left", self.failures_text())
     }
 
-    fn broken(&self) -> String {
-        match self.ways.len() {
+    fn failures_text(&self) -> String {
+        match self.failure_kinds.len() {
             0 | 1 => format!("{} broken", self.failures),
-            ways => format!("{} broken in {ways} ways", self.failures),
+            kinds => format!("{} broken in {kinds} ways", self.failures),
         }
     }
 
-    /// Vacuous runs do not count in the rate: they tested nothing.
+    /// Formats the summary line. Vacuous runs tested nothing, so the rate excludes them.
     fn summary(&self) -> String {
-        let Progress { name, runs, of, vacuous, .. } = self;
-        let (broken, judged) = (self.broken(), runs - vacuous);
-        let rate = judged as f64 / self.began.elapsed().as_secs_f64().max(1e-9);
-        let without = match vacuous {
+        let Progress { name, runs, total: of, vacuous, .. } = self;
+        let (broken, judged) = (self.failures_text(), runs - vacuous);
+        let rate = judged as f64 / self.started_at.elapsed().as_secs_f64().max(1e-9);
+        let vacuous_note = match vacuous {
             0 => String::new(),
             vacuous => format!(" ({vacuous} vacuous runs not counted)"),
         };
-        format!("{name}: {runs} of {of} runs, {broken}, {rate:.1} seeds/s{without}")
+        format!("{name}: {runs} of {of} runs, {broken}, {rate:.1} seeds/s{vacuous_note}")
     }
 }

@@ -1,4 +1,4 @@
-//! `replay`: a case is run again and compared with its recorded result.
+//! `replay`: runs a case again and compares the result with the recorded one.
 
 use std::sync::Arc;
 
@@ -10,108 +10,107 @@ use super::run;
 use crate::cli::{CommandResult, Error, ExitStatus, ReplayArgs};
 use crate::files::{self, Files};
 use crate::summary::Report;
-use crate::text::json::Judged;
+use crate::text::json::OutcomeJson;
 use crate::words::plural;
 use crate::{shell, version};
 
-/// The result of a replay as JSON.
 #[derive(serde::Serialize)]
-struct Replayed<'a> {
+struct ReplayJson<'a> {
     reproduced: bool,
     recorded_digest: &'a str,
     recorded_verdict: &'a str,
-    outcome: Judged<'a>,
+    outcome: OutcomeJson<'a>,
 }
 
 /// Replays a case.
 ///
 /// # Errors
-/// If it is not a case, or not one that this program can read.
+/// If the file is not a case that this program can read.
 pub fn replay(args: &ReplayArgs, registry: &Registry) -> Result<CommandResult, Error> {
-    let case = files::case(&args.case)?;
+    let case = files::read_case(&args.case)?;
     let files = Files::of_case(&case);
     let load = |name: &str| files.load(name);
     let mut setup = case.setup(registry, &load)?;
-    setup.record = args.timeline;
-    setup.chronicle = !args.json;
+    setup.record_control_events = args.timeline;
+    setup.record_history = !args.json;
     let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
     let (outcome, outputs) = args.outputs.run(setup)?;
-    run::note_panic(&outcome);
-    let reproduced = is_same(&case, &outcome);
-    let repeat = shell::replay(&args.case);
-    let report = run::report(&scenario, &topology, &outcome, &repeat, args.timeline);
+    run::print_panic_location(&outcome);
+    let reproduced = is_reproduced(&case, &outcome);
+    let replay_command = shell::replay(&args.case);
+    let report = run::stdout_report(&scenario, &topology, &outcome, &replay_command, args.timeline);
     let report = Report { shrunk: case.shrunk, ..report };
-    let mut answer = run::answer(&report, args.json);
+    let mut result = run::command_result(&report, args.json);
     if args.json {
-        answer.text = super::json(&Replayed {
+        result.text = super::to_json(&ReplayJson {
             reproduced,
             recorded_digest: &case.digest,
             recorded_verdict: &case.verdict,
-            outcome: Judged::new(&outcome, &report.names()),
+            outcome: OutcomeJson::new(&outcome, &report.names()),
         });
     } else {
-        let sentence = sentence(&case, &outcome, registry);
-        answer.text.push_str(&format!("\n{}\n", sentence.trim_end()));
+        let sentence = describe_reproduction(&case, &outcome, registry);
+        result.text.push_str(&format!("\n{}\n", sentence.trim_end()));
     }
     if !reproduced {
-        answer.exit = ExitStatus::CouldNotJudge;
+        result.exit = ExitStatus::CouldNotJudge;
     }
-    args.outputs.finish(&report, outputs, &mut answer);
-    Ok(answer)
+    args.outputs.finish(&report, outputs, &mut result);
+    Ok(result)
 }
 
-fn law(outcome: &RunOutcome) -> Option<&'static str> {
+fn broken_invariant(outcome: &RunOutcome) -> Option<&'static str> {
     outcome.violations().first().map(|violation| violation.invariant().name())
 }
 
-fn is_same(case: &Case, outcome: &RunOutcome) -> bool {
-    let verdict = case.verdict == outcome.verdict.name() && case.law.as_deref() == law(outcome);
-    verdict && case.digest == outcome.digest.to_string()
+fn is_reproduced(case: &Case, outcome: &RunOutcome) -> bool {
+    let same_verdict = case.verdict == outcome.verdict.name() && case.law.as_deref() == broken_invariant(outcome);
+    same_verdict && case.digest == outcome.digest.to_string()
 }
 
-/// Whether the result is as recorded, and if not, what differs.
-fn sentence(case: &Case, outcome: &RunOutcome, registry: &Registry) -> String {
-    let name = |verdict: &str, law: Option<&str>| {
-        law.map_or(verdict.to_string(), |law| format!("{verdict} ({law})"))
+/// Describes whether the result matches the recorded one, and if not, what differs.
+fn describe_reproduction(case: &Case, outcome: &RunOutcome, registry: &Registry) -> String {
+    let name = |verdict: &str, invariant: Option<&str>| {
+        invariant.map_or(verdict.to_string(), |law| format!("{verdict} ({law})"))
     };
     let recorded = name(&case.verdict, case.law.as_deref());
-    let now = name(outcome.verdict.name(), law(outcome));
+    let current = name(outcome.verdict.name(), broken_invariant(outcome));
     let (program, digest) = (version::program(), outcome.digest.to_string());
-    if is_same(case, outcome) {
+    if is_reproduced(case, outcome) {
         return "reproduced: same digest, same verdict".to_string();
     }
     if digest == case.digest {
         return format!(
             "not reproduced: the same run (same digest) has another verdict now\n  \
-             recorded  {recorded}, by {}\n  now       {now}, by {program}",
+             recorded  {recorded}, by {}\n  now       {current}, by {program}",
             case.program
         );
     }
     format!(
         "not reproduced: the code, or a file that the scenario reads, has changed since\n  \
-         recorded  {}  {recorded}, by {}\n  now       {digest}  {now}, by {program}\n{}",
+         recorded  {}  {recorded}, by {}\n  now       {digest}  {current}, by {program}\n{}",
         case.digest,
         case.program,
-        by_triggers(case, registry)
+        replay_by_triggers(case, registry)
     )
 }
 
-/// Whether the same invariant still breaks when each fault waits for its trigger. After a change of
-/// the code, the recorded times mean nothing.
-fn by_triggers(case: &Case, registry: &Registry) -> String {
+/// Reruns the case with faults fired by their triggers, and describes whether the same invariant
+/// still breaks. The recorded fault times are meaningless after a code change.
+fn replay_by_triggers(case: &Case, registry: &Registry) -> String {
     let Some(recorded) = &case.law else { return String::new() };
     let files = Files::of_case(case);
     let load = |name: &str| files.load(name);
     let Ok(mut setup) = case.setup(registry, &load) else { return String::new() };
-    setup.plan = setup.plan.by_triggers();
+    setup.plan = setup.plan.unresolved();
     let outcome = setup.run();
-    let said = match law(&outcome) {
-        Some(law) if law == recorded => format!("the same invariant breaks ({law})"),
-        Some(law) => format!("another invariant breaks ({law})"),
+    let result = match broken_invariant(&outcome) {
+        Some(invariant) if invariant == recorded => format!("the same invariant breaks ({invariant})"),
+        Some(invariant) => format!("another invariant breaks ({invariant})"),
         None => match outcome.faults.iter().filter(|fault| fault.at.is_none()).count() {
             0 => format!("no invariant breaks: {}", outcome.verdict.name()),
             n => format!("no invariant breaks; not reached: {}", plural(n as u64, "fault")),
         },
     };
-    format!("replayed by triggers instead of fixed times: {said}")
+    format!("replayed by triggers instead of fixed times: {result}")
 }

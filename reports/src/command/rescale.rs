@@ -3,44 +3,44 @@
 
 use std::sync::Arc;
 
-use stormglass_format::problem::Problem;
+use stormglass_format::problem::Diagnostic;
 use stormglass_scenarios::outcome::Verdict;
 use stormglass_scenarios::outcome::rows::RowRecording;
-use stormglass_scenarios::run::savepoint::{Savepoint, halfway};
+use stormglass_scenarios::run::savepoint::{Savepoint, stop_halfway};
 use stormglass_scenarios::run::{Run, Setup};
 use stormglass_topologies::Registry;
 
-use super::run::{answer, note_panic, repeat, report};
+use super::run::{command_result, print_panic_location, rerun_args, stdout_report};
 use crate::cli::{CommandResult, ExitStatus, RunArgs};
 use crate::summary::Report;
 use crate::{files, shell};
 
-/// Runs a scenario up to half of its input, and the rest from a savepoint.
+/// Runs a scenario up to half of its input, then resumes from a savepoint for the rest.
 ///
 /// # Errors
-/// What is wrong with the arguments, or with a file that they name.
-pub(super) fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, Problem> {
+/// If the arguments, or a file that they name, are invalid.
+pub(super) fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, Diagnostic> {
     args.outputs.check()?;
-    let again = shell::command(&repeat(args));
-    let (scenario, files) = files::scenario(&args.scenario, &args.settings)?;
+    let rerun_command = shell::command(&rerun_args(args));
+    let (scenario, files) = files::load_scenario(&args.scenario, &args.settings)?;
     let mut settings = args.settings.clone();
     settings.extend(args.rescale.iter().map(|to| format!("topology.parallelism.{to}")));
-    let (rescaled, _) = files::scenario(&args.scenario, &settings)?;
+    let (rescaled, _) = files::load_scenario(&args.scenario, &settings)?;
     let load = |name: &str| files.load(name);
-    let mut first = Setup::new(&Arc::new(halfway(&scenario)), registry, &load, args.seed)?;
+    let mut first = Setup::new(&Arc::new(stop_halfway(&scenario)), registry, &load, args.seed)?;
     first.bugs = super::bugs(&args.bugs)?;
-    first.record = args.timeline;
-    (first.chronicle, first.recovery_time) = (true, true);
-    // Expected rows are those of both runs together.
+    first.record_control_events = args.timeline;
+    (first.record_history, first.recovery_time) = (true, true);
+    // The expected rows cover both runs together, so only the second run checks them.
     let expected = std::mem::take(&mut first.expected);
     let rows = if expected.is_empty() { args.outputs.row_recording() } else { RowRecording::All };
     first.rows = rows;
-    let (one, topology) = (Arc::clone(&first.scenario), Arc::clone(&first.topology));
+    let (first_scenario, topology) = (Arc::clone(&first.scenario), Arc::clone(&first.topology));
     let (outcome, savepoint) = Run::new(first).finish_with_savepoint();
-    note_panic(&outcome);
-    let before = report(&one, &topology, &outcome, &again, args.timeline);
+    print_panic_location(&outcome);
+    let before = stdout_report(&first_scenario, &topology, &outcome, &rerun_command, args.timeline);
     let Some(savepoint) = savepoint else {
-        let mut answer = answer(&before, false);
+        let mut answer = command_result(&before, false);
         if answer.exit == ExitStatus::Holds {
             answer.exit = ExitStatus::CouldNotJudge;
             answer
@@ -59,29 +59,29 @@ pub(super) fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, 
     let seed = args.seed;
     let mut second = Setup::from_savepoint(&Arc::new(rescaled), registry, seed, &savepoint)?;
     second.bugs = super::bugs(&args.bugs)?;
-    second.record = args.timeline;
-    (second.chronicle, second.recovery_time) = (true, true);
+    second.record_control_events = args.timeline;
+    (second.record_history, second.recovery_time) = (true, true);
     (second.rows, second.expected) = (rows, expected);
-    let (two, topology) = (Arc::clone(&second.scenario), Arc::clone(&second.topology));
+    let (second_scenario, topology) = (Arc::clone(&second.scenario), Arc::clone(&second.topology));
     let outcome = second.run();
-    note_panic(&outcome);
-    let after = report(&two, &topology, &outcome, &again, args.timeline);
-    // A broken half decides, then one that is not judged.
-    let weight = |half: &Report<'_>| match half.outcome.verdict {
+    print_panic_location(&outcome);
+    let after = stdout_report(&second_scenario, &topology, &outcome, &rerun_command, args.timeline);
+    // The worse verdict decides: broken before not judged.
+    let severity = |half: &Report<'_>| match half.outcome.verdict {
         Verdict::Holds => 0,
         Verdict::CouldNotJudge(_) => 1,
         Verdict::Broken { .. } => 2,
     };
-    let (decisive, when) = match weight(&before) >= weight(&after) {
-        true if weight(&before) == 0 => (&after, "before and after"),
+    let (decisive, when) = match severity(&before) >= severity(&after) {
+        true if severity(&before) == 0 => (&after, "before and after"),
         true => (&before, "before"),
         false => (&after, "after"),
     };
     let text = format!(
         "{}: {when} the savepoint\n\n{}\n{}\n\n{}",
-        decisive.terminal.text(decisive.sentence().0, decisive.verdict()),
+        decisive.terminal.styled(decisive.verdict_sentence().0, decisive.verdict_label()),
         before.page(),
-        between(&savepoint, args),
+        describe_savepoint(&savepoint, args),
         after.page()
     );
     let mut answer = CommandResult::new(text, ExitStatus::of(&decisive.outcome.verdict));
@@ -90,7 +90,7 @@ pub(super) fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, 
 }
 
 /// Describes the savepoint between the two runs.
-fn between(savepoint: &Savepoint, args: &RunArgs) -> String {
+fn describe_savepoint(savepoint: &Savepoint, args: &RunArgs) -> String {
     let tasks: Vec<String> = savepoint.tasks().map(|(name, n)| format!("{name}={n}")).collect();
     let (id, from, to) = (savepoint.checkpoint(), tasks.join(" "), args.rescale.join(" "));
     format!("Resumed from savepoint {id}: parallelism was {from}, is now {to}")

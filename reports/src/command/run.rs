@@ -5,29 +5,29 @@ use std::sync::Arc;
 
 use stormglass_engine::api::topology::Topology;
 use stormglass_format::plan::Plan;
-use stormglass_format::problem::Problem;
+use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::failure::case::Case;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
 use stormglass_topologies::Registry;
 
-use crate::cli::{CommandResult, Error, ExitStatus, RunArgs, last_panic};
+use crate::cli::{CommandResult, Error, ExitStatus, RunArgs, take_last_panic};
 use crate::page::Terminal;
 use crate::stderr::note;
 use crate::summary::Report;
-use crate::text::json::Judged;
+use crate::text::json::OutcomeJson;
 use crate::{files, shell};
 
 /// Runs a scenario.
 ///
 /// # Errors
-/// What is wrong with the arguments or with a file that they name.
+/// If the arguments, or a file that they name, are invalid.
 pub fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, Error> {
     if !args.rescale.is_empty() {
         return Ok(super::rescale::run(args, registry)?);
     }
-    let (scenario, files) = files::scenario(&args.scenario, &args.settings)?;
+    let (scenario, files) = files::load_scenario(&args.scenario, &args.settings)?;
     let scenario = Arc::new(scenario);
     let bugs = super::bugs(&args.bugs)?;
     let load = |name: &str| files.load(name);
@@ -41,47 +41,47 @@ pub fn run(args: &RunArgs, registry: &Registry) -> Result<CommandResult, Error> 
         None => Setup::new(&scenario, registry, &load, args.seed)?,
     };
     setup.bugs = bugs;
-    setup.record = args.timeline;
-    setup.chronicle = !args.json;
+    setup.record_control_events = args.timeline;
+    setup.record_history = !args.json;
     let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
     let (outcome, outputs) = args.outputs.run(setup)?;
-    note_panic(&outcome);
-    let kept = keep(&scenario, &outcome, args.case.as_deref());
-    let repeat = match &kept {
+    print_panic_location(&outcome);
+    let saved_case = save_case(&scenario, &outcome, args.case.as_deref());
+    let rerun_command = match &saved_case {
         Ok(Some(path)) if !outcome.violations().is_empty() => shell::replay(path),
-        _ => shell::command(&repeat(args)),
+        _ => shell::command(&rerun_args(args)),
     };
-    let report = report(&scenario, &topology, &outcome, &repeat, args.timeline);
-    let mut answer = answer(&report, args.json);
-    args.outputs.finish(&report, outputs, &mut answer);
-    answer.unwritten(kept.map(|_| ()));
-    Ok(answer)
+    let report = stdout_report(&scenario, &topology, &outcome, &rerun_command, args.timeline);
+    let mut result = command_result(&report, args.json);
+    args.outputs.finish(&report, outputs, &mut result);
+    result.record_write_error(saved_case.map(|_| ()));
+    Ok(result)
 }
 
-/// Writes the case of a run if it is broken or if a path is given; returns its path.
-fn keep(
+/// Saves the case if the run is broken or a path was requested, and returns the path.
+fn save_case(
     scenario: &Scenario,
     outcome: &RunOutcome,
-    wanted: Option<&Path>,
-) -> Result<Option<PathBuf>, Problem> {
-    if wanted.is_none() && outcome.violations().is_empty() {
+    requested_path: Option<&Path>,
+) -> Result<Option<PathBuf>, Diagnostic> {
+    if requested_path.is_none() && outcome.violations().is_empty() {
         return Ok(None);
     }
-    let path = wanted.map_or_else(|| files::case_path(outcome), Path::to_path_buf);
+    let path = requested_path.map_or_else(|| files::case_path(outcome), Path::to_path_buf);
     files::write_case(&Case::new(scenario, outcome)?, &path)?;
     Ok(Some(path))
 }
 
-/// Reports where the engine or a user's code panicked: the outcome has only the message.
-pub(super) fn note_panic(outcome: &RunOutcome) {
+/// Prints the location of a panic in the engine or in user code. The outcome has only the message.
+pub(super) fn print_panic_location(outcome: &RunOutcome) {
     let panicked = outcome.violations().iter().any(|v| v.invariant().name() == "no-panic");
-    if let Some(panic) = last_panic().filter(|_| panicked) {
+    if let Some(panic) = take_last_panic().filter(|_| panicked) {
         note!("note: {panic}\nnote: RUST_BACKTRACE=1 shows a backtrace");
     }
 }
 
-/// A run for standard output.
-pub(super) fn report<'a>(
+/// Builds the report of a run for standard output.
+pub(super) fn stdout_report<'a>(
     scenario: &'a Scenario,
     topology: &'a Topology,
     outcome: &'a RunOutcome,
@@ -89,20 +89,20 @@ pub(super) fn report<'a>(
     timeline: bool,
 ) -> Report<'a> {
     let terminal = Terminal::of_stdout();
-    Report { scenario, topology, outcome, repeat, timeline, terminal, shrunk: None }
+    Report { scenario, topology, outcome, rerun_command: repeat, show_timeline: timeline, terminal, shrunk: None }
 }
 
-/// A run as text or JSON.
-pub(super) fn answer(report: &Report<'_>, json: bool) -> CommandResult {
+/// Renders a report as text or JSON, with the exit status of its verdict.
+pub(super) fn command_result(report: &Report<'_>, json: bool) -> CommandResult {
     let text = match json {
-        true => super::json(&Judged::new(report.outcome, &report.names())),
+        true => super::to_json(&OutcomeJson::new(report.outcome, &report.names())),
         false => report.page(),
     };
     CommandResult::new(text, ExitStatus::of(&report.outcome.verdict))
 }
 
-/// The arguments that repeat a run.
-pub(super) fn repeat(args: &RunArgs) -> Vec<String> {
+/// Returns the command-line arguments that repeat the run.
+pub(super) fn rerun_args(args: &RunArgs) -> Vec<String> {
     let mut words = vec!["run".to_string(), args.scenario.clone()];
     match &args.plan {
         Some(plan) => words.extend(["--plan".to_string(), plan.display().to_string()]),

@@ -1,16 +1,16 @@
-//! `shrink`: the smallest run that fails for the same reason.
+//! `shrink`: finds the smallest run that fails for the same reason.
 
 use std::path::{Path, PathBuf};
 
-use stormglass_format::problem::Problem;
+use stormglass_format::problem::Diagnostic;
 use stormglass_scenarios::campaign::Next;
 use stormglass_scenarios::failure::case::Case;
 use stormglass_scenarios::failure::shrink;
-use stormglass_scenarios::failure::shrink::{Budget, Progress, Shrunk};
+use stormglass_scenarios::failure::shrink::{ShrinkBudget, ShrinkProgress, ShrunkCase};
 use stormglass_topologies::Registry;
 
 use crate::cli::{self, CommandResult, Error, ExitStatus, values};
-use crate::command::progress::Status;
+use crate::command::progress::StatusLine;
 use crate::command::signals::Signals;
 use crate::files::{self, Files};
 use crate::page::{Style, Terminal};
@@ -41,63 +41,63 @@ pub struct ShrinkArgs {
 /// Shrinks a case.
 ///
 /// # Errors
-/// If it is not the case of a failure, does not fail any more, or cannot be written.
+/// If the case is not a failure, no longer fails, or cannot be written.
 pub fn shrink(args: &ShrinkArgs, registry: &Registry) -> Result<CommandResult, Error> {
     let source = args.case.display().to_string();
-    let case = files::case(&args.case)?;
-    let budget = Budget { runs: args.runs, jobs: super::jobs(args.jobs) };
+    let case = files::read_case(&args.case)?;
+    let budget = ShrinkBudget { runs: args.runs, jobs: super::job_count(args.jobs) };
     let signals = Signals::listen();
     let shrunk =
-        smallest(&case, registry, budget).map_err(|problem| files::of(problem, &source))?;
-    let out = args.small.clone().unwrap_or_else(|| files::small(&args.case));
-    files::write_case(&shrunk.case, &out).map_err(Error::unwritable)?;
+        shrink_with_progress(&case, registry, budget).map_err(|problem| files::with_source(problem, &source))?;
+    let out_path = args.small.clone().unwrap_or_else(|| files::shrunk_case_path(&args.case));
+    files::write_case(&shrunk.case, &out_path).map_err(Error::unwritable)?;
     let text = match args.json {
         true => shrunk.case.to_json(),
-        false => page(&shrunk, &out, Terminal::of_stdout()),
+        false => page(&shrunk, &out_path, Terminal::of_stdout()),
     };
-    Ok(CommandResult::new(text, signals.exit().unwrap_or(ExitStatus::Broken)))
+    Ok(CommandResult::new(text, signals.exit_status().unwrap_or(ExitStatus::Broken)))
 }
 
-/// Shrinks a case, and shows the progress. After a signal it returns the smallest case so far.
+/// Shrinks a case and shows the progress. After a signal, returns the smallest case found so far.
 ///
 /// # Errors
-/// As [`shrink::shrink`].
-pub(super) fn smallest(
+/// See [`shrink::shrink`].
+pub(super) fn shrink_with_progress(
     case: &Case,
     registry: &Registry,
-    budget: Budget,
-) -> Result<Shrunk, Problem> {
+    budget: ShrinkBudget,
+) -> Result<ShrunkCase, Diagnostic> {
     let files = Files::of_case(case);
-    let (status, signals) = (Status::new(), Signals::listen());
-    let mut shrunk = shrink::shrink(case, registry, &|name| files.load(name), budget, &mut |now| {
-        let Progress { runs, trying, faults } = now;
+    let (status, signals) = (StatusLine::new(), Signals::listen());
+    let mut shrunk = shrink::shrink(case, registry, &|name| files.load(name), budget, &mut |progress| {
+        let ShrinkProgress { runs, pass: trying, faults } = progress;
         let faults = plural(faults as u64, "fault");
         status.show(&format!("shrinking  {runs}/{}  {faults}, fewer {trying}", budget.runs));
-        if signals.exit().is_some() { Next::Stop } else { Next::Continue }
+        if signals.exit_status().is_some() { Next::Stop } else { Next::Continue }
     });
     drop(status);
-    // Panics of the engine or of user code are verdicts, and reported as such.
-    let _ = cli::last_panic();
+    // Panics in the engine or in user code are already reported as verdicts.
+    let _ = cli::take_last_panic();
     if let Ok(shrunk) = &mut shrunk {
         shrunk.case.program = version::program();
     }
     shrunk
 }
 
-/// The remaining scenario, why it fails, and how to repeat it.
-fn page(shrunk: &Shrunk, out: &Path, terminal: Terminal) -> String {
-    let Shrunk { case, shrinkage, scenario, topology, outcome, .. } = shrunk;
-    let repeat = &shell::replay(out);
+/// Renders the shrunk scenario, its failure, and the replay command.
+fn page(shrunk: &ShrunkCase, out_path: &Path, terminal: Terminal) -> String {
+    let ShrunkCase { case, shrinkage, scenario, topology, outcome, .. } = shrunk;
+    let repeat = &shell::replay(out_path);
     let shrunk = Some(*shrinkage);
-    let report = Report { scenario, topology, outcome, repeat, timeline: false, terminal, shrunk };
-    let left: String = case.scenario.lines().map(|line| format!("  {line}\n")).collect();
+    let report = Report { scenario, topology, outcome, rerun_command: repeat, show_timeline: false, terminal, shrunk };
+    let scenario_text: String = case.scenario.lines().map(|line| format!("  {line}\n")).collect();
     let parts = [
-        format!("{} {}\n", terminal.text(Style::Green, "shrunk:"), failure::shrunk(shrinkage)),
-        format!("{}{left}", report.heading("Smallest scenario that fails")),
-        report.disturbed(),
-        report.asked(),
+        format!("{} {}\n", terminal.styled(Style::Green, "shrunk:"), failure::describe_shrinkage(shrinkage)),
+        format!("{}{scenario_text}", report.heading("Smallest scenario that fails")),
+        report.faults_section(),
+        report.operations_section(),
         failure::page(&report),
-        report.tail(),
+        report.footer(),
     ];
     let parts: Vec<String> = parts.into_iter().filter(|part| !part.is_empty()).collect();
     parts.join("\n")

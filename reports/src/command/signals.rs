@@ -1,6 +1,6 @@
-//! Ctrl-C and SIGTERM for commands that have partial results. The first signal asks the command to
-//! finish early. The process ends [`GRACE`] later if it has not, or at a second signal. All other
-//! commands end at once, by the default action of the signal.
+//! Handles Ctrl-C and SIGTERM for commands that have partial results. The first signal asks the
+//! command to finish early. The process exits after [`GRACE_PERIOD`] at the latest, or on a second
+//! signal. All other commands exit at once, by the signal's default action.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -13,11 +13,10 @@ use signal_hook::{flag, low_level};
 use crate::cli::ExitStatus;
 
 /// Time for the runs in progress to finish, and for the results to be written.
-const GRACE: Duration = Duration::from_millis(1_200);
-/// Time between two checks for a signal.
-const POLL: Duration = Duration::from_millis(100);
+const GRACE_PERIOD: Duration = Duration::from_millis(1_200);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The signals of this process.
+/// Flags for the signals that this process has received.
 #[derive(Clone, Debug)]
 pub(super) struct Signals {
     interrupted: Arc<AtomicBool>,
@@ -25,7 +24,7 @@ pub(super) struct Signals {
 }
 
 impl Signals {
-    /// Listens from the first call on.
+    /// Installs the signal handlers on the first call, and returns the shared flags.
     pub(super) fn listen() -> Signals {
         static SIGNALS: OnceLock<Signals> = OnceLock::new();
         let signals = SIGNALS.get_or_init(|| {
@@ -34,40 +33,40 @@ impl Signals {
                 terminated: register(SIGTERM, ExitStatus::Terminated),
             };
             let watched = signals.clone();
-            thread::spawn(move || watched.enforce());
+            thread::spawn(move || watched.exit_after_grace());
             signals
         });
         signals.clone()
     }
 
-    /// The exit status for the signal that has arrived, if one has.
-    pub(super) fn exit(&self) -> Option<ExitStatus> {
-        let seen = |flag: &AtomicBool| flag.load(Ordering::Relaxed);
-        if seen(&self.interrupted) {
+    /// Returns the exit status for the received signal, if any.
+    pub(super) fn exit_status(&self) -> Option<ExitStatus> {
+        let is_set = |flag: &AtomicBool| flag.load(Ordering::Relaxed);
+        if is_set(&self.interrupted) {
             return Some(ExitStatus::Interrupted);
         }
-        seen(&self.terminated).then_some(ExitStatus::Terminated)
+        is_set(&self.terminated).then_some(ExitStatus::Terminated)
     }
 
-    /// Ends the process [`GRACE`] after a signal. Run folders stay valid: they survive SIGKILL.
-    /// Nothing is printed, because the command may be blocked on a full pipe.
-    fn enforce(&self) -> ! {
+    /// Exits the process [`GRACE_PERIOD`] after a signal. Run folders stay valid, since they
+    /// survive even SIGKILL. Prints nothing, because the command may be blocked on a full pipe.
+    fn exit_after_grace(&self) -> ! {
         loop {
-            if let Some(exit) = self.exit() {
-                thread::sleep(GRACE);
+            if let Some(exit) = self.exit_status() {
+                thread::sleep(GRACE_PERIOD);
                 low_level::exit(exit.code().into());
             }
-            thread::sleep(POLL);
+            thread::sleep(POLL_INTERVAL);
         }
     }
 }
 
-/// A flag that the first signal of a kind sets. The second one ends the process.
+/// Returns a flag that the first `signal` sets. A second `signal` exits the process.
 fn register(signal: i32, exit: ExitStatus) -> Arc<AtomicBool> {
-    let seen = Arc::new(AtomicBool::new(false));
-    // Both fail only for signals that cannot be caught. The order matters: the first signal finds
-    // the flag unset.
-    let _ = flag::register_conditional_shutdown(signal, exit.code().into(), Arc::clone(&seen));
-    let _ = flag::register(signal, Arc::clone(&seen));
-    seen
+    let received = Arc::new(AtomicBool::new(false));
+    // Both calls fail only for signals that cannot be caught. The order matters: the shutdown
+    // handler must see the flag unset on the first signal.
+    let _ = flag::register_conditional_shutdown(signal, exit.code().into(), Arc::clone(&received));
+    let _ = flag::register(signal, Arc::clone(&received));
+    received
 }

@@ -6,15 +6,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::Args;
-use stormglass_format::problem::Problem;
+use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::campaign::{Next, Shard};
 use stormglass_scenarios::studies::sweep::facts::Measure;
 use stormglass_scenarios::studies::sweep::grid::{Grid, GridAxis};
-use stormglass_scenarios::studies::sweep::{Row, Sweep, Swept};
+use stormglass_scenarios::studies::sweep::{SweepRow, Sweep, SweepResults};
 use stormglass_topologies::Registry;
 
-use super::folder::{Folder, Line};
+use super::folder::{Folder, FolderRow};
 use super::progress::Progress;
 use super::signals::Signals;
 use crate::cli::{self, CommandResult, Error, ExitStatus, values};
@@ -32,7 +32,7 @@ mod tests;
 use manifest::Manifest;
 
 /// Default number of seeds per cell.
-const SEEDS: u64 = 20;
+const DEFAULT_SEEDS: u64 = 20;
 
 /// Arguments of `sweep`.
 #[derive(Clone, Debug, Args)]
@@ -52,7 +52,7 @@ pub struct SweepArgs {
     #[arg(long, value_name = "KEYS=VALUES")]
     pub vary: Vec<String>,
     /// Measure to plot, e.g. useful-work or latency-p95; may be repeated [default: outage]
-    #[arg(long, value_name = "NAME", value_parser = measure)]
+    #[arg(long, value_name = "NAME", value_parser = parse_measure)]
     pub measure: Vec<Measure>,
     /// Seeds of each cell: N, A..B, A..=B or commit:HASH+N [default: 20, or those of the figure]
     #[arg(short, long, value_name = "SEEDS", value_parser = values::seeds)]
@@ -79,88 +79,86 @@ pub struct SweepArgs {
     pub json: bool,
 }
 
-fn measure(text: &str) -> Result<Measure, String> {
+fn parse_measure(text: &str) -> Result<Measure, String> {
     Measure::named(text).map_err(|error| format!("{}; {}", error.message, error.help))
 }
 
-/// The request, read and checked.
-struct Asked {
-    /// Name of the folder and the title.
+/// A parsed and validated sweep request.
+struct SweepRequest {
+    /// Name of the default run folder, also shown in progress lines.
     name: String,
     figure: Option<String>,
     scenario: Scenario,
     files: Files,
     grid: Grid,
-    /// The values that were asked for, as `KEYS=VALUES`.
+    /// Requested axis values, as `KEYS=VALUES`.
     vary: Vec<String>,
     seeds: Range<u64>,
     drawing: Drawing,
 }
 
-/// Runs a sweep and shows it.
+/// Runs a sweep, writes its files, and returns a summary.
 ///
 /// # Errors
-/// What is wrong with the arguments or with a file that they name, or that the run folder cannot be
-/// written.
+/// If the arguments or a file that they name are invalid, or the run folder cannot be written.
 pub fn sweep(args: &SweepArgs, registry: &Registry) -> Result<CommandResult, Error> {
     if args.figures {
-        return Ok(CommandResult::new(show::list(), ExitStatus::Holds));
+        return Ok(CommandResult::new(show::list_figures(), ExitStatus::Holds));
     }
-    let asked = asked(args)?;
-    asked.drawing.check(&asked.grid)?;
-    let mut sweep = Sweep::new(&asked.scenario, asked.grid.clone(), asked.seeds.clone())?;
+    let request = parse_request(args)?;
+    request.drawing.check(&request.grid)?;
+    let mut sweep = Sweep::new(&request.scenario, request.grid.clone(), request.seeds.clone())?;
     // An unknown topology is reported before anything runs.
     for cell in &sweep.cells {
         cell.topology(registry)?;
     }
-    let manifest = Manifest::new(&asked, args.shard)?;
+    let manifest = Manifest::new(&request, args.shard)?;
     let path = args.out.clone().or_else(|| args.resume.clone());
-    let path = path.unwrap_or_else(|| Path::new(files::RUNS).join(&asked.name));
+    let path = path.unwrap_or_else(|| Path::new(files::RUNS_DIR).join(&request.name));
     let mut rows = Vec::new();
     let mut folder = match &args.out {
-        Some(out) => Folder::begin(out, &manifest)?,
+        Some(out) => Folder::create(out, &manifest)?,
         None => Folder::resume(&path, &manifest, |row| rows.push(row))?,
     };
-    manifest.fits(&rows, &path)?;
-    // All rows of a folder are measured as the first request for it asked.
+    manifest.check_rows(&rows, &path)?;
+    // Keep measuring as the folder's original request did, so that all rows are comparable.
     sweep.recovery_time = <Manifest as super::folder::Manifest>::read(&path)?.needs_recovery_time();
     if let Some(last) = rows.last() {
         note!("{}: resuming, {} runs already recorded", path.display(), rows.len());
-        is_as_it_was(last, &sweep, &asked.files, registry)?;
+        check_reproducible(last, &sweep, &request.files, registry)?;
     }
-    let stopped = run(args, registry, &sweep, &asked, &mut rows, &mut folder)?;
-    let _ = cli::last_panic();
-    let mut answer = show::answer(&manifest, &asked.scenario, rows, &path, args.json)?;
-    answer.exit = stopped.unwrap_or(answer.exit);
-    Ok(answer)
+    let signal_status = run_missing(args, registry, &sweep, &request, &mut rows, &mut folder)?;
+    let _ = cli::take_last_panic();
+    let mut result = show::write_results(&manifest, &request.scenario, rows, &path, args.json)?;
+    result.exit = signal_status.unwrap_or(result.exit);
+    Ok(result)
 }
 
-/// Reads the arguments.
-fn asked(args: &SweepArgs) -> Result<Asked, Problem> {
+fn parse_request(args: &SweepArgs) -> Result<SweepRequest, Diagnostic> {
     let Some(name) = &args.figure else {
         let name = args.scenario.as_deref().unwrap_or_default();
-        let (scenario, files) = files::scenario(name, &args.settings)?;
+        let (scenario, files) = files::load_scenario(name, &args.settings)?;
         let axes = args.vary.iter().map(|text| GridAxis::parse(text));
         let axes = axes.collect::<Result<Vec<_>, _>>()?;
         let measures = match &args.measure[..] {
             [] => vec![Measure::RecoveryTime],
             measures => measures.to_vec(),
         };
-        return Ok(Asked {
+        return Ok(SweepRequest {
             name: format!("sweep-{}", scenario.name),
             figure: None,
             scenario,
             files,
-            vary: axes.iter().map(GridAxis::written).collect(),
+            vary: axes.iter().map(GridAxis::to_spec).collect(),
             grid: Grid { axes },
-            seeds: args.seeds.clone().unwrap_or(0..SEEDS),
+            seeds: args.seeds.clone().unwrap_or(0..DEFAULT_SEEDS),
             drawing: Drawing::Lines { measures, says: None },
         });
     };
     let preset = figure::find(name)?;
     let settings: Vec<String> = preset.set.iter().chain(&args.settings).cloned().collect();
-    let (scenario, files) = files::scenario(&preset.scenario, &settings)?;
-    Ok(Asked {
+    let (scenario, files) = files::load_scenario(&preset.scenario, &settings)?;
+    Ok(SweepRequest {
         name: preset.name.clone(),
         figure: Some(preset.name.clone()),
         scenario,
@@ -174,14 +172,14 @@ fn asked(args: &SweepArgs) -> Result<Asked, Problem> {
 
 /// Checks that the last recorded run still has the same result: rows of different versions of the
 /// code must not be mixed.
-fn is_as_it_was(
-    last: &Row,
+fn check_reproducible(
+    last: &SweepRow,
     sweep: &Sweep,
     files: &Files,
     registry: &Registry,
-) -> Result<(), Problem> {
-    let number = sweep.number(last.cell, last.seed);
-    if sweep.one(registry, &|name| files.load(name), number)? == *last {
+) -> Result<(), Diagnostic> {
+    let number = sweep.run_number(last.cell, last.seed);
+    if sweep.run_one(registry, &|name| files.load(name), number)? == *last {
         return Ok(());
     }
     let message = format!(
@@ -190,59 +188,59 @@ fn is_as_it_was(
         last.at.join(", "),
         last.seed
     );
-    Err(Problem::new("", message).help("start a new sweep in another folder"))
+    Err(Diagnostic::new("", message).help("start a new sweep in another folder"))
 }
 
-/// Runs what has no row. Returns how the program is asked to end, if it is.
-fn run(
+/// Executes the runs that have no row yet. Returns the exit status of a received signal, if any.
+fn run_missing(
     args: &SweepArgs,
     registry: &Registry,
     sweep: &Sweep,
-    asked: &Asked,
-    rows: &mut Vec<Row>,
+    request: &SweepRequest,
+    rows: &mut Vec<SweepRow>,
     folder: &mut Folder<Manifest>,
 ) -> Result<Option<ExitStatus>, Error> {
-    let there: BTreeSet<u64> = rows.iter().map(|row| sweep.number(row.cell, row.seed)).collect();
-    let wanted = |number: u64| args.shard.has(number) && !there.contains(&number);
-    let of = (0..sweep.runs()).filter(|number| wanted(*number)).count() as u64;
-    if of == 0 {
+    let recorded: BTreeSet<u64> = rows.iter().map(|row| sweep.run_number(row.cell, row.seed)).collect();
+    let is_pending = |number: u64| args.shard.contains(number) && !recorded.contains(&number);
+    let total = (0..sweep.runs()).filter(|number| is_pending(*number)).count() as u64;
+    if total == 0 {
         return Ok(None);
     }
     let signals = Signals::listen();
-    let mut progress = Progress::new(&asked.name, of);
-    let (jobs, mut wrong) = (super::jobs(args.jobs), None);
-    sweep.run(registry, &|name| asked.files.load(name), jobs, &wanted, |row| {
-        if wrong.is_some() {
+    let mut progress = Progress::new(&request.name, total);
+    let (jobs, mut write_error) = (super::job_count(args.jobs), None);
+    sweep.run(registry, &|name| request.files.load(name), jobs, &is_pending, |row| {
+        if write_error.is_some() {
             return Next::Stop;
         }
-        wrong = folder.add(&row).err();
+        write_error = folder.append(&row).err();
         let broken = row.facts.verdict == "broken";
-        progress.step(
+        progress.record_run(
             row.seed,
             false,
             broken.then(|| format!("an invariant at {}", row.at.join(", "))),
         );
         rows.push(row);
-        if signals.exit().is_some() { Next::Stop } else { Next::Continue }
+        if signals.exit_status().is_some() { Next::Stop } else { Next::Continue }
     })?;
     progress.finish();
-    wrong.map_or(Ok(signals.exit()), Err)
+    write_error.map_or(Ok(signals.exit_status()), Err)
 }
 
-impl Line for Row {
-    fn who(&self) -> (String, u64) {
+impl FolderRow for SweepRow {
+    fn run_key(&self) -> (String, u64) {
         (self.at.join(", "), self.seed)
     }
 }
 
-impl Asked {
-    /// The command that repeats it.
+impl SweepRequest {
+    /// Returns the command that repeats the sweep.
     fn command(&self) -> String {
         let mut words = vec!["sweep".to_string()];
         let mut option = |name: &str, value: &str| {
             words.extend([format!("--{name}"), value.to_string()]);
         };
-        let own = match &self.figure {
+        let preset_settings = match &self.figure {
             Some(figure) => {
                 option("figure", figure);
                 figure::find(figure).map_or(0, |preset| preset.set.len())
@@ -255,8 +253,8 @@ impl Asked {
         {
             measures.iter().for_each(|measure| option("measure", measure.name()));
         }
-        let (_, settings) = self.scenario.origin.written().unwrap_or_default();
-        settings.iter().skip(own).for_each(|setting| option("set", setting));
+        let (_, settings) = self.scenario.origin.text_and_settings().unwrap_or_default();
+        settings.iter().skip(preset_settings).for_each(|setting| option("set", setting));
         option("seeds", &format!("{}..{}", self.seeds.start, self.seeds.end));
         if self.figure.is_none() {
             let source = self.scenario.origin.source();
@@ -264,7 +262,7 @@ impl Asked {
                 1,
                 match self.files {
                     Files::Shipped => source.strip_suffix(".toml").unwrap_or(source).to_string(),
-                    Files::Beside(_) | Files::Below(_) => source.to_string(),
+                    Files::Folder(_) | Files::Confined(_) => source.to_string(),
                 },
             );
         }
@@ -273,9 +271,9 @@ impl Asked {
     }
 }
 
-/// All rows of a sweep, sorted, each once.
-fn swept(grid: &Grid, rows: Vec<Row>) -> Arc<Swept> {
+/// Groups the rows by grid cell, and drops duplicates.
+fn group_rows(grid: &Grid, rows: Vec<SweepRow>) -> Arc<SweepResults> {
     let mut seen = BTreeSet::new();
     let rows = rows.into_iter().filter(|row| seen.insert((row.cell, row.seed)));
-    Arc::new(Swept::new(grid, rows))
+    Arc::new(SweepResults::new(grid, rows))
 }

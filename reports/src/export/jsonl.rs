@@ -7,7 +7,7 @@ use stormglass_sim::watch::Stamp;
 use crate::facts;
 use crate::words::Names;
 
-/// The line of an observation.
-pub fn line(at: &Stamp, what: &Observation, names: &Names<'_>) -> String {
-    Value::Object(facts::object(at, what, names)).to_string() + "\n"
+/// Formats an observation as one JSON line.
+pub fn line(stamp: &Stamp, observation: &Observation, names: &Names<'_>) -> String {
+    Value::Object(facts::to_object(stamp, observation, names)).to_string() + "\n"
 }

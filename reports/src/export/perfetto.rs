@@ -1,18 +1,18 @@
 //! A trace for Perfetto, in its native format: <https://ui.perfetto.dev> opens it.
 //!
-//! Each process of the cluster is a process of the trace. It has a track for its runs, one for its
-//! events, and one for each of its tasks: batches of tuples as slices with the CPU time of the
-//! topology, and the task's part in each checkpoint. The process `cluster` has faults, recovery by
-//! phase, generations, checkpoints and counters. Arrows go from a batch to the batches that it
-//! caused, and from a barrier to the tasks that it reached. They follow the causes of simulator
-//! events.
+//! Each cluster process is a trace process, with one track for its incarnations, one for its
+//! events, and one per task. Task tracks show batches of tuples as slices, sized by the topology's
+//! CPU cost, and the task's checkpoint phases. The trace process `cluster` shows faults, recovery
+//! phases, generations, checkpoints and counters. Flow arrows lead from a batch to the batches that
+//! it caused, and from a barrier to the tasks that it reached. Arrows are derived from the causes
+//! of simulator events.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use stormglass_engine::model::ids::TaskId;
 use stormglass_engine::observation::Observation;
-use stormglass_scenarios::outcome::recording::{Chronicle, End};
+use stormglass_scenarios::outcome::recording::{RunHistory, CheckpointEnd};
 use stormglass_scenarios::outcome::{RecoveryFacts, RunOutcome};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
@@ -31,139 +31,138 @@ mod tracks;
 use flows::Flows;
 use tracks::{Slice, Tracks};
 
-/// Data of a trace.
-pub struct Story<'a> {
-    /// The outcome, with a chronicle and a past.
+pub struct TraceInput<'a> {
+    /// Outcome of the run, with its recorded history and event causes.
     pub outcome: &'a RunOutcome,
     /// Names of processes and tasks.
     pub names: &'a Names<'a>,
-    /// Observations in the window.
-    pub told: &'a [(Stamp, Observation)],
-    /// The window.
+    /// Observations in `window`.
+    pub observations: &'a [(Stamp, Observation)],
+    /// Time range to export.
     pub window: Range<Instant>,
 }
 
-/// Length of a batch if the topology has no CPU time.
-const LEAST: Span = Span::micros(1);
+/// Minimum duration of a batch slice, for components without CPU cost.
+const MIN_BATCH_DURATION: Span = Span::micros(1);
 
-/// Bytes of the trace.
-pub fn trace(story: &Story<'_>) -> Vec<u8> {
+/// Encodes the trace.
+pub fn trace(input: &TraceInput<'_>) -> Vec<u8> {
     let mut tracks = Tracks::default();
-    let empty = Chronicle::default();
-    let chronicle = story.outcome.chronicle.as_ref().unwrap_or(&empty);
-    cluster(story, chronicle, &mut tracks);
-    let nodes: BTreeSet<NodeId> = (chronicle.lives.iter().map(|life| life.node))
-        .chain(story.told.iter().map(|(at, _)| at.node))
+    let empty = RunHistory::default();
+    let history = input.outcome.chronicle.as_ref().unwrap_or(&empty);
+    add_cluster_tracks(input, history, &mut tracks);
+    let nodes: BTreeSet<NodeId> = (history.lifetimes.iter().map(|life| life.node))
+        .chain(input.observations.iter().map(|(at, _)| at.node))
         .collect();
     for node in nodes {
-        tracks.process(&story.names.node(node));
-        for life in chronicle.lives.iter().filter(|life| life.node == node) {
-            let until = life.until.unwrap_or(story.outcome.ended);
-            let name = format!("process {}", life.incarnation);
-            tracks.slice(story, &story.names.node(node), "runs", life.from..until, name);
+        tracks.ensure_process(&input.names.node(node));
+        for process_run in history.lifetimes.iter().filter(|life| life.node == node) {
+            let until = process_run.until.unwrap_or(input.outcome.ended);
+            let name = format!("process {}", process_run.incarnation);
+            tracks.add_clipped(input, &input.names.node(node), "runs", process_run.from..until, name);
         }
     }
-    parts(story, chronicle, &mut tracks);
-    let flows = story.outcome.past.as_deref().map(|past| Flows::new(past, story.told));
-    observed(story, flows.as_ref(), &mut tracks);
+    add_checkpoint_tracks(input, history, &mut tracks);
+    let flows = input.outcome.past.as_deref().map(|past| Flows::new(past, input.observations));
+    add_observations(input, flows.as_ref(), &mut tracks);
     tracks.into_bytes()
 }
 
-/// Tracks of the whole cluster.
-fn cluster(story: &Story<'_>, chronicle: &Chronicle, tracks: &mut Tracks) {
+/// Adds the cluster-wide tracks: faults, recovery, generations, checkpoints and counters.
+fn add_cluster_tracks(input: &TraceInput<'_>, history: &RunHistory, tracks: &mut Tracks) {
     const CLUSTER: &str = "cluster";
-    let outcome = story.outcome;
-    tracks.process(CLUSTER);
-    for band in &chronicle.bands {
+    let outcome = input.outcome;
+    tracks.ensure_process(CLUSTER);
+    for band in &history.faults {
         let fault = &outcome.faults[band.fault - 1];
-        let what = fault.planned.action.words();
-        let name = format!("{}: {}, {what}", fault.number, fault.target);
+        let action = fault.planned.action.words();
+        let name = format!("{}: {}, {action}", fault.number, fault.target);
         let track = format!("fault {}", fault.number);
-        tracks.slice(story, CLUSTER, &track, band.from..band.until, name);
+        tracks.add_clipped(input, CLUSTER, &track, band.from..band.until, name);
     }
-    let phases = outcome.recoveries.iter().flat_map(RecoveryFacts::course);
+    let phases = outcome.recoveries.iter().flat_map(RecoveryFacts::intervals);
     for (phase, from, length) in phases.filter(|(.., length)| !length.is_zero()) {
-        tracks.slice(story, CLUSTER, "recovery", from..from + length, PHASES[phase].0.to_string());
+        tracks.add_clipped(input, CLUSTER, "recovery", from..from + length, PHASES[phase].0.to_string());
     }
-    for (at, generation) in chronicle.generations.iter().enumerate() {
-        let next = chronicle.generations.get(at + 1).map_or(outcome.ended, |next| next.granted);
+    for (index, generation) in history.generations.iter().enumerate() {
+        let next = history.generations.get(index + 1).map_or(outcome.ended, |next| next.granted);
         let name = generation.generation.to_string();
-        tracks.slice(story, CLUSTER, "generations", generation.granted..next, name);
+        tracks.add_clipped(input, CLUSTER, "generations", generation.granted..next, name);
     }
-    for checkpoint in &chronicle.checkpoints {
+    for checkpoint in &history.checkpoints {
         let (end, name) = match checkpoint.end {
-            Some((at, End::Completed { .. })) => (at, checkpoint.checkpoint.to_string()),
-            Some((at, End::Aborted(why))) => {
+            Some((at, CheckpointEnd::Completed { .. })) => (at, checkpoint.checkpoint.to_string()),
+            Some((at, CheckpointEnd::Aborted(why))) => {
                 (at, format!("{} aborted: {}", checkpoint.checkpoint, why.text()))
             }
             None => (outcome.ended, format!("{} in progress", checkpoint.checkpoint)),
         };
-        // Two may run at a time.
+        // Two checkpoints may overlap, so alternate between two tracks.
         let track = format!("checkpoints {}", checkpoint.checkpoint.0 % 2 + 1);
-        tracks.slice(story, CLUSTER, &track, checkpoint.triggered..end, name);
+        tracks.add_clipped(input, CLUSTER, &track, checkpoint.triggered..end, name);
     }
-    let series = &chronicle.series;
-    for (at, bucket) in (0..).zip(&series.buckets) {
-        let time = Instant::ZERO + series.width * at;
-        if story.window.contains(&time) {
+    let series = &history.series;
+    for (index, bucket) in (0..).zip(&series.buckets) {
+        let time = Instant::ZERO + series.width * index;
+        if input.window.contains(&time) {
             let rate = |n: u64| n * 1_000_000_000 / series.width.as_nanos();
-            tracks.count(CLUSTER, "read", "records/s", time, rate(bucket.read + bucket.again));
-            tracks.count(CLUSTER, "visible", "outputs/s", time, rate(bucket.visible));
-            tracks.count(CLUSTER, "lag", "records", time, bucket.lag);
+            tracks.add_counter_value(CLUSTER, "read", "records/s", time, rate(bucket.read + bucket.replayed));
+            tracks.add_counter_value(CLUSTER, "visible", "outputs/s", time, rate(bucket.visible));
+            tracks.add_counter_value(CLUSTER, "lag", "records", time, bucket.lag);
         }
     }
 }
 
-/// Each task's part in each checkpoint, on a track of its own.
-fn parts(story: &Story<'_>, chronicle: &Chronicle, tracks: &mut Tracks) {
-    for checkpoint in &chronicle.checkpoints {
-        let granted = chronicle.generations.iter().find(|g| g.generation == checkpoint.generation);
+/// Adds a track per task with its alignment and upload phase in each checkpoint.
+fn add_checkpoint_tracks(input: &TraceInput<'_>, history: &RunHistory, tracks: &mut Tracks) {
+    for checkpoint in &history.checkpoints {
+        let granted = history.generations.iter().find(|g| g.generation == checkpoint.generation);
         let Some(granted) = granted else { continue };
         let nodes: BTreeMap<TaskId, NodeId> = granted.tasks.iter().copied().collect();
-        let end = checkpoint.end.map_or(story.outcome.ended, |(at, _)| at);
+        let end = checkpoint.end.map_or(input.outcome.ended, |(at, _)| at);
         for part in &checkpoint.parts {
             let Some(node) = nodes.get(&part.task) else { continue };
-            let (process, id) = (story.names.node(*node), checkpoint.checkpoint);
-            let track = format!("{} checkpoints", story.names.topology.task_name(part.task));
+            let (process, id) = (input.names.node(*node), checkpoint.checkpoint);
+            let track = format!("{} checkpoints", input.names.topology.task_name(part.task));
             if let Some(from) = part.aligning {
-                let until = part.cut.unwrap_or(end);
-                tracks.slice(story, &process, &track, from..until, format!("{id} alignment"));
+                let until = part.snapshot.unwrap_or(end);
+                tracks.add_clipped(input, &process, &track, from..until, format!("{id} alignment"));
             }
-            if let Some(from) = part.cut {
+            if let Some(from) = part.snapshot {
                 let until = part.acked.unwrap_or(end);
-                tracks.slice(story, &process, &track, from..until, format!("{id} upload"));
+                tracks.add_clipped(input, &process, &track, from..until, format!("{id} upload"));
             }
         }
     }
 }
 
-/// Batches of tuples as slices and other observations as instants, with their arrows.
-fn observed(story: &Story<'_>, flows: Option<&Flows>, tracks: &mut Tracks) {
-    let mut rest = story.told;
-    // End of the last batch of each task: they do not overlap.
-    let mut busy: BTreeMap<TaskId, Instant> = BTreeMap::new();
-    while let Some(((at, what), _)) = rest.split_first() {
-        let process = story.names.node(at.node);
-        let Observation::Executed { task, .. } = *what else {
-            let arrows = flows.map(|flows| flows.of(at.event, what)).unwrap_or_default();
-            let mut slice = Slice::instant(at.time, facts::name(what).to_string(), arrows);
-            slice.facts = facts::facts(what, story.names);
-            let track = match task_of(what) {
-                Some(task) => story.names.topology.task_name(task),
+/// Adds batches of tuples as slices and other observations as instants, with their flow arrows.
+fn add_observations(input: &TraceInput<'_>, flows: Option<&Flows>, tracks: &mut Tracks) {
+    let mut rest = input.observations;
+    // End of each task's last batch, so that batches do not overlap.
+    let mut busy_until: BTreeMap<TaskId, Instant> = BTreeMap::new();
+    while let Some(((stamp, observation), _)) = rest.split_first() {
+        let process = input.names.node(stamp.node);
+        let Observation::Executed { task, .. } = *observation else {
+            let arrows = flows.map(|flows| flows.arrows_at(stamp.event, observation)).unwrap_or_default();
+            let mut slice = Slice::instant(stamp.time, facts::name(observation).to_string(), arrows);
+            slice.annotations = facts::facts(observation, input.names);
+            let track = match task_of(observation) {
+                Some(task) => input.names.topology.task_name(task),
                 None => "events".to_string(),
             };
             tracks.add(&process, &track, slice);
             rest = &rest[1..];
             continue;
         };
-        // All tuples of a task in one simulator event are a batch.
+        // All tuples that a task executes in one simulator event form a batch.
         let in_batch = |(other, what): &&(Stamp, Observation)| {
-            let of = match what {
+            let other_task = match what {
                 Observation::Executed { task, .. } => Some(*task),
                 Observation::Ended { task, .. } | Observation::Answered { task, .. } => Some(*task),
                 _ => None,
             };
-            (other.event, other.node, of) == (at.event, at.node, Some(task))
+            (other.event, other.node, other_task) == (stamp.event, stamp.node, Some(task))
         };
         let length = rest.iter().take_while(in_batch).count();
         let (batch, after) = rest.split_at(length);
@@ -171,21 +170,21 @@ fn observed(story: &Story<'_>, flows: Option<&Flows>, tracks: &mut Tracks) {
         let is_tuple =
             |(_, what): &&(Stamp, Observation)| matches!(what, Observation::Executed { .. });
         let tuples = batch.iter().filter(is_tuple).count() as u64;
-        let cpu = story.names.topology.component_of(task).cpu;
-        let took = (cpu * tuples).max(LEAST);
-        let from = at.time.max(busy.get(&task).copied().unwrap_or(Instant::ZERO));
-        busy.insert(task, from + took);
-        let arrows = flows.map(|flows| flows.of(at.event, what)).unwrap_or_default();
+        let cpu = input.names.topology.component_of(task).cpu;
+        let duration = (cpu * tuples).max(MIN_BATCH_DURATION);
+        let from = stamp.time.max(busy_until.get(&task).copied().unwrap_or(Instant::ZERO));
+        busy_until.insert(task, from + duration);
+        let arrows = flows.map(|flows| flows.arrows_at(stamp.event, observation)).unwrap_or_default();
         let mut slice = Slice::instant(from, words::plural(tuples, "tuple"), arrows);
-        slice.until = Some(from + took);
-        slice.facts = facts::facts(what, story.names);
-        tracks.add(&process, &story.names.topology.task_name(task), slice);
+        slice.until = Some(from + duration);
+        slice.annotations = facts::facts(observation, input.names);
+        tracks.add(&process, &input.names.topology.task_name(task), slice);
     }
 }
 
-/// The task that an observation is about.
-fn task_of(what: &Observation) -> Option<TaskId> {
-    match *what {
+/// Returns the task that an observation refers to, if any.
+fn task_of(observation: &Observation) -> Option<TaskId> {
+    match *observation {
         Observation::Cut { task, .. }
         | Observation::Stepped { task, .. }
         | Observation::Restored { task, .. }

@@ -1,15 +1,16 @@
-//! A log for ShiViz, with vector clocks: <https://bestchai.bitbucket.io/shiviz/> draws it with the
-//! expression that it suggests, `(?<event>.*)\n(?<host>\S*) (?<clock>{.*})`.
+//! A log with vector clocks for ShiViz. <https://bestchai.bitbucket.io/shiviz/> parses it with its
+//! suggested expression, `(?<event>.*)\n(?<host>\S*) (?<clock>{.*})`.
 //!
-//! Every observation in the window is an event of its process. A process's clock counts its own
-//! events from 1. Messages and other causes carry clocks to other processes, observed or not.
+//! Every observation in the window is an event of its process. Each process counts its own events
+//! from 1. Messages and other causes propagate clocks between processes, even through simulator
+//! events without an observation.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stormglass_engine::observation::Observation;
 use stormglass_sim::node::NodeId;
-use stormglass_sim::past::Past;
+use stormglass_sim::past::CausalLog;
 use stormglass_sim::watch::Stamp;
 
 use crate::words::{self, Names};
@@ -17,71 +18,71 @@ use crate::words::{self, Names};
 #[cfg(test)]
 mod tests;
 
-/// Number of earlier events of each process.
-type Clock = Arc<BTreeMap<NodeId, u64>>;
+/// Number of known events per process.
+type VectorClock = Arc<BTreeMap<NodeId, u64>>;
 
-/// The log of the observations in a window.
-pub fn log(past: &Past, told: &[(Stamp, Observation)], names: &Names<'_>) -> String {
+/// Renders the observations as a ShiViz log.
+pub fn log(past: &CausalLog, observations: &[(Stamp, Observation)], names: &Names<'_>) -> String {
     let mut out = String::new();
-    for ((at, what), clock) in told.iter().zip(clocks(past, told)) {
-        let host = names.node(at.node);
-        out.push_str(&format!("{} at {}\n", names.observation(what), words::instant(at.time)));
+    for ((stamp, observation), clock) in observations.iter().zip(vector_clocks(past, observations)) {
+        let host = names.node(stamp.node);
+        out.push_str(&format!("{} at {}\n", names.observation(observation), words::instant(stamp.time)));
         let entries = clock.iter().map(|(node, n)| format!("\"{}\":{n}", names.node(*node)));
         out.push_str(&format!("{host} {{{}}}\n", entries.collect::<Vec<_>>().join(",")));
     }
     out
 }
 
-/// The clock of each observation.
-fn clocks(past: &Past, told: &[(Stamp, Observation)]) -> Vec<Clock> {
-    let [(first, _), ..] = told else { return Vec::new() };
-    let mut clocks = Clocks::default();
-    let mut next = first.event;
-    let mut out = Vec::with_capacity(told.len());
-    for (at, _) in told {
-        while next <= at.event {
-            clocks.happens(past, next);
-            next += 1;
+/// Computes the vector clock of each observation.
+fn vector_clocks(past: &CausalLog, observations: &[(Stamp, Observation)]) -> Vec<VectorClock> {
+    let [(first, _), ..] = observations else { return Vec::new() };
+    let mut clocks = ClockTracker::default();
+    let mut next_event = first.event;
+    let mut out = Vec::with_capacity(observations.len());
+    for (stamp, _) in observations {
+        while next_event <= stamp.event {
+            clocks.on_event(past, next_event);
+            next_event += 1;
         }
-        out.push(clocks.observed(at));
+        out.push(clocks.tick(stamp));
     }
     out
 }
 
-/// The clocks of processes and of simulator events.
+/// Current vector clock of each process, and the clock at each simulator event.
 #[derive(Debug, Default)]
-struct Clocks {
-    nodes: BTreeMap<NodeId, Clock>,
-    events: BTreeMap<u64, Clock>,
+struct ClockTracker {
+    nodes: BTreeMap<NodeId, VectorClock>,
+    events: BTreeMap<u64, VectorClock>,
 }
 
-impl Clocks {
-    /// Merges the clock of an event's cause into that of its process.
-    fn happens(&mut self, past: &Past, event: u64) {
-        let Some(happening) = past.get(event) else { return };
-        let Some(node) = happening.node else { return };
+impl ClockTracker {
+    /// Merges the clock of an event's cause into the clock of the event's process.
+    fn on_event(&mut self, past: &CausalLog, event: u64) {
+        let Some(recorded) = past.get(event) else { return };
+        let Some(node) = recorded.node else { return };
         let mut clock = self.nodes.get(&node).cloned().unwrap_or_default();
-        if let Some(cause) = happening.cause.and_then(|cause| self.events.get(&cause)) {
-            let news = |(node, n): &(&NodeId, &u64)| clock.get(node).is_none_or(|known| known < n);
-            let news: Vec<(NodeId, u64)> =
-                cause.iter().filter(news).map(|(node, n)| (*node, *n)).collect();
-            if !news.is_empty() {
-                Arc::make_mut(&mut clock).extend(news);
+        if let Some(cause) = recorded.cause.and_then(|cause| self.events.get(&cause)) {
+            let is_newer = |(node, n): &(&NodeId, &u64)| clock.get(node).is_none_or(|known| known < n);
+            let newer: Vec<(NodeId, u64)> =
+                cause.iter().filter(is_newer).map(|(node, n)| (*node, *n)).collect();
+            if !newer.is_empty() {
+                Arc::make_mut(&mut clock).extend(newer);
             }
         }
-        self.know(node, event, clock);
+        self.store(node, event, clock);
     }
 
-    /// An observation: the process's own clock ticks.
-    fn observed(&mut self, at: &Stamp) -> Clock {
-        let mut clock = self.nodes.get(&at.node).cloned().unwrap_or_default();
-        *Arc::make_mut(&mut clock).entry(at.node).or_default() += 1;
-        self.know(at.node, at.event, clock.clone());
+    /// Increments the process's own entry, and returns the resulting clock.
+    fn tick(&mut self, stamp: &Stamp) -> VectorClock {
+        let mut clock = self.nodes.get(&stamp.node).cloned().unwrap_or_default();
+        *Arc::make_mut(&mut clock).entry(stamp.node).or_default() += 1;
+        self.store(stamp.node, stamp.event, clock.clone());
         clock
     }
 
-    /// Keeps the clock of an event, unless it is empty.
-    fn know(&mut self, node: NodeId, event: u64, clock: Clock) {
+    /// Stores the clock for the event and its process, unless it is empty.
+    fn store(&mut self, node: NodeId, event: u64, clock: VectorClock) {
         if !clock.is_empty() {
             self.events.insert(event, clock.clone());
             self.nodes.insert(node, clock);

@@ -1,4 +1,4 @@
-//! Names are names: each kind has its own, and no fact hides what every observation has.
+//! Tests that kind names are unique, and that no field shadows a common field.
 
 use std::collections::BTreeSet;
 

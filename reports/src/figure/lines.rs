@@ -1,52 +1,50 @@
-//! Medians against the first axis: a line for each point of the second one, a panel for each
-//! measure and each point of further axes.
+//! Line figures: medians against the first axis, with one line per point of the second axis, and
+//! one panel per measure and combination of further axes.
 
 use stormglass_scenarios::studies::sweep::facts::Measure;
 use stormglass_scenarios::studies::sweep::grid::GridAxis;
 use stormglass_scenarios::studies::sweep::statistics::Summary;
 
-use super::Seen;
+use super::FigureInput;
 use super::titles::{self, TitleSubject};
-use crate::plot::{Axis, Layer, Look, Panel, Plot};
+use crate::plot::{Axis, Layer, SeriesStyle, Panel, Plot};
 
-/// A line: its name, and the samples at each number.
+/// One line of a plot.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Series {
-    /// Its name; empty if it is the only one.
+    /// Name of the line; empty if it is the only one.
     pub label: String,
-    /// Numbers with their samples; those without samples are left out.
+    /// Sample statistics at each x value. Values without samples are omitted.
     pub points: Vec<(f64, Summary)>,
 }
 
-/// Middle of the samples at a point, and the ends of its band.
-pub(super) fn middle(measure: Measure, of: &Summary) -> (f64, f64, f64) {
+/// Returns a point's centre and the low and high end of its band: mean ± 2 standard errors for
+/// averaged measures, otherwise p50, p5 and p95.
+pub(super) fn centre_and_band(measure: Measure, summary: &Summary) -> (f64, f64, f64) {
     match measure.is_averaged() {
-        true => (of.mean, (of.mean - 2.0 * of.error).max(0.0), of.mean + 2.0 * of.error),
-        false => (of.p50, of.p5, of.p95),
+        true => (summary.mean, (summary.mean - 2.0 * summary.error).max(0.0), summary.mean + 2.0 * summary.error),
+        false => (summary.p50, summary.p5, summary.p95),
     }
 }
 
-/// Data of a panel.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Shown {
-    /// Its measure.
+pub struct PanelData {
     pub measure: Measure,
-    /// Its points on further axes; may be empty.
-    pub besides: String,
-    /// The lines.
+    /// Labels of the panel's points on the third and later axes; may be empty.
+    pub facet: String,
     pub series: Vec<Series>,
 }
 
-/// The plot.
-pub fn plot(seen: &Seen<'_>, measures: &[Measure], says: Option<TitleSubject>) -> Plot {
-    let shown = shown(seen, measures);
-    let axis = &super::in_words(&seen.swept.grid.axes[0]);
-    let mut panels: Vec<Panel> = shown.iter().map(|one| panel(axis, one, &shown)).collect();
+/// Builds the line plot. `subject` selects how the title is phrased.
+pub fn plot(input: &FigureInput<'_>, measures: &[Measure], subject: Option<TitleSubject>) -> Plot {
+    let data = collect_panels(input, measures);
+    let axis = &super::with_readable_name(&input.swept.grid.axes[0]);
+    let mut panels: Vec<Panel> = data.iter().map(|one| panel(axis, one, &data)).collect();
     let mut legend = Vec::new();
     // Panels with the same lines share a legend.
-    if panels.len() > 1 && shown[0].series.len() > 1 {
-        let names = shown[0].series.iter().enumerate();
-        legend = names.map(|(number, series)| (Look::of(number), series.label.clone())).collect();
+    if panels.len() > 1 && data[0].series.len() > 1 {
+        let names = data[0].series.iter().enumerate();
+        legend = names.map(|(number, series)| (SeriesStyle::nth(number), series.label.clone())).collect();
         let layers = panels.iter_mut().flat_map(|panel| &mut panel.layers);
         for layer in layers {
             if let Layer::Line { label, .. } = layer {
@@ -60,70 +58,70 @@ pub fn plot(seen: &Seen<'_>, measures: &[Measure], says: Option<TitleSubject>) -
         _ => 2,
     };
     Plot {
-        title: titles::title(says, axis, &shown),
-        subtitle: subtitle(seen, measures),
+        title: titles::title(subject, axis, &data),
+        subtitle: subtitle(input, measures),
         legend,
         panels,
         columns,
-        notes: seen.notes.to_vec(),
+        notes: input.notes.to_vec(),
     }
 }
 
-/// Shares above it are named and drawn by what is missing: 94 % and 98 % look the same, 6 % and
-/// 2 % do not.
-const NEARLY_ALL: f64 = 0.8;
+/// Threshold above which a share is plotted as its complement: 94 % and 98 % look alike, but 6 %
+/// and 2 % do not.
+const COMPLEMENT_THRESHOLD: f64 = 0.8;
 
-/// Data of all panels.
-fn shown(seen: &Seen<'_>, measures: &[Measure]) -> Vec<Shown> {
-    let nearly_all = |measure: Measure| {
-        let all = seen.swept.points.iter().map(|point| point.summary(measure));
-        all.filter(|of| of.samples > 0).all(|of| middle(measure, &of).0 >= NEARLY_ALL)
+/// Collects the data of all panels.
+fn collect_panels(input: &FigureInput<'_>, measures: &[Measure]) -> Vec<PanelData> {
+    let is_nearly_one = |measure: Measure| {
+        let all = input.swept.points.iter().map(|point| point.summary(measure));
+        all.filter(|of| of.samples > 0).all(|of| centre_and_band(measure, &of).0 >= COMPLEMENT_THRESHOLD)
     };
-    let missing = |measure: &Measure| match measure.missing() {
-        Some(missing) if nearly_all(*measure) => missing,
+    let plotted_measure = |measure: &Measure| match measure.complement() {
+        Some(missing) if is_nearly_one(*measure) => missing,
         _ => *measure,
     };
-    let measures: Vec<Measure> = measures.iter().map(missing).collect();
-    let axes = &seen.swept.grid.axes;
-    let points = |axis: usize| axes.get(axis).map_or(1, |axis| axis.points.len());
+    let measures: Vec<Measure> = measures.iter().map(plotted_measure).collect();
+    let axes = &input.swept.grid.axes;
+    let point_count = |axis: usize| axes.get(axis).map_or(1, |axis| axis.points.len());
     let label = |axis: usize, at: usize| match axes.get(axis) {
         Some(axis) => axis.points[at].label.clone(),
         None => String::new(),
     };
-    let mut shown = Vec::new();
+    let mut panels = Vec::new();
     for measure in &measures {
-        // All axes from the third on together.
-        let besides: usize = (2..axes.len()).map(points).product();
-        for panel in 0..besides {
+        // One panel per combination of points on the third and later axes.
+        let facet_count: usize = (2..axes.len()).map(point_count).product();
+        for panel in 0..facet_count {
             let mut rest = panel;
-            let mut at = vec![0; axes.len().saturating_sub(1)];
+            let mut indices = vec![0; axes.len().saturating_sub(1)];
             for axis in (2..axes.len()).rev() {
-                at[axis - 1] = rest % points(axis);
-                rest /= points(axis);
+                indices[axis - 1] = rest % point_count(axis);
+                rest /= point_count(axis);
             }
-            let names = (2..axes.len()).map(|axis| label(axis, at[axis - 1]));
-            let besides = names.collect::<Vec<_>>().join(", ");
-            let series = (0..points(1)).map(|number| {
-                if let Some(first) = at.first_mut() {
+            let names = (2..axes.len()).map(|axis| label(axis, indices[axis - 1]));
+            let facet = names.collect::<Vec<_>>().join(", ");
+            let series = (0..point_count(1)).map(|number| {
+                if let Some(first) = indices.first_mut() {
                     *first = number;
                 }
-                let along = seen.swept.along(0, &at).into_iter();
+                let along = input.swept.along_axis(0, &indices).into_iter();
                 let along = along.map(|(x, point)| (x, point.summary(*measure)));
                 let points = along.filter(|(_, summary)| summary.samples > 0).collect();
                 Series { label: label(1, number), points }
             });
-            shown.push(Shown { measure: *measure, besides, series: series.collect() });
+            panels.push(PanelData { measure: *measure, facet, series: series.collect() });
         }
     }
-    shown
+    panels
 }
 
-/// Scenario, axes and statistics, in a sentence or two.
-fn subtitle(seen: &Seen<'_>, measures: &[Measure]) -> String {
-    let axes = &seen.swept.grid.axes;
-    let runs = seen.swept.points.iter().map(|point| point.runs.len()).max().unwrap_or(0);
-    let axes: Vec<String> = axes.iter().map(|axis| super::in_words(axis).name).collect();
-    let mut out = format!("Scenario {}, by {}. ", seen.scenario.name, axes.join(" and "));
+/// Describes the scenario, the axes and the statistics in one or two sentences.
+fn subtitle(input: &FigureInput<'_>, measures: &[Measure]) -> String {
+    let axes = &input.swept.grid.axes;
+    let runs = input.swept.points.iter().map(|point| point.runs.len()).max().unwrap_or(0);
+    let axes: Vec<String> = axes.iter().map(|axis| super::with_readable_name(axis).name).collect();
+    let mut out = format!("Scenario {}, by {}. ", input.scenario.name, axes.join(" and "));
     out += &match runs {
         1 => "One run per point.".to_string(),
         runs => format!("Median and 5th to 95th percentile of {runs} runs per point."),
@@ -134,34 +132,35 @@ fn subtitle(seen: &Seen<'_>, measures: &[Measure]) -> String {
     out
 }
 
-/// One panel. Panels of the same measure have the same axes, so that they can be compared.
-fn panel(axis: &GridAxis, shown: &Shown, all: &[Shown]) -> Panel {
-    let same = || all.iter().filter(|other| other.measure == shown.measure);
-    let points = || same().flat_map(|one| &one.series).flat_map(|series| &series.points);
-    let unit = shown.measure.unit();
-    let tell = |of: &Summary| middle(shown.measure, of);
-    let heights = || points().flat_map(|(_, of)| <[f64; 3]>::from(tell(of)));
-    let log = Axis::wants_log(heights());
-    let several = shown.series.len() > 1;
+/// Builds one panel. Panels of the same measure share their axis ranges, so that they can be
+/// compared.
+fn panel(axis: &GridAxis, data: &PanelData, all_panels: &[PanelData]) -> Panel {
+    let same_measure = || all_panels.iter().filter(|other| other.measure == data.measure);
+    let points = || same_measure().flat_map(|one| &one.series).flat_map(|series| &series.points);
+    let unit = data.measure.unit();
+    let stats = |of: &Summary| centre_and_band(data.measure, of);
+    let heights = || points().flat_map(|(_, of)| <[f64; 3]>::from(stats(of)));
+    let log = Axis::suits_log_scale(heights());
+    let has_many_series = data.series.len() > 1;
     let mut layers = Vec::new();
-    for (number, series) in shown.series.iter().enumerate() {
-        let look = Look::of(number);
-        let band = series.points.iter().map(|(x, of)| (*x, tell(of).1, tell(of).2)).collect();
+    for (number, series) in data.series.iter().enumerate() {
+        let look = SeriesStyle::nth(number);
+        let band = series.points.iter().map(|(x, of)| (*x, stats(of).1, stats(of).2)).collect();
         layers.push(Layer::Band { points: band, look });
     }
-    for (number, series) in shown.series.iter().enumerate() {
-        let points = series.points.iter().map(|(x, of)| (*x, tell(of).0)).collect();
-        let label = if several { series.label.clone() } else { String::new() };
-        layers.push(Layer::Line { points, look: Look::of(number), label });
+    for (number, series) in data.series.iter().enumerate() {
+        let points = series.points.iter().map(|(x, of)| (*x, stats(of).0)).collect();
+        let label = if has_many_series { series.label.clone() } else { String::new() };
+        layers.push(Layer::Line { points, look: SeriesStyle::nth(number), label });
     }
     let numbers = || axis.points.iter().filter_map(|point| point.number);
-    let mut x = Axis::around(&axis.name, axis.unit, Axis::wants_log(numbers()), numbers());
+    let mut x = Axis::covering(&axis.name, axis.unit, Axis::suits_log_scale(numbers()), numbers());
     if !x.log {
-        x.begin_near(numbers());
+        x.zoom_to(numbers());
     }
-    let mut y = Axis::around(shown.measure.label(), unit, log, heights());
+    let mut y = Axis::covering(data.measure.label(), unit, log, heights());
     if !log {
-        y.begin_near(heights());
+        y.zoom_to(heights());
     }
-    Panel { title: shown.besides.clone(), x, y, layers }
+    Panel { title: data.facet.clone(), x, y, layers }
 }

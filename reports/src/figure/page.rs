@@ -1,6 +1,6 @@
-//! A sweep as one HTML page without external files: the figure, its numbers, and its command.
+//! Renders a sweep as one self-contained HTML page: the figure, its numbers, and its command.
 
-use stormglass_scenarios::studies::sweep::Swept;
+use stormglass_scenarios::studies::sweep::SweepResults;
 use stormglass_scenarios::studies::sweep::facts::Measure;
 
 use crate::page::escaped;
@@ -25,35 +25,33 @@ th.at, td.at { text-align: left; }
 p.quiet { color: #616e7c; font-size: 13px; }
 ";
 
-/// Data of a page.
+/// Contents of the page.
 #[derive(Clone, Copy, Debug)]
 pub struct Page<'a> {
-    /// The question that a shipped figure answers.
-    pub asks: Option<&'a str>,
-    /// The figure.
+    /// Question that the figure answers, if it is a shipped figure.
+    pub question: Option<&'a str>,
     pub plot: &'a Plot,
-    /// The rows.
-    pub swept: &'a Swept,
+    /// Results of the sweep.
+    pub swept: &'a SweepResults,
     /// Columns of the table.
     pub measures: &'a [Measure],
     /// Comparison with the formulas, as text; may be empty.
-    pub says: &'a str,
-    /// The command that repeats the sweep.
+    pub formula_comparison: &'a str,
+    /// Command that repeats the sweep.
     pub command: &'a str,
 }
 
-/// The page.
 pub fn html(page: &Page<'_>) -> String {
     let title = escaped(&page.plot.title);
-    let asks = page.asks.map_or(String::new(), |asks| format!("<p>{}</p>\n", escaped(asks)));
-    let says = match page.says {
+    let question = page.question.map_or(String::new(), |asks| format!("<p>{}</p>\n", escaped(asks)));
+    let comparison = match page.formula_comparison {
         "" => String::new(),
-        says => format!("<h2>Comparison with the formulas</h2>\n<pre>{}</pre>\n", escaped(says)),
+        text => format!("<h2>Comparison with the formulas</h2>\n<pre>{}</pre>\n", escaped(text)),
     };
     format!(
         "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
          <meta name=\"viewport\" content=\"width=device-width\">\n<title>{title}</title>\n\
-         <style>\n{STYLE}</style>\n</head>\n<body>\n<main>\n{asks}<figure>\n{}</figure>\n{says}\
+         <style>\n{STYLE}</style>\n</head>\n<body>\n<main>\n{question}<figure>\n{}</figure>\n{comparison}\
          <h2>Numbers</h2>\n{}<p class=\"quiet\">Median (5th to 95th percentile). Also in \
          points.csv; each run is in runs.csv.</p>\n<h2>Command</h2>\n<pre>{}</pre>\n\
          </main>\n</body>\n</html>\n",
@@ -63,26 +61,26 @@ pub fn html(page: &Page<'_>) -> String {
     )
 }
 
-fn table(swept: &Swept, measures: &[Measure]) -> String {
+fn table(swept: &SweepResults, measures: &[Measure]) -> String {
     let axes =
         swept.grid.axes.iter().map(|axis| format!("<th class=\"at\">{}", escaped(&axis.name)));
     let names = measures.iter().map(|measure| format!("<th>{}", escaped(measure.label())));
     let head: String = axes.chain(["<th>runs".to_string()]).chain(names).collect();
     let mut rows = String::new();
     for (cell, point) in swept.points.iter().enumerate() {
-        let at = swept.grid.cell(cell).into_iter();
-        let at = at.map(|point| format!("<td class=\"at\">{}", escaped(&point.label)));
+        let labels = swept.grid.cell(cell).into_iter();
+        let at = labels.map(|point| format!("<td class=\"at\">{}", escaped(&point.label)));
         let runs = match point.failed() {
             0 => format!("<td>{}", point.runs.len()),
             failed => format!("<td>{}, {failed} failed", point.runs.len()),
         };
         let values = measures.iter().map(|measure| {
             let summary = point.summary(*measure);
-            let of = |value| quantity(value, measure.unit());
+            let with_unit = |value| quantity(value, measure.unit());
             match summary.samples {
                 0 => "<td>".to_string(),
-                1 => format!("<td>{}", of(summary.p50)),
-                _ => format!("<td>{} ({} to {})", of(summary.p50), of(summary.p5), of(summary.p95)),
+                1 => format!("<td>{}", with_unit(summary.p50)),
+                _ => format!("<td>{} ({} to {})", with_unit(summary.p50), with_unit(summary.p5), with_unit(summary.p95)),
             }
         });
         let cells: String = at.chain([runs]).chain(values).collect();

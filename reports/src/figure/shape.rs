@@ -1,122 +1,122 @@
-//! How a line runs: flat, up, down, or with an extreme inside, in a sentence. Points are compared
-//! by their own standard errors.
+//! Classifies a line as flat, rising, falling, or having an interior extreme, and describes it in a
+//! sentence. Points are compared using their own standard errors.
 
 use stormglass_scenarios::studies::sweep::facts::Measure;
 use stormglass_scenarios::studies::sweep::grid::{GridAxis, Unit};
-use stormglass_scenarios::studies::sweep::statistics::{Measured, Summary};
+use stormglass_scenarios::studies::sweep::statistics::{DataPoint, Summary};
 
-use super::lines::middle;
+use super::lines::centre_and_band;
 use crate::plot::quantity;
 
 #[cfg(test)]
 mod tests;
 
-/// How a line runs. Numbers are those of its points.
+/// Shape of a line. The numbers are indices of its points.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LineShape {
-    /// No two points differ.
+    /// No two points differ significantly.
     Flat,
-    /// Up or down between two points, and flat outside of them.
+    /// Rising or falling between two points, and flat outside them.
     Slope {
-        /// Where it begins.
         from: usize,
-        /// Where it ends.
         to: usize,
     },
     /// One point is higher than both ends.
     Peak(usize),
     /// One point is lower than both ends.
     Valley(usize),
-    /// Neither of these.
+    /// None of the other shapes.
     Uneven {
-        /// The lowest point.
+        /// Index of the lowest point.
         low: usize,
-        /// The highest one.
+        /// Index of the highest point.
         high: usize,
     },
 }
 
-/// Minimum difference, as a share of the greater value.
-const SLIGHT: f64 = 0.03;
-/// The same for values without known errors.
-const UNSURE: f64 = 0.13;
-/// Minimum difference in standard errors.
-const ERRORS: f64 = 3.0;
+/// Minimum significant difference, as a share of the larger value.
+const MIN_RELATIVE_DIFF: f64 = 0.03;
+/// Replaces [`MIN_RELATIVE_DIFF`] if a standard error is unknown.
+const FALLBACK_RELATIVE_DIFF: f64 = 0.13;
+/// Minimum significant difference, in standard errors.
+const MIN_STANDARD_ERRORS: f64 = 3.0;
 
 /// Whether two values differ by more than their errors explain.
-pub fn differ(a: &Measured, b: &Measured) -> bool {
-    let slight = if a.error > 0.0 && b.error > 0.0 { SLIGHT } else { UNSURE };
-    let errors = ERRORS * libm::sqrt(a.error * a.error + b.error * b.error);
-    (a.y - b.y).abs() > errors.max(slight * a.y.abs().max(b.y.abs()))
+pub fn differ(a: &DataPoint, b: &DataPoint) -> bool {
+    let min_relative = if a.error > 0.0 && b.error > 0.0 { MIN_RELATIVE_DIFF } else { FALLBACK_RELATIVE_DIFF };
+    let min_absolute = MIN_STANDARD_ERRORS * libm::sqrt(a.error * a.error + b.error * b.error);
+    (a.y - b.y).abs() > min_absolute.max(min_relative * a.y.abs().max(b.y.abs()))
 }
 
-/// A point of a line.
-pub fn measured(measure: Measure, x: f64, of: &Summary) -> Measured {
-    Measured { x, y: middle(measure, of).0, error: of.error }
+/// Converts the sample statistics at `x` to a point of a line.
+pub fn to_point(measure: Measure, x: f64, summary: &Summary) -> DataPoint {
+    DataPoint { x, y: centre_and_band(measure, summary).0, error: summary.error }
 }
 
 impl LineShape {
-    /// Of a line; its points are in order.
-    pub fn of(line: &[Measured]) -> LineShape {
-        let each = || line.iter().enumerate();
-        let some = each().any(|(at, a)| line[at + 1..].iter().any(|b| differ(a, b)));
-        let (Some(first), Some(last), true) = (line.first(), line.last(), some) else {
+    /// Classifies a line whose points are sorted by x.
+    pub fn classify(line: &[DataPoint]) -> LineShape {
+        let indexed = || line.iter().enumerate();
+        let any_differ = indexed().any(|(at, a)| line[at + 1..].iter().any(|b| differ(a, b)));
+        let (Some(first), Some(last), true) = (line.first(), line.last(), any_differ) else {
             return LineShape::Flat;
         };
-        let beyond = |one: &Measured, sign: f64| {
-            [first, last].iter().all(|end| differ(one, end) && sign * (one.y - end.y) > 0.0)
+        let exceeds_both_ends = |point: &DataPoint, sign: f64| {
+            [first, last].iter().all(|end| differ(point, end) && sign * (point.y - end.y) > 0.0)
         };
-        // The farthest one, of all or of those beyond both ends.
-        let farthest = |sign: f64, inside: bool| {
-            let all = each().filter(|(_, one)| !inside || beyond(one, sign));
+        // Index of the highest (`sign` 1) or lowest (-1) point, optionally only among the points
+        // that exceed both ends.
+        let extreme = |sign: f64, interior_only: bool| {
+            let all = indexed().filter(|(_, one)| !interior_only || exceeds_both_ends(one, sign));
             all.max_by(|a, b| (sign * a.1.y).total_cmp(&(sign * b.1.y))).map(|(at, _)| at)
         };
-        match (farthest(-1.0, true), farthest(1.0, true)) {
+        match (extreme(-1.0, true), extreme(1.0, true)) {
             (None, Some(high)) => LineShape::Peak(high),
             (Some(low), None) => LineShape::Valley(low),
             (None, None) if differ(first, last) => LineShape::slope(line),
             _ => LineShape::Uneven {
-                low: farthest(-1.0, false).unwrap_or_default(),
-                high: farthest(1.0, false).unwrap_or_default(),
+                low: extreme(-1.0, false).unwrap_or_default(),
+                high: extreme(1.0, false).unwrap_or_default(),
             },
         }
     }
 
-    fn slope(line: &[Measured]) -> LineShape {
+    fn slope(line: &[DataPoint]) -> LineShape {
         let end = line.len() - 1;
-        let whole = line[end].y - line[0].y;
-        // Flat is what changes by less than a fourth of what an even slope would.
-        let flat = |a: usize, b: usize| {
-            let even = (b - a) as f64 / end as f64 * whole;
-            !differ(&line[a], &line[b]) && (line[b].y - line[a].y).abs() <= even.abs() / 4.0
+        let total_change = line[end].y - line[0].y;
+        // A segment is flat if it changes by at most a quarter of what a constant slope would give.
+        let is_flat = |a: usize, b: usize| {
+            let linear_change = (b - a) as f64 / end as f64 * total_change;
+            !differ(&line[a], &line[b]) && (line[b].y - line[a].y).abs() <= linear_change.abs() / 4.0
         };
-        let from = (0..end).rev().find(|at| (0..=*at).all(|b| flat(0, b))).unwrap_or(0);
-        let to = (from + 1..=end).find(|at| (*at..=end).all(|a| flat(a, end))).unwrap_or(end);
+        let from = (0..end).rev().find(|at| (0..=*at).all(|b| is_flat(0, b))).unwrap_or(0);
+        let to = (from + 1..=end).find(|at| (*at..=end).all(|a| is_flat(a, end))).unwrap_or(end);
         LineShape::Slope { from, to }
     }
 }
 
-/// How a line runs, in a sentence without a full stop: its name, and its unit.
-pub fn sentence(name: &str, unit: Unit, axis: &GridAxis, line: &[Measured]) -> String {
-    let along = &axis.name;
-    let place = |at: usize| quantity(line[at].x, axis.unit);
-    let value = |at: usize| quantity(line[at].y, unit);
+/// Describes the shape of a line in a sentence without a full stop. `name` and `unit` refer to the
+/// y values.
+pub fn describe_line(name: &str, unit: Unit, axis: &GridAxis, line: &[DataPoint]) -> String {
+    let axis_name = &axis.name;
+    let format_x = |at: usize| quantity(line[at].x, axis.unit);
+    let format_y = |at: usize| quantity(line[at].y, unit);
     let end = line.len().saturating_sub(1);
     let extreme = |word: &str, at: usize| {
         format!(
-            "{name} is {word}, {}, where the {along} is {}; it is {} at {} and {} at {}",
-            value(at),
-            place(at),
-            value(0),
-            place(0),
-            value(end),
-            place(end)
+            "{name} is {word}, {}, where the {axis_name} is {}; it is {} at {} and {} at {}",
+            format_y(at),
+            format_x(at),
+            format_y(0),
+            format_x(0),
+            format_y(end),
+            format_x(end)
         )
     };
-    match LineShape::of(line) {
-        LineShape::Flat => format!("{name} is {} at any {along}", value(end)),
+    match LineShape::classify(line) {
+        LineShape::Flat => format!("{name} is {} at any {axis_name}", format_y(end)),
         LineShape::Slope { from, to } => {
-            let way = if line[from].y < line[to].y { "rises" } else { "falls" };
+            let direction = if line[from].y < line[to].y { "rises" } else { "falls" };
             let steady = match (from > 0, to < end) {
                 (false, false) => "",
                 (true, false) => "; below that it stays the same",
@@ -124,21 +124,21 @@ pub fn sentence(name: &str, unit: Unit, axis: &GridAxis, line: &[Measured]) -> S
                 (true, true) => "; outside of that it stays the same",
             };
             format!(
-                "{name} {way} from {} to {} as the {along} grows from {} to {}{steady}",
-                value(from),
-                value(to),
-                place(from),
-                place(to)
+                "{name} {direction} from {} to {} as the {axis_name} grows from {} to {}{steady}",
+                format_y(from),
+                format_y(to),
+                format_x(from),
+                format_x(to)
             )
         }
         LineShape::Peak(at) => extreme("highest", at),
         LineShape::Valley(at) => extreme("lowest", at),
         LineShape::Uneven { low, high } => format!(
-            "{name} is lowest, {}, where the {along} is {}, and highest, {}, where it is {}",
-            value(low),
-            place(low),
-            value(high),
-            place(high)
+            "{name} is lowest, {}, where the {axis_name} is {}, and highest, {}, where it is {}",
+            format_y(low),
+            format_x(low),
+            format_y(high),
+            format_x(high)
         ),
     }
 }

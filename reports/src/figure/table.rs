@@ -1,19 +1,18 @@
-//! The rows and the points of a sweep as CSV, with columns that stay as they are: new ones come
-//! last.
+//! CSV output of a sweep. Existing columns are stable; new ones are appended.
 //!
-//! `runs.csv` has a line for each run: for each axis its label and, where it is a number, that
-//! number in the unit that the column ends with; then the columns of [`COLUMNS`].
+//! `runs.csv` has one line per run. Each axis contributes its label and, if it is numeric, its
+//! value in the unit that the column name ends with. `seed` and the [`COLUMNS`] follow.
 //!
 //! `points.csv` has a line for each cell and measure: the axes as above, then `measure`, `unit`,
 //! `runs`, `samples`, `mean`, `error` (the standard error of the mean), `min`, `p5`, `p50`, `p95`
 //! and `max`. A measure without a sample has no line.
 
-use stormglass_scenarios::studies::sweep::Swept;
+use stormglass_scenarios::studies::sweep::SweepResults;
 use stormglass_scenarios::studies::sweep::facts::{Measure, SweepFacts};
 use stormglass_scenarios::studies::sweep::grid::{Grid, Unit};
 use stormglass_scenarios::studies::sweep::statistics::Summary;
 
-/// A column of `runs.csv`: its name, and what stands in it.
+/// A column of `runs.csv`: its name, and the function that computes its value.
 pub type Column = (&'static str, fn(&SweepFacts) -> String);
 
 /// The columns of `runs.csv` after those of the axes and `seed`. Times are in nanoseconds of
@@ -26,27 +25,27 @@ pub const COLUMNS: &[Column] = &[
     ("useful_ppm", |f| f.useful_ppm.to_string()),
     ("model_ppm", |f| f.model_ppm.map_or(String::new(), |ppm| ppm.to_string())),
     ("restarts", |f| f.restarts.to_string()),
-    ("recovery_time_ns", |f| phases(f, 0..5)),
+    ("recovery_time_ns", |f| phase_sum(f, 0..5)),
     ("recovery_time_unknown", |f| f.recovery_unknown.map_or("", |why| why.name()).to_string()),
-    ("detection_ns", |f| phases(f, 0..1)),
-    ("decision_ns", |f| phases(f, 1..2)),
-    ("restore_ns", |f| phases(f, 2..3)),
-    ("replay_ns", |f| phases(f, 3..4)),
-    ("catch_up_ns", |f| phases(f, 4..5)),
+    ("detection_ns", |f| phase_sum(f, 0..1)),
+    ("decision_ns", |f| phase_sum(f, 1..2)),
+    ("restore_ns", |f| phase_sum(f, 2..3)),
+    ("replay_ns", |f| phase_sum(f, 3..4)),
+    ("catch_up_ns", |f| phase_sum(f, 4..5)),
     ("suspicions", |f| f.suspicions.to_string()),
     ("wrong_suspicions", |f| f.wrong_suspicions.to_string()),
-    ("noticed_p50_ns", |f| if_any(f.noticed[0], f.noticed[1])),
-    ("noticed_max_ns", |f| if_any(f.noticed[0], f.noticed[3])),
-    ("latency_p50_ns", |f| if_any(f.latency[0], f.latency[1])),
-    ("latency_p95_ns", |f| if_any(f.latency[0], f.latency[2])),
-    ("latency_p99_ns", |f| if_any(f.latency[0], f.latency[3])),
-    ("latency_max_ns", |f| if_any(f.latency[0], f.latency[4])),
+    ("noticed_p50_ns", |f| if_sampled(f.noticed[0], f.noticed[1])),
+    ("noticed_max_ns", |f| if_sampled(f.noticed[0], f.noticed[3])),
+    ("latency_p50_ns", |f| if_sampled(f.latency[0], f.latency[1])),
+    ("latency_p95_ns", |f| if_sampled(f.latency[0], f.latency[2])),
+    ("latency_p99_ns", |f| if_sampled(f.latency[0], f.latency[3])),
+    ("latency_max_ns", |f| if_sampled(f.latency[0], f.latency[4])),
     ("triggered", |f| f.triggered.to_string()),
     ("completed", |f| f.completed.to_string()),
     ("expired", |f| f.expired.to_string()),
     ("aborted", |f| f.aborted.to_string()),
-    ("checkpoint_p50_ns", |f| if_any(f.checkpoint[0], f.checkpoint[1])),
-    ("checkpoint_max_ns", |f| if_any(f.checkpoint[0], f.checkpoint[3])),
+    ("checkpoint_p50_ns", |f| if_sampled(f.checkpoint[0], f.checkpoint[1])),
+    ("checkpoint_max_ns", |f| if_sampled(f.checkpoint[0], f.checkpoint[3])),
     ("state_bytes", |f| f.state_bytes.to_string()),
     ("interval_ns", |f| f.interval_ns.map_or(String::new(), |ns| ns.to_string())),
     ("read", |f| f.read.to_string()),
@@ -62,52 +61,51 @@ pub const COLUMNS: &[Column] = &[
     ("memory_bytes", |f| f.memory_bytes.to_string()),
 ];
 
-fn if_any(any: u64, value: u64) -> String {
-    if any > 0 { value.to_string() } else { String::new() }
+fn if_sampled(samples: u64, value: u64) -> String {
+    if samples > 0 { value.to_string() } else { String::new() }
 }
 
-/// The sum of some phases of a run's longest recovery.
-fn phases(facts: &SweepFacts, those: std::ops::Range<usize>) -> String {
-    facts.recovery.map_or(String::new(), |all| all[those].iter().sum::<u64>().to_string())
+/// Returns the total duration of a range of phases of the run's longest recovery, in nanoseconds.
+fn phase_sum(facts: &SweepFacts, range: std::ops::Range<usize>) -> String {
+    facts.recovery.map_or(String::new(), |all| all[range].iter().sum::<u64>().to_string())
 }
 
-/// `runs.csv`.
-pub fn runs(swept: &Swept) -> String {
+/// Renders `runs.csv`.
+pub fn runs_csv(swept: &SweepResults) -> String {
     let names = COLUMNS.iter().map(|(name, _)| (*name).to_string());
-    let header = axes(&swept.grid).into_iter().chain(["seed".to_string()]).chain(names);
-    let mut out = line(header);
+    let header = axis_headers(&swept.grid).into_iter().chain(["seed".to_string()]).chain(names);
+    let mut out = csv_line(header);
     for run in swept.points.iter().flat_map(|point| &point.runs) {
         let facts = COLUMNS.iter().map(|(_, of)| of(&run.facts));
-        let at = at(&swept.grid, run.cell).into_iter();
-        out += &line(at.chain([run.seed.to_string()]).chain(facts));
+        let coordinates = axis_values(&swept.grid, run.cell).into_iter();
+        out += &csv_line(coordinates.chain([run.seed.to_string()]).chain(facts));
     }
     out
 }
 
-/// `points.csv`.
-pub fn points(swept: &Swept) -> String {
+/// Renders `points.csv`.
+pub fn points_csv(swept: &SweepResults) -> String {
     let fixed =
         ["measure", "unit", "runs", "samples", "mean", "error", "min", "p5", "p50", "p95", "max"];
-    let header = axes(&swept.grid).into_iter().chain(fixed.map(str::to_string));
-    let mut out = line(header);
+    let header = axis_headers(&swept.grid).into_iter().chain(fixed.map(str::to_string));
+    let mut out = csv_line(header);
     for (cell, point) in swept.points.iter().enumerate() {
         for measure in Measure::ALL {
             let Summary { samples, mean, error, min, p5, p50, p95, max } = point.summary(*measure);
             if samples == 0 {
                 continue;
             }
-            let told = [measure.name(), measure.unit().name()].map(str::to_string);
+            let labels = [measure.name(), measure.unit().name()].map(str::to_string);
             let counts = [point.runs.len() as u64, samples].map(|n| n.to_string());
             let numbers = [mean, error, min, p5, p50, p95, max].map(|n| n.to_string());
-            let all = at(&swept.grid, cell).into_iter().chain(told).chain(counts).chain(numbers);
-            out += &line(all);
+            let cells = axis_values(&swept.grid, cell).into_iter().chain(labels).chain(counts).chain(numbers);
+            out += &csv_line(cells);
         }
     }
     out
 }
 
-/// The columns of the axes.
-fn axes(grid: &Grid) -> Vec<String> {
+fn axis_headers(grid: &Grid) -> Vec<String> {
     let mut names = Vec::new();
     for axis in &grid.axes {
         names.push(axis.name.clone());
@@ -121,8 +119,8 @@ fn axes(grid: &Grid) -> Vec<String> {
     names
 }
 
-/// What stands in them.
-fn at(grid: &Grid, cell: usize) -> Vec<String> {
+/// Returns a cell's values for the columns of [`axis_headers`].
+fn axis_values(grid: &Grid, cell: usize) -> Vec<String> {
     let mut values = Vec::new();
     for (axis, point) in grid.axes.iter().zip(grid.cell(cell)) {
         values.push(point.label.clone());
@@ -133,8 +131,8 @@ fn at(grid: &Grid, cell: usize) -> Vec<String> {
     values
 }
 
-/// A line of CSV.
-pub(crate) fn line(cells: impl Iterator<Item = String>) -> String {
+/// Joins cells into a CSV line, quoting them where necessary.
+pub(crate) fn csv_line(cells: impl Iterator<Item = String>) -> String {
     let quoted = |cell: String| match cell.contains([',', '"', '\n']) {
         true => format!("\"{}\"", cell.replace('"', "\"\"")),
         false => cell,

@@ -18,7 +18,7 @@ fn shipped_figures_are_well_formed() {
     assert_eq!(names.len(), all.len());
 }
 
-/// Other values for an axis: keys that move together still do, and its other points stay.
+/// Overriding the values of an axis keeps its joined keys and its additional points.
 #[test]
 fn a_figure_takes_other_values() {
     let grid = |name: &str, vary: &str| find(name).unwrap().grid(&[vary.to_string()]).unwrap();

@@ -1,10 +1,10 @@
-//! Files that are written beside their place and renamed: they are there as a whole or not at all.
+//! Atomic file output: data goes to a temporary file, which is renamed into place when complete.
 
 use std::fs::{self, File};
 use std::io::{BufWriter, ErrorKind, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 
-use stormglass_format::problem::Problem;
+use stormglass_format::problem::Diagnostic;
 
 use super::unwritable;
 use crate::stderr::note;
@@ -13,62 +13,61 @@ use crate::words;
 #[cfg(test)]
 mod tests;
 
-/// The name that stands for standard output.
+/// Path that denotes standard output.
 pub(crate) const STDOUT: &str = "-";
 
-/// A file that is being written. The first error is kept until [`Output::finish`] reports it.
+/// A file that is being written. The first error is stored until [`Output::finish`] reports it.
 pub(crate) struct Output {
     path: PathBuf,
-    /// Where it is written until it is complete; none for standard output, devices and pipes, which
-    /// cannot be renamed.
-    part: Option<PathBuf>,
-    to: Option<BufWriter<Box<dyn Write>>>,
-    bytes: u64,
-    failed: Option<std::io::Error>,
+    /// Temporary file; `None` for standard output, devices and pipes, which cannot be renamed.
+    temp_path: Option<PathBuf>,
+    writer: Option<BufWriter<Box<dyn Write>>>,
+    bytes_written: u64,
+    error: Option<std::io::Error>,
 }
 
 impl Output {
     /// Opens the file at a path; `-` is standard output.
     pub(crate) fn new(path: &Path) -> Output {
-        let (part, to, failed) = match open(path) {
+        let (temp_path, writer, error) = match open(path) {
             Ok((part, to)) => (part, Some(BufWriter::new(to)), None),
             Err(error) => (None, None, Some(error)),
         };
-        Output { path: path.to_path_buf(), part, to, bytes: 0, failed }
+        Output { path: path.to_path_buf(), temp_path, writer, bytes_written: 0, error }
     }
 
     pub(crate) fn write(&mut self, bytes: &[u8]) {
-        if let (Some(to), None) = (&mut self.to, &self.failed) {
-            self.failed = to.write_all(bytes).err();
-            self.bytes += bytes.len() as u64;
+        if let (Some(writer), None) = (&mut self.writer, &self.error) {
+            self.error = writer.write_all(bytes).err();
+            self.bytes_written += bytes.len() as u64;
         }
     }
 
-    /// Puts the file in its place, and returns its size in bytes.
+    /// Renames the file into place, and returns its size in bytes.
     ///
     /// # Errors
-    /// The first error since it was opened. Nothing is left behind then.
-    pub(crate) fn finish(mut self) -> Result<u64, Problem> {
-        let flushed = self.to.take().map_or(Ok(()), |mut to| to.flush());
-        let written = self.failed.take().map_or(flushed, Err);
-        let placed = written.and_then(|()| match &self.part {
-            Some(part) => fs::rename(part, resolved(&self.path)),
+    /// Returns the first error since the file was opened. The temporary file is then removed.
+    pub(crate) fn finish(mut self) -> Result<u64, Diagnostic> {
+        let flushed = self.writer.take().map_or(Ok(()), |mut to| to.flush());
+        let written = self.error.take().map_or(flushed, Err);
+        let renamed = written.and_then(|()| match &self.temp_path {
+            Some(temp_path) => fs::rename(temp_path, resolve_links(&self.path)),
             None => Ok(()),
         });
-        match placed {
-            // `| head` has read enough.
-            Err(error) if self.part.is_none() && error.kind() == ErrorKind::BrokenPipe => Ok(()),
-            placed => placed.map_err(|error| unwritable(&self.path, &error)),
+        match renamed {
+            // The reader, e.g. `head`, closed the pipe early.
+            Err(error) if self.temp_path.is_none() && error.kind() == ErrorKind::BrokenPipe => Ok(()),
+            result => result.map_err(|error| unwritable(&self.path, &error)),
         }?;
-        self.part = None;
-        Ok(self.bytes)
+        self.temp_path = None;
+        Ok(self.bytes_written)
     }
 
-    /// The same, and says so on a terminal.
+    /// Calls [`Output::finish`], and reports the written file if standard error is a terminal.
     ///
     /// # Errors
-    /// As [`Output::finish`].
-    pub(crate) fn finish_and_tell(self) -> Result<(), Problem> {
+    /// See [`Output::finish`].
+    pub(crate) fn finish_and_report(self) -> Result<(), Diagnostic> {
         let path = self.path.clone();
         let bytes = self.finish()?;
         if std::io::stderr().is_terminal() && path != Path::new(STDOUT) {
@@ -80,25 +79,25 @@ impl Output {
 
 impl Drop for Output {
     fn drop(&mut self) {
-        if let Some(part) = &self.part {
-            // What is incomplete has no use, and an error here has no remedy.
-            let _ = fs::remove_file(part);
+        if let Some(temp_path) = &self.temp_path {
+            // The incomplete file is useless, and an error here cannot be handled.
+            let _ = fs::remove_file(temp_path);
         }
     }
 }
 
-/// Writes a whole file.
+/// Writes a whole file atomically.
 ///
 /// # Errors
-/// If it cannot be written; a file that was there before is left as it was.
-pub(crate) fn write(path: &Path, bytes: &[u8]) -> Result<(), Problem> {
+/// If the file cannot be written. An existing file is then left unchanged.
+pub(crate) fn write(path: &Path, bytes: &[u8]) -> Result<(), Diagnostic> {
     let mut output = Output::new(path);
     output.write(bytes);
     output.finish().map(|_| ())
 }
 
-/// The file that a path leads to: a link stays a link.
-fn resolved(path: &Path) -> PathBuf {
+/// Resolves symlinks, so that the rename replaces the target and not the link.
+fn resolve_links(path: &Path) -> PathBuf {
     fs::canonicalize(path).unwrap_or_else(|_| path.to_path_buf())
 }
 
@@ -106,16 +105,16 @@ fn open(path: &Path) -> std::io::Result<(Option<PathBuf>, Box<dyn Write>)> {
     if path == Path::new(STDOUT) {
         return Ok((None, Box::new(std::io::stdout())));
     }
-    let place = resolved(path);
-    match fs::metadata(&place) {
-        Ok(there) if there.is_dir() => return Err(ErrorKind::IsADirectory.into()),
-        Ok(there) if !there.is_file() => {
-            return Ok((None, Box::new(fs::OpenOptions::new().write(true).open(place)?)));
+    let target = resolve_links(path);
+    match fs::metadata(&target) {
+        Ok(metadata) if metadata.is_dir() => return Err(ErrorKind::IsADirectory.into()),
+        Ok(metadata) if !metadata.is_file() => {
+            return Ok((None, Box::new(fs::OpenOptions::new().write(true).open(target)?)));
         }
         _ => {}
     }
-    // Two processes that write the same file do not write into the same part.
-    let part = place.with_added_extension(format!("{}.part", std::process::id()));
-    let file = File::create(&part)?;
-    Ok((Some(part), Box::new(file)))
+    // The process ID keeps concurrent writers of the same file apart.
+    let temp_path = target.with_added_extension(format!("{}.part", std::process::id()));
+    let file = File::create(&temp_path)?;
+    Ok((Some(temp_path), Box::new(file)))
 }

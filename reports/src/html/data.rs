@@ -1,12 +1,12 @@
-//! Data of a page's drawing, as compact JSON. Times are whole microseconds since the start of the
-//! run, processes and tasks are places in their lists, and -1 stands for a missing time or place.
+//! Chart data of the HTML page, as compact JSON. Times are whole microseconds since the start of
+//! the run. Processes and tasks are indices into their lists. -1 denotes a missing time or index.
 
 use std::collections::BTreeMap;
 
 use serde::Serialize;
 use stormglass_engine::model::ids::TaskId;
 use stormglass_scenarios::checkers::finding::Witness;
-use stormglass_scenarios::outcome::recording::{Chronicle, End, TimeSeries};
+use stormglass_scenarios::outcome::recording::{RunHistory, CheckpointEnd, TimeSeries};
 use stormglass_scenarios::outcome::{RunOutcome, recording};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
@@ -18,39 +18,38 @@ use crate::timeline::{self, TimelineEvent};
 use crate::words::{self, Names};
 
 /// Maximum number of observations on a page; the most frequent kinds are thinned out.
-const SHOWN: usize = 20_000;
-/// Sign of an observation that proves a violation.
+const MAX_OBSERVATIONS: usize = 20_000;
+/// Timeline symbol of an observation that proves a violation.
 const WITNESS: char = '✗';
-/// Least time before and after what a page opens with.
-const MARGIN: Span = Span::millis(300);
+/// Minimum margin on each side of the initially visible time range.
+const MIN_FOCUS_MARGIN: Span = Span::millis(300);
 
-/// Everything that is drawn.
 #[derive(Debug, Serialize)]
-pub(super) struct Data {
+pub(super) struct ChartData {
     end: u64,
     nodes: Vec<String>,
     tasks: Vec<String>,
-    lives: Vec<Life>,
-    faults: Vec<Fault>,
-    bands: Vec<Band>,
-    recoveries: Vec<RecoveryFacts>,
-    violations: Vec<Violated>,
-    /// What the page opens with: the time around the first violation, if there is one.
+    lives: Vec<IncarnationJson>,
+    faults: Vec<FaultJson>,
+    bands: Vec<FaultBandJson>,
+    recoveries: Vec<RecoveryJson>,
+    violations: Vec<ViolationJson>,
+    /// Initially visible time range: the time around the first violation, if there is one.
     pub(super) focus: Option<[u64; 2]>,
-    /// Place in `story` of the last observation that proves the first violation.
+    /// Index in `story` of the last observation that proves the first violation.
     witness: i64,
-    generations: Vec<Generation>,
-    checkpoints: Vec<Checkpoint>,
-    series: Columns,
-    story: Story,
+    generations: Vec<GenerationJson>,
+    checkpoints: Vec<CheckpointJson>,
+    series: SeriesColumns,
+    story: ObservationColumns,
     events: Events,
-    /// Number of observations that are left out.
+    /// Number of observations omitted from the page.
     #[serde(skip)]
-    pub(super) left_out: usize,
+    pub(super) omitted: usize,
 }
 
 #[derive(Debug, Serialize)]
-struct Life {
+struct IncarnationJson {
     node: i32,
     life: u32,
     from: u64,
@@ -58,7 +57,7 @@ struct Life {
 }
 
 #[derive(Debug, Serialize)]
-struct Fault {
+struct FaultJson {
     number: usize,
     at: i64,
     what: String,
@@ -68,7 +67,7 @@ struct Fault {
 }
 
 #[derive(Debug, Serialize)]
-struct Band {
+struct FaultBandJson {
     fault: usize,
     node: i32,
     from: u64,
@@ -76,45 +75,44 @@ struct Band {
 }
 
 #[derive(Debug, Serialize)]
-struct RecoveryFacts {
+struct RecoveryJson {
     title: String,
     began: u64,
     phases: [u64; 5],
 }
 
-/// An invariant that was found broken.
 #[derive(Debug, Serialize)]
-struct Violated {
+struct ViolationJson {
     at: u64,
     law: &'static str,
 }
 
 #[derive(Debug, Serialize)]
-struct Generation {
+struct GenerationJson {
     id: u32,
     granted: u64,
     running: i64,
     restore: i64,
-    /// The process of each task.
+    /// Index of each task's process.
     tasks: Vec<i32>,
 }
 
 #[derive(Debug, Serialize)]
-struct Checkpoint {
+struct CheckpointJson {
     id: u32,
     kind: &'static str,
     generation: u32,
     triggered: u64,
     ended: i64,
-    /// Why it was aborted; empty if it was not.
+    /// Reason for the abort; empty if the checkpoint was not aborted.
     reason: &'static str,
     bytes: u64,
-    /// For each task: its place, six times since the trigger, and bytes.
+    /// Per task: its index, the times of six steps relative to the trigger, and the size in bytes.
     parts: Vec<[i64; 8]>,
 }
 
 #[derive(Debug, Default, Serialize)]
-struct Columns {
+struct SeriesColumns {
     width: u64,
     arrived: Vec<u64>,
     read: Vec<u64>,
@@ -125,20 +123,22 @@ struct Columns {
     lag: Vec<u64>,
 }
 
-/// Observations in columns, in the order of time.
+/// Observations in columnar form, in time order.
 #[derive(Debug, Default, Serialize)]
-struct Story {
-    /// Times, as differences.
+struct ObservationColumns {
+    /// Times, delta-encoded.
     t: Vec<u64>,
+    /// Process indices.
     n: Vec<i32>,
-    /// Signs, as in the timeline.
+    /// Symbols, as in the text timeline.
     s: String,
+    /// Descriptions.
     w: Vec<String>,
-    /// Places of their events.
+    /// Indices of the simulator events.
     e: Vec<i64>,
 }
 
-/// All tasks in order.
+/// Returns all task IDs in order.
 fn tasks(report: &Report<'_>) -> impl Iterator<Item = TaskId> + use<> {
     (1..=report.topology.tasks()).map(TaskId)
 }
@@ -147,133 +147,134 @@ const fn micros(at: Instant) -> u64 {
     at.nanos() / 1_000
 }
 
-fn maybe(at: Option<Instant>) -> i64 {
+fn optional_micros(at: Option<Instant>) -> i64 {
     at.map_or(-1, |at| micros(at) as i64)
 }
 
-/// Places of processes in the page's list.
+/// Index of each process in the page's list.
 struct Lanes(BTreeMap<NodeId, i32>);
 
 impl Lanes {
-    fn place(&self, node: NodeId) -> i32 {
+    fn index_of(&self, node: NodeId) -> i32 {
         self.0.get(&node).copied().unwrap_or(-1)
     }
 }
 
-impl Data {
-    pub(super) fn new(report: &Report<'_>, chronicle: &Chronicle) -> Data {
+impl ChartData {
+    pub(super) fn new(report: &Report<'_>, history: &RunHistory) -> ChartData {
         let (outcome, names) = (report.outcome, report.names());
-        let mut told = timeline::told(report);
-        add_witnesses(&mut told, outcome, &names);
-        let nodes = timeline::columns(&names.places, &told);
+        let mut entries = timeline::collect_events(report);
+        add_witnesses(&mut entries, outcome, &names);
+        let nodes = timeline::column_nodes(&names.places, &entries);
         let lanes = Lanes((0..).zip(&nodes).map(|(at, node)| (*node, at)).collect());
-        let shown = thinned(&told, SHOWN);
+        let shown = thin_out(&entries, MAX_OBSERVATIONS);
         let observed = || shown.iter().filter_map(|told| told.event);
         let events = match &outcome.past {
-            Some(past) => Events::behind(past, observed(), |node| lanes.place(node)),
+            Some(past) => Events::with_causes(past, observed(), |node| lanes.index_of(node)),
             None => Events::default(),
         };
-        Data {
+        ChartData {
             end: micros(outcome.ended),
             nodes: nodes.iter().map(|node| names.node(*node)).collect(),
             tasks: tasks(report).map(|task| names.topology.task_name(task)).collect(),
-            lives: chronicle.lives.iter().map(|life| lanes.life(life)).collect(),
+            lives: history.lifetimes.iter().map(|life| lanes.incarnation(life)).collect(),
             faults: outcome.faults.iter().map(fault).collect(),
-            bands: chronicle.bands.iter().map(|band| lanes.band(band)).collect(),
-            recoveries: outcome.recoveries.iter().flat_map(recovery).collect(),
+            bands: history.faults.iter().map(|band| lanes.band(band)).collect(),
+            recoveries: outcome.recoveries.iter().flat_map(recovery_stages).collect(),
             violations: (outcome.violations().iter())
-                .map(|violation| Violated {
+                .map(|violation| ViolationJson {
                     at: micros(violation.at),
                     law: violation.invariant().name(),
                 })
                 .collect(),
-            focus: focus(outcome),
+            focus: focus_range(outcome),
             witness: (outcome.violations().first())
                 .and_then(|violation| violation.events.last())
                 .and_then(|last| shown.iter().position(|told| is_witness(told, last)))
                 .map_or(-1, |at| at as i64),
-            generations: (chronicle.generations.iter())
+            generations: (history.generations.iter())
                 .map(|generation| lanes.generation(report, generation))
                 .collect(),
-            checkpoints: chronicle.checkpoints.iter().map(checkpoint).collect(),
-            series: columns(&chronicle.series),
-            story: story(&shown, &lanes, &events),
-            left_out: told.len() - shown.len(),
+            checkpoints: history.checkpoints.iter().map(checkpoint).collect(),
+            series: series_columns(&history.series),
+            story: observation_columns(&shown, &lanes, &events),
+            omitted: entries.len() - shown.len(),
             events,
         }
     }
 
-    /// JSON that can stand inside of a script element.
+    /// Serializes the data as JSON that is safe to embed in a `<script>` element.
     pub(super) fn json(&self) -> String {
         let json = serde_json::to_string(self).expect("it is plain data");
         json.replace("</", "<\\/").replace("<!--", "<\\u0021--")
     }
 }
 
-/// Marks the observations that prove violations, and adds those that the timeline has not.
-fn add_witnesses(told: &mut Vec<TimelineEvent>, outcome: &RunOutcome, names: &Names<'_>) {
+/// Marks the observations that prove violations, and adds any that the timeline lacks.
+fn add_witnesses(entries: &mut Vec<TimelineEvent>, outcome: &RunOutcome, names: &Names<'_>) {
     for witness in outcome.violations().iter().flat_map(|violation| &violation.events) {
-        let (at, node, words) = (witness.at, witness.node, names.observation(&witness.what));
-        let same =
-            |told: &&mut TimelineEvent| (told.at, told.node, &told.words) == (at, node, &words);
-        if let Some(told) = told.iter_mut().find(same) {
-            told.sign = WITNESS;
+        let (at, node, words) = (witness.at, witness.node, names.observation(&witness.observation));
+        let is_same =
+            |entry: &&mut TimelineEvent| (entry.at, entry.node, &entry.description) == (at, node, &words);
+        if let Some(entry) = entries.iter_mut().find(is_same) {
+            entry.symbol = WITNESS;
             continue;
         }
         let events = outcome.past.iter().flat_map(|past| past.all());
         let event = events.filter(|(_, event)| event.time == at && event.node == Some(node)).last();
         let event = event.map(|(number, _)| number);
-        told.push(TimelineEvent { at, node, sign: WITNESS, words, event });
+        entries.push(TimelineEvent { at, node, symbol: WITNESS, description: words, event });
     }
-    told.sort_by_key(|told| told.at);
+    entries.sort_by_key(|told| told.at);
 }
 
-fn is_witness(told: &TimelineEvent, witness: &Witness) -> bool {
-    told.sign == WITNESS && (told.at, told.node) == (witness.at, witness.node)
+fn is_witness(entry: &TimelineEvent, witness: &Witness) -> bool {
+    entry.symbol == WITNESS && (entry.at, entry.node) == (witness.at, witness.node)
 }
 
-/// The time from the last fault before the first violation, or from what proves it, until it was
-/// found, with a margin.
-fn focus(outcome: &RunOutcome) -> Option<[u64; 2]> {
+/// Returns the time range to show for the first violation, with a margin. The range starts at the
+/// last effective fault before the earliest evidence, or else at that evidence, and ends at the
+/// violation.
+fn focus_range(outcome: &RunOutcome) -> Option<[u64; 2]> {
     let violation = outcome.violations().first()?;
     let proof = violation.events.iter().map(|witness| witness.at).min();
     let proof = proof.map_or(violation.at, |at| at.min(violation.at));
     let faults = outcome.faults.iter().filter(|fault| fault.took_effect);
     let fault = faults.filter_map(|fault| fault.at).filter(|at| *at <= proof).max();
     let (from, to) = (micros(fault.unwrap_or(proof)), micros(violation.at));
-    let margin = ((to - from) / 8).max(MARGIN.as_nanos() / 1_000);
+    let margin = ((to - from) / 8).max(MIN_FOCUS_MARGIN.as_nanos() / 1_000);
     Some([from.saturating_sub(margin), (to + margin).min(micros(outcome.ended))])
 }
 
 impl Lanes {
-    fn life(&self, life: &recording::Life) -> Life {
-        let recording::Life { node, incarnation, from, until } = *life;
-        Life { node: self.place(node), life: incarnation, from: micros(from), until: maybe(until) }
+    fn incarnation(&self, life: &recording::ProcessLifetime) -> IncarnationJson {
+        let recording::ProcessLifetime { node, incarnation, from, until } = *life;
+        IncarnationJson { node: self.index_of(node), life: incarnation, from: micros(from), until: optional_micros(until) }
     }
 
-    fn band(&self, band: &recording::Band) -> Band {
-        let recording::Band { fault, node, from, until } = *band;
-        Band { fault, node: self.place(node), from: micros(from), until: micros(until) }
+    fn band(&self, band: &recording::FaultInterval) -> FaultBandJson {
+        let recording::FaultInterval { fault, node, from, until } = *band;
+        FaultBandJson { fault, node: self.index_of(node), from: micros(from), until: micros(until) }
     }
 
     fn generation(
         &self,
         report: &Report<'_>,
         generation: &recording::GenerationHistory,
-    ) -> Generation {
-        let of: BTreeMap<_, _> = generation.tasks.iter().copied().collect();
-        let place = |task| of.get(&task).map_or(-1, |node| self.place(*node));
-        Generation {
+    ) -> GenerationJson {
+        let nodes: BTreeMap<_, _> = generation.tasks.iter().copied().collect();
+        let node_index = |task| nodes.get(&task).map_or(-1, |node| self.index_of(*node));
+        GenerationJson {
             id: generation.generation.0,
             granted: micros(generation.granted),
-            running: maybe(generation.running),
+            running: optional_micros(generation.running),
             restore: generation.restore.map_or(-1, |id| id.0.into()),
-            tasks: tasks(report).map(place).collect(),
+            tasks: tasks(report).map(node_index).collect(),
         }
     }
 }
 
-fn fault(fault: &stormglass_scenarios::outcome::FaultOutcome) -> Fault {
+fn fault(fault: &stormglass_scenarios::outcome::FaultOutcome) -> FaultJson {
     let effect = match (fault.at, fault.took_effect) {
         (None, _) => "not triggered".to_string(),
         (_, false) => "no effect".to_string(),
@@ -286,9 +287,9 @@ fn fault(fault: &stormglass_scenarios::outcome::FaultOutcome) -> Fault {
             words
         }
     };
-    Fault {
+    FaultJson {
         number: fault.number,
-        at: maybe(fault.at),
+        at: optional_micros(fault.at),
         what: fault.planned.action.words(),
         target: fault.target.to_string(),
         effective: fault.took_effect,
@@ -296,12 +297,12 @@ fn fault(fault: &stormglass_scenarios::outcome::FaultOutcome) -> Fault {
     }
 }
 
-/// The stages of a recovery, one for each of its restarts.
-fn recovery(recovery: &stormglass_scenarios::outcome::RecoveryFacts) -> Vec<RecoveryFacts> {
-    let time = text::recovery::time(recovery.time()).unwrap_or_default();
-    let title = format!("recovery time {time}; {}", text::recovery::note(recovery));
-    let beginnings = recovery.course().filter(|(phase, ..)| *phase == 0).map(|(_, from, _)| from);
-    let stage = |(began, phases): (Instant, &[Span; 5])| RecoveryFacts {
+/// Returns the stages of a recovery, one per restart.
+fn recovery_stages(recovery: &stormglass_scenarios::outcome::RecoveryFacts) -> Vec<RecoveryJson> {
+    let time = text::recovery::format_time(recovery.time()).unwrap_or_default();
+    let title = format!("recovery time {time}; {}", text::recovery::restarts_note(recovery));
+    let beginnings = recovery.intervals().filter(|(phase, ..)| *phase == 0).map(|(_, from, _)| from);
+    let stage = |(began, phases): (Instant, &[Span; 5])| RecoveryJson {
         title: title.clone(),
         began: micros(began),
         phases: phases.map(|span| span.as_nanos() / 1_000),
@@ -309,40 +310,40 @@ fn recovery(recovery: &stormglass_scenarios::outcome::RecoveryFacts) -> Vec<Reco
     beginnings.zip(&recovery.stages).map(stage).collect()
 }
 
-fn checkpoint(history: &recording::CheckpointHistory) -> Checkpoint {
+fn checkpoint(history: &recording::CheckpointHistory) -> CheckpointJson {
     let since = |at: Option<Instant>| {
         at.map_or(-1, |at| (at.since(history.triggered).as_nanos() / 1_000) as i64)
     };
-    let part = |part: &recording::PartHistory| {
-        let steps = [part.aligning, part.cut, part.sent, part.uploading, part.acked, part.notified];
+    let part = |part: &recording::TaskCheckpointHistory| {
+        let steps = [part.aligning, part.snapshot, part.barriers_sent, part.uploading, part.acked, part.notified];
         let [aligning, cut, sent, uploading, acked, notified] = steps.map(since);
         let task = i64::from(part.task.0) - 1;
         [task, aligning, cut, sent, uploading, acked, notified, part.bytes as i64]
     };
     let (reason, bytes) = match history.end {
-        Some((_, End::Completed { bytes })) => ("", bytes),
-        Some((_, End::Aborted(reason))) => (reason.text(), 0),
+        Some((_, CheckpointEnd::Completed { bytes })) => ("", bytes),
+        Some((_, CheckpointEnd::Aborted(reason))) => (reason.text(), 0),
         None => ("", 0),
     };
-    Checkpoint {
+    CheckpointJson {
         id: history.checkpoint.0,
         kind: history.kind.name(),
         generation: history.generation.0,
         triggered: micros(history.triggered),
-        ended: maybe(history.end.map(|(at, _)| at)),
+        ended: optional_micros(history.end.map(|(at, _)| at)),
         reason,
         bytes,
         parts: history.parts.iter().map(part).collect(),
     }
 }
 
-fn columns(series: &TimeSeries) -> Columns {
+fn series_columns(series: &TimeSeries) -> SeriesColumns {
     let micros = |span: Span| span.as_nanos() / 1_000;
-    let mut columns = Columns { width: micros(series.width), ..Columns::default() };
+    let mut columns = SeriesColumns { width: micros(series.width), ..SeriesColumns::default() };
     for bucket in &series.buckets {
         columns.arrived.push(bucket.arrived);
         columns.read.push(bucket.read);
-        columns.again.push(bucket.again);
+        columns.again.push(bucket.replayed);
         columns.visible.push(bucket.visible);
         columns.p50.push(micros(bucket.latency.p50));
         columns.p99.push(micros(bucket.latency.p99));
@@ -351,41 +352,42 @@ fn columns(series: &TimeSeries) -> Columns {
     columns
 }
 
-fn story(shown: &[&TimelineEvent], lanes: &Lanes, events: &Events) -> Story {
-    let mut story = Story::default();
+fn observation_columns(shown: &[&TimelineEvent], lanes: &Lanes, events: &Events) -> ObservationColumns {
+    let mut story = ObservationColumns::default();
     let mut last = 0;
-    for told in shown {
-        let t = micros(told.at);
+    for entry in shown {
+        let t = micros(entry.at);
         story.t.push(t - last);
-        story.n.push(lanes.place(told.node));
-        story.s.push(told.sign);
-        story.w.push(told.words.clone());
-        story.e.push(told.event.map_or(-1, |event| events.place(event)));
+        story.n.push(lanes.index_of(entry.node));
+        story.s.push(entry.symbol);
+        story.w.push(entry.description.clone());
+        story.e.push(entry.event.map_or(-1, |event| events.index_of(event)));
         last = t;
     }
     story
 }
 
-/// At most `most` observations: all of the rare kinds, and the first ones of the frequent kinds.
-pub(super) fn thinned(told: &[TimelineEvent], most: usize) -> Vec<&TimelineEvent> {
+/// Selects at most `limit` observations: all of the rare kinds, and the first ones of the frequent
+/// kinds.
+pub(super) fn thin_out(entries: &[TimelineEvent], limit: usize) -> Vec<&TimelineEvent> {
     let mut counts: BTreeMap<char, usize> = BTreeMap::new();
-    told.iter().for_each(|told| *counts.entry(told.sign).or_default() += 1);
+    entries.iter().for_each(|told| *counts.entry(told.symbol).or_default() += 1);
     let mut by_count: Vec<(usize, char)> = counts.iter().map(|(sign, n)| (*n, *sign)).collect();
     by_count.sort_unstable();
-    let (mut room, mut kinds) = (most, by_count.len());
-    let mut left: BTreeMap<char, usize> = BTreeMap::new();
+    let (mut remaining, mut kinds) = (limit, by_count.len());
+    let mut quotas: BTreeMap<char, usize> = BTreeMap::new();
     for (count, sign) in by_count {
-        let share = count.min(room.div_ceil(kinds));
-        left.insert(sign, share);
-        room -= share;
+        let quota = count.min(remaining.div_ceil(kinds));
+        quotas.insert(sign, quota);
+        remaining -= quota;
         kinds -= 1;
     }
-    let keep = |told: &&TimelineEvent| match left.get_mut(&told.sign) {
-        Some(left) if *left > 0 => {
-            *left -= 1;
+    let keep = |entry: &&TimelineEvent| match quotas.get_mut(&entry.symbol) {
+        Some(quota) if *quota > 0 => {
+            *quota -= 1;
             true
         }
         _ => false,
     };
-    told.iter().filter(keep).collect()
+    entries.iter().filter(keep).collect()
 }

@@ -1,24 +1,23 @@
-//! The document: what people read without drawing anything.
+//! Static part of the HTML page: the text and the tables.
 
 use std::fmt::Write;
 
-use stormglass_scenarios::outcome::recording::{CheckpointHistory, Chronicle, End};
+use stormglass_scenarios::outcome::recording::{CheckpointHistory, RunHistory, CheckpointEnd};
 use stormglass_scenarios::outcome::{
     ComponentFacts, FaultOutcome, LoadFacts, RecoveryFacts, RestartFacts,
 };
 use stormglass_sim::time::Instant;
 
-use super::data::Data;
+use super::data::ChartData;
 use crate::page::{Align, escaped};
-use crate::summary::{COMPONENTS, PHASES, Report};
+use crate::summary::{COMPONENT_COLUMNS, PHASES, Report};
 use crate::text::recovery as text;
 use crate::words::{self, count, plural};
 
 const STYLE: &str = include_str!("style.css");
 const SCRIPT: &str = include_str!("script.js");
-/// Colours of the page, by their names in the style sheet. Each has one meaning: a failure, a phase
-/// of a recovery, a part of a checkpoint, an election, records, a process.
-const KEY: [(&str, &str); 12] = [
+/// Legend of the page: the style sheet's name for each colour, and its meaning.
+const LEGEND: [(&str, &str); 12] = [
     ("fault", "fault or failure"),
     ("detection", "recovery: detection"),
     ("decision", "decision"),
@@ -32,26 +31,27 @@ const KEY: [(&str, &str); 12] = [
     ("records-2", "arrived, p99"),
     ("process", "process running"),
 ];
-/// Rates and percentiles of fewer records than this say nothing, and are left out at the top.
-const ENOUGH: u64 = 100;
+/// Minimum number of records for the top tiles to show rates and percentiles.
+const MIN_RECORDS_FOR_STATS: u64 = 100;
 
-/// A run as a page. Its outcome needs a chronicle; a story and a past add events and their causes.
+/// Renders a run as an HTML page. The outcome needs its recorded history. Recorded observations and
+/// causes, if present, are shown as well.
 pub fn page(report: &Report<'_>) -> String {
-    let empty = Chronicle::default();
-    let chronicle = report.outcome.chronicle.as_ref().unwrap_or(&empty);
-    let data = Data::new(report, chronicle);
+    let empty = RunHistory::default();
+    let history = report.outcome.chronicle.as_ref().unwrap_or(&empty);
+    let data = ChartData::new(report, history);
     let title = format!("{}, seed {}", report.outcome.scenario, report.outcome.seed);
     let parts = [
         header(report),
         tiles(report),
         violations(report),
-        labelled("checks", "Checks", &report.checked()),
-        stage(&data),
-        faults(report, chronicle),
+        labelled_section("checks", "Checks", &report.check_lines()),
+        timeline_section(&data),
+        faults(report, history),
         recoveries(report),
         restarts(report),
-        checkpoints(report, chronicle),
-        labelled("flow", "Throughput and latency", &report.went_through()),
+        checkpoints(report, history),
+        labelled_section("flow", "Throughput and latency", &report.metric_lines()),
         components(report),
         plan(report),
     ];
@@ -71,9 +71,9 @@ pub fn page(report: &Report<'_>) -> String {
 
 fn header(report: &Report<'_>) -> String {
     let outcome = report.outcome;
-    let (_, sentence) = report.sentence();
+    let (_, sentence) = report.verdict_sentence();
     let name = outcome.verdict.name();
-    let drew: String =
+    let drawn_choices: String =
         outcome.drew.iter().map(|(what, label)| format!(", {what} {label}")).collect();
     let bugs: String = outcome.bugs.iter().map(|bug| format!(", planted bug {bug}")).collect();
     format!(
@@ -82,16 +82,16 @@ fn header(report: &Report<'_>) -> String {
          <span class=\"soft\">Digest <code>{}</code></span></p>\n\
          <div class=\"command\"><code id=\"repeat\">{}</code>\
          <button id=\"copy\" type=\"button\">copy</button></div>\n</header>\n",
-        report.verdict(),
+        report.verdict_label(),
         escaped(&sentence),
         escaped(&outcome.scenario),
         outcome.seed,
-        escaped(&drew),
+        escaped(&drawn_choices),
         plural(outcome.coordinators.into(), "coordinator"),
         escaped(&bugs),
         words::instant(outcome.ended),
         outcome.digest,
-        escaped(report.repeat),
+        escaped(report.rerun_command),
     )
 }
 
@@ -99,32 +99,32 @@ fn tiles(report: &Report<'_>) -> String {
     let outcome = report.outcome;
     let (flow, checkpoints) = (&outcome.flow, &outcome.checkpoints);
     let mut tiles = vec![(count(outcome.input.records), "records".to_string())];
-    let mut tile = |number: String, what: String| tiles.push((number, what));
-    if outcome.input.records >= ENOUGH {
+    let mut tile = |number: String, caption: String| tiles.push((number, caption));
+    if outcome.input.records >= MIN_RECORDS_FOR_STATS {
         let rate = words::thousandths(flow.records_per_second_milli);
         tile(format!("{rate}/s"), format!("throughput; {} records replayed", count(flow.replayed)));
         let p99 = words::span(flow.latency.p99);
         tile(words::span(flow.latency.p50), format!("latency p50; p99 {p99}"));
-        let calm = count(flow.calm_lag);
-        tile(count(flow.max_lag), format!("max lag in records; {calm} (p99) without faults"));
+        let baseline_lag = count(flow.calm_lag);
+        tile(count(flow.max_lag), format!("max lag in records; {baseline_lag} (p99) without faults"));
     }
     if !outcome.faults.is_empty() {
         let effective = outcome.effective_faults();
         tile(format!("{effective} of {}", outcome.faults.len()), "faults took effect".to_string());
     }
     let restarts = plural(outcome.restarts.len() as u64, "restart");
-    if let Some(time) = text::time(outcome.recovery_time) {
+    if let Some(time) = text::format_time(outcome.recovery_time) {
         tile(time, format!("recovery time; {restarts}"));
     } else if !outcome.restarts.is_empty() {
         tile(restarts, "of the job".to_string());
     }
     if checkpoints.triggered > 0 {
-        let (done, all) = (count(checkpoints.completed), count(checkpoints.triggered));
+        let (completed, triggered) = (count(checkpoints.completed), count(checkpoints.triggered));
         let p50 = words::span(checkpoints.duration.p50);
-        tile(format!("{done} of {all}"), format!("checkpoints completed; p50 {p50}"));
+        tile(format!("{completed} of {triggered}"), format!("checkpoints completed; p50 {p50}"));
     }
-    let tiles = tiles.iter().map(|(number, what)| {
-        format!("<div><b>{}</b><span>{}</span></div>", escaped(number), escaped(what))
+    let tiles = tiles.iter().map(|(number, caption)| {
+        format!("<div><b>{}</b><span>{}</span></div>", escaped(number), escaped(caption))
     });
     format!("<section class=\"facts\" id=\"tiles\">{}</section>\n", tiles.collect::<String>())
 }
@@ -134,7 +134,7 @@ fn violations(report: &Report<'_>) -> String {
     let mut out = String::new();
     for violation in report.outcome.violations() {
         let events = violation.events.iter().map(|event| {
-            let (node, words) = (names.node(event.node), names.observation(&event.what));
+            let (node, words) = (names.node(event.node), names.observation(&event.observation));
             let cells = [words::instant(event.at), node, words].map(|cell| escaped(&cell));
             format!("<tr><td class=\"n\">{}<td>{}<td>{}</tr>", cells[0], cells[1], cells[2])
         });
@@ -152,17 +152,17 @@ fn violations(report: &Report<'_>) -> String {
     match out.is_empty() {
         true => out,
         false => {
-            let what = if report.misses() { "Missed thresholds" } else { "Broken invariants" };
-            format!("<section id=\"broken\"><h2>{what}</h2>\n{out}</section>\n")
+            let heading = if report.misses_thresholds() { "Missed thresholds" } else { "Broken invariants" };
+            format!("<section id=\"broken\"><h2>{heading}</h2>\n{out}</section>\n")
         }
     }
 }
 
-fn stage(data: &Data) -> String {
-    let key = KEY.map(|(colour, what)| {
-        format!("<span><i style=\"background:var(--{colour})\"></i>{what}</span>")
+fn timeline_section(data: &ChartData) -> String {
+    let legend = LEGEND.map(|(colour, meaning)| {
+        format!("<span><i style=\"background:var(--{colour})\"></i>{meaning}</span>")
     });
-    let left_out = match data.left_out {
+    let omitted_note = match data.omitted {
         0 => String::new(),
         n => {
             let events = plural(n as u64, "event");
@@ -187,15 +187,15 @@ fn stage(data: &Data) -> String {
          <aside id=\"panel\"><h3>Details</h3><p>Click an event (a mark in the row of a process) \
          to see the chain of messages that caused it. Click a checkpoint to see what each task \
          did.</p><p class=\"soft\">Fault numbers are those of the table below. Zoom in to see the \
-         kind of each event, and each task's part in a checkpoint.</p>{left_out}</aside></div>\
+         kind of each event, and each task's part in a checkpoint.</p>{omitted_note}</aside></div>\
          </section>\n",
-        key.concat(),
+        legend.concat(),
     )
 }
 
-/// A table with a heading in a section of its own; columns that begin with `#` are numbers.
-fn table(id: &str, title: &str, note: &str, columns: &[&str], rows: &[String]) -> String {
-    let heads = columns.iter().map(|name| match name.strip_prefix('#') {
+/// Renders a section with a heading and a table. A `#` before a column name marks a numeric column.
+fn table_section(id: &str, title: &str, note: &str, columns: &[&str], rows: &[String]) -> String {
+    let headings = columns.iter().map(|name| match name.strip_prefix('#') {
         Some(name) => format!("<th class=\"n\">{name}"),
         None => format!("<th>{name}"),
     });
@@ -204,31 +204,32 @@ fn table(id: &str, title: &str, note: &str, columns: &[&str], rows: &[String]) -
          <div class=\"scroll\"><table><thead><tr>{}</tr></thead>\n\
          <tbody>{}</tbody></table></div></section>\n",
         escaped(note),
-        heads.collect::<String>(),
+        headings.collect::<String>(),
         rows.concat(),
     )
 }
 
-/// A row. A click on it shows its time in the timeline.
-fn row(times: Option<(Instant, Instant)>, more: &str, cells: &[(bool, String)]) -> String {
+/// Renders a table row. Clicking it zooms the timeline to `times`. Each cell's flag says whether it
+/// is numeric.
+fn row(times: Option<(Instant, Instant)>, attributes: &str, cells: &[(bool, String)]) -> String {
     let times = times.map_or(String::new(), |(from, to)| {
         let micros = |at: Instant| at.nanos() / 1_000;
-        format!(" data-from=\"{}\" data-to=\"{}\"{more}", micros(from), micros(to))
+        format!(" data-from=\"{}\" data-to=\"{}\"{attributes}", micros(from), micros(to))
     });
-    let cells = cells.iter().map(|(number, cell)| match number {
+    let cells = cells.iter().map(|(is_numeric, cell)| match is_numeric {
         true => format!("<td class=\"n\">{cell}"),
         false => format!("<td>{cell}"),
     });
     format!("<tr{times}>{}</tr>\n", cells.collect::<String>())
 }
 
-fn faults(report: &Report<'_>, chronicle: &Chronicle) -> String {
+fn faults(report: &Report<'_>, history: &RunHistory) -> String {
     let faults = &report.outcome.faults;
     if faults.is_empty() {
         return String::new();
     }
-    let of = |fault: &FaultOutcome| {
-        let band = chronicle.bands.iter().find(|band| band.fault == fault.number);
+    let fault_row = |fault: &FaultOutcome| {
+        let band = history.faults.iter().find(|band| band.fault == fault.number);
         let until = band.map(|band| band.until);
         let effect = match (fault.at, fault.took_effect, fault.messages_lost) {
             (None, ..) => "not triggered".to_string(),
@@ -250,8 +251,8 @@ fn faults(report: &Report<'_>, chronicle: &Chronicle) -> String {
     let effective = report.outcome.effective_faults();
     let note = format!("{effective} of {} took effect", faults.len());
     let columns = ["##", "#at", "fault", "target", "#records in flight", "effect"];
-    let rows: Vec<String> = faults.iter().map(of).collect();
-    table("faults", "Faults", &note, &columns, &rows)
+    let rows: Vec<String> = faults.iter().map(fault_row).collect();
+    table_section("faults", "Faults", &note, &columns, &rows)
 }
 
 fn restarts(report: &Report<'_>) -> String {
@@ -259,30 +260,30 @@ fn restarts(report: &Report<'_>) -> String {
     if restarts.is_empty() {
         return String::new();
     }
-    let of = |restart: &RestartFacts| {
+    let restart_row = |restart: &RestartFacts| {
         let cells = [
-            (true, text::fault(restart.fault)),
+            (true, text::fault_number(restart.fault)),
             (true, words::instant(restart.decided())),
-            (false, text::origin(restart, report.scenario.recovery)),
+            (false, text::restore_source(restart, report.scenario.recovery)),
             (true, words::span(restart.downtime())),
-            (false, escaped(&text::reason(restart))),
+            (false, escaped(&text::restart_reason(restart))),
         ];
         row(Some((restart.began, restart.end())), "", &cells)
     };
     let columns = ["#fault", "#at", "from", "#downtime", "reason"];
-    let rows: Vec<String> = restarts.iter().map(of).collect();
-    table("restarts", "Restarts", &plural(rows.len() as u64, "restart"), &columns, &rows)
+    let rows: Vec<String> = restarts.iter().map(restart_row).collect();
+    table_section("restarts", "Restarts", &plural(rows.len() as u64, "restart"), &columns, &rows)
 }
 
 fn recoveries(report: &Report<'_>) -> String {
     let (time, recoveries) = (report.outcome.recovery_time, &report.outcome.recoveries);
-    let note = match (time.unknown(), text::time(time)) {
-        (Some(why), _) => format!("unknown: {}", text::unknown(why)),
+    let note = match (time.unknown(), text::format_time(time)) {
+        (Some(why), _) => format!("unknown: {}", text::unknown_reason(why)),
         (None, Some(time)) if !recoveries.is_empty() => format!("longest: {time}"),
         _ => return String::new(),
     };
     let longest = recoveries.iter().map(RecoveryFacts::length).max().unwrap_or_default();
-    let of = |recovery: &RecoveryFacts| {
+    let recovery_row = |recovery: &RecoveryFacts| {
         let bar: String = (recovery.phases().iter().zip(PHASES))
             .map(|(length, (name, _))| {
                 let share = length.as_nanos() as f64 * 100.0 / longest.as_nanos().max(1) as f64;
@@ -291,9 +292,9 @@ fn recoveries(report: &Report<'_>) -> String {
                 format!("<i title=\"{title}\" style=\"{style}\"></i>")
             })
             .collect();
-        let mut cells = vec![(true, text::fault(recovery.fault)), (false, text::note(recovery))];
+        let mut cells = vec![(true, text::fault_number(recovery.fault)), (false, text::restarts_note(recovery))];
         cells.extend(recovery.phases().map(|length| (true, words::span(length))));
-        cells.push((true, text::time(recovery.time()).unwrap_or_default()));
+        cells.push((true, text::format_time(recovery.time()).unwrap_or_default()));
         cells.push((false, format!("<div class=\"phases\">{bar}</div>")));
         row(Some((recovery.began, recovery.began + recovery.length())), "", &cells)
     };
@@ -308,17 +309,17 @@ fn recoveries(report: &Report<'_>) -> String {
         "#total",
         "phases",
     ];
-    let rows: Vec<String> = recoveries.iter().map(of).collect();
-    table("recoveries", "Recovery time", &note, &columns, &rows)
+    let rows: Vec<String> = recoveries.iter().map(recovery_row).collect();
+    table_section("recoveries", "Recovery time", &note, &columns, &rows)
 }
 
-fn checkpoints(report: &Report<'_>, chronicle: &Chronicle) -> String {
-    let of = |history: &CheckpointHistory| {
+fn checkpoints(report: &Report<'_>, run_history: &RunHistory) -> String {
+    let checkpoint_row = |history: &CheckpointHistory| {
         let end = history.end.map(|(at, _)| at);
-        let took = end.map_or("-".to_string(), |at| words::span(at.since(history.triggered)));
-        let (became, bytes) = match history.end {
-            Some((_, End::Completed { bytes })) => ("completed".to_string(), words::bytes(bytes)),
-            Some((_, End::Aborted(reason))) => {
+        let duration = end.map_or("-".to_string(), |at| words::span(at.since(history.triggered)));
+        let (result, bytes) = match history.end {
+            Some((_, CheckpointEnd::Completed { bytes })) => ("completed".to_string(), words::bytes(bytes)),
+            Some((_, CheckpointEnd::Aborted(reason))) => {
                 (format!("<span class=\"aborted\">{}</span>", reason.text()), "-".to_string())
             }
             None => ("in progress".to_string(), "-".to_string()),
@@ -331,8 +332,8 @@ fn checkpoints(report: &Report<'_>, chronicle: &Chronicle) -> String {
             (false, history.kind.name().to_string()),
             (true, history.generation.0.to_string()),
             (true, words::instant(history.triggered)),
-            (true, took),
-            (false, became),
+            (true, duration),
+            (false, result),
             (true, bytes),
             (true, acked.to_string()),
             (false, escaped(&slowest)),
@@ -340,7 +341,7 @@ fn checkpoints(report: &Report<'_>, chronicle: &Chronicle) -> String {
         let id = format!(" data-checkpoint=\"{}\"", history.checkpoint.0);
         row(Some((history.triggered, end.unwrap_or(report.outcome.ended))), &id, &cells)
     };
-    if chronicle.checkpoints.is_empty() {
+    if run_history.checkpoints.is_empty() {
         return String::new();
     }
     let facts = &report.outcome.checkpoints;
@@ -356,39 +357,39 @@ fn checkpoints(report: &Report<'_>, chronicle: &Chronicle) -> String {
         "#tasks acknowledged",
         "slowest task",
     ];
-    let rows: Vec<String> = chronicle.checkpoints.iter().map(of).collect();
-    table("checkpoints", "Checkpoints", &note, &columns, &rows)
+    let rows: Vec<String> = run_history.checkpoints.iter().map(checkpoint_row).collect();
+    table_section("checkpoints", "Checkpoints", &note, &columns, &rows)
 }
 
 fn components(report: &Report<'_>) -> String {
-    let columns = COMPONENTS.map(|(name, align)| match align {
+    let columns = COMPONENT_COLUMNS.map(|(name, align)| match align {
         Align::Right => format!("#{name}"),
         Align::Left => name.to_string(),
     });
-    let right = COMPONENTS.map(|(_, align)| align == Align::Right);
-    let rows = report.components().into_iter().zip(&report.outcome.components);
-    let rows = rows.map(|(cells, of)| {
+    let is_numeric = COMPONENT_COLUMNS.map(|(_, align)| align == Align::Right);
+    let rows = report.component_rows().into_iter().zip(&report.outcome.components);
+    let rows = rows.map(|(cells, component)| {
         let mut cells: Vec<(bool, String)> =
-            right.into_iter().zip(cells.map(|cell| escaped(&cell))).collect();
-        cells.push((false, by_task(of)));
+            is_numeric.into_iter().zip(cells.map(|cell| escaped(&cell))).collect();
+        cells.push((false, task_load_strip(component)));
         row(None, "", &cells)
     });
     let mut columns: Vec<&str> = columns.iter().map(String::as_str).collect();
     columns.push("busy, by task");
     let note = "wait is an estimate: waiting tuples, divided by the throughput";
-    table("components", "Components", note, &columns, &rows.collect::<Vec<_>>())
+    table_section("components", "Components", note, &columns, &rows.collect::<Vec<_>>())
 }
 
-/// A strip with a block for each task of a component: the darker, the busier. The numbers of a task
-/// show when the mouse is on it.
-fn by_task(of: &ComponentFacts) -> String {
+/// Renders a strip with one block per task of a component, darker for busier tasks. Hovering over a
+/// block shows the task's numbers.
+fn task_load_strip(component: &ComponentFacts) -> String {
     let block = |(number, task): (usize, &LoadFacts)| {
         let share = |ppm: u64| words::percent(ppm.min(1_000_000), 1_000_000);
         format!(
             "<i style=\"opacity:{:.2}\" title=\"{}[{number}]: busy {}, back-pressure {}, \
              {} waiting for {}, {}/s\"></i>",
             0.08 + 0.92 * task.busy.min(1_000_000) as f64 / 1e6,
-            escaped(&of.component),
+            escaped(&component.component),
             share(task.busy),
             share(task.back_pressured),
             plural(task.waiting, "tuple"),
@@ -396,12 +397,12 @@ fn by_task(of: &ComponentFacts) -> String {
             words::thousandths(task.throughput),
         )
     };
-    let blocks = of.by_task.iter().enumerate().map(block);
+    let blocks = component.by_task.iter().enumerate().map(block);
     format!("<span class=\"strip\">{}</span>", blocks.collect::<String>())
 }
 
-/// A table of lines with labels.
-fn labelled(id: &str, title: &str, lines: &[(&'static str, String)]) -> String {
+/// Renders a section with a table of labels and texts.
+fn labelled_section(id: &str, title: &str, lines: &[(&'static str, String)]) -> String {
     let rows: Vec<String> = lines
         .iter()
         .map(|(label, text)| {
@@ -411,7 +412,7 @@ fn labelled(id: &str, title: &str, lines: &[(&'static str, String)]) -> String {
             )
         })
         .collect();
-    table(id, title, "", &["", ""], &rows)
+    table_section(id, title, "", &["", ""], &rows)
 }
 
 fn plan(report: &Report<'_>) -> String {

@@ -1,9 +1,9 @@
-//! What needs no run: text that must not end the page's elements, and what is left out.
+//! Tests of HTML escaping and of the thinning of observations.
 
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 
-use super::data::thinned;
+use super::data::thin_out;
 use crate::page::escaped;
 use crate::timeline::TimelineEvent;
 
@@ -12,18 +12,19 @@ fn text_is_escaped() {
     assert_eq!(escaped("<a href=\"x\">&"), "&lt;a href=&quot;x&quot;&gt;&amp;");
 }
 
-/// Rare kinds are kept whole; frequent ones share what is left, and keep their first.
+/// Rare kinds are kept in full. Frequent kinds share the remaining quota, and keep their first
+/// events.
 #[test]
 fn rare_kinds_survive_frequent_ones() {
-    let told = |sign| TimelineEvent {
+    let event = |sign| TimelineEvent {
         at: Instant::ZERO,
         node: NodeId::new(1, 1),
-        sign,
-        words: String::new(),
+        symbol: sign,
+        description: String::new(),
         event: None,
     };
-    let all: Vec<TimelineEvent> = "o-o-o-G-o-o?o-o-".chars().map(told).collect();
-    let kept = |most| thinned(&all, most).iter().map(|told| told.sign).collect::<String>();
+    let all: Vec<TimelineEvent> = "o-o-o-G-o-o?o-o-".chars().map(event).collect();
+    let kept = |limit| thin_out(&all, limit).iter().map(|told| told.symbol).collect::<String>();
     assert_eq!(kept(100), "o-o-o-G-o-o?o-o-");
     assert_eq!(kept(8), "o-o-o-G?");
     assert_eq!(kept(3), "-G?");

@@ -1,7 +1,7 @@
-//! A list of shapes that plotters draws on, from back to front.
+//! Drawing backend for plotters that records shapes, from back to front.
 //!
-//! plotters has whole numbers for coordinates; they are eighths of a pixel here, so that lines and
-//! letters stand where they belong.
+//! plotters uses integer coordinates. One unit is an eighth of a pixel here, for subpixel
+//! positioning of lines and text.
 
 use std::convert::Infallible;
 
@@ -13,50 +13,49 @@ use plotters_backend::{
 
 use super::font::{self, EM, Weight};
 
-/// Steps of a coordinate in one pixel.
-pub(super) const STEPS: f64 = 8.0;
+/// Number of coordinate units per pixel.
+pub(super) const UNITS_PER_PIXEL: f64 = 8.0;
 
-/// A point in pixels.
-pub(super) type At = (f32, f32);
+pub(super) type PixelPoint = (f32, f32);
 
-/// A colour: red, green, blue, and how much it covers.
+/// A colour with its opacity.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub(super) struct Paint {
     pub(super) rgb: (u8, u8, u8),
     pub(super) alpha: f32,
 }
 
-/// A shape. Lengths are in pixels.
+/// A drawing primitive. Lengths are in pixels.
 #[derive(Clone, PartialEq, Debug)]
 pub(super) enum Shape {
     Fill {
-        points: Vec<At>,
+        points: Vec<PixelPoint>,
         paint: Paint,
     },
     Stroke {
-        points: Vec<At>,
+        points: Vec<PixelPoint>,
         width: f32,
         paint: Paint,
     },
     Disc {
-        at: At,
+        at: PixelPoint,
         radius: f32,
         paint: Paint,
     },
-    /// Its base line begins at `at`.
+    /// Text whose baseline starts at `at`.
     Text {
         text: String,
-        at: At,
+        at: PixelPoint,
         size: f32,
         weight: Weight,
         paint: Paint,
     },
 }
 
-/// A picture.
+/// Shapes of an image, from back to front.
 #[derive(Clone, PartialEq, Debug)]
 pub(super) struct Picture {
-    /// In pixels.
+    /// Width and height in pixels.
     pub(super) size: (u32, u32),
     pub(super) shapes: Vec<Shape>,
 }
@@ -67,21 +66,21 @@ impl Picture {
     }
 }
 
-/// Width of a line of text, in pixels.
-pub(super) fn width(text: &str, size: f64, weight: Weight) -> f64 {
-    f64::from(font::line(text, weight).1 / EM) * size
+/// Returns the width of a line of text, in pixels.
+pub(super) fn text_width(text: &str, size: f64, weight: Weight) -> f64 {
+    f64::from(font::layout_line(text, weight).1 / EM) * size
 }
 
-/// A picture that plotters draws on.
+/// plotters backend that draws into a [`Picture`].
 pub(super) struct Canvas<'a>(pub(super) &'a mut Picture);
 
-type Drawn = Result<(), DrawingErrorKind<Infallible>>;
+type DrawResult = Result<(), DrawingErrorKind<Infallible>>;
 
-fn pixel((x, y): BackendCoord) -> At {
-    ((f64::from(x) / STEPS) as f32, (f64::from(y) / STEPS) as f32)
+fn to_pixel_point((x, y): BackendCoord) -> PixelPoint {
+    ((f64::from(x) / UNITS_PER_PIXEL) as f32, (f64::from(y) / UNITS_PER_PIXEL) as f32)
 }
-fn pixels(length: u32) -> f32 {
-    (f64::from(length) / STEPS) as f32
+fn to_pixels(length: u32) -> f32 {
+    (f64::from(length) / UNITS_PER_PIXEL) as f32
 }
 fn paint(colour: BackendColor) -> Paint {
     Paint { rgb: colour.rgb, alpha: colour.alpha as f32 }
@@ -91,7 +90,7 @@ fn weight(style: FontStyle) -> Weight {
 }
 
 impl Canvas<'_> {
-    fn shape(&mut self, shape: Shape) -> Drawn {
+    fn push_shape(&mut self, shape: Shape) -> DrawResult {
         self.0.shapes.push(shape);
         Ok(())
     }
@@ -102,18 +101,18 @@ impl DrawingBackend for Canvas<'_> {
 
     fn get_size(&self) -> (u32, u32) {
         let (width, height) = self.0.size;
-        (width * STEPS as u32, height * STEPS as u32)
+        (width * UNITS_PER_PIXEL as u32, height * UNITS_PER_PIXEL as u32)
     }
 
-    fn ensure_prepared(&mut self) -> Drawn {
+    fn ensure_prepared(&mut self) -> DrawResult {
         Ok(())
     }
 
-    fn present(&mut self) -> Drawn {
+    fn present(&mut self) -> DrawResult {
         Ok(())
     }
 
-    fn draw_pixel(&mut self, at: BackendCoord, colour: BackendColor) -> Drawn {
+    fn draw_pixel(&mut self, at: BackendCoord, colour: BackendColor) -> DrawResult {
         self.draw_rect(at, (at.0 + 1, at.1 + 1), &colour, true)
     }
 
@@ -122,7 +121,7 @@ impl DrawingBackend for Canvas<'_> {
         from: BackendCoord,
         to: BackendCoord,
         style: &S,
-    ) -> Drawn {
+    ) -> DrawResult {
         self.draw_path([from, to], style)
     }
 
@@ -132,7 +131,7 @@ impl DrawingBackend for Canvas<'_> {
         (right, bottom): BackendCoord,
         style: &S,
         fill: bool,
-    ) -> Drawn {
+    ) -> DrawResult {
         let corners = [(left, top), (right, top), (right, bottom), (left, bottom)];
         match fill {
             true => self.fill_polygon(corners, style),
@@ -144,10 +143,10 @@ impl DrawingBackend for Canvas<'_> {
         &mut self,
         path: I,
         style: &S,
-    ) -> Drawn {
-        let points = path.into_iter().map(pixel).collect();
-        let (width, paint) = (pixels(style.stroke_width()), paint(style.color()));
-        self.shape(Shape::Stroke { points, width, paint })
+    ) -> DrawResult {
+        let points = path.into_iter().map(to_pixel_point).collect();
+        let (width, paint) = (to_pixels(style.stroke_width()), paint(style.color()));
+        self.push_shape(Shape::Stroke { points, width, paint })
     }
 
     fn draw_circle<S: BackendStyle>(
@@ -156,38 +155,38 @@ impl DrawingBackend for Canvas<'_> {
         radius: u32,
         style: &S,
         _fill: bool,
-    ) -> Drawn {
-        let (at, radius, paint) = (pixel(centre), pixels(radius), paint(style.color()));
-        self.shape(Shape::Disc { at, radius, paint })
+    ) -> DrawResult {
+        let (at, radius, paint) = (to_pixel_point(centre), to_pixels(radius), paint(style.color()));
+        self.push_shape(Shape::Disc { at, radius, paint })
     }
 
     fn fill_polygon<S: BackendStyle, I: IntoIterator<Item = BackendCoord>>(
         &mut self,
         corners: I,
         style: &S,
-    ) -> Drawn {
-        let (points, paint) = (corners.into_iter().map(pixel).collect(), paint(style.color()));
-        self.shape(Shape::Fill { points, paint })
+    ) -> DrawResult {
+        let (points, paint) = (corners.into_iter().map(to_pixel_point).collect(), paint(style.color()));
+        self.push_shape(Shape::Fill { points, paint })
     }
 
-    fn draw_text<T: BackendTextStyle>(&mut self, text: &str, style: &T, at: BackendCoord) -> Drawn {
-        let (size, weight) = (style.size() / STEPS, weight(style.style()));
-        let (x, y) = pixel(at);
-        let long = width(text, size, weight);
-        let before = match style.anchor().h_pos {
+    fn draw_text<T: BackendTextStyle>(&mut self, text: &str, style: &T, at: BackendCoord) -> DrawResult {
+        let (size, weight) = (style.size() / UNITS_PER_PIXEL, weight(style.style()));
+        let (x, y) = to_pixel_point(at);
+        let length = text_width(text, size, weight);
+        let x_offset = match style.anchor().h_pos {
             HPos::Left => 0.0,
-            HPos::Center => long / 2.0,
-            HPos::Right => long,
+            HPos::Center => length / 2.0,
+            HPos::Right => length,
         };
-        // Of an em: how far capitals rise above the base line, and letters hang below it.
-        let below = match style.anchor().v_pos {
+        // Offset from the anchor down to the baseline, in em: from cap height and descender depth.
+        let baseline_offset = match style.anchor().v_pos {
             VPos::Top => 0.73,
             VPos::Center => 0.365,
             VPos::Bottom => -0.22,
         };
-        let at = (x - before as f32, y + (below * size) as f32);
+        let at = (x - x_offset as f32, y + (baseline_offset * size) as f32);
         let (text, paint) = (text.to_string(), paint(style.color()));
-        self.shape(Shape::Text { text, at, size: size as f32, weight, paint })
+        self.push_shape(Shape::Text { text, at, size: size as f32, weight, paint })
     }
 
     fn estimate_text_size<T: BackendTextStyle>(
@@ -196,6 +195,6 @@ impl DrawingBackend for Canvas<'_> {
         style: &T,
     ) -> Result<(u32, u32), DrawingErrorKind<Infallible>> {
         let size = style.size();
-        Ok((width(text, size, weight(style.style())) as u32, size as u32))
+        Ok((text_width(text, size, weight(style.style())) as u32, size as u32))
     }
 }

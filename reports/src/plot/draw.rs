@@ -9,7 +9,7 @@ use plotters::element::{Circle, PathElement, Polygon, Rectangle};
 use plotters::prelude::*;
 use plotters::style::text_anchor::{HPos, Pos, VPos};
 
-use super::canvas::{Canvas, Picture, STEPS, width};
+use super::canvas::{Canvas, Picture, UNITS_PER_PIXEL, text_width};
 use super::font::Weight;
 use super::scale::{position, ticks};
 use super::{Axis, Colour, Panel, Plot};
@@ -17,23 +17,23 @@ use super::{Axis, Colour, Panel, Plot};
 mod labels;
 mod layers;
 
-/// Sizes in pixels.
+/// Width of the plot. All sizes here are in pixels.
 const WIDTH: f64 = 1_000.0;
 const MARGIN: f64 = 32.0;
-/// Between panels side by side.
-const GAP: f64 = 28.0;
-const TITLE: f64 = 19.0;
-const SUBTITLE: f64 = 12.5;
-const LABEL: f64 = 11.0;
-const NOTE: f64 = 9.5;
-/// Lines of labels are this far apart.
-const LINE: f64 = 15.0;
+/// Horizontal gap between panels.
+const PANEL_GAP: f64 = 28.0;
+const TITLE_SIZE: f64 = 19.0;
+const SUBTITLE_SIZE: f64 = 12.5;
+const LABEL_SIZE: f64 = 11.0;
+const NOTE_SIZE: f64 = 9.5;
+/// Line height of labels.
+const LINE_HEIGHT: f64 = 15.0;
 
-const GRID: RGBColor = RGBColor(230, 234, 239);
-const AXIS: RGBColor = RGBColor(123, 135, 148);
+const GRID_COLOUR: RGBColor = RGBColor(230, 234, 239);
+const AXIS_COLOUR: RGBColor = RGBColor(123, 135, 148);
 
-/// A place in pixels.
-type At = (f64, f64);
+/// A position in pixels.
+type PixelPos = (f64, f64);
 
 /// A rectangle in pixels.
 #[derive(Clone, Copy)]
@@ -44,42 +44,42 @@ struct Frame {
     bottom: f64,
 }
 
-/// What draws.
+/// Draws on a plotters area, in pixel coordinates.
 struct Pen<'a> {
     area: DrawingArea<Canvas<'a>, Shift>,
 }
 
-/// The picture of a plot.
+/// Lays out a plot and draws it as shapes.
 pub(super) fn draw(plot: &Plot) -> Picture {
-    let wide = WIDTH - 2.0 * MARGIN;
-    let title = wrap(&plot.title, TITLE, Weight::Bold, wide);
-    let subtitle = wrap(&plot.subtitle, SUBTITLE, Weight::Regular, wide);
-    let wrapped = |note: &String| wrap(note, NOTE, Weight::Regular, wide);
+    let content_width = WIDTH - 2.0 * MARGIN;
+    let title = wrap(&plot.title, TITLE_SIZE, Weight::Bold, content_width);
+    let subtitle = wrap(&plot.subtitle, SUBTITLE_SIZE, Weight::Regular, content_width);
+    let wrapped = |note: &String| wrap(note, NOTE_SIZE, Weight::Regular, content_width);
     let notes: Vec<String> = plot.notes.iter().flat_map(wrapped).collect();
     let columns = plot.columns.max(1);
     let rows = plot.panels.len().div_ceil(columns);
-    let tall = match (columns, rows) {
+    let row_height = match (columns, rows) {
         (1, 1) => 430.0,
         (1, _) => 290.0,
         (_, 1) => 390.0,
         _ => 320.0,
     };
-    let keys = labels::legend(&plot.legend, MARGIN, MARGIN + wide);
+    let keys = labels::layout_legend(&plot.legend, MARGIN, MARGIN + content_width);
     let key_rows = keys.last().map_or(0, |(row, _)| row + 1);
-    let above = 24.0 + title.len() as f64 * 25.0 + subtitle.len() as f64 * 18.0;
-    let head = above + key_rows as f64 * labels::KEY_LINE + 14.0;
-    let foot = notes.len() as f64 * 14.0 + 26.0;
-    let height = head + rows as f64 * tall + foot;
+    let titles_bottom = 24.0 + title.len() as f64 * 25.0 + subtitle.len() as f64 * 18.0;
+    let header_height = titles_bottom + key_rows as f64 * labels::LEGEND_ROW_HEIGHT + 14.0;
+    let footer_height = notes.len() as f64 * 14.0 + 26.0;
+    let height = header_height + rows as f64 * row_height + footer_height;
 
     let mut picture = Picture::new((WIDTH as u32, height as u32));
     let pen = Pen { area: Canvas(&mut picture).into_drawing_area() };
-    pen.done(pen.area.fill(&WHITE));
+    pen.expect_drawn(pen.area.fill(&WHITE));
     let mut y = 24.0;
     for line in &title {
         pen.text(
             line,
             (MARGIN, y),
-            TITLE,
+            TITLE_SIZE,
             Weight::Bold,
             Colour::Ink.dark(),
             (HPos::Left, VPos::Top),
@@ -88,35 +88,35 @@ pub(super) fn draw(plot: &Plot) -> Picture {
     }
     for line in &subtitle {
         let (at, colour) = ((MARGIN, y), Colour::Muted.dark());
-        pen.text(line, at, SUBTITLE, Weight::Regular, colour, (HPos::Left, VPos::Top));
+        pen.text(line, at, SUBTITLE_SIZE, Weight::Regular, colour, (HPos::Left, VPos::Top));
         y += 18.0;
     }
     for ((row, x), (look, label)) in keys.iter().zip(&plot.legend) {
-        pen.key((*x, above + 14.0 + *row as f64 * labels::KEY_LINE), *look, label);
+        pen.legend_entry((*x, titles_bottom + 14.0 + *row as f64 * labels::LEGEND_ROW_HEIGHT), *look, label);
     }
-    let each = (wide - GAP * (columns - 1) as f64) / columns as f64;
+    let panel_width = (content_width - PANEL_GAP * (columns - 1) as f64) / columns as f64;
     for (number, panel) in plot.panels.iter().enumerate() {
         let (row, column) = (number / columns, number % columns);
-        let left = MARGIN + column as f64 * (each + GAP);
-        let top = head + row as f64 * tall;
-        pen.panel(panel, Frame { left, top, right: left + each, bottom: top + tall - 18.0 });
+        let left = MARGIN + column as f64 * (panel_width + PANEL_GAP);
+        let top = header_height + row as f64 * row_height;
+        pen.panel(panel, Frame { left, top, right: left + panel_width, bottom: top + row_height - 18.0 });
     }
-    let mut y = height - foot + 6.0;
+    let mut y = height - footer_height + 6.0;
     for line in &notes {
         let (at, colour) = ((MARGIN, y), Colour::Muted.dark());
-        pen.text(line, at, NOTE, Weight::Regular, colour, (HPos::Left, VPos::Top));
+        pen.text(line, at, NOTE_SIZE, Weight::Regular, colour, (HPos::Left, VPos::Top));
         y += 14.0;
     }
     drop(pen);
     picture
 }
 
-/// Breaks a text into lines of a maximum width in pixels.
-fn wrap(text: &str, size: f64, weight: Weight, most: f64) -> Vec<String> {
+/// Wraps a text into lines of at most `max_width` pixels.
+fn wrap(text: &str, size: f64, weight: Weight, max_width: f64) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for word in text.split(' ').filter(|word| !word.is_empty()) {
         match lines.last_mut() {
-            Some(line) if width(&format!("{line} {word}"), size, weight) <= most => {
+            Some(line) if text_width(&format!("{line} {word}"), size, weight) <= max_width => {
                 line.push(' ');
                 line.push_str(word);
             }
@@ -139,7 +139,7 @@ impl Colour {
             Colour::Muted => RGBColor(123, 135, 148),
         }
     }
-    /// For text: dark enough on white.
+    /// Returns a darker shade that is readable as text on white.
     const fn dark(self) -> RGBColor {
         match self {
             Colour::Blue => RGBColor(0, 90, 145),
@@ -154,135 +154,134 @@ impl Colour {
     }
 }
 
-fn steps(length: f64) -> i32 {
-    libm::round(length * STEPS) as i32
+fn to_units(length: f64) -> i32 {
+    libm::round(length * UNITS_PER_PIXEL) as i32
 }
-fn spot((x, y): At) -> (i32, i32) {
-    (steps(x), steps(y))
+fn to_backend_coord((x, y): PixelPos) -> (i32, i32) {
+    (to_units(x), to_units(y))
 }
 
 impl Pen<'_> {
-    /// Drawing on a list never fails.
-    fn done(&self, drawn: Result<(), DrawingAreaErrorKind<Infallible>>) {
-        drawn.expect("shapes are put on a list");
+    /// Unwraps a drawing result. Recording shapes cannot fail.
+    fn expect_drawn(&self, result: Result<(), DrawingAreaErrorKind<Infallible>>) {
+        result.expect("shapes are put on a list");
     }
 
     fn text(
         &self,
         text: &str,
-        at: At,
+        at: PixelPos,
         size: f64,
         weight: Weight,
         colour: RGBColor,
         (h, v): (HPos, VPos),
     ) {
         let style = if weight == Weight::Bold { FontStyle::Bold } else { FontStyle::Normal };
-        let font = ("sans-serif", size * STEPS).into_font().style(style);
+        let font = ("sans-serif", size * UNITS_PER_PIXEL).into_font().style(style);
         let style = TextStyle::from(font).color(&colour).pos(Pos::new(h, v));
-        self.done(self.area.draw_text(text, &style, spot(at)));
+        self.expect_drawn(self.area.draw_text(text, &style, to_backend_coord(at)));
     }
 
-    fn line(&self, points: &[At], width: f64, colour: RGBAColor) {
-        let style = colour.stroke_width(steps(width) as u32);
-        let points: Vec<(i32, i32)> = points.iter().map(|at| spot(*at)).collect();
+    fn line(&self, points: &[PixelPos], width: f64, colour: RGBAColor) {
+        let style = colour.stroke_width(to_units(width) as u32);
+        let points: Vec<(i32, i32)> = points.iter().map(|at| to_backend_coord(*at)).collect();
         if points.len() > 1 {
-            self.done(self.area.draw(&PathElement::new(points, style)));
+            self.expect_drawn(self.area.draw(&PathElement::new(points, style)));
         }
     }
 
-    fn polygon(&self, points: &[At], colour: RGBAColor) {
-        let points: Vec<(i32, i32)> = points.iter().map(|at| spot(*at)).collect();
-        self.done(self.area.draw(&Polygon::new(points, colour.filled())));
+    fn polygon(&self, points: &[PixelPos], colour: RGBAColor) {
+        let points: Vec<(i32, i32)> = points.iter().map(|at| to_backend_coord(*at)).collect();
+        self.expect_drawn(self.area.draw(&Polygon::new(points, colour.filled())));
     }
 
-    fn disc(&self, at: At, radius: f64, colour: RGBAColor) {
-        self.done(self.area.draw(&Circle::new(spot(at), steps(radius), colour.filled())));
+    fn disc(&self, at: PixelPos, radius: f64, colour: RGBAColor) {
+        self.expect_drawn(self.area.draw(&Circle::new(to_backend_coord(at), to_units(radius), colour.filled())));
     }
 
-    fn block(&self, frame: Frame, colour: RGBAColor) {
-        let corners = [spot((frame.left, frame.top)), spot((frame.right, frame.bottom))];
-        self.done(self.area.draw(&Rectangle::new(corners, colour.filled())));
+    fn rectangle(&self, frame: Frame, colour: RGBAColor) {
+        let corners = [to_backend_coord((frame.left, frame.top)), to_backend_coord((frame.right, frame.bottom))];
+        self.expect_drawn(self.area.draw(&Rectangle::new(corners, colour.filled())));
     }
 
     fn panel(&self, panel: &Panel, frame: Frame) {
         let mut top = frame.top;
         if !panel.title.is_empty() {
             let (at, colour) = ((frame.left, top), Colour::Ink.dark());
-            self.text(&panel.title, at, SUBTITLE, Weight::Bold, colour, (HPos::Left, VPos::Top));
+            self.text(&panel.title, at, SUBTITLE_SIZE, Weight::Bold, colour, (HPos::Left, VPos::Top));
             top += 21.0;
         }
         let muted = Colour::Muted.dark();
         let at = (frame.left, top);
-        self.text(&panel.y.label, at, LABEL, Weight::Regular, muted, (HPos::Left, VPos::Top));
+        self.text(&panel.y.label, at, LABEL_SIZE, Weight::Regular, muted, (HPos::Left, VPos::Top));
         top += 20.0;
-        let up = ticks(&panel.y, ((frame.bottom - top) / 42.0) as usize);
-        let widths = up.iter().map(|tick| width(&tick.label, LABEL, Weight::Regular));
+        let y_ticks = ticks(&panel.y, ((frame.bottom - top) / 42.0) as usize);
+        let widths = y_ticks.iter().map(|tick| text_width(&tick.label, LABEL_SIZE, Weight::Regular));
         let left = frame.left + widths.fold(0.0, f64::max) + 10.0;
-        let right = frame.right - labels::room(panel);
-        let uprights = labels::uprights(panel, left, right);
-        top += uprights.rows as f64 * LINE + 4.0;
+        let right = frame.right - labels::right_margin(panel);
+        let vertical_labels = labels::layout_vertical_labels(panel, left, right);
+        top += vertical_labels.rows as f64 * LINE_HEIGHT + 4.0;
         let inner = Frame { left, top, right, bottom: frame.bottom - 40.0 };
-        let spec = Spec::new(panel, inner);
-        let along = match panel.x.label.is_empty() {
+        let projection = PanelProjection::new(panel, inner);
+        let x_ticks = match panel.x.label.is_empty() {
             true => Vec::new(),
             false => ticks(&panel.x, ((right - left) / 74.0) as usize),
         };
-        for tick in up.iter().filter(|tick| !tick.label.is_empty()) {
-            let y = spec.y(tick.at);
-            self.line(&[(left, y), (right, y)], 1.0, GRID.to_rgba());
+        for tick in y_ticks.iter().filter(|tick| !tick.label.is_empty()) {
+            let y = projection.y(tick.value);
+            self.line(&[(left, y), (right, y)], 1.0, GRID_COLOUR.to_rgba());
             let (at, anchor) = ((left - 7.0, y), (HPos::Right, VPos::Center));
-            self.text(&tick.label, at, LABEL, Weight::Regular, muted, anchor);
+            self.text(&tick.label, at, LABEL_SIZE, Weight::Regular, muted, anchor);
         }
-        for tick in &along {
-            let x = spec.x(tick.at);
+        for tick in &x_ticks {
+            let x = projection.x(tick.value);
             if !tick.label.is_empty() {
-                self.line(&[(x, top), (x, inner.bottom)], 1.0, GRID.to_rgba());
+                self.line(&[(x, top), (x, inner.bottom)], 1.0, GRID_COLOUR.to_rgba());
             }
         }
         for layer in &panel.layers {
-            self.layer(layer, &spec, &panel.layers);
+            self.layer(layer, &projection, &panel.layers);
         }
-        self.line(&[(left, inner.bottom), (right, inner.bottom)], 1.2, AXIS.to_rgba());
-        for tick in &along {
-            let (x, long) = (spec.x(tick.at), if tick.label.is_empty() { 3.0 } else { 5.0 });
-            self.line(&[(x, inner.bottom), (x, inner.bottom + long)], 1.0, AXIS.to_rgba());
+        self.line(&[(left, inner.bottom), (right, inner.bottom)], 1.2, AXIS_COLOUR.to_rgba());
+        for tick in &x_ticks {
+            let (x, length) = (projection.x(tick.value), if tick.label.is_empty() { 3.0 } else { 5.0 });
+            self.line(&[(x, inner.bottom), (x, inner.bottom + length)], 1.0, AXIS_COLOUR.to_rgba());
             let (at, anchor) = ((x, inner.bottom + 9.0), (HPos::Center, VPos::Top));
-            self.text(&tick.label, at, LABEL, Weight::Regular, muted, anchor);
+            self.text(&tick.label, at, LABEL_SIZE, Weight::Regular, muted, anchor);
         }
         let at = ((left + right) / 2.0, inner.bottom + 26.0);
-        self.text(&panel.x.label, at, LABEL, Weight::Regular, muted, (HPos::Center, VPos::Top));
-        self.uprights(&uprights, &spec);
-        self.beside(panel, &spec);
+        self.text(&panel.x.label, at, LABEL_SIZE, Weight::Regular, muted, (HPos::Center, VPos::Top));
+        self.vertical_lines(&vertical_labels, &projection);
+        self.draw_end_labels(panel, &projection);
     }
 }
 
-/// From values to pixels, by plotters' coordinates.
-struct Spec<'a> {
+/// Maps data values to pixels, through plotters' coordinate system.
+struct PanelProjection<'a> {
     x: &'a Axis,
     y: &'a Axis,
     inner: Frame,
     plane: Cartesian2d<RangedCoordf64, RangedCoordf64>,
 }
 
-impl<'a> Spec<'a> {
-    fn new(panel: &'a Panel, inner: Frame) -> Spec<'a> {
+impl<'a> PanelProjection<'a> {
+    fn new(panel: &'a Panel, inner: Frame) -> PanelProjection<'a> {
         let (x, y) = (&panel.x, &panel.y);
         let range = |axis: &Axis| position(axis, axis.from)..position(axis, axis.to);
-        let across = steps(inner.left)..steps(inner.right);
-        let up = steps(inner.bottom)..steps(inner.top);
-        let plane = Cartesian2d::new(range(x), range(y), (across, up));
-        Spec { x, y, inner, plane }
+        let x_range = to_units(inner.left)..to_units(inner.right);
+        let y_range = to_units(inner.bottom)..to_units(inner.top);
+        let plane = Cartesian2d::new(range(x), range(y), (x_range, y_range));
+        PanelProjection { x, y, inner, plane }
     }
 
-    /// The place of a point.
-    fn at(&self, (x, y): (f64, f64)) -> At {
+    fn project(&self, (x, y): (f64, f64)) -> PixelPos {
         let (x, y) = self.plane.translate(&(position(self.x, x), position(self.y, y)));
-        (f64::from(x) / STEPS, f64::from(y) / STEPS)
+        (f64::from(x) / UNITS_PER_PIXEL, f64::from(y) / UNITS_PER_PIXEL)
     }
     fn x(&self, x: f64) -> f64 {
-        self.at((x, self.y.from)).0
+        self.project((x, self.y.from)).0
     }
     fn y(&self, y: f64) -> f64 {
-        self.at((self.x.from, y)).1
+        self.project((self.x.from, y)).1
     }
 }

@@ -7,39 +7,39 @@ fn plot() -> Plot {
     let points: Vec<(f64, f64)> = (0..6).map(|n| (f64::from(1 << n), f64::from(n))).collect();
     let line = |number: usize| Layer::Line {
         points: points.iter().map(|(x, y)| (*x, y * (1.0 + number as f64 / 50.0))).collect(),
-        look: Look::of(number),
+        look: SeriesStyle::nth(number),
         label: format!("series {number} & <co>"),
     };
     let mut layers = vec![
         Layer::Band {
             points: points.iter().map(|(x, y)| (*x, y * 0.8, y * 1.3)).collect(),
-            look: Look::of(0),
+            look: SeriesStyle::nth(0),
         },
         Layer::Bars {
             points: points.iter().map(|(x, y)| (*x, 0.0, y / 2.0)).collect(),
-            look: Look::of(4),
+            look: SeriesStyle::nth(4),
             label: "bars".to_string(),
         },
     ];
     layers.extend((0..4).map(line));
     layers.push(Layer::Marks {
         points: points.iter().map(|(x, y)| (*x, *y, y - 0.5, y + 0.5)).collect(),
-        look: Look::of(5),
+        look: SeriesStyle::nth(5),
         label: "marks".to_string(),
     });
     for (x, label) in [(4.0, "Young 4 s"), (4.1, "Daly 4.1 s"), (5.0, "exact 5 s")] {
-        let (look, label) = (Look::line(Colour::Ink, Dash::Dots), label.to_string());
-        layers.push(Layer::Upright { x, look, label });
+        let (look, label) = (SeriesStyle::line(Colour::Ink, Dash::Dots), label.to_string());
+        layers.push(Layer::Vertical { x, look, label });
     }
-    let x = Axis::around("interval", Unit::Seconds, true, points.iter().map(|point| point.0));
-    let heights = layers.iter().flat_map(Layer::heights).collect::<Vec<_>>();
-    let y = Axis::around("outage", Unit::Seconds, false, heights.into_iter());
+    let x = Axis::covering("interval", Unit::Seconds, true, points.iter().map(|point| point.0));
+    let heights = layers.iter().flat_map(Layer::y_values).collect::<Vec<_>>();
+    let y = Axis::covering("outage", Unit::Seconds, false, heights.into_iter());
     Plot {
         title: "A title that is long enough to be broken into two lines, which it has to be, for \
                 it goes on and on"
             .to_string(),
         subtitle: "made up".to_string(),
-        legend: (0..8).map(|n| (Look::of(n), format!("a line of the name {n}"))).collect(),
+        legend: (0..8).map(|n| (SeriesStyle::nth(n), format!("a line of the name {n}"))).collect(),
         panels: vec![Panel { title: "one".to_string(), x, y, layers }],
         columns: 1,
         notes: vec!["stormglass sweep".to_string()],
@@ -59,7 +59,7 @@ fn svg_has_no_font_and_tells_its_title() {
     assert!(svg.contains("<title>A title that is long enough"));
     assert!(!svg.contains("<text") && !svg.contains("font-family"));
     assert!(svg.contains("aria-label=\"series 0 &amp; &lt;co&gt;\""));
-    // Nothing is left open.
+    // All tags are closed.
     for tag in ["svg", "g", "defs", "title"] {
         let (open, close) = (format!("<{tag}"), format!("</{tag}>"));
         assert_eq!(
@@ -84,8 +84,8 @@ fn png_is_of_the_size_that_it_says() {
     assert!(png.ends_with(&[0xae, 0x42, 0x60, 0x82]));
 }
 
-/// The outlines that the program has are those of the fonts, and there is one for each character
-/// that figures use. `INSTA_UPDATE=always` writes them.
+/// The embedded outlines match the fonts, and cover every character that figures use.
+/// `INSTA_UPDATE=always` regenerates them.
 #[test]
 fn glyphs_are_those_of_the_fonts() {
     for name in ["DejaVuSans", "DejaVuSans-Bold"] {
@@ -137,7 +137,7 @@ fn glyphs(font: &FontRef<'_>) -> String {
     std::iter::once(&unknown).chain(&all).map(line).collect()
 }
 
-/// No two labels of a picture overlap, and none leaves it.
+/// No two labels overlap, and all are inside the picture.
 #[test]
 fn labels_stand_apart() {
     let picture = draw::draw(&plot());
@@ -146,9 +146,9 @@ fn labels_stand_apart() {
         .iter()
         .filter_map(|shape| match shape {
             canvas::Shape::Text { text, at, size, weight, .. } => {
-                let wide = canvas::width(text, f64::from(*size), *weight) as f32;
+                let width = canvas::text_width(text, f64::from(*size), *weight) as f32;
                 let (left, base) = *at;
-                Some((text.clone(), left, base - size * 0.75, left + wide, base + size * 0.2))
+                Some((text.clone(), left, base - size * 0.75, left + width, base + size * 0.2))
             }
             _ => None,
         })

@@ -1,13 +1,13 @@
-//! Shapes as SVG.
+//! Renders shapes as SVG.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-use super::canvas::{At, Paint, Picture, Shape};
+use super::canvas::{PixelPoint, Paint, Picture, Shape};
 use super::font::{self, EM, Weight};
 use crate::page::escaped;
 
-/// A picture as SVG, with its title for screen readers.
+/// Renders a picture as SVG, with `title` for screen readers.
 pub(super) fn svg(picture: &Picture, title: &str) -> String {
     let (width, height) = picture.size;
     let mut out = format!(
@@ -18,76 +18,76 @@ pub(super) fn svg(picture: &Picture, title: &str) -> String {
     let mut used = BTreeMap::new();
     let mut body = String::new();
     for shape in &picture.shapes {
-        one(&mut body, shape, &mut used);
+        write_shape(&mut body, shape, &mut used);
     }
     for ((bold, number), path) in used {
-        let _ = writeln!(out, "<path id=\"{}\" d=\"{path}\"/>", name(bold, number));
+        let _ = writeln!(out, "<path id=\"{}\" d=\"{path}\"/>", glyph_element_id(bold, number));
     }
     out + "</defs>\n" + &body + "</svg>\n"
 }
 
-/// The outlines of glyphs by whether they are bold, and by their numbers.
-type Used = BTreeMap<(bool, u16), &'static str>;
+/// Outlines of the glyphs in use, keyed by boldness and glyph ID.
+type UsedGlyphs = BTreeMap<(bool, u16), &'static str>;
 
-fn name(bold: bool, number: u16) -> String {
+fn glyph_element_id(bold: bool, number: u16) -> String {
     format!("{}{number}", if bold { 'b' } else { 'r' })
 }
 
-/// A number with at most three digits after the point.
-fn number(value: f32) -> String {
+/// Formats a number with at most three decimals.
+fn format_coord(value: f32) -> String {
     let text = format!("{value:.3}");
     let text = text.trim_end_matches('0').trim_end_matches('.');
     if text == "-0" { "0".to_string() } else { text.to_string() }
 }
 
-fn colour(paint: Paint, what: &str) -> String {
+fn paint_attributes(paint: Paint, attribute: &str) -> String {
     let (red, green, blue) = paint.rgb;
     let alpha = match paint.alpha {
         alpha if alpha >= 1.0 => String::new(),
-        alpha => format!(" {what}-opacity=\"{}\"", number(alpha)),
+        alpha => format!(" {attribute}-opacity=\"{}\"", format_coord(alpha)),
     };
-    format!("{what}=\"#{red:02x}{green:02x}{blue:02x}\"{alpha}")
+    format!("{attribute}=\"#{red:02x}{green:02x}{blue:02x}\"{alpha}")
 }
 
-fn points(points: &[At]) -> String {
-    let all = points.iter().map(|(x, y)| format!("{} {}", number(*x), number(*y)));
+fn path_data(points: &[PixelPoint]) -> String {
+    let all = points.iter().map(|(x, y)| format!("{} {}", format_coord(*x), format_coord(*y)));
     all.collect::<Vec<_>>().join("L")
 }
 
-fn one(out: &mut String, shape: &Shape, used: &mut Used) {
+fn write_shape(out: &mut String, shape: &Shape, used: &mut UsedGlyphs) {
     let _ = match shape {
         Shape::Fill { points: of, paint } => {
-            writeln!(out, "<path d=\"M{}Z\" {}/>", points(of), colour(*paint, "fill"))
+            writeln!(out, "<path d=\"M{}Z\" {}/>", path_data(of), paint_attributes(*paint, "fill"))
         }
         Shape::Stroke { points: of, width, paint } => writeln!(
             out,
             "<path d=\"M{}\" fill=\"none\" {} stroke-width=\"{}\" stroke-linejoin=\"round\"/>",
-            points(of),
-            colour(*paint, "stroke"),
-            number(*width)
+            path_data(of),
+            paint_attributes(*paint, "stroke"),
+            format_coord(*width)
         ),
         Shape::Disc { at, radius, paint } => writeln!(
             out,
             "<circle cx=\"{}\" cy=\"{}\" r=\"{}\" {}/>",
-            number(at.0),
-            number(at.1),
-            number(*radius),
-            colour(*paint, "fill")
+            format_coord(at.0),
+            format_coord(at.1),
+            format_coord(*radius),
+            paint_attributes(*paint, "fill")
         ),
         Shape::Text { text, at, size, weight, paint } => {
             let _ = write!(
                 out,
                 "<g aria-label=\"{}\" transform=\"translate({} {}) scale({})\" {}>",
                 escaped(text),
-                number(at.0),
-                number(at.1),
+                format_coord(at.0),
+                format_coord(at.1),
                 format_args!("{:.6}", size / EM),
-                colour(*paint, "fill")
+                paint_attributes(*paint, "fill")
             );
-            for glyph in font::line(text, *weight).0.iter().filter(|glyph| !glyph.path.is_empty()) {
-                let key = (*weight == Weight::Bold, glyph.number);
+            for glyph in font::layout_line(text, *weight).0.iter().filter(|glyph| !glyph.path.is_empty()) {
+                let key = (*weight == Weight::Bold, glyph.id);
                 used.insert(key, glyph.path);
-                let (name, x) = (name(key.0, key.1), number(glyph.x));
+                let (name, x) = (glyph_element_id(key.0, key.1), format_coord(glyph.x));
                 let _ = write!(out, "<use href=\"#{name}\" x=\"{x}\"/>");
             }
             writeln!(out, "</g>")

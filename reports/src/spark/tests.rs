@@ -1,19 +1,19 @@
-//! Blocks, and what falls into one sign.
+//! Tests of block heights and of the aggregation of buckets into columns.
 
 use stormglass_scenarios::outcome::recording::{Bucket, TimeSeries};
 use stormglass_sim::time::Span;
 
-use super::{line, peaks, rates};
+use super::{sparkline, peaks, rates};
 
 #[test]
 fn nothing_is_blank_and_the_most_is_full() {
-    assert_eq!(line(&[0, 1, 10, 11, 490, 491, 640]), " ▁▁▂▇██");
-    assert_eq!(line(&[1, 4, 9, 16, 25, 36, 49, 64]), "▁▂▃▄▅▆▇█");
-    assert_eq!(line(&[0, 0]), "  ");
-    assert_eq!(line(&[u64::MAX, 1]), "█▁");
+    assert_eq!(sparkline(&[0, 1, 10, 11, 490, 491, 640]), " ▁▁▂▇██");
+    assert_eq!(sparkline(&[1, 4, 9, 16, 25, 36, 49, 64]), "▁▂▃▄▅▆▇█");
+    assert_eq!(sparkline(&[0, 0]), "  ");
+    assert_eq!(sparkline(&[u64::MAX, 1]), "█▁");
 }
 
-/// Rates are means over a sign and peaks its largest value, whatever falls into it.
+/// A column's rate is the mean of all its buckets, and its peak is their maximum.
 #[test]
 fn a_sign_has_all_its_buckets() {
     let bucket = |read, lag| Bucket { read, lag, ..Bucket::default() };

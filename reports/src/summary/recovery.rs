@@ -1,4 +1,4 @@
-//! The parts of a run's page about its restarts and its recovery time.
+//! Report sections on restarts and recovery time.
 
 use stormglass_scenarios::outcome::RecoveryFacts;
 use stormglass_sim::time::Span;
@@ -8,17 +8,17 @@ use crate::page::{Align, Style, Table, labelled};
 use crate::text::recovery as text;
 use crate::words;
 
-/// Maximum number of columns of the bar of a recovery.
-pub(super) const BAR: usize = 44;
-/// Columns of the fault beside a bar and of the note behind it.
-const BESIDE: usize = 44;
-/// The five phases, each with its sign in the bar.
+/// Maximum width of a recovery bar, in columns.
+pub(super) const MAX_BAR_WIDTH: usize = 44;
+/// Columns reserved for the fault number before a bar and the note after it.
+const BAR_MARGIN: usize = 44;
+/// Name and bar symbol of each of the five recovery phases.
 pub const PHASES: [(&str, char); 5] =
     [("detection", '░'), ("decision", '▒'), ("restore", '▓'), ("replay", '█'), ("catch-up", '▄')];
 
 impl Report<'_> {
-    /// Every restart with its reason.
-    pub(super) fn restarts(&self) -> String {
+    /// Renders every restart with its reason.
+    pub(super) fn restarts_section(&self) -> String {
         let restarts = &self.outcome.restarts;
         if restarts.is_empty() {
             return String::new();
@@ -32,27 +32,27 @@ impl Report<'_> {
         ]);
         for restart in restarts {
             table.row([
-                text::fault(restart.fault),
+                text::fault_number(restart.fault),
                 words::instant(restart.decided()),
-                text::origin(restart, self.scenario.recovery),
+                text::restore_source(restart, self.scenario.recovery),
                 words::span(restart.downtime()),
-                text::reason(restart),
+                text::restart_reason(restart),
             ]);
         }
         self.heading(&format!("Restarts: {}", restarts.len())) + &table.render(2, self.terminal)
     }
 
-    /// The recovery time, and the phases of each recovery.
-    pub(super) fn recoveries(&self) -> String {
+    /// Renders the recovery time, and the phases of each recovery.
+    pub(super) fn recoveries_section(&self) -> String {
         let (time, recoveries) = (self.outcome.recovery_time, &self.outcome.recoveries);
-        let Some(words) = text::time(time) else { return String::new() };
+        let Some(time_text) = text::format_time(time) else { return String::new() };
         let longest = match recoveries.len() {
             2.. if time.known().is_some() => format!(", the longest of {}", recoveries.len()),
             _ => String::new(),
         };
-        let mut out = self.heading(&format!("Recovery time: {words}{longest}"));
+        let mut out = self.heading(&format!("Recovery time: {time_text}{longest}"));
         let harmless = recoveries.is_empty().then_some("no output was later than without faults");
-        if let Some(note) = time.unknown().map(text::unknown).or(harmless) {
+        if let Some(note) = time.unknown().map(text::unknown_reason).or(harmless) {
             out += &labelled("", note, 2, 0, self.terminal);
         }
         if recoveries.is_empty() {
@@ -63,46 +63,46 @@ impl Report<'_> {
         columns.push(("total", Align::Right));
         let mut table = Table::new(&columns);
         for recovery in recoveries {
-            let first = [text::fault(recovery.fault), words::instant(recovery.began)];
+            let first = [text::fault_number(recovery.fault), words::instant(recovery.began)];
             let phases = recovery.phases().map(words::span);
-            table.row(first.into_iter().chain(phases).chain(text::time(recovery.time())));
+            table.row(first.into_iter().chain(phases).chain(text::format_time(recovery.time())));
         }
-        out + &table.render(2, self.terminal) + "\n" + &self.bars()
+        out + &table.render(2, self.terminal) + "\n" + &self.recovery_bars()
     }
 
-    /// A bar for each recovery, drawn to the scale of the longest.
-    fn bars(&self) -> String {
+    /// Renders one bar per recovery, scaled to the longest.
+    fn recovery_bars(&self) -> String {
         let recoveries = &self.outcome.recoveries;
         let longest = recoveries.iter().map(RecoveryFacts::length).max().unwrap_or_default();
-        let columns = BAR.min(self.terminal.width().saturating_sub(BESIDE).max(8));
+        let columns = MAX_BAR_WIDTH.min(self.terminal.width().saturating_sub(BAR_MARGIN).max(8));
         let mut out = String::new();
         for recovery in recoveries {
-            let (fault, note) = (text::fault(recovery.fault), text::note(recovery));
+            let (fault, note) = (text::fault_number(recovery.fault), text::restarts_note(recovery));
             let bar = bar(&recovery.phases(), longest, columns);
             out.push_str(&format!("  {fault:>5}  {bar} {note}\n"));
         }
         let legend: Vec<String> =
             PHASES.iter().map(|(name, sign)| format!("{sign} {name}")).collect();
-        let together = if self.terminal.width() < 72 { 3 } else { PHASES.len() };
-        for legend in legend.chunks(together) {
-            let legend = self.terminal.text(Style::Dim, &legend.join("   "));
+        let entries_per_line = if self.terminal.width() < 72 { 3 } else { PHASES.len() };
+        for legend in legend.chunks(entries_per_line) {
+            let legend = self.terminal.styled(Style::Dim, &legend.join("   "));
             out.push_str(&format!("         {legend}\n"));
         }
         out
     }
 }
 
-/// Parts of a whole as signs, `columns` for the whole: each is rounded so that the parts end where
-/// they should.
-pub(super) fn bar(parts: &[Span; 5], whole: Span, columns: usize) -> String {
+/// Draws phases as a bar in which `whole` takes `columns` characters. Rounds the cumulative end of
+/// each phase, so that rounding errors do not add up.
+pub(super) fn bar(phases: &[Span; 5], whole: Span, columns: usize) -> String {
     let mut out = String::new();
     let (mut end, mut drawn) = (0u128, 0);
-    for (part, (_, sign)) in parts.iter().zip(PHASES) {
-        end += u128::from(part.as_nanos());
+    for (phase, (_, symbol)) in phases.iter().zip(PHASES) {
+        end += u128::from(phase.as_nanos());
         let whole = u128::from(whole.as_nanos().max(1));
-        let upto = ((end * columns as u128 + whole / 2) / whole) as usize;
-        out.extend(std::iter::repeat_n(sign, upto - drawn));
-        drawn = upto;
+        let end_column = ((end * columns as u128 + whole / 2) / whole) as usize;
+        out.extend(std::iter::repeat_n(symbol, end_column - drawn));
+        drawn = end_column;
     }
     out
 }

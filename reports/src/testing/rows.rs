@@ -1,4 +1,4 @@
-//! The results of a run in a test: rows to assert on, and the text for a snapshot.
+//! Results of a run in a test: rows to assert on, and text for a snapshot.
 
 use std::fmt;
 use std::ops::Deref;
@@ -14,12 +14,12 @@ use crate::page::Terminal;
 use crate::rows;
 use crate::words::{count, plural};
 
-/// Maximum number of rows of a sink that a snapshot lists. A fingerprint covers the others.
-const LISTED: usize = 50;
+/// Maximum number of rows per sink that a snapshot lists. A fingerprint covers the rest.
+const MAX_LISTED_ROWS: usize = 50;
 
-/// The table of a sink, sorted by its values: a slice of [`PublishedRow`].
+/// Table of a sink, sorted by value. Dereferences to a slice of [`PublishedRow`].
 ///
-/// It equals an array of texts that have the values of each row, separated by commas:
+/// Compares equal to an array with one string per row, which holds the comma-separated values:
 ///
 /// ```
 /// use stormglass::prelude::*;
@@ -36,7 +36,7 @@ pub struct Rows {
 }
 
 impl Rows {
-    /// The rows with only these fields, sorted again.
+    /// Returns the rows with only these fields, sorted again.
     ///
     /// # Panics
     /// If the sink has no such field.
@@ -52,14 +52,14 @@ impl Rows {
         selected
     }
 
-    /// The rows for which `keep` holds.
+    /// Returns the rows for which `keep` is true.
     #[must_use]
     pub fn filter(&self, keep: impl Fn(&PublishedRow) -> bool) -> Rows {
         let rows = self.rows.iter().filter(|row| keep(row)).cloned().collect();
         Rows { fields: self.fields.clone(), rows }
     }
 
-    /// Each row once: the result of an at-least-once sink without its duplicates.
+    /// Returns the rows without duplicates, e.g. to check the result of an at-least-once sink.
     #[must_use]
     pub fn distinct(&self) -> Rows {
         let mut distinct = self.clone();
@@ -67,7 +67,7 @@ impl Rows {
         distinct
     }
 
-    /// The sum of a field with integers.
+    /// Sums an integer field.
     ///
     /// # Panics
     /// If the sink has no such field, or a row has another kind of value in it.
@@ -110,14 +110,14 @@ impl<const N: usize> PartialEq<[&str; N]> for Rows {
     }
 }
 
-/// A table with a heading.
+/// Formats the rows as a table with a header.
 impl fmt::Display for Rows {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&rows::table(&self.fields, &self.rows, 0, Terminal::NONE))
     }
 }
 
-/// The array of texts that the rows equal.
+/// Formats the rows as the array of strings that they compare equal to.
 impl fmt::Debug for Rows {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_list().entries(&self.rows).finish()
@@ -125,8 +125,8 @@ impl fmt::Debug for Rows {
 }
 
 impl TestRun {
-    /// The table of a sink at the end of the run: all rows that it made visible, duplicates
-    /// included, without those that were retracted or replaced under their key.
+    /// Returns the table of a sink at the end of the run: all rows that it made visible, including
+    /// duplicates, except those that were retracted or replaced by key.
     ///
     /// # Panics
     /// If the topology has no such sink.
@@ -136,7 +136,7 @@ impl TestRun {
         Rows { fields: sink.fields.clone(), rows: sink.table() }
     }
 
-    /// The changes that a sink made visible, in order, each with its time and its kind.
+    /// Returns the changes that a sink made visible, in order, each with its time and kind.
     ///
     /// # Panics
     /// If the topology has no such sink.
@@ -154,32 +154,32 @@ impl TestRun {
         sink
     }
 
-    /// The results for a snapshot: the verdict and the table of each sink.
+    /// Returns the text for a snapshot: the verdict and the table of each sink.
     ///
-    /// Times, faults, workers, tasks and the digest are left out. So are duplicates, where the
-    /// guarantee allows them: their number depends on the instant of a fault. Of a long table the
-    /// first rows are listed, and a fingerprint covers all.
+    /// Times, faults, workers, tasks and the digest are omitted. Duplicates are omitted if the
+    /// guarantee allows them, because their number depends on fault timing. A long table is shown
+    /// as its first rows and a fingerprint of all rows.
     pub fn redacted(&self) -> String {
         let verdict = match &self.outcome.verdict {
             Verdict::Holds => format!("holds: {}", self.guarantee.name()),
-            other => other.words(),
+            other => other.summary(),
         };
         let mut out =
             format!("{verdict}\ninput: {}\n", plural(self.outcome.input.records, "record"));
         for sink in &self.outcome.rows {
-            let (all, unit) = match self.guarantee {
+            let (table, unit) = match self.guarantee {
                 Guarantee::ExactlyOnce => (self.rows(&sink.sink), "row"),
                 _ => (self.rows(&sink.sink).distinct(), "distinct row"),
             };
-            out += &format!("\n{}: {}\n", sink.sink, plural(all.len() as u64, unit));
-            let (listed, others) = all.split_at(all.len().min(LISTED));
+            out += &format!("\n{}: {}\n", sink.sink, plural(table.len() as u64, unit));
+            let (listed, others) = table.split_at(table.len().min(MAX_LISTED_ROWS));
             if !listed.is_empty() {
-                out += &rows::table(&all.fields, listed, 2, Terminal::NONE);
+                out += &rows::table(&table.fields, listed, 2, Terminal::NONE);
             }
             if !others.is_empty() {
-                let lines: String = all.iter().map(PublishedRow::json).collect();
-                let (more, print) = (count(others.len() as u64), fingerprint(lines.as_bytes()));
-                out += &format!("  and {more} more; fingerprint of all rows: {print:016x}\n");
+                let lines: String = table.iter().map(PublishedRow::json).collect();
+                let (more, table_fingerprint) = (count(others.len() as u64), fingerprint(lines.as_bytes()));
+                out += &format!("  and {more} more; fingerprint of all rows: {table_fingerprint:016x}\n");
             }
         }
         out

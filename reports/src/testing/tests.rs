@@ -1,4 +1,4 @@
-//! Simulations as tests see them.
+//! Tests of the `Simulation` API.
 
 use std::ffi::OsString;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -16,13 +16,13 @@ use crate::prelude::*;
 
 const SMALL: [&str; 1] = ["input.words.count=5000"];
 
-/// A folder for the cases of one test.
+/// Returns a temporary folder for the cases of one test.
 fn folder(test: &str) -> PathBuf {
     std::env::temp_dir().join(format!("stormglass-{test}-{}", std::process::id()))
 }
 
-/// The message of a test that fails.
-fn message(test: impl FnOnce()) -> String {
+/// Runs a closure that must panic, and returns the panic message.
+fn panic_message(test: impl FnOnce()) -> String {
     let panic = catch_unwind(AssertUnwindSafe(test)).expect_err("it fails");
     panic.downcast_ref::<String>().expect("it has a message").clone()
 }
@@ -34,8 +34,8 @@ fn a_page_is_what_the_command_prints() {
     assert_eq!(run.page, simulation.run(3).page);
     assert!(run.page.starts_with("holds: exactly-once, 5,000 records"), "{}", run.page);
     assert!(run.page.contains(&run.outcome.digest.to_string()));
-    let again = "run word-count --seed 3 --set input.words.count=5000\n";
-    assert!(run.page.ends_with(again), "{}", run.page);
+    let rerun_command = "run word-count --seed 3 --set input.words.count=5000\n";
+    assert!(run.page.ends_with(rerun_command), "{}", run.page);
 }
 
 #[test]
@@ -47,7 +47,7 @@ fn a_snapshot_follows_the_results_and_nothing_else() {
     assert_eq!(same, snapshot("cluster.workers=6"));
     assert!(!same.contains("cargo") && !same.contains("run word-count"), "{same}");
 
-    // A change in the last row, which the snapshot does not list.
+    // Change the last row, which the snapshot does not list.
     let mut run = Simulation::set("word-count", &SMALL).run(3);
     assert_eq!(run.redacted(), same);
     let last = run.outcome.rows[0].changes.iter_mut().max_by_key(|of| of.row.clone()).unwrap();
@@ -59,19 +59,19 @@ fn a_snapshot_follows_the_results_and_nothing_else() {
 fn an_unknown_sink_or_field_is_named_with_the_nearest_one() {
     let run = Simulation::set("word-count", &SMALL).run(3);
     assert_eq!(run.rows("publish").len(), 5_000);
-    let text = message(|| drop(run.rows("publsh")));
+    let text = panic_message(|| drop(run.rows("publsh")));
     assert_eq!(text, "the topology has no sink `publsh`: did you mean `publish`?");
-    let text = message(|| _ = run.rows("publish").sum("cuont"));
+    let text = panic_message(|| _ = run.rows("publish").sum("cuont"));
     assert_eq!(text, "the rows have no field `cuont`: did you mean `count`?");
-    let text = message(|| _ = run.rows("publish")[0].int("word"));
+    let text = panic_message(|| _ = run.rows("publish")[0].int("word"));
     assert!(text.ends_with("not an integer"), "{text}");
 }
 
 #[test]
 fn a_mistake_is_reported_as_on_the_command_line() {
-    let text = message(|| drop(Simulation::load("word-cuont")));
+    let text = panic_message(|| drop(Simulation::load("word-cuont")));
     assert!(text.contains("did you mean `word-count`?"), "{text}");
-    let text = message(|| Simulation::set("word-count", &SMALL).holds(3..3));
+    let text = panic_message(|| Simulation::set("word-count", &SMALL).holds(3..3));
     assert_eq!(text, "there is no seed in 3..3");
 }
 
@@ -90,14 +90,14 @@ fn a_missed_threshold_fails_a_run_its_case_and_a_campaign() {
     let file = std::fs::read_dir(&folder).expect("it was made").next().expect("it has a case");
     let path = file.expect("it can be read").path();
     let case = Case::from_json(&files::read(&path).unwrap(), "it").expect("it was just written");
-    let again = case.setup(&Registry::default(), &catalog::file).expect("it is complete").run();
-    assert_eq!((again.digest, again.verdict), (run.outcome.digest, run.outcome.verdict));
+    let replayed = case.setup(&Registry::default(), &catalog::file).expect("it is complete").run();
+    assert_eq!((replayed.digest, replayed.verdict), (run.outcome.digest, run.outcome.verdict));
 
     let [results, junit] = ["results", "junit.xml"].map(|name| folder.join(name));
     let cli = ["stormglass", "campaign", "word-count", "--seeds", "2", "--set", SMALL[0], "--set"];
     let cli = cli.map(OsString::from).into_iter().chain([thresholds.into(), "--out".into()]);
     let cli = cli.chain([results.into(), "--junit".into(), junit.clone().into()]);
-    let campaign = cli::answer(&Cli::parse_from(cli).command, &Registry::default()).unwrap();
+    let campaign = cli::execute(&Cli::parse_from(cli).command, &Registry::default()).unwrap();
     assert_eq!(campaign.exit, ExitStatus::Broken);
     let (page, junit) = (campaign.text, files::read(&junit).unwrap());
     assert!(page.contains("threshold of latency.p99 without faults, in 2 of 2 runs"), "{page}");
@@ -105,11 +105,11 @@ fn a_missed_threshold_fails_a_run_its_case_and_a_campaign() {
     std::fs::remove_dir_all(folder).expect("it was made here");
 }
 
-/// Passes words on until one of them is too much.
+/// Bolt that forwards words, and panics from offset 100 on.
 #[derive(Clone, Debug)]
-struct Picky;
+struct PanickingBolt;
 
-impl Bolt for Picky {
+impl Bolt for PanickingBolt {
     fn declare(&self, declarer: &mut Declarer) {
         declarer.stream(&["word"]);
     }
@@ -120,32 +120,32 @@ impl Bolt for Picky {
     }
 }
 
-fn picky() -> TopologyBuilder {
+fn panicking_topology() -> TopologyBuilder {
     let mut builder = TopologyBuilder::new("picky");
     builder.spout("words", Words, 1);
-    builder.bolt("count", Picky, 1).shuffle("words");
+    builder.bolt("count", PanickingBolt, 1).shuffle("words");
     builder.sink("publish", 1).shuffle("count");
     builder
 }
 
-/// Fails if [`CASES`] says so: other tests run it in a process of its own, as a user would.
+/// Fails if [`CASES_ENV`] is set. Other tests run this test in a separate process, as a user would.
 #[test]
 fn fails_on_demand() {
-    let Some(cases) = std::env::var_os(CASES) else { return };
+    let Some(cases) = std::env::var_os(CASES_ENV) else { return };
     let settings = [SMALL[0], "topology.name=picky"];
-    let registry = Registry::default().with("picky", picky);
+    let registry = Registry::default().with("picky", panicking_topology);
     Simulation::set("word-count", &settings).with(registry).cases_into(cases).holds(0..5);
 }
 
-/// The folder for the cases of [`fails_on_demand`].
-const CASES: &str = "STORMGLASS_TEST_CASES";
+/// Environment variable that names the case folder of [`fails_on_demand`].
+const CASES_ENV: &str = "STORMGLASS_TEST_CASES";
 
 #[test]
 fn a_failure_names_the_line_and_is_replayed_in_its_test() {
     let folder = folder("replayed");
     let fail = |replay: Option<&str>| {
         let mut command = Command::new(std::env::current_exe().expect("this test runs"));
-        command.args(["testing::tests::fails_on_demand", "--exact"]).env(CASES, &folder);
+        command.args(["testing::tests::fails_on_demand", "--exact"]).env(CASES_ENV, &folder);
         command.env_remove("RUST_BACKTRACE");
         replay.map(|case| command.env(REPLAY, case));
         let output = command.output().expect("it can be run");
@@ -160,8 +160,8 @@ fn a_failure_names_the_line_and_is_replayed_in_its_test() {
     let command = first.lines().find_map(|line| line.split_once(REPLAY)).expect("it is printed");
     let (case, test) = command.1[1..].split_once(' ').expect("a test follows");
     assert_eq!(test, "cargo test testing::tests::fails_on_demand");
-    let again = fail(Some(case));
-    assert!(again.contains(".html\n") && again.len() > first.len(), "{again}");
+    let replayed = fail(Some(case));
+    assert!(replayed.contains(".html\n") && replayed.len() > first.len(), "{replayed}");
     let files = std::fs::read_dir(&folder).expect("it was made");
     assert_eq!(files.count(), 2, "a case and its page");
     std::fs::remove_dir_all(folder).expect("it was made here");

@@ -1,28 +1,28 @@
-//! One sentence for each finding: who, what, and what was expected instead.
+//! One sentence per finding: which component did what, and what was expected instead.
 
-use stormglass_engine::observation::Call;
-use stormglass_scenarios::checkers::finding::{Finding, RegisterCall, Sentence};
+use stormglass_engine::observation::RegisterOp;
+use stormglass_scenarios::checkers::finding::{Finding, RegisterCall, MessageTemplate};
 use stormglass_sim::node::NodeId;
 
 use crate::rows;
 use crate::words::{Names, amount, count, instant, plural};
 
 impl Names<'_> {
-    /// What a checker found.
+    /// Describes a checker's finding.
     pub fn finding(&self, finding: &Finding) -> String {
         let task = |id| self.task(id);
         let record = |root| self.topology.record_name(root);
         match finding {
             Finding::RecordsWithoutEffect { component, records, first } => {
                 let verb = if self.is_sink(*component) { "published" } else { "processed" };
-                let mut named: Vec<String> = first.iter().map(|root| record(*root)).collect();
+                let mut listed: Vec<String> = first.iter().map(|root| record(*root)).collect();
                 let more = records.saturating_sub(first.len() as u64);
-                named.extend((more > 0).then(|| format!("{} more", count(more))));
+                listed.extend((more > 0).then(|| format!("{} more", count(more))));
                 format!(
                     "{} never {verb} {} that will not be read again: {}",
                     self.component(*component),
                     plural(*records, "record"),
-                    named.join(", ")
+                    listed.join(", ")
                 )
             }
             Finding::KeyGroupDiffers { task: by, owner, group, checkpoint, .. } if by != owner => {
@@ -50,41 +50,41 @@ impl Names<'_> {
                 plural((*keys).into(), "key"),
                 plural((*expected_keys).into(), "key")
             ),
-            Finding::Raft { replica, what } => self.of_process(*replica, what.told()),
-            Finding::Cluster { process, what } => self.of_process(*process, what.told()),
+            Finding::Raft { replica, what } => self.process_sentence(*replica, what.told()),
+            Finding::Cluster { process, what } => self.process_sentence(*process, what.told()),
             Finding::NoOrder { register, start, operations, earlier } => {
                 let start = start.map_or(String::new(), |value| format!(" (which held {value})"));
                 let earlier = match earlier {
                     0 => String::new(),
                     n => format!(" (after {} earlier ones)", count(*n)),
                 };
-                let all: Vec<String> = operations.iter().map(|asked| self.asked(asked)).collect();
+                let calls: Vec<String> = operations.iter().map(|asked| self.register_call(asked)).collect();
                 format!(
                     "no order of these operations on register {register}{start} explains their \
                      answers{earlier}: {}",
-                    all.join("; ")
+                    calls.join("; ")
                 )
             }
-            Finding::Unfinished { what } => self.standstill(what),
+            Finding::Unfinished { what } => self.unfinished_run(what),
             Finding::Submitted { of, finding } => {
                 let names = Names { places: of.places.clone(), topology: &of.topology };
                 format!("{}: {}", of.name, names.finding(finding))
             }
             Finding::Panicked { message, event, seed, executing } => {
-                let place = match executing {
+                let origin = match executing {
                     Some((by, root)) => {
                         format!("{} panicked while executing {}", task(*by), record(*root))
                     }
                     None => "the engine panicked".to_string(),
                 };
-                format!("{place}: {message} (event {event} of seed {seed})")
+                format!("{origin}: {message} (event {event} of seed {seed})")
             }
             Finding::RowsDiffer { sink, file, difference } => {
-                let numbers = rows::difference_in_numbers(difference);
+                let numbers = rows::summarise_difference(difference);
                 format!("the table of {sink} differs from `{file}`: {numbers}")
             }
             Finding::ThresholdUnknown { threshold, why } => {
-                let (bound, why) = (threshold.bound(), super::recovery::unknown(*why));
+                let (bound, why) = (threshold.bound(), super::recovery::unknown_reason(*why));
                 format!("{} is unknown, threshold {bound}: {why}", threshold.metric)
             }
             Finding::ThresholdMissed { threshold, found } => {
@@ -98,27 +98,27 @@ impl Names<'_> {
         }
     }
 
-    /// What a process did.
-    fn of_process(&self, process: NodeId, (template, facts): Sentence) -> String {
+    /// Fills in a template, prefixed with the name of a process.
+    fn process_sentence(&self, process: NodeId, (template, facts): MessageTemplate) -> String {
         format!("{} {}", self.node(process), self.fill(template, &facts, None))
     }
 
-    /// `client-1 set 7 (operation 12, 10.200 s to 10.300 s)`.
-    fn asked(&self, asked: &RegisterCall) -> String {
-        let RegisterCall { operation, call, answer, from, until } = *asked;
-        let (what, plain) = match call {
-            Call::Read => ("read".to_string(), None),
-            Call::Set(value) => (format!("set {value}"), Some(value)),
-            Call::Add(value) => (format!("added {value}"), None),
-            Call::Swap(from, to) => (format!("swapped {from} for {to}"), Some(to)),
+    /// Describes a register call: `client-1 set 7 (operation 12, 10.200 s to 10.300 s)`.
+    fn register_call(&self, asked: &RegisterCall) -> String {
+        let RegisterCall { operation, call, answer, invoked_at: from, replied_at: until } = *asked;
+        let (action, implied_answer) = match call {
+            RegisterOp::Read => ("read".to_string(), None),
+            RegisterOp::Set(value) => (format!("set {value}"), Some(value)),
+            RegisterOp::Add(value) => (format!("added {value}"), None),
+            RegisterOp::Swap(from, to) => (format!("swapped {from} for {to}"), Some(to)),
         };
-        let got = answer.filter(|answer| Some(*answer) != plain);
+        let got = answer.filter(|answer| Some(*answer) != implied_answer);
         let got = got.map_or(String::new(), |answer| format!(" and got {answer}"));
         let until = match until {
             Some(until) => format!("to {}", instant(until)),
             None => "and never answered".to_string(),
         };
         let (client, number) = (self.node(operation.client), operation.number);
-        format!("{client} {what}{got} (operation {number}, {} {until})", instant(from))
+        format!("{client} {action}{got} (operation {number}, {} {until})", instant(from))
     }
 }

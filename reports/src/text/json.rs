@@ -1,4 +1,4 @@
-//! Verdicts for programs: typed facts with the names that exports use, and the sentences.
+//! Verdicts as JSON: typed fields, named as in the exports, along with the readable messages.
 
 use serde::Serialize;
 use serde_json::{Map, Value, json};
@@ -8,28 +8,27 @@ use stormglass_scenarios::outcome::{CheckFacts, RunOutcome, Verdict, Warning, Wh
 use crate::facts;
 use crate::words::Names;
 
-/// An outcome with its verdict.
+/// JSON form of a run's outcome and verdict.
 #[derive(Debug, Serialize)]
-pub struct Judged<'a> {
-    /// Who broke an invariant, and what was found.
+pub struct OutcomeJson<'a> {
+    /// Verdict, with the violations or the reason why the run is not judged.
     verdict: Value,
-    /// The checks that ran, and those that did not with their reasons.
+    /// Checks that ran, and skipped checks with their reasons.
     checks: Vec<Value>,
     warnings: Vec<Value>,
-    /// The component that limits the throughput, if one has much to do.
+    /// Component that limits the throughput, if any is saturated.
     #[serde(skip_serializing_if = "Option::is_none")]
     bottleneck: Option<Value>,
     #[serde(flatten)]
     outcome: &'a RunOutcome,
 }
 
-impl<'a> Judged<'a> {
-    /// The outcome of a run whose processes and tasks have these names.
+impl<'a> OutcomeJson<'a> {
     pub fn new(outcome: &'a RunOutcome, names: &Names<'_>) -> Self {
         let bottleneck = outcome.bottleneck();
         let bottleneck =
             bottleneck.map(|of| json!({ "component": of.component, "busy_ppm": of.busiest }));
-        Judged {
+        OutcomeJson {
             verdict: verdict(&outcome.verdict, names),
             checks: outcome.checks.iter().map(|of| check(of, names)).collect(),
             warnings: outcome.warnings.iter().map(|of| warning(of, names)).collect(),
@@ -46,7 +45,7 @@ fn check(facts: &CheckFacts, names: &Names<'_>) -> Value {
     }
     if let Some(why) = &facts.skipped {
         value["reason"] = json!(why.name());
-        value["why"] = json!(names.skipped(why));
+        value["why"] = json!(names.skip_reason(why));
     }
     value
 }
@@ -67,22 +66,22 @@ fn verdict(verdict: &Verdict, names: &Names<'_>) -> Value {
                 "verdict": verdict.name(),
                 "cause": unjudged.cause,
                 "reason": unjudged.why.name(),
-                "why": names.why(&unjudged.why),
+                "why": names.unjudged_reason(&unjudged.why),
                 "proofs": unjudged.proofs,
             });
             if let Why::JobFailed { failures, strategy, last } = &unjudged.why {
                 value["restart_strategy"] = json!(strategy);
                 value["failures"] = json!(failures);
-                value["last_failure"] = event(last, names);
+                value["last_failure"] = witness_json(last, names);
             }
             value
         }
     }
 }
 
-/// A broken invariant.
+/// Converts a violation to JSON.
 pub fn violation(violation: &Violation, names: &Names<'_>) -> Value {
-    let events: Vec<Value> = violation.events.iter().map(|seen| event(seen, names)).collect();
+    let events: Vec<Value> = violation.events.iter().map(|seen| witness_json(seen, names)).collect();
     let finding = match &violation.finding {
         Finding::Raft { what, .. } => what.name(),
         Finding::Cluster { what, .. } => what.name(),
@@ -108,12 +107,12 @@ pub fn violation(violation: &Violation, names: &Names<'_>) -> Value {
     value
 }
 
-fn event(seen: &Witness, names: &Names<'_>) -> Value {
+fn witness_json(witness: &Witness, names: &Names<'_>) -> Value {
     let mut object = Map::new();
-    object.insert("at_ns".to_string(), seen.at.nanos().into());
-    object.insert("node".to_string(), names.node(seen.node).into());
-    object.insert("what".to_string(), facts::name(&seen.what).into());
-    for (name, value) in facts::facts(&seen.what, names) {
+    object.insert("at_ns".to_string(), witness.at.nanos().into());
+    object.insert("node".to_string(), names.node(witness.node).into());
+    object.insert("what".to_string(), facts::name(&witness.observation).into());
+    for (name, value) in facts::facts(&witness.observation, names) {
         object.insert(name.to_string(), value);
     }
     Value::Object(object)

@@ -1,4 +1,4 @@
-//! Words for restarts and recovery times.
+//! Messages about restarts and recovery times.
 
 use stormglass_format::scenario::RecoveryMechanism;
 use stormglass_scenarios::outcome::{
@@ -7,8 +7,8 @@ use stormglass_scenarios::outcome::{
 
 use crate::words;
 
-/// Why a job restarted: `worker-1: no heartbeat`.
-pub fn reason(restart: &RestartFacts) -> String {
+/// Describes why a job restarted: `worker-1: no heartbeat`.
+pub fn restart_reason(restart: &RestartFacts) -> String {
     match &restart.reason {
         RestartReason::Suspected(worker, why) => format!("{worker}: {}", why.text()),
         RestartReason::CheckpointFailed(why) => format!("checkpoint failed: {}", why.text()),
@@ -21,19 +21,19 @@ pub fn reason(restart: &RestartFacts) -> String {
     }
 }
 
-/// The state from which a job restarted.
-pub fn origin(restart: &RestartFacts, mechanism: RecoveryMechanism) -> String {
-    let other = match mechanism {
+/// Describes the state from which a job restarted.
+pub fn restore_source(restart: &RestartFacts, mechanism: RecoveryMechanism) -> String {
+    let without_checkpoint = match mechanism {
         RecoveryMechanism::Changelog | RecoveryMechanism::ActiveReplication => "changelog",
         RecoveryMechanism::StatefulBolts => "empty state",
         _ if mechanism.takes_checkpoints() => "empty state",
         _ => "committed offsets",
     };
-    restart.checkpoint.map_or(other.to_string(), |id| format!("chk{id}"))
+    restart.checkpoint.map_or(without_checkpoint.to_string(), |id| format!("chk{id}"))
 }
 
-/// A recovery time, or `unknown`; none if there is none to report.
-pub fn time(time: RecoveryTime) -> Option<String> {
+/// Formats a recovery time, possibly as `unknown`. Returns `None` if there is nothing to report.
+pub fn format_time(time: RecoveryTime) -> Option<String> {
     match time {
         RecoveryTime::NotMeasured | RecoveryTime::NoFaults => None,
         RecoveryTime::Known(time) => Some(words::span(time)),
@@ -41,8 +41,8 @@ pub fn time(time: RecoveryTime) -> Option<String> {
     }
 }
 
-/// Why a recovery time is unknown.
-pub const fn unknown(why: UnknownRecovery) -> &'static str {
+/// Explains why a recovery time is unknown.
+pub const fn unknown_reason(why: UnknownRecovery) -> &'static str {
     match why {
         UnknownRecovery::NotRecovered => "the run ended before the job had recovered",
         UnknownRecovery::JobEnded => "the job was stopped before it had recovered",
@@ -54,14 +54,14 @@ pub const fn unknown(why: UnknownRecovery) -> &'static str {
     }
 }
 
-/// The number of runs with an unknown recovery time among all, with the reason of the first one.
-pub fn unknown_in((runs, first): (u64, UnknownRecovery), all: u64) -> String {
-    let (runs, all) = (words::count(runs), words::plural(all, "run"));
-    format!("recovery time is unknown in {runs} of {all}, which are left out: {}", unknown(first))
+/// Describes how many of `total` runs have an unknown recovery time, with the reason for the first.
+pub fn unknown_runs_note((runs, first): (u64, UnknownRecovery), total: u64) -> String {
+    let (runs, all) = (words::count(runs), words::plural(total, "run"));
+    format!("recovery time is unknown in {runs} of {all}, which are left out: {}", unknown_reason(first))
 }
 
-/// The restarts of a recovery, and whether the input ended during it.
-pub fn note(recovery: &RecoveryFacts) -> String {
+/// Describes the number of restarts in a recovery, and whether the input ended first.
+pub fn restarts_note(recovery: &RecoveryFacts) -> String {
     let restarts = match recovery.generations.len() {
         0 => "no restart".to_string(),
         number => words::plural(number as u64, "restart"),
@@ -72,7 +72,7 @@ pub fn note(recovery: &RecoveryFacts) -> String {
     }
 }
 
-/// The number of a fault, if there is one.
-pub fn fault(number: Option<usize>) -> String {
+/// Formats a fault number, or `-` if there is none.
+pub fn fault_number(number: Option<usize>) -> String {
     number.map_or("-".to_string(), |number| number.to_string())
 }

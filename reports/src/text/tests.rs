@@ -1,4 +1,4 @@
-//! What people read of each finding. An example that is missing fails the test.
+//! Snapshots the message of every finding. A variant without an example fails the test.
 
 use std::sync::Arc;
 
@@ -8,27 +8,27 @@ use stormglass_engine::model::ids::{
     CheckpointId, Child, ComponentId, Generation, Partition, Root, TaskId,
 };
 use stormglass_engine::observation::{
-    AbortReason, Call, Observation, OperationId, Resource, Suspicion,
+    AbortReason, RegisterOp, Observation, OperationId, Resource, Suspicion,
 };
 use stormglass_engine::raft::{Index, ReplicaId, Term};
-use stormglass_format::budget::{Destroyed, Proof};
+use stormglass_format::budget::{DestroyedCopy, LossProof};
 use stormglass_format::catalog;
-use stormglass_format::scenario::{Amount, Role, Scenario, Threshold};
+use stormglass_format::scenario::{MetricValue, Role, Scenario, Threshold};
 use stormglass_format::units::Text;
 use stormglass_scenarios::checkers::finding::{
-    ClusterFinding as C, Disorder, Finding as F, Invariant, LogEntry, Name, Omission, OutputRow,
-    RaftFinding as R, RegisterCall, StateRow, TupleId, UserText, Whose, Witness, Written,
+    ClusterFinding as C, OrderViolation, Finding as F, Invariant, LogEntry, Name, MissingStep, OutputRow,
+    RaftFinding as R, RegisterCall, StateRow, TupleId, UserText, FindingTopology, Witness, SinkWrite,
 };
-use stormglass_scenarios::checkers::pending::{Failing, Obstacle, Pending, Standstill, Still};
+use stormglass_scenarios::checkers::pending::{CrashLoop, Obstacle, Pending, UnfinishedRun, StalledActivity};
 use stormglass_scenarios::outcome::{Skipped, Warning, Why};
-use stormglass_scenarios::run::placement::Places;
+use stormglass_scenarios::run::placement::ClusterLayout;
 use stormglass_scenarios::run::published_topic::TopicFacts;
 use stormglass_sim::fault::DamageKind;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_topologies::Registry;
 
-use super::{proof, topic};
+use super::{describe_proof, describe_topic};
 use crate::words::Names;
 
 const G1: Generation = Generation(1);
@@ -40,7 +40,7 @@ const FOUND: u64 = 0xbad;
 const EXPECTED: u64 = 0x600d;
 const ENTRY: LogEntry = LogEntry { index: Index(7), term: Term(2) };
 
-/// A cluster with three coordinators, and word count.
+/// Test fixture: the word-count topology on a cluster with three coordinators.
 struct Cluster {
     scenario: Scenario,
     topology: Arc<Topology>,
@@ -54,7 +54,7 @@ impl Cluster {
         Cluster { scenario, topology }
     }
     fn names(&self) -> Names<'_> {
-        Names { places: Places::new(&self.scenario), topology: &self.topology }
+        Names { places: ClusterLayout::new(&self.scenario), topology: &self.topology }
     }
     fn component(&self, name: &str) -> ComponentId {
         self.topology.find(name).unwrap().id
@@ -63,7 +63,7 @@ impl Cluster {
         self.topology.find(name).unwrap().first_task
     }
     fn node(&self, role: Role, number: u32) -> NodeId {
-        Places::new(&self.scenario).node(role, number).unwrap()
+        ClusterLayout::new(&self.scenario).node(role, number).unwrap()
     }
 }
 
@@ -71,11 +71,11 @@ fn root(offset: u64) -> Root {
     Root::new(Partition(0), offset)
 }
 
-fn missed(threshold: &str, found: Amount) -> F {
+fn missed(threshold: &str, found: MetricValue) -> F {
     F::ThresholdMissed { threshold: Threshold::parse(threshold).unwrap(), found }
 }
 
-/// Each name once, in order.
+/// Asserts that the examples cover all `names`, in order.
 #[track_caller]
 fn assert_all(names: &[&str], examples: impl Iterator<Item = &'static str>) {
     let mut examples: Vec<&str> = examples.collect();
@@ -88,8 +88,8 @@ fn every_finding_has_its_sentence() {
     let cluster = Cluster::new();
     let [words, count, publish] = ["words", "count", "publish"].map(|name| cluster.task(name));
     let [counts, sink] = ["count", "publish"].map(|name| cluster.component(name));
-    let (name, places) = (Name("page-views".to_string()), Places::new(&cluster.scenario));
-    let of = Whose { name, places, topology: Arc::clone(&cluster.topology) };
+    let (name, places) = (Name("page-views".to_string()), ClusterLayout::new(&cluster.scenario));
+    let of = FindingTopology { name, places, topology: Arc::clone(&cluster.topology) };
     let (worker, leader) = (cluster.node(Role::Worker, 2), cluster.node(Role::Coordinator, 1));
     let client = cluster.node(Role::Client, 1);
     let (generation, checkpoint, key, root) = (G2, CHECKPOINT, KEY, root(7));
@@ -99,14 +99,14 @@ fn every_finding_has_its_sentence() {
     let error = || UserText("too large: 29924".to_string());
     let grouping = || Name("fields".to_string());
     let operation = OperationId { client, number: 5 };
-    let written = |tuple, fingerprint| Written { tuple, fingerprint, key };
+    let written = |tuple, fingerprint| SinkWrite { tuple, fingerprint, key };
     let at = |seconds: u64| Instant::ZERO + Span::secs(seconds);
-    let asked = |call, answer, until| RegisterCall { operation, call, answer, from: at(1), until };
+    let register_call = |call, answer, until| RegisterCall { operation, call, answer, invoked_at: at(1), replied_at: until };
     let row = |n: i64| Some(StateRow { key: vec![Value::from("a")], cells: vec![Value::from(n)] });
     let after = Span::secs(60);
     let pending = Pending::Records { partition: Partition(0), covered: 0, records: 250 };
     let (role, node, times) = (Role::Receiver, Some(cluster.node(Role::Receiver, 1)), 31);
-    let failing = Some(Failing { role, processes: 1, of: 1, node, times });
+    let failing = Some(CrashLoop { role, processes: 1, total: 1, node, exits: times });
     let all = [
         F::RecordsWithoutEffect { component: counts, records: 16, first: vec![root] },
         F::RecordsWithoutEffect { component: sink, records: 1, first: vec![root] },
@@ -193,7 +193,7 @@ fn every_finding_has_its_sentence() {
         F::StateInField { component: counts, root },
         F::NotRepeatable { component: counts, root },
         F::ExecutedBeforeRestore { task, root, generation },
-        F::OutOfOrder { task, tuple, from: words, generation, why: Disorder::NextTuple(other) },
+        F::OutOfOrder { task, tuple, from: words, generation, why: OrderViolation::NextTuple(other) },
         F::NeverSent { task, tuple },
         F::OrderChanged { task, tuple, expected: other },
         F::Misrouted {
@@ -228,7 +228,7 @@ fn every_finding_has_its_sentence() {
         F::InFlightInvented { task, from: publish, to: words, checkpoint, tuples: 3 },
         F::CompletedOutOfOrder { checkpoint: OLDER, previous: CHECKPOINT },
         F::CompletedAfterEnd { checkpoint },
-        F::CompletedWithout { checkpoint, generation, task, omission: Omission::Snapshot },
+        F::CompletedWithout { checkpoint, generation, task, omission: MissingStep::Snapshot },
         F::CommittedUnprepared { version: CHECKPOINT, task },
         F::EndedWithoutSavepoint { checkpoint },
         F::GrantedAfterEnd { generation },
@@ -270,9 +270,9 @@ fn every_finding_has_its_sentence() {
             register: 3,
             start: Some(0),
             operations: vec![
-                asked(Call::Set(9), Some(9), Some(at(2))),
-                asked(Call::Add(1), Some(10), Some(at(3))),
-                asked(Call::Read, None, None),
+                register_call(RegisterOp::Set(9), Some(9), Some(at(2))),
+                register_call(RegisterOp::Add(1), Some(10), Some(at(3))),
+                register_call(RegisterOp::Read, None, None),
             ],
             earlier: 2,
         },
@@ -290,7 +290,7 @@ fn every_finding_has_its_sentence() {
         F::FailedEarly { task: words, root, waited: Span::secs(3), timeout: Span::secs(30) },
         F::TooManyPending { task: words, pending: 251, most: 250 },
         F::SinkFailed { task: publish },
-        F::Unfinished { what: Standstill { after, pending, failing, obstacle: None } },
+        F::Unfinished { what: UnfinishedRun { after, pending, crash_loop: failing, obstacle: None } },
         F::Panicked { message: error(), event: 123, seed: 7, executing: Some((task, root)) },
         F::Panicked { message: error(), event: 123, seed: 7, executing: None },
         F::CheckPanicked {
@@ -307,15 +307,15 @@ fn every_finding_has_its_sentence() {
                 repeated: Vec::new(),
             },
         },
-        missed("latency.p99 < 2s", Amount::Time(Span::millis(2_300))),
-        missed("lag.max <= 500", Amount::Records(12_000)),
-        missed("throughput >= 1k/s", Amount::Rate(981_530)),
+        missed("latency.p99 < 2s", MetricValue::Time(Span::millis(2_300))),
+        missed("lag.max <= 500", MetricValue::Records(12_000)),
+        missed("throughput >= 1k/s", MetricValue::Rate(981_530)),
         F::ThresholdUnknown {
             threshold: Threshold::parse("recovery-time.max < 1s").unwrap(),
             why: stormglass_scenarios::outcome::UnknownRecovery::BaselineSilent,
         },
-        R::EarlyChange { index: Index(7), term: Term(2) }.of(leader),
-        C::RestartedInVain { generation }.of(leader),
+        R::EarlyChange { index: Index(7), term: Term(2) }.for_replica(leader),
+        C::RestartedInVain { generation }.for_process(leader),
         F::Submitted { of, finding: Box::new(F::SinkFailed { task: publish }) },
     ];
     assert_all(F::NAMES, all.iter().map(F::name));
@@ -361,7 +361,7 @@ fn every_finding_about_raft_has_its_sentence() {
     ];
     assert_all(R::NAMES, all.iter().map(R::name));
     let names = cluster.names();
-    let lines = all.map(|what| format!("{}: {}\n", what.name(), names.finding(&what.of(leader))));
+    let lines = all.map(|what| format!("{}: {}\n", what.name(), names.finding(&what.for_replica(leader))));
     insta::assert_snapshot!(lines.concat());
 }
 
@@ -422,7 +422,7 @@ fn every_finding_about_the_cluster_has_its_sentence() {
     assert_all(C::NAMES, all.iter().map(|(_, what)| what.name()));
     let names = cluster.names();
     let lines = all
-        .map(|(process, what)| format!("{}: {}\n", what.name(), names.finding(&what.of(process))));
+        .map(|(process, what)| format!("{}: {}\n", what.name(), names.finding(&what.for_process(process))));
     insta::assert_snapshot!(lines.concat());
 }
 
@@ -435,23 +435,23 @@ fn every_reason_has_its_sentence() {
     let (latency, sync) = (Span::micros(100), Span::millis(5));
     let (store, worker) = (cluster.node(Role::Store, 1), cluster.node(Role::Supervisor, 1));
     let unfinished = |pending, failing| Why::Unfinished {
-        what: Standstill { after: Span::secs(60), pending, failing, obstacle: None },
+        what: UnfinishedRun { after: Span::secs(60), pending, crash_loop: failing, obstacle: None },
     };
-    let kept = |obstacle| Why::Unfinished {
-        what: Standstill {
+    let blocked_by = |obstacle| Why::Unfinished {
+        what: UnfinishedRun {
             after: Span::secs(60),
             pending: Pending::Records { partition: Partition(0), covered: 0, records: 9 },
-            failing: None,
+            crash_loop: None,
             obstacle: Some(obstacle),
         },
     };
-    let aborted = |reason| kept(Obstacle::Aborted { times: 12, reason, timeout });
-    let still = |what| kept(Obstacle::Still { what, since: Instant::ZERO + Span::secs(7) });
-    let restarted = |reason| kept(Obstacle::Restarted { times: 12, reason, timeout });
-    let stores = Failing { role: Role::Store, processes: 2, of: 3, node: None, times: 9 };
+    let aborted = |reason| blocked_by(Obstacle::Aborted { times: 12, reason, timeout });
+    let still = |what| blocked_by(Obstacle::Stalled { activity: what, since: Instant::ZERO + Span::secs(7) });
+    let restarted = |reason| blocked_by(Obstacle::Restarted { times: 12, reason, timeout });
+    let stores = CrashLoop { role: Role::Store, processes: 2, total: 3, node: None, exits: 9 };
     let error = UserText("not a word".to_string());
     let what = Observation::TaskFailed { task, generation: G2 };
-    let last = Witness { at: Instant::ZERO + Span::secs(7), node: worker, what };
+    let last = Witness { at: Instant::ZERO + Span::secs(7), node: worker, observation: what };
     let partition = Partition(0);
     let all = [
         Why::NeverDisturbed,
@@ -474,9 +474,9 @@ fn every_reason_has_its_sentence() {
         unfinished(Pending::Outputs { task, outputs: Some(1), checkpoint: gone }, None),
         unfinished(Pending::RecordsGone { next: root, records: 5 }, None),
         unfinished(Pending::RecordFails { root, component, times: 31 }, None),
-        still(Still::Decision),
-        still(Still::Checkpoints),
-        still(Still::Tasks),
+        still(StalledActivity::Decision),
+        still(StalledActivity::Checkpoints),
+        still(StalledActivity::Tasks),
         aborted(AbortReason::Expired),
         aborted(AbortReason::Declined),
         restarted(Suspicion::DeployTimeout),
@@ -516,10 +516,10 @@ fn every_reason_has_its_sentence() {
     ];
     assert_all(Why::NAMES, all.iter().map(Why::name));
     let names = cluster.names();
-    let lines = all.map(|why| format!("{}: {}\n", why.name(), names.why(&why)));
-    let copy = |who: &str, how| Destroyed {
+    let lines = all.map(|why| format!("{}: {}\n", why.name(), names.unjudged_reason(&why)));
+    let copy = |node_name: &str, how| DestroyedCopy {
         node: NodeId::new(1, 1),
-        who: Name(who.to_string()),
+        who: Name(node_name.to_string()),
         file: Name("receiver/transactions.log".to_string()),
         how,
         at: Instant::ZERO + Span::millis(5_100),
@@ -530,12 +530,12 @@ fn every_reason_has_its_sentence() {
     let file = Name("checkpoint/17".to_string());
     let copies = vec![copy("store-1", DamageKind::NeverSynced)];
     let proofs = [
-        Proof::Quorum { voters: 3, logs: vec![wiped, rotted] },
-        Proof::Checkpoint { checkpoint: 4, file, holders: Vec::new(), copies },
-        Proof::Outputs { log: copy("receiver", DamageKind::Overwritten) },
-        Proof::Assumption { outage, timeout },
+        LossProof::Quorum { voters: 3, logs: vec![wiped, rotted] },
+        LossProof::Checkpoint { checkpoint: 4, file, holders: Vec::new(), copies },
+        LossProof::Outputs { log: copy("receiver", DamageKind::Overwritten) },
+        LossProof::Assumption { outage, timeout },
     ];
-    let proofs = proofs.map(|of| proof(&of) + "\n");
+    let proofs = proofs.map(|of| describe_proof(&of) + "\n");
     insta::assert_snapshot!(lines.concat() + &proofs.concat());
 }
 
@@ -561,7 +561,7 @@ fn a_topic_says_what_its_readers_miss_or_see_twice_or_late() {
         waited_for: "publish[0]".to_string(),
         compacted: 2_500,
     };
-    insta::assert_snapshot!(topic(&facts).join("\n"));
+    insta::assert_snapshot!(describe_topic(&facts).join("\n"));
 }
 
 #[test]
@@ -620,7 +620,7 @@ fn every_skipped_check_and_every_warning_has_its_sentence() {
     ];
     assert_all(Warning::NAMES, warnings.iter().map(Warning::name));
     let names = cluster.names();
-    let skipped = skipped.iter().map(|why| format!("{}: {}\n", why.name(), names.skipped(why)));
+    let skipped = skipped.iter().map(|why| format!("{}: {}\n", why.name(), names.skip_reason(why)));
     let warnings = warnings.iter().map(|of| format!("{}: {}\n", of.name(), names.warning(of)));
     insta::assert_snapshot!(skipped.chain(warnings).collect::<String>());
 }

@@ -1,11 +1,12 @@
-//! Where the records of a topic come from, and why readers miss some, or see them twice or late.
+//! Messages about the origin of a topic's records, and why readers miss some, or read them twice or
+//! late.
 
 use stormglass_scenarios::run::published_topic::TopicFacts;
 
 use crate::words::{plural, span};
 
-/// A line for each thing that its reader may want to know.
-pub fn topic(topic: &TopicFacts) -> Vec<String> {
+/// Returns a line for the topic's origin, and one for each anomaly that affects its readers.
+pub fn describe_topic(topic: &TopicFacts) -> Vec<String> {
     let TopicFacts { scenario, verdict, sink, isolation, .. } = topic;
     let mut lines = vec![format!("{isolation} from `{sink}` of {scenario}, verdict {verdict}")];
     let mut add = |records: u64, text: &str| {

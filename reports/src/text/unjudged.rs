@@ -1,21 +1,22 @@
-//! Why a run is not judged: what it has not finished, and what the faults destroyed for good.
+//! Messages about runs that are not judged: unfinished work, and data that faults destroyed
+//! permanently.
 
 use std::collections::BTreeMap;
 
 use stormglass_engine::observation::{AbortReason, Suspicion};
-use stormglass_format::budget::{Destroyed, Proof, quorum};
+use stormglass_format::budget::{DestroyedCopy, LossProof, quorum};
 use stormglass_format::scenario::Role;
-use stormglass_scenarios::checkers::pending::{Failing, Obstacle, Pending, Standstill, Still};
+use stormglass_scenarios::checkers::pending::{CrashLoop, Obstacle, Pending, UnfinishedRun, StalledActivity};
 use stormglass_scenarios::outcome::{RunOutcome, Skipped, Verdict, Warning, Why};
 use stormglass_sim::fault::DamageKind;
 
 use crate::words::{Names, count, instant, plural, span};
 
 impl Names<'_> {
-    /// Why a run is not judged.
-    pub fn why(&self, why: &Why) -> String {
+    /// Explains why a run is not judged.
+    pub fn unjudged_reason(&self, why: &Why) -> String {
         if let Why::Unfinished { what } = why {
-            return self.standstill(what);
+            return self.unfinished_run(what);
         }
         if let Why::JobFailed { failures, strategy, last } = why {
             return format!(
@@ -23,7 +24,7 @@ impl Names<'_> {
                  {}: {}",
                 plural(*failures, "failure"),
                 instant(last.at),
-                self.observation(&last.what)
+                self.observation(&last.observation)
             );
         }
         let (template, facts) = why.told();
@@ -39,37 +40,37 @@ impl Names<'_> {
         }
     }
 
-    /// Why a check did not run.
-    pub fn skipped(&self, why: &Skipped) -> String {
+    /// Explains why a check did not run.
+    pub fn skip_reason(&self, why: &Skipped) -> String {
         let (template, facts) = why.told();
         self.fill(template, &facts, None)
     }
 
-    /// Of a run that holds: a sentence for each kind of warning about the job, and for a result
-    /// that was not compared, by name. Planted bugs are left out.
+    /// Returns one message per kind of warning, by name, including a result that was not compared.
+    /// Omits warnings about planted bugs. Empty unless the run holds.
     pub fn warnings(&self, outcome: &RunOutcome) -> BTreeMap<String, String> {
-        let of_job = outcome.warnings.iter().filter(|warning| {
+        let job_warnings = outcome.warnings.iter().filter(|warning| {
             !matches!(warning, Warning::BugNotReached { .. } | Warning::BugNotNoticed { .. })
         });
-        let of_job = of_job.map(|warning| (warning.name(), self.warning(warning)));
+        let of_job = job_warnings.map(|warning| (warning.name(), self.warning(warning)));
         let uncompared = outcome
             .uncompared()
-            .map(|why| (why.name(), format!("the result was not compared: {}", self.skipped(why))));
+            .map(|why| (why.name(), format!("the result was not compared: {}", self.skip_reason(why))));
         let all = of_job.chain(uncompared).filter(|_| outcome.verdict == Verdict::Holds);
         all.map(|(name, sentence)| (name.to_string(), sentence)).collect()
     }
 
-    /// A warning about the job.
+    /// Describes a warning about the job.
     pub fn warning(&self, warning: &Warning) -> String {
         let (template, facts) = warning.told();
         self.fill(template, &facts, None)
     }
 
-    /// A run that did not finish.
-    pub(super) fn standstill(&self, what: &Standstill) -> String {
-        let Standstill { after, pending, failing, obstacle } = what;
-        let failing = failing.as_ref().map(|failing| self.failing(failing));
-        let failing = failing.or_else(|| obstacle.as_ref().map(kept));
+    /// Describes a run that did not finish.
+    pub(super) fn unfinished_run(&self, standstill: &UnfinishedRun) -> String {
+        let UnfinishedRun { after, pending, crash_loop: failing, obstacle } = standstill;
+        let failing = failing.as_ref().map(|failing| self.failing_processes(failing));
+        let failing = failing.or_else(|| obstacle.as_ref().map(describe_obstacle));
         format!(
             "the job has not finished {after} after the last fault: {}{}",
             self.pending(pending),
@@ -129,18 +130,18 @@ impl Names<'_> {
         }
     }
 
-    fn failing(&self, failing: &Failing) -> String {
-        let Failing { role, processes, of, node, times } = *failing;
-        let who = match node {
+    fn failing_processes(&self, failing: &CrashLoop) -> String {
+        let CrashLoop { role, processes, total: of, node, exits: times } = *failing;
+        let subject = match node {
             Some(node) => self.node(node),
             None => format!("{processes} of {of} {role} processes"),
         };
-        format!("{who} exited {}", plural(times.into(), "time"))
+        format!("{subject} exited {}", plural(times.into(), "time"))
     }
 }
 
-/// What keeps checkpoints from completing.
-fn kept(obstacle: &Obstacle) -> String {
+/// Describes the obstacle that keeps the job from finishing.
+fn describe_obstacle(obstacle: &Obstacle) -> String {
     let in_a_row = |n: u64| format!("{} in a row", plural(n, "checkpoint"));
     match *obstacle {
         Obstacle::Aborted { times: n, reason: AbortReason::Expired, timeout } => {
@@ -149,17 +150,17 @@ fn kept(obstacle: &Obstacle) -> String {
         Obstacle::Aborted { times: n, reason, .. } => {
             format!("{} failed: {}", in_a_row(n), reason.text())
         }
-        Obstacle::Still { what, since } => {
+        Obstacle::Stalled { activity: what, since } => {
             let since = instant(since);
             match what {
-                Still::Decision => {
+                StalledActivity::Decision => {
                     format!(
                         "a decision that the leading coordinator made at {since} was never \
                              committed"
                     )
                 }
-                Still::Checkpoints => format!("no checkpoint has been triggered since {since}"),
-                Still::Tasks => format!("no task has executed anything since {since}"),
+                StalledActivity::Checkpoints => format!("no checkpoint has been triggered since {since}"),
+                StalledActivity::Tasks => format!("no task has executed anything since {since}"),
             }
         }
         Obstacle::Restarted { times: n, reason: Suspicion::DeployTimeout, timeout } => format!(
@@ -173,41 +174,41 @@ fn kept(obstacle: &Obstacle) -> String {
     }
 }
 
-/// What the faults destroyed for good, and which of them did.
-pub fn proof(proof: &Proof) -> String {
+/// Describes data that was destroyed permanently, and the faults that destroyed it.
+pub fn describe_proof(proof: &LossProof) -> String {
     match proof {
-        Proof::Quorum { voters, logs } => format!(
+        LossProof::Quorum { voters, logs } => format!(
             "{} of {voters} coordinators cannot recover, and a quorum needs {}: {}",
             logs.len(),
             quorum(*voters),
-            destroyed(logs)
+            describe_destroyed(logs)
         ),
-        Proof::Checkpoint { checkpoint, file, copies, .. } => format!(
+        LossProof::Checkpoint { checkpoint, file, copies, .. } => format!(
             "no store has an undamaged copy of {file}, which checkpoint {checkpoint} needs: {}",
-            destroyed(copies)
+            describe_destroyed(copies)
         ),
-        Proof::Outputs { log } => format!(
+        LossProof::Outputs { log } => format!(
             "unpublished outputs were stored in {} only: {}",
             log.file,
-            destroyed(std::slice::from_ref(log))
+            describe_destroyed(std::slice::from_ref(log))
         ),
-        Proof::Assumption { outage, timeout } => {
+        LossProof::Assumption { outage, timeout } => {
             format!("the outage lasted {}, the transaction timeout is {timeout}", span(*outage))
         }
     }
 }
 
-fn destroyed(copies: &[Destroyed]) -> String {
-    let one = |copy: &Destroyed| {
-        let how = match copy.how {
+fn describe_destroyed(copies: &[DestroyedCopy]) -> String {
+    let describe = |copy: &DestroyedCopy| {
+        let damage = match copy.how {
             DamageKind::Rotted => "rotted",
             DamageKind::Overwritten => "was overwritten",
             DamageKind::NeverWritten => "was never written",
             DamageKind::NeverSynced => "was never synced",
             DamageKind::Wiped => "was wiped",
         };
-        let by = copy.fault.map_or(String::new(), |fault| format!(" (fault {fault})"));
-        format!("the copy of {} {how} at {}{by}", copy.who, instant(copy.at))
+        let cause = copy.fault.map_or(String::new(), |fault| format!(" (fault {fault})"));
+        format!("the copy of {} {damage} at {}{cause}", copy.who, instant(copy.at))
     };
-    copies.iter().map(one).collect::<Vec<_>>().join(", ")
+    copies.iter().map(describe).collect::<Vec<_>>().join(", ")
 }

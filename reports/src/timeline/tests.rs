@@ -1,10 +1,10 @@
-//! The grammar says all there is, and every process has its column.
+//! Tests that the legend is complete, and that every process has a column.
 
 use stormglass_format::catalog;
 use stormglass_format::scenario::Role;
-use stormglass_scenarios::run::placement::Places;
+use stormglass_scenarios::run::placement::ClusterLayout;
 
-use super::{LEGEND, all, head};
+use super::{LEGEND, all_nodes, column_heading};
 
 const SOURCE: &str = include_str!("../timeline.rs");
 
@@ -15,8 +15,8 @@ fn the_legend_and_the_documentation_are_the_same() {
     }
 }
 
-/// A sign that is made and not explained is what this is about: `.` for the end of the job was one,
-/// and read as nothing at all.
+/// Every symbol that the timeline produces must be in the legend, and must differ from `.`, which
+/// marks an empty cell.
 #[test]
 fn every_sign_is_in_the_legend() {
     let (_, code) = SOURCE.split_once("fn event(").unwrap();
@@ -40,12 +40,12 @@ fn every_role_has_its_column() {
     let mut scenario = catalog::load("queries", &[] as &[&str]).unwrap();
     scenario.cluster.coordinators.min = scenario.cluster.coordinators.max;
     scenario.cluster.clients = 2;
-    let places = Places::new(&scenario);
-    let columns = all(&places);
+    let places = ClusterLayout::new(&scenario);
+    let columns = all_nodes(&places);
     for role in Role::ALL {
         if let Some(node) = places.node(*role, 1) {
             assert!(columns.contains(&node), "{role:?}");
-            assert!(!head(&places, node).contains(':'), "{role:?}");
+            assert!(!column_heading(&places, node).contains(':'), "{role:?}");
         }
     }
     assert!(places.node(Role::QueryClient, 1).is_some());

@@ -49,10 +49,10 @@ fn shares_round_to_all_or_nothing_only_if_they_are() {
 #[test]
 fn templates_name_facts_of_their_observation() {
     for kind in crate::facts::kinds() {
-        for hole in kind.text.split('{').skip(1) {
-            let name = hole.split(['}', ':', '|']).next();
+        for placeholder in kind.text.split('{').skip(1) {
+            let name = placeholder.split(['}', ':', '|']).next();
             let known = kind.facts.iter().any(|fact| Some(fact.name) == name);
-            assert!(known, "{}: {hole}", kind.name);
+            assert!(known, "{}: {placeholder}", kind.name);
         }
     }
 }

@@ -1,20 +1,20 @@
-//! Advice on settings: its page, its figure, and questions that make no sense.
+//! Tests of the `advise` command: its report, its figure, and invalid arguments.
 
 use crate::program::Folder;
 
-/// The question of the guide.
+/// Arguments of the example in the guide.
 const QUESTION: [&str; 6] =
     ["advise", "--state=20GB", "--rate=50k/s", "--bandwidth=10Gbit/s", "--mtbf=2d", "--quiet"];
 
 #[test]
 fn advice_for_a_cluster() {
     let folder = Folder::new("advice");
-    // The guide shows the answer to its own question. A small cluster is simulated sooner.
+    // The guide covers the full example. A small cluster is faster to simulate.
     let small = ["--state=2GB", "--workers=2", "--out=there"];
-    let ended = folder.run(&[&QUESTION[..1], &QUESTION[2..], &small].concat());
-    assert_eq!((ended.code, ended.err.as_str()), (Some(0), ""), "{}", ended.out);
-    assert!(ended.out.lines().all(|line| line.chars().count() <= 100), "{}", ended.out);
-    insta::assert_snapshot!(ended.out);
+    let output = folder.run(&[&QUESTION[..1], &QUESTION[2..], &small].concat());
+    assert_eq!((output.code, output.err.as_str()), (Some(0), ""), "{}", output.out);
+    assert!(output.out.lines().all(|line| line.chars().count() <= 100), "{}", output.out);
+    insta::assert_snapshot!(output.out);
     assert!(folder.read("there/figure.svg").contains("<svg "));
     assert!(folder.read("there/advice.json").contains("\"heartbeat_timeout\": 7.0"));
 }
@@ -40,10 +40,10 @@ fn a_question_that_makes_no_sense_is_answered_with_its_argument() {
     let answer = |argument: &&str| {
         let name = argument.split('=').next().unwrap();
         let others = QUESTION.iter().copied().filter(|other| !other.starts_with(name));
-        let ended = folder.run(&others.chain([*argument]).collect::<Vec<_>>());
-        assert_eq!((ended.code, ended.out.as_str()), (Some(64), ""), "{argument}: {}", ended.err);
-        assert!(ended.err.contains(name), "{argument}: {}", ended.err);
-        format!("{argument}\n{}", ended.err)
+        let output = folder.run(&others.chain([*argument]).collect::<Vec<_>>());
+        assert_eq!((output.code, output.out.as_str()), (Some(64), ""), "{argument}: {}", output.err);
+        assert!(output.err.contains(name), "{argument}: {}", output.err);
+        format!("{argument}\n{}", output.err)
     };
     insta::assert_snapshot!(wrong.iter().map(answer).collect::<Vec<_>>().join("\n"));
 }

@@ -1,19 +1,19 @@
-//! Whatever is mistyped is answered with one clear error and exit code 64; a row that cannot be
-//! read is a dead letter that is counted and shown.
+//! Tests that invalid input gives one clear error and exit code 64, and that an unreadable row is
+//! counted and shown as a dead letter.
 
 use crate::program::Folder;
 
-/// Runs something wrong; the error, of which nothing may be on standard output.
+/// Asserts that the program exits with code 64 and empty standard output. Returns the error text.
 #[track_caller]
-fn wrong(folder: &Folder, arguments: &[&str]) -> String {
-    let ended = folder.run(arguments);
-    assert_eq!((ended.code, ended.out.as_str()), (Some(64), ""), "{}", ended.err);
-    assert!(!ended.err.contains("panicked"), "{}", ended.err);
-    ended.err
+fn usage_error(folder: &Folder, arguments: &[&str]) -> String {
+    let output = folder.run(arguments);
+    assert_eq!((output.code, output.out.as_str()), (Some(64), ""), "{}", output.err);
+    assert!(!output.err.contains("panicked"), "{}", output.err);
+    output.err
 }
 
 #[track_caller]
-fn says(error: &str, parts: &[&str]) {
+fn assert_contains(error: &str, parts: &[&str]) {
     for part in parts {
         assert!(error.contains(part), "`{part}` is not in:\n{error}");
     }
@@ -22,60 +22,60 @@ fn says(error: &str, parts: &[&str]) {
 #[test]
 fn an_unknown_scenario_is_answered_with_the_nearest_name() {
     let folder = Folder::new("unknown_scenario");
-    says(
-        &wrong(&folder, &["run", "flight-dealys"]),
+    assert_contains(
+        &usage_error(&folder, &["run", "flight-dealys"]),
         &["flight-dealys", "did you mean `flight-delays`"],
     );
-    says(&wrong(&folder, &["run", "zebra"]), &["consensus, coordinator-storm, data-storm"]);
-    says(&wrong(&folder, &["run", "mine.toml"]), &["mine.toml", "there is no such file"]);
-    says(&wrong(&folder, &["run", "./"]), &["cannot be read"]);
-    says(&wrong(&folder, &["campaign", "word-count", "zebra", "--seeds", "0..2"]), &["zebra"]);
+    assert_contains(&usage_error(&folder, &["run", "zebra"]), &["consensus, coordinator-storm, data-storm"]);
+    assert_contains(&usage_error(&folder, &["run", "mine.toml"]), &["mine.toml", "there is no such file"]);
+    assert_contains(&usage_error(&folder, &["run", "./"]), &["cannot be read"]);
+    assert_contains(&usage_error(&folder, &["campaign", "word-count", "zebra", "--seeds", "0..2"]), &["zebra"]);
 }
 
 #[test]
 fn a_wrong_setting_is_shown_where_it_stands() {
     let folder = Folder::new("wrong_setting");
-    let set = |setting: &str| wrong(&folder, &["run", "word-count", "--set", setting]);
-    says(&set("topology.name=word-cuont"), &["word-cuont", "did you mean `word-count`"]);
-    says(&set("checkpoint.intervall=2s"), &["intervall", "^", "did you mean `interval`"]);
-    says(&set("checkpoint.interval=2"), &["^", "2s"]);
-    says(&set("cluster.workers=0"), &["--set", "workers"]);
-    says(&set("checkpoint.interval=0s"), &["--set", "interval"]);
-    says(&set("topology.parallelism.zebra=2"), &["zebra"]);
-    says(&set("fault.1.crash.who=worker-9"), &["worker-9"]);
-    says(&set("fault.1.crash.who=worker-of:zebra"), &["zebra"]);
-    says(&set("fault.1.crash.who=wroker"), &["wroker", "did you mean `worker`"]);
-    says(&set("nonsense"), &["key=value"]);
+    let set = |setting: &str| usage_error(&folder, &["run", "word-count", "--set", setting]);
+    assert_contains(&set("topology.name=word-cuont"), &["word-cuont", "did you mean `word-count`"]);
+    assert_contains(&set("checkpoint.intervall=2s"), &["intervall", "^", "did you mean `interval`"]);
+    assert_contains(&set("checkpoint.interval=2"), &["^", "2s"]);
+    assert_contains(&set("cluster.workers=0"), &["--set", "workers"]);
+    assert_contains(&set("checkpoint.interval=0s"), &["--set", "interval"]);
+    assert_contains(&set("topology.parallelism.zebra=2"), &["zebra"]);
+    assert_contains(&set("fault.1.crash.who=worker-9"), &["worker-9"]);
+    assert_contains(&set("fault.1.crash.who=worker-of:zebra"), &["zebra"]);
+    assert_contains(&set("fault.1.crash.who=wroker"), &["wroker", "did you mean `worker`"]);
+    assert_contains(&set("nonsense"), &["key=value"]);
 }
 
 #[test]
-fn a_wrong_argument_is_told_by_the_command_line() {
+fn a_wrong_argument_is_reported_by_the_argument_parser() {
     let folder = Folder::new("wrong_argument");
-    says(&wrong(&folder, &[]), &["Usage"]);
-    says(&wrong(&folder, &["runn"]), &["runn", "'run'"]);
-    says(&wrong(&folder, &["run"]), &["SCENARIO"]);
-    says(&wrong(&folder, &["run", "word-count", "--seed", "x"]), &["`x` is not a seed"]);
-    says(&wrong(&folder, &["run", "word-count", "--sed", "7"]), &["--sed", "--se"]);
-    says(
-        &wrong(&folder, &["run", "word-count", "--bug", "zombie-acepted"]),
+    assert_contains(&usage_error(&folder, &[]), &["Usage"]);
+    assert_contains(&usage_error(&folder, &["runn"]), &["runn", "'run'"]);
+    assert_contains(&usage_error(&folder, &["run"]), &["SCENARIO"]);
+    assert_contains(&usage_error(&folder, &["run", "word-count", "--seed", "x"]), &["`x` is not a seed"]);
+    assert_contains(&usage_error(&folder, &["run", "word-count", "--sed", "7"]), &["--sed", "--se"]);
+    assert_contains(
+        &usage_error(&folder, &["run", "word-count", "--bug", "zombie-acepted"]),
         &["did you mean `zombie-accepted`"],
     );
-    says(&wrong(&folder, &["campaign", "word-count", "--seeds", "5..5"]), &["the end is excluded"]);
-    says(&wrong(&folder, &["run", "word-count", "--seed", "-1"]), &["`-1` is not a seed"]);
-    says(
-        &wrong(&folder, &["campaign", "word-count", "--seeds", "0..2", "--jobs", "0"]),
+    assert_contains(&usage_error(&folder, &["campaign", "word-count", "--seeds", "5..5"]), &["the end is excluded"]);
+    assert_contains(&usage_error(&folder, &["run", "word-count", "--seed", "-1"]), &["`-1` is not a seed"]);
+    assert_contains(
+        &usage_error(&folder, &["campaign", "word-count", "--seeds", "0..2", "--jobs", "0"]),
         &["--jobs"],
     );
-    says(&wrong(&folder, &["replay"]), &["CASE"]);
+    assert_contains(&usage_error(&folder, &["replay"]), &["CASE"]);
 }
 
 #[test]
 fn help_and_version_that_were_asked_for_are_no_mistake() {
     let folder = Folder::new("help");
     for arguments in [&["--help"][..], &["--version"], &["run", "--help"], &["list"], &["schema"]] {
-        let ended = folder.run(arguments);
-        assert_eq!((ended.code, ended.err.as_str()), (Some(0), ""), "{arguments:?}");
-        assert!(!ended.out.is_empty());
+        let output = folder.run(arguments);
+        assert_eq!((output.code, output.err.as_str()), (Some(0), ""), "{arguments:?}");
+        assert!(!output.out.is_empty());
     }
     assert!(folder.run(&["completions", "bash"]).out.contains("stormglass"));
 }
@@ -84,30 +84,30 @@ fn help_and_version_that_were_asked_for_are_no_mistake() {
 fn a_plan_or_a_case_of_another_version_is_refused() {
     let folder = Folder::new("versions");
     let small = ["run", "word-count", "--set", "input.words.count=500", "--set", "fault=[]"];
-    let ended = folder.run(&[&small[..], &["--case", "one.case.json"]].concat());
-    assert_eq!((ended.code, ended.err.as_str()), (Some(0), ""));
+    let output = folder.run(&[&small[..], &["--case", "one.case.json"]].concat());
+    assert_eq!((output.code, output.err.as_str()), (Some(0), ""));
     let case = folder.read("one.case.json");
     folder.write("old.case.json", &case.replacen("\"version\": 1", "\"version\": 99", 1));
-    says(
-        &wrong(&folder, &["replay", "old.case.json"]),
+    assert_contains(
+        &usage_error(&folder, &["replay", "old.case.json"]),
         &["old.case.json", "version 99", "reads 1"],
     );
     folder.write("torn.case.json", &case[..case.len() / 2]);
-    says(&wrong(&folder, &["replay", "torn.case.json"]), &["torn.case.json:", "damaged"]);
-    says(&wrong(&folder, &["replay", "no.case.json"]), &["there is no such file"]);
+    assert_contains(&usage_error(&folder, &["replay", "torn.case.json"]), &["torn.case.json:", "damaged"]);
+    assert_contains(&usage_error(&folder, &["replay", "no.case.json"]), &["there is no such file"]);
 
     let plan = r#"{ "version": 99, "scenario": "word-count", "seed": "7", "faults": [] }"#;
     folder.write("plan.json", plan);
     let with = |plan| [&small[..], &["--plan", plan]].concat();
-    says(&wrong(&folder, &with("plan.json")), &["plan.json", "version 99"]);
+    assert_contains(&usage_error(&folder, &with("plan.json")), &["plan.json", "version 99"]);
     folder.write("other.json", &plan.replace("99", "1").replace("word-count", "flight-delays"));
-    says(&wrong(&folder, &with("other.json")), &["flight-delays", "word-count"]);
+    assert_contains(&usage_error(&folder, &with("other.json")), &["flight-delays", "word-count"]);
     folder.write("right.json", &plan.replace("99", "1"));
     assert_eq!(folder.run(&with("right.json")).code, Some(0));
 }
 
-/// Flights of a user's own file.
-const MINE: &str = r#"
+/// Scenario that reads flights from a user's own file.
+const USER_SCENARIO: &str = r#"
 name = "mine"
 topology.name = "flight-delays"
 input = { rate = "100/s", csv = { file = "mine.csv" } }
@@ -116,17 +116,17 @@ input = { rate = "100/s", csv = { file = "mine.csv" } }
 #[test]
 fn a_row_that_cannot_be_read_is_counted_and_shown() {
     let folder = Folder::new("dead_letter");
-    folder.write("mine.toml", MINE);
+    folder.write("mine.toml", USER_SCENARIO);
     let good = "2001-01-13T14:56,SAN,SJC,32,418\n".repeat(49);
     folder.write("mine.csv", &format!("date,origin,destination,delay,distance\n{good}oops,,\n"));
-    let ended = folder.run(&["run", "mine.toml", "--case", "mine.case.json"]);
-    assert_eq!((ended.code, ended.err.as_str()), (Some(0), ""), "{}", ended.out);
-    says(&ended.out, &["50 records checked", "dead letters  1 record"]);
+    let output = folder.run(&["run", "mine.toml", "--case", "mine.case.json"]);
+    assert_eq!((output.code, output.err.as_str()), (Some(0), ""), "{}", output.out);
+    assert_contains(&output.out, &["50 records checked", "dead letters  1 record"]);
     let again = folder.run(&["replay", "mine.case.json"]);
-    says(&again.out, &["dead letters  1 record", "reproduced: same digest"]);
+    assert_contains(&again.out, &["dead letters  1 record", "reproduced: same digest"]);
     folder.write("mine.csv", &format!("date,origin,destination,delay,distance\n{good}"));
-    let changed = wrong(&folder, &["replay", "mine.case.json"]);
-    says(&changed, &["mine.toml:4", "`mine.csv` has changed", "digest", "restore the file"]);
+    let changed = usage_error(&folder, &["replay", "mine.case.json"]);
+    assert_contains(&changed, &["mine.toml:4", "`mine.csv` has changed", "digest", "restore the file"]);
 }
 
 #[test]
@@ -135,19 +135,19 @@ fn a_run_that_was_never_disturbed_could_not_be_judged() {
     let fault =
         "fault=[{ on = { event = \"executed\", nth = 1_000_000 }, crash = { who = \"worker\" } }]";
     let small = ["word-count", "--set", "input.words.count=500", "--set", fault];
-    let ended = folder.run(&[&["run"][..], &small].concat());
-    assert_eq!(ended.code, Some(2), "{}{}", ended.out, ended.err);
-    says(&ended.out, &["not judged: no fault", "never triggered", "Faults: 0 of 1 took"]);
+    let output = folder.run(&[&["run"][..], &small].concat());
+    assert_eq!(output.code, Some(2), "{}{}", output.out, output.err);
+    assert_contains(&output.out, &["not judged: no fault", "never triggered", "Faults: 0 of 1 took"]);
     let campaign = folder.run(&[&["campaign", "--seeds", "0..3"][..], &small].concat());
     assert_eq!(campaign.code, Some(2));
-    says(&campaign.out, &["3 runs of word-count, first seed 0: no fault"]);
+    assert_contains(&campaign.out, &["3 runs of word-count, first seed 0: no fault"]);
 }
 
 #[test]
 fn a_missing_file_is_named_with_the_line_that_asks_for_it() {
     let folder = Folder::new("missing_csv");
-    folder.write("mine.toml", MINE);
-    says(&wrong(&folder, &["run", "mine.toml"]), &["mine.toml:4", "mine.csv", "no such file", "^"]);
+    folder.write("mine.toml", USER_SCENARIO);
+    assert_contains(&usage_error(&folder, &["run", "mine.toml"]), &["mine.toml:4", "mine.csv", "no such file", "^"]);
     folder.write("mine.csv", "date,origin,destination,delay,distance\n");
-    says(&wrong(&folder, &["run", "mine.toml"]), &["no row"]);
+    assert_contains(&usage_error(&folder, &["run", "mine.toml"]), &["no row"]);
 }

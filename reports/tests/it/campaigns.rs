@@ -1,10 +1,10 @@
-//! Campaigns that are killed, interrupted, resumed, sharded and merged.
+//! Tests of campaigns that are killed, interrupted, resumed, sharded and merged.
 
 use std::time::Duration;
 
-use crate::program::{Ended, Folder};
+use crate::program::{ProgramOutput, Folder};
 
-/// A small job that crashes of workers disturb.
+/// Campaign of a small job with worker crashes.
 const SMALL: [&str; 5] = [
     "campaign",
     "word-count",
@@ -12,7 +12,7 @@ const SMALL: [&str; 5] = [
     "--set=checkpoint.interval=100ms",
     "--jobs=1",
 ];
-/// Another one, of a user's own.
+/// A second, user-defined scenario.
 const OTHER: &str = r#"
 name = "other"
 topology.name = "word-count"
@@ -21,41 +21,41 @@ input = { rate = "1k/s", words = { count = 2000 } }
 at = "30%..60%"
 crash = { who = "worker" }
 "#;
-/// A bug that most seeds reach.
+/// Planted bug that most seeds trigger.
 const BUG: &str = "--bug=restore-one-too-far";
 
-fn with<'a>(more: &[&'a str]) -> Vec<&'a str> {
+fn small_campaign<'a>(more: &[&'a str]) -> Vec<&'a str> {
     [&SMALL[..], more].concat()
 }
 
 #[track_caller]
-fn judged(ended: &Ended) {
-    assert!(matches!(ended.code, Some(0..=2)), "{ended:?}");
+fn assert_verdict(output: &ProgramOutput) {
+    assert!(matches!(output.code, Some(0..=2)), "{output:?}");
 }
 
 #[track_caller]
-fn refused(ended: &Ended, parts: &[&str]) {
-    assert_eq!((ended.code, ended.out.as_str()), (Some(64), ""), "{}", ended.err);
+fn assert_refused(output: &ProgramOutput, parts: &[&str]) {
+    assert_eq!((output.code, output.out.as_str()), (Some(64), ""), "{}", output.err);
     for part in parts {
-        assert!(ended.err.contains(part), "`{part}` is not in:\n{}", ended.err);
+        assert!(output.err.contains(part), "`{part}` is not in:\n{}", output.err);
     }
 }
 
-/// The verdict rows of run folders put together.
+/// Merges run folders and returns the merged verdict rows.
 #[track_caller]
 fn merged(folder: &Folder, parts: &[&str], out: &str) -> String {
-    let ended = folder.run(&[&["merge"], parts, &["--out", out]].concat());
-    judged(&ended);
-    assert!(!ended.err.contains("missing"), "{}", ended.err);
+    let output = folder.run(&[&["merge"], parts, &["--out", out]].concat());
+    assert_verdict(&output);
+    assert!(!output.err.contains("missing"), "{}", output.err);
     folder.read(&format!("{out}/rows.jsonl"))
 }
 
 #[test]
 fn a_campaign_killed_in_the_middle_loses_nothing() {
     let folder = Folder::new("killed");
-    let arguments = with(&["--seeds", "0..8", BUG]);
+    let arguments = small_campaign(&["--seeds", "0..8", BUG]);
     let whole = folder.run(&[&arguments[..], &["--out", "whole"]].concat());
-    judged(&whole);
+    assert_verdict(&whole);
 
     let resume = [&arguments[..], &["--resume", "killed"]].concat();
     let mut child = folder.spawn(&resume);
@@ -79,11 +79,11 @@ fn a_campaign_killed_in_the_middle_loses_nothing() {
 fn three_shards_are_one_whole() {
     let folder = Folder::new("shards");
     folder.write("other.toml", OTHER);
-    let arguments = with(&["other.toml", "--seeds", "2..9"]);
-    judged(&folder.run(&[&arguments[..], &["--out", "whole"]].concat()));
+    let arguments = small_campaign(&["other.toml", "--seeds", "2..9"]);
+    assert_verdict(&folder.run(&[&arguments[..], &["--out", "whole"]].concat()));
     for shard in ["1/3", "2/3", "3/3"] {
         let out = format!("part-{}", &shard[..1]);
-        judged(&folder.run(&[&arguments[..], &["--shard", shard, "--out", &out]].concat()));
+        assert_verdict(&folder.run(&[&arguments[..], &["--shard", shard, "--out", &out]].concat()));
     }
     let whole = merged(&folder, &["whole"], "merged-whole");
     assert_eq!(whole, merged(&folder, &["part-3", "part-1", "part-2"], "merged-parts"));
@@ -98,77 +98,77 @@ fn three_shards_are_one_whole() {
     assert_eq!(two.code, Some(2));
     assert!(two.out.starts_with("not judged: word-count has no result of seeds 4, 7"), "{two:?}");
     assert!(folder.read("two.xml").contains(r#"<error message="no result of seeds 4, 7">"#));
-    // The same shard twice adds nothing.
-    judged(&folder.run(&["merge", "part-1", "part-1", "--out", "merged-same"]));
+    // Merging a shard twice adds no rows.
+    assert_verdict(&folder.run(&["merge", "part-1", "part-1", "--out", "merged-same"]));
     let row = folder.read("part-1/rows.jsonl");
     let (first, rest) = row.split_once('\n').unwrap();
     let other = first.replace(r#""digest":""#, r#""digest":"f"#);
     folder.write("part-1/rows.jsonl", &format!("{other}\n{rest}"));
     let disagree = folder.run(&["merge", "whole", "part-1", "--out", "merged-disagree"]);
-    refused(&disagree, &["part-1: word-count with seed 3 has another result", "in whole"]);
+    assert_refused(&disagree, &["part-1: word-count with seed 3 has another result", "in whole"]);
 }
 
 #[test]
 fn a_torn_line_is_cut_off_and_its_seed_runs_again() {
     let folder = Folder::new("torn_line");
-    let arguments = with(&["--seeds", "0..3"]);
-    judged(&folder.run(&[&arguments[..], &["--out", "it"]].concat()));
+    let arguments = small_campaign(&["--seeds", "0..3"]);
+    assert_verdict(&folder.run(&[&arguments[..], &["--out", "it"]].concat()));
     let rows = folder.read("it/rows.jsonl");
     folder.write("it/rows.jsonl", &rows[..rows.len() - 20]);
-    // Of a process that was killed there is no end.
+    // A killed process writes no `end.json`.
     std::fs::remove_file(folder.path("it/end.json")).unwrap();
     let missing = folder.run(&["merge", "it", "--out", "early"]);
     assert!(missing.err.contains("missing: word-count: 2\n"), "{}", missing.err);
     let resume = [&arguments[..], &["--resume", "it"]].concat();
     let resumed = folder.run(&resume);
-    judged(&resumed);
+    assert_verdict(&resumed);
     assert!(resumed.err.contains("2 runs already recorded"), "{}", resumed.err);
     assert_eq!(folder.read("it/rows.jsonl"), rows);
     folder.write("it/rows.jsonl", &format!("what is this?\n{rows}"));
-    refused(&folder.run(&resume), &["rows.jsonl:1: not a row"]);
+    assert_refused(&folder.run(&resume), &["rows.jsonl:1: not a row"]);
 }
 
 #[test]
 fn a_folder_of_another_campaign_is_refused() {
     let folder = Folder::new("another_campaign");
-    judged(&folder.run(&with(&["--seeds", "0..2", "--out", "it"])));
+    assert_verdict(&folder.run(&small_campaign(&["--seeds", "0..2", "--out", "it"])));
     let rows = folder.read("it/rows.jsonl");
-    refused(
-        &folder.run(&with(&["--seeds", "0..2", "--out", "it"])),
+    assert_refused(
+        &folder.run(&small_campaign(&["--seeds", "0..2", "--out", "it"])),
         &["it: this folder already has a campaign", "--resume"],
     );
-    let resume = |more: &[&str]| folder.run(&[&with(more)[..], &["--resume", "it"]].concat());
-    refused(&resume(&["--seeds", "0..4"]), &["its seeds are 0..2 (shard 1/1), not 0..4"]);
-    refused(&resume(&["--seeds", "0..2", BUG]), &["its planted bugs are none, not restore-one"]);
-    refused(
+    let resume = |more: &[&str]| folder.run(&[&small_campaign(more)[..], &["--resume", "it"]].concat());
+    assert_refused(&resume(&["--seeds", "0..4"]), &["its seeds are 0..2 (shard 1/1), not 0..4"]);
+    assert_refused(&resume(&["--seeds", "0..2", BUG]), &["its planted bugs are none, not restore-one"]);
+    assert_refused(
         &resume(&["--seeds", "0..2", "--set", "input.rate=1k/s"]),
         &["its settings of word-count are"],
     );
-    refused(
+    assert_refused(
         &folder.run(&["campaign", "flight-delays", "--seeds", "0..2", "--resume", "it"]),
         &["its scenarios are word-count, not flight-delays"],
     );
-    judged(&folder.run(&with(&["--seeds", "2..4", BUG, "--out", "bug"])));
-    refused(
+    assert_verdict(&folder.run(&small_campaign(&["--seeds", "2..4", BUG, "--out", "bug"])));
+    assert_refused(
         &folder.run(&["merge", "it", "bug", "--out", "both"]),
         &["bug: not of the same campaign as it"],
     );
-    refused(&folder.run(&["merge", "no-such", "--out", "both"]), &["no such file"]);
+    assert_refused(&folder.run(&["merge", "no-such", "--out", "both"]), &["no such file"]);
     folder.write("log.txt", "");
-    refused(&folder.run(&["merge", "it", "log.txt", "--out", "both"]), &["this is a file"]);
+    assert_refused(&folder.run(&["merge", "it", "log.txt", "--out", "both"]), &["this is a file"]);
     assert_eq!(folder.read("it/rows.jsonl"), rows, "nothing was touched");
-    // The code of today does not give the rows of yesterday.
+    // Simulate rows recorded by a different version of the code.
     let at = rows.rfind(r#""digest":""#).unwrap() + 10;
     let mut other = rows;
     other.replace_range(at..at + 8, "01234567");
     folder.write("it/rows.jsonl", &other);
-    refused(&resume(&["--seeds", "0..2"]), &["seed 1 has another result now"]);
+    assert_refused(&resume(&["--seeds", "0..2"]), &["seed 1 has another result now"]);
 }
 
 #[test]
 fn a_campaign_stops_after_a_number_of_failures() {
     let folder = Folder::new("stopped");
-    let arguments = with(&["--seeds", "0..1000000", BUG, "--max-fail", "2"]);
+    let arguments = small_campaign(&["--seeds", "0..1000000", BUG, "--max-fail", "2"]);
     let fast = folder.run(&[&arguments[..], &["--out", "fast"]].concat());
     assert_eq!(fast.code, Some(1));
     assert!(fast.out.contains("of 1,000,000 seeds, stopped after 2 broken runs"), "{}", fast.out);
@@ -181,22 +181,22 @@ fn a_campaign_stops_after_a_number_of_failures() {
     assert_eq!(folder.read("jobs/rows.jsonl"), folder.read("fast/rows.jsonl"));
 }
 
-/// Seeds that the time limit left out are not missing.
+/// Seeds skipped because of the time limit do not count as missing.
 #[test]
 fn shards_with_a_time_limit_merge_without_gaps() {
     let folder = Folder::new("time_limit");
     for shard in ["1/2", "2/2"] {
         let out = &shard[..1];
         let limit = ["--seeds", "1000000", "--time-limit", "1s", "--shard", shard, "--out", out];
-        let ended = folder.run(&with(&limit));
-        assert_eq!(ended.code, Some(0), "{ended:?}");
-        assert!(ended.out.contains("of 500,000 seeds, stopped by the time limit"), "{}", ended.out);
-        assert!(ended.err.contains("seeds/s"), "{}", ended.err);
+        let output = folder.run(&small_campaign(&limit));
+        assert_eq!(output.code, Some(0), "{output:?}");
+        assert!(output.out.contains("of 500,000 seeds, stopped by the time limit"), "{}", output.out);
+        assert!(output.err.contains("seeds/s"), "{}", output.err);
     }
     let merged = folder.run(&["merge", "1", "2", "--out", "both"]);
     assert_eq!((merged.code, merged.err.as_str()), (Some(0), ""));
     assert!(merged.out.contains("of 1,000,000 seeds, stopped by the time limit"), "{}", merged.out);
-    let nothing = folder.run(&with(&["--seeds", "5", "--time-limit", "0s"]));
+    let nothing = folder.run(&small_campaign(&["--seeds", "5", "--time-limit", "0s"]));
     assert_eq!(nothing.code, Some(2), "nothing ran");
 }
 
@@ -204,7 +204,7 @@ fn shards_with_a_time_limit_merge_without_gaps() {
 #[test]
 fn an_interrupted_campaign_reports_and_can_be_continued() {
     let folder = Folder::new("interrupted");
-    let arguments = with(&["--seeds", "0..1000000", "--junit", "it.xml", "--resume", "it"]);
+    let arguments = small_campaign(&["--seeds", "0..1000000", "--junit", "it.xml", "--resume", "it"]);
     let child = folder.spawn_with_output(&arguments);
     let rows = || std::fs::read_to_string(folder.path("it/rows.jsonl")).unwrap_or_default();
     while rows().lines().count() < 3 {
@@ -212,31 +212,31 @@ fn an_interrupted_campaign_reports_and_can_be_continued() {
     }
     let kill = ["-INT", &child.id().to_string()].map(str::to_string);
     assert!(std::process::Command::new("kill").args(kill).status().unwrap().success());
-    let ended = Ended::from(child.wait_with_output().unwrap());
-    assert_eq!(ended.code, Some(130), "{ended:?}");
-    assert!(ended.out.contains("of 1,000,000 seeds, interrupted"), "{}", ended.out);
-    assert!(ended.err.contains("continue with: "), "{}", ended.err);
-    assert!(ended.err.contains("--seeds 0..1000000") && ended.err.contains("--resume it"));
+    let output = ProgramOutput::from(child.wait_with_output().unwrap());
+    assert_eq!(output.code, Some(130), "{output:?}");
+    assert!(output.out.contains("of 1,000,000 seeds, interrupted"), "{}", output.out);
+    assert!(output.err.contains("continue with: "), "{}", output.err);
+    assert!(output.err.contains("--seeds 0..1000000") && output.err.contains("--resume it"));
     assert!(folder.read("it.xml").contains("<testsuites>"));
     assert!(!std::path::Path::new(&folder.path("it/end.json")).exists());
 }
 
-/// What cannot be written is reported after the verdict.
+/// A write error is reported after the verdict.
 #[cfg(target_os = "linux")]
 #[test]
 fn a_full_disk_does_not_hide_the_verdict() {
     let folder = Folder::new("full_disk");
-    let ended = folder.run(&with(&["--seeds", "3", "--junit", "/dev/full"]));
-    assert_eq!(ended.code, Some(74), "{ended:?}");
-    assert!(ended.out.starts_with("holds: 3 runs of word-count"), "{}", ended.out);
-    assert!(ended.err.contains("/dev/full: cannot be written: no space left on the disk"));
+    let output = folder.run(&small_campaign(&["--seeds", "3", "--junit", "/dev/full"]));
+    assert_eq!(output.code, Some(74), "{output:?}");
+    assert!(output.out.starts_with("holds: 3 runs of word-count"), "{}", output.out);
+    assert!(output.err.contains("/dev/full: cannot be written: no space left on the disk"));
 }
 
 #[test]
 fn junit_is_well_formed_and_counts() {
     let folder = Folder::new("junit");
-    let ended = folder.run(&with(&["--seeds", "0..4", BUG, "--junit", "it.xml"]));
-    judged(&ended);
+    let output = folder.run(&small_campaign(&["--seeds", "0..4", BUG, "--junit", "it.xml"]));
+    assert_verdict(&output);
     let xml = folder.read("it.xml");
     let elements = elements(&xml);
     let count = |name: &str| elements.iter().filter(|element| element.0 == name).count();
@@ -246,12 +246,12 @@ fn junit_is_well_formed_and_counts() {
     assert!(suite.contains(r#"name="word-count""#), "{suite}");
     assert!(suite.contains(&format!(r#"tests="{}""#, count("testcase"))), "{suite}");
     assert!(suite.contains(&format!(r#"failures="{}""#, count("failure"))), "{suite}");
-    assert!(count("failure") > 0 && ended.code == Some(1), "{xml}");
+    assert!(count("failure") > 0 && output.code == Some(1), "{xml}");
     assert!(xml.contains("replay stormglass-runs/word-count-"), "{xml}");
     assert!(xml.contains(r#"<testcase classname="word-count" name="word-count" time=""#), "{xml}");
 }
 
-/// Elements of a well-formed document: name and attributes.
+/// Asserts that the XML is well formed, and returns the name and attributes of each element.
 #[track_caller]
 fn elements(xml: &str) -> Vec<(String, String)> {
     let body = xml.strip_prefix("<?xml version=\"1.0\" encoding=\"UTF-8\"?>").unwrap();

@@ -1,8 +1,8 @@
-//! Comparisons from arguments to files: their pages, and their exit codes.
+//! End-to-end tests of the `compare` command: its reports, files and exit codes.
 
-use crate::program::{Ended, Folder};
+use crate::program::{ProgramOutput, Folder};
 
-/// Two mechanisms with a small job and one crash.
+/// Comparison of two recovery mechanisms on a small job with one crash.
 const SMALL: [&str; 6] = [
     "compare",
     "word-count",
@@ -12,18 +12,18 @@ const SMALL: [&str; 6] = [
     "--quiet",
 ];
 
-fn compare(test: &str, more: &[&str]) -> (Folder, Ended) {
+fn compare(test: &str, more: &[&str]) -> (Folder, ProgramOutput) {
     let folder = Folder::new(test);
-    let ended = folder.run(&[&SMALL[..], more].concat());
-    (folder, ended)
+    let output = folder.run(&[&SMALL[..], more].concat());
+    (folder, output)
 }
 
 #[test]
 fn a_comparison_of_recovery_mechanisms() {
-    let (folder, ended) = compare("comparison", &["--seeds=6", "--out=there"]);
-    assert_eq!((ended.code, ended.err.as_str()), (Some(0), ""), "{}", ended.out);
-    assert!(ended.out.lines().all(|line| line.chars().count() <= 100), "{}", ended.out);
-    insta::assert_snapshot!(ended.out);
+    let (folder, output) = compare("comparison", &["--seeds=6", "--out=there"]);
+    assert_eq!((output.code, output.err.as_str()), (Some(0), ""), "{}", output.out);
+    assert!(output.out.lines().all(|line| line.chars().count() <= 100), "{}", output.out);
+    insta::assert_snapshot!(output.out);
     let read = |name: &str| folder.read(&format!("there/{name}"));
     assert!(
         read("figure.svg").contains("<svg ") && read("comparison.json").contains("exactly-once")
@@ -32,7 +32,7 @@ fn a_comparison_of_recovery_mechanisms() {
         (read("comparison.csv").lines().count(), read("runs.csv").lines().count()),
         (19, 13)
     );
-    // Nothing is written over.
+    // Existing results are not overwritten.
     let again = folder.run(&[&SMALL[..], &["--seeds=6", "--out=there"]].concat());
     assert_eq!(again.code, Some(64));
     assert!(again.err.contains("there: this folder is not empty"), "{}", again.err);
@@ -43,41 +43,41 @@ fn a_default_has_its_name_and_any_number_of_seeds_is_accepted() {
     let more = ["--against=topology.sinks.publish=idempotent", "--time-limit=1ms", "--jobs=1"];
     let seeds = format!("--seeds={}", u64::MAX);
     let arguments = [&SMALL[..2], &SMALL[3..], &more, &[&seeds]].concat();
-    let ended = Folder::new("comparison-default").run(&arguments);
-    assert_eq!(ended.code, Some(0), "{}", ended.err);
-    assert!(ended.out.contains("(default)") && !ended.out.contains("none"), "{}", ended.out);
+    let output = Folder::new("comparison-default").run(&arguments);
+    assert_eq!(output.code, Some(0), "{}", output.err);
+    assert!(output.out.contains("(default)") && !output.out.contains("none"), "{}", output.out);
 }
 
 #[test]
 fn the_help_of_compare() {
-    let ended = Folder::new("compare-help").run(&["compare", "--help"]);
-    insta::assert_snapshot!(ended.out);
+    let output = Folder::new("compare-help").run(&["compare", "--help"]);
+    insta::assert_snapshot!(output.out);
 }
 
-/// The bug is one of checkpoints: stateful bolts hold.
+/// The planted bug affects only checkpoints, so the variant with stateful bolts holds.
 #[test]
 fn a_broken_variant_decides_the_exit_code() {
-    let (folder, ended) = compare("comparison-broken", &["--seeds=2", "--bug=restore-one-too-far"]);
-    assert_eq!(ended.code, Some(1), "{ended:?}");
-    assert!(ended.out.starts_with("Exactly-once is broken in 2 of 2 runs with checkpoints\n"));
-    let holds = ended.out.lines().find(|line| line.starts_with("holds")).unwrap();
+    let (folder, output) = compare("comparison-broken", &["--seeds=2", "--bug=restore-one-too-far"]);
+    assert_eq!(output.code, Some(1), "{output:?}");
+    assert!(output.out.starts_with("Exactly-once is broken in 2 of 2 runs with checkpoints\n"));
+    let holds = output.out.lines().find(|line| line.starts_with("holds")).unwrap();
     assert_eq!(holds.split_whitespace().collect::<Vec<_>>().join(" "), "holds 0 of 2 2 of 2");
-    // Its case is saved, and fails again.
+    // The failing case is saved and reproduces.
     let case = "stormglass-runs/word-count-0-restore-one-too-far-checkpoints.case.json";
-    assert!(ended.out.contains(case), "{}", ended.out);
+    assert!(output.out.contains(case), "{}", output.out);
     assert_eq!(folder.run(&["replay", case]).code, Some(1));
 }
 
-/// A component has more to do than it can, so there is no verdict.
+/// An overloaded component leaves the run without a verdict.
 #[test]
 fn runs_without_a_verdict_decide_the_exit_code() {
-    let (_, ended) =
+    let (_, output) =
         compare("comparison-overloaded", &["--seeds=1", "--set=topology.cpu.count=9ms"]);
-    assert_eq!(ended.code, Some(2), "{ended:?}");
-    assert!(ended.out.contains("not judged"), "{}", ended.out);
+    assert_eq!(output.code, Some(2), "{output:?}");
+    assert!(output.out.contains("not judged"), "{}", output.out);
 }
 
-/// The oracle for changelogs cannot repeat the timers of windows.
+/// The oracle for changelog recovery cannot reproduce window timers.
 #[test]
 fn a_result_that_was_not_compared_is_named_by_each_command() {
     let folder = Folder::new("not-compared");

@@ -1,28 +1,29 @@
-//! Files for other programs: they follow their formats, and writing them does not change the run.
+//! Tests that exported files follow their formats, and that exporting does not change the run.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use crate::program::{Ended, Folder};
+use crate::program::{ProgramOutput, Folder};
 
 /// A short run with a crash and a slow store.
 const SHORT: [&str; 6] = ["run", "word-count", "--seed", "3", "--set", "input.words.count=3000"];
 
-fn run(folder: &Folder, arguments: &[&str]) -> Ended {
-    let ended = folder.run(&[&SHORT[..], arguments].concat());
-    assert_eq!((ended.code, ended.err.as_str()), (Some(0), ""), "{}", ended.out);
-    ended
+fn run(folder: &Folder, arguments: &[&str]) -> ProgramOutput {
+    let output = folder.run(&[&SHORT[..], arguments].concat());
+    assert_eq!((output.code, output.err.as_str()), (Some(0), ""), "{}", output.out);
+    output
 }
 
-/// The part of JSON schema that ours is written in.
-fn complains(schema: &Value, root: &Value, value: &Value) -> Option<String> {
+/// Validates `value` against the subset of JSON Schema that Stormglass uses. Returns the first
+/// error.
+fn schema_error(schema: &Value, root: &Value, value: &Value) -> Option<String> {
     if let Some(reference) = schema["$ref"].as_str() {
         let name = reference.strip_prefix("#/$defs/").unwrap();
-        return complains(&root["$defs"][name], root, value);
+        return schema_error(&root["$defs"][name], root, value);
     }
     if let Some(choices) = schema["anyOf"].as_array() {
-        let all = choices.iter().all(|choice| complains(choice, root, value).is_some());
+        let all = choices.iter().all(|choice| schema_error(choice, root, value).is_some());
         return all.then(|| format!("{value} is nothing of {schema}"));
     }
     if let Some(words) = schema["enum"].as_array() {
@@ -37,16 +38,16 @@ fn complains(schema: &Value, root: &Value, value: &Value) -> Option<String> {
         "boolean" => value.is_boolean(),
         "null" => value.is_null(),
         "object" => {
-            let (has, may) =
+            let (fields, properties) =
                 (value.as_object().unwrap(), schema["properties"].as_object().unwrap());
             let required = schema["required"].as_array().unwrap();
-            let missing = required.iter().find(|name| !has.contains_key(name.as_str().unwrap()));
+            let missing = required.iter().find(|name| !fields.contains_key(name.as_str().unwrap()));
             if let Some(name) = missing {
                 return Some(format!("{value} has no {name}"));
             }
-            for (name, value) in has {
-                let Some(schema) = may.get(name) else { return Some(format!("`{name}` is extra")) };
-                if let Some(complaint) = complains(schema, root, value) {
+            for (name, value) in fields {
+                let Some(schema) = properties.get(name) else { return Some(format!("`{name}` is extra")) };
+                if let Some(complaint) = schema_error(schema, root, value) {
                     return Some(format!("{name}: {complaint}"));
                 }
             }
@@ -63,7 +64,7 @@ fn json_lines_follow_their_schema() {
     let folder = Folder::new("json_lines");
     let schema: Value =
         serde_json::from_str(&folder.run(&["schema", "--observations"]).out).unwrap();
-    // Lines of a kind are alike: the first ones of each are held against the schema.
+    // Lines of one kind are alike, so only the first 100 of each are validated.
     let mut seen: BTreeMap<String, u32> = BTreeMap::new();
     let scenarios: [&[&str]; 4] = [
         &SHORT,
@@ -72,8 +73,8 @@ fn json_lines_follow_their_schema() {
         &["run", "consensus", "--seed", "1", "--set", "input.words.count=600"],
     ];
     for scenario in scenarios {
-        let ended = folder.run(&[scenario, &["--export", "jsonl=run.jsonl"]].concat());
-        assert_eq!(ended.err, "", "{scenario:?}");
+        let output = folder.run(&[scenario, &["--export", "jsonl=run.jsonl"]].concat());
+        assert_eq!(output.err, "", "{scenario:?}");
         let mut last = 0;
         for line in folder.read("run.jsonl").lines() {
             let value: Value = serde_json::from_str(line).unwrap();
@@ -83,7 +84,7 @@ fn json_lines_follow_their_schema() {
             if *times <= 100 {
                 let kinds = schema["oneOf"].as_array().unwrap();
                 let kind = kinds.iter().find(|kind| kind["title"] == *what).unwrap();
-                assert_eq!(complains(kind, &schema, &value), None, "{line}");
+                assert_eq!(schema_error(kind, &schema, &value), None, "{line}");
             }
             let t = value["t"].as_u64().unwrap();
             assert!(t >= last, "time runs backwards: {line}");
@@ -91,20 +92,20 @@ fn json_lines_follow_their_schema() {
         }
     }
     assert!(seen.len() > 40, "only {seen:?}");
-    // The test itself must be able to complain.
+    // Check that the validator can fail.
     let line = serde_json::json!({ "t": 1, "node": "broker", "life": 1, "event": 1,
         "what": "running", "generation": "one" });
     let kinds = schema["oneOf"].as_array().unwrap();
     let running = kinds.iter().find(|kind| kind["title"] == "running").unwrap();
-    assert!(complains(running, &schema, &line).unwrap().starts_with("generation: "));
+    assert!(schema_error(running, &schema, &line).unwrap().starts_with("generation: "));
 }
 
 #[test]
 fn what_is_written_changes_nothing_and_a_window_is_a_part_of_it() {
     let folder = Folder::new("windows");
     let quiet = run(&folder, &[]);
-    let loud = run(&folder, &["--export", "jsonl=all.jsonl", "--export", "prometheus=run.prom"]);
-    assert_eq!(quiet, loud);
+    let exporting = run(&folder, &["--export", "jsonl=all.jsonl", "--export", "prometheus=run.prom"]);
+    assert_eq!(quiet, exporting);
     run(&folder, &["--export", "jsonl=part.jsonl", "--from", "1s", "--until", "1500ms"]);
     let inside = |line: &&str| {
         let line: Value = serde_json::from_str(line).unwrap();
@@ -119,7 +120,8 @@ fn what_is_written_changes_nothing_and_a_window_is_a_part_of_it() {
     insta::assert_snapshot!(one);
 }
 
-/// Families stand together and are introduced, samples have labels and numbers.
+/// Each metric family is contiguous and has HELP and TYPE lines. Each sample has labels and a
+/// finite value.
 #[test]
 fn metrics_are_what_prometheus_reads() {
     let folder = Folder::new("metrics");
@@ -131,12 +133,12 @@ fn metrics_are_what_prometheus_reads() {
         if let Some(help) = line.strip_prefix("# HELP ") {
             family = help.split(' ').next().unwrap();
             assert!(families.insert(family), "{family} stands in two places");
-        } else if let Some(of) = line.strip_prefix("# TYPE ") {
-            let (name, is) = of.split_once(' ').unwrap();
+        } else if let Some(declaration) = line.strip_prefix("# TYPE ") {
+            let (name, metric_type) = declaration.split_once(' ').unwrap();
             assert_eq!(name, family);
-            assert!(["counter", "gauge", "summary"].contains(&is), "{line}");
-            kind = is;
-            assert_eq!(is == "counter", name.ends_with("_total"), "{line}");
+            assert!(["counter", "gauge", "summary"].contains(&metric_type), "{line}");
+            kind = metric_type;
+            assert_eq!(metric_type == "counter", name.ends_with("_total"), "{line}");
         } else {
             let (sample, value) = line.rsplit_once(' ').unwrap();
             assert!(samples.insert(sample), "twice: {sample}");
@@ -159,12 +161,12 @@ fn metrics_are_what_prometheus_reads() {
 #[test]
 fn a_file_that_cannot_be_written_is_reported_after_the_verdict() {
     let folder = Folder::new("unwritable");
-    let ended = folder.run(&[&SHORT[..], &["--export", "jsonl=nowhere/run.jsonl"]].concat());
-    assert_eq!(ended.code, Some(74));
-    assert!(ended.out.starts_with("holds: "), "{}", ended.out);
+    let output = folder.run(&[&SHORT[..], &["--export", "jsonl=nowhere/run.jsonl"]].concat());
+    assert_eq!(output.code, Some(74));
+    assert!(output.out.starts_with("holds: "), "{}", output.out);
     let complaint = "nowhere/run.jsonl: cannot be written: its folder does not exist\n";
-    assert_eq!(ended.err, complaint);
-    let ended = folder.run(&[&SHORT[..], &["--export", "yaml=run.yaml"]].concat());
-    assert_eq!(ended.code, Some(64));
-    assert!(ended.err.contains("`yaml` is not a format; there are "), "{}", ended.err);
+    assert_eq!(output.err, complaint);
+    let output = folder.run(&[&SHORT[..], &["--export", "yaml=run.yaml"]].concat());
+    assert_eq!(output.code, Some(64));
+    assert!(output.err.contains("`yaml` is not a format; there are "), "{}", output.err);
 }

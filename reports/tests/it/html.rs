@@ -1,28 +1,28 @@
-//! The page for a browser: complete, self-contained, small, and drawn without an error if this
-//! machine has a browser.
+//! Tests that the HTML report is complete, self-contained and small, and that it renders without
+//! errors if a browser is installed.
 
 use std::collections::BTreeSet;
 use std::process::Command;
 
 use serde_json::Value;
 
-use crate::program::{Folder, broken};
+use crate::program::{Folder, flights_with_bug};
 
 /// A run with a crash, a slow store and a few checkpoints.
 const SHORT: [&str; 6] = ["run", "word-count", "--seed", "3", "--set", "input.words.count=5000"];
-/// Elements that have no end.
+/// Elements without an end tag.
 const VOID: [&str; 2] = ["meta", "br"];
-/// Elements whose end may be left out.
-const OPEN: [&str; 5] = ["td", "th", "tr", "p", "li"];
+/// Elements whose end tag is optional.
+const OPTIONAL_END: [&str; 5] = ["td", "th", "tr", "p", "li"];
 
 fn page(folder: &Folder, arguments: &[&str]) -> String {
-    let ended = folder.run(&[arguments, &["--html", "run.html"]].concat());
-    assert_eq!(ended.err, "", "{}", ended.out);
+    let output = folder.run(&[arguments, &["--html", "run.html"]].concat());
+    assert_eq!(output.err, "", "{}", output.out);
     folder.read("run.html")
 }
 
-/// The data of the drawing, and the document without data, script and style.
-fn parts(page: &str) -> (Value, String) {
+/// Splits a page into its embedded JSON data and the document without data, script and style.
+fn split_page(page: &str) -> (Value, String) {
     let cut = |text: &str, from: &str, to: &str| {
         let (before, rest) = text.split_once(from).unwrap();
         let (inside, after) = rest.split_once(to).unwrap();
@@ -34,8 +34,7 @@ fn parts(page: &str) -> (Value, String) {
     (serde_json::from_str(&data).unwrap(), rest)
 }
 
-/// Checks that elements are nested correctly.
-fn nested(document: &str) {
+fn assert_well_nested(document: &str) {
     let mut open: Vec<&str> = Vec::new();
     for tag in document.split('<').skip(1) {
         let name = tag.split([' ', '>']).next().unwrap();
@@ -45,7 +44,7 @@ fn nested(document: &str) {
         match name.strip_prefix('/') {
             None => open.push(name),
             Some(name) => {
-                while open.last().is_some_and(|last| *last != name && OPEN.contains(last)) {
+                while open.last().is_some_and(|last| *last != name && OPTIONAL_END.contains(last)) {
                     open.pop();
                 }
                 assert_eq!(open.pop(), Some(name), "</{name}> ends something else");
@@ -61,8 +60,8 @@ fn the_page_is_whole_and_needs_nothing_else() {
     for outside in ["http:", "https:", "src=", "<link", "@import", "url(", "fetch(", "import "] {
         assert!(!page.contains(outside), "it asks for something outside: {outside}");
     }
-    let (data, document) = parts(&page);
-    nested(&document);
+    let (data, document) = split_page(&page);
+    assert_well_nested(&document);
     let sections =
         ["tiles", "timeline", "faults", "recoveries", "restarts", "checkpoints", "flow", "plan"];
     let ids: BTreeSet<&str> =
@@ -70,12 +69,12 @@ fn the_page_is_whole_and_needs_nothing_else() {
     for id in sections.into_iter().chain(["drawing", "panel", "tip", "repeat", "data"]) {
         assert!(ids.contains(id), "there is no #{id}");
     }
-    // What the script looks for is there: elements by their ids, data by its names.
+    // Every element id and data field that the script uses exists.
     let script = page.rsplit_once("<script>\n").unwrap().1;
     for name in script.split("$(\"").skip(1).map(|rest| rest.split('"').next().unwrap()) {
         assert!(ids.contains(name), "the script looks for #{name}");
     }
-    for (letter, of) in [("D", &data), ("S", &data["story"]), ("E", &data["events"])] {
+    for (letter, object) in [("D", &data), ("S", &data["story"]), ("E", &data["events"])] {
         for (at, dot) in script.match_indices(&format!("{letter}.")) {
             let part = |c: char| c.is_ascii_alphanumeric() || c == '.' || c == '_';
             let rest = &script[at + dot.len()..];
@@ -83,16 +82,16 @@ fn the_page_is_whole_and_needs_nothing_else() {
             if script[..at].ends_with(part) || name.is_empty() {
                 continue;
             }
-            assert!(of.get(&name).is_some(), "the script reads {letter}.{name}");
+            assert!(object.get(&name).is_some(), "the script reads {letter}.{name}");
         }
     }
 }
 
-/// The data of the drawing agrees with the outcome.
+/// The embedded data agrees with the run's outcome.
 #[test]
 fn the_page_draws_what_was_run() {
     let folder = Folder::new("html_data");
-    let (data, document) = parts(&page(&folder, &SHORT));
+    let (data, document) = split_page(&page(&folder, &SHORT));
     let outcome: Value =
         serde_json::from_str(&folder.run(&[&SHORT[..], &["--json"]].concat()).out).unwrap();
     let length = |value: &Value| value.as_array().unwrap().len() as u64;
@@ -115,22 +114,22 @@ fn the_page_draws_what_was_run() {
     let published: u64 =
         outcome["published"].as_object().unwrap().values().map(|n| n.as_u64().unwrap()).sum();
     assert_eq!(sum("visible"), published);
-    // Every column of the story is as long as the others, and its events are there.
+    // All columns of the `story` data have the same length, and the events are present.
     let events = length(&data["events"]["id"]);
     assert!(events > 0);
     let story = &data["story"];
-    let told = length(&story["t"]);
-    assert!(told > 20);
+    let entries = length(&story["t"]);
+    assert!(entries > 20);
     for column in ["n", "w", "e"] {
-        assert_eq!(length(&story[column]), told, "{column}");
+        assert_eq!(length(&story[column]), entries, "{column}");
     }
-    assert_eq!(story["s"].as_str().unwrap().chars().count() as u64, told);
+    assert_eq!(story["s"].as_str().unwrap().chars().count() as u64, entries);
     for (at, cause) in data["events"]["c"].as_array().unwrap().iter().enumerate() {
         assert!(cause.as_i64().unwrap() < at as i64, "a cause comes first");
     }
     let rows = document.matches(" data-checkpoint=").count() as u64;
     assert_eq!(rows, length(&data["checkpoints"]), "a row for each checkpoint");
-    // Each task took part in a completed checkpoint on a process that has a lane.
+    // A completed checkpoint covers every task, and every task's process has a lane.
     let (tasks, nodes) = (length(&data["tasks"]), length(&data["nodes"]) as i64);
     let completed = data["checkpoints"].as_array().unwrap().iter().find(|c| c["bytes"] != 0);
     assert_eq!(length(&completed.unwrap()["parts"]), tasks);
@@ -141,15 +140,15 @@ fn the_page_draws_what_was_run() {
     }
 }
 
-/// The page of a failure names the invariant and the command that replays it. It opens around the
-/// violation, with the causes of the last observation that proves it.
+/// The page of a failure names the invariant and the replay command. It opens at the violation and
+/// shows the causes of its last witness observation.
 #[test]
-fn the_page_of_a_failure_says_which_law_broke() {
+fn the_page_of_a_failure_names_the_broken_invariant() {
     let folder = Folder::new("html_failure");
-    let run = broken(&[]);
+    let run = flights_with_bug(&[]);
     let page = page(&folder, &run);
-    let (data, document) = parts(&page);
-    nested(&document);
+    let (data, document) = split_page(&page);
+    assert_well_nested(&document);
     let number = |value: &Value| value.as_u64().unwrap();
     let (from, to) = (number(&data["focus"][0]), number(&data["focus"][1]));
     assert!((from..=to).contains(&number(&data["violations"][0]["at"])));
@@ -165,14 +164,14 @@ fn the_page_of_a_failure_says_which_law_broke() {
     assert!(document.contains("<div class=\"broken-law\"><h3>"));
     let case = "stormglass-runs/flight-delays-7-restore-one-too-far.case.json";
     assert!(document.contains(&format!("replay {case}")));
-    // The same page again, from the case.
-    let ended = folder.run(&["replay", case, "--html", "again.html"]);
-    assert_eq!(ended.err, "");
+    // Replaying the case gives the same page.
+    let output = folder.run(&["replay", case, "--html", "again.html"]);
+    assert_eq!(output.err, "");
     assert_eq!(folder.read("again.html"), page);
 }
 
-/// Ten virtual minutes on 20 machines, with few records: what takes room are checkpoints and the
-/// control plane.
+/// Ten virtual minutes on 20 machines with few records, so that checkpoints and the control plane
+/// dominate the page size.
 const LARGE: [&str; 18] = [
     "run",
     "reference",
@@ -199,7 +198,7 @@ const LARGE: [&str; 18] = [
 fn the_page_of_ten_minutes_on_twenty_machines_is_small() {
     let folder = Folder::new("html_large");
     let page = page(&folder, &LARGE);
-    let (data, _) = parts(&page);
+    let (data, _) = split_page(&page);
     let minutes = data["end"].as_u64().unwrap() / 60_000_000;
     let (nodes, checkpoints) = (&data["nodes"], &data["checkpoints"]);
     assert!(minutes >= 10 && nodes.as_array().unwrap().len() >= 20);
@@ -220,10 +219,10 @@ fn the_page_of_ten_minutes_on_twenty_machines_is_small() {
 #[test]
 fn a_browser_draws_the_page() {
     let folder = Folder::new("html_browser");
-    let (data, _) = parts(&page(&folder, &SHORT));
+    let (data, _) = split_page(&page(&folder, &SHORT));
     let Some(browser) = browser() else { return };
     let words = data["story"]["w"].as_array().unwrap();
-    // Many messages lead to it; what a fault did has no cause.
+    // A completed checkpoint has a long causal chain, whereas a fault has no cause.
     let complete = words.iter().position(|words| words.as_str().unwrap().contains(" complete, "));
     let story = complete.expect("a checkpoint completes");
     for address in ["run.html", "run.html#dark,at=1s..2s", &format!("run.html#story={story}")] {
@@ -239,7 +238,7 @@ fn a_browser_draws_the_page() {
     }
 }
 
-/// A headless browser, if there is one: `CHROME`, or a usual name.
+/// Finds a headless browser, through `CHROME` or a common program name.
 fn browser() -> Option<String> {
     let names = [
         "chromium-headless-shell",
@@ -259,7 +258,7 @@ fn browser() -> Option<String> {
     found
 }
 
-/// The document after its script has run.
+/// Returns the DOM of a page after its script has run.
 fn dom(browser: &str, folder: &Folder, address: &str) -> String {
     let flags = ["--headless", "--no-sandbox", "--disable-gpu", "--window-size=1400,1200"];
     let address = format!("file://{}", folder.path(address));
@@ -271,7 +270,7 @@ fn dom(browser: &str, folder: &Folder, address: &str) -> String {
         .unwrap();
     assert!(output.status.success(), "{browser}: {}", String::from_utf8_lossy(&output.stderr));
     let dom = String::from_utf8(output.stdout).unwrap();
-    // The words of the script do not count.
+    // Exclude the script's source text.
     dom.split("<script").next().unwrap().to_string()
 }
 

@@ -1,4 +1,4 @@
-//! The program as a person meets it: what it prints and how it ends.
+//! End-to-end tests of the command line: its output and exit codes.
 
 mod advice;
 mod bad_input;

@@ -6,7 +6,8 @@ use stormglass::prelude::*;
 const SALES: TopicSpout = TopicSpout(&["order", "merchant", "time", "cents", "euros"]);
 const PAYMENTS: TopicSpout = TopicSpout(&["time", "merchant", "order", "method"]);
 
-/// A topology with one bolt, which subscribes to spouts by a key each.
+/// Builds a topology with one bolt, which subscribes to each `(spout, key)` input by a fields
+/// grouping.
 fn job(bolt: impl Bolt + 'static, inputs: &[(&str, &str)]) -> TopologyBuilder {
     let mut builder = TopologyBuilder::new("shop");
     let strategy = WatermarkStrategy::bounded(Span::ZERO);
@@ -60,7 +61,7 @@ fn wrong_names_and_keys_are_refused() {
     insta::assert_snapshot!(errors.join("\n"));
 }
 
-/// The last field of the first result of an hour with two sales, or the error.
+/// Feeds two sales in one hour to `bolt`. Returns the last field of its first result, or the error.
 fn result(bolt: impl Bolt + 'static) -> Result<Value, String> {
     let mut topology = TopologyHarness::new(&job(bolt, BY_MERCHANT).build().unwrap());
     for sale in ["o1,acme,1000,250,2.5", "o2,acme,2000,25,0.25"] {

@@ -1,4 +1,4 @@
-//! `new` writes a crate that Cargo understands, also in the folder of another workspace.
+//! Tests that `new` writes a valid crate, even inside another Cargo workspace.
 
 use std::process::Command;
 

@@ -1,36 +1,36 @@
-//! Pages as they are, kept as files in `snapshots`. After a change that is meant to change them:
+//! Snapshot tests of the text reports. After an intended change, update the files in `snapshots`:
 //! `INSTA_UPDATE=always cargo test -p stormglass --test it`.
 
-use crate::program::{FLIGHTS, Folder, broken};
+use crate::program::{FLIGHTS, Folder, flights_with_bug};
 
 #[test]
 fn a_summary() {
-    let ended = Folder::new("a_summary").run(&FLIGHTS);
-    assert_eq!((ended.code, ended.err.as_str()), (Some(0), ""), "{}", ended.out);
-    narrow(&ended.out);
-    insta::assert_snapshot!(ended.out);
+    let output = Folder::new("a_summary").run(&FLIGHTS);
+    assert_eq!((output.code, output.err.as_str()), (Some(0), ""), "{}", output.out);
+    assert_plain_layout(&output.out);
+    insta::assert_snapshot!(output.out);
 }
 
 #[test]
 fn a_failure() {
-    let arguments = broken(&[]);
-    let ended = Folder::new("a_failure").run(&arguments);
-    assert_eq!((ended.code, ended.err.as_str()), (Some(1), ""), "{}", ended.out);
-    narrow(&ended.out);
-    let paragraph = &ended.out[ended.out.find("Broken: ").unwrap()..];
+    let arguments = flights_with_bug(&[]);
+    let output = Folder::new("a_failure").run(&arguments);
+    assert_eq!((output.code, output.err.as_str()), (Some(1), ""), "{}", output.out);
+    assert_plain_layout(&output.out);
+    let paragraph = &output.out[output.out.find("Broken: ").unwrap()..];
     insta::assert_snapshot!(paragraph);
 }
 
 #[test]
 fn a_short_timeline() {
     let counts = ["--set", "input.words.count=3000", "--timeline"];
-    let ended = Folder::new("a_timeline")
+    let output = Folder::new("a_timeline")
         .run(&[&["run", "word-count", "--seed", "3"][..], &counts].concat());
-    assert_eq!((ended.code, ended.err.as_str()), (Some(0), ""), "{}", ended.out);
-    narrow(&ended.out);
-    let from = ended.out.find("Timeline").unwrap();
-    let to = ended.out.find("\ndigest").unwrap();
-    insta::assert_snapshot!(&ended.out[from..to]);
+    assert_eq!((output.code, output.err.as_str()), (Some(0), ""), "{}", output.out);
+    assert_plain_layout(&output.out);
+    let from = output.out.find("Timeline").unwrap();
+    let to = output.out.find("\ndigest").unwrap();
+    insta::assert_snapshot!(&output.out[from..to]);
 }
 
 #[test]
@@ -44,22 +44,23 @@ fn the_matrix_of_planted_bugs() {
         "raft-read-retry",
     ];
     let directed = ["bugs", "--directed", "--seeds", "0..3"];
-    let ended = Folder::new("matrix").run(&[&directed[..], &bugs[..]].concat());
-    assert_eq!((ended.code, ended.err.as_str()), (Some(0), ""), "{}", ended.out);
-    narrow(&ended.out);
-    insta::assert_snapshot!(ended.out);
+    let output = Folder::new("matrix").run(&[&directed[..], &bugs[..]].concat());
+    assert_eq!((output.code, output.err.as_str()), (Some(0), ""), "{}", output.out);
+    assert_plain_layout(&output.out);
+    insta::assert_snapshot!(output.out);
 }
 
-/// Three seeds are too few for figure 8: the page says so, and the program does.
+/// Three seeds are too few to catch the bug of Raft's figure 8. Both the report and the exit code
+/// show that.
 #[test]
 fn a_bug_that_nobody_catches() {
     let arguments = ["bugs", "raft-commit-by-counting", "--directed", "--seeds", "0..3"];
-    let ended = Folder::new("uncaught").run(&arguments);
-    assert_eq!((ended.code, ended.err.as_str()), (Some(1), ""), "{}", ended.out);
-    narrow(&ended.out);
-    insta::assert_snapshot!(ended.out);
-    let ended = Folder::new("mistyped").run(&["bugs", "raft-vote-keep"]);
-    insta::assert_snapshot!(ended.err, @r#"
+    let output = Folder::new("uncaught").run(&arguments);
+    assert_eq!((output.code, output.err.as_str()), (Some(1), ""), "{}", output.out);
+    assert_plain_layout(&output.out);
+    insta::assert_snapshot!(output.out);
+    let output = Folder::new("mistyped").run(&["bugs", "raft-vote-keep"]);
+    insta::assert_snapshot!(output.err, @r#"
     there is no planted bug `raft-vote-keep`
     help: did you mean `raft-vote-kept`?
     "#);
@@ -70,9 +71,10 @@ fn the_catalog() {
     insta::assert_snapshot!(Folder::new("catalog").run(&["list"]).out);
 }
 
-/// No line is wider than a page, but the command that is there to be copied.
+/// Asserts that no line has over 100 columns, trailing blanks or colours. Replay commands are
+/// exempt.
 #[track_caller]
-fn narrow(page: &str) {
+fn assert_plain_layout(page: &str) {
     for line in page.lines().filter(|line| !line.contains("cargo run")) {
         assert!(line.chars().count() <= 100, "wider than a page: {line}");
         assert_eq!(line, line.trim_end(), "blanks at the end");
@@ -80,7 +82,8 @@ fn narrow(page: &str) {
     }
 }
 
-/// Two of three coordinators read a log that has rotted, and stay out.
+/// Reports of permanent losses: a corrupt log on two of three coordinators, a wiped store, and a
+/// wiped receiver.
 #[test]
 fn what_is_gone_for_good() {
     let fault = |at: &str, action: &str, who: &str| {
@@ -108,14 +111,14 @@ fn what_is_gone_for_good() {
                 .write("plan.json", &format!("{{ {head}, \"faults\": [{}] }}", faults.join(", ")));
             let run =
                 ["run", "word-count", "--plan", "plan.json", "--set", "cluster.coordinators=3"];
-            let ended = folder.run(&[&run[..], &["--set", "input.words.count=5000"]].concat());
-            assert_eq!((ended.code, ended.err.as_str()), (Some(2), ""), "{}", ended.out);
-            narrow(&ended.out);
-            ended.out[..ended
+            let output = folder.run(&[&run[..], &["--set", "input.words.count=5000"]].concat());
+            assert_eq!((output.code, output.err.as_str()), (Some(2), ""), "{}", output.out);
+            assert_plain_layout(&output.out);
+            output.out[..output
                 .out
                 .find("\nRestarts")
-                .or(ended.out.find("\nRecovery time"))
-                .or(ended.out.find("\nThroughput"))
+                .or(output.out.find("\nRecovery time"))
+                .or(output.out.find("\nThroughput"))
                 .unwrap()]
                 .to_string()
         });

@@ -1,8 +1,9 @@
-//! A bolt that panics breaks a law; a panic of the program itself is no verdict.
+//! Tests that a panic in a bolt breaks an invariant, while a panic in the program is an internal
+//! error.
 
 use std::ffi::OsString;
 
-use stormglass::cli::{Cli, ExitStatus, answer, with_arguments};
+use stormglass::cli::{Cli, ExitStatus, execute, with_arguments};
 use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::api::component::{Bolt, BoltContext, Outcome};
 use stormglass_engine::api::stream::Declarer;
@@ -46,13 +47,13 @@ fn arguments(folder: &Folder, topology: &str) -> Vec<OsString> {
 }
 
 #[test]
-fn a_bolt_that_panics_breaks_a_law() {
+fn a_bolt_that_panics_breaks_an_invariant() {
     let folder = Folder::new("panicking_bolt");
     let registry = Registry::default().with("panics", panics);
     let mut arguments = arguments(&folder, "panics");
     arguments.extend(["--case".into(), folder.path("it.case.json").into()]);
     let cli: Cli = clap::Parser::parse_from(arguments);
-    let page = answer(&cli.command, &registry).unwrap();
+    let page = execute(&cli.command, &registry).unwrap();
     assert_eq!(page.exit, ExitStatus::Broken);
     for part in ["no-panic", "this bolt cannot spell", "spell[0]", "p0@", "seed 0"] {
         assert!(page.text.contains(part), "`{part}` is not in:\n{}", page.text);

@@ -1,12 +1,12 @@
-//! The program in a folder of its own.
+//! Helpers that run the program in a temporary folder.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 
-/// The built program.
+/// Path of the built program.
 pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_stormglass");
 
-/// Ten seconds of flights and five faults.
+/// Arguments for ten seconds of flights with five faults.
 pub(crate) const FLIGHTS: [&str; 10] = [
     "run",
     "flight-delays",
@@ -19,27 +19,27 @@ pub(crate) const FLIGHTS: [&str; 10] = [
     "--set",
     "fault.4.slow-disk.for=1s",
 ];
-/// A bug that every restore reaches.
+/// Planted bug that every restore triggers.
 pub(crate) const BUG: [&str; 2] = ["--bug", "restore-one-too-far"];
 
-/// The flights with the bug, and more arguments.
-pub(crate) fn broken<'a>(more: &[&'a str]) -> Vec<&'a str> {
+/// Returns `FLIGHTS` with `BUG` and the arguments `more`.
+pub(crate) fn flights_with_bug<'a>(more: &[&'a str]) -> Vec<&'a str> {
     [&FLIGHTS[..], &BUG, more].concat()
 }
 
-/// An empty folder for one test.
+/// Temporary working directory of one test.
 pub(crate) struct Folder(PathBuf);
 
-/// How a run of the program ended.
+/// Exit code and output of the program.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Ended {
+pub(crate) struct ProgramOutput {
     pub(crate) code: Option<i32>,
     pub(crate) out: String,
     pub(crate) err: String,
 }
 
 impl Folder {
-    /// A new one; tests have different names.
+    /// Creates an empty folder. The name must be unique among tests.
     pub(crate) fn new(test: &str) -> Folder {
         let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(test);
         let _ = std::fs::remove_dir_all(&path);
@@ -60,48 +60,48 @@ impl Folder {
     }
 
     /// Runs the program with some arguments, as `cargo run` would.
-    pub(crate) fn run(&self, arguments: &[&str]) -> Ended {
-        self.end(Command::new(PROGRAM).args(arguments))
+    pub(crate) fn run(&self, arguments: &[&str]) -> ProgramOutput {
+        self.capture(Command::new(PROGRAM).args(arguments))
     }
 
-    /// Starts the program, to read its output later.
+    /// Starts the program with piped output.
     pub(crate) fn spawn_with_output(&self, arguments: &[&str]) -> Child {
         let mut command = Command::new(PROGRAM);
         command.args(arguments).current_dir(&self.0).stdout(Stdio::piped()).stderr(Stdio::piped());
         command.spawn().unwrap()
     }
 
-    /// Starts the program.
+    /// Starts the program and discards its output.
     pub(crate) fn spawn(&self, arguments: &[&str]) -> Child {
         let mut command = Command::new(PROGRAM);
         command.args(arguments).current_dir(&self.0).stdout(Stdio::null()).stderr(Stdio::null());
         command.spawn().unwrap()
     }
 
-    /// Runs a line in a shell, with the program in the place of `stormglass` and of `cargo run
-    /// --release --`. The exit code is that of the program, also within a pipe.
-    pub(crate) fn shell(&self, line: &str) -> Ended {
+    /// Runs a shell line in which `stormglass` and `cargo run --release --` call the built program.
+    /// The exit code is the program's, even inside a pipeline.
+    pub(crate) fn shell(&self, line: &str) -> ProgramOutput {
         let line = line.replace("cargo run --release --", "stormglass");
         let script = format!(
             "stormglass() {{ '{PROGRAM}' \"$@\"; echo $? > .exit-code; }}\n\
              echo 0 > .exit-code\n{line}\nexit $(cat .exit-code)"
         );
-        self.end(Command::new("sh").args(["-c", &script]))
+        self.capture(Command::new("sh").args(["-c", &script]))
     }
 
-    fn end(&self, command: &mut Command) -> Ended {
+    fn capture(&self, command: &mut Command) -> ProgramOutput {
         command.current_dir(&self.0).env("CARGO_MANIFEST_DIR", &self.0);
         command.env_remove("RUST_BACKTRACE");
-        Ended::from(command.output().unwrap())
+        ProgramOutput::from(command.output().unwrap())
     }
 }
 
-impl From<Output> for Ended {
-    fn from(Output { status, stdout, stderr }: Output) -> Ended {
+impl From<Output> for ProgramOutput {
+    fn from(Output { status, stdout, stderr }: Output) -> ProgramOutput {
         let text = |bytes| String::from_utf8(bytes).unwrap();
-        // How long a run takes depends on the machine.
+        // Drop the line with the wall-clock time, which depends on the machine.
         let is_clock = |line: &&str| line.starts_with("virtual time ");
         let err = text(stderr).split_inclusive('\n').filter(|line| !is_clock(line)).collect();
-        Ended { code: status.code(), out: text(stdout), err }
+        ProgramOutput { code: status.code(), out: text(stdout), err }
     }
 }

@@ -22,7 +22,7 @@ use crate::program::Folder;
 const RUST: [&str; 3] =
     ["reports/parcels/src/lib.rs", "reports/parcels/tests/faults.rs", "reports/tests/it/shop.rs"];
 
-/// The part of a scenario that a `toml` block can leave out.
+/// Base scenario that completes a partial `toml` block.
 const BASE: &str = r#"
 name = "example"
 topology.name = "word-count"
@@ -44,7 +44,7 @@ fn pages() -> Vec<PathBuf> {
     pages
 }
 
-/// Contents and first line of all blocks in a language.
+/// Returns the first line number and the contents of each code block in `language`.
 fn blocks<'a>(page: &'a str, language: &str) -> Vec<(usize, &'a str)> {
     let fence = format!("```{language}\n");
     let starts = page.match_indices(&fence).map(|(at, _)| at + fence.len());
@@ -56,11 +56,11 @@ fn blocks<'a>(page: &'a str, language: &str) -> Vec<(usize, &'a str)> {
         .collect()
 }
 
-/// Begins the line that states the exit code of a command.
+/// Prefix of the line that states a command's exit code.
 const EXIT_CODE: &str = "# exit code ";
 
-/// A page with the present output of its commands, and the commands that have no output or another
-/// exit code than the page states.
+/// Reruns the commands of a page. Returns the page with their current output, and an error for each
+/// command that has no output or an exit code other than the stated one.
 fn refreshed(page: &str, folder: &Folder) -> (String, Vec<String>) {
     let (mut out, mut dead, mut inside) = (String::new(), Vec::new(), false);
     let mut lines = page.lines().peekable();
@@ -73,12 +73,12 @@ fn refreshed(page: &str, folder: &Folder) -> (String, Vec<String>) {
         let is_output = |line: &&str| !line.starts_with("$ ") && !line.starts_with("```");
         let last = std::iter::from_fn(|| lines.next_if(is_output)).last();
         let stated = last.filter(|line| line.starts_with(EXIT_CODE));
-        let ended = folder.shell(command);
-        out += &ended.out;
+        let output = folder.shell(command);
+        out += &output.out;
         out.extend(stated.map(|line| format!("{line}\n")));
-        let actual = format!("{EXIT_CODE}{}", ended.code.expect("no signal was sent"));
-        if ended.out.trim().is_empty() {
-            dead.push(format!("`{command}` has no output\n{}", ended.err));
+        let actual = format!("{EXIT_CODE}{}", output.code.expect("no signal was sent"));
+        if output.out.trim().is_empty() {
+            dead.push(format!("`{command}` has no output\n{}", output.err));
         } else if stated != Some(&actual) {
             let stated = stated.unwrap_or("no exit code");
             dead.push(format!("`{command}` ends with `{actual}`; the page has `{stated}`"));
@@ -146,7 +146,7 @@ fn readme_and_guide_have_valid_examples() {
     }
 }
 
-/// The last column of each table names what shows the row: scenarios, and files of tests.
+/// The last column of each table names scenarios and test files, which must exist.
 #[test]
 fn what_the_guide_lists_is_there() {
     let page = std::fs::read_to_string(root().join("reports/guide/what-it-simulates.md")).unwrap();

@@ -1,6 +1,6 @@
-//! What is printed can be typed again, and shows the same to the byte.
+//! Tests that printed commands reproduce a run byte for byte.
 
-use crate::program::{BUG, FLIGHTS, Folder, broken};
+use crate::program::{BUG, FLIGHTS, Folder, flights_with_bug};
 
 fn last_line(page: &str) -> &str {
     page.lines().last().unwrap().trim().trim_start_matches("replay").trim()
@@ -9,7 +9,7 @@ fn last_line(page: &str) -> &str {
 #[test]
 fn the_printed_command_reproduces_a_failure_byte_for_byte() {
     let folder = Folder::new("round_trip");
-    let first = folder.run(&broken(&[]));
+    let first = folder.run(&flights_with_bug(&[]));
     assert_eq!((first.code, first.err.as_str()), (Some(1), ""), "{}", first.out);
     let command = last_line(&first.out);
     assert!(command.starts_with("cargo run --release -- replay stormglass-runs/"), "{command}");
@@ -39,9 +39,9 @@ fn a_scenario_is_not_a_case() {
     folder.write("mine.toml", "name = \"mine\"\n");
     folder.write("notes.md", "# Notes\n");
     for command in ["replay", "explain", "shrink", "pin"] {
-        let ended = folder.run(&[command, "mine.toml"]);
-        assert_eq!(ended.code, Some(64));
-        assert!(ended.err.contains("this is a scenario, not a case\nhelp: use `run mine.toml`"));
+        let output = folder.run(&[command, "mine.toml"]);
+        assert_eq!(output.code, Some(64));
+        assert!(output.err.contains("this is a scenario, not a case\nhelp: use `run mine.toml`"));
         assert!(folder.run(&[command, "notes.md"]).err.contains("this is not a case file"));
     }
 }
@@ -49,16 +49,16 @@ fn a_scenario_is_not_a_case() {
 #[test]
 fn an_export_can_go_to_standard_output() {
     let folder = Folder::new("export_to_stdout");
-    let ended = folder.run(&broken(&["--export", "jsonl=-", "--from", "1s"]));
-    assert_eq!(ended.code, Some(1));
-    assert!(ended.out.lines().all(|line| line.starts_with('{')) && ended.out.len() > 1_000);
-    assert!(ended.err.contains("broken: "), "the summary is on standard error: {}", ended.err);
+    let output = folder.run(&flights_with_bug(&["--export", "jsonl=-", "--from", "1s"]));
+    assert_eq!(output.code, Some(1));
+    assert!(output.out.lines().all(|line| line.starts_with('{')) && output.out.len() > 1_000);
+    assert!(output.err.contains("broken: "), "the summary is on standard error: {}", output.err);
 }
 
 #[test]
 fn two_processes_print_the_same() {
     let folder = Folder::new("twice");
-    for arguments in [broken(&["--timeline"]), broken(&["--json"])] {
+    for arguments in [flights_with_bug(&["--timeline"]), flights_with_bug(&["--json"])] {
         let (first, second) = (folder.run(&arguments), folder.run(&arguments));
         assert!(first.out.len() > 1_000);
         assert_eq!(first, second);
@@ -66,30 +66,30 @@ fn two_processes_print_the_same() {
 }
 
 #[test]
-fn who_listens_does_not_change_the_run() {
+fn a_timeline_does_not_change_the_run() {
     let folder = Folder::new("listeners");
-    let (silent, told) = (folder.run(&broken(&[])), folder.run(&broken(&["--timeline"])));
+    let (silent, with_timeline) = (folder.run(&flights_with_bug(&[])), folder.run(&flights_with_bug(&["--timeline"])));
     let digest = |page: &str| page.lines().find(|l| l.starts_with("digest")).unwrap().to_string();
-    assert_eq!(digest(&silent.out), digest(&told.out));
+    assert_eq!(digest(&silent.out), digest(&with_timeline.out));
 }
 
 #[test]
-fn a_case_that_ends_otherwise_now_could_not_be_judged() {
+fn a_case_with_a_changed_outcome_is_not_judged() {
     let folder = Folder::new("changed");
-    folder.run(&broken(&["--case", "one.case.json"]));
+    folder.run(&flights_with_bug(&["--case", "one.case.json"]));
     let case = folder.read("one.case.json");
     let at = case.find("\"digest\": \"").unwrap() + 11;
     let mut other = case.clone();
     other.replace_range(at..at + 32, &"0".repeat(32));
     folder.write("digest.case.json", &other);
-    let ended = folder.run(&["replay", "digest.case.json"]);
-    assert_eq!(ended.code, Some(2));
-    let page = ended.out;
+    let output = folder.run(&["replay", "digest.case.json"]);
+    assert_eq!(output.code, Some(2));
+    let page = output.out;
     assert!(page.contains("not reproduced") && page.contains("has changed since"), "{page}");
     assert!(page.contains(&"0".repeat(32)) && page.contains(&case[at..at + 32]), "{page}");
 
     folder.write("verdict.case.json", &case.replace("\"broken\"", "\"holds\""));
-    let ended = folder.run(&["replay", "verdict.case.json"]);
-    assert_eq!(ended.code, Some(2));
-    assert!(ended.out.contains("has another verdict now"), "{}", ended.out);
+    let output = folder.run(&["replay", "verdict.case.json"]);
+    assert_eq!(output.code, Some(2));
+    assert!(output.out.contains("has another verdict now"), "{}", output.out);
 }

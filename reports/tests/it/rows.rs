@@ -1,4 +1,4 @@
-//! `--rows`, expected rows and `sql`: what a job has published, on the command line.
+//! Tests of the commands that show a job's published rows: `--rows`, expected rows and `sql`.
 
 use serde_json::{Value, json};
 
@@ -50,10 +50,10 @@ fn lines(text: &str) -> Vec<Value> {
 #[test]
 fn rows_are_json_lines_and_nothing_else() {
     let folder = shop("rows_lines");
-    let ended = folder.run(&["run", "shop.toml", "--rows", "-"]);
-    assert_eq!(ended.code, Some(0), "{}", ended.err);
-    assert_eq!(ended.err, folder.run(&["run", "shop.toml"]).out);
-    let all = lines(&ended.out);
+    let output = folder.run(&["run", "shop.toml", "--rows", "-"]);
+    assert_eq!(output.code, Some(0), "{}", output.err);
+    assert_eq!(output.err, folder.run(&["run", "shop.toml"]).out);
+    let all = lines(&output.out);
     assert!(all.is_sorted_by_key(|line| line["time_ns"].as_u64().unwrap()));
     let metz = all.iter().filter(|line| line["row"]["shop"] == "metz");
     let metz: Vec<Value> =
@@ -62,9 +62,9 @@ fn rows_are_json_lines_and_nothing_else() {
 
     for more in [["--set", "recovery=changelog"], ["--rescale", "group=3"], ["--seed", "1"]] {
         let run = [&["run", "shop.toml", "--rows", "-", "--final"], &more[..], &EXPECT].concat();
-        let ended = folder.run(&run);
-        assert_eq!(ended.out, TABLE.trim_start(), "{more:?}: {}", ended.err);
-        assert!(!ended.err.contains("broken"), "{more:?}: {}", ended.err);
+        let output = folder.run(&run);
+        assert_eq!(output.out, TABLE.trim_start(), "{more:?}: {}", output.err);
+        assert!(!output.err.contains("broken"), "{more:?}: {}", output.err);
     }
     let two = folder.run(&["run", "shop.toml", "--rows", "-", "--export", "jsonl=-"]);
     assert_eq!((two.code, two.out.as_str()), (Some(64), ""));
@@ -74,18 +74,18 @@ fn rows_are_json_lines_and_nothing_else() {
 fn other_rows_than_the_expected_ones_break_a_run_and_stay_so_in_its_case() {
     let folder = shop("rows_expected");
     folder.write("expected.jsonl", &TABLE.replace("10.50", "10.75"));
-    let ended = folder.run(&[&["run", "shop.toml", "--case", "c.json"][..], &EXPECT].concat());
-    assert_eq!(ended.code, Some(1), "{}{}", ended.out, ended.err);
+    let output = folder.run(&[&["run", "shop.toml", "--case", "c.json"][..], &EXPECT].concat());
+    assert_eq!(output.code, Some(1), "{}{}", output.out, output.err);
     for part in [
         "broken: expected-rows",
         r#"missing     {"shop":"metz","revenue":10.75,"#,
         r#"unexpected  {"shop":"metz","revenue":10.50,"#,
     ] {
-        assert!(ended.out.contains(part), "{}", ended.out);
+        assert!(output.out.contains(part), "{}", output.out);
     }
     assert_eq!(folder.run(&["replay", "c.json"]).code, Some(1));
 
-    // Less input would lack other rows, so all records stay.
+    // With less input, other expected rows would be missing, so shrinking keeps all records.
     folder.run(&["shrink", "c.json", "--jobs", "1"]);
     let small: Value = serde_json::from_str(&folder.read("c.min.case.json")).unwrap();
     let after = &small["shrunk"]["after"];
@@ -113,12 +113,12 @@ fn expected_rows_are_among_the_checks_and_allow_what_the_guarantee_allows() {
     let plain = [&plain[..], &["guarantee=at-least-once", "topology.sinks.publish=plain"]].concat();
     let rows = "{\"price\":9.5}\n{}\n{\"price\":1}\n{\"price\":1}\n";
     folder.write("expected.jsonl", &format!("{rows}{{\"price\":2.25}}"));
-    let ended = run(&plain);
-    assert_eq!(ended.code, Some(0), "{}{}", ended.out, ended.err);
-    assert!(!ended.out.contains("of state, 0 outputs"), "{}", ended.out);
+    let output = run(&plain);
+    assert_eq!(output.code, Some(0), "{}{}", output.out, output.err);
+    assert!(!output.out.contains("of state, 0 outputs"), "{}", output.out);
     folder.write("expected.jsonl", rows);
-    let ended = run(&plain);
-    assert!(ended.out.contains("unexpected  {\"price\":2.25}"), "{}", ended.out);
+    let output = run(&plain);
+    assert!(output.out.contains("unexpected  {\"price\":2.25}"), "{}", output.out);
 }
 
 #[test]
@@ -126,9 +126,9 @@ fn sql_reads_published_rows_in_their_types_under_any_mechanism() {
     let folder = shop("rows_sql");
     let query = "SELECT shop, revenue * 2 AS twice FROM publish WHERE revenue > 4";
     for recovery in ["recovery=checkpoints", "recovery=changelog", "recovery=active-replication"] {
-        let ended = folder.run(&["sql", "shop.toml", query, "--json", "--set", recovery]);
-        assert_eq!(ended.out, "{\"shop\":\"metz\",\"twice\":21.00}\n", "{}", ended.err);
-        assert_eq!((ended.code, ended.err.as_str()), (Some(0), ""));
+        let output = folder.run(&["sql", "shop.toml", query, "--json", "--set", recovery]);
+        assert_eq!(output.out, "{\"shop\":\"metz\",\"twice\":21.00}\n", "{}", output.err);
+        assert_eq!((output.code, output.err.as_str()), (Some(0), ""));
     }
     let state =
         folder.run(&["sql", "shop.toml", "SELECT * FROM `group`", "--set", "recovery=changelog"]);

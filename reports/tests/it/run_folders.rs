@@ -1,8 +1,9 @@
-//! Run folders that were damaged: whatever is in them, a command reads on, or says what is wrong.
+//! Tests that commands either read a damaged run folder or report a clear error.
 
 use crate::program::Folder;
 
-/// Changes a text at a place: something is missing, twice there, or another number.
+/// Damages a text at a position derived from `number`: drops or duplicates a part, or inserts a
+/// digit.
 fn damaged(text: &str, number: usize) -> String {
     let places: Vec<usize> = text.char_indices().map(|(at, _)| at).collect();
     let at = places[number * 7_919 % places.len()];
@@ -28,14 +29,14 @@ fn a_damaged_run_folder_is_read_or_refused() {
         let whole = folder.read(file);
         for number in 0..15 {
             folder.write(file, &damaged(&whole, number));
-            for ended in [campaign(&["--resume", "run"]), folder.run(&["merge", "run"])] {
-                let code = ended.code.unwrap_or(70);
-                assert!([0, 2, 64].contains(&code), "{file} {number}: {code}\n{}", ended.err);
+            for output in [campaign(&["--resume", "run"]), folder.run(&["merge", "run"])] {
+                let code = output.code.unwrap_or(70);
+                assert!([0, 2, 64].contains(&code), "{file} {number}: {code}\n{}", output.err);
             }
             folder.write(file, &whole);
         }
     }
-    // A row of nobody hides no seed: that one runs.
+    // A row with an unknown seed does not hide the missing seed, which runs again.
     let rows = folder.read("run/rows.jsonl");
     folder.write("run/rows.jsonl", &rows.replace("\"seed\":\"2\"", "\"seed\":\"999\""));
     let again = campaign(&["--resume", "run"]);

@@ -84,7 +84,7 @@ fn the_prelude_has_all_that_the_guide_uses() {
             public.extend(items.filter_map(|line| words(line).into_iter().nth(2)));
         }
     }
-    // Code stands between backticks, or is indented.
+    // Code is either between backticks or indented.
     let indented = GUIDE.lines().filter(|line| line.starts_with("    "));
     let code = GUIDE.split('`').skip(1).step_by(2).chain(indented).flat_map(words);
     let is_item = |word: &String| word.starts_with(char::is_uppercase) && public.contains(word);

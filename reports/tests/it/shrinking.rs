@@ -1,30 +1,30 @@
-//! From a failing seed to a page: shrunk, replayed, pinned.
+//! Tests of shrinking, replaying and pinning a failure.
 
 use std::path::Path;
 
 use stormglass::pinned;
-use stormglass_scenarios::failure::regression::Kept;
+use stormglass_scenarios::failure::regression::RegressionResult;
 use stormglass_topologies::Registry;
 
-use crate::program::{Ended, Folder, broken};
+use crate::program::{ProgramOutput, Folder, flights_with_bug};
 
 const CASE: [&str; 2] = ["--case", "it.case.json"];
 
 #[track_caller]
-fn says(page: &str, parts: &[&str]) {
+fn assert_contains(page: &str, parts: &[&str]) {
     for part in parts {
         assert!(page.contains(part), "`{part}` is not in:\n{page}");
     }
 }
 
 #[track_caller]
-fn refused(ended: &Ended, parts: &[&str]) {
-    assert_eq!((ended.code, ended.out.as_str()), (Some(64), ""), "{}", ended.err);
-    assert!(!ended.err.contains("panicked"), "{}", ended.err);
-    says(&ended.err, parts);
+fn assert_refused(output: &ProgramOutput, parts: &[&str]) {
+    assert_eq!((output.code, output.out.as_str()), (Some(64), ""), "{}", output.err);
+    assert!(!output.err.contains("panicked"), "{}", output.err);
+    assert_contains(&output.err, parts);
 }
 
-/// The last line of a page that begins with a label.
+/// Returns the rest of the last line that begins with `label`.
 fn labelled<'a>(page: &'a str, label: &str) -> &'a str {
     page.lines().rev().find_map(|line| line.trim().strip_prefix(label)).unwrap().trim()
 }
@@ -32,12 +32,12 @@ fn labelled<'a>(page: &'a str, label: &str) -> &'a str {
 #[test]
 fn a_failure_is_shrunk_replayed_and_pinned() {
     let folder = Folder::new("shrink_replay_pin");
-    assert_eq!(folder.run(&broken(&CASE)).code, Some(1));
+    assert_eq!(folder.run(&flights_with_bug(&CASE)).code, Some(1));
 
     let shrunk = folder.run(&["shrink", "it.case.json", "--jobs", "1"]);
     assert_eq!((shrunk.code, shrunk.err.as_str()), (Some(1), ""), "{}", shrunk.out);
-    says(&shrunk.out, &["shrunk: 5 faults to 1, 2,000 records to ", " runs\n"]);
-    says(&shrunk.out, &["Broken: legal-order", "\n  shrunk      5 faults to 1", "  flight-delays"]);
+    assert_contains(&shrunk.out, &["shrunk: 5 faults to 1, 2,000 records to ", " runs\n"]);
+    assert_contains(&shrunk.out, &["Broken: legal-order", "\n  shrunk      5 faults to 1", "  flight-delays"]);
     let side_by_side = folder.run(&["shrink", "it.case.json", "--jobs", "3"]);
     assert_eq!(side_by_side, shrunk, "the number of jobs shows nowhere");
 
@@ -45,36 +45,36 @@ fn a_failure_is_shrunk_replayed_and_pinned() {
     assert_eq!((replayed.code, replayed.err.as_str()), (Some(1), ""));
     assert!(replayed.out.ends_with("reproduced: same digest, same verdict\n"), "{}", replayed.out);
     assert_eq!(labelled(&replayed.out, "digest"), labelled(&shrunk.out, "digest"));
-    says(&replayed.out, &["\n  shrunk      5 faults to 1"]);
+    assert_contains(&replayed.out, &["\n  shrunk      5 faults to 1"]);
 
     let pin = ["pin", "it.min.case.json", "--into", "kept", "--name", "one-too-far"];
     let pinned = folder.run(&pin);
     assert_eq!((pinned.code, pinned.err.as_str()), (Some(0), ""), "{}", pinned.out);
-    says(&pinned.out, &["pinned: kept/one-too-far.case.json", "a source skips one record"]);
-    says(&pinned.out, &["breaks legal-order with restore-one-too-far planted, holds without"]);
-    refused(&folder.run(&pin), &["this case exists already", "another --name"]);
+    assert_contains(&pinned.out, &["pinned: kept/one-too-far.case.json", "a source skips one record"]);
+    assert_contains(&pinned.out, &["breaks legal-order with restore-one-too-far planted, holds without"]);
+    assert_refused(&folder.run(&pin), &["this case exists already", "another --name"]);
 
-    let (kept, registry) = (folder.path("kept"), Registry::default());
-    let all = pinned::check(Path::new(&kept), &registry).unwrap();
+    let (pinned_dir, registry) = (folder.path("kept"), Registry::default());
+    let all = pinned::check(Path::new(&pinned_dir), &registry).unwrap();
     assert_eq!(all.len(), 1);
-    assert_eq!(all[0].1, Kept::Well);
-    // Its bug in the place of another one, it shows nothing, and the test that runs it says so.
+    assert_eq!(all[0].1, RegressionResult::Passed);
+    // With a different planted bug the case no longer fails, and the pinned test reports that.
     let case = folder.read("kept/one-too-far.case.json");
     folder
         .write("kept/other.case.json", &case.replace("\"restore-one-too-far\"", "\"ttl-ignored\""));
-    let all = pinned::check(Path::new(&kept), &registry).unwrap();
-    let Kept::NotReached { bugs, .. } = &all[1].1 else { panic!("{:?}", all[1]) };
+    let all = pinned::check(Path::new(&pinned_dir), &registry).unwrap();
+    let RegressionResult::NotReached { bugs, .. } = &all[1].1 else { panic!("{:?}", all[1]) };
     assert_eq!(bugs[0].0, "ttl-ignored");
-    assert!(std::panic::catch_unwind(|| pinned::assert_kept(&kept, &registry)).is_err());
+    assert!(std::panic::catch_unwind(|| pinned::assert_kept(&pinned_dir, &registry)).is_err());
 }
 
 #[test]
-fn shrinking_ends_when_it_has_run_so_many() {
+fn shrinking_stops_at_the_run_limit() {
     let folder = Folder::new("shrink_a_little");
-    folder.run(&broken(&CASE));
+    folder.run(&flights_with_bug(&CASE));
     let shrunk = folder.run(&["shrink", "it.case.json", "--runs", "2", "--out", "small.json"]);
     assert_eq!(shrunk.code, Some(1), "{}", shrunk.err);
-    says(&shrunk.out, &["in 2 runs (limit reached)", "replay small.json\n"]);
+    assert_contains(&shrunk.out, &["in 2 runs (limit reached)", "replay small.json\n"]);
     let case = folder.run(&["shrink", "small.json", "--json"]);
     assert_eq!(case.out, folder.read("small.min.case.json"));
 }
@@ -85,43 +85,43 @@ fn what_is_no_failure_cannot_be_shrunk_or_pinned() {
     let held = ["run", "word-count", "--set", "input.words.count=2000", "--case", "held.json"];
     assert_eq!(folder.run(&held).code, Some(0));
     for command in ["shrink", "pin"] {
-        refused(
+        assert_refused(
             &folder.run(&[command, "held.json"]),
             &["held.json: there is nothing to ", "holds"],
         );
-        refused(&folder.run(&[command, "no-such.json"]), &["no such file"]);
+        assert_refused(&folder.run(&[command, "no-such.json"]), &["no such file"]);
         folder.write("no.json", "{}");
-        refused(&folder.run(&[command, "no.json"]), &["this is not a case"]);
+        assert_refused(&folder.run(&[command, "no.json"]), &["this is not a case"]);
     }
-    // The same run without its bug.
-    folder.run(&broken(&CASE));
+    // Remove the planted bug from the case.
+    folder.run(&flights_with_bug(&CASE));
     let case = folder.read("it.case.json").replace("\"restore-one-too-far\"", "");
     folder.write("mended.json", &case);
-    refused(
+    assert_refused(
         &folder.run(&["shrink", "mended.json"]),
         &["mended.json: the case broke `legal-order`", "is judged `holds`", "stormglass replay"],
     );
-    // As a pin that is what one hopes for: it holds.
+    // A case that now holds can be pinned as a fixed bug.
     let pinned = folder.run(&["pin", "mended.json", "--story", "off by one"]);
     assert_eq!(pinned.code, Some(0), "{}", pinned.err);
-    says(&pinned.out, &["pinned: regressions/mended.case.json", "off by one", "is fixed"]);
-    refused(&folder.run(&["pin", "it.case.json", "--name", "a/b"]), &["`a/b` is not a valid name"]);
+    assert_contains(&pinned.out, &["pinned: regressions/mended.case.json", "off by one", "is fixed"]);
+    assert_refused(&folder.run(&["pin", "it.case.json", "--name", "a/b"]), &["`a/b` is not a valid name"]);
 }
 
 #[test]
-fn a_replay_says_whether_the_same_law_still_breaks() {
+fn a_replay_reports_whether_the_same_invariant_still_breaks() {
     let folder = Folder::new("replay_after_a_change");
-    folder.run(&broken(&CASE));
+    folder.run(&flights_with_bug(&CASE));
     let case = folder.read("it.case.json");
     let at = case.find("\"digest\": \"").unwrap() + 11;
     let mut other = case.clone();
     other.replace_range(at..at + 32, &"0".repeat(32));
     folder.write("other.json", &other);
-    let ended = folder.run(&["replay", "other.json"]);
-    assert_eq!(ended.code, Some(2));
-    says(&ended.out, &["has changed since", "the same invariant breaks (legal-order)"]);
-    says(&ended.out, &[", by stormglass 0.1.0"]);
+    let output = folder.run(&["replay", "other.json"]);
+    assert_eq!(output.code, Some(2));
+    assert_contains(&output.out, &["has changed since", "the same invariant breaks (legal-order)"]);
+    assert_contains(&output.out, &[", by stormglass 0.1.0"]);
     folder.write("mended.json", &other.replace("\"restore-one-too-far\"", ""));
-    let ended = folder.run(&["replay", "mended.json"]);
-    says(&ended.out, &["no invariant breaks: holds"]);
+    let output = folder.run(&["replay", "mended.json"]);
+    assert_contains(&output.out, &["no invariant breaks: holds"]);
 }

@@ -1,4 +1,5 @@
-//! Signals end a command in the middle of a run, and closed pipes are no error.
+//! Tests that a signal ends a command in the middle of a run, and that a closed pipe is not an
+//! error.
 #![cfg(unix)]
 
 use std::process::{Command, Stdio};
@@ -25,7 +26,7 @@ fn a_signal_does_not_wait_for_the_runs_in_progress() {
     }
     std::thread::sleep(Duration::from_millis(300));
     assert_eq!(folder.shell(&format!("kill -TERM {}", child.id())).err, "");
-    // A signal that comes before the campaign listens ends the process by its default action.
+    // A signal that arrives before the handler is installed ends the process without an exit code.
     assert!(matches!(child.wait().unwrap().code(), Some(143) | None));
 }
 

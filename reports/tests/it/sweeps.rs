@@ -1,4 +1,4 @@
-//! Sweeps from arguments to files: resumed, cut into shards, put together again, refused.
+//! End-to-end tests of the `sweep` command: resuming, sharding, merging and invalid arguments.
 
 use std::time::Duration;
 
@@ -18,11 +18,11 @@ const SMALL: [&str; 8] = [
 const FILES: [&str; 6] =
     ["runs.csv", "points.csv", "figure.json", "figure.svg", "figure.png", "index.html"];
 
-fn with<'a>(more: &[&'a str]) -> Vec<&'a str> {
+fn small_sweep<'a>(more: &[&'a str]) -> Vec<&'a str> {
     [&SMALL[..], more].concat()
 }
 
-/// All that a sweep wrote, but for what it was asked for and when it ran.
+/// Returns the contents of a sweep's result files, which exclude its manifest and timings.
 fn written(folder: &Folder, name: &str) -> Vec<Vec<u8>> {
     let read = |file: &&str| std::fs::read(folder.path(&format!("{name}/{file}"))).unwrap();
     FILES.iter().map(read).collect()
@@ -31,22 +31,22 @@ fn written(folder: &Folder, name: &str) -> Vec<Vec<u8>> {
 #[test]
 fn a_sweep_killed_in_the_middle_ends_the_same() {
     let folder = Folder::new("sweep-killed");
-    let whole = folder.run(&with(&["--out", "whole"]));
+    let whole = folder.run(&small_sweep(&["--out", "whole"]));
     assert_eq!(whole.code, Some(0), "{}", whole.err);
     assert!(whole.out.contains("6 runs; figure.svg"), "{}", whole.out);
-    let mut child = folder.spawn(&with(&["--resume", "killed"]));
+    let mut child = folder.spawn(&small_sweep(&["--resume", "killed"]));
     let rows = || std::fs::read_to_string(folder.path("killed/rows.jsonl")).unwrap_or_default();
     while rows().lines().count() < 2 {
         std::thread::sleep(Duration::from_millis(2));
     }
     child.kill().unwrap();
     child.wait().unwrap();
-    let resumed = folder.run(&with(&["--resume", "killed"]));
+    let resumed = folder.run(&small_sweep(&["--resume", "killed"]));
     assert_eq!(resumed.out.replace("killed", "whole"), whole.out);
     assert_eq!(folder.read("killed/rows.jsonl"), folder.read("whole/rows.jsonl"));
     assert_eq!(written(&folder, "killed"), written(&folder, "whole"));
-    // Asked for once more, it has nothing to run.
-    let again = folder.run(&with(&["--resume", "killed"]));
+    // A second resume has nothing left to run.
+    let again = folder.run(&small_sweep(&["--resume", "killed"]));
     assert_eq!(again.out, resumed.out);
     assert!(again.err.contains("6 runs already recorded") && !again.err.contains("seeds/s"));
 }
@@ -54,11 +54,11 @@ fn a_sweep_killed_in_the_middle_ends_the_same() {
 #[test]
 fn shards_are_one_whole() {
     let folder = Folder::new("sweep-shards");
-    let whole = folder.run(&with(&["--out", "whole", "--json"]));
+    let whole = folder.run(&small_sweep(&["--out", "whole", "--json"]));
     assert!(whole.out.starts_with("{\n  \"title\": \""), "{}", whole.out);
     for part in ["1", "2"] {
-        let ended = folder.run(&with(&["--shard", &format!("{part}/2"), "--out", part]));
-        assert!(ended.out.starts_with("3 of 6 runs are in"), "{}", ended.out);
+        let output = folder.run(&small_sweep(&["--shard", &format!("{part}/2"), "--out", part]));
+        assert!(output.out.starts_with("3 of 6 runs are in"), "{}", output.out);
     }
     let merged = folder.run(&["merge", "2", "1", "--out", "merged", "--json"]);
     assert_eq!(merged.out, whole.out, "{}", merged.err);
@@ -68,10 +68,10 @@ fn shards_are_one_whole() {
 #[test]
 fn what_makes_no_sense_is_refused() {
     let folder = Folder::new("sweep-refused");
-    folder.run(&with(&["--out", "there"]));
-    for (arguments, says) in [
-        (with(&["--out", "there"]), "--resume continues it"),
-        (with(&["--resume", "there", "--set=cluster.cores=3"]), "this folder has another sweep"),
+    folder.run(&small_sweep(&["--out", "there"]));
+    for (arguments, expected) in [
+        (small_sweep(&["--out", "there"]), "--resume continues it"),
+        (small_sweep(&["--resume", "there", "--set=cluster.cores=3"]), "this folder has another sweep"),
         (vec!["sweep", "interval"], "a sweep needs a --vary"),
         (vec!["sweep"], "required arguments were not provided"),
         (vec!["sweep", "--figure", "recovery-by-intervall"], "did you mean `recovery-by-interval`"),
@@ -86,13 +86,13 @@ fn what_makes_no_sense_is_refused() {
             "did you mean `recovery-time`",
         ),
     ] {
-        let ended = folder.run(&arguments);
+        let output = folder.run(&arguments);
         assert_eq!(
-            (ended.code, ended.out.as_str()),
+            (output.code, output.out.as_str()),
             (Some(64), ""),
             "{arguments:?}: {}",
-            ended.err
+            output.err
         );
-        assert!(ended.err.contains(says), "{arguments:?}: {}", ended.err);
+        assert!(output.err.contains(expected), "{arguments:?}: {}", output.err);
     }
 }

@@ -1,4 +1,4 @@
-//! Traces for Perfetto and logs for ShiViz, read as those programs read them.
+//! Tests that parse Perfetto traces and ShiViz logs as those tools do.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,36 +7,37 @@ use serde_json::Value;
 
 use crate::program::Folder;
 
-/// A short run with three faults, and the window in which the second one strikes.
+/// A short run with three faults.
 const SHORT: [&str; 6] = ["run", "word-count", "--seed", "3", "--set", "input.words.count=5000"];
 
-/// What a field of a message is, by Perfetto's published schema.
+/// Protobuf type of a field in Perfetto's published schema.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Type {
     Number,
     Fixed,
     Text,
-    Inside(&'static str),
+    Nested(&'static str),
 }
 
-/// The fields that we write, as `protos/perfetto/trace` has them: message, number, name, type.
+/// Fields that Stormglass writes, as defined in `protos/perfetto/trace`: message, number, name,
+/// type.
 const SCHEMA: [(&str, u32, &str, Type); 27] = [
-    ("Trace", 1, "packet", Type::Inside("TracePacket")),
+    ("Trace", 1, "packet", Type::Nested("TracePacket")),
     ("TracePacket", 8, "timestamp", Type::Number),
     ("TracePacket", 10, "trusted_packet_sequence_id", Type::Number),
-    ("TracePacket", 11, "track_event", Type::Inside("TrackEvent")),
-    ("TracePacket", 60, "track_descriptor", Type::Inside("TrackDescriptor")),
+    ("TracePacket", 11, "track_event", Type::Nested("TrackEvent")),
+    ("TracePacket", 60, "track_descriptor", Type::Nested("TrackDescriptor")),
     ("TrackDescriptor", 1, "uuid", Type::Number),
     ("TrackDescriptor", 2, "name", Type::Text),
-    ("TrackDescriptor", 3, "process", Type::Inside("ProcessDescriptor")),
+    ("TrackDescriptor", 3, "process", Type::Nested("ProcessDescriptor")),
     ("TrackDescriptor", 5, "parent_uuid", Type::Number),
-    ("TrackDescriptor", 8, "counter", Type::Inside("CounterDescriptor")),
+    ("TrackDescriptor", 8, "counter", Type::Nested("CounterDescriptor")),
     ("TrackDescriptor", 11, "child_ordering", Type::Number),
     ("TrackDescriptor", 12, "sibling_order_rank", Type::Number),
     ("ProcessDescriptor", 1, "pid", Type::Number),
     ("ProcessDescriptor", 6, "process_name", Type::Text),
     ("CounterDescriptor", 6, "unit_name", Type::Text),
-    ("TrackEvent", 4, "debug_annotations", Type::Inside("DebugAnnotation")),
+    ("TrackEvent", 4, "debug_annotations", Type::Nested("DebugAnnotation")),
     ("TrackEvent", 9, "type", Type::Number),
     ("TrackEvent", 11, "track_uuid", Type::Number),
     ("TrackEvent", 22, "categories", Type::Text),
@@ -50,7 +51,7 @@ const SCHEMA: [(&str, u32, &str, Type); 27] = [
     ("DebugAnnotation", 10, "name", Type::Text),
 ];
 
-/// A message that was read: its fields in order.
+/// Decoded protobuf message, with its fields in order.
 #[derive(Clone, Debug)]
 struct Message(Vec<(&'static str, Field)>);
 
@@ -58,18 +59,18 @@ struct Message(Vec<(&'static str, Field)>);
 enum Field {
     Number(u64),
     Text(String),
-    Inside(Message),
+    Nested(Message),
 }
 
 impl Message {
-    /// Reads a message, and demands that it is one of the schema.
-    fn read(of: &str, mut bytes: &[u8]) -> Message {
+    /// Decodes a message of type `message_type`. Panics if it does not match the schema.
+    fn read(message_type: &str, mut bytes: &[u8]) -> Message {
         let mut fields = Vec::new();
         while !bytes.is_empty() {
             let key = varint(&mut bytes);
             let number = (key >> 3) as u32;
-            let known = SCHEMA.iter().find(|(message, n, ..)| *message == of && *n == number);
-            let (_, _, name, kind) = known.unwrap_or_else(|| panic!("{of} has no field {number}"));
+            let known = SCHEMA.iter().find(|(message, n, ..)| *message == message_type && *n == number);
+            let (_, _, name, kind) = known.unwrap_or_else(|| panic!("{message_type} has no field {number}"));
             let field = match (key & 7, kind) {
                 (0, Type::Number) => Field::Number(varint(&mut bytes)),
                 (1, Type::Fixed) => {
@@ -77,16 +78,16 @@ impl Message {
                     bytes = rest;
                     Field::Number(u64::from_le_bytes(value.try_into().unwrap()))
                 }
-                (2, Type::Text | Type::Inside(_)) => {
+                (2, Type::Text | Type::Nested(_)) => {
                     let length = varint(&mut bytes) as usize;
                     let (value, rest) = bytes.split_at(length);
                     bytes = rest;
                     match kind {
-                        Type::Inside(of) => Field::Inside(Message::read(of, value)),
+                        Type::Nested(of) => Field::Nested(Message::read(of, value)),
                         _ => Field::Text(String::from_utf8(value.to_vec()).unwrap()),
                     }
                 }
-                (wire, kind) => panic!("{of}.{name} is {kind:?} and has wire type {wire}"),
+                (wire, kind) => panic!("{message_type}.{name} is {kind:?} and has wire type {wire}"),
             };
             fields.push((*name, field));
         }
@@ -112,9 +113,9 @@ impl Message {
             _ => None,
         })
     }
-    fn inside(&self, name: &str) -> Option<&Message> {
+    fn nested(&self, name: &str) -> Option<&Message> {
         self.all(name).find_map(|field| match field {
-            Field::Inside(message) => Some(message),
+            Field::Nested(message) => Some(message),
             _ => None,
         })
     }
@@ -133,14 +134,14 @@ fn varint(bytes: &mut &[u8]) -> u64 {
     value
 }
 
-/// Everything is of the schema, tracks are described before they are used, slices are nested, time
-/// does not run backwards, and every arrow has two ends.
+/// All packets match the schema, tracks are described before use, slices nest, timestamps never
+/// decrease, and every flow has two ends.
 #[test]
 fn a_trace_is_what_perfetto_reads() {
     let folder = Folder::new("perfetto");
     let export = ["--export", "perfetto=run.trace"];
-    let ended = folder.run(&[&SHORT[..], &export].concat());
-    assert_eq!((ended.code, ended.err.as_str()), (Some(0), ""), "{}", ended.out);
+    let output = folder.run(&[&SHORT[..], &export].concat());
+    assert_eq!((output.code, output.err.as_str()), (Some(0), ""), "{}", output.out);
     let trace = Message::read("Trace", &std::fs::read(folder.path("run.trace")).unwrap());
     let mut tracks: BTreeMap<u64, String> = BTreeMap::new();
     let mut parents = BTreeSet::new();
@@ -149,10 +150,10 @@ fn a_trace_is_what_perfetto_reads() {
     let mut names: BTreeSet<String> = BTreeSet::new();
     let mut last = 0;
     for packet in trace.all("packet") {
-        let Field::Inside(packet) = packet else { panic!("a packet is a message") };
+        let Field::Nested(packet) = packet else { panic!("a packet is a message") };
         assert_eq!(packet.number("trusted_packet_sequence_id"), Some(1));
-        if let Some(track) = packet.inside("track_descriptor") {
-            let process = track.inside("process").and_then(|of| of.text("process_name"));
+        if let Some(track) = packet.nested("track_descriptor") {
+            let process = track.nested("process").and_then(|of| of.text("process_name"));
             let name = process.or(track.text("name")).unwrap().to_string();
             if process.is_some() {
                 parents.insert(track.number("uuid").unwrap());
@@ -162,7 +163,7 @@ fn a_trace_is_what_perfetto_reads() {
             assert_eq!(tracks.insert(track.number("uuid").unwrap(), name), None);
             continue;
         }
-        let (event, time) = (packet.inside("track_event").unwrap(), packet.number("timestamp"));
+        let (event, time) = (packet.nested("track_event").unwrap(), packet.number("timestamp"));
         let track = event.number("track_uuid").unwrap();
         assert!(tracks.contains_key(&track), "an event on no track");
         assert!(time >= Some(last), "time runs backwards");
@@ -213,24 +214,25 @@ fn a_trace_of_a_window_has_nothing_else() {
     let times: Vec<u64> = trace
         .all("packet")
         .filter_map(|packet| match packet {
-            Field::Inside(packet) => packet.number("timestamp"),
+            Field::Nested(packet) => packet.number("timestamp"),
             _ => None,
         })
         .collect();
     assert!(times.len() > 50);
-    // A batch that begins inside may end a moment later.
+    // A batch that begins inside the window may end slightly after it.
     assert!(times.iter().all(|time| (1_000_000_000..1_210_000_000).contains(time)));
 }
 
-/// The expression is the one that ShiViz suggests; its clocks are held to what ShiViz demands:
-/// those of a process count from 1 by 1, and name only processes that are there.
+/// The log matches the regular expression that ShiViz suggests, and its vector clocks meet ShiViz's
+/// rules: a process's own entry counts up from 1 in steps of 1, and clocks name only existing
+/// processes.
 #[test]
 fn a_log_is_what_shiviz_reads() {
     let folder = Folder::new("shiviz");
     let export = ["--export", "shiviz=run.log", "--from", "1s", "--until", "1500ms"];
     assert_eq!(folder.run(&[&SHORT[..], &export].concat()).err, "");
     let log = folder.read("run.log");
-    // A brace that is meant as one needs no backslash there.
+    // Unlike in ShiViz's expression, literal braces must be escaped here.
     let parser = Regex::new(r"(?<event>.*)\n(?<host>\S*) (?<clock>\{.*\})").unwrap();
     let mut own: BTreeMap<String, u64> = BTreeMap::new();
     let mut clocks: Vec<(String, BTreeMap<String, u64>)> = Vec::new();
@@ -250,7 +252,7 @@ fn a_log_is_what_shiviz_reads() {
     }
     assert_eq!(matched, log.len(), "the expression leaves nothing out");
     assert!(clocks.len() > 100 && own.len() >= 5, "{own:?}");
-    // Whoever knows of an event knows all that it knew; nobody knows of one that is not there.
+    // Clocks are transitive, and refer only to events in the log.
     let at = |host: &str, n: u64| {
         clocks.iter().find(|(of, clock)| of == host && clock[host] == n).map(|(_, clock)| clock)
     };

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::program::Folder;
 
-/// A folder with the scenario `q.toml`: a query over these records.
+/// Creates a folder with a scenario `q.toml` that runs `sql` over `records`.
 fn query(test: &str, sql: &str, records: &str) -> Folder {
     let folder = Folder::new(test);
     let input = "input = { rate = \"2/s\", partitions = 1, csv.file = \"in.csv\" }";
@@ -14,7 +14,7 @@ fn query(test: &str, sql: &str, records: &str) -> Folder {
     folder
 }
 
-/// A text with single blanks, wherever its lines were broken.
+/// Collapses all whitespace, including line breaks, to single blanks.
 fn flat(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
@@ -56,7 +56,7 @@ fn the_first_line_of_a_rescaled_run_is_about_both_halves() {
         [("2", "holds: before and after", 0), ("x", "not judged: after", 2)]
     {
         let folder = query("rescaled_halves", sql, &format!("{}{last}\n", "1\n".repeat(30)));
-        let ended = folder.run(&["run", "q.toml", "--rescale", "group=3"]);
-        assert!(ended.out.starts_with(first_line) && ended.code == Some(code), "{ended:?}");
+        let output = folder.run(&["run", "q.toml", "--rescale", "group=3"]);
+        assert!(output.out.starts_with(first_line) && output.code == Some(code), "{output:?}");
     }
 }

@@ -8,7 +8,7 @@ use stormglass::cli::Cli;
 
 use crate::program::Folder;
 
-/// Phrases, and what to write in their place.
+/// Banned phrases and their replacements.
 const PHRASES: &[(&str, &str)] = &[
     ("so many", "maximum, minimum or number of"),
     ("so long", "this long, or until"),
@@ -38,15 +38,15 @@ const PHRASES: &[(&str, &str)] = &[
     ("twist", "planted bug or rare event"),
 ];
 
-/// A text for users.
+/// User-facing text to check.
 struct Text {
-    /// File, or command.
+    /// File name or command line.
     name: String,
     text: String,
 }
 
-/// Every phrase that a text contains, with its line. Line breaks, and the signs that start a line
-/// of a comment or list, count as a blank.
+/// Returns a message for each banned phrase in a text, with its line. Line breaks and leading
+/// comment or list markers count as a blank.
 fn complaints(Text { name, text }: &Text) -> Vec<String> {
     let (mut words, mut lines) = (String::from(" "), vec![1]);
     for (number, line) in (1..).zip(text.lines()) {
@@ -69,7 +69,7 @@ fn complaints(Text { name, text }: &Text) -> Vec<String> {
     found.into_iter().map(|(line, phrase)| format!("{name}:{line}: {phrase}")).collect()
 }
 
-/// All files below a folder, without build results and hidden folders.
+/// Collects all files below a folder, except in `target` and hidden folders.
 fn files(folder: &Path, found: &mut Vec<PathBuf>) {
     for entry in std::fs::read_dir(folder).unwrap() {
         let path = entry.unwrap().path();
@@ -82,7 +82,7 @@ fn files(folder: &Path, found: &mut Vec<PathBuf>) {
     }
 }
 
-/// README, guide, catalog and snapshots.
+/// Returns the README, the guide, the catalog scenarios and the snapshots.
 fn documents() -> Vec<Text> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").canonicalize().unwrap();
     let mut all = Vec::new();
@@ -98,7 +98,7 @@ fn documents() -> Vec<Text> {
     shown.map(|(name, path)| Text { name, text: std::fs::read_to_string(path).unwrap() }).collect()
 }
 
-/// The help of each command, and the schemas.
+/// Returns the help of each command, and the schemas.
 fn printed() -> Vec<Text> {
     let folder = Folder::new("wording");
     let command = Cli::command();

@@ -1,12 +1,13 @@
 //! The fault budget: which faults a cluster must tolerate, which may stop it, and which are out of
 //! scope.
 //!
-//! The table of actions classifies each kind of fault by its effect ([`Harm`]), and [`cell`] says
-//! what each service guarantees under it. Both are exhaustive, so a new kind of fault or a new
-//! service needs an entry.
+//! The table of actions classifies each kind of fault by its effect ([`Harm`]), and [`cell`]
+//! returns the guarantee of each service under that effect. Both are exhaustive, so a new kind of
+//! fault or a new service needs an entry.
 //!
-//! The budget excuses missing progress, never a broken safety invariant, and data loss only if
-//! every copy is proved destroyed. Generators of fault plans stay within it ([`admits`]).
+//! The budget can excuse missing progress, but never a broken safety invariant. Data loss is
+//! excused only with a proof that every copy was destroyed. Generators of fault plans stay within
+//! the budget ([`check_budget`]).
 
 mod admits;
 mod proof;
@@ -14,8 +15,8 @@ mod table;
 #[cfg(test)]
 mod tests;
 
-pub use admits::{Reason, admits};
-pub use proof::{COORDINATOR_LOG, Destroyed, Name, Proof, RECEIVER_LOG, quorum};
-pub use table::{BudgetCell, Promise, Service, cell};
+pub use admits::{BudgetExceeded, check_budget};
+pub use proof::{COORDINATOR_LOG, DestroyedCopy, Name, LossProof, RECEIVER_LOG, quorum};
+pub use table::{BudgetCell, BudgetGuarantee, Service, cell};
 
 pub use crate::scenario::Harm;

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use crate::input::no_such_file;
-use crate::problem::{Problem, nearest, suggest};
+use crate::problem::{Diagnostic, nearest, suggest};
 use crate::scenario::Scenario;
 
 #[cfg(test)]
@@ -12,9 +12,9 @@ mod tests;
 /// A shipped scenario.
 #[derive(Clone, Copy, Debug)]
 pub struct CatalogEntry {
-    /// Its name, as people type it.
+    /// Name under which users select the scenario.
     pub name: &'static str,
-    /// Its TOML.
+    /// TOML source of the scenario.
     pub text: &'static str,
 }
 
@@ -48,50 +48,49 @@ const FIGURES: &[CatalogEntry] = entries!["figures/":
 ];
 const FILES: &[(&str, &str)] = &[("flights.csv", include_str!("../../catalog/flights.csv"))];
 
-/// The general catalog, by name.
+/// Returns the scenarios of the general catalog, sorted by name.
 pub const fn list() -> &'static [CatalogEntry] {
     ENTRIES
 }
 
-/// Scenarios that reach planted bugs: each is a schedule that provokes a few of them, small enough
-/// for hundreds of seeds. They run like all others, but are not in [`list`].
-pub const fn of_bugs() -> &'static [CatalogEntry] {
+/// Returns the scenarios that expose planted bugs. Each triggers a few bugs and is small enough to
+/// run with hundreds of seeds. They are not in [`list`].
+pub const fn bug_scenarios() -> &'static [CatalogEntry] {
     BUGS
 }
 
-/// Scenarios that figures are made of. They run like all others, but are not in [`list`].
-pub const fn of_figures() -> &'static [CatalogEntry] {
+/// Returns the scenarios from which figures are generated. They are not in [`list`].
+pub const fn figure_scenarios() -> &'static [CatalogEntry] {
     FIGURES
 }
 
-/// The TOML of a shipped scenario, also of one that looks for planted bugs or that a figure is made
-/// of.
+/// Returns the TOML of a shipped scenario, including the bug and figure scenarios.
 pub fn find(name: &str) -> Option<&'static str> {
     let unlisted = BUGS.iter().chain(FIGURES);
     ENTRIES.iter().chain(unlisted).find(|entry| entry.name == name).map(|entry| entry.text)
 }
 
-/// The shipped scenario that a mistyped name most likely meant.
+/// Returns the name in the general catalog that is closest to a mistyped name.
 pub fn nearest_to(name: &str) -> Option<&'static str> {
     nearest(name, ENTRIES.iter().map(|entry| entry.name))
 }
 
-/// A shipped scenario with settings laid over it (see [`Scenario::parse_with`]).
+/// Loads a shipped scenario and applies `settings` (see [`Scenario::parse_with`]).
 ///
 /// # Errors
-/// If there is none of that name, or a setting is a mistake.
-pub fn load(name: &str, settings: &[impl AsRef<str>]) -> Result<Scenario, Problem> {
+/// If no scenario has that name, or a setting is invalid.
+pub fn load(name: &str, settings: &[impl AsRef<str>]) -> Result<Scenario, Diagnostic> {
     let Some(text) = find(name) else {
-        let problem = Problem::new("", format!("unknown scenario `{name}`"));
+        let problem = Diagnostic::new("", format!("unknown scenario `{name}`"));
         return Err(problem.help(suggest(name, ENTRIES.iter().map(|e| e.name), "scenarios")));
     };
     Scenario::parse_with(text, &format!("{name}.toml"), settings)
 }
 
-/// The shipped input files: a [`Loader`](crate::input::Loader).
+/// Loads a shipped input file. Usable as a [`Loader`](crate::input::Loader).
 ///
 /// # Errors
-/// If there is none of that name.
+/// If no file has that name.
 pub fn file(name: &str) -> Result<Cow<'static, str>, String> {
     let found = FILES.iter().find(|(file, _)| *file == name);
     found
@@ -100,11 +99,11 @@ pub fn file(name: &str) -> Result<Cow<'static, str>, String> {
 }
 
 impl CatalogEntry {
-    /// The scenario itself.
+    /// Parses the scenario.
     ///
     /// # Errors
-    /// None for what is shipped: a test reads all of them.
-    pub fn scenario(&self) -> Result<Scenario, Problem> {
+    /// If the TOML is invalid. A test rules this out for shipped scenarios.
+    pub fn scenario(&self) -> Result<Scenario, Diagnostic> {
         load(self.name, &[] as &[&str])
     }
 }

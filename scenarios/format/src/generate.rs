@@ -1,10 +1,10 @@
-//! Draws the fault plan of a seed from a scenario.
+//! Generates the fault plan of a seed from a scenario.
 //!
-//! Every draw depends on the seed, the fault itself and the purpose of the draw alone: adding or
-//! removing a fault changes no other, wherever it stands. Identical faults are numbered, and so are
-//! the repetitions of one fault.
+//! Every random value depends only on the seed, the fault and the purpose of the value. Adding or
+//! removing a fault therefore changes no other fault. Identical faults are numbered, as are the
+//! repetitions of one fault.
 //!
-//! In reading order: `draws`; `fault` (one fault with everything drawn); this file (all of a plan);
+//! Suggested reading order: `keyed_rng`, `fault` (a single fault), this file (a whole plan),
 //! `chaos` (random generators).
 
 use std::collections::BTreeMap;
@@ -15,8 +15,8 @@ use stormglass_sim::hash::fingerprint;
 use stormglass_sim::time::{Instant, Span};
 
 use crate::plan::{Plan, PlannedFault, PlannedOperation, Trigger};
-use crate::problem::Problem;
-use crate::scenario::{FaultSpec, OperationSpec, Scenario, SubmissionSpec, Time, When};
+use crate::problem::Diagnostic;
+use crate::scenario::{FaultSpec, OperationSpec, Scenario, SubmissionSpec, Time, TriggerSpec};
 use crate::units::Share;
 
 mod chaos;
@@ -25,74 +25,75 @@ mod fault;
 #[cfg(test)]
 mod tests;
 
-pub use chaos::{Need, aimed};
-use draws::Keyed;
+pub use chaos::{Precondition, phase_trigger};
+use draws::KeyedRng;
 
-/// Draws the plan of a seed for a scenario as that seed has it ([`Scenario::drawn`]). `duration` is
-/// that of the input: see [`input::duration`](crate::input::duration).
+/// Generates the fault plan of a seed. `scenario` must be the one drawn for that seed
+/// ([`Scenario::drawn`]). `duration` is the length of the input: see
+/// [`input::duration`](crate::input::duration).
 ///
 /// # Errors
-/// If a fault with an absolute time lies outside the storm of an input that long, or an operation
-/// after its end.
-pub fn plan(scenario: &Scenario, seed: u64, duration: Span) -> Result<Plan, Problem> {
-    let mut alike = Alike::default();
+/// If a fault with an absolute time is outside `phases.storm`, or an operation comes after the end
+/// of the input.
+pub fn plan(scenario: &Scenario, seed: u64, duration: Span) -> Result<Plan, Diagnostic> {
+    let mut keys = KeyAllocator::default();
     let mut plan = Plan::new(&scenario.name, seed);
     for (number, spec) in (1..).zip(&scenario.faults) {
         check_time(scenario, number, spec, duration)?;
-        let keyed = Keyed { seed, key: alike.key(spec.key()) };
-        plan.faults.extend(repeated(scenario, spec, &keyed, duration));
+        let rng = KeyedRng { seed, key: keys.key(spec.rng_key()) };
+        plan.faults.extend(repetitions(scenario, spec, &rng, duration));
     }
     for (number, spec) in (1..).zip(&scenario.operations) {
         let OperationSpec { at, operation, patience } = spec;
-        let keyed = Keyed { seed, key: alike.key(spec.key()) };
-        if at.instants(scenario.phases.storm, duration).max > duration {
+        let rng = KeyedRng { seed, key: keys.key(spec.rng_key()) };
+        if at.resolve(scenario.phases.storm, duration).max > duration {
             let message = format!("the operation may come after the end of an input of {duration}");
-            return Err(scenario.origin.problem(&format!("operation.{number}.at"), message));
+            return Err(scenario.origin.error_at_value(&format!("operation.{number}.at"), message));
         }
-        let at = fault::instant(at, "at", scenario, &keyed, duration);
+        let at = fault::draw_instant(at, "at", scenario, &rng, duration);
         let (operation, patience) = (operation.clone(), *patience);
         plan.operations.push(PlannedOperation { at, operation, patience });
     }
-    // There is one operator, who makes one request after the other.
+    // The single operator issues its requests sequentially.
     plan.operations.sort_by_key(|operation| operation.at);
     plan.rare_events = rare_events(seed, scenario.rare_events);
     for spec in &scenario.chaos {
-        // The key has no parameters: with one kind of fault less, the others do not change.
-        let keyed = Keyed { seed, key: alike.key(format!("chaos {}", spec.generator.name())) };
-        chaos::add(scenario, spec, &keyed, duration, &mut plan);
+        // The key omits the parameters, so removing one kind of fault leaves the others unchanged.
+        let rng = KeyedRng { seed, key: keys.key(format!("chaos {}", spec.generator.name())) };
+        chaos::add(scenario, spec, &rng, duration, &mut plan);
     }
     Ok(plan)
 }
 
-/// When a seed submits each further topology.
-pub fn submissions(scenario: &Scenario, seed: u64, duration: Span) -> Vec<Instant> {
+/// Returns the time at which a seed submits each additional topology.
+pub fn submission_times(scenario: &Scenario, seed: u64, duration: Span) -> Vec<Instant> {
     let at = |(number, spec): (u64, &SubmissionSpec)| {
-        let keyed = Keyed { seed, key: vec![fingerprint(b"submit"), number] };
-        fault::instant(&spec.at, "at", scenario, &keyed, duration)
+        let rng = KeyedRng { seed, key: vec![fingerprint(b"submit"), number] };
+        fault::draw_instant(&spec.at, "at", scenario, &rng, duration)
     };
     (1..).zip(&scenario.submissions).map(at).collect()
 }
 
-/// The rare events that a seed switches on, each with this probability. The draw depends on the
-/// seed and the name alone.
+/// Returns the rare events that a seed enables, each with probability `share`. The choice depends
+/// only on the seed and the event's name.
 fn rare_events(seed: u64, share: Share) -> Vec<RareEvent> {
-    let exists = |event: &RareEvent| {
+    let is_enabled = |event: &RareEvent| {
         let purpose = ["rare event", event.name()].map(|word| fingerprint(word.as_bytes()));
         RandomStream::new(seed, &purpose).below(1_000_000) < u64::from(share.0)
     };
-    RareEvent::ALL.iter().copied().filter(exists).collect()
+    RareEvent::ALL.iter().copied().filter(is_enabled).collect()
 }
 
-/// Numbers identical faults and operations.
+/// Source of random-stream keys that tells identical faults and operations apart by counting them.
 #[derive(Default)]
-struct Alike(BTreeMap<String, u64>);
+struct KeyAllocator(BTreeMap<String, u64>);
 
-impl Alike {
+impl KeyAllocator {
     fn key(&mut self, name: String) -> Vec<u64> {
-        let print = fingerprint(name.as_bytes());
+        let hash = fingerprint(name.as_bytes());
         let count = self.0.entry(name).or_default();
         *count += 1;
-        vec![print, *count]
+        vec![hash, *count]
     }
 }
 
@@ -101,9 +102,9 @@ fn check_time(
     number: usize,
     spec: &FaultSpec,
     duration: Span,
-) -> Result<(), Problem> {
-    let When::At(Time::At(time)) = spec.when else { return Ok(()) };
-    let storm = scenario.phases.storm(duration);
+) -> Result<(), Diagnostic> {
+    let TriggerSpec::At(Time::At(time)) = spec.when else { return Ok(()) };
+    let storm = scenario.phases.fault_window(duration);
     if storm.min <= time.min && time.max <= storm.max {
         return Ok(());
     }
@@ -111,37 +112,37 @@ fn check_time(
         "the fault is outside the storm, which lasts from {} to {} of an input of {duration}",
         storm.min, storm.max
     );
-    let problem = scenario.origin.problem(&format!("fault.{number}.at"), message);
+    let problem = scenario.origin.error_at_value(&format!("fault.{number}.at"), message);
     Err(problem.help("move it, or set `phases.storm`"))
 }
 
-/// All repetitions of a fault; none if this seed does not have it.
-fn repeated(
+/// Returns all repetitions of a fault, or none if this seed omits the fault.
+fn repetitions(
     scenario: &Scenario,
     spec: &FaultSpec,
-    keyed: &Keyed,
+    rng: &KeyedRng,
     duration: Span,
 ) -> Vec<PlannedFault> {
-    if !keyed.is_in("chance", spec.chance.0) {
+    if !rng.random_bool("chance", spec.chance.0) {
         return Vec::new();
     }
-    let storm = scenario.phases.storm(duration);
+    let window = scenario.phases.fault_window(duration);
     let mut faults: Vec<PlannedFault> = Vec::new();
-    for number in 0..u64::from(keyed.quantity("times", &spec.times)) {
-        // The first one uses the draws of the fault itself.
-        let keyed = if number == 0 { keyed.clone() } else { keyed.of(number) };
-        let mut fault = fault::planned(scenario, spec, &keyed, duration);
-        let before = faults.last().and_then(PlannedFault::at);
-        let next = match (spec.poisson, &spec.every, before) {
+    for number in 0..u64::from(rng.sample("times", &spec.times)) {
+        // The first repetition uses the fault's own random stream.
+        let keyed = if number == 0 { rng.clone() } else { rng.child(number) };
+        let mut fault = fault::draw_fault(scenario, spec, &keyed, duration);
+        let previous = faults.last().and_then(PlannedFault::at);
+        let next = match (spec.poisson, &spec.every, previous) {
             (Some(mean), _, before) => {
-                let from = before.unwrap_or(Instant::ZERO + storm.min);
-                Some(from + keyed.draw("gap").exponential(mean))
+                let from = before.unwrap_or(Instant::ZERO + window.min);
+                Some(from + keyed.stream("gap").exponential(mean))
             }
-            (None, Some(every), Some(before)) => Some(before + keyed.quantity("every", every)),
+            (None, Some(every), Some(before)) => Some(before + keyed.sample("every", every)),
             _ => None,
         };
         if let Some(at) = next {
-            if at > Instant::ZERO + storm.max {
+            if at > Instant::ZERO + window.max {
                 break;
             }
             fault.trigger = Trigger::At(at);

@@ -1,4 +1,4 @@
-//! Inputs: the records of a run, made or read, each with its arrival.
+//! Inputs: the generated or loaded records of a run, each with its arrival time.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -12,7 +12,7 @@ use stormglass_sim::hash::{Digest, Mixer, fingerprint};
 use stormglass_sim::time::{Instant, Span};
 use stormglass_topologies::Registry;
 
-use crate::problem::{Problem, suggest};
+use crate::problem::{Diagnostic, suggest};
 use crate::scenario::{InputSettings, InputSource, Scenario};
 use crate::units::Rate;
 
@@ -22,31 +22,31 @@ mod tests;
 mod zipf;
 
 pub use disorder::retention;
-use disorder::{Arrivals, Poison, Shifts, Turns};
+use disorder::{Arrivals, Poison, RankRotation, WeightedRoundRobin};
 pub use zipf::{Zipf, word};
 
 /// Maximum number of records. A run holds all of them in memory.
-pub(crate) const MOST_RECORDS: u64 = 50_000_000;
+pub(crate) const MAX_RECORDS: u64 = 50_000_000;
 
-/// Finds the text of a file that a scenario names, or says in a sentence why it cannot.
-/// [`catalog::file`](crate::catalog::file) is the one for the shipped scenarios.
+/// Function that returns the contents of a file named in a scenario, or an error message.
+/// [`catalog::file`](crate::catalog::file) loads the shipped files.
 pub type Loader<'a> = dyn Fn(&str) -> Result<Cow<'static, str>, String> + 'a;
 
 impl Scenario {
-    /// The input log of a seed. Records of a CSV file do not depend on the seed.
+    /// Builds the input log of a seed. The rows of a CSV file do not depend on the seed.
     ///
     /// # Errors
-    /// If a file is missing or holds no row.
-    pub fn input(&self, seed: u64, loader: &Loader<'_>) -> Result<InputLog, Problem> {
+    /// If a file is missing or has no rows.
+    pub fn input(&self, seed: u64, loader: &Loader<'_>) -> Result<InputLog, Diagnostic> {
         let registry = Registry::default();
         self.records("input", &self.input, &[], &registry, seed, loader)
     }
 
-    /// The records of one topic, whose settings stand under this key. `readers` are the spouts that
-    /// read it: records to which they give the same key go to the same partition.
+    /// Builds the records of the topic whose settings are under `key`. `readers` are the topic's
+    /// spouts. Records to which they assign the same key go to the same partition.
     ///
     /// # Errors
-    /// As [`Scenario::input`].
+    /// See [`Scenario::input`].
     pub fn records(
         &self,
         key: &str,
@@ -55,46 +55,46 @@ impl Scenario {
         registry: &Registry,
         seed: u64,
         loader: &Loader<'_>,
-    ) -> Result<InputLog, Problem> {
+    ) -> Result<InputLog, Diagnostic> {
         build(input, readers, registry, seed, loader).map_err(|problem| {
             let path = match &input.source {
                 InputSource::Generator { .. } => "generator.name",
                 _ => "csv.file",
             };
-            let here = self.origin.problem(&format!("{key}.{path}"), problem.message.clone());
-            Problem { help: problem.help, ..here }
+            let located = self.origin.error_at_value(&format!("{key}.{path}"), problem.message.clone());
+            Diagnostic { help: problem.help, ..located }
         })
     }
 }
 
-/// Makes the input log of a seed.
+/// Builds the input log of a seed.
 ///
 /// # Errors
-/// If a file cannot be read or holds no row.
+/// If a file cannot be read or has no rows.
 fn build(
     input: &InputSettings,
     readers: &[&dyn Spout],
     registry: &Registry,
     seed: u64,
     loader: &Loader<'_>,
-) -> Result<InputLog, Problem> {
+) -> Result<InputLog, Diagnostic> {
     match &input.source {
         InputSource::Csv { file, limit } => {
-            let text = loader(file).map_err(|why| Problem::new("", why))?;
+            let text = loader(file).map_err(|why| Diagnostic::new("", why))?;
             let mut lines = text.lines();
             if lines.next().is_none() {
-                let problem = Problem::new("", format!("`{file}` is empty"));
+                let problem = Diagnostic::new("", format!("`{file}` is empty"));
                 return Err(problem.help("it needs a header line and at least one row"));
             }
             let limit =
                 limit.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX));
             let mut rows = lines.take(limit);
-            let log = spread(input, readers, seed, text.len() / 32, |_, _, text| {
+            let log = distribute(input, readers, seed, text.len() / 32, |_, _, text| {
                 *text = rows.next()?.into();
                 Some(())
             });
             if log.is_empty() {
-                let problem = Problem::new("", format!("`{file}` has a header but no row"));
+                let problem = Diagnostic::new("", format!("`{file}` has a header but no row"));
                 return Err(problem.help("it needs at least one row"));
             }
             Ok(log)
@@ -102,101 +102,103 @@ fn build(
         InputSource::Words { count, vocabulary, skew, shift } => {
             let zipf = Zipf::new(*vocabulary, (skew * 1e6 + 0.5) as u32);
             let words: Vec<SmolStr> = (0..*vocabulary).map(word).collect();
-            let mut draw = RandomStream::new(seed, &[fingerprint(b"words")]);
-            let mut shifts = Shifts::new(*shift, *vocabulary, seed);
-            let mut left = *count;
-            let drawn = |nanos, _, text: &mut SmolStr| {
-                left = left.checked_sub(1)?;
-                let rank = shifts.shifted(zipf.rank(draw.next_u64()), nanos);
+            let mut rng = RandomStream::new(seed, &[fingerprint(b"words")]);
+            let mut shifts = RankRotation::new(*shift, *vocabulary, seed);
+            let mut remaining = *count;
+            let next_word = |nanos, _, text: &mut SmolStr| {
+                remaining = remaining.checked_sub(1)?;
+                let rank = shifts.word_index(zipf.rank(rng.next_u64()), nanos);
                 text.clone_from(&words[rank as usize]);
                 Some(())
             };
-            Ok(spread(input, readers, seed, usize::try_from(*count).unwrap_or_default(), drawn))
+            Ok(distribute(input, readers, seed, usize::try_from(*count).unwrap_or_default(), next_word))
         }
         InputSource::Generator { name, limit } => {
-            let Some(make) = registry.generator(name) else {
-                let problem = Problem::new("", format!("unknown generator `{name}`"));
+            let Some(generate) = registry.generator(name) else {
+                let problem = Diagnostic::new("", format!("unknown generator `{name}`"));
                 let names = registry.generators();
                 return Err(problem.help(suggest(name, names, "generators")));
             };
-            let most = limit.unwrap_or(MOST_RECORDS + 1);
-            let mut left = most;
-            let made = |_, at, text: &mut SmolStr| {
-                left = left.checked_sub(1)?;
-                *text = make(seed, at)?.into();
+            let max_records = limit.unwrap_or(MAX_RECORDS + 1);
+            let mut remaining = max_records;
+            let next_record = |_, at, text: &mut SmolStr| {
+                remaining = remaining.checked_sub(1)?;
+                *text = generate(seed, at)?.into();
                 Some(())
             };
-            let log = spread(input, readers, seed, 0, made);
-            if log.is_empty() || log.len() > MOST_RECORDS {
+            let log = distribute(input, readers, seed, 0, next_record);
+            if log.is_empty() || log.len() > MAX_RECORDS {
                 let what = if log.is_empty() { "makes no record" } else { "does not end" };
-                let problem = Problem::new("", format!("generator `{name}` {what}"));
-                let help = format!("set `limit`: a run has 1 to {MOST_RECORDS} records");
+                let problem = Diagnostic::new("", format!("generator `{name}` {what}"));
+                let help = format!("set `limit`: a run has 1 to {MAX_RECORDS} records");
                 return Err(problem.help(help));
             }
             Ok(log)
         }
         InputSource::Topic { from, .. } => {
-            Err(Problem::new("", format!("only a run of `{from}` has the records of its topic")))
+            Err(Diagnostic::new("", format!("only a run of `{from}` has the records of its topic")))
         }
     }
 }
 
-/// Digest of the texts of all records.
+/// Returns a digest of the texts of all records.
 pub fn digest(log: &InputLog) -> Digest {
-    let mut mixer = Mixer::new();
+    let mut hasher = Mixer::new();
     for (number, partition) in (0..).zip(log.partitions.iter()) {
-        mixer.word(number);
-        partition.records().iter().for_each(|record| mixer.text(0, record.text.as_bytes()));
+        hasher.word(number);
+        partition.records().iter().for_each(|record| hasher.text(0, record.text.as_bytes()));
     }
-    Digest(mixer.finish())
+    Digest(hasher.finish())
 }
 
-/// When the last record arrives.
+/// Returns the time from the start of the run until the last record arrives.
 pub fn duration(log: &InputLog) -> Span {
     let ends = log.partitions.iter().filter_map(|partition| partition.records().last());
     ends.map(|record| record.arrival.since(Instant::ZERO)).max().unwrap_or_default()
 }
 
-/// When the `i`-th record arrives, counted from 0.
+/// Returns the arrival time of record `i`, counted from 0.
 pub fn arrival(rate: Rate, i: u64) -> Instant {
     Instant::ZERO + rate.time_for(i + 1)
 }
 
-/// Deals records out to the partitions. `next` writes the text of each, given the nanosecond of its
-/// arrival and its place. A partition ends when there is no text for it. A record with a key goes
-/// to the partition in which the first record with that key lies.
+/// Distributes records over the partitions.
+///
+/// `next` writes the text of each record, given its arrival in nanoseconds and its position. A
+/// partition ends when `next` returns `None` for it. A keyed record goes to the partition of the
+/// first record with that key.
 #[inline(never)]
-fn spread(
+fn distribute(
     input: &InputSettings,
     readers: &[&dyn Spout],
     seed: u64,
-    hint: usize,
+    size_hint: usize,
     mut next: impl FnMut(u64, Root, &mut SmolStr) -> Option<()>,
 ) -> InputLog {
     let partitions = usize::from(input.partitions).max(1);
-    let room = hint.min(1 << 24) / partitions + 1;
-    let mut logs: Vec<Vec<Record>> = (0..partitions).map(|_| Vec::with_capacity(room)).collect();
+    let capacity = size_hint.min(1 << 24) / partitions + 1;
+    let mut logs: Vec<Vec<Record>> = (0..partitions).map(|_| Vec::with_capacity(capacity)).collect();
     let mut arrivals = Arrivals::new(input.rate, input.burst, seed);
     let mut poison = input.poison.map(|share| Poison::new(share, seed));
-    let mut turns = Turns::new(partitions, &input.shares);
+    let mut partitioner = WeightedRoundRobin::new(partitions, &input.shares);
     let until = input.lasting.map_or(u64::MAX, Span::as_nanos);
-    // By partition: the number of its turns so far.
-    let mut dealt = vec![0_u64; partitions];
-    let mut homes = BTreeMap::new();
-    while let Some(partition) = turns.next() {
+    // Number of records generated so far, per partition.
+    let mut generated = vec![0_u64; partitions];
+    let mut partition_by_key = BTreeMap::new();
+    while let Some(partition) = partitioner.next() {
         let (nanos, mut text) = (arrivals.next(), SmolStr::default());
-        let place = Root::new(Partition(partition as u16), dealt[partition]);
-        if next(nanos, place, &mut text).is_none() || nanos > until {
-            turns.end(partition);
+        let position = Root::new(Partition(partition as u16), generated[partition]);
+        if next(nanos, position, &mut text).is_none() || nanos > until {
+            partitioner.end(partition);
             continue;
         }
-        dealt[partition] += 1;
+        generated[partition] += 1;
         let key = (0..).zip(readers).find_map(|(at, spout)| Some((at, spout.record_key(&text)?)));
-        let home = key.map_or(partition, |key: (u32, _)| *homes.entry(key).or_insert(partition));
+        let destination = key.map_or(partition, |key: (u32, _)| *partition_by_key.entry(key).or_insert(partition));
         if let Some(poison) = &mut poison {
-            poison.spoil(&mut text);
+            poison.maybe_corrupt(&mut text);
         }
-        logs[home].push(Record { arrival: Instant(nanos), text });
+        logs[destination].push(Record { arrival: Instant(nanos), text });
     }
     let log = match input.repeats {
         None => InputLog::new(logs),
@@ -205,10 +207,10 @@ fn spread(
             InputLog::new(logs).with_repeats(repeats)
         }
     };
-    InputLog { endless: input.endless, ..log }
+    InputLog { is_unbounded: input.endless, ..log }
 }
 
-/// The sentence for a file that is not there, given those that are.
+/// Returns the error message for a missing file, with a suggestion from `known`.
 pub fn no_such_file<'a>(name: &str, known: impl IntoIterator<Item = &'a str> + Clone) -> String {
     format!("there is no file `{name}`; {}", suggest(name, known, "files"))
 }

@@ -1,41 +1,41 @@
-//! JSON as the same tree: plans and cases are read like scenarios, and every value is written so.
+//! JSON support for settings trees, so that plans and cases are read and written like scenarios.
 
 use serde::de::{Deserialize, Deserializer, Error as _};
 use serde::ser::{Serialize, SerializeMap, SerializeSeq, Serializer};
 #[doc(hidden)]
 pub use stormglass_sim::settings::SettingsValue;
-use stormglass_sim::settings::{Mistake, SettingsTree, TreeEntry, TreeNode};
+use stormglass_sim::settings::{SettingsError, SettingsTree, TreeEntry, TreeNode};
 
-use crate::problem::{Place, Problem};
+use crate::problem::{SourceLocation, Diagnostic};
 
 /// Reads a value from the tree of a JSON text.
 ///
 /// # Errors
-/// The first mistake, with its place.
-pub fn read<T: SettingsValue>(tree: &TreeNode, json: &str, source: &str) -> Result<T, Problem> {
+/// The first error, with its location.
+pub fn read<T: SettingsValue>(tree: &TreeNode, json: &str, source: &str) -> Result<T, Diagnostic> {
     let mut value = T::blank();
-    value.read(tree).map_err(|mistake| problem(json, source, mistake))?;
+    value.read(tree).map_err(|mistake| diagnostic(json, source, mistake))?;
     Ok(value)
 }
 
-/// A mistake in a JSON text.
-pub fn problem(json: &str, source: &str, mistake: Mistake) -> Problem {
-    let problem = Problem::new(source, mistake.message).help(mistake.help);
-    problem.at(Place::of(json, mistake.place))
+/// Converts an error in a JSON text to a diagnostic with line and column.
+pub fn diagnostic(json: &str, source: &str, mistake: SettingsError) -> Diagnostic {
+    let problem = Diagnostic::new(source, mistake.message).help(mistake.help);
+    problem.at(SourceLocation::from_range(json, mistake.span))
 }
 
 /// Writes a tree as JSON in one line.
-pub fn line(tree: &TreeNode) -> String {
+pub fn to_line(tree: &TreeNode) -> String {
     serde_json::to_string(&Json(tree)).expect("a tree is plain data")
 }
 
-/// Writes a value as JSON for people: indented, with a line break at the end.
-pub fn page(value: &dyn SettingsValue) -> String {
+/// Writes a value as indented JSON, with a trailing newline.
+pub fn to_pretty(value: &dyn SettingsValue) -> String {
     let page = serde_json::to_string_pretty(&Json(&value.write()));
     page.expect("a tree is plain data") + "\n"
 }
 
-/// A tree as serde writes it: keys in their order.
+/// Adapter that serializes a settings tree with its keys in order.
 #[derive(Debug)]
 pub struct Json<'a>(pub &'a TreeNode);
 
@@ -65,10 +65,10 @@ impl Serialize for Json<'_> {
     }
 }
 
-/// Reads a value from where serde has it.
+/// Reads a settings value from a serde deserializer.
 ///
 /// # Errors
-/// Those of the deserializer, or the first mistake.
+/// If deserialization fails or the value is invalid.
 pub fn from_serde<'de, T: SettingsValue, D: Deserializer<'de>>(from: D) -> Result<T, D::Error> {
     let text = serde_json::Value::deserialize(from)?.to_string();
     let tree = parse(&text).map_err(|mistake| D::Error::custom(mistake.message))?;
@@ -77,7 +77,7 @@ pub fn from_serde<'de, T: SettingsValue, D: Deserializer<'de>>(from: D) -> Resul
     Ok(value)
 }
 
-/// Lets values stand in rows and manifests, which serde reads and writes.
+/// Implements `Serialize` and `Deserialize` for settings values, for use in rows and manifests.
 #[macro_export]
 macro_rules! in_rows {
     ($($type:ty),+) => {$(
@@ -96,140 +96,141 @@ macro_rules! in_rows {
 }
 pub use in_rows;
 
-/// The deepest nesting: a trigger after a trigger after a trigger.
-const DEEPEST: usize = 100;
+/// Maximum nesting depth. Chained triggers are the deepest structure in practice.
+const MAX_DEPTH: usize = 100;
 
 /// Parses a JSON text.
 ///
 /// # Errors
-/// The first mistake, with its place.
-pub fn parse(json: &str) -> Result<TreeNode, Mistake> {
-    parse_with(Parser { json, at: 0, depth: 0, keeps_null: false })
+/// The first error, with its location.
+pub fn parse(json: &str) -> Result<TreeNode, SettingsError> {
+    parse_with(Parser { json, position: 0, depth: 0, keeps_null: false })
 }
 
-/// Parses a JSON text in which `null` is a value. Its node is a flag; its place has the word.
-pub(crate) fn parse_data(json: &str) -> Result<TreeNode, Mistake> {
-    parse_with(Parser { json, at: 0, depth: 0, keeps_null: true })
+/// Parses a JSON text and keeps `null` values. Each becomes a `false` flag whose source range
+/// covers the word `null`.
+pub(crate) fn parse_with_nulls(json: &str) -> Result<TreeNode, SettingsError> {
+    parse_with(Parser { json, position: 0, depth: 0, keeps_null: true })
 }
 
-fn parse_with(mut parser: Parser<'_>) -> Result<TreeNode, Mistake> {
+fn parse_with(mut parser: Parser<'_>) -> Result<TreeNode, SettingsError> {
     let node = parser.value()?;
     match parser.peek() {
         None => Ok(node),
-        Some(_) => Err(parser.wrong("expected the end of the file")),
+        Some(_) => Err(parser.error("expected the end of the file")),
     }
 }
 
 struct Parser<'a> {
     json: &'a str,
-    at: usize,
+    position: usize,
     depth: usize,
     keeps_null: bool,
 }
 
 impl Parser<'_> {
-    /// The next byte that is no white space.
+    /// Skips whitespace and returns the next byte without consuming it.
     fn peek(&mut self) -> Option<u8> {
-        let rest = &self.json.as_bytes()[self.at..];
-        self.at += rest.iter().take_while(|byte| b" \t\r\n".contains(byte)).count();
-        self.json.as_bytes().get(self.at).copied()
+        let rest = &self.json.as_bytes()[self.position..];
+        self.position += rest.iter().take_while(|byte| b" \t\r\n".contains(byte)).count();
+        self.json.as_bytes().get(self.position).copied()
     }
-    fn takes(&mut self, byte: u8) -> bool {
-        let there = self.peek() == Some(byte);
-        self.at += usize::from(there);
-        there
+    fn eat(&mut self, byte: u8) -> bool {
+        let found = self.peek() == Some(byte);
+        self.position += usize::from(found);
+        found
     }
-    fn wrong(&self, message: &str) -> Mistake {
-        Mistake::new(self.at..self.at + 1, message, "")
+    fn error(&self, message: &str) -> SettingsError {
+        SettingsError::new(self.position..self.position + 1, message, "")
     }
 
-    fn value(&mut self) -> Result<TreeNode, Mistake> {
+    fn value(&mut self) -> Result<TreeNode, SettingsError> {
         self.depth += 1;
-        if self.depth > DEEPEST {
-            return Err(self.wrong("too many tables within tables"));
+        if self.depth > MAX_DEPTH {
+            return Err(self.error("too many tables within tables"));
         }
-        let (first, start) = (self.peek(), self.at);
+        let (first, start) = (self.peek(), self.position);
         let tree = match first {
             Some(b'{') => self.table()?,
             Some(b'[') => self.list()?,
-            Some(b'"') => SettingsTree::Text(self.text()?),
-            Some(_) => self.word()?,
-            None => return Err(self.wrong("the file ends too early")),
+            Some(b'"') => SettingsTree::Text(self.string()?),
+            Some(_) => self.literal()?,
+            None => return Err(self.error("the file ends too early")),
         };
         self.depth -= 1;
-        Ok(TreeNode { tree, place: start..self.at })
+        Ok(TreeNode { tree, span: start..self.position })
     }
 
-    fn table(&mut self) -> Result<SettingsTree, Mistake> {
+    fn table(&mut self) -> Result<SettingsTree, SettingsError> {
         let mut entries: Vec<TreeEntry> = Vec::new();
-        self.at += 1;
-        if self.takes(b'}') {
+        self.position += 1;
+        if self.eat(b'}') {
             return Ok(SettingsTree::Table(entries));
         }
         loop {
             if self.peek() != Some(b'"') {
-                return Err(self.wrong("expected a key in quotes"));
+                return Err(self.error("expected a key in quotes"));
             }
-            let start = self.at;
-            let key = self.text()?;
-            let at = start..self.at;
+            let start = self.position;
+            let key = self.string()?;
+            let at = start..self.position;
             if entries.iter().any(|entry| entry.key == key) {
-                return Err(Mistake::new(at, format!("duplicate key `{key}`"), ""));
+                return Err(SettingsError::new(at, format!("duplicate key `{key}`"), ""));
             }
-            if !self.takes(b':') {
-                return Err(self.wrong("expected `:`"));
+            if !self.eat(b':') {
+                return Err(self.error("expected `:`"));
             }
-            // A key without a value is as good as none.
+            // A key whose value is `null` counts as absent.
             self.peek();
-            if !self.keeps_null && self.json[self.at..].starts_with("null") {
-                self.at += 4;
+            if !self.keeps_null && self.json[self.position..].starts_with("null") {
+                self.position += 4;
             } else {
                 let value = self.value()?;
-                entries.push(TreeEntry { key, at, value });
+                entries.push(TreeEntry { key, key_span: at, value });
             }
-            if self.takes(b'}') {
+            if self.eat(b'}') {
                 return Ok(SettingsTree::Table(entries));
             }
-            if !self.takes(b',') {
-                return Err(self.wrong("expected `,` or `}`"));
+            if !self.eat(b',') {
+                return Err(self.error("expected `,` or `}`"));
             }
         }
     }
 
-    fn list(&mut self) -> Result<SettingsTree, Mistake> {
+    fn list(&mut self) -> Result<SettingsTree, SettingsError> {
         let mut list = Vec::new();
-        self.at += 1;
-        if self.takes(b']') {
+        self.position += 1;
+        if self.eat(b']') {
             return Ok(SettingsTree::List(list));
         }
         loop {
             list.push(self.value()?);
-            if self.takes(b']') {
+            if self.eat(b']') {
                 return Ok(SettingsTree::List(list));
             }
-            if !self.takes(b',') {
-                return Err(self.wrong("expected `,` or `]`"));
+            if !self.eat(b',') {
+                return Err(self.error("expected `,` or `]`"));
             }
         }
     }
 
-    fn text(&mut self) -> Result<String, Mistake> {
-        let (start, bytes) = (self.at, self.json.as_bytes());
-        self.at += 1;
-        while bytes.get(self.at).is_some_and(|byte| *byte != b'"') {
-            self.at += 1 + usize::from(bytes[self.at] == b'\\');
+    fn string(&mut self) -> Result<String, SettingsError> {
+        let (start, bytes) = (self.position, self.json.as_bytes());
+        self.position += 1;
+        while bytes.get(self.position).is_some_and(|byte| *byte != b'"') {
+            self.position += 1 + usize::from(bytes[self.position] == b'\\');
         }
-        self.at = (self.at + 1).min(bytes.len());
-        let text = self.json.get(start..self.at).unwrap_or_default();
+        self.position = (self.position + 1).min(bytes.len());
+        let text = self.json.get(start..self.position).unwrap_or_default();
         serde_json::from_str(text)
-            .map_err(|_| Mistake::new(start..self.at, "this text in quotes is damaged", ""))
+            .map_err(|_| SettingsError::new(start..self.position, "this text in quotes is damaged", ""))
     }
 
-    fn word(&mut self) -> Result<SettingsTree, Mistake> {
-        let (start, rest) = (self.at, &self.json[self.at..]);
+    fn literal(&mut self) -> Result<SettingsTree, SettingsError> {
+        let (start, rest) = (self.position, &self.json[self.position..]);
         let is_word = |c: char| c.is_ascii_alphanumeric() || "+-.".contains(c);
         let word = &rest[..rest.find(|c| !is_word(c)).unwrap_or(rest.len())];
-        self.at += word.len();
+        self.position += word.len();
         match word {
             "true" => Ok(SettingsTree::Flag(true)),
             "false" => Ok(SettingsTree::Flag(false)),
@@ -238,8 +239,8 @@ impl Parser<'_> {
                 let whole = word.parse().ok().map(SettingsTree::Whole);
                 let real =
                     || word.parse().ok().filter(|n: &f64| n.is_finite()).map(SettingsTree::Real);
-                let end = self.at.max(start + 1);
-                let wrong = || Mistake::new(start..end, "expected a value", "");
+                let end = self.position.max(start + 1);
+                let wrong = || SettingsError::new(start..end, "expected a value", "");
                 whole.or_else(real).ok_or_else(wrong)
             }
         }

@@ -1,4 +1,4 @@
-//! What people write and what a seed draws from it: scenario files, fault plans and inputs.
+//! Scenario files, fault plans and inputs: what users write, and what a seed generates from it.
 //!
 //! The crate promises: a plan is a pure function of scenario and seed, every number has a unit, and
 //! a mistake is answered with its place, the rule and the remedy. Nothing here runs a cluster.

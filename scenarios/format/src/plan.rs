@@ -1,34 +1,34 @@
-//! Fault plans: what a seed makes of a scenario's faults, as data that can be printed, edited,
-//! shrunk and replayed. [`generate::plan`](crate::generate::plan) draws them.
+//! Fault plans: the concrete faults of one seed, as data that can be printed, edited, shrunk and
+//! replayed. [`generate::plan`](crate::generate::plan) creates them.
 
 use stormglass_engine::planted::RareEvent;
-use stormglass_sim::settings::{self, Field, Mistake, Schema, SettingsValue, TreeEntry, TreeNode};
+use stormglass_sim::settings::{self, Field, SettingsError, Schema, SettingsValue, TreeEntry, TreeNode};
 use stormglass_sim::time::{Instant, Span};
 
 use crate::json;
-use crate::problem::Problem;
-use crate::scenario::{Action, Awaited, Operation, Scenario, Target};
+use crate::problem::Diagnostic;
+use crate::scenario::{Action, PlannedEventTrigger, Operation, Scenario, Target};
 use crate::units::{Drawn, Text, UnitError};
 
-/// The version of plans that this program writes and reads.
+/// Version of the plan format that this program reads and writes.
 pub const VERSION: u32 = 1;
 
 /// The faults of one run.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Plan {
-    /// The format; see [`VERSION`].
+    /// Format version; see [`VERSION`].
     pub version: u32,
-    /// The name of the scenario it was made for.
+    /// Name of the scenario for which the plan was generated.
     pub scenario: String,
-    /// The seed it was drawn with.
+    /// Seed from which the plan was generated.
     pub seed: u64,
-    /// What is requested of the cluster, in the order of time.
+    /// Operator requests to the cluster, sorted by time.
     pub operations: Vec<PlannedOperation>,
-    /// Rare events of the engine that are switched on.
+    /// Rare events of the engine that are enabled.
     pub rare_events: Vec<RareEvent>,
     /// The faults, in the scenario's order.
     pub faults: Vec<PlannedFault>,
-    /// Where the run leaves the future of its seed, in the order of time.
+    /// Points at which the run's randomness diverges from that of its seed, sorted by time.
     pub forks: Vec<Fork>,
 }
 
@@ -50,7 +50,7 @@ stormglass_sim::settings! {
     pub struct PlannedOperation {
         /// When it is requested, by the operator's clock.
         pub at: Instant,
-        /// What is requested.
+        /// The requested operation.
         pub operation: Operation,
         /// The operator gives up after this time without an answer; never if absent.
         pub patience: Option<Span> = None,
@@ -60,66 +60,66 @@ stormglass_sim::settings! {
 stormglass_sim::settings! {
     /// A fault with everything drawn.
     pub struct PlannedFault {
-        /// When it strikes.
+        /// Time or event at which the fault is injected.
         pub trigger: Trigger,
-        /// What happens.
+        /// Effect of the fault.
         pub action: PlannedAction,
-        /// To whom: one member of a role, or still the one that it is at that moment.
+        /// The target: a specific process, or one that is resolved when the fault is injected.
         pub target: Target,
-        /// What it did in a run; none before.
+        /// Actual time and target in a run; absent before the run.
         pub resolved: Option<Resolved> = None,
     }
 }
 
-/// What happens, with everything drawn.
+/// An action with a concrete value for every quantity.
 pub type PlannedAction = Action<Drawn>;
 
 impl PlannedFault {
-    /// When it strikes, if it waits for nothing else.
+    /// Returns the injection time, or `None` if the fault waits for an event.
     pub fn at(&self) -> Option<Instant> {
         match self.trigger {
             Trigger::At(at) => Some(at),
             Trigger::On(_) => None,
         }
     }
-    /// Its kind, as campaigns count them: what is done to whom, and at which event if it waits for
-    /// one. `crash leader`, `crash it at raft-vote-granted`.
+    /// Returns the label by which campaigns count faults: action, kind of target and trigger event,
+    /// if any. Examples: `crash leader`, `crash it at raft-vote-granted`.
     pub fn kind(&self) -> String {
-        let kind = self.action.done_to(&self.target);
+        let kind = self.action.kind_label(&self.target);
         match &self.trigger {
             Trigger::At(_) => kind,
-            Trigger::On(on) => format!("{kind} at {}", on.word()),
+            Trigger::On(on) => format!("{kind} at {}", on.event_name()),
         }
     }
 
-    /// Whom it strikes: whom it struck before, if it has.
-    pub fn whom(&self) -> Target {
-        let struck = self.resolved.as_ref().map(|resolved| Target::parse(&resolved.target));
-        struck.and_then(Result::ok).unwrap_or_else(|| self.target.clone())
+    /// Returns the process that the fault hit in a run, or the planned target if it is unresolved.
+    pub fn effective_target(&self) -> Target {
+        let actual = self.resolved.as_ref().map(|resolved| Target::parse(&resolved.target));
+        actual.and_then(Result::ok).unwrap_or_else(|| self.target.clone())
     }
 }
 
-/// When a fault strikes.
+/// Condition on which a fault is injected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Trigger {
     /// At an instant of true time since the start of the run.
     At(Instant),
-    /// As soon as something has been observed a number of times.
-    On(Awaited),
+    /// As soon as an event or phase has been observed a given number of times.
+    On(PlannedEventTrigger),
 }
 
 impl SettingsValue for Trigger {
     fn blank() -> Trigger {
         Trigger::At(Instant::ZERO)
     }
-    fn read(&mut self, from: &TreeNode) -> Result<(), Mistake> {
+    fn read(&mut self, from: &TreeNode) -> Result<(), SettingsError> {
         let (mut at, mut on) = (None, None);
         let mut fields = [Field::new("at", "", &mut at), Field::new("on", "", &mut on)];
         settings::read_table(&mut fields, from)?;
         *self = match (at, on) {
             (Some(at), None) => Trigger::At(at),
             (None, Some(on)) => Trigger::On(on),
-            _ => return Err(from.mistake("a trigger is either `at` or `on`", "")),
+            _ => return Err(from.error("a trigger is either `at` or `on`", "")),
         };
         Ok(())
     }
@@ -136,58 +136,59 @@ impl SettingsValue for Trigger {
 }
 
 stormglass_sim::settings! {
-    /// What a fault did in a run.
+    /// Actual time and target of a fault in a run.
     #[derive(Eq)]
     pub struct Resolved {
-        /// When it struck.
+        /// Time of the injection.
         pub at: Instant,
-        /// Whom it struck: a process as people name it.
+        /// Name of the process that was hit.
         pub target: String,
         /// For a trigger: the number of the observation that fired it, counted over the whole run.
-        /// It says *where* in the handler at that instant.
+        /// It identifies the point within the handler that ran at that instant.
         pub observation: Option<u64> = None,
     }
 }
 
 impl Plan {
-    /// A plan without faults.
+    /// Creates a plan without faults.
     pub fn new(scenario: &str, seed: u64) -> Plan {
         let (operations, rare_events, faults, forks) = Default::default();
         let (version, scenario) = (VERSION, scenario.to_string());
         Plan { version, scenario, seed, operations, rare_events, faults, forks }
     }
 
-    /// The same faults, each by what it waits for: what became of them in a run is left out.
+    /// Returns a copy without the times and targets that a run resolved, so that each fault fires
+    /// on its trigger again.
     #[must_use]
-    pub fn by_triggers(&self) -> Plan {
+    pub fn unresolved(&self) -> Plan {
         let mut plan = self.clone();
         plan.faults.iter_mut().for_each(|fault| fault.resolved = None);
         plan
     }
 
-    /// The faults that struck in a run, each at the time at which it did and at the process that it
-    /// struck. So they can be done to a run in which other events happen.
+    /// Returns the faults that fired in a run, each pinned to its resolved time and process. The
+    /// result can be applied to a run with different events.
     #[must_use]
-    pub fn by_times(&self) -> Plan {
-        let struck = self.faults.iter().filter_map(|fault| {
+    pub fn pinned(&self) -> Plan {
+        let fired = self.faults.iter().filter_map(|fault| {
             let Resolved { at, target, .. } = fault.resolved.as_ref()?;
             let target = Target::parse(target).ok()?;
             let (trigger, action) = (Trigger::At(*at), fault.action.clone());
             Some(PlannedFault { trigger, action, target, resolved: None })
         });
-        Plan { faults: struck.collect(), ..self.clone() }
+        Plan { faults: fired.collect(), ..self.clone() }
     }
 
-    /// Writes it as JSON for people: indented, every duration with its unit.
+    /// Writes the plan as indented JSON, with a unit on every duration.
     pub fn to_json(&self) -> String {
-        json::page(self)
+        json::to_pretty(self)
     }
 
-    /// Reads what [`Plan::to_json`] wrote, or a person changed.
+    /// Parses the output of [`Plan::to_json`], possibly edited by hand.
     ///
     /// # Errors
-    /// If it is no plan, or one of another version.
-    pub fn from_json(json: &str, source_name: &str) -> Result<Plan, Problem> {
+    /// If the text is not a plan, or has another version.
+    pub fn from_json(json: &str, source_name: &str) -> Result<Plan, Diagnostic> {
         read_versioned(json, source_name, VERSION, "plan")
     }
 
@@ -208,7 +209,7 @@ impl SettingsValue for Plan {
     fn blank() -> Plan {
         Plan::new("", 0)
     }
-    fn read(&mut self, from: &TreeNode) -> Result<(), Mistake> {
+    fn read(&mut self, from: &TreeNode) -> Result<(), SettingsError> {
         let mut seed = Seed(self.seed);
         settings::read_table(&mut self.fields(&mut seed), from)?;
         self.seed = seed.0;
@@ -224,40 +225,40 @@ impl SettingsValue for Plan {
 
 json::in_rows!(Plan);
 
-/// Reads a JSON file that states its version, which has to be this one.
+/// Parses a JSON file whose `version` must be `expected`. `kind` names the type of file in errors.
 pub fn read_versioned<T: SettingsValue>(
     text: &str,
     source: &str,
-    wanted: u32,
-    what: &str,
-) -> Result<T, Problem> {
+    expected: u32,
+    kind: &str,
+) -> Result<T, Diagnostic> {
     let tree = json::parse(text).map_err(|mistake| {
         if text.trim_start().starts_with('{') {
-            return json::problem(text, source, mistake);
+            return json::diagnostic(text, source, mistake);
         }
         match Scenario::parse(text, source) {
-            Ok(_) => Problem::new(source, format!("this is a scenario, not a {what}"))
+            Ok(_) => Diagnostic::new(source, format!("this is a scenario, not a {kind}"))
                 .help("use `run` for scenarios"),
-            Err(_) => Problem::new(source, format!("this is not a {what}: it is not JSON")),
+            Err(_) => Diagnostic::new(source, format!("this is not a {kind}: it is not JSON")),
         }
     })?;
     let version = tree.get("version").map(|version| version.value.to_string());
     match version {
-        Some(version) if version == wanted.to_string() => json::read(&tree, text, source),
+        Some(version) if version == expected.to_string() => json::read(&tree, text, source),
         Some(version) => {
-            let message = format!("the {what} has version {version}, this program reads {wanted}");
-            let help = format!("run its scenario and seed again to write a {what} of this version");
-            Err(Problem::new(source, message).help(help))
+            let message = format!("the {kind} has version {version}, this program reads {expected}");
+            let help = format!("run its scenario and seed again to write a {kind} of this version");
+            Err(Diagnostic::new(source, message).help(help))
         }
         None => {
-            let message = format!("this is not a {what}: it has no `version`");
-            let help = format!("a {what} begins with \"version\": {wanted}");
-            Err(Problem::new(source, message).help(help))
+            let message = format!("this is not a {kind}: it has no `version`");
+            let help = format!("a {kind} begins with \"version\": {expected}");
+            Err(Diagnostic::new(source, message).help(help))
         }
     }
 }
 
-/// A seed as people write it: decimal, or hexadecimal after `0x`.
+/// A seed in its text form: decimal, or hexadecimal with the prefix `0x`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Seed(pub u64);
 

@@ -1,6 +1,6 @@
-//! What is wrong with something a user wrote: one sentence, the place, and what would be right.
+//! Diagnostics for user input: a one-sentence message, a location and a remedy.
 //!
-//! Printed as compilers do:
+//! They are printed in the style of compiler errors:
 //!
 //! ```text
 //! scenario.toml:12:1: unknown key `intervall`
@@ -19,104 +19,103 @@ use stormglass_sim::time::Span;
 #[cfg(test)]
 mod tests;
 
-/// A mistake in a scenario, a plan or an input.
+/// An error in a scenario, a plan or an input.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Problem {
-    /// What was read: a file name, `--set`, or nothing if it was built in Rust.
+pub struct Diagnostic {
+    /// Name of the source: a file name, `--set`, or empty for values built in Rust.
     pub source: String,
-    /// Where it is, if it has a place.
-    pub place: Option<Place>,
-    /// What is wrong.
+    pub location: Option<SourceLocation>,
     pub message: String,
-    /// What would be right.
+    /// Suggested remedy.
     pub help: Option<String>,
 }
 
-/// A place in a text.
+/// A range of characters within one line of a source text.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Place {
+pub struct SourceLocation {
     /// The line, counted from 1.
     pub line: usize,
     /// The column in characters, counted from 1.
     pub column: usize,
-    /// How many characters are meant; at least 1.
+    /// Number of characters in the range; at least 1.
     pub width: usize,
     /// The whole line.
     pub text: String,
 }
 
-impl Place {
-    /// The place of a range of bytes in a text; a range over several lines ends with its first.
-    pub fn of(text: &str, range: Range<usize>) -> Place {
+impl SourceLocation {
+    /// Locates a byte range in a text. A range that spans several lines is cut at the end of its
+    /// first line.
+    pub fn from_range(text: &str, range: Range<usize>) -> SourceLocation {
         let start = text.floor_char_boundary(range.start.min(text.len()));
         let end = text.floor_char_boundary(range.end.clamp(start, text.len()));
-        let begin = text[..start].rfind('\n').map_or(0, |at| at + 1);
-        let line = text[begin..].lines().next().unwrap_or_default();
-        let meant = text[start..end].lines().next().unwrap_or_default();
-        Place {
-            line: text[..begin].matches('\n').count() + 1,
-            column: text[begin..start].chars().count() + 1,
-            width: meant.chars().count().max(1),
+        let line_start = text[..start].rfind('\n').map_or(0, |at| at + 1);
+        let line = text[line_start..].lines().next().unwrap_or_default();
+        let marked = text[start..end].lines().next().unwrap_or_default();
+        SourceLocation {
+            line: text[..line_start].matches('\n').count() + 1,
+            column: text[line_start..start].chars().count() + 1,
+            width: marked.chars().count().max(1),
             text: line.to_string(),
         }
     }
 }
 
-impl Problem {
-    /// A mistake without a place.
-    pub fn new(source: &str, message: impl Into<String>) -> Problem {
-        Problem { source: source.to_string(), place: None, message: message.into(), help: None }
+impl Diagnostic {
+    /// Creates a diagnostic without a location.
+    pub fn new(source: &str, message: impl Into<String>) -> Diagnostic {
+        Diagnostic { source: source.to_string(), location: None, message: message.into(), help: None }
     }
-    /// The same mistake at a place.
-    pub fn at(mut self, place: Place) -> Problem {
-        self.place = Some(place);
+    /// Sets the location.
+    pub fn at(mut self, location: SourceLocation) -> Diagnostic {
+        self.location = Some(location);
         self
     }
-    /// The same mistake with what would be right.
-    pub fn help(mut self, help: impl Into<String>) -> Problem {
+    /// Sets the remedy. An empty string clears it.
+    pub fn help(mut self, help: impl Into<String>) -> Diagnostic {
         self.help = Some(help.into()).filter(|help| !help.is_empty());
         self
     }
 }
 
-/// Why a value makes no sense: the path of its key, what is wrong, and what would be right.
+/// A validation error: the key path of the value, a message and a remedy.
 #[derive(Debug)]
-pub(crate) struct Wrong {
+pub(crate) struct InvalidValue {
     pub(crate) path: String,
     pub(crate) message: String,
     pub(crate) help: String,
 }
 
-impl Wrong {
-    /// The same in a table that stands under this key.
-    pub(crate) fn under(mut self, key: &str) -> Wrong {
+impl InvalidValue {
+    /// Prefixes the path with the key of the enclosing table.
+    pub(crate) fn under(mut self, key: &str) -> InvalidValue {
         self.path = format!("{key}.{}", self.path).trim_end_matches('.').to_string();
         self
     }
 }
 
-/// A value that makes no sense.
-pub(crate) fn wrong<T>(
+/// Returns an [`InvalidValue`] error.
+pub(crate) fn invalid<T>(
     path: impl Into<String>,
     message: impl Into<String>,
     help: impl Into<String>,
-) -> Result<T, Wrong> {
-    Err(Wrong { path: path.into(), message: message.into(), help: help.into() })
+) -> Result<T, InvalidValue> {
+    Err(InvalidValue { path: path.into(), message: message.into(), help: help.into() })
 }
 
-/// Durations that must not be zero, by their paths.
-pub(crate) fn positive(spans: &[(&str, Span)], example: &str) -> Result<(), Wrong> {
+/// Checks that each `(key path, duration)` has a duration above zero.
+pub(crate) fn require_positive(spans: &[(&str, Span)], example: &str) -> Result<(), InvalidValue> {
     let Some((path, _)) = spans.iter().find(|(_, span)| span.is_zero()) else { return Ok(()) };
     let name = path.rsplit_once('.').map_or(*path, |(_, name)| name);
     let help = format!("write a duration such as \"{example}\"");
-    wrong(*path, format!("`{name}` must be greater than 0"), help)
+    invalid(*path, format!("`{name}` must be greater than 0"), help)
 }
 
-impl fmt::Display for Problem {
+impl fmt::Display for Diagnostic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match (&self.place, self.source.as_str()) {
+        match (&self.location, self.source.as_str()) {
             (Some(place), source) => {
-                let Place { line, column, width, text } = place;
+                let SourceLocation { line, column, width, text } = place;
                 let text = text.replace('\t', " ");
                 let gutter = " ".repeat(line.to_string().len());
                 let caret = " ".repeat(column - 1) + &"^".repeat(*width);
@@ -133,4 +132,4 @@ impl fmt::Display for Problem {
     }
 }
 
-impl std::error::Error for Problem {}
+impl std::error::Error for Diagnostic {}

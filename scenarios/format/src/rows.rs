@@ -12,12 +12,12 @@ use std::sync::Arc;
 use stormglass_engine::api::topology::{Component, Input, Topology};
 use stormglass_engine::api::value::Value;
 use stormglass_engine::operators::changes::RowKind;
-use stormglass_sim::settings::{Mistake, SettingsTree, TreeNode};
+use stormglass_sim::settings::{SettingsError, SettingsTree, TreeNode};
 use stormglass_sim::time::Instant;
 
 use crate::input::Loader;
 use crate::json;
-use crate::problem::{Problem, suggest};
+use crate::problem::{Diagnostic, suggest};
 use crate::scenario::Scenario;
 
 #[cfg(test)]
@@ -28,7 +28,7 @@ mod tests;
 pub struct RowField {
     /// Name of the field, or of the column in SQL.
     pub name: String,
-    /// Type of the column, such as `DECIMAL(10, 2)`; none outside of SQL.
+    /// Column type, such as `DECIMAL(10, 2)`; `None` outside SQL.
     pub sql_type: Option<String>,
 }
 
@@ -39,20 +39,20 @@ impl RowField {
         stream.fields.index_of("change") == Some(0)
     }
 
-    /// The fields of the tuples of a sink's input.
-    pub fn of(topology: &Topology, input: &Input) -> Vec<RowField> {
+    /// Returns the fields of the tuples of a sink's input.
+    pub fn for_input(topology: &Topology, input: &Input) -> Vec<RowField> {
         let stream = &topology.component(input.from).streams[usize::from(input.stream.0)];
         let types = topology.whole_input().map_or(Vec::new(), |whole| whole.column_types());
         // The first field is the kind of the change.
         let types = [None].into_iter().chain(types.into_iter().map(Some));
         let names = stream.fields.0.iter().map(ToString::to_string);
-        RowField::named(names.zip(types.chain(std::iter::repeat(None))))
+        RowField::from_columns(names.zip(types.chain(std::iter::repeat(None))))
     }
 
-    /// Fields with these names and types. Names that repeat are numbered: `time`, `time-2`.
-    pub fn named(all: impl Iterator<Item = (String, Option<String>)>) -> Vec<RowField> {
+    /// Creates fields from names and types. Duplicate names are numbered: `time`, `time-2`.
+    pub fn from_columns(columns: impl Iterator<Item = (String, Option<String>)>) -> Vec<RowField> {
         let mut fields: Vec<RowField> = Vec::new();
-        for (name, sql_type) in all {
+        for (name, sql_type) in columns {
             let mut names = [name.clone()].into_iter().chain((2..).map(|n| format!("{name}-{n}")));
             let name = names.find(|name| fields.iter().all(|of| of.name != *name));
             fields.push(RowField { name: name.unwrap_or_default(), sql_type });
@@ -69,72 +69,71 @@ impl RowField {
 /// A row with named fields. In SQL, decimals, dates and times are strings, as Flink prints them.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PublishedRow {
-    /// A value for each field.
+    /// One value per field.
     pub values: Arc<[Value]>,
-    /// The fields.
     pub fields: Arc<[RowField]>,
 }
 
 impl PublishedRow {
-    /// The value of a field, if the row has this field.
+    /// Returns the value of a field, or `None` if the row has no such field.
     pub fn get(&self, field: &str) -> Option<&Value> {
         self.values.get(self.fields.iter().position(|of| of.name == field)?)
     }
 
-    /// The integer in a field.
+    /// Returns an integer field.
     ///
     /// # Panics
-    /// If the row has no such field, or another kind of value in it.
+    /// If the field is missing or has another type.
     #[track_caller]
     pub fn int(&self, field: &str) -> i64 {
-        self.typed(field, "an integer", Value::as_int)
+        self.get_as(field, "an integer", Value::as_int)
     }
 
-    /// The number in a field: an integer, a float or a decimal.
+    /// Returns an integer, float or decimal field as `f64`.
     ///
     /// # Panics
-    /// If the row has no such field, or another kind of value in it.
+    /// If the field is missing or has another type.
     #[track_caller]
     pub fn float(&self, field: &str) -> f64 {
-        self.typed(field, "a number", |value| match value {
+        self.get_as(field, "a number", |value| match value {
             Value::Int(number) => Some(*number as f64),
             Value::Str(text) => text.parse().ok(),
             value => value.as_float(),
         })
     }
 
-    /// The string in a field.
+    /// Returns a string field.
     ///
     /// # Panics
-    /// If the row has no such field, or another kind of value in it.
+    /// If the field is missing or has another type.
     #[track_caller]
     pub fn text(&self, field: &str) -> &str {
-        self.typed(field, "a string", Value::as_str)
+        self.get_as(field, "a string", Value::as_str)
     }
 
     #[track_caller]
-    fn typed<'a, T>(&'a self, field: &str, kind: &str, read: impl Fn(&'a Value) -> Option<T>) -> T {
+    fn get_as<'a, T>(&'a self, field: &str, kind: &str, read: impl Fn(&'a Value) -> Option<T>) -> T {
         let value = &self[field];
         let Some(read) = read(value) else { panic!("field `{field}` is {value}, not {kind}") };
         read
     }
 
-    /// The row with only these fields, in this order.
+    /// Returns the row with only the given fields, in the given order.
     ///
     /// # Panics
-    /// If the row lacks one of them.
+    /// If a field is missing.
     #[must_use]
     #[track_caller]
     pub fn select(&self, fields: &[&str]) -> PublishedRow {
-        let (mut values, mut kept) = (Vec::new(), Vec::new());
+        let (mut values, mut selected) = (Vec::new(), Vec::new());
         for name in fields {
             values.push(self[*name].clone());
-            kept.extend(self.fields.iter().find(|field| field.name == *name).cloned());
+            selected.extend(self.fields.iter().find(|field| field.name == *name).cloned());
         }
-        PublishedRow { values: values.into(), fields: kept.into() }
+        PublishedRow { values: values.into(), fields: selected.into() }
     }
 
-    /// The values as people read them: strings without quotes.
+    /// Returns the values formatted for display, with strings unquoted.
     pub fn cells(&self) -> impl Iterator<Item = String> {
         self.values.iter().map(|value| match value {
             Value::Str(text) => text.to_string(),
@@ -142,8 +141,8 @@ impl PublishedRow {
         })
     }
 
-    /// The row as a JSON object, with the fields in their order. Decimals are numbers, bytes are
-    /// strings of hexadecimal digits, and floats that JSON lacks are strings, too.
+    /// Returns the row as a JSON object, with the fields in order. Decimals become numbers, bytes
+    /// become hexadecimal strings, and non-finite floats become strings.
     pub fn json(&self) -> String {
         object(self.json_fields())
     }
@@ -155,12 +154,12 @@ impl PublishedRow {
         })
     }
 
-    /// The line of a row in the table of a sink.
+    /// Returns the JSON line for this row in a sink's table.
     pub fn table_line(&self, sink: &str) -> String {
         object([("sink", quoted(sink)), ("row", self.json())].into_iter()) + "\n"
     }
 
-    /// The line of a change that a sink made visible.
+    /// Returns the JSON line for a change that a sink published.
     pub fn change_line(&self, sink: &str, at: Instant, kind: RowKind) -> String {
         let (time, change) = (at.nanos().to_string(), quoted(kind.name()));
         let all =
@@ -168,10 +167,10 @@ impl PublishedRow {
         object(all.into_iter()) + "\n"
     }
 
-    /// The form in which the row is compared with an expected one.
-    fn comparable(&self) -> Comparable {
+    /// Returns the normalized form used for comparison with expected rows.
+    fn normalized(&self) -> NormalizedRow {
         let json = self.json();
-        comparable(&json::parse_data(&json).expect("rows are written as JSON"), &json)
+        normalize(&json::parse_with_nulls(&json).expect("rows are written as JSON"), &json)
     }
 }
 
@@ -231,17 +230,17 @@ fn json_value(value: &Value) -> String {
     }
 }
 
-/// The fields of a row that are not null, by name, each value in one spelling.
-type Comparable = BTreeMap<String, String>;
+/// Non-null fields of a row by name, each value in canonical form.
+type NormalizedRow = BTreeMap<String, String>;
 
-fn comparable(row: &TreeNode, json: &str) -> Comparable {
-    let fields = row.entries().iter().map(|of| (of.key.clone(), spelling(&of.value, json)));
+fn normalize(row: &TreeNode, json: &str) -> NormalizedRow {
+    let fields = row.entries().iter().map(|of| (of.key.clone(), canonical_text(&of.value, json)));
     fields.filter(|(_, value)| value != "null").collect()
 }
 
-/// One spelling for equal JSON values: `2`, `2.0` and `2.00` are the same number.
-fn spelling(value: &TreeNode, json: &str) -> String {
-    let written = &json[value.place.clone()];
+/// Returns the canonical text of a JSON value, so that `2`, `2.0` and `2.00` compare equal.
+fn canonical_text(value: &TreeNode, json: &str) -> String {
+    let written = &json[value.span.clone()];
     match &value.tree {
         SettingsTree::Text(text) => quoted(text),
         SettingsTree::Whole(number) => number.to_string(),
@@ -251,7 +250,7 @@ fn spelling(value: &TreeNode, json: &str) -> String {
             written.trim_end_matches('0').trim_end_matches('.').to_string()
         }
         SettingsTree::List(all) => {
-            format!("[{}]", all.iter().map(|one| spelling(one, json)).collect::<Vec<_>>().join(","))
+            format!("[{}]", all.iter().map(|one| canonical_text(one, json)).collect::<Vec<_>>().join(","))
         }
         _ => written.to_string(),
     }
@@ -262,10 +261,10 @@ fn spelling(value: &TreeNode, json: &str) -> String {
 pub struct ExpectedRows {
     /// Name of the sink.
     pub sink: String,
-    /// The file, as the scenario names it.
+    /// File name as written in the scenario.
     pub file: String,
-    /// Each row as it is written, and how often it is expected.
-    rows: BTreeMap<Comparable, (String, i64)>,
+    /// Source text and expected count of each row.
+    rows: BTreeMap<NormalizedRow, (String, i64)>,
 }
 
 /// The difference between a table and the expected one. Rows are JSON objects, in order.
@@ -273,9 +272,9 @@ pub struct ExpectedRows {
 pub struct RowDifference {
     /// Expected rows that the table lacks, with the number of missing copies.
     pub missing: Vec<(String, u64)>,
-    /// Rows of the table that are not expected, with their number.
+    /// Unexpected rows of the table, with their counts.
     pub unexpected: Vec<(String, u64)>,
-    /// Expected rows that the table has too often, with the number of further copies.
+    /// Expected rows that occur too often, with the number of extra copies.
     pub repeated: Vec<(String, u64)>,
 }
 
@@ -283,38 +282,38 @@ impl ExpectedRows {
     /// Reads the files of expected rows that a scenario names.
     ///
     /// # Errors
-    /// If a sink does not exist, or a file cannot be read or has a mistake.
-    pub fn of(
+    /// If a sink does not exist, or a file is unreadable or invalid.
+    pub fn load(
         scenario: &Scenario,
         topology: &Topology,
         loader: &Loader<'_>,
-    ) -> Result<Vec<ExpectedRows>, Problem> {
+    ) -> Result<Vec<ExpectedRows>, Diagnostic> {
         let read = |(name, file): (&String, &String)| {
-            let wrong =
-                |message| scenario.origin.problem(&format!("expected-rows.{name}"), message);
+            let error =
+                |message| scenario.origin.error_at_value(&format!("expected-rows.{name}"), message);
             let Some(sink) = topology.sinks().find(|sink| sink.name == name) else {
                 let help = suggest(name, topology.sinks().map(|sink| sink.name.as_str()), "sinks");
-                return Err(wrong(format!("the topology has no sink `{name}`")).help(help));
+                return Err(error(format!("the topology has no sink `{name}`")).help(help));
             };
             let text = loader(file).map_err(|why| {
-                wrong(why).help(format!(
+                error(why).help(format!(
                     "write the rows by hand; or create an empty file, fill it with `run SCENARIO \
                      --rows {file} --final`, and check that its rows are right"
                 ))
             })?;
             let rows = read_lines(&text, topology, sink);
-            let rows = rows.map_err(|mistake| json::problem(&text, file, mistake))?;
+            let rows = rows.map_err(|mistake| json::diagnostic(&text, file, mistake))?;
             Ok(ExpectedRows { sink: name.clone(), file: file.clone(), rows })
         };
         scenario.expected_rows.iter().map(read).collect()
     }
 
-    /// Compares a table, which has each row a number of times. A row that was retracted more often
-    /// than it was added is unexpected.
+    /// Compares the expected rows with a table, given as a count per row. A row that was retracted
+    /// more often than added is unexpected.
     pub fn compare(&self, table: &BTreeMap<PublishedRow, i64>) -> RowDifference {
-        let mut found: BTreeMap<Comparable, (&PublishedRow, i64)> = BTreeMap::new();
+        let mut found: BTreeMap<NormalizedRow, (&PublishedRow, i64)> = BTreeMap::new();
         for (row, times) in table {
-            found.entry(row.comparable()).or_insert((row, 0)).1 += times;
+            found.entry(row.normalized()).or_insert((row, 0)).1 += times;
         }
         let mut difference = RowDifference::default();
         for (row, (written, expected)) in &self.rows {
@@ -337,8 +336,8 @@ fn read_lines(
     text: &str,
     topology: &Topology,
     sink: &Component,
-) -> Result<BTreeMap<Comparable, (String, i64)>, Mistake> {
-    let fields = sink.inputs.iter().flat_map(|input| RowField::of(topology, input));
+) -> Result<BTreeMap<NormalizedRow, (String, i64)>, SettingsError> {
+    let fields = sink.inputs.iter().flat_map(|input| RowField::for_input(topology, input));
     let fields: Vec<String> = fields.map(|field| field.name).collect();
     let (mut rows, mut start) = (BTreeMap::new(), 0);
     for line in text.split_inclusive('\n') {
@@ -348,44 +347,44 @@ fn read_lines(
             continue;
         }
         let row = read_line(line.trim_end(), topology, (sink, &fields)).map_err(|mistake| {
-            Mistake { place: mistake.place.start + offset..mistake.place.end + offset, ..mistake }
+            SettingsError { span: mistake.span.start + offset..mistake.span.end + offset, ..mistake }
         })?;
         if let Some(row) = row {
-            let written = line[row.place.clone()].to_string();
-            rows.entry(comparable(&row, line)).or_insert((written, 0)).1 += 1;
+            let written = line[row.span.clone()].to_string();
+            rows.entry(normalize(&row, line)).or_insert((written, 0)).1 += 1;
         }
     }
     Ok(rows)
 }
 
-/// The row of a line; none if it belongs to another sink.
+/// Parses the row in a line. Returns `None` if the row belongs to another sink.
 fn read_line(
     line: &str,
     topology: &Topology,
     (sink, fields): (&Component, &[String]),
-) -> Result<Option<TreeNode>, Mistake> {
+) -> Result<Option<TreeNode>, SettingsError> {
     let is_object = |node: &TreeNode| matches!(node.tree, SettingsTree::Table(_));
-    let whole = json::parse_data(line)?;
-    if !is_object(&whole) {
+    let root = json::parse_with_nulls(line)?;
+    if !is_object(&root) {
         let help = "write one row per line, such as {\"word\":\"storm\",\"count\":3}";
-        return Err(whole.mistake("a row must be a JSON object", help));
+        return Err(root.error("a row must be a JSON object", help));
     }
-    let row = match whole.get("row").filter(|row| is_object(&row.value)) {
-        None => &whole,
+    let row = match root.get("row").filter(|row| is_object(&row.value)) {
+        None => &root,
         Some(row) => {
-            let mut keys = whole.entries().iter();
+            let mut keys = root.entries().iter();
             if let Some(other) = keys.find(|of| of.key != "sink" && of.key != "row") {
                 let message = format!("a row of a table has no `{}`", other.key);
                 let help = "write the table instead of its changes: `--rows FILE --final`";
-                return Err(Mistake::new(other.at.clone(), message, help));
+                return Err(SettingsError::new(other.key_span.clone(), message, help));
             }
-            if let Some(named) = whole.get("sink") {
+            if let Some(named) = root.get("sink") {
                 let name = named.value.as_text().unwrap_or_default();
                 let names = || topology.sinks().map(|sink| sink.name.as_str());
                 // The sinks of submitted topologies are called `TOPOLOGY/SINK`.
                 if !name.contains('/') && names().all(|known| known != name) {
                     let message = format!("the topology has no sink `{name}`");
-                    return Err(named.value.mistake(message, suggest(name, names(), "sinks")));
+                    return Err(named.value.error(message, suggest(name, names(), "sinks")));
                 }
                 if name != sink.name {
                     return Ok(None);
@@ -397,7 +396,7 @@ fn read_line(
     if let Some(unknown) = row.entries().iter().find(|of| !fields.contains(&of.key)) {
         let message = format!("the rows of `{}` have no field `{}`", sink.name, unknown.key);
         let help = suggest(&unknown.key, fields.iter().map(String::as_str), "fields");
-        return Err(Mistake::new(unknown.at.clone(), message, help));
+        return Err(SettingsError::new(unknown.key_span.clone(), message, help));
     }
     Ok(Some(row.clone()))
 }

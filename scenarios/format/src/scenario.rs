@@ -1,9 +1,8 @@
-//! The scenario format: what is run, on what, and what is done to it.
+//! The scenario format: a topology with its input, a cluster, and the faults to inject.
 //!
-//! A scenario is a TOML file that a person reads at a glance. Only `name`, `[topology]` and
-//! `[input]` are required; the structs below have the defaults of all other keys. A mistake, such
-//! as an unknown key or a number without a unit, is answered with the line, a caret and the nearest
-//! valid name.
+//! A scenario is a short TOML file. Only `name`, `[topology]` and `[input]` are required; the
+//! structs below define the defaults of all other keys. An error, such as an unknown key or a
+//! number without a unit, is reported with its line, a caret and the nearest valid name.
 //!
 //! ```
 //! use stormglass_format::scenario::Scenario;
@@ -29,18 +28,18 @@
 //! ```
 //!
 //! Each key is declared once, with its documentation and its default
-//! ([`stormglass_sim::settings!`]): here, in the modules below, or in the engine, whose own
-//! settings a scenario holds. The reader, the schema and `--set` follow from the declarations.
+//! ([`stormglass_sim::settings!`]): here, in the modules below, or in the engine, whose settings a
+//! scenario embeds. The parser, the schema and `--set` are derived from these declarations.
 //!
-//! This module has values only. `check` reads a scenario and checks what must hold between its
-//! values, and [`generate`](crate::generate) draws the plan of a seed.
+//! This module only holds data. `check` parses and validates a scenario, and
+//! [`generate`](crate::generate) creates the plan of a seed.
 //!
-//! In reading order: the struct here; `topology`, `input`; `cluster` (machines, links, disks),
-//! `control` (Raft, clocks, detector, scheduler), `recovery` (mechanism, guarantee, barriers),
-//! `state`, `assumption`; `target`, `action`, `event`, `phase`, `time`, `on` (triggers), `fault`,
-//! `chaos` (random generators); `operation`; `submission` (further topologies); `alternative`
-//! (choices that each seed makes); `threshold` (limits on metrics); `document` (text, places and
-//! `--set`).
+//! Suggested reading order: the struct here; `topology`, `input`; `cluster` (machines, links,
+//! disks), `control` (Raft, clocks, detector, scheduler), `recovery` (mechanism, guarantee,
+//! barriers), `state`, `assumption`; `target`, `action`, `event`, `phase`, `time`, `trigger`,
+//! `fault`, `chaos` (random generators); `operation`; `submission` (additional topologies);
+//! `alternative` (choices that each seed makes); `threshold` (limits on metrics); `document`
+//! (source text, locations and `--set`).
 
 use std::collections::BTreeMap;
 
@@ -57,10 +56,10 @@ use stormglass_engine::micro_batches::spouts::SpoutKind;
 use stormglass_engine::wire::settings::WireSettings;
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;
-use stormglass_sim::settings::{self, Field, Mistake, Schema, SettingsValue, Slot, TreeNode};
+use stormglass_sim::settings::{self, Field, SettingsError, Schema, SettingsValue, Slot, TreeNode};
 use stormglass_sim::time::Span;
 
-use crate::problem::Problem;
+use crate::problem::Diagnostic;
 use crate::units::{Rate, Share};
 
 mod action;
@@ -88,7 +87,7 @@ mod topology;
 
 pub use action::{
     Action, ActionEntry, ActionKey, ActionKind, ActionSpec, Among, Break, Harm, PowerDomain,
-    PowerLoss, Scope, Shape, Site, Tampering, Thaw, Ways, allocates,
+    PowerLoss, Scope, Shape, Site, Tampering, Thaw, Ways, allocating_role,
 };
 pub use alternative::{Alternative, DrawSpec};
 pub use assumption::Assumption;
@@ -100,21 +99,21 @@ pub use cluster::{
 pub use control::{ClockSettings, ConsensusSettings, DetectorKind};
 pub use document::SourceText;
 pub use event::{EventKind, EventSubject};
-pub use fault::{FaultSpec, When};
+pub use fault::{FaultSpec, TriggerSpec};
 pub use input::{Burst, DatabaseSettings, InputSettings, InputSource, Medium};
-pub use on::{Awaited, On, OnSpec, Tasks, TriggerEvent};
+pub use on::{PlannedEventTrigger, EventTrigger, EventTriggerSpec, TaskThreshold, TriggerEvent};
 pub use operation::{Operation, OperationSpec};
-pub use phase::{Moment, Phase, ProtocolKind, ProtocolRole};
+pub use phase::{ProtocolPhases, Phase, ProtocolKind, ProtocolRole};
 pub use recovery::{Alignment, BarrierSettings, Guarantee, RecoveryMechanism};
 pub use state::{KeyedStateSettings, StateBackend};
 pub use submission::SubmissionSpec;
 pub use target::{Actor, Role, Target};
-pub use threshold::{Amount, Comparison, Metric, Threshold, UnknownRecovery};
+pub use threshold::{MetricValue, Comparison, Metric, Threshold, UnknownRecovery};
 pub use time::Time;
 pub use topology::{TopologyChoice, TopologySettings};
 
-/// Declares what a scenario file says: each key with its documentation, unless that of its type
-/// says it all, its type and its default.
+/// Declares the top-level keys of a scenario file, each with its type and default. A key without
+/// documentation uses that of its type.
 macro_rules! scenario {
     (@doc $field:ident) => {
         concat!("The table `", stringify!($field), "`: its type says what it holds.")
@@ -134,18 +133,18 @@ macro_rules! scenario {
         $(#[doc = $doc:literal])*
         $field:ident $($key:literal)? $(with $more:ident)?: $type:ty $(= $default:expr)?,
     )+) => {
-        /// What is run, on what, and what is done to it.
+        /// A topology with its input, the cluster that runs it, and the faults to inject.
         #[derive(Clone, Debug, PartialEq)]
         pub struct Scenario {
             $(
                 #[doc = scenario!(@doc $field $($doc)*)]
                 pub $field: $type,
             )+
-            /// Barriers of checkpoints; their keys stand in the table `checkpoint`.
+            /// Barrier settings. Their keys are in the `checkpoint` table.
             pub barriers: BarrierSettings,
-            /// What a seed drew of the alternatives: name and label.
+            /// Label of the alternative that the seed drew, by name of the choice.
             pub drew: BTreeMap<String, String>,
-            /// Where it was written; ignored in comparisons.
+            /// Source text of the scenario; ignored in comparisons.
             pub origin: SourceText,
         }
 
@@ -178,7 +177,7 @@ scenario! {
     name: String,
     /// One sentence that says what it tests.
     summary: String = String::new(),
-    /// What the run is checked for: "exactly-once", "at-least-once" or "at-most-once".
+    /// Guarantee that the run is checked for: "exactly-once", "at-least-once" or "at-most-once".
     guarantee: Guarantee = Guarantee::ExactlyOnce,
     topology: TopologyChoice,
     /// Number of tasks by component that took the savepoint from which the job starts: the first
@@ -224,7 +223,7 @@ scenario! {
     clock: ClockSettings = ClockSettings::default(),
     phases: Phases = Phases::default(),
     limits: LimitSettings = LimitSettings::default(),
-    /// How true the costs of the cluster are: what `calibrate` found. Figures say it.
+    /// Accuracy of the cluster's simulated costs, as measured by `calibrate`. Figures show it.
     calibration: Option<CalibrationFacts> = None,
     /// Assumptions. Losses caused by a violated assumption do not count as failures.
     assume: Vec<Assumption> = Vec::new(),
@@ -251,42 +250,43 @@ scenario! {
     draws "draw": Vec<DrawSpec> = Vec::new(),
 }
 
-/// The time to finish in, unless a scenario sets it.
-const LULL: Span = Span::secs(60);
+/// Default of `phases.lull`, the time that the job has to finish after the faults and the input.
+const DEFAULT_LULL: Span = Span::secs(60);
 
 impl Scenario {
-    /// A calm scenario with all defaults, to be changed field by field.
+    /// Creates a scenario with default settings and no faults.
     pub fn new(name: &str, topology: &str, rate: Rate, source: InputSource) -> Scenario {
         let topology = TopologyChoice { name: topology.to_string(), ..TopologyChoice::blank() };
         let (name, input) = (name.to_string(), InputSettings::new(rate, source));
         Scenario { name, topology, input, ..Scenario::with_defaults() }
     }
 
-    /// Takes the values from a document without checking them.
-    pub(crate) fn of(origin: SourceText) -> Result<Scenario, Problem> {
+    /// Reads the values from a document without validating them.
+    pub(crate) fn from_source(origin: SourceText) -> Result<Scenario, Diagnostic> {
         let mut scenario = Scenario::blank();
         let document = origin.document().expect("it was written");
-        scenario.read(document).map_err(|mistake| origin.mistake(mistake))?;
+        scenario.read(document).map_err(|mistake| origin.locate_error(mistake))?;
         Ok(Scenario { origin, ..scenario })
     }
 
-    /// By how much the clocks of a machine run faster than true time, in millionths.
+    /// Returns the drift of a machine's clocks against true time, in parts per million. Positive is
+    /// faster.
     pub fn clock_ppm(&self, seed: u64, machine: u16) -> i32 {
-        let most = self.clock.drift.0;
-        let mut draw = RandomStream::new(seed, &[fingerprint(b"clock.drift"), machine.into()]);
-        draw.between(0, 2 * u64::from(most)) as i32 - most as i32
+        let max_drift = self.clock.drift.0;
+        let mut rng = RandomStream::new(seed, &[fingerprint(b"clock.drift"), machine.into()]);
+        rng.between(0, 2 * u64::from(max_drift)) as i32 - max_drift as i32
     }
 
-    /// How far the wall clock of a machine is ahead of true time at the start.
+    /// Returns the initial lead of a machine's wall clock over true time.
     pub fn wall_offset(&self, seed: u64, machine: u16) -> Span {
-        let mut draw = RandomStream::new(seed, &[fingerprint(b"clock.offset"), machine.into()]);
-        Span::nanos(draw.between(0, self.clock.offset.as_nanos()))
+        let mut rng = RandomStream::new(seed, &[fingerprint(b"clock.offset"), machine.into()]);
+        Span::nanos(rng.between(0, self.clock.offset.as_nanos()))
     }
 
-    /// How long the job may take to finish after the last fault and the end of the input: at least
-    /// what a failover and a checkpoint may take with these settings.
-    pub fn lull(&self) -> Span {
-        self.phases.lull.unwrap_or(LULL).max(self.recovery_time())
+    /// Returns the time that the job has to finish after the last fault and the end of the input
+    /// (`phases.lull`). This is at least the worst case of a failover and a checkpoint.
+    pub fn drain_timeout(&self) -> Span {
+        self.phases.lull.unwrap_or(DEFAULT_LULL).max(self.max_recovery_time())
     }
 
     /// Number of checkpoints from the arrival of a record until one covers it. A transactional
@@ -296,8 +296,8 @@ impl Scenario {
         1 + u64::from(batches && self.micro_batches.spout == SpoutKind::Transactional)
     }
 
-    /// What a failover and a checkpoint may take with these settings.
-    fn recovery_time(&self) -> Span {
+    /// Returns the worst-case duration of a failover and a checkpoint with these settings.
+    fn max_recovery_time(&self) -> Span {
         let Scenario { cluster, checkpoint, acking, replay, .. } = self;
         let failover =
             cluster.heartbeat_timeout + cluster.worker_start_timeout + cluster.deploy_timeout;
@@ -305,19 +305,20 @@ impl Scenario {
         let interval = checkpoint
             .adaptive
             .map_or(checkpoint.interval, |adaptive| adaptive.max.max(checkpoint.interval));
-        // One that has begun before may take its whole time first.
-        let covered = (checkpoint.min_pause + interval) * self.checkpoints_per_record()
+        // A checkpoint that started earlier may first use up its whole timeout.
+        let checkpointing = (checkpoint.min_pause + interval) * self.checkpoints_per_record()
             + checkpoint.timeout * 2;
-        let acks = self.recovery.acks();
-        let trees = if acks { acking.message_timeout * 2 } else { Span::ZERO };
+        let acks = self.recovery.uses_acking();
+        let ack_timeouts = if acks { acking.message_timeout * 2 } else { Span::ZERO };
         let replays = self.recovery == RecoveryMechanism::Replay;
         let window = if replays { replay.window } else { Span::ZERO };
-        failover + delay + covered + trees + window
+        failover + delay + checkpointing + ack_timeouts + window
     }
 
-    /// The supervisors that are no part of the cluster at first: those that join before they leave.
-    pub fn joining(&self) -> Vec<u32> {
-        operation::joining(&self.operations, self.phases.storm)
+    /// Returns the supervisors that start outside the cluster, because their first operation is a
+    /// join.
+    pub fn joining_supervisors(&self) -> Vec<u32> {
+        operation::joining_supervisors(&self.operations, self.phases.storm)
     }
 }
 
@@ -325,19 +326,20 @@ impl SettingsValue for Scenario {
     fn blank() -> Scenario {
         Scenario::with_defaults()
     }
-    fn read(&mut self, from: &TreeNode) -> Result<(), Mistake> {
-        // A profile is a set of defaults: it comes before what is laid over them.
+    fn read(&mut self, from: &TreeNode) -> Result<(), SettingsError> {
+        // A profile supplies defaults, so apply it before the explicit keys.
         let profile = from.get("cluster").and_then(|cluster| cluster.value.get("profile"));
         if let Some(profile) = profile {
             self.cluster.profile.read(&profile.value)?;
-            self.cluster = ClusterSettings::of(self.cluster.profile);
+            self.cluster = ClusterSettings::for_profile(self.cluster.profile);
             self.restart_strategy = self.cluster.profile.restart_strategy();
         }
         settings::read_table(&mut self.fields(), from)?;
         let timeout = from.get("sink").and_then(|sink| sink.value.get("transaction-timeout"));
         if timeout.is_none() {
-            // Long intervals need no other key. A new leader begins with a whole one.
-            let longest = self.checkpoint.interval + self.recovery_time();
+            // Raise the default timeout so that a long checkpoint interval needs no other key. A
+            // new leader waits a full interval before its first checkpoint.
+            let longest = self.checkpoint.interval + self.max_recovery_time();
             self.sink.transaction_timeout = self.sink.transaction_timeout.max(longest);
         }
         Ok(())

@@ -1,27 +1,27 @@
-//! The JSON Schema of scenario files (2020-12), for editors. It is printed from the declarations of
-//! the settings: keys, documentation and defaults are theirs.
+//! The JSON Schema (2020-12) of scenario files, for editors. Keys, documentation and defaults are
+//! generated from the settings declarations.
 
 use serde_json::{Value as Json, json};
-use stormglass_sim::settings::{self, Known, Schema, SettingsValue, TreeNode};
+use stormglass_sim::settings::{self, KeySchema, Schema, SettingsValue, TreeNode};
 use stormglass_topologies::Registry;
 
 use crate::json as written;
 use crate::scenario::{ClusterSettings, Profile, Scenario};
 use crate::units::Between;
 
-/// The JSON schema of a scenario, for editors: with the settings of these topologies.
-pub fn of_scenarios(registry: &Registry) -> Json {
-    let mut schema = print(&Scenario::blank().schema(), "#");
+/// Returns the JSON Schema of scenarios, including the settings of the topologies in `registry`.
+pub fn scenario_schema(registry: &Registry) -> Json {
+    let mut schema = convert(&Scenario::blank().schema(), "#");
     schema["$schema"] = json!("https://json-schema.org/draft/2020-12/schema");
     schema["title"] = json!("Stormglass scenario");
-    storm(&mut schema["properties"]["cluster"]["properties"]);
+    add_storm_defaults(&mut schema["properties"]["cluster"]["properties"]);
     schema["properties"]["store"]["properties"]["nodes"] = json!({
         "type": "integer", "minimum": 1, "deprecated": true,
         "description": "Old name of `cluster.stores`.",
     });
     let settings = registry.names().filter_map(|name| {
         let settings = registry.settings(name)?;
-        let settings = print(&settings, "#/properties/topology/properties/settings");
+        let settings = convert(&settings, "#/properties/topology/properties/settings");
         Some(json!({
             "if": { "properties": { "name": { "const": name } } },
             "then": { "properties": { "settings": settings } },
@@ -34,38 +34,39 @@ pub fn of_scenarios(registry: &Registry) -> Json {
     schema
 }
 
-/// The defaults of Storm's profile, where they are others.
-fn storm(cluster: &mut Json) {
-    let known = |profile| match settings::describe("", ClusterSettings::of(profile).fields()) {
+/// Appends the default of the Storm profile to the description of each key for which it differs.
+fn add_storm_defaults(cluster: &mut Json) {
+    let profile_keys = |profile| match settings::describe("", ClusterSettings::for_profile(profile).fields()) {
         Schema::Table(_, known) => known,
         _ => Vec::new(),
     };
-    for (usual, storm) in known(Profile::Catalog).iter().zip(known(Profile::Storm)) {
-        let Some(default) = storm.default.filter(|storm| usual.default.as_ref() != Some(storm))
+    for (catalog, storm) in profile_keys(Profile::Catalog).iter().zip(profile_keys(Profile::Storm)) {
+        let Some(default) = storm.default.filter(|storm| catalog.default.as_ref() != Some(storm))
         else {
             continue;
         };
-        let description = &mut cluster[usual.key]["description"];
+        let description = &mut cluster[catalog.key]["description"];
         let text = description.as_str().unwrap_or_default();
-        if usual.key != "profile" {
-            *description = json!(format!("{text} With profile = \"storm\": {}.", plain(&default)));
+        if catalog.key != "profile" {
+            *description = json!(format!("{text} With profile = \"storm\": {}.", unquoted(&default)));
         }
     }
 }
 
-/// A default as a sentence has it: without quotes.
-fn plain(default: &TreeNode) -> String {
+/// Formats a default value without quotes, for use in a sentence.
+fn unquoted(default: &TreeNode) -> String {
     default.as_text().map_or_else(|| default.to_string(), str::to_string)
 }
 
-/// The JSON schema of the value at this path.
-fn print(schema: &Schema, path: &str) -> Json {
+/// Converts a settings schema to JSON Schema. `path` is the JSON pointer that recursive references
+/// use.
+fn convert(schema: &Schema, path: &str) -> Json {
     match schema {
         Schema::Any => json!({ "type": "object" }),
         Schema::Flag => json!({ "type": "boolean" }),
         Schema::Real => json!({ "type": "number" }),
-        Schema::Whole(most) => match u32::try_from(*most) {
-            Ok(most) => json!({ "type": "integer", "minimum": 0, "maximum": most }),
+        Schema::Whole(max) => match u32::try_from(*max) {
+            Ok(max) => json!({ "type": "integer", "minimum": 0, "maximum": max }),
             Err(_) => json!({ "type": "integer", "minimum": 0 }),
         },
         Schema::Text("^", _) => json!({ "type": "string" }),
@@ -74,13 +75,13 @@ fn print(schema: &Schema, path: &str) -> Json {
         }
         Schema::Names(names) => json!({ "type": "string", "enum": names }),
         Schema::Either(schemas) => {
-            json!({ "anyOf": schemas.iter().map(|schema| print(schema, path)).collect::<Vec<_>>() })
+            json!({ "anyOf": schemas.iter().map(|schema| convert(schema, path)).collect::<Vec<_>>() })
         }
-        Schema::List(of) => {
-            json!({ "type": "array", "items": print(of, &format!("{path}/items")) })
+        Schema::List(items) => {
+            json!({ "type": "array", "items": convert(items, &format!("{path}/items")) })
         }
-        Schema::Map(names, of) => {
-            let of = print(of, &format!("{path}/additionalProperties"));
+        Schema::Map(names, values) => {
+            let of = convert(values, &format!("{path}/additionalProperties"));
             let mut map = json!({ "type": "object", "additionalProperties": of });
             if !names.is_empty() {
                 map["propertyNames"] = json!({ "type": "string", "enum": names });
@@ -105,24 +106,24 @@ fn print(schema: &Schema, path: &str) -> Json {
             }
             table
         }
-        Schema::Again => json!({ "$ref": path }),
+        Schema::Recursive => json!({ "$ref": path }),
     }
 }
 
-fn property(known: &Known, path: &str) -> Json {
-    let Known { key, doc, default, schema, .. } = known;
+fn property(known: &KeySchema, path: &str) -> Json {
+    let KeySchema { key, doc, default, schema, .. } = known;
     let path = match schema {
-        Schema::Again => path.to_string(),
+        Schema::Recursive => path.to_string(),
         _ => format!("{path}/properties/{key}"),
     };
-    let mut property = print(schema, &path);
+    let mut property = convert(schema, &path);
     if !doc.is_empty() {
         property["description"] = json!(doc);
     }
-    // A range of all numbers says nothing.
+    // The full range is not worth showing as a default.
     if let Some(default) = default.as_ref().filter(|default| **default != Between::ANY.write()) {
         let doc = property["description"].as_str().unwrap_or_default();
-        property["description"] = json!(format!("{doc} Default {}.", plain(default)));
+        property["description"] = json!(format!("{doc} Default {}.", unquoted(default)));
         property["default"] = json!(written::Json(default));
     }
     property

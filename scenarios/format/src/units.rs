@@ -1,7 +1,7 @@
-//! Numbers with units, as people write them in scenarios: `"2s"`, `"1Gbit/s"`, `"5k/s"`, `"0.1%"`.
+//! Numbers with units, as written in scenarios: `"2s"`, `"1Gbit/s"`, `"5k/s"`, `"0.1%"`.
 //!
-//! Most are [`stormglass_sim::units`]. Here is what a scenario adds: quantities that are ranges
-//! until a seed draws one value.
+//! Most types come from [`stormglass_sim::units`]. This module adds quantities that are ranges
+//! until a seed draws a value.
 
 pub use stormglass_sim::units::{
     Bandwidth, Between, Drift, Rate, Share, SignedSpan, Size, Text, UnitError,
@@ -11,12 +11,11 @@ mod form;
 #[cfg(test)]
 mod tests;
 
-pub use form::{Drawn, Form, Least, Pick, Quantum, Stated, rounded};
+pub use form::{Drawn, Form, PickMin, Pick, Quantum, Stated, rounded};
 #[doc(hidden)]
 pub use stormglass_sim::names as plain_names;
 
-/// Declares a closed set of names, which rows and manifests may hold: an enum that is written in
-/// kebab-case.
+/// Declares an enum of kebab-case names, with serde support so that rows and manifests can hold it.
 #[macro_export]
 macro_rules! names {
     ($(#[$doc:meta])* $name:ident, $($rest:tt)+) => {

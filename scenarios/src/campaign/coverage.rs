@@ -1,7 +1,7 @@
-//! What a campaign could have seen: which rare events a scenario can bring about at all.
+//! Coverage: the rare events that a scenario can trigger at all.
 //!
-//! A rare event that never came is news only where its mechanism is switched on. Whoever adds a
-//! probe says here what it takes.
+//! A rare event that never occurred is worth reporting only if its mechanism is enabled. Every new
+//! probe must list its preconditions here.
 
 use stormglass_engine::connectors::receiver;
 use stormglass_engine::coordinator::schedule::Scheduler;
@@ -13,30 +13,30 @@ use stormglass_format::scenario::{
 #[cfg(test)]
 mod tests;
 
-/// So many seeds are looked at for the alternatives that they draw.
-const SEEDS: u64 = 64;
+/// Number of seeds sampled to find the settings that a scenario can draw.
+const SAMPLED_SEEDS: u64 = 64;
 
-/// The rare events that some seed of a scenario can bring about, in their fixed order.
-pub fn within_reach(scenario: &Scenario) -> Vec<Probe> {
-    let seeds = if scenario.draws_settings() { SEEDS } else { 1 };
+/// Returns the rare events that some seed of the scenario can trigger, in declaration order.
+pub fn reachable_probes(scenario: &Scenario) -> Vec<Probe> {
+    let seeds = if scenario.draws_settings() { SAMPLED_SEEDS } else { 1 };
     let drawn: Vec<Scenario> = (0..seeds).map(|seed| scenario.drawn(seed)).collect();
-    let reached = |probe: &Probe| drawn.iter().any(|scenario| reaches(scenario, *probe));
+    let reached = |probe: &Probe| drawn.iter().any(|scenario| can_reach(scenario, *probe));
     Probe::ALL.iter().copied().filter(reached).collect()
 }
 
-/// Whether a scenario has switched on what it takes.
-fn reaches(scenario: &Scenario, probe: Probe) -> bool {
+/// Whether the scenario meets the preconditions of `probe`.
+fn can_reach(scenario: &Scenario, probe: Probe) -> bool {
     let Scenario { checkpoint, state, cluster, .. } = scenario;
     let barriers = scenario.recovery.takes_checkpoints();
     let unaligned = scenario.barriers.alignment == Alignment::Unaligned;
-    let asked =
-        |is: fn(&Operation) -> bool| scenario.operations.iter().any(|spec| is(&spec.operation));
-    // Of a coordinator it is a log that suffers.
-    let coordinators = |is: fn(Harm) -> bool| {
-        let strikes =
-            |fault: &FaultSpec| is(fault.action.kind().harm()) && fault.target.is_coordinator();
-        // Chaos strikes everybody.
-        !scenario.chaos.is_empty() || scenario.faults.iter().any(strikes)
+    let has_operation =
+        |predicate: fn(&Operation) -> bool| scenario.operations.iter().any(|spec| predicate(&spec.operation));
+    // Faults on a coordinator affect its Raft log.
+    let harms_coordinator = |predicate: fn(Harm) -> bool| {
+        let is_match =
+            |fault: &FaultSpec| predicate(fault.action.kind().harm()) && fault.target.is_coordinator();
+        // Chaos can target any process.
+        !scenario.chaos.is_empty() || scenario.faults.iter().any(is_match)
     };
     match probe {
         Probe::ZombieRefused
@@ -57,13 +57,13 @@ fn reaches(scenario: &Scenario, probe: Probe) -> bool {
             barriers && checkpoint.max_concurrent > 1
         }
         Probe::FailuresNotTolerated => checkpoint.tolerated_failures.is_some(),
-        Probe::SavepointRestored => asked(|operation| matches!(operation, Operation::Savepoint {})),
+        Probe::SavepointRestored => has_operation(|operation| matches!(operation, Operation::Savepoint {})),
         Probe::GenerationAdopted | Probe::RetryRecognised => {
-            cluster.coordinators.max > 1 || coordinators(|_| true)
+            cluster.coordinators.max > 1 || harms_coordinator(|_| true)
         }
-        Probe::LogTorn => coordinators(|harm| harm == Harm::PowerLoss),
-        Probe::LogRotten => coordinators(Harm::destroys),
-        Probe::Rebalanced => asked(|operation| {
+        Probe::LogTorn => harms_coordinator(|harm| harm == Harm::PowerLoss),
+        Probe::LogRotten => harms_coordinator(Harm::destroys),
+        Probe::Rebalanced => has_operation(|operation| {
             matches!(
                 operation,
                 Operation::Rebalance { .. } | Operation::Leave { .. } | Operation::Join { .. }
@@ -79,7 +79,7 @@ fn reaches(scenario: &Scenario, probe: Probe) -> bool {
         Probe::RowsAwaited => state.backend == StateBackend::Remote,
         Probe::FilesMerged => {
             state.backend == StateBackend::Remote
-                && asked(|operation| matches!(operation, Operation::Savepoint {}))
+                && has_operation(|operation| matches!(operation, Operation::Savepoint {}))
         }
         Probe::BarrierOvertookData
         | Probe::InFlightPersisted
@@ -94,7 +94,7 @@ fn reaches(scenario: &Scenario, probe: Probe) -> bool {
             scenario.sink.rewrite_after < receiver::ReceiverSettings::default().rewrite_after
         }
         Probe::QueryOvertaken | Probe::QueryNotOwned => scenario.queries.is_some(),
-        Probe::TreeTimedOut | Probe::LateTree => scenario.recovery.acks(),
+        Probe::TreeTimedOut | Probe::LateTree => scenario.recovery.uses_acking(),
         Probe::StepFailed | Probe::RolledBack => {
             scenario.recovery == RecoveryMechanism::StatefulBolts
         }
@@ -107,22 +107,22 @@ fn reaches(scenario: &Scenario, probe: Probe) -> bool {
         }
         Probe::PublishedAgain => scenario.sink.queue.is_some(),
         Probe::BlockFreed => scenario.files.rename,
-        // What is gone is out of every budget, and it takes a slow receiver to hold a sink up.
+        // Trimmed input exceeds every fault budget, and only a slow receiver can stall a sink.
         Probe::InputTrimmed | Probe::SinkStalled => false,
         Probe::TaskStateRefused
         | Probe::SnapshotRefused
         | Probe::InputBuffersRefused
         | Probe::FetchRefused
         | Probe::StoreBuffersRefused
-        | Probe::WorkerOutOfMemory => scarce(scenario),
-        Probe::InFlightRefused => scarce(scenario) && unaligned,
+        | Probe::WorkerOutOfMemory => has_memory_faults(scenario),
+        Probe::InFlightRefused => has_memory_faults(scenario) && unaligned,
     }
 }
 
-/// Whether memory is refused or scarce for somebody.
-fn scarce(scenario: &Scenario) -> bool {
-    let is = |fault: &FaultSpec| {
+/// Whether a fault can refuse or limit the memory of some process.
+fn has_memory_faults(scenario: &Scenario) -> bool {
+    let is_memory_fault = |fault: &FaultSpec| {
         matches!(fault.action.kind(), ActionKind::RefuseMemory | ActionKind::LimitMemory)
     };
-    !scenario.chaos.is_empty() || scenario.faults.iter().any(is)
+    !scenario.chaos.is_empty() || scenario.faults.iter().any(is_memory_fault)
 }

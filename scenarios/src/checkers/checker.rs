@@ -1,7 +1,6 @@
-//! What a checker is: a part that reads observations and reports broken invariants.
+//! The checker interface: a checker reads observations and reports broken invariants.
 //!
-//! To add one, write a file with the invariants that it checks, what it needs to know of the run,
-//! and the observations that it needs; and list it in [`checkers`](super).
+//! To add a checker, implement `Checker` in a new file and list it in [`checkers`](super).
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -21,63 +20,60 @@ use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
-use super::checkpoints::files::FileLook;
+use super::checkpoints::files::FileDefect;
 use super::finding::{Finding, Invariant, Name, Subject, Violation, Witness};
 use crate::oracle::dataflow::Dataflow;
 use crate::outcome::{CheckFacts, CheckKind, Skipped, Why};
-use crate::run::placement::Places;
+use crate::run::placement::ClusterLayout;
 
-/// What a run is, from its beginning on. Checkers take their settings from it.
+/// Static description of a run, from which checkers take their settings.
 #[derive(Clone, Debug)]
-pub(crate) struct Conditions {
-    /// The scenario, as the seed has it.
+pub(crate) struct RunDescription {
+    /// The scenario, with the values that the seed selected.
     pub(crate) scenario: Arc<Scenario>,
-    /// The topology.
     pub(crate) dataflow: Arc<Dataflow>,
-    /// The input.
+    /// The input records.
     pub(crate) log: InputLog,
-    /// All that was published, if the topic that the input comes from was compacted.
-    pub(crate) published: Option<InputLog>,
-    /// The coordinators as Raft counts them. All vote until a membership says otherwise.
+    /// The input before compaction, if its topic was compacted.
+    pub(crate) uncompacted: Option<InputLog>,
+    /// Coordinators, indexed by Raft replica id. All are voters until the membership changes.
     pub(crate) coordinators: Vec<NodeId>,
-    /// The stores.
     pub(crate) stores: Vec<NodeId>,
-    /// The receiver.
     pub(crate) receiver: NodeId,
-    /// Whether the plan has faults that destroy durable data. It excuses nothing: it only tells
-    /// checkers to keep what they need if such a fault strikes.
+    /// Whether the plan has faults that destroy durable data. This excuses no violation: it only
+    /// makes checkers keep the state that they need after such a fault.
     pub(crate) may_destroy: bool,
-    /// Without faults, a clock is off by this many millionths at most.
+    /// Maximum clock drift without faults, in parts per million.
     pub(crate) clock_ppm: u32,
-    /// How long the broker keeps a record; forever if absent.
+    /// Retention time of records at the broker; `None` means forever.
     pub(crate) retention: Option<Span>,
-    /// When operators ask for other workers or executors.
-    pub(crate) requests: Vec<Instant>,
+    /// Times of the operations that can reassign tasks: rebalance, join and leave.
+    pub(crate) rebalance_times: Vec<Instant>,
 }
 
-impl Conditions {
-    /// Those of a run of `topology` over `log`.
+impl RunDescription {
+    /// Describes a run of `topology` over `log`.
     pub(crate) fn new(
         scenario: &Arc<Scenario>,
         topology: &Arc<Topology>,
         log: &InputLog,
-        places: &Places,
+        places: &ClusterLayout,
         plan: &Plan,
-    ) -> Conditions {
-        Conditions {
+    ) -> RunDescription {
+        RunDescription {
             dataflow: Arc::new(Dataflow::new(Arc::clone(topology))),
             log: log.clone(),
-            published: None,
-            coordinators: places.all(Role::Coordinator),
-            stores: places.all(Role::Store),
+            uncompacted: None,
+            coordinators: places.nodes(Role::Coordinator),
+            stores: places.nodes(Role::Store),
             receiver: places.single(Role::Receiver),
             may_destroy: plan.faults.iter().any(|fault| fault.action.destroys()),
             clock_ppm: scenario.clock.drift.0,
             retention: input::retention(&scenario.input, plan.seed),
-            requests: plan
+            rebalance_times: plan
                 .operations
                 .iter()
-                .filter(|of| moves(&of.operation))
+                .filter(|of| reassigns_tasks(&of.operation))
                 .map(|of| of.at)
                 .collect(),
             scenario: Arc::clone(scenario),
@@ -85,24 +81,25 @@ impl Conditions {
     }
 }
 
-/// The effects of the faults that have struck so far. Checkers excuse by these, never by the plan.
+/// Effects of the faults injected so far. Checkers relax their rules based on these effects, never
+/// based on the fault plan.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Inflicted {
-    /// Durable data may be gone: only then may a checkpoint be unreadable.
-    pub(crate) destroyed: bool,
-    /// The broker was asked to drop records.
+pub(crate) struct FaultEffects {
+    /// Whether durable data may have been destroyed. Only then may a checkpoint be unreadable.
+    pub(crate) data_destroyed: bool,
+    /// Whether the broker was asked to drop records.
     pub(crate) trimmed: bool,
-    /// A clock has been off by this many millionths at most.
+    /// Maximum clock drift so far, in parts per million.
     pub(crate) clock_ppm: u32,
-    /// A wall clock has jumped.
+    /// Whether a wall clock has jumped.
     pub(crate) clock_jumped: bool,
 }
 
-impl Inflicted {
-    /// Adds a fault that strikes.
+impl FaultEffects {
+    /// Adds the effects of an injected fault.
     pub(crate) fn add(&mut self, action: &PlannedAction) {
         use ActionKind::{FreezeClock, SetClock, SmearClock, StepClock, StrobeClock};
-        self.destroyed |= action.destroys();
+        self.data_destroyed |= action.destroys();
         self.trimmed |= matches!(action, PlannedAction::Trim { .. });
         self.clock_jumped |=
             matches!(action.kind(), StepClock | SetClock | FreezeClock | SmearClock | StrobeClock);
@@ -113,129 +110,128 @@ impl Inflicted {
 }
 
 /// Whether an operation changes which workers may run which tasks.
-const fn moves(operation: &Operation) -> bool {
+const fn reassigns_tasks(operation: &Operation) -> bool {
     use Operation::{Join, Leave, Rebalance};
     matches!(operation, Rebalance { .. } | Leave { .. } | Join { .. })
 }
 
-/// What a look at the world shows that no process reports. An instant "since" is one since which
-/// faults have neither struck some processes and their links, nor kept them down.
+/// Cluster state that the runner samples directly, because no process reports it.
+///
+/// A `_since` field is the time since which the processes in question have been up, and neither
+/// they nor their links have been affected by a fault.
 #[derive(Clone, Debug)]
-pub(crate) struct Look<'a> {
+pub(crate) struct ClusterSnapshot<'a> {
     pub(crate) now: Instant,
-    /// The last instant at which each process was down or struck by a fault.
-    pub(crate) disturbed: &'a SortedMap<NodeId, Instant>,
-    /// Of a majority of coordinators, in every membership that one of them knows.
+    /// Last time at which each process was down or affected by a fault.
+    pub(crate) last_disturbed: &'a SortedMap<NodeId, Instant>,
+    /// Time since which a majority of coordinators has been healthy, in every membership that any
+    /// coordinator knows.
     pub(crate) quorum_since: Instant,
-    pub(crate) stores_calm_since: Instant,
-    pub(crate) all_calm_since: Instant,
-    /// Stores that write nothing, with the bytes of memory that they hold.
+    pub(crate) stores_healthy_since: Instant,
+    pub(crate) all_healthy_since: Instant,
+    /// Stores without writes in progress, with the bytes of memory that they hold.
     pub(crate) idle_stores: Vec<(NodeId, u64)>,
-    /// Uploads to an object store that are not complete, with the number of parts that have come.
-    pub(crate) uploads: Vec<UploadLook>,
-    /// What the ackers remember.
-    pub(crate) trees: Vec<TreeLook>,
-    /// Tuples executed so far, and tasks that wait for credit.
+    /// Incomplete uploads to object stores.
+    pub(crate) uploads: Vec<UploadStatus>,
+    pub(crate) ackers: Vec<AckerStatus>,
+    /// Number of tuples executed so far.
     pub(crate) executed: u64,
-    pub(crate) stalled: u64,
-    /// Tasks of the newest generation that have input, room for what they make of it, and a thread
-    /// with nothing else to do.
-    pub(crate) free: Vec<FreeTask>,
-    /// What each node of the distributed table has.
+    /// Number of tasks that wait for credit.
+    pub(crate) stalled_tasks: u64,
+    /// Tasks of the newest generation that have input, room for their output, and an idle thread.
+    pub(crate) runnable: Vec<RunnableTask>,
+    /// Rows of each node of the distributed table.
     pub(crate) tables: Vec<(NodeId, LatestRows)>,
-    /// A worker whose tasks follow the current plan, but whose supervisor is no member.
-    pub(crate) outsider: Option<(Generation, NodeId)>,
+    /// A worker that has tasks of the current assignment although its supervisor is not a member.
+    pub(crate) non_member: Option<(Generation, NodeId)>,
     /// The membership that each coordinator uses: the number of voters, and whether it is joint.
     pub(crate) memberships: Vec<(NodeId, (u16, bool))>,
-    /// Each replica of the input that its leader counts as in sync, unless its disk was damaged.
-    pub(crate) in_sync: Vec<ReplicaLook>,
-    /// What is wrong with files of retained checkpoints.
-    pub(crate) files: Vec<FileLook>,
-    /// Number of files of retained checkpoints, if something is wrong with any.
-    pub(crate) files_kept: u64,
+    /// Input replicas that their leader considers in sync, except those with a damaged disk.
+    pub(crate) in_sync: Vec<ReplicaStatus>,
+    /// Defects of the files of retained checkpoints.
+    pub(crate) file_defects: Vec<FileDefect>,
+    /// Number of files of retained checkpoints; 0 if no file has a defect.
+    pub(crate) retained_files: u64,
 }
 
-/// An upload: the object store, the file, the number of the upload, and that of parts that came.
-pub(crate) type UploadLook = (NodeId, FileId, u32, u32);
+/// An incomplete upload: the object store, the file, the upload number, and the number of parts
+/// received.
+pub(crate) type UploadStatus = (NodeId, FileId, u32, u32);
 
 /// A replica of a partition of the input.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ReplicaLook {
+pub(crate) struct ReplicaStatus {
     pub(crate) partition: Partition,
-    /// The epoch of the leader that counts it.
+    /// Epoch of the leader that considers the replica in sync.
     pub(crate) epoch: u32,
     pub(crate) broker: NodeId,
-    /// Records on its disk.
-    pub(crate) kept: u64,
+    /// Number of records on the replica's disk.
+    pub(crate) records: u64,
 }
 
-/// The acker of a source task.
+/// State of the acker of a source task.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct TreeLook {
+pub(crate) struct AckerStatus {
     pub(crate) task: TaskId,
-    /// Its worker.
     pub(crate) node: NodeId,
-    /// Trees that it remembers.
+    /// Number of tuple trees that the acker tracks.
     pub(crate) trees: u64,
-    /// Records that the task has read so far.
-    pub(crate) read: u64,
+    pub(crate) records_read: u64,
 }
 
-/// A task that could work.
+/// A task that has input and is not blocked.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct FreeTask {
+pub(crate) struct RunnableTask {
     pub(crate) task: TaskId,
-    /// Its worker.
     pub(crate) node: NodeId,
-    /// Records or tuples that it has executed so far.
+    /// Number of records or tuples executed so far.
     pub(crate) executed: u64,
-    /// Since when all that it needs for its input has been up and free of faults.
-    pub(crate) calm_since: Instant,
+    /// Time since which all processes that supply the task's input have been up and free of faults.
+    pub(crate) healthy_since: Instant,
 }
 
-impl Look<'_> {
-    /// Since when a process has been up and free of faults.
-    pub(crate) fn calm_since(&self, node: NodeId) -> Instant {
-        self.disturbed.get(&node).copied().unwrap_or(Instant::ZERO)
+impl ClusterSnapshot<'_> {
+    /// Returns the time since which a process has been up and free of faults.
+    pub(crate) fn healthy_since(&self, node: NodeId) -> Instant {
+        self.last_disturbed.get(&node).copied().unwrap_or(Instant::ZERO)
     }
 }
 
-/// Checks invariants on its own, whatever the job recovers by.
+/// Checks invariants that do not depend on the recovery mechanism.
 pub(crate) trait Checker {
-    /// The invariants.
+    /// The invariants that this checker verifies.
     #[cfg_attr(not(test), expect(dead_code, reason = "a test finds those that nobody checks"))]
     const INVARIANTS: &[Invariant];
 
-    /// At the beginning of a run.
-    fn new(run: &Conditions) -> Self;
+    fn new(run: &RunDescription) -> Self;
 
-    /// Takes note of an observation. Its `match` says which ones it needs. What a task's part of a
-    /// checkpoint holds comes to the recovery mechanism alone.
-    fn observed(&mut self, seen: &mut Seen<'_>);
+    /// Handles an observation. Observations of snapshot contents go only to the recovery
+    /// mechanism's checker.
+    fn on_observation(&mut self, event: &mut CheckedEvent<'_>);
 
-    /// Takes note of [`Observation::Executed`], which is most of what is observed: all inputs of a
-    /// batch. They come to those that ask for them, and cost the others nothing.
+    /// Handles a batch of [`Observation::Executed`]. This most frequent observation has its own
+    /// method, so that it costs nothing in checkers that ignore it.
     #[inline]
-    fn executed(&mut self, _all: &[Observation]) {}
+    fn on_executed(&mut self, _batch: &[Observation]) {}
 
-    /// Takes note of [`Observation::Heard`], which is most of what a cluster at rest does.
+    /// Handles [`Observation::Heard`], the most frequent observation in an idle cluster.
     #[inline]
-    fn heard(&mut self, _seen: &mut Seen<'_>) {}
+    fn on_heartbeat(&mut self, _event: &mut CheckedEvent<'_>) {}
 
-    /// Takes note of a look at the world: every second, and every 100 ms while something is wrong
-    /// with a file.
-    fn looked(&mut self, _look: &Look<'_>, _findings: &mut Findings) {}
+    /// Handles a cluster snapshot. One is taken every second, and every 100 ms while a file has a
+    /// defect.
+    fn on_cluster_snapshot(&mut self, _snapshot: &ClusterSnapshot<'_>, _findings: &mut Findings) {}
 
-    /// Takes note of a report that does not fit into an observation.
+    /// Handles a report that does not fit into an observation.
     fn on_detail(&mut self, _node: NodeId, _detail: &Detail) {}
 
-    /// A fault strikes; `inflicted` includes the earlier ones.
-    fn on_fault(&mut self, _inflicted: &Inflicted) {}
+    /// Handles an injected fault. The argument includes the effects of earlier faults.
+    fn on_fault(&mut self, _effects: &FaultEffects) {}
 
-    /// Checks what needs the whole run.
+    /// Runs the checks that need the complete run.
     fn finish(&mut self, _findings: &mut Findings) {}
 
-    /// The reason, if something could not be judged.
+    /// Returns the reason why the checker could not reach a verdict, if it could not.
     fn undecided(&self) -> Option<&Why> {
         None
     }
@@ -245,28 +241,28 @@ pub(crate) trait Checker {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Findings {
     violations: Vec<Violation>,
-    /// At the end of the run: the checks that ran, and those that did not.
+    /// The checks that ran and the checks that were skipped. Filled at the end of the run.
     pub(crate) checks: Vec<CheckFacts>,
-    /// When the last observation was made.
+    /// Time of the last observation.
     pub(crate) now: Instant,
 }
 
 impl Findings {
-    /// The next observation, to check.
+    /// Advances the time to an observation and wraps it for the checkers.
     #[inline]
-    pub(crate) fn at(&mut self, seen: Witness) -> Seen<'_> {
-        self.now = seen.at;
-        Seen { seen, findings: self }
+    pub(crate) fn begin_event(&mut self, witness: Witness) -> CheckedEvent<'_> {
+        self.now = witness.at;
+        CheckedEvent { witness, findings: self }
     }
-    /// Keeps the violation unless its invariant was broken before.
+    /// Records the violation unless its invariant is already broken.
     #[cold]
     pub(crate) fn raise(&mut self, violation: Violation) {
-        let known = |known: &Violation| known.invariant() == violation.invariant();
-        if !self.violations.iter().any(known) {
+        let same_invariant = |known: &Violation| known.invariant() == violation.invariant();
+        if !self.violations.iter().any(same_invariant) {
             self.violations.push(violation);
         }
     }
-    /// Reports what was found now, with the observations that matter.
+    /// Reports a violation at the current time, with the observations that explain it.
     #[cold]
     pub(crate) fn report(
         &mut self,
@@ -277,47 +273,47 @@ impl Findings {
         let events = events.into_iter().collect();
         self.raise(Violation { subject, finding, at: self.now, events });
     }
-    /// Notes that a check ran, or why it did not.
-    pub(crate) fn note(&mut self, check: CheckKind, result: Result<(), Skipped>) {
+    /// Records that a check ran, or why it was skipped.
+    pub(crate) fn record_check(&mut self, check: CheckKind, result: Result<(), Skipped>) {
         self.checks.push(CheckFacts::new(check, result));
     }
-    /// The same for the checks of loss and duplicates, which run as far as a guarantee has them.
-    pub(crate) fn note_guarantee(&mut self, guarantee: Guarantee) {
+    /// Records the loss and duplicate checks, as skipped if the guarantee does not require them.
+    pub(crate) fn record_guarantee_checks(&mut self, guarantee: Guarantee) {
         let unless = |weaker| match guarantee == weaker {
             true => Err(Skipped::NotClaimed { guarantee: Name(guarantee.name().to_string()) }),
             false => Ok(()),
         };
-        self.note(CheckKind::NoLoss, unless(Guarantee::AtMostOnce));
-        self.note(CheckKind::NoDuplicate, unless(Guarantee::AtLeastOnce));
+        self.record_check(CheckKind::NoLoss, unless(Guarantee::AtMostOnce));
+        self.record_check(CheckKind::NoDuplicate, unless(Guarantee::AtLeastOnce));
     }
-    /// The same for the comparison with another order, if the topology asks for one.
-    pub(crate) fn note_any_order(&mut self, dataflow: &Dataflow, result: Result<(), Skipped>) {
+    /// Records the order-independence check, if the topology is declared commutative.
+    pub(crate) fn record_order_check(&mut self, dataflow: &Dataflow, result: Result<(), Skipped>) {
         if dataflow.topology.is_commutative() || dataflow.topology.has_commutative_outputs() {
-            self.note(CheckKind::AnyOrder, result);
+            self.record_check(CheckKind::AnyOrder, result);
         }
     }
-    /// All violations.
-    pub(crate) fn all(&self) -> &[Violation] {
+    pub(crate) fn violations(&self) -> &[Violation] {
         &self.violations
     }
 }
 
-/// The observation that is being checked.
+/// The observation being checked, with access to the findings for reporting a violation.
 #[derive(Debug)]
-pub(crate) struct Seen<'a> {
-    seen: Witness,
+pub(crate) struct CheckedEvent<'a> {
+    witness: Witness,
     pub(crate) findings: &'a mut Findings,
 }
 
-impl Deref for Seen<'_> {
+impl Deref for CheckedEvent<'_> {
     type Target = Witness;
     fn deref(&self) -> &Witness {
-        &self.seen
+        &self.witness
     }
 }
 
-impl Seen<'_> {
-    /// Reports what it shows. `before` are other observations that matter.
+impl CheckedEvent<'_> {
+    /// Reports a violation that this observation reveals. `before` lists related earlier
+    /// observations.
     #[cold]
     pub(crate) fn report(
         &mut self,
@@ -326,8 +322,8 @@ impl Seen<'_> {
         before: impl IntoIterator<Item = Witness>,
     ) {
         let mut events: Vec<Witness> = before.into_iter().collect();
-        if events.last() != Some(&self.seen) {
-            events.push(self.seen);
+        if events.last() != Some(&self.witness) {
+            events.push(self.witness);
         }
         self.findings.report(subject, finding, events);
     }

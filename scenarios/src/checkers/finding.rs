@@ -1,5 +1,5 @@
-//! What a checker can find: one variant each, with the ids, numbers and names that it is about, and
-//! the sentence that people read, as a template like those of observations.
+//! Findings of the checkers. Each variant has the ids, numbers and names involved, and a message
+//! template in the same format as those of observations.
 
 use std::fmt;
 use std::sync::Arc;
@@ -13,13 +13,13 @@ use stormglass_engine::model::ids::{
 pub use stormglass_engine::observation::fact::{Fact, IsFact};
 use stormglass_engine::observation::{Observation, OperationId, Resource};
 pub use stormglass_format::budget::Name;
-use stormglass_format::scenario::{Amount, Metric, Role, Threshold, UnknownRecovery};
+use stormglass_format::scenario::{MetricValue, Metric, Role, Threshold, UnknownRecovery};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
-use super::pending::Standstill;
+use super::pending::UnfinishedRun;
 use crate::outcome::rows::RowDifference;
-use crate::run::placement::Places;
+use crate::run::placement::ClusterLayout;
 
 mod cluster;
 mod facts;
@@ -28,43 +28,40 @@ mod raft;
 
 pub use cluster::ClusterFinding;
 pub use facts::{
-    Disorder, LogEntry, Omission, OutputRow, RegisterCall, StateRow, TupleId, Written,
+    OrderViolation, LogEntry, MissingStep, OutputRow, RegisterCall, StateRow, TupleId, SinkWrite,
 };
 pub use invariant::Invariant;
 pub use raft::RaftFinding;
 
 impl Violation {
-    /// The invariant.
+    /// Returns the broken invariant.
     pub const fn invariant(&self) -> Invariant {
         self.finding.invariant()
     }
 }
 
-/// An observation that matters to a violation.
+/// An observation with its time and origin, used as evidence for a violation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Witness {
-    /// When it was made, in true time.
+    /// Time of the observation, in true time.
     pub at: Instant,
-    /// The process that made it.
+    /// The reporting process.
     pub node: NodeId,
-    /// The observation.
-    pub what: Observation,
+    pub observation: Observation,
 }
 
 /// A broken invariant.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Violation {
-    /// Who broke it.
     pub subject: Subject,
-    /// What was found.
     pub finding: Finding,
-    /// When the checker noticed, in true time.
+    /// Time at which the checker noticed the violation, in true time.
     pub at: Instant,
-    /// The few observations that matter, in order.
+    /// The observations that explain the violation, in order.
     pub events: Vec<Witness>,
 }
 
-/// What user code said: the error that a spout or bolt returned, or the message of a panic.
+/// Text from user code: an error that a spout or bolt returned, or a panic message.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 #[serde(transparent)]
 pub struct UserText(pub String);
@@ -75,8 +72,8 @@ impl fmt::Display for UserText {
     }
 }
 impl UserText {
-    /// The message of a panic.
-    pub(crate) fn of_panic(payload: &(dyn std::any::Any + Send)) -> UserText {
+    /// Extracts the message from a panic payload.
+    pub(crate) fn from_panic(payload: &(dyn std::any::Any + Send)) -> UserText {
         let text = payload.downcast_ref::<String>().map(String::as_str);
         let text = text.or_else(|| payload.downcast_ref::<&str>().copied());
         UserText(text.unwrap_or("a panic without a message").to_string())
@@ -88,7 +85,7 @@ impl From<&ComponentError> for UserText {
     }
 }
 
-/// Who broke an invariant, as far as its checker can tell.
+/// The part of the system that broke an invariant, as far as the checker can determine.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Subject {
     /// A component of the topology.
@@ -102,7 +99,7 @@ pub enum Subject {
 }
 
 impl Subject {
-    /// What breaks an invariant that only coordinators can break.
+    /// Subject of the invariants that only coordinators can break.
     pub const COORDINATOR: Subject = Subject::Role(Role::Coordinator);
 }
 
@@ -117,7 +114,7 @@ impl fmt::Display for Subject {
     }
 }
 
-/// Defines an enum whose variants have names.
+/// Defines an enum whose variants have a machine-readable name and an optional message template.
 macro_rules! named {
     (
         $(#[$doc:meta])* $name:ident:
@@ -137,16 +134,17 @@ macro_rules! named {
             /// The names of all variants, in order.
             pub const NAMES: &[&str] = &[$($text),+];
 
-            /// Its name, for programs.
+            /// Returns the machine-readable name.
             pub const fn name(&self) -> &'static str {
                 match self {
                     $($name::$variant { .. } => $text,)+
                 }
             }
 
-            /// Its template, and the facts in it; an empty one if a template cannot say it.
+            /// Returns the message template and its arguments; empty if the variant has no
+            /// template.
             #[allow(unused_variables, reason = "those without a template name no facts")]
-            pub fn told(&self) -> $crate::checkers::finding::Sentence {
+            pub fn told(&self) -> $crate::checkers::finding::MessageTemplate {
                 match self {
                     $($name::$variant $({ $($field),+ })? => {
                         $crate::checkers::finding::told!([$($says)?] $($($field)+)?)
@@ -158,8 +156,8 @@ macro_rules! named {
 }
 pub(crate) use named;
 
-/// A template and the facts in it.
-pub type Sentence = (&'static str, Vec<(&'static str, Fact)>);
+/// A message template and its named arguments.
+pub type MessageTemplate = (&'static str, Vec<(&'static str, Fact)>);
 
 macro_rules! told {
     ([] $($field:ident)*) => { ("", Vec::new()) };
@@ -169,8 +167,8 @@ macro_rules! told {
 }
 pub(crate) use told;
 
-/// Defines an enum of findings, listed by the invariant that each of them breaks. Those of some
-/// variants are enums of their own, which know their invariants.
+/// Defines an enum of findings, grouped by the invariant that they break. Variants under `[_]` wrap
+/// another finding, which determines the invariant.
 macro_rules! findings {
     (
         $(#[$doc:meta])* $name:ident:
@@ -190,7 +188,7 @@ macro_rules! findings {
         }
 
         impl $name {
-            /// The invariant that it breaks.
+            /// Returns the invariant that the finding breaks.
             pub const fn invariant(&self) -> Invariant {
                 match self {
                     $($($name::$variant { .. })|+ => Invariant::$invariant,)+
@@ -203,11 +201,11 @@ macro_rules! findings {
 pub(crate) use findings;
 
 findings! {
-    /// What broke an invariant. `expected` is what the oracle has, `found` what the engine has.
+    /// Details of a violation. `expected` is the oracle's value, and `found` is the engine's.
     Finding:
 
     [NoLoss]
-    /// Completed checkpoints passed records that have no effect in a component; the first few.
+    /// Records that completed checkpoints cover have no effect in a component. `first` lists a few.
     RecordsWithoutEffect { component: ComponentId, records: u64, first: Vec<Root> }
         = "records-without-effect",
     /// Outputs of a completed checkpoint never became visible.
@@ -215,26 +213,27 @@ findings! {
         first: Root } = "outputs-missing":
         "{task} never published {outputs:output} of checkpoint {checkpoint:#}, which completed in \
         generation {generation:#}; the first is of {first}",
-    /// A checkpoint completed before a sink without transactions had written what it covers.
+    /// A checkpoint completed before a non-transactional sink had written the outputs that it
+    /// covers.
     OutputsLate { task: TaskId, outputs: u64, checkpoint: CheckpointId } = "outputs-late":
         "{task} had not written {outputs:output} of checkpoint {checkpoint:#} when the checkpoint \
         completed",
     /// The job ended before outputs were visible.
     EndedEarly { task: TaskId, outputs: u64, checkpoint: CheckpointId } = "job-ended-early":
         "the job ended before {task} had published {outputs:output} of checkpoint {checkpoint:#}",
-    /// Outputs were lost with transactions that timed out; the first of them.
+    /// Outputs were lost because transactions timed out. The fields describe the first transaction.
     OutputsExpired { outputs: u64, task: TaskId, checkpoint: CheckpointId, outage: Span,
         timeout: Span, enough: Option<Span> } = "outputs-expired":
         "{outputs:output} of completed checkpoints were lost because transactions expired; the \
         one of {task} for checkpoint {checkpoint:#} waited {outage} for its commit, and \
         `sink.transaction-timeout` is {timeout:=}{enough:; = would have been enough|}",
-    /// A source will not read a record again whose effects are not all durable.
+    /// A source committed its offset past a record whose effects are not all durable.
     PassedEarly { root: Root, component: ComponentId } = "passed-early":
         "{root} will not be replayed, but {component} has not committed all of its effects",
     /// The broker dropped a record before its retention was over.
     DroppedEarly { root: Root } = "dropped-early":
         "the broker dropped {root} before its retention was over",
-    /// The broker dropped records that nobody had asked it to drop.
+    /// The broker dropped records without a request.
     DroppedUnasked = "dropped-unasked":
         "the broker dropped records without a request to do so",
     /// A source skipped a record that the broker has.
@@ -246,7 +245,7 @@ findings! {
     /// The receiver restarted without a row.
     RowForgotten { component: ComponentId, key: u64 } = "row-forgotten":
         "the receiver restarted without the row of {component} (key {key:x})",
-    /// There is no row of a key that was written.
+    /// A key that was written has no row.
     RowMissing { component: ComponentId, key: u64, root: Root } = "row-missing":
         "{component} has no row with key {key:x}, though {root} wrote one",
     /// State that was rebuilt from the input misses a record that was read for it.
@@ -274,7 +273,7 @@ findings! {
         "{task} published {tuple} twice; the second time with checkpoint {checkpoint:#} of \
         generation {generation:#}",
 
-    /// The same with a changelog: two transactions of a task have an effect of the same tuple.
+    /// With a changelog: two transactions of a task contain an effect of the same tuple.
     CommittedTwice { task: TaskId, tuple: TupleId } = "committed-twice":
         "{task} committed the effect of {tuple} twice",
 
@@ -292,15 +291,15 @@ findings! {
         expected: u64 } = "operator-state-differs":
         "{task} saved wrong operator state in checkpoint {checkpoint:#}: fingerprint \
         {found:x|none}, expected {expected:x}",
-    /// A query saw another value than the oracle has at that moment.
+    /// A query returned a value that differs from the oracle's at that moment.
     QueryDiffers { task: TaskId, generation: Generation } = "query-differs":
         "{task} of generation {generation:#} answered a query with another value than the oracle \
         has at that moment",
-    /// A task with remote state saved another row than the oracle has at that moment.
+    /// A task with remote state saved a row that differs from the oracle's at that moment.
     SavedRowDiffers { task: TaskId, generation: Generation } = "saved-row-differs":
         "{task} of generation {generation:#} saved another row of a key than the oracle has at \
         that moment",
-    /// A tuple updated another key group than that of its key.
+    /// A tuple updated a key group other than that of its key.
     WrongKeyGroup { task: TaskId, tuple: TupleId, found: Option<u16>, expected: Option<u16> }
         = "wrong-key-group":
         "{task} updated {found:key group #|no key group} for {tuple}; expected {expected:key \
@@ -308,7 +307,7 @@ findings! {
     /// User code failed in the oracle and not in the engine.
     FailsInOracle { task: TaskId, tuple: TupleId, error: UserText } = "fails-in-oracle":
         "{task} executed {tuple} in the engine, but fails on it in the oracle: {error}",
-    /// User code asked for time, random numbers or routing another number of times.
+    /// The number of clock, random or routing calls differs between the engine and the oracle.
     CallsDiffer { task: TaskId, tuple: TupleId, found: u64, expected: u64 } = "calls-differ":
         "{task} asked for the time, a random number or a route {found:time} for {tuple} in the \
         engine, and {expected:time} in the oracle",
@@ -318,7 +317,7 @@ findings! {
     /// User code emits in the oracle where it emitted nothing in the engine.
     EmitsInOracle { task: TaskId, tuple: TupleId } = "emits-in-oracle":
         "{task} emitted nothing for {tuple} in the engine, and emits a tuple in the oracle",
-    /// User code fails when records come in another order.
+    /// User code fails when records arrive in a different order.
     FailsInOtherOrder { component: ComponentId, root: Root, error: UserText }
         = "fails-in-other-order":
         "{component} fails on {root} when records come in another order: {error}",
@@ -330,7 +329,7 @@ findings! {
         is no further key}",
 
     [OutputEqualsOracle]
-    /// More was published than had been handed to the receiver.
+    /// A transaction published a different number of outputs than were staged at the receiver.
     PublishedUnstaged { task: TaskId, outputs: u64, staged: u64, checkpoint: CheckpointId }
         = "published-unstaged":
         "{task} published {outputs:output} of checkpoint {checkpoint:#}, of which {staged:,} had \
@@ -340,27 +339,27 @@ findings! {
         = "output-unexpected":
         "{task} published {tuple} with checkpoint {checkpoint:#}; the oracle has no such output \
         there",
-    /// An output has other values.
+    /// An output has wrong values.
     OutputDiffers { task: TaskId, tuple: TupleId, checkpoint: CheckpointId, found: u64,
         expected: u64 } = "output-differs":
         "{task} published wrong values for {tuple} with checkpoint {checkpoint:#}: fingerprint \
         {found:x}, expected {expected:x}",
-    /// An output stands in the place of another one.
+    /// A different output was published in place of the expected one.
     OutputReplaced { task: TaskId, tuple: TupleId, checkpoint: CheckpointId, expected: TupleId }
         = "output-replaced":
         "{task} published {tuple} with checkpoint {checkpoint:#}; expected {expected}",
-    /// A sink without transactions wrote something else.
-    WriteDiffers { task: TaskId, found: Written, expected: Written } = "write-differs":
+    /// A write of a non-transactional sink differs from the oracle's.
+    WriteDiffers { task: TaskId, found: SinkWrite, expected: SinkWrite } = "write-differs":
         "{task} wrote {found}; expected {expected}",
-    /// A row is not what was written last.
+    /// A row differs from the oracle's last write of its key.
     RowDiffers { component: ComponentId, key: u64, generation: Generation, found: u64,
         expected: u64, root: Root } = "row-differs":
         "{component} has a wrong row with key {key:x}, written in generation {generation:#}: \
         fingerprint {found:x}, expected {expected:x} of {root}",
-    /// A sum has all records, and is wrong.
+    /// A sum has the right number of records but the wrong value.
     SumDiffers { component: ComponentId, key: u64, found: i64, expected: i64 } = "sum-differs":
         "{component} has the sum {found} with key {key:x}; expected {expected}",
-    /// There is a row that was never due.
+    /// A row exists that the oracle never wrote.
     RowUnexpected { component: ComponentId, key: u64, generation: Generation } = "row-unexpected":
         "{component} has an unexpected row with key {key:x}, written in generation {generation:#}",
     /// A row is from a write that a restart rolled back, and the replay did not write it again.
@@ -369,7 +368,7 @@ findings! {
         last checkpoint: the replay gave other results and did not replace it. An idempotent sink \
         is exactly-once only if a replay writes the same keys, which timers, joins and the order \
         of inputs can prevent; use a transactional sink, or set guarantee = \"at-least-once\"",
-    /// The table of a sink in a database does not have what the sink has committed.
+    /// A sink's database table differs from the rows that the sink has committed.
     CommittedRowsDiffer { component: ComponentId, rows: u64, committed: u64 }
         = "committed-rows-differ":
         "the table of {component} has {rows:row} in the end, and not exactly the \
@@ -383,14 +382,15 @@ findings! {
         topology declares that they do not depend on it: {outputs:output} missing, such as \
         {example|one too many}; make them independent of the order, or do not declare \
         `commutative_outputs`",
-    /// The changes that a sink has published make another table than the whole input.
+    /// The table built from a sink's changes differs from the reference computed from the whole
+    /// input.
     TableDiffers { component: ComponentId, rows: u64, example: Option<OutputRow> }
         = "table-differs":
         "the changes that {component} published make another table than the whole input at once: \
         {rows:row} wrong, such as {example|one too many}",
 
     [Repeatable]
-    /// A bolt that was restarted gives another result than one that was not.
+    /// A restarted bolt gives a different result than a copy that was not restarted.
     StateInField { component: ComponentId, root: Root } = "state-in-field":
         "{component} was restarted with the state that it had saved, and gives another result for \
         {root} than without the restart: it keeps state in a field of its own, which a crash \
@@ -408,13 +408,13 @@ findings! {
         "{task} executed {root} in generation {generation:#} before it had restored its state",
     /// A task executed an input that was not next.
     OutOfOrder { task: TaskId, tuple: TupleId, from: TaskId, generation: Generation,
-        why: Disorder } = "out-of-order":
+        why: OrderViolation } = "out-of-order":
         "{task} executed {tuple} from {from} in generation {generation:#}, {why}",
     /// With a changelog: a task consumed a tuple that no transaction had sent.
     NeverSent { task: TaskId, tuple: TupleId } = "never-sent":
         "{task} consumed {tuple}, which no task had committed",
-    /// With a changelog: a task consumed another tuple than it had at the same place in an earlier
-    /// life.
+    /// With a changelog: a task consumed a different tuple than an earlier incarnation did at the
+    /// same input position.
     OrderChanged { task: TaskId, tuple: TupleId, expected: TupleId } = "order-changed":
         "{task} consumed {tuple}; at the same place of its input it had consumed {expected} before",
     /// A tuple went to a task that its grouping does not choose.
@@ -422,7 +422,7 @@ findings! {
         expected: TaskId } = "misrouted":
         "{task} sent child {child} of {tuple} to {found}; its {grouping} grouping chooses \
         {expected}",
-    /// A grouping chose a task that does not exist, by its index.
+    /// A grouping chose a task index that does not exist.
     NoSuchTask { task: TaskId, tuple: TupleId, child: Child, grouping: Name, to: ComponentId,
         index: u64, tasks: u16 } = "no-such-task":
         "{task} sent child {child} of {tuple} to {to}[{index}] by its {grouping} grouping, but \
@@ -434,7 +434,7 @@ findings! {
         = "sent-after-snapshot":
         "{task} executed {tuple} before its snapshot for checkpoint {checkpoint:#}; {from} sent \
         it after its own",
-    /// The snapshot of a source holds another offset than the next one to read.
+    /// A source's snapshot has an offset other than the next one to read.
     OffsetDiffers { task: TaskId, checkpoint: CheckpointId, generation: Generation,
         partition: Partition, found: Option<u64>, expected: u64 } = "offset-differs":
         "{task} saved {found:offset #|no offset} of {partition} in checkpoint {checkpoint:#} of \
@@ -444,12 +444,12 @@ findings! {
         first: TupleId } = "tuples-left-out":
         "{from} sent {tuples:tuple} to {to} before checkpoint {checkpoint:#} that are neither \
         executed before it nor saved in it; the first is {first}",
-    /// A checkpoint holds another number of tuples in flight than there were.
+    /// A checkpoint has the wrong number of in-flight tuples.
     InFlightMiscounted { from: TaskId, to: TaskId, checkpoint: CheckpointId, found: u64,
         expected: u64 } = "in-flight-miscounted":
         "checkpoint {checkpoint:#} holds {found:tuple} in flight from {from} to {to}; expected \
         {expected:,}",
-    /// A checkpoint holds other tuples in flight than there were, or in another order.
+    /// A checkpoint has the wrong in-flight tuples, or has them in the wrong order.
     InFlightDiffers { task: TaskId, from: TaskId, to: TaskId, checkpoint: CheckpointId,
         tuples: u64, first: TupleId } = "in-flight-differs":
         "{task} saved {tuples:tuple} in flight from {from} to {to} in checkpoint {checkpoint:#}, \
@@ -466,26 +466,27 @@ findings! {
     /// A checkpoint completed after the savepoint that ended the job.
     CompletedAfterEnd { checkpoint: CheckpointId } = "completed-after-end":
         "checkpoint {checkpoint:#} completed after the savepoint that ended the job",
-    /// A checkpoint completed without a task.
+    /// A checkpoint completed without a task's snapshot or acknowledgement.
     CompletedWithout { checkpoint: CheckpointId, generation: Generation, task: TaskId,
-        omission: Omission } = "completed-without":
+        omission: MissingStep } = "completed-without":
         "checkpoint {checkpoint:#} of generation {generation:#} completed without {omission} of \
         {task}",
     /// A version was committed that a task had not prepared.
     CommittedUnprepared { version: CheckpointId, task: TaskId } = "committed-unprepared":
         "version {version:#} was committed, but {task} has not prepared it",
-    /// The job ended with a checkpoint that is no complete savepoint.
+    /// The job ended with a checkpoint that is not a completed savepoint.
     EndedWithoutSavepoint { checkpoint: CheckpointId } = "ended-without-savepoint":
         "the job ended with checkpoint {checkpoint:#}, which is no complete savepoint",
     /// A generation was granted after the job had ended.
     GrantedAfterEnd { generation: Generation } = "granted-after-end":
         "generation {generation:#} was granted after the job had ended with its savepoint",
-    /// A task of the newest generation worked after the job had ended.
+    /// A task of the newest generation executed a tuple after the job had ended.
     ExecutedAfterEnd { task: TaskId, root: Root } = "executed-after-end":
         "{task} executed {root} after the job had ended with its savepoint",
 
     [VisibleOnlyWhenComplete]
-    /// Outputs became visible before their checkpoint completed, or with a mere savepoint.
+    /// Outputs became visible before their checkpoint completed, or with a savepoint that does not
+    /// commit outputs.
     PublishedEarly { task: TaskId, root: Option<Root>, generation: Generation,
         checkpoint: CheckpointId, savepoint: Option<CheckpointId> } = "published-early":
         "{task} of generation {generation:#} published {root|an output} {savepoint:with savepoint \
@@ -510,7 +511,7 @@ findings! {
         = "accepted-fenced":
         "the {resource} accepted {task} of generation {generation:#}, though it had fenced off \
         all generations before {newer:#}",
-    /// A row gave way to one of an older generation.
+    /// A write of an older generation overwrote a row of a newer one.
     RowOverwritten { task: TaskId, key: u64, generation: Generation, newer: Generation }
         = "row-overwritten":
         "{task} of generation {generation:#} overwrote a row of generation {newer:#} (key {key:x})",
@@ -523,7 +524,7 @@ findings! {
     /// A generation declared its state lost, though a completed checkpoint can be read.
     StateDeclaredLost { generation: Generation } = "state-declared-lost":
         "generation {generation:#} declared its state lost, but a completed checkpoint can be read",
-    /// A checkpoint was declared unreadable that is not the newest.
+    /// A checkpoint other than the newest was declared unreadable.
     OldCheckpointUnreadable { checkpoint: CheckpointId } = "old-checkpoint-unreadable":
         "checkpoint {checkpoint:#} was declared unreadable, but it is not the newest",
     /// A checkpoint was declared unreadable in a run that destroys nothing durable.
@@ -532,7 +533,7 @@ findings! {
     /// A checkpoint was declared unreadable, though every file has an undamaged copy.
     CheckpointReadable { checkpoint: CheckpointId } = "checkpoint-readable":
         "checkpoint {checkpoint:#} was declared unreadable, but its files have undamaged copies",
-    /// A generation is to start from another checkpoint than the newest.
+    /// A generation was granted with a checkpoint other than the newest.
     RestoresOld { generation: Generation, found: Option<CheckpointId>,
         expected: Option<CheckpointId> } = "restores-old":
         "generation {generation:#} starts from {found:checkpoint #|empty state}; expected \
@@ -540,7 +541,7 @@ findings! {
     /// A task restored its state in a generation that was never granted.
     NeverGranted { task: TaskId, generation: Generation } = "never-granted":
         "{task} restored its state in generation {generation:#}, which was never granted",
-    /// A task restored another checkpoint than its generation.
+    /// A task restored a checkpoint other than that of its generation.
     RestoredOther { task: TaskId, generation: Generation, found: Option<CheckpointId>,
         expected: Option<CheckpointId> } = "restored-other":
         "{task} restored {found:checkpoint #|empty state} in generation {generation:#}; expected \
@@ -548,33 +549,34 @@ findings! {
     /// A task restored its state twice.
     RestoredTwice { task: TaskId, generation: Generation } = "restored-twice":
         "{task} restored its state twice in generation {generation:#}",
-    /// A task went back to another version of its state than the one committed last.
+    /// A task rolled back to a state version other than the last committed one.
     VersionDiffers { task: TaskId, found: Option<CheckpointId>, expected: Option<CheckpointId> }
         = "version-differs":
         "{task} went back to {found:version # of its state|empty state}; {expected:version # of \
         its state|empty state} was committed last",
-    /// A task went back to the right version, with other contents.
+    /// A task rolled back to the right version, but its contents differ.
     VersionAltered { task: TaskId, version: Option<CheckpointId> } = "version-altered":
         "{task} went back to {version:version # of its state|empty state}, but with other \
         contents than it had",
-    /// A source did not read again all records that rebuild the state.
+    /// A source started its replay too late to rebuild the state.
     BegunTooLate { task: TaskId, root: Root, expected: Root, window: Span } = "begun-too-late":
         "{task} began with {root}; the last {window} before its committed offset begin with \
         {expected}",
 
     [Linearizable]
-    /// A client received an answer to an operation that it had not sent.
+    /// A client received a reply to an operation that it had not sent.
     AnswerUnasked { operation: OperationId } = "answer-unasked":
         "operation {operation} was answered, but never sent",
     /// An operation was answered twice, with different values.
     AnswersDiffer { operation: OperationId, first: u64, second: u64 } = "answers-differ":
         "operation {operation} was answered twice: with {first}, then with {second}",
-    /// No order of these operations explains their answers; `earlier` more came before them.
+    /// These operations have no linearization. `earlier` is the number of preceding operations that
+    /// are not listed.
     NoOrder { register: u16, start: Option<u64>, operations: Vec<RegisterCall>, earlier: u64 }
         = "no-order",
 
     [FairSuspicion]
-    /// A worker was suspected of silence too soon after its heartbeat.
+    /// A worker was suspected before its heartbeat timeout had expired.
     SuspectedEarly { by: NodeId, worker: NodeId, silence: Span, timeout: Span }
         = "suspected-early":
         "{by} suspected {worker} {silence} after its last heartbeat, before the timeout of \
@@ -594,25 +596,25 @@ findings! {
         {tolerated|any number}",
 
     [CurrentAnswers]
-    /// A client took a value for current that no task had read.
+    /// A client accepted as current a value that no task had read.
     ValueInvented { generation: Generation } = "value-invented":
         "a query got a value of generation {generation:#} that no task had read",
-    /// A client took a value for current that an older generation had read.
+    /// A client accepted as current a value that an older generation had read.
     ValueOutdated { generation: Generation, newer: Generation } = "value-outdated":
         "a query took a value of generation {generation:#} for current, though generation \
         {newer:#} had been granted before the value was read",
-    /// A task read state of another component that no owner of its generation had given.
+    /// A task read a value of another component that no owner in its generation had returned.
     ReadInvented { task: TaskId, generation: Generation } = "read-invented":
         "{task} of generation {generation:#} read a value of another component that its owner in \
         this generation had not given",
 
     [PatientSpout]
-    /// A spout gave up a record before its message timeout was over.
+    /// A spout timed out a record before its message timeout had expired.
     FailedEarly { task: TaskId, root: Root, waited: Span, timeout: Span } = "failed-early":
         "{task} gave up {root} after {waited}, before the message timeout of {timeout:=}",
 
     [PendingLimit]
-    /// A source read more records than it may have under way.
+    /// A source has more pending records than allowed.
     TooManyPending { task: TaskId, pending: u64, most: u32 } = "too-many-pending":
         "{task} has {pending:record} under way; `acking.max-pending` is {most}",
 
@@ -621,11 +623,10 @@ findings! {
     SinkFailed { task: TaskId } = "sink-failed":
         "{task} failed, though a sink runs no user code",
     /// The job did not finish in time after the last fault.
-    Unfinished { what: Standstill } = "unfinished",
+    Unfinished { what: UnfinishedRun } = "unfinished",
 
     [NoPanic]
-    /// The engine or user code panicked; `executing` is the record that was being executed, and
-    /// where.
+    /// The engine or user code panicked. `executing` is the task and record being executed.
     Panicked { message: UserText, event: u64, seed: u64, executing: Option<(TaskId, Root)> }
         = "panicked",
     /// Code of the topology panicked while the end of the run was checked.
@@ -638,8 +639,8 @@ findings! {
 
     [Threshold]
     /// A metric misses its threshold.
-    ThresholdMissed { threshold: Threshold, found: Amount } = "threshold-missed",
-    /// The recovery time has a threshold, and cannot be measured.
+    ThresholdMissed { threshold: Threshold, found: MetricValue } = "threshold-missed",
+    /// The recovery time has a threshold but cannot be measured.
     ThresholdUnknown { threshold: Threshold, why: UnknownRecovery } = "threshold-unknown",
 
     [_]
@@ -647,42 +648,39 @@ findings! {
     Raft { replica: NodeId, what: RaftFinding } = "raft",
 
     [_]
-    /// A process did not do its part in the cluster.
+    /// A process broke an invariant of cluster management.
     Cluster { process: NodeId, what: ClusterFinding } = "cluster",
 
     [_]
     /// A topology that was submitted to the cluster broke an invariant.
-    Submitted { of: Whose, finding: Box<Finding> } = "submitted",
+    Submitted { of: FindingTopology, finding: Box<Finding> } = "submitted",
 }
 
-/// The topology that a finding is about, with what its sentence needs.
+/// The submitted topology that a finding is about, with the context needed to format the finding.
 #[derive(Clone, Debug)]
-pub struct Whose {
-    /// Its name.
+pub struct FindingTopology {
     pub name: Name,
-    /// The processes.
-    pub places: Places,
-    /// The tasks.
+    pub places: ClusterLayout,
     pub topology: Arc<Topology>,
 }
 
-impl PartialEq for Whose {
-    fn eq(&self, other: &Whose) -> bool {
+impl PartialEq for FindingTopology {
+    fn eq(&self, other: &FindingTopology) -> bool {
         self.name == other.name
     }
 }
-impl Eq for Whose {}
+impl Eq for FindingTopology {}
 
 impl RaftFinding {
-    /// It as the finding about a replica.
-    pub const fn of(self, replica: NodeId) -> Finding {
+    /// Wraps this as a finding about `replica`.
+    pub const fn for_replica(self, replica: NodeId) -> Finding {
         Finding::Raft { replica, what: self }
     }
 }
 
 impl ClusterFinding {
-    /// It as the finding about a process.
-    pub const fn of(self, process: NodeId) -> Finding {
+    /// Wraps this as a finding about `process`.
+    pub const fn for_process(self, process: NodeId) -> Finding {
         Finding::Cluster { process, what: self }
     }
 }

@@ -1,4 +1,4 @@
-//! What is missing at the end of a run, and which services keep it from finishing.
+//! Describes the unfinished work at the end of a run, and the reasons for it.
 
 use stormglass_engine::model::ids::{CheckpointId, ComponentId, Partition, Root, TaskId};
 use stormglass_engine::observation::{AbortReason, Suspicion};
@@ -6,7 +6,7 @@ use stormglass_format::scenario::Role;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
-/// What a run has not finished.
+/// Work that a run has not finished.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[expect(missing_docs, reason = "fields are named after what they hold")]
 pub enum Pending {
@@ -20,47 +20,46 @@ pub enum Pending {
     Waiting { batches: u32 },
     /// Tuples in flight that a checkpoint holds.
     InFlight { tuples: u64 },
-    /// The last watermark of a source, which no completed checkpoint covers.
+    /// The final watermark of a source, which no completed checkpoint covers.
     EndOfInput { task: TaskId },
-    /// Outputs of a completed checkpoint that are not visible; none if their number is not known.
+    /// Outputs of a completed checkpoint that are not visible. `outputs` is `None` if their number
+    /// is unknown.
     Outputs { task: TaskId, outputs: Option<u64>, checkpoint: CheckpointId },
-    /// The broker no longer has the next record, and `records` in all.
+    /// The broker has dropped `records` unread records, starting at `next`.
     RecordsGone { next: Root, records: u64 },
     /// A component fails on the same record every time.
     RecordFails { root: Root, component: ComponentId, times: u64 },
 }
 
-/// Services that exit again and again by themselves.
+/// Service processes that exit repeatedly without an injected fault.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Failing {
-    /// Their role.
+pub struct CrashLoop {
     pub role: Role,
-    /// How many of them.
+    /// Number of processes that keep exiting.
     pub processes: usize,
-    /// How many there are.
-    pub of: usize,
-    /// Which, if it is one.
+    /// Number of processes with this role.
+    pub total: usize,
+    /// The process, if only one keeps exiting.
     pub node: Option<NodeId>,
-    /// How often they have exited since the last fault.
-    pub times: u32,
+    /// Number of exits since the last fault.
+    pub exits: u32,
 }
 
-/// A run that did not finish.
+/// Diagnosis of a run that did not finish.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Standstill {
-    /// How long after the last fault.
+pub struct UnfinishedRun {
+    /// Time since the last fault.
     pub after: Span,
-    /// What is missing.
     pub pending: Pending,
-    /// Why, if services are the reason.
-    pub failing: Option<Failing>,
-    /// What happened again and again since the last completed checkpoint.
+    /// Services that keep exiting, if they are the reason.
+    pub crash_loop: Option<CrashLoop>,
+    /// The problem that has persisted since the last completed checkpoint.
     pub obstacle: Option<Obstacle>,
 }
 
-/// What stands still in a run that does not finish: the first of these that does.
+/// The activity that has stalled in an unfinished run. The first variant that applies is reported.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Still {
+pub enum StalledActivity {
     /// The leading coordinator appended a decision that was never committed.
     Decision,
     /// No checkpoint is triggered.
@@ -69,30 +68,24 @@ pub enum Still {
     Tasks,
 }
 
-/// Something that keeps checkpoints from completing.
+/// Reason why checkpoints do not complete.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Obstacle {
-    /// They were aborted.
+    /// Checkpoints were aborted.
     Aborted {
-        /// How many.
         times: u64,
-        /// Why.
         reason: AbortReason,
         /// `checkpoint.timeout`.
         timeout: Span,
     },
-    /// Something has not moved since an instant.
-    Still {
-        /// What.
-        what: Still,
-        /// Since when.
+    /// An activity has stalled.
+    Stalled {
+        activity: StalledActivity,
         since: Instant,
     },
     /// The job restarted.
     Restarted {
-        /// How often.
         times: u64,
-        /// Why.
         reason: Suspicion,
         /// `cluster.deploy-timeout`.
         timeout: Span,

@@ -1,7 +1,7 @@
-//! The checker halves of the recovery mechanisms.
+//! Checkers for the recovery mechanisms.
 //!
-//! `mechanism` has the interface. To add a mechanism, add a module that implements it, and a line
-//! to the list below.
+//! To add a mechanism, implement the trait in `mechanism` in a new module and add it to the list
+//! below.
 
 use std::ops::{Deref, DerefMut};
 
@@ -10,7 +10,7 @@ use stormglass_format::scenario;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 
-use super::checker::{Conditions, Findings, Seen};
+use super::checker::{RunDescription, Findings, CheckedEvent};
 
 pub(crate) mod acking;
 pub(crate) mod barriers;
@@ -18,25 +18,25 @@ mod changelog;
 pub(crate) mod mechanism;
 pub(crate) mod record_sets;
 
-use mechanism::Mechanism;
+use mechanism::RecoveryChecker;
 
-/// Lists the mechanisms, by the setting that chooses them.
+/// Defines the enum of recovery checkers, with one variant per value of the `recovery` setting.
 macro_rules! mechanisms {
     ($($setting:ident: $half:ty,)+) => {
-        /// Checks a run by the mechanism that it recovers by.
+        /// The checker for the run's recovery mechanism.
         #[derive(Clone, Debug)]
         pub(crate) enum Recovery {
             $(#[doc = "See its module."] $setting(Box<$half>),)+
         }
 
-        // What is observed most takes no dynamic dispatch.
+        // Frequent observations avoid dynamic dispatch.
         impl Recovery {
-            /// The invariants of each.
+            /// The invariants that each checker verifies.
             #[cfg(test)]
             pub(crate) const INVARIANTS: &[&[super::finding::Invariant]] =
                 &[$(<$half>::INVARIANTS,)+];
 
-            pub(crate) fn new(run: &Conditions) -> Self {
+            pub(crate) fn new(run: &RunDescription) -> Self {
                 match run.scenario.recovery {
                     $(scenario::RecoveryMechanism::$setting => {
                         Recovery::$setting(Box::new(<$half>::new(run)))
@@ -44,38 +44,38 @@ macro_rules! mechanisms {
                 }
             }
             #[inline]
-            pub(crate) fn executed(
+            pub(crate) fn on_executed(
                 &mut self,
                 at: (Instant, NodeId),
                 all: &[Observation],
                 findings: &mut Findings,
             ) {
                 match self {
-                    $(Recovery::$setting(half) => half.executed(at, all, findings),)+
+                    $(Recovery::$setting(half) => half.on_executed(at, all, findings),)+
                 }
             }
             #[inline]
-            pub(crate) fn staged(&mut self, all: &[Observation]) {
+            pub(crate) fn on_staged(&mut self, all: &[Observation]) {
                 match self {
-                    $(Recovery::$setting(half) => half.staged(all),)+
+                    $(Recovery::$setting(half) => half.on_staged(all),)+
                 }
             }
             #[inline]
-            pub(crate) fn cut(&mut self, at: (Instant, NodeId), all: &[Observation]) {
+            pub(crate) fn on_snapshot_state(&mut self, at: (Instant, NodeId), all: &[Observation]) {
                 match self {
-                    $(Recovery::$setting(half) => half.cut(at, all),)+
+                    $(Recovery::$setting(half) => half.on_snapshot_state(at, all),)+
                 }
             }
             #[inline]
-            pub(crate) fn observed(&mut self, seen: &mut Seen<'_>) {
+            pub(crate) fn on_observation(&mut self, seen: &mut CheckedEvent<'_>) {
                 match self {
-                    $(Recovery::$setting(half) => half.observed(seen),)+
+                    $(Recovery::$setting(half) => half.on_observation(seen),)+
                 }
             }
         }
 
         impl Deref for Recovery {
-            type Target = dyn Mechanism;
+            type Target = dyn RecoveryChecker;
             fn deref(&self) -> &Self::Target {
                 match self {
                     $(Recovery::$setting(half) => &**half,)+
@@ -93,11 +93,11 @@ macro_rules! mechanisms {
 }
 
 mechanisms! {
-    Checkpoints: barriers::Barriers,
-    MicroBatches: barriers::Barriers,
-    StatefulBolts: acking::StatefulBolts,
-    Acking: acking::StatefulBolts,
-    Changelog: changelog::Changelog,
-    ActiveReplication: changelog::Changelog,
-    Replay: acking::StatefulBolts,
+    Checkpoints: barriers::BarrierChecker,
+    MicroBatches: barriers::BarrierChecker,
+    StatefulBolts: acking::AckingChecker,
+    Acking: acking::AckingChecker,
+    Changelog: changelog::ChangelogChecker,
+    ActiveReplication: changelog::ChangelogChecker,
+    Replay: acking::AckingChecker,
 }

@@ -1,6 +1,7 @@
-//! The checkers against histories: those of a tiny honest engine must pass, bent ones must not.
+//! Tests of the checkers: histories of a small correct engine must pass, and corrupted histories
+//! must fail.
 
-/// Asserts what a violation is about.
+/// Asserts that the finding of a violation matches a pattern.
 macro_rules! assert_found {
     ($violation:expr, $($finding:tt)+) => {
         assert!(matches!($violation.finding, $($finding)+), "{:?}", $violation)
@@ -28,25 +29,25 @@ pub(crate) mod topologies;
 
 use std::sync::Arc;
 
-use mini::{Event, Mini};
+use mini::{Event, MiniEngine};
 use stormglass_engine::api::topology::{Delivery, Topology};
 use stormglass_engine::model::log::InputLog;
 use stormglass_engine::observation::Observation;
-use stormglass_format::budget::{Destroyed, Proof};
+use stormglass_format::budget::{DestroyedCopy, LossProof};
 use stormglass_format::scenario::{InputSource, Scenario};
 use stormglass_format::units::Rate;
 use stormglass_sim::fault::DamageKind;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
-use super::checker::{Conditions, Inflicted};
+use super::checker::{RunDescription, FaultEffects};
 use super::finding::Name;
 use super::{Checkers, Common, Recovery};
 use crate::checkers::finding::{Invariant, Violation};
 use crate::oracle::dataflow::Dataflow;
 
 impl Checkers {
-    fn barriers(&self) -> &super::recovery::barriers::Barriers {
+    fn barriers(&self) -> &super::recovery::barriers::BarrierChecker {
         match &self.recovery {
             Recovery::Checkpoints(barriers) | Recovery::MicroBatches(barriers) => barriers,
             _ => panic!("the run recovers without checkpoints"),
@@ -54,102 +55,102 @@ impl Checkers {
     }
 }
 
-/// Checkers that have seen nothing.
-fn fresh(mini: &Mini) -> Checkers {
+/// Creates checkers that have observed nothing.
+fn new_checkers(mini: &MiniEngine) -> Checkers {
     Checkers::new(&conditions(mini))
 }
 
-/// Those of a cluster with one of everything, but for two stores that files can be destroyed in.
-fn conditions(mini: &Mini) -> Conditions {
+/// Returns the conditions of a cluster with three stores and one process of each other service.
+fn conditions(mini: &MiniEngine) -> RunDescription {
     conditions_of(&mini.topology, &mini.log)
 }
 
-pub(super) fn conditions_of(topology: &Arc<Topology>, log: &InputLog) -> Conditions {
+pub(super) fn conditions_of(topology: &Arc<Topology>, log: &InputLog) -> RunDescription {
     let source = InputSource::words(1, 1, 0.0);
-    let mut scenario = Scenario::new("bent", "word-count", Rate::a_second(1), source);
+    let mut scenario = Scenario::new("bent", "word-count", Rate::per_second(1), source);
     scenario.checkpoint.retained = 1;
     scenario.checkpoint.tolerated_failures = None;
     scenario.cluster.heartbeat_timeout = Span::secs(5);
     scenario.sink.transaction_timeout = Span::secs(900);
-    Conditions {
+    RunDescription {
         scenario: Arc::new(scenario),
         dataflow: Arc::new(Dataflow::new(Arc::clone(topology))),
         log: log.clone(),
-        published: None,
+        uncompacted: None,
         coordinators: vec![NodeId::new(0, 9)],
         stores: (20..23).map(|at| NodeId::new(at, 7)).collect(),
         receiver: NodeId::new(30, 7),
         may_destroy: false,
         clock_ppm: 0,
         retention: None,
-        // Histories restart without a reason.
-        requests: vec![Instant::ZERO; 100],
+        // The histories restart without a failure, so each restart needs an operator request.
+        rebalance_times: vec![Instant::ZERO; 100],
     }
 }
 
-/// The same with another scenario.
-pub(crate) fn with(conditions: Conditions, change: impl FnOnce(&mut Scenario)) -> Conditions {
+/// Returns the conditions with a modified scenario.
+pub(crate) fn with_scenario(conditions: RunDescription, change: impl FnOnce(&mut Scenario)) -> RunDescription {
     let mut scenario = Scenario::clone(&conditions.scenario);
     change(&mut scenario);
-    Conditions { scenario: Arc::new(scenario), ..conditions }
+    RunDescription { scenario: Arc::new(scenario), ..conditions }
 }
 
-/// A fault destroyed a file.
-fn destroyed(node: NodeId, file: &str, at: u64) -> Destroyed {
+/// Describes a file that a fault destroyed.
+fn destroyed(node: NodeId, file: &str, at: u64) -> DestroyedCopy {
     let (who, file, how) = (Name(node.to_string()), Name(file.to_string()), DamageKind::Rotted);
-    Destroyed { node, who, file, how, at: Instant(at), fault: Some(1) }
+    DestroyedCopy { node, who, file, how, at: Instant(at), fault: Some(1) }
 }
 
-/// No store has a file of a checkpoint: those that had it lost it.
-fn gone(checkpoint: u32, holders: &[u16], lost: &[u16]) -> Proof {
+/// Builds a proof that a checkpoint file was stored on `holders` and destroyed on `lost`.
+fn checkpoint_loss_proof(checkpoint: u32, holders: &[u16], lost: &[u16]) -> LossProof {
     let store = |at: &u16| NodeId::new(20 + at, 7);
     let copies = lost.iter().map(|at| destroyed(store(at), "some file", 1)).collect();
     let (holders, file) = (holders.iter().map(store).collect(), Name("some file".to_string()));
-    Proof::Checkpoint { checkpoint, file, holders, copies }
+    LossProof::Checkpoint { checkpoint, file, holders, copies }
 }
 
 /// Checks a whole history.
-fn judge(mini: &Mini, events: &[Event]) -> Checkers {
-    judge_proved(events, &conditions(mini), Vec::new())
+fn check_history(mini: &MiniEngine, events: &[Event]) -> Checkers {
+    check_with_proofs(events, &conditions(mini), Vec::new())
 }
 
-/// The same when something is proved to be gone.
-fn judge_proved(events: &[Event], run: &Conditions, proofs: Vec<Proof>) -> Checkers {
+/// Checks a whole history, given proofs of data loss.
+fn check_with_proofs(events: &[Event], run: &RunDescription, proofs: Vec<LossProof>) -> Checkers {
     let mut checkers = Checkers::new(run);
-    checkers.inflict(Inflicted { destroyed: run.may_destroy, ..checkers.inflicted });
+    checkers.set_injected(FaultEffects { data_destroyed: run.may_destroy, ..checkers.injected });
     for (at, event) in (1..).zip(events) {
-        checkers.observed(Instant(at), event.node, &event.what);
+        checkers.on_observation(Instant(at), event.node, &event.what);
     }
-    proofs.into_iter().for_each(|proof| checkers.prove(proof));
+    proofs.into_iter().for_each(|proof| checkers.on_loss_proof(proof));
     checkers.finish();
     checkers
 }
 
-/// The violation of an invariant; the test fails if there is none.
-fn broken(mini: &Mini, events: &[Event], law: Invariant) -> Violation {
-    let checkers = judge(mini, events);
-    let found = checkers.violations().iter().find(|violation| violation.invariant() == law);
-    found.unwrap_or_else(|| panic!("{law:?} holds: {:?}", checkers.violations())).clone()
+/// Returns the violation of an invariant. Panics if the invariant holds.
+fn expect_violation(mini: &MiniEngine, events: &[Event], invariant: Invariant) -> Violation {
+    let checkers = check_history(mini, events);
+    let found = checkers.violations().iter().find(|violation| violation.invariant() == invariant);
+    found.unwrap_or_else(|| panic!("{invariant:?} holds: {:?}", checkers.violations())).clone()
 }
 
-/// Word count on an engine that goes back to the checkpoint before the newest.
-fn gone_back(delivery: Delivery) -> Mini {
-    let mut mini = Mini::new(topologies::words_to(delivery), topologies::log(3, 300), 11);
+/// Runs word count on an engine that restores the checkpoint before the newest.
+fn run_with_stale_restore(delivery: Delivery) -> MiniEngine {
+    let mut mini = MiniEngine::new(topologies::word_count_with(delivery), topologies::log(3, 300), 11);
     for _ in 0..2 {
-        mini.remember();
+        mini.remember_checkpoint();
         for _ in 0..60 {
             mini.step();
         }
         mini.checkpoint();
         while mini.publish() {}
     }
-    mini.go_back();
+    mini.revert_checkpoint();
     mini.restart();
     mini.run(0);
     mini
 }
 
-/// Each invariant is checked: these by the code that drives the run.
+/// Every invariant is checked, either by a checker or by the run driver.
 #[test]
 fn every_invariant_has_a_checker() {
     let by_run =
@@ -159,12 +160,12 @@ fn every_invariant_has_a_checker() {
     assert!(missing.is_empty(), "{missing:?}");
 }
 
-fn position(events: &[Event], is: impl Fn(&Observation) -> bool) -> usize {
-    events.iter().position(|event| is(&event.what)).expect("such an observation")
+fn position(events: &[Event], predicate: impl Fn(&Observation) -> bool) -> usize {
+    events.iter().position(|event| predicate(&event.what)).expect("such an observation")
 }
 
-fn last(events: &[Event], is: impl Fn(&Observation) -> bool) -> usize {
-    events.iter().rposition(|event| is(&event.what)).expect("such an observation")
+fn last(events: &[Event], predicate: impl Fn(&Observation) -> bool) -> usize {
+    events.iter().rposition(|event| predicate(&event.what)).expect("such an observation")
 }
 
 fn insert(events: &mut Vec<Event>, at: usize, what: Observation) {

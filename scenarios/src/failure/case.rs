@@ -1,8 +1,8 @@
-//! A case: one run as a file that a single command replays.
+//! Cases: a run saved as a file that a single command replays.
 //!
-//! It holds the scenario as it was written, the settings laid over it, the seed, the plan with each
-//! fault both as its trigger and as what became of it, the planted bugs, and the digest and verdict
-//! to be seen again. A file that the scenario reads is not in it, only the digest of its records.
+//! A case stores the scenario text, the setting overrides, the seed, the fault plan, the planted
+//! bugs, and the expected digest and verdict. Each fault is stored with both its trigger and its
+//! resolved time and target. Input files are not stored, only the digest of their records.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -10,9 +10,9 @@ use std::sync::Arc;
 use stormglass_format::input::Loader;
 use stormglass_format::json;
 use stormglass_format::plan::Plan;
-use stormglass_format::problem::Problem;
+use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{InputSource, Scenario};
-use stormglass_sim::settings::{Mistake, Schema, SettingsValue, TreeNode};
+use stormglass_sim::settings::{SettingsError, Schema, SettingsValue, TreeNode};
 use stormglass_topologies::Registry;
 
 use crate::failure::shrink::Shrinkage;
@@ -23,7 +23,7 @@ use crate::studies::planted_bugs;
 #[cfg(test)]
 mod tests;
 
-/// The version of cases that this program writes and reads.
+/// Version of the case format that this program reads and writes.
 pub const VERSION: u32 = 1;
 
 stormglass_sim::settings! {
@@ -51,28 +51,28 @@ stormglass_sim::settings! {
         pub verdict: String,
         /// The invariant that broke first, if one did.
         pub law: Option<String> = None,
-        /// What it was shrunk from, if it was.
+        /// Sizes before and after shrinking, if the case was shrunk.
         pub shrunk: Option<Shrinkage> = None,
-        /// What went wrong, as a test reports it.
+        /// Description of the failure, as a test reports it.
         pub story: Option<String> = None,
     }
 }
 
 impl Case {
-    /// The case of an outcome.
+    /// Creates the case that replays `outcome`.
     ///
     /// # Errors
-    /// If the scenario was built in Rust: it has no text to write down.
-    pub fn new(scenario: &Scenario, outcome: &RunOutcome) -> Result<Case, Problem> {
-        let Some((text, settings)) = scenario.origin.written() else {
+    /// If the scenario was built in Rust and so has no TOML text.
+    pub fn new(scenario: &Scenario, outcome: &RunOutcome) -> Result<Case, Diagnostic> {
+        let Some((text, settings)) = scenario.origin.text_and_settings() else {
             let message = "a scenario built in Rust cannot be written as a case";
-            return Err(Problem::new("", message).help("pin its seed in a test instead"));
+            return Err(Diagnostic::new("", message).help("pin its seed in a test instead"));
         };
         let mut settings = settings.to_vec();
         if !scenario.drew.is_empty() {
-            // What the seed drew is among them already.
+            // `settings` already contains the values that the seed drew.
             settings.push("draw=[]".to_string());
-            if scenario.origin.states("unusual-settings") {
+            if scenario.origin.has_key("unusual-settings") {
                 settings.push("unusual-settings=0%".to_string());
             }
         }
@@ -96,66 +96,67 @@ impl Case {
         })
     }
 
-    /// Its run again, with each fault at the instant at which it struck.
+    /// Returns the setup that replays the case, with each fault at its recorded time.
     ///
     /// # Errors
-    /// If this program does not understand the case any more, or the input file has changed.
-    pub fn setup(&self, registry: &Registry, loader: &Loader<'_>) -> Result<Setup, Problem> {
+    /// If the case is not valid for this version of the program, or the input file has changed.
+    pub fn setup(&self, registry: &Registry, loader: &Loader<'_>) -> Result<Setup, Diagnostic> {
         let scenario = Arc::new(self.scenario()?);
         self.plan.check(&scenario, &self.source)?;
         let mut setup = Setup::with_plan(&scenario, registry, loader, self.plan.clone())?;
         self.check_input(&setup)?;
         setup.bugs =
-            self.bugs.iter().map(|bug| planted_bugs::bug(bug)).collect::<Result<_, _>>()?;
+            self.bugs.iter().map(|bug| planted_bugs::find_engine_bug(bug)).collect::<Result<_, _>>()?;
         Ok(setup)
     }
 
-    /// Whether the input file has the records that it had when the case was written.
-    fn check_input(&self, setup: &Setup) -> Result<(), Problem> {
+    /// Checks that the input records have not changed since the case was written.
+    fn check_input(&self, setup: &Setup) -> Result<(), Diagnostic> {
         let (path, file) = match &setup.scenario.input.source {
             InputSource::Csv { file, .. } => ("input.csv.file", file),
             InputSource::Topic { from, .. } => ("input.topic.from", from),
             InputSource::Generator { name, .. } => ("input.generator.name", name),
             InputSource::Words { .. } => return Ok(()),
         };
-        let (Some(expected), Some(seen)) = (&self.input, setup.file_digest()) else {
+        let (Some(expected), Some(actual)) = (&self.input, setup.file_digest()) else {
             return Ok(());
         };
-        if *expected == seen.to_string() {
+        if *expected == actual.to_string() {
             return Ok(());
         }
         let message = format!(
             "`{file}` has changed since this case was written: the digest of its records is \
-             {seen}, not {expected}"
+             {actual}, not {expected}"
         );
         let help = "restore the file, or remove `input` from the case to replay it with other \
                     records";
-        Err(setup.scenario.origin.problem(path, message).help(help))
+        Err(setup.scenario.origin.error_at_value(path, message).help(help))
     }
 
-    /// The scenario of the case.
+    /// Parses the scenario and applies the setting overrides.
     ///
     /// # Errors
-    /// If this program does not understand it any more.
-    pub fn scenario(&self) -> Result<Scenario, Problem> {
+    /// If the scenario is not valid for this version of the program.
+    pub fn scenario(&self) -> Result<Scenario, Diagnostic> {
         Scenario::parse_with(&self.scenario, &self.source, &self.settings)
     }
 
-    /// Writes it as JSON for people.
+    /// Returns the case as human-readable JSON.
     pub fn to_json(&self) -> String {
-        json::page(self)
+        json::to_pretty(self)
     }
 
-    /// Reads what [`Case::to_json`] wrote.
+    /// Parses the output of [`Case::to_json`].
     ///
     /// # Errors
-    /// If it is no case, or one of another version.
-    pub fn from_json(json: &str, source_name: &str) -> Result<Case, Problem> {
+    /// If `json` is not a case, or has another format version.
+    pub fn from_json(json: &str, source_name: &str) -> Result<Case, Diagnostic> {
         stormglass_format::plan::read_versioned(json, source_name, VERSION, "case")
     }
 }
 
-/// A text that is written as a list of its lines, for people. A text as it is can be read, too.
+/// Multi-line text that is serialized as a list of lines for readability. A plain string is also
+/// accepted when reading.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Lines(pub String);
 
@@ -170,7 +171,7 @@ impl SettingsValue for Lines {
     fn blank() -> Lines {
         Lines(String::new())
     }
-    fn read(&mut self, from: &TreeNode) -> Result<(), Mistake> {
+    fn read(&mut self, from: &TreeNode) -> Result<(), SettingsError> {
         if from.as_text().is_some() {
             return self.0.read(from);
         }

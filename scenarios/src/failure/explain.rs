@@ -1,12 +1,12 @@
-//! Why a run failed, for a person who has a minute.
+//! Explanation of why a run failed.
 //!
 //! In reading order: [`chain`], the few events that matter in causal order; [`critical`], which
 //! single fault turns the verdict if it is moved or removed; [`likelihood`], how likely the failure was
 //! when the run had come so far, by forks of the world; [`state`], what a process holds at an
 //! instant.
 //!
-//! All of it is made of runs: a run is a pure function, so it can be had again with more listened
-//! to, with a fault less, or forked in the middle.
+//! All of these work by running again. A run is a pure function, so it can be repeated with more
+//! recording, repeated without a fault, or forked in the middle.
 
 pub mod chain;
 pub mod critical;
@@ -20,39 +20,39 @@ use stormglass_sim::time::Instant;
 
 use crate::checkers::finding::Invariant;
 use crate::run::Run;
-use crate::trial::Live;
+use crate::trial::ForkableRun;
 
-/// How a run ended, against the failure that is explained.
+/// Result of a modified run, relative to the failure being explained.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Ending {
+pub enum RerunResult {
     /// No invariant was broken.
     Passes,
-    /// The same invariant broke first.
+    /// The invariant of the original failure broke first.
     Same,
-    /// Another invariant broke first.
+    /// A different invariant broke first.
     Other(Invariant),
 }
 
-impl Ending {
-    /// Of a run, where this invariant is the one that broke. It goes no further than to the first
-    /// violation.
-    fn of(run: Run, invariant: Invariant) -> Ending {
+impl RerunResult {
+    /// Executes `run` up to its first violation and compares that with the originally broken
+    /// `invariant`.
+    fn from_run(run: Run, invariant: Invariant) -> RerunResult {
         match run.first_failure() {
-            None => Ending::Passes,
-            Some(broken) if broken == invariant => Ending::Same,
-            Some(broken) => Ending::Other(broken),
+            None => RerunResult::Passes,
+            Some(broken) if broken == invariant => RerunResult::Same,
+            Some(broken) => RerunResult::Other(broken),
         }
     }
 }
 
-impl Live for Run {
+impl ForkableRun for Run {
     type Reason = Invariant;
 
     fn advance_to(&mut self, until: Instant) {
         self.advance(until);
     }
-    fn with_future(&self, n: u64) -> Run {
+    fn fork_future(&self, n: u64) -> Run {
         self.fork(n)
     }
     fn first_failure(self) -> Option<Invariant> {

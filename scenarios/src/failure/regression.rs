@@ -1,14 +1,13 @@
-//! Pinned cases: failures that must not come back.
+//! Pinned cases: regression tests for past failures.
 //!
-//! A pinned case is run by its triggers, for instants and observations of the day on which it was
-//! recorded mean nothing to the code of today. One of a planted bug is proved each time: with the
-//! bug planted again it must break the same invariant, without it it must hold. One of a bug that
-//! was really there must hold.
+//! A pinned case is run by its triggers, because the recorded times and observation numbers are
+//! meaningless after the code has changed. A case with a planted bug runs twice: it must break the
+//! recorded invariant with the bug, and hold without it. A case of a real bug must hold.
 
 use stormglass_engine::planted::PlantedBug;
 use stormglass_format::input::Loader;
 use stormglass_format::plan::PlannedFault;
-use stormglass_format::problem::Problem;
+use stormglass_format::problem::Diagnostic;
 use stormglass_topologies::Registry;
 
 use crate::checkers::finding::{Name, Violation};
@@ -17,93 +16,92 @@ use crate::outcome::{Cause, RunOutcome, Verdict, Why};
 use crate::run::Setup;
 use crate::studies::planted_bugs;
 
-/// What became of a pinned case.
+/// Result of checking a pinned case.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Kept {
-    /// It holds, and if its bug is a planted one, that is still caught.
-    Well,
-    /// An invariant is broken without any planted bug: the bug is back, or was never mended.
-    Back {
-        /// What broke.
+pub enum RegressionResult {
+    /// The case holds, and its planted bugs, if any, are still caught.
+    Passed,
+    /// An invariant is broken without any planted bug: the bug is back or was never fixed.
+    Regressed {
         violation: Violation,
     },
-    /// Its bug was planted again and reached, and no invariant was broken: nobody would notice it
-    /// now.
+    /// The planted bug was reached, but no checker detected it.
     Missed,
-    /// Its bug was planted again, and another invariant was the first to break.
-    Another {
-        /// The invariant that broke when it was recorded.
+    /// With the planted bug, a different invariant than the recorded one broke first.
+    OtherInvariant {
+        /// Invariant that broke when the case was recorded.
         recorded: Name,
-        /// What broke now.
+        /// First violation of the current run.
         violation: Violation,
     },
-    /// What it waits for does not come any more, so that it shows nothing.
+    /// A trigger no longer fires or a planted bug is no longer reached, so the case tests nothing.
     NotReached {
-        /// Faults that never struck: their numbers in the plan, from 1, and what was planned.
+        /// Faults that were never injected, each with its number in the plan, counted from 1.
         faults: Vec<(usize, PlannedFault)>,
         /// Planted bugs whose code was never reached.
         bugs: Vec<Name>,
     },
-    /// Nothing can be said.
-    Unjudged {
-        /// Why.
-        why: Why,
+    /// The run ended with the verdict `could-not-judge`.
+    Inconclusive {
+        reason: Why,
     },
 }
 
-/// Runs a pinned case: with its planted bugs, if it has any, and without.
+/// Runs a pinned case with its planted bugs, if it has any, and then without them.
 ///
 /// # Errors
-/// If this program does not understand the case any more.
-pub fn check(case: &Case, registry: &Registry, loader: &Loader<'_>) -> Result<Kept, Problem> {
+/// If the case is not valid for this version of the program.
+pub fn check(case: &Case, registry: &Registry, loader: &Loader<'_>) -> Result<RegressionResult, Diagnostic> {
     let mut setup = case.setup(registry, loader)?;
-    setup.plan = setup.plan.by_triggers();
+    setup.plan = setup.plan.unresolved();
     if !setup.bugs.is_empty() {
         let planted = setup.clone().run();
-        if let Some(wrong) = with_bugs(case, &planted) {
-            return Ok(wrong);
+        if let Some(failure) = check_planted_run(case, &planted) {
+            return Ok(failure);
         }
     }
     let clean = Setup { bugs: Vec::<PlantedBug>::new(), ..setup }.run();
     if let Some(violation) = clean.violations().first() {
-        return Ok(Kept::Back { violation: violation.clone() });
+        return Ok(RegressionResult::Regressed { violation: violation.clone() });
     }
-    let missing = missing(&clean);
+    let missing = find_unreached(&clean);
     Ok(match (clean.verdict, missing) {
-        // With a planted bug it has shown already that everything comes.
+        // If the case has planted bugs, the run with them has already shown that it is effective.
         (_, Some(missing)) if case.bugs.is_empty() => missing,
         (Verdict::CouldNotJudge(unjudged), _)
             if case.bugs.is_empty() || unjudged.cause != Cause::Vacuous =>
         {
-            Kept::Unjudged { why: unjudged.why }
+            RegressionResult::Inconclusive { reason: unjudged.why }
         }
-        _ => Kept::Well,
+        _ => RegressionResult::Passed,
     })
 }
 
-/// What is wrong with the run that has the planted bugs, if anything is.
-fn with_bugs(case: &Case, outcome: &RunOutcome) -> Option<Kept> {
+/// Checks the run with planted bugs. Returns `None` if it broke the recorded invariant, as
+/// expected.
+fn check_planted_run(case: &Case, outcome: &RunOutcome) -> Option<RegressionResult> {
     let recorded = Name(case.law.clone().unwrap_or_default());
     if let Some(violation) = outcome.violations().first() {
         let violation = violation.clone();
-        let another = violation.invariant().name() != recorded.0;
-        return another.then_some(Kept::Another { recorded, violation });
+        let is_different = violation.invariant().name() != recorded.0;
+        return is_different.then_some(RegressionResult::OtherInvariant { recorded, violation });
     }
-    Some(missing(outcome).unwrap_or(Kept::Missed))
+    Some(find_unreached(outcome).unwrap_or(RegressionResult::Missed))
 }
 
-/// What never came, if there is anything.
-fn missing(outcome: &RunOutcome) -> Option<Kept> {
+/// Returns [`RegressionResult::NotReached`] if a fault was not injected or a planted bug was not
+/// reached.
+fn find_unreached(outcome: &RunOutcome) -> Option<RegressionResult> {
     let faults = outcome.faults.iter().filter(|fault| fault.at.is_none());
     let faults: Vec<_> = faults.map(|fault| (fault.number, fault.planned.clone())).collect();
     let bugs = outcome.reached.iter().filter(|(_, times)| *times == 0);
     let bugs: Vec<_> = bugs.map(|(name, _)| Name(name.to_string())).collect();
-    (!faults.is_empty() || !bugs.is_empty()).then_some(Kept::NotReached { faults, bugs })
+    (!faults.is_empty() || !bugs.is_empty()).then_some(RegressionResult::NotReached { faults, bugs })
 }
 
-/// The stories of a case's planted bugs, one after the other.
-pub fn story(case: &Case) -> Option<String> {
-    let stories: Vec<&str> =
-        case.bugs.iter().filter_map(|name| Some(planted_bugs::find(name).ok()?.story)).collect();
-    (!stories.is_empty()).then(|| stories.join("; "))
+/// Returns the descriptions of the case's planted bugs, joined by semicolons.
+pub fn describe_bugs(case: &Case) -> Option<String> {
+    let descriptions: Vec<&str> =
+        case.bugs.iter().filter_map(|name| Some(planted_bugs::find(name).ok()?.description)).collect();
+    (!descriptions.is_empty()).then(|| descriptions.join("; "))
 }

@@ -1,20 +1,19 @@
-//! The smallest run that fails for the same reason.
+//! Shrinking: finds the smallest run that fails for the same reason.
 //!
-//! A failing case is made smaller step by step, and a step is kept if *the same invariant is broken
-//! by the same component*: faults first (delta debugging, and where many are left, each in a few
-//! other futures of the run), then rare events, operations and planted
-//! bugs, then records, machines, tasks and settings, then triggers, durations and instants as a
-//! person would write them; and again from the start until nothing more can be left out.
+//! A failing case is reduced step by step. A step is accepted if *the same component breaks the
+//! same invariant*. Faults are reduced first: by delta debugging and, if many remain, by dropping
+//! each in several forks of the run. Then come rare events, operations and planted bugs; then
+//! records, machines, tasks and settings. Finally, triggers are simplified and durations and times
+//! are rounded. The passes repeat until none makes progress.
 //!
-//! Where a bug is planted and the engine passes without it, each smaller run has to pass without
-//! it, too: a failure that has another cause, such as a cluster too small for its faults, is no
-//! smaller one of the same kind.
+//! If the case has a planted bug and passes without it, each candidate must also pass without it.
+//! This rejects failures with another cause, such as a cluster that is too small for its faults.
 //!
-//! Faults are tried by their triggers: the observation that fired one in the whole run has another
-//! number when another fault is missing. A candidate runs no further than to its first violation.
+//! Candidates inject faults by their triggers, because removing one fault renumbers the
+//! observations that fired the others. A candidate runs only up to its first violation.
 //!
-//! It is a pure function: the same case and the same budget give the same result, however many
-//! candidates are run side by side.
+//! Shrinking is deterministic: the same case and budget give the same result for any number of
+//! parallel jobs.
 //!
 //! In reading order: `lists` (what may be left out), `numbers` (what there may be less of), `rounding`
 //! (what may be written more plainly), `search` (what has been tried), `ddmin` (delta debugging
@@ -27,7 +26,7 @@ use stormglass_engine::api::topology::Topology;
 use stormglass_engine::planted::PlantedBug;
 use stormglass_format::json;
 use stormglass_format::plan::{Fork, Plan};
-use stormglass_format::problem::Problem;
+use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
 use stormglass_sim::time::Instant;
 use stormglass_topologies::Registry;
@@ -35,9 +34,9 @@ use stormglass_topologies::Registry;
 use crate::campaign::{Next, SharedLoader};
 use crate::checkers::finding::Invariant;
 use crate::failure::case::Case;
-use crate::failure::signature::{Reason, Signature};
+use crate::failure::signature::{FailureKey, Signature};
 use crate::outcome::{Cause, RunOutcome, Verdict};
-use crate::run::placement::Places;
+use crate::run::placement::ClusterLayout;
 use crate::run::{Run, Setup};
 use crate::studies::planted_bugs;
 use crate::trial::Failure;
@@ -52,19 +51,19 @@ mod tests;
 mod text;
 
 use search::Search;
-use text::Text;
+use text::ScenarioKeys;
 
-/// How much may be spent on a case.
+/// Limits on the work spent shrinking one case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Budget {
-    /// So many candidates are run at most.
+pub struct ShrinkBudget {
+    /// Maximum number of candidates to run.
     pub runs: u64,
-    /// How many of them side by side; at least one. It changes no result.
+    /// Number of candidates to run in parallel; at least one. Does not affect the result.
     pub jobs: usize,
 }
 
 stormglass_sim::settings! {
-    /// How large a run is.
+    /// Size of a run.
     #[derive(Copy, Eq)]
     pub struct PlanSize {
         /// Faults of its plan.
@@ -85,101 +84,97 @@ stormglass_sim::settings! {
 }
 
 stormglass_sim::settings! {
-    /// How far a case was shrunk.
+    /// Result of shrinking a case.
     #[derive(Copy, Eq)]
     pub struct Shrinkage {
         /// Candidates that were run.
         pub runs: u64,
-        /// What it was.
+        /// Size before shrinking.
         pub before: PlanSize,
-        /// What it is.
+        /// Size after shrinking.
         pub after: PlanSize,
-        /// Whether the budget ended before nothing more could be left out.
+        /// Whether the budget ran out before the case was minimal.
         pub ended_early: bool,
     }
 }
 
 json::in_rows!(Shrinkage);
 
-/// How far shrinking has come.
+/// Progress report of a shrink in progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Progress {
-    /// Candidates that were run.
+pub struct ShrinkProgress {
+    /// Number of candidates run so far.
     pub runs: u64,
-    /// What is being tried to leave out.
-    pub trying: &'static str,
-    /// Faults of the best candidate.
+    /// Name of the current pass, such as `faults`.
+    pub pass: &'static str,
+    /// Number of faults in the best candidate.
     pub faults: usize,
 }
 
-/// A shrunk case, and its run.
+/// A shrunk case and its run.
 #[derive(Clone, Debug)]
-pub struct Shrunk {
-    /// It as a file; it says how far it was shrunk.
+pub struct ShrunkCase {
+    /// The case to save, which includes `shrinkage`.
     pub case: Case,
-    /// How far it was shrunk.
+    /// Sizes before and after shrinking, and the number of runs spent.
     pub shrinkage: Shrinkage,
-    /// Its scenario.
     pub scenario: Arc<Scenario>,
-    /// Its topology.
     pub topology: Arc<Topology>,
-    /// Its run.
     pub outcome: RunOutcome,
-    /// By what its failure is known.
     pub signature: Signature,
 }
 
-/// Shrinks a failing case. `progress` is called after every few runs, and may end the search.
+/// Shrinks a failing case. `progress` is called every few runs and can stop the search.
 ///
 /// # Errors
-/// If the case is none of a failure, or does not fail any more, or this program does not understand
-/// it.
+/// If the case did not record a failure, no longer fails, or is not valid for this version of the
+/// program.
 pub fn shrink(
     case: &Case,
     registry: &Registry,
     loader: &SharedLoader<'_>,
-    budget: Budget,
-    progress: &mut dyn FnMut(Progress) -> Next,
-) -> Result<Shrunk, Problem> {
-    let (scenario, outcome) = reproduced(case, registry, loader)?;
+    budget: ShrinkBudget,
+    progress: &mut dyn FnMut(ShrinkProgress) -> Next,
+) -> Result<ShrunkCase, Diagnostic> {
+    let (scenario, outcome) = reproduce(case, registry, loader)?;
     let drawn = scenario.drawn(outcome.seed);
-    let wanted = Reason::of(&outcome.violations()[0]);
-    let mut text = Text::of(&drawn.origin).expect("a case has a text");
-    if wanted.invariant != Invariant::ExpectedRows {
-        // They are the rows of the whole input.
+    let reason = FailureKey::of(&outcome.violations()[0]);
+    let mut text = ScenarioKeys::from_source(&drawn.origin).expect("a case has a text");
+    if reason.invariant != Invariant::ExpectedRows {
+        // The expected rows apply only to the complete input.
         text.remove("expected-rows");
     }
     if scenario.cluster.coordinators != drawn.cluster.coordinators {
         text.set("cluster.coordinators", u64::from(drawn.cluster.coordinators.min));
     }
-    let bugs = case.bugs.iter().map(|bug| planted_bugs::bug(bug)).collect::<Result<_, _>>()?;
-    let whole = Candidate { text, plan: case.plan.by_triggers(), bugs };
+    let bugs = case.bugs.iter().map(|bug| planted_bugs::find_engine_bug(bug)).collect::<Result<_, _>>()?;
+    let original = Candidate { text, plan: case.plan.unresolved(), bugs };
     let source = &case.source;
-    let mut bench = Bench { wanted, source, registry, loader, clean_passes: false, max_size: None };
-    bench.clean_passes = !whole.bugs.is_empty() && bench.passes(&whole);
-    let size = PlanSize::of(&bench.setup(&whole)?);
-    bench.max_size = Some(size);
-    // What was shrunk before was shrunk from what that was.
-    let (earlier, before) = case.shrunk.map_or((0, size), |shrunk| (shrunk.runs, shrunk.before));
-    let mut tell = |runs, trying, best: &Candidate| {
-        progress(Progress { runs, trying, faults: best.plan.faults.len() })
+    let mut runner = CandidateRunner { reason, source, registry, loader, must_pass_without_bugs: false, max_size: None };
+    runner.must_pass_without_bugs = !original.bugs.is_empty() && runner.passes_without_bugs(&original);
+    let size = PlanSize::from_setup(&runner.setup(&original)?);
+    runner.max_size = Some(size);
+    // If the case was shrunk before, keep its original size and add up the runs.
+    let (earlier_runs, before) = case.shrunk.map_or((0, size), |shrunk| (shrunk.runs, shrunk.before));
+    let mut report = |runs, pass, best: &Candidate| {
+        progress(ShrinkProgress { runs, pass, faults: best.plan.faults.len() })
     };
-    let mut shrinker = Shrinker::new(bench, whole.clone(), budget, &mut tell);
-    // A plan that somebody has edited may fail only with what became of it before.
-    if !shrinker.failure.is_reproduced(&whole) {
+    let mut shrinker = Shrinker::new(runner, original.clone(), budget, &mut report);
+    // A hand-edited plan may fail only with its recorded fault times and targets.
+    if !shrinker.failure.is_reproduced(&original) {
         shrinker.best.plan = case.plan.clone();
     }
-    shrinker.all(&outcome);
-    shrinker.shrunk(before, earlier)
+    shrinker.run_passes(&outcome);
+    shrinker.finish(before, earlier_runs)
 }
 
-/// The run of a case that fails.
-fn reproduced(
+/// Replays the case and checks that it still fails.
+fn reproduce(
     case: &Case,
     registry: &Registry,
     loader: &SharedLoader<'_>,
-) -> Result<(Arc<Scenario>, RunOutcome), Problem> {
-    let no_failure = |message: String, help: &str| Err(Problem::new("", message).help(help));
+) -> Result<(Arc<Scenario>, RunOutcome), Diagnostic> {
+    let no_failure = |message: String, help: &str| Err(Diagnostic::new("", message).help(help));
     if case.law.is_none() {
         let message =
             format!("there is nothing to shrink: the case was recorded as `{}`", { &case.verdict });
@@ -188,9 +183,9 @@ fn reproduced(
     let scenario = Arc::new(case.scenario()?);
     let outcome = case.setup(registry, &|file| loader(file))?.run();
     if outcome.violations().is_empty() {
-        let law = case.law.as_deref().unwrap_or_default();
+        let invariant = case.law.as_deref().unwrap_or_default();
         let message = format!(
-            "the case broke `{law}` when it was recorded by {}, and now the run is judged `{}`",
+            "the case broke `{invariant}` when it was recorded by {}, and now the run is judged `{}`",
             case.program,
             outcome.verdict.name()
         );
@@ -199,23 +194,23 @@ fn reproduced(
     Ok((scenario, outcome))
 }
 
-/// A run that may fail for the same reason.
+/// Input of a run that may reproduce the failure.
 #[derive(Clone, Debug, PartialEq)]
 struct Candidate {
-    text: Text,
+    text: ScenarioKeys,
     plan: Plan,
     bugs: Vec<PlantedBug>,
 }
 
 impl Candidate {
-    /// It with these faults alone.
-    fn with_faults(&self, numbers: &[usize]) -> Candidate {
+    /// Returns a copy with only the faults at `indices`.
+    fn with_faults(&self, indices: &[usize]) -> Candidate {
         let mut next = self.clone();
-        next.plan.faults = numbers.iter().map(|at| self.plan.faults[*at].clone()).collect();
+        next.plan.faults = indices.iter().map(|at| self.plan.faults[*at].clone()).collect();
         next
     }
 
-    /// It with other draws from an instant on.
+    /// Returns a copy that uses random stream `n` from time `at` on.
     fn with_fork(&self, at: Instant, n: u64) -> Candidate {
         let mut next = self.clone();
         next.plan.forks.retain(|fork| fork.at < at);
@@ -224,24 +219,24 @@ impl Candidate {
     }
 }
 
-/// Where candidates are run.
-struct Bench<'a> {
-    wanted: Reason,
+/// Runs candidates and checks whether they reproduce the failure.
+struct CandidateRunner<'a> {
+    reason: FailureKey,
     source: &'a str,
     registry: &'a Registry,
     loader: &'a SharedLoader<'a>,
-    /// Whether each candidate has to pass without its planted bugs.
-    clean_passes: bool,
+    /// Whether each candidate must pass without its planted bugs.
+    must_pass_without_bugs: bool,
     /// Size of the best candidate when the current pass began. A larger one is not run.
     max_size: Option<PlanSize>,
 }
 
-impl Bench<'_> {
-    fn scenario(&self, candidate: &Candidate) -> Result<Scenario, Problem> {
-        Scenario::parse(&candidate.text.print(), self.source)
+impl CandidateRunner<'_> {
+    fn scenario(&self, candidate: &Candidate) -> Result<Scenario, Diagnostic> {
+        Scenario::parse(&candidate.text.to_toml(), self.source)
     }
 
-    fn setup(&self, candidate: &Candidate) -> Result<Setup, Problem> {
+    fn setup(&self, candidate: &Candidate) -> Result<Setup, Diagnostic> {
         let scenario = Arc::new(self.scenario(candidate)?);
         let (load, plan) = (|file: &str| (self.loader)(file), candidate.plan.clone());
         let mut setup = Setup::with_plan(&scenario, self.registry, &load, plan)?;
@@ -249,12 +244,11 @@ impl Bench<'_> {
         Ok(setup)
     }
 
-    /// Whether it passes without its planted bugs.
-    fn passes(&self, candidate: &Candidate) -> bool {
+    fn passes_without_bugs(&self, candidate: &Candidate) -> bool {
         let clean = Candidate { bugs: Vec::new(), ..candidate.clone() };
         match self.run(&clean).map(|outcome| outcome.verdict) {
             Some(Verdict::Holds) => true,
-            // It may be the bug without which nothing is hit.
+            // Without the bug, the faults may have nothing to hit.
             Some(Verdict::CouldNotJudge(unjudged)) => unjudged.cause == Cause::Vacuous,
             Some(Verdict::Broken { .. }) | None => false,
         }
@@ -265,100 +259,101 @@ impl Bench<'_> {
     }
 }
 
-impl Failure for Bench<'_> {
+impl Failure for CandidateRunner<'_> {
     type Input = Candidate;
 
     fn key(&self, Candidate { text, plan, bugs }: &Candidate) -> String {
         let bugs: Vec<&str> = bugs.iter().map(|bug| bug.name()).collect();
-        format!("{}{}{}", text.print(), bugs.join(" "), plan.to_json())
+        format!("{}{}{}", text.to_toml(), bugs.join(" "), plan.to_json())
     }
-    fn makes_sense(&self, candidate: &Candidate) -> bool {
+    fn is_valid(&self, candidate: &Candidate) -> bool {
         self.scenario(candidate).is_ok_and(|scenario| scenario.topology(self.registry).is_ok())
     }
 
     fn is_reproduced(&self, candidate: &Candidate) -> bool {
         let Ok(setup) = self.setup(candidate) else { return false };
-        // The default of a key that was removed can be larger than its value was.
-        if self.max_size.is_some_and(|max| !PlanSize::of(&setup).fits(max)) {
+        // Removing a key can enlarge the run, because its default may exceed the old value.
+        if self.max_size.is_some_and(|max| !PlanSize::from_setup(&setup).fits(max)) {
             return false;
         }
-        // A plan that makes no sense in a smaller cluster may have no run at all.
-        let violation = catch_unwind(AssertUnwindSafe(|| match self.wanted.invariant {
+        // A plan that does not fit a smaller cluster may make the run panic.
+        let violation = catch_unwind(AssertUnwindSafe(|| match self.reason.invariant {
             Invariant::NoPanic => setup.run().violations().first().cloned(),
             _ => Run::new(setup).first_violation(),
         }));
         let Ok(Some(violation)) = violation else { return false };
-        Reason::of(&violation) == self.wanted && (!self.clean_passes || self.passes(candidate))
+        FailureKey::of(&violation) == self.reason && (!self.must_pass_without_bugs || self.passes_without_bugs(candidate))
     }
 }
 
 /// The search for a smaller run of the stream engine.
-type Shrinker<'a> = Search<'a, Bench<'a>>;
+type Shrinker<'a> = Search<'a, CandidateRunner<'a>>;
 
 impl Shrinker<'_> {
-    fn all(&mut self, outcome: &RunOutcome) {
+    /// Runs all passes repeatedly, until none makes progress or the budget is exhausted.
+    fn run_passes(&mut self, outcome: &RunOutcome) {
         type Pass<'a> = (&'static str, fn(&mut Shrinker<'a>));
         let passes: [Pass<'_>; 11] = [
-            ("faults", Shrinker::faults),
-            ("other futures", Shrinker::futures),
-            ("forks", Shrinker::forks),
-            ("rare events", Shrinker::rare_events),
-            ("operations", Shrinker::operations),
-            ("planted bugs", Shrinker::bugs),
-            ("records", Shrinker::records),
-            ("machines", Shrinker::machines),
-            ("tasks", Shrinker::tasks),
-            ("settings", Shrinker::settings),
-            ("times", Shrinker::plain),
+            ("faults", Shrinker::shrink_faults),
+            ("other futures", Shrinker::replace_faults_with_forks),
+            ("forks", Shrinker::shrink_forks),
+            ("rare events", Shrinker::shrink_rare_events),
+            ("operations", Shrinker::shrink_operations),
+            ("planted bugs", Shrinker::shrink_bugs),
+            ("records", Shrinker::shrink_records),
+            ("machines", Shrinker::shrink_machines),
+            ("tasks", Shrinker::shrink_tasks),
+            ("settings", Shrinker::shrink_settings),
+            ("times", Shrinker::simplify),
         ];
-        // Less input, a smaller cluster or other settings have other metrics: such a run would miss
-        // a threshold for another reason. Likewise, less input gives other rows than the expected.
-        let passes = match self.failure.wanted.invariant {
+        // A smaller input, a smaller cluster or other settings change the metrics, so the run would
+        // miss a threshold for another reason. A smaller input also changes the expected rows.
+        let passes = match self.failure.reason.invariant {
             Invariant::Threshold | Invariant::ExpectedRows => &passes[..6],
             _ => &passes[..],
         };
-        self.trying = "faults";
+        self.pass = "faults";
         self.guess_faults(outcome);
         loop {
             let before = self.accepted;
-            for (trying, pass) in passes {
+            for (name, pass) in passes {
                 let accepted = self.accepted;
-                self.trying = trying;
+                self.pass = name;
                 pass(self);
                 if self.accepted > accepted
                     && let Ok(setup) = self.failure.setup(&self.best)
                 {
-                    self.failure.max_size = Some(PlanSize::of(&setup));
+                    self.failure.max_size = Some(PlanSize::from_setup(&setup));
                 }
             }
-            if self.accepted == before || self.is_spent() {
+            if self.accepted == before || self.is_exhausted() {
                 return;
             }
         }
     }
 
-    /// The best candidate's scenario.
+    /// Parses the scenario of the best candidate.
     fn scenario(&self) -> Option<Scenario> {
         self.failure.scenario(&self.best).ok()
     }
 
-    /// Runs the best candidate to its end.
-    fn shrunk(self, before: PlanSize, earlier: u64) -> Result<Shrunk, Problem> {
+    /// Runs the best candidate to completion and builds the result.
+    fn finish(self, before: PlanSize, earlier_runs: u64) -> Result<ShrunkCase, Diagnostic> {
         let setup = self.failure.setup(&self.best)?;
-        let after = PlanSize::of(&setup);
-        let (runs, ended_early) = (earlier + self.runs, self.is_spent());
+        let after = PlanSize::from_setup(&setup);
+        let (runs, ended_early) = (earlier_runs + self.runs, self.is_exhausted());
         let shrinkage = Shrinkage { runs, before, after, ended_early };
         let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
         let outcome = setup.run();
         let signature = Signature::of(&outcome);
         let signature = signature.expect("the best candidate fails");
         let case = Case { shrunk: Some(shrinkage), ..Case::new(&scenario, &outcome)? };
-        Ok(Shrunk { case, shrinkage, scenario, topology, outcome, signature })
+        Ok(ShrunkCase { case, shrinkage, scenario, topology, outcome, signature })
     }
 }
 
 impl PlanSize {
-    /// Whether none of its numbers is above that of `max`.
+    /// Whether no count exceeds the corresponding count of `max`.
     pub fn fits(self, max: PlanSize) -> bool {
         let numbers = |size| {
             let PlanSize { faults, rare_events, operations, bugs, records, machines, tasks } = size;
@@ -367,7 +362,7 @@ impl PlanSize {
         numbers(self).into_iter().zip(numbers(max)).all(|(number, max)| number <= max)
     }
 
-    fn of(setup: &Setup) -> PlanSize {
+    fn from_setup(setup: &Setup) -> PlanSize {
         let count = |n: usize| n as u64;
         PlanSize {
             faults: count(setup.plan.faults.len()),
@@ -375,7 +370,7 @@ impl PlanSize {
             operations: count(setup.plan.operations.len()),
             bugs: count(setup.bugs.len()),
             records: setup.log.len(),
-            machines: count(Places::new(&setup.scenario).machines().len()),
+            machines: count(ClusterLayout::new(&setup.scenario).machines().len()),
             tasks: setup.topology.components().iter().map(|c| c.tasks().count() as u64).sum(),
         }
     }

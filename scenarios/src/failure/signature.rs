@@ -1,5 +1,5 @@
-//! By what failures are told apart: the invariant that broke first, the component that broke it,
-//! and what the cluster was about.
+//! Failure signatures, by which failures are grouped: the first broken invariant, the component
+//! that broke it, and the phase of the run.
 
 use std::fmt;
 
@@ -8,16 +8,17 @@ use serde::{Deserialize, Serialize};
 use crate::checkers::finding::{Finding, Invariant, Subject, Violation};
 use crate::outcome::RunOutcome;
 
-/// What failures of one kind have in common: that which broke first, who broke it and when.
+/// Key that groups failures of the same kind.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Signature {
     /// The invariant that broke first.
     pub law: String,
-    /// The component that broke it; where there is none, the role of the processes that did, or
-    /// `cluster`.
+    /// The component that broke the invariant. If there is none, the role of the responsible
+    /// processes, or `cluster`.
     pub component: String,
-    /// `calm` before the first fault; in a restart which phase of that; `lull` after the last fault
-    /// and all restarts; otherwise `storm`. Of a threshold, which is about all of them, `run`.
+    /// Phase of the run: `calm` before the first fault; the name of the restart phase during a
+    /// restart; `lull` after the last fault and all restarts; otherwise `storm`. For thresholds and
+    /// expected rows, which cover the whole run, it is `run`.
     pub phase: String,
 }
 
@@ -28,7 +29,7 @@ impl fmt::Display for Signature {
 }
 
 impl Signature {
-    /// The signature of a run; none unless it is broken.
+    /// Returns the signature of the run's first violation, if there is one.
     pub fn of(outcome: &RunOutcome) -> Option<Signature> {
         let violation = outcome.violations().first()?;
         Some(Signature {
@@ -39,36 +40,36 @@ impl Signature {
     }
 }
 
-/// Why a run is broken: a signature without the phase. In which restart a checker notices, and
-/// whether other faults are still to come, depends on faults that have nothing to do with it.
+/// A signature without the phase. Shrinking compares these, because the phase in which a checker
+/// notices a violation depends on unrelated faults.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Reason {
+pub(crate) struct FailureKey {
     pub(crate) invariant: Invariant,
     subject: Subject,
-    /// The message of a panic, up to the first number: numbers differ from run to run.
+    /// Panic message up to its first digit, because numbers differ between runs.
     message: Option<String>,
 }
 
-impl Reason {
-    pub(crate) fn of(violation: &Violation) -> Reason {
+impl FailureKey {
+    pub(crate) fn of(violation: &Violation) -> FailureKey {
         let message = match &violation.finding {
             Finding::Panicked { message, .. } => {
                 Some(message.0.chars().take_while(|c| !c.is_ascii_digit()).collect())
             }
             _ => None,
         };
-        Reason { invariant: violation.invariant(), subject: violation.subject.clone(), message }
+        FailureKey { invariant: violation.invariant(), subject: violation.subject.clone(), message }
     }
 }
 
-/// What the cluster was about when an invariant broke.
+/// Returns the phase of the run in which the violation occurred.
 fn phase(violation: &Violation, outcome: &RunOutcome) -> &'static str {
     if matches!(violation.invariant(), Invariant::Threshold | Invariant::ExpectedRows) {
         return "run";
     }
     let at = violation.at;
-    let struck = outcome.faults.iter().filter(|fault| fault.took_effect).filter_map(|f| f.at);
-    if struck.clone().all(|fault| fault > at) {
+    let fault_times = outcome.faults.iter().filter(|fault| fault.took_effect).filter_map(|f| f.at);
+    if fault_times.clone().all(|fault| fault > at) {
         return "calm";
     }
     for restart in &outcome.restarts {
@@ -85,7 +86,7 @@ fn phase(violation: &Violation, outcome: &RunOutcome) -> &'static str {
             }
         }
     }
-    match struck.max() > Some(at) {
+    match fault_times.max() > Some(at) {
         true => "storm",
         false => "lull",
     }

@@ -1,11 +1,11 @@
-//! Suspicions: who was rightly suspected, and how late.
+//! Accuracy and delay of the failure detector.
 //!
-//! A suspicion is right if the life of the process that took part in the newest generation is over,
-//! or the process stands still, or no packet passes between it and whoever suspects it, in one
-//! direction at least. Slow links and lost packets are no excuse.
+//! A suspicion is correct if the suspect's incarnation in the newest generation has ended, if the
+//! suspect is paused, or if the link between it and the suspecting coordinator is cut in at least
+//! one direction. Slow links and packet loss do not justify a suspicion.
 
 use stormglass_engine::observation::{Observation, Suspicion};
-use stormglass_sim::fault::{Fault, Links, Weather};
+use stormglass_sim::fault::{Fault, Links, Impairment};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
@@ -14,35 +14,35 @@ use stormglass_sim::watch::Stamp;
 use super::histogram::Histogram;
 use crate::outcome::DetectionFacts;
 
-/// Who lives and can be reached, and who was suspected.
+/// Tracks which workers are alive and reachable, and classifies suspicions.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Detection {
-    workers: SortedMap<NodeId, Worker>,
+pub(super) struct DetectionMetrics {
+    workers: SortedMap<NodeId, WorkerLiveness>,
     pauses: Vec<Pause>,
-    cuts: Vec<Cut>,
-    fresh: Vec<Fresh>,
+    link_cuts: Vec<LinkCut>,
+    unclassified: Vec<NewSuspicion>,
     suspicions: u64,
-    wrong: u64,
+    false_suspicions: u64,
     delay: Histogram,
 }
 
-/// A suspicion since the last look.
+/// A suspicion raised since the last sample.
 #[derive(Clone, Copy, Debug)]
-struct Fresh {
+struct NewSuspicion {
     at: Instant,
     node: NodeId,
     reason: Suspicion,
-    /// When the suspect's life began.
+    /// Start of the suspect's current incarnation.
     started: Instant,
-    /// Since when it could not answer, as far as that was known.
-    trouble: Option<Instant>,
+    /// Time since which the suspect was known to be unable to respond.
+    unreachable_since: Option<Instant>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-struct Worker {
-    up: bool,
+struct WorkerLiveness {
+    is_up: bool,
     started: Instant,
-    /// When the life ended that takes part in the newest generation, or would.
+    /// End of the incarnation that was up when the newest generation was granted.
     ended: Option<Instant>,
 }
 
@@ -54,109 +54,108 @@ struct Pause {
 }
 
 #[derive(Clone, Debug)]
-struct Cut {
+struct LinkCut {
     links: Links,
     from: Instant,
     until: Instant,
 }
 
-impl Detection {
-    pub(super) fn observed(&mut self, at: Stamp, observation: &Observation) {
+impl DetectionMetrics {
+    pub(super) fn on_observation(&mut self, at: Stamp, observation: &Observation) {
         match *observation {
             Observation::WorkerStarted { node, .. } => {
                 let worker = self.workers.entry(node).or_default();
-                if worker.up {
-                    // It ended without a word.
+                if worker.is_up {
+                    // The previous incarnation ended without a report.
                     worker.ended.get_or_insert(at.time);
                 }
-                worker.up = true;
+                worker.is_up = true;
                 worker.started = at.time;
             }
             Observation::Granted { .. } => {
-                let up = self.workers.values_mut().filter(|worker| worker.up);
+                let up = self.workers.values_mut().filter(|worker| worker.is_up);
                 up.for_each(|worker| worker.ended = None);
             }
-            Observation::ZombieExit { node, .. } => self.ended(at.time, |of| of == node),
-            Observation::TaskFailed { .. } => self.ended(at.time, |of| of == at.node),
-            Observation::Suspected { node, reason } => self.suspected(at, node, reason),
+            Observation::ZombieExit { node, .. } => self.mark_ended(at.time, |of| of == node),
+            Observation::TaskFailed { .. } => self.mark_ended(at.time, |of| of == at.node),
+            Observation::Suspected { node, reason } => self.on_suspicion(at, node, reason),
             _ => {}
         }
     }
 
-    fn ended(&mut self, now: Instant, who: impl Fn(NodeId) -> bool) {
-        for (_, worker) in self.workers.iter_mut().filter(|(node, _)| who(**node)) {
-            if worker.up {
-                worker.up = false;
+    fn mark_ended(&mut self, now: Instant, is_affected: impl Fn(NodeId) -> bool) {
+        for (_, worker) in self.workers.iter_mut().filter(|(node, _)| is_affected(**node)) {
+            if worker.is_up {
+                worker.is_up = false;
                 worker.ended.get_or_insert(now);
             }
         }
     }
 
-    /// A fault strikes.
-    pub(super) fn injected(&mut self, now: Instant, fault: &Fault) {
+    pub(super) fn on_fault(&mut self, now: Instant, fault: &Fault) {
         match fault {
-            Fault::Crash { node } => self.ended(now, |of| of == *node),
-            Fault::CrashMachine { machine } => self.ended(now, |of| of.machine == *machine),
-            Fault::Pause { node, duration } => self.still(now, *node, *duration),
-            Fault::Weather { links, weather: Weather { speed: Some(0), .. }, duration }
+            Fault::Crash { node } => self.mark_ended(now, |of| of == *node),
+            Fault::CrashMachine { machine } => self.mark_ended(now, |of| of.machine == *machine),
+            Fault::Pause { node, duration } => self.on_pause(now, *node, *duration),
+            Fault::Impair { links, impairment: Impairment { speed: Some(0), .. }, duration }
             | Fault::Cut { links, duration } => {
-                self.cuts.retain(|cut| cut.until > now);
+                self.link_cuts.retain(|cut| cut.until > now);
                 let links = links.clone();
-                self.cuts.push(Cut { links, from: now, until: now + *duration });
+                self.link_cuts.push(LinkCut { links, from: now, until: now + *duration });
             }
             _ => {}
         }
     }
 
-    /// A process does not answer, from now on for so long.
-    fn still(&mut self, now: Instant, node: NodeId, duration: Span) {
+    fn on_pause(&mut self, now: Instant, node: NodeId, duration: Span) {
         self.pauses.retain(|pause| pause.until > now);
         self.pauses.push(Pause { node, from: now, until: now + duration });
     }
 
-    fn suspected(&mut self, at: Stamp, node: NodeId, reason: Suspicion) {
+    fn on_suspicion(&mut self, at: Stamp, node: NodeId, reason: Suspicion) {
         let started = self.workers.get(&node).map_or(Instant::ZERO, |worker| worker.started);
-        let trouble = self.trouble(at, node);
-        self.fresh.push(Fresh { at: at.time, node, reason, started, trouble });
+        let unreachable_since = self.unreachable_since(at, node);
+        self.unclassified.push(NewSuspicion { at: at.time, node, reason, started, unreachable_since });
     }
 
-    /// Who was suspected since the last look.
+    /// Returns the processes suspected since the last sample.
     pub(super) fn suspects(&self) -> impl Iterator<Item = NodeId> {
-        self.fresh.iter().map(|fresh| fresh.node)
+        self.unclassified.iter().map(|fresh| fresh.node)
     }
 
-    /// Judges the suspicions since the last look, with the instants at which processes died last.
-    pub(super) fn look(&mut self, died: impl Fn(NodeId) -> Option<Instant>) {
-        for Fresh { at, node, reason, started, trouble } in std::mem::take(&mut self.fresh) {
+    /// Classifies the suspicions since the last sample. `died` returns the last crash time of a
+    /// process.
+    pub(super) fn classify(&mut self, died: impl Fn(NodeId) -> Option<Instant>) {
+        for NewSuspicion { at, node, reason, started, unreachable_since: trouble } in std::mem::take(&mut self.unclassified) {
             self.suspicions += 1;
             let died = died(node).filter(|died| *died >= started && *died <= at);
             if let Some(since) = died.into_iter().chain(trouble).min() {
                 self.delay.add(at.since(since).as_nanos());
             } else if !matches!(reason, Suspicion::Reincarnated | Suspicion::TaskFailed) {
-                self.wrong += 1;
+                self.false_suspicions += 1;
             }
         }
     }
 
-    /// Since when a process cannot answer whoever suspects it.
-    fn trouble(&self, at: Stamp, node: NodeId) -> Option<Instant> {
+    /// Returns the time since which `node` cannot respond to the process that suspects it.
+    fn unreachable_since(&self, at: Stamp, node: NodeId) -> Option<Instant> {
         let ended = self.workers.get(&node).and_then(|worker| worker.ended);
-        let still = |pause: &&Pause| pause.node == node && pause.until > at.time;
+        let is_paused = |pause: &&Pause| pause.node == node && pause.until > at.time;
         let (one, other) = (node.machine, at.node.machine);
-        let apart = |cut: &&Cut| {
+        let separates = |cut: &&LinkCut| {
             let there = cut.links.covers(one, other);
             let back = cut.links.covers(other, one);
             cut.until > at.time && (there || back)
         };
-        let paused = self.pauses.iter().filter(still).map(|pause| pause.from).min();
-        let cut = self.cuts.iter().filter(apart).map(|cut| cut.from).min();
+        let paused = self.pauses.iter().filter(is_paused).map(|pause| pause.from).min();
+        let cut = self.link_cuts.iter().filter(separates).map(|cut| cut.from).min();
         [ended, paused, cut].into_iter().flatten().min()
     }
 
     pub(super) fn facts(&self) -> DetectionFacts {
         DetectionFacts {
             suspicions: self.suspicions,
-            wrong: self.wrong,
+            wrong: self.false_suspicions,
             delay: self.delay.quantiles(),
         }
     }

@@ -1,4 +1,4 @@
-//! Event time in the partitions of the input, and the partitions that hold watermarks.
+//! Event time in the input partitions, and the partitions that hold back watermarks.
 
 use std::collections::BTreeMap;
 
@@ -11,15 +11,16 @@ use stormglass_sim::time::{Instant, Span};
 use crate::oracle::dataflow::Dataflow;
 
 /// A partition, as one spout reads it.
-pub(crate) type Source = (ComponentId, Partition);
+pub(crate) type SpoutPartition = (ComponentId, Partition);
 
 /// Event time in the partitions, sampled about once a second.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct EventTimes {
-    sampled: Instant,
-    sources: BTreeMap<Source, SourceTime>,
-    /// By bolt: the longest standstill, its source, and the highest event time there.
-    pub(crate) longest: BTreeMap<ComponentId, (Span, Source, Option<i64>)>,
+    last_sample: Instant,
+    sources: BTreeMap<SpoutPartition, SourceTime>,
+    /// By bolt: the longest watermark stall, the partition that caused it, and that partition's
+    /// highest event time.
+    pub(crate) longest_stalls: BTreeMap<ComponentId, (Span, SpoutPartition, Option<i64>)>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -27,17 +28,17 @@ pub(crate) struct SourceTime {
     /// The highest event time so far; replays do not lower it.
     pub(crate) highest: Option<i64>,
     watermark: i64,
-    /// Whether it can hold a watermark: it is neither idle nor at its end.
+    /// Whether the partition can hold back a watermark: it is neither idle nor finished.
     is_active: bool,
-    /// When `highest` rose last.
-    rose: Instant,
-    /// Time since then in which it held a watermark while other sources advanced, and when that
-    /// was counted last.
-    held: (Span, Instant),
+    /// Last time at which `highest` increased.
+    advanced_at: Instant,
+    /// Time since `advanced_at` for which it held back a watermark while other sources advanced,
+    /// and when that was last updated.
+    stalled: (Span, Instant),
 }
 
 impl EventTimes {
-    /// Takes a sample of the source tasks that run, and notes which partitions hold watermarks.
+    /// Samples the running source tasks, and records which partitions hold back watermarks.
     pub(crate) fn sample<'a>(
         &mut self,
         now: Instant,
@@ -50,53 +51,53 @@ impl EventTimes {
             for read in partitions {
                 let known = self.sources.entry((spout.id, read.partition)).or_default();
                 if read.highest > known.highest {
-                    (known.highest, known.rose, known.held.0) = (read.highest, now, Span::ZERO);
+                    (known.highest, known.advanced_at, known.stalled.0) = (read.highest, now, Span::ZERO);
                 }
-                let behind = |time: i64| time.saturating_sub(strategy.disorder.as_millis() + 1);
-                known.watermark = known.highest.map_or(BEGINNING, behind);
-                known.is_active = !read.idle && !read.ended;
+                let watermark_of = |time: i64| time.saturating_sub(strategy.disorder.as_millis() + 1);
+                known.watermark = known.highest.map_or(BEGINNING, watermark_of);
+                known.is_active = !read.is_idle && !read.has_ended;
             }
         }
-        let interval = now.since(std::mem::replace(&mut self.sampled, now));
-        for bolt in timed_bolts(dataflow) {
+        let interval = now.since(std::mem::replace(&mut self.last_sample, now));
+        for bolt in event_time_bolts(dataflow) {
             let Some((source, mut time)) = self.slowest(dataflow, bolt) else { continue };
-            if time.rose == now || self.of(dataflow, bolt).all(|(_, other)| other.rose < now) {
+            if time.advanced_at == now || self.sources_of(dataflow, bolt).all(|(_, other)| other.advanced_at < now) {
                 continue;
             }
-            if time.held.1 < now {
-                time.held = (time.held.0 + interval, now);
+            if time.stalled.1 < now {
+                time.stalled = (time.stalled.0 + interval, now);
                 self.sources.insert(source, time);
             }
-            let stood = (time.held.0, source, time.highest);
-            let longest = self.longest.entry(bolt.id).or_insert(stood);
-            *longest = stood.max(*longest);
+            let stall = (time.stalled.0, source, time.highest);
+            let longest = self.longest_stalls.entry(bolt.id).or_insert(stall);
+            *longest = stall.max(*longest);
         }
     }
 
-    /// The sources of a bolt's watermarks.
-    fn of(
+    /// Returns the partitions that determine a bolt's watermark.
+    fn sources_of(
         &self,
         dataflow: &Dataflow,
         bolt: &Component,
-    ) -> impl Iterator<Item = (Source, SourceTime)> {
-        let upstream = &dataflow.parts[usize::from(bolt.id.0)].upstream;
+    ) -> impl Iterator<Item = (SpoutPartition, SourceTime)> {
+        let upstream = &dataflow.routing[usize::from(bolt.id.0)].upstream;
         let own = self.sources.iter().filter(|((spout, _), _)| upstream[usize::from(spout.0)]);
         own.map(|(source, time)| (*source, *time))
     }
 
-    /// The source with the lowest watermark among those of a bolt.
+    /// Returns the active partition with the lowest watermark among the sources of a bolt.
     pub(crate) fn slowest(
         &self,
         dataflow: &Dataflow,
         bolt: &Component,
-    ) -> Option<(Source, SourceTime)> {
-        let active = self.of(dataflow, bolt).filter(|(_, time)| time.is_active);
+    ) -> Option<(SpoutPartition, SourceTime)> {
+        let active = self.sources_of(dataflow, bolt).filter(|(_, time)| time.is_active);
         active.min_by_key(|(_, time)| time.watermark)
     }
 }
 
-/// The bolts with timers in event time, upstream ones first.
-pub(crate) fn timed_bolts(dataflow: &Dataflow) -> impl Iterator<Item = &Component> {
-    let timed = |of: &&Component| of.timing.timers.is_some() && of.timing.clock.is_some();
+/// Returns the bolts with event-time timers, upstream ones first.
+pub(crate) fn event_time_bolts(dataflow: &Dataflow) -> impl Iterator<Item = &Component> {
+    let timed = |of: &&Component| of.timing.timer_slot.is_some() && of.timing.watermark_slot.is_some();
     dataflow.topology.in_order().filter(timed)
 }

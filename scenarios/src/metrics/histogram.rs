@@ -1,13 +1,14 @@
-//! A histogram of times: 32 steps for each doubling, so quantiles are exact to 3 %.
+//! A log-linear histogram of durations. With 32 buckets per power of two, quantiles are accurate to
+//! 3 %.
 
 use stormglass_sim::time::Span;
 
 use crate::outcome::Quantiles;
 
-/// Steps for each doubling.
-const STEPS: u64 = 32;
+/// Number of buckets per power of two.
+const SUB_BUCKETS: u64 = 32;
 
-/// Counts of nanoseconds, in steps that grow with the value.
+/// Histogram of durations in nanoseconds, with buckets that widen with the value.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Histogram {
     counts: Vec<u32>,
@@ -15,44 +16,42 @@ pub(crate) struct Histogram {
     max: u64,
 }
 
-/// The step that a value falls into.
 #[inline]
-fn step(value: u64) -> usize {
-    if value < STEPS {
+fn bucket_of(value: u64) -> usize {
+    if value < SUB_BUCKETS {
         return value as usize;
     }
-    let doubling = u64::from(value.ilog2() - STEPS.ilog2());
-    (STEPS * doubling + (value >> doubling)) as usize
+    let shift = u64::from(value.ilog2() - SUB_BUCKETS.ilog2());
+    (SUB_BUCKETS * shift + (value >> shift)) as usize
 }
 
-/// The largest value of a step.
-fn top(step: usize) -> u64 {
-    let step = step as u64;
-    if step < 2 * STEPS {
+/// Returns the largest value in a bucket.
+fn upper_bound(bucket: usize) -> u64 {
+    let step = bucket as u64;
+    if step < 2 * SUB_BUCKETS {
         return step;
     }
-    let doubling = step / STEPS - 1;
-    ((step % STEPS + STEPS + 1) << doubling) - 1
+    let shift = step / SUB_BUCKETS - 1;
+    ((step % SUB_BUCKETS + SUB_BUCKETS + 1) << shift) - 1
 }
 
 impl Histogram {
     #[inline(always)]
     pub(crate) fn add(&mut self, value: u64) {
-        let at = step(value);
-        if at >= self.counts.len() {
-            self.grow(at + 1);
+        let bucket = bucket_of(value);
+        if bucket >= self.counts.len() {
+            self.grow(bucket + 1);
         }
-        self.counts[at] += 1;
+        self.counts[bucket] += 1;
         self.total += 1;
         self.max = self.max.max(value);
     }
 
     #[cold]
-    fn grow(&mut self, steps: usize) {
-        self.counts.resize(steps, 0);
+    fn grow(&mut self, buckets: usize) {
+        self.counts.resize(buckets, 0);
     }
 
-    /// Adds all of another.
     pub(crate) fn merge(&mut self, other: &Histogram) {
         if other.counts.len() > self.counts.len() {
             self.grow(other.counts.len());
@@ -65,7 +64,7 @@ impl Histogram {
     }
 
     pub(crate) fn quantiles(&self) -> Quantiles {
-        let at = |percent: u64| Span::nanos(self.at(percent));
+        let at = |percent: u64| Span::nanos(self.percentile(percent));
         Quantiles {
             count: self.total,
             p50: at(50),
@@ -75,14 +74,15 @@ impl Histogram {
         }
     }
 
-    /// The least upper bound of a step below or at which so many percent of the values lie.
-    fn at(&self, percent: u64) -> u64 {
-        let wanted = (self.total * percent).div_ceil(100);
+    /// Returns the upper bound of the bucket that contains the percentile, at most the maximum
+    /// value.
+    fn percentile(&self, percent: u64) -> u64 {
+        let rank = (self.total * percent).div_ceil(100);
         let mut seen = 0;
-        for (step, count) in self.counts.iter().enumerate() {
+        for (bucket, count) in self.counts.iter().enumerate() {
             seen += u64::from(*count);
-            if seen >= wanted && seen > 0 {
-                return top(step).min(self.max);
+            if seen >= rank && seen > 0 {
+                return upper_bound(bucket).min(self.max);
             }
         }
         self.max

@@ -1,4 +1,4 @@
-//! How busy each component and each machine was.
+//! Utilization of components and machines.
 
 use stormglass_engine::api::topology::Component;
 use stormglass_engine::model::ids::TaskId;
@@ -9,53 +9,55 @@ use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Rate;
 
-use super::useful::Useful;
-use super::{SAMPLE, per_second};
+use super::useful::WorkTracker;
+use super::{SAMPLE_INTERVAL, milli_per_second};
 use crate::outcome::{ComponentFacts, LoadFacts};
 
 #[cfg(test)]
 mod tests;
 
-/// A device that is busy for more of the time, in millionths, has no rest.
-const NO_REST: u64 = 900_000;
+/// Share of the time, in millionths, above which a device counts as saturated.
+const SATURATION_PPM: u64 = 900_000;
 
-/// What was seen of tasks and machines, as Flink once sampled back-pressure.
+/// Samples the load of tasks and machines, like Flink's former back-pressure sampling.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Load {
-    /// How often somebody looked after tuples had been executed, and when that was last.
-    looks: u64,
+pub(crate) struct LoadSampler {
+    /// Number of samples before which tuples had been executed.
+    samples: u64,
+    /// Time of the last such sample.
     worked_until: Instant,
-    /// Tuples executed at the last look.
+    /// Number of tuples executed up to the last sample.
     executed: u64,
-    /// By task: at how many of these looks it was held up by those that it sends to, and how many
-    /// tuples waited for it at all of them together.
-    held_up: Vec<u64>,
+    /// By task: number of samples in which it was back-pressured.
+    back_pressured: Vec<u64>,
+    /// By task: number of queued input tuples, summed over all samples.
     waiting: Vec<u64>,
-    /// The most bytes of memory that all processes together held at a look.
+    /// Maximum sampled memory of all processes together, in bytes.
     peak_memory: u64,
-    devices: Devices,
+    devices: DeviceSamples,
 }
 
-/// How often devices were busy while the job waited for a checkpoint or a restore.
+/// Samples of device activity while the job waits for a checkpoint or a restore.
 #[derive(Clone, Debug, Default)]
-struct Devices {
-    /// Looks after this instant and this number of completed checkpoints count.
+struct DeviceSamples {
+    /// Start of the sampling period: a time and a number of completed checkpoints.
     since: (Instant, u64),
-    looks: u64,
+    samples: u64,
     busy: SortedMap<(MachineId, Device), u64>,
-    /// Bytes that the disks of stores had moved at the first look and at the last one.
-    stored: Option<(u64, u64)>,
-    /// Looks since these disks last moved something.
-    rested: u64,
-    /// Looks at which these disks had moved something within the last second.
-    storing: u64,
-    /// The first look, and how many requests an object store had taken by then.
+    /// Total bytes transferred by the stores' disks, at the first and at the last sample.
+    store_bytes: Option<(u64, u64)>,
+    /// Number of samples since the stores' disks last transferred data.
+    idle_samples: u64,
+    /// Number of samples at which the stores' disks had transferred data within the last second.
+    active_samples: u64,
+    /// Time of the first sample, and the number of requests that the object store had accepted by
+    /// then.
     requests: Option<(Instant, u64)>,
 }
 
-impl Load {
-    /// Looks at the tasks of some workers, if anything was executed since the last time.
-    pub(crate) fn look<'a>(
+impl LoadSampler {
+    /// Samples the tasks of `workers`, unless nothing was executed since the last sample.
+    pub(crate) fn sample_tasks<'a>(
         &mut self,
         now: Instant,
         executed: u64,
@@ -66,99 +68,99 @@ impl Load {
             return;
         }
         (self.executed, self.worked_until) = (executed, now);
-        self.looks += 1;
-        let Load { held_up, waiting, .. } = self;
+        self.samples += 1;
+        let LoadSampler { back_pressured: held_up, waiting, .. } = self;
         held_up.resize(usize::from(tasks), 0);
         waiting.resize(usize::from(tasks), 0);
         for worker in workers {
-            worker.pressure(|task| held_up[at(task)] += 1, |to, tuples| waiting[at(to)] += tuples);
+            worker.visit_backpressure(|task| held_up[task_index(task)] += 1, |to, tuples| waiting[task_index(to)] += tuples);
         }
     }
 
-    /// Takes note of the memory that all processes together hold now.
-    pub(crate) fn look_at_memory(&mut self, bytes: u64) {
+    /// Records the current memory use of all processes together.
+    pub(crate) fn sample_memory(&mut self, bytes: u64) {
         self.peak_memory = self.peak_memory.max(bytes);
     }
 
-    /// The most memory that was held at a look.
+    /// Returns the maximum sampled memory, in bytes.
     pub(crate) fn peak_memory(&self) -> u64 {
         self.peak_memory
     }
 
-    /// Looks at devices while the job waits for them. What was seen before `since`, an instant and
-    /// a number of completed checkpoints, does not count.
-    pub(crate) fn look_at_devices(
+    /// Samples the devices while the job waits for them. A change of `since` (a time and a number
+    /// of completed checkpoints) discards the earlier samples.
+    pub(crate) fn sample_devices(
         &mut self,
         since: (Instant, u64),
         busy: impl Iterator<Item = (MachineId, Device)>,
         stored: u64,
     ) {
         if self.devices.since != since {
-            self.devices = Devices { since, ..Devices::default() };
+            self.devices = DeviceSamples { since, ..DeviceSamples::default() };
         }
-        self.devices.looks += 1;
+        self.devices.samples += 1;
         busy.for_each(|device| *self.devices.busy.entry(device).or_default() += 1);
-        let (first, last) = self.devices.stored.unwrap_or((stored, stored));
-        self.devices.stored = Some((first, stored));
-        self.devices.rested = if stored > last { 0 } else { self.devices.rested + 1 };
-        self.devices.storing += u64::from(SAMPLE * self.devices.rested < Span::secs(1));
+        let (first, last) = self.devices.store_bytes.unwrap_or((stored, stored));
+        self.devices.store_bytes = Some((first, stored));
+        self.devices.idle_samples = if stored > last { 0 } else { self.devices.idle_samples + 1 };
+        self.devices.active_samples += u64::from(SAMPLE_INTERVAL * self.devices.idle_samples < Span::secs(1));
     }
 
-    /// Bytes per second that stores have moved, if they did so nearly all the time while the job
-    /// has waited for about this time.
-    pub(crate) fn storing(&self, waited: Span) -> Option<u64> {
-        let Devices { looks, storing, stored, .. } = &self.devices;
+    /// Returns the stores' throughput in bytes per second, if they were active almost continuously
+    /// for about `waited` or longer.
+    pub(crate) fn store_throughput(&self, waited: Span) -> Option<u64> {
+        let DeviceSamples { samples: looks, active_samples: storing, store_bytes: stored, .. } = &self.devices;
         let (first, last) = (*stored)?;
-        let long = SAMPLE * *looks >= waited.scale(9, 10);
-        (long && last > first && storing * 1_000_000 > looks * NO_REST)
-            .then(|| per_second(last - first, SAMPLE * *looks) / 1_000)
+        let is_long_enough = SAMPLE_INTERVAL * *looks >= waited.scale(9, 10);
+        (is_long_enough && last > first && storing * 1_000_000 > looks * SATURATION_PPM)
+            .then(|| milli_per_second(last - first, SAMPLE_INTERVAL * *looks) / 1_000)
     }
 
-    /// Looks at the number of requests that an object store has taken, after the devices.
-    pub(crate) fn look_at_requests(&mut self, now: Instant, taken: u64) {
-        self.devices.requests.get_or_insert((now, taken));
+    /// Samples the number of requests that the object store has accepted. Call it after
+    /// `sample_devices`.
+    pub(crate) fn sample_requests(&mut self, now: Instant, accepted: u64) {
+        self.devices.requests.get_or_insert((now, accepted));
     }
 
-    /// Whether an object store has taken most of the requests that its limit allows, if the job has
-    /// waited for at least this time. Those that were refused come again later.
-    pub(crate) fn is_limited(&self, limit: Rate, waited: Span, now: Instant, taken: u64) -> bool {
+    /// Whether the object store has run at more than two thirds of its request limit for at least
+    /// `waited`. Refused requests are retried later.
+    pub(crate) fn is_rate_limited(&self, limit: Rate, waited: Span, now: Instant, accepted: u64) -> bool {
         let Some((since, before)) = self.devices.requests else { return false };
-        let needed = limit.time_for(taken.saturating_sub(before));
+        let needed = limit.time_for(accepted.saturating_sub(before));
         now.since(since) >= waited && needed.scale(3, 2) > now.since(since)
     }
 
-    /// The device that was busy all the time, if the job has waited for at least this time. Of
-    /// several, the busiest.
-    pub(crate) fn without_rest(&self, waited: Span) -> Option<(MachineId, Device)> {
-        let Devices { looks, busy, .. } = &self.devices;
-        if SAMPLE * *looks < waited {
+    /// Returns the busiest device, if it is saturated and the samples cover at least `waited`.
+    pub(crate) fn saturated_device(&self, waited: Span) -> Option<(MachineId, Device)> {
+        let DeviceSamples { samples: looks, busy, .. } = &self.devices;
+        if SAMPLE_INTERVAL * *looks < waited {
             return None;
         }
         let (device, times) = busy.iter().max_by_key(|(_, times)| **times)?;
-        (times * 1_000_000 > looks * NO_REST).then_some(*device)
+        (times * 1_000_000 > looks * SATURATION_PPM).then_some(*device)
     }
 
-    /// When a task executed something last.
+    /// Returns the time of the last sample before which a task had executed something.
     pub(super) fn worked_until(&self) -> Instant {
         self.worked_until
     }
 
-    /// Each component, from an instant until there was no more to do.
-    pub(super) fn facts(&self, from: Instant, useful: &Useful) -> Vec<ComponentFacts> {
+    /// Returns the load of each component, from `from` until the last execution.
+    pub(super) fn facts(&self, from: Instant, useful: &WorkTracker) -> Vec<ComponentFacts> {
         let window = self.worked_until.since(from);
-        let of = |all: &[u64], task: TaskId| all.get(at(task)).copied().unwrap_or(0);
+        let count_of = |all: &[u64], task: TaskId| all.get(task_index(task)).copied().unwrap_or(0);
         let facts = |component: &Component| {
             let tasks = component.tasks();
             let by_task: Vec<LoadFacts> = tasks
                 .clone()
                 .map(|task| LoadFacts {
-                    busy: share(useful.busy(task), window),
-                    back_pressured: of(&self.held_up, task) * 1_000_000 / self.looks.max(1),
-                    ..self.flow(useful.executions(task), of(&self.waiting, task), window)
+                    busy: share_ppm(useful.busy_time(task), window),
+                    back_pressured: count_of(&self.back_pressured, task) * 1_000_000 / self.samples.max(1),
+                    ..self.flow(useful.executions(task), count_of(&self.waiting, task), window)
                 })
                 .collect();
             let executed = by_task.iter().map(|task| task.executed).sum();
-            let waiting = tasks.map(|task| of(&self.waiting, task)).sum();
+            let waiting = tasks.map(|task| count_of(&self.waiting, task)).sum();
             let busy = by_task.iter().map(|task| task.busy);
             ComponentFacts {
                 component: component.name.to_string(),
@@ -179,24 +181,25 @@ impl Load {
         useful.topology().components().iter().map(facts).collect()
     }
 
-    /// Throughput and waiting time. `waiting` counts the waiting tuples of all looks.
+    /// Computes throughput and waiting time. `waiting` is the sum of the queued tuples over all
+    /// samples.
     fn flow(&self, executed: u64, waiting: u64, window: Span) -> LoadFacts {
-        let looks = self.looks.max(1);
+        let samples = self.samples.max(1);
         LoadFacts {
             executed,
-            throughput: per_second(executed, window),
-            waiting: waiting / looks,
-            wait: window.scale(waiting, (executed * looks).max(1)),
+            throughput: milli_per_second(executed, window),
+            waiting: waiting / samples,
+            wait: window.scale(waiting, (executed * samples).max(1)),
             ..LoadFacts::default()
         }
     }
 }
 
-fn at(task: TaskId) -> usize {
+fn task_index(task: TaskId) -> usize {
     usize::from(task.0) - 1
 }
 
-fn share(busy: Span, window: Span) -> u64 {
+fn share_ppm(busy: Span, window: Span) -> u64 {
     let share = u128::from(busy.as_nanos()) * 1_000_000 / u128::from(window.as_nanos().max(1));
     u64::try_from(share).unwrap_or(u64::MAX)
 }

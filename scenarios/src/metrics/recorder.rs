@@ -1,4 +1,4 @@
-//! Records how much flows when, and how long processes live.
+//! Records the time series of a run and the lifetimes of its processes.
 
 use stormglass_engine::observation::Observation;
 use stormglass_sim::node::NodeId;
@@ -6,82 +6,81 @@ use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::watch::Stamp;
 
-use super::series::Counter;
-use crate::outcome::recording::{Life, TimeSeries};
+use super::series::SeriesBuilder;
+use crate::outcome::recording::{ProcessLifetime, TimeSeries};
 
 #[cfg(test)]
 mod tests;
 
-/// The recording so far.
+/// Records the time series and process lifetimes.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Recorder {
-    counter: Counter,
+pub(crate) struct HistoryRecorder {
+    series: SeriesBuilder,
     /// Records that had arrived at the last sample.
     arrived: u64,
-    pub(crate) lives: Vec<Life>,
-    /// Where the newest life of a process stands in the list.
+    pub(crate) lifetimes: Vec<ProcessLifetime>,
+    /// Index in `lifetimes` of each process's newest incarnation.
     newest: SortedMap<NodeId, usize>,
 }
 
-impl Recorder {
-    /// A source read a record, for the first time or again.
-    pub(crate) fn read(&mut self, now: Instant, first: bool) {
-        let bucket = self.counter.now(now);
-        match first {
+impl HistoryRecorder {
+    /// Counts a record that a source read, for the first time or again.
+    pub(crate) fn on_read(&mut self, now: Instant, is_first: bool) {
+        let bucket = self.series.bucket_at(now);
+        match is_first {
             true => bucket.read += 1,
-            false => bucket.again += 1,
+            false => bucket.replayed += 1,
         }
     }
 
-    /// A bolt or sink executed tuples.
-    pub(crate) fn hops(&mut self, now: Instant, tuples: u64) {
-        self.counter.now(now).hops += tuples;
+    /// Counts tuples that a bolt or sink executed.
+    pub(crate) fn on_executed(&mut self, now: Instant, tuples: u64) {
+        self.series.bucket_at(now).hops += tuples;
     }
 
-    /// Time from the arrival of a record until its output became visible.
-    pub(crate) fn visible(&mut self, now: Instant, latency: Span) {
-        self.counter.visible(now, latency);
+    /// Counts a visible output. `latency` is the time since the arrival of its record.
+    pub(crate) fn on_visible(&mut self, now: Instant, latency: Span) {
+        self.series.on_visible(now, latency);
     }
 
-    /// What had arrived by now, and how much of it was not read. What arrived since the last look
-    /// belongs to the time before this one.
-    pub(crate) fn sampled(&mut self, now: Instant, arrived: u64, lag: u64) {
+    /// Records the total number of arrived records and the lag. Arrivals since the last sample
+    /// belong to the bucket just before `now`.
+    pub(crate) fn on_sample(&mut self, now: Instant, arrived: u64, lag: u64) {
         let before = Instant(now.nanos().saturating_sub(1));
-        let bucket = self.counter.now(before);
+        let bucket = self.series.bucket_at(before);
         bucket.arrived += arrived - self.arrived;
         bucket.lag = bucket.lag.max(lag);
         self.arrived = arrived;
     }
 
-    /// Whether a process was seen to be up.
-    pub(crate) fn looked(&mut self, now: Instant, node: NodeId, incarnation: u32, up: bool) {
+    /// Records whether an incarnation of a process is up.
+    pub(crate) fn on_liveness(&mut self, now: Instant, node: NodeId, incarnation: u32, is_up: bool) {
         let newest = self.newest.get(&node).copied();
-        let current = newest.map(|at| &mut self.lives[at]).filter(|life| life.until.is_none());
+        let current = newest.map(|at| &mut self.lifetimes[at]).filter(|life| life.until.is_none());
         match current {
-            Some(life) if life.incarnation == incarnation && up => return,
+            Some(life) if life.incarnation == incarnation && is_up => return,
             Some(life) => life.until = Some(now),
             None => {}
         }
-        if up {
-            self.newest.insert(node, self.lives.len());
-            self.lives.push(Life { node, incarnation, from: now, until: None });
+        if is_up {
+            self.newest.insert(node, self.lifetimes.len());
+            self.lifetimes.push(ProcessLifetime { node, incarnation, from: now, until: None });
         }
     }
 
-    /// Takes note of lives that begin or end.
-    pub(crate) fn observed(&mut self, at: Stamp, observation: &Observation) {
+    /// Records the reported starts and exits of workers.
+    pub(crate) fn on_observation(&mut self, at: Stamp, observation: &Observation) {
         let now = at.time;
         match *observation {
             Observation::WorkerStarted { node, incarnation } if node == at.node => {
-                self.looked(now, node, incarnation, true);
+                self.on_liveness(now, node, incarnation, true);
             }
-            Observation::ZombieExit { node, .. } => self.looked(now, node, at.incarnation, false),
+            Observation::ZombieExit { node, .. } => self.on_liveness(now, node, at.incarnation, false),
             _ => {}
         }
     }
 
-    /// How much flowed.
     pub(crate) fn series(&self) -> TimeSeries {
-        self.counter.series()
+        self.series.series()
     }
 }

@@ -1,11 +1,11 @@
 //! Recoveries: from a fault until outputs are as timely as those of the same job without faults.
 //!
 //! This is the only place that computes a recovery time. It is a pure function of the faults, the
-//! restarts and the times at which the run was late. Those that overlap form one recovery.
+//! restarts and the intervals in which the run was late. Overlapping intervals form one recovery.
 
 use stormglass_sim::time::{Instant, Span};
 
-use super::timeliness::{Late, LateKind, Timeliness};
+use super::timeliness::{Overdue, OverdueKind, Timeliness};
 use crate::outcome::{RecoveryFacts, RestartFacts, RestartReason, UnknownRecovery};
 
 #[cfg(test)]
@@ -17,28 +17,28 @@ pub(crate) struct ActiveFault {
     /// Number of the fault in the plan, from 1.
     pub(crate) number: usize,
     pub(crate) at: Instant,
-    /// When it has healed.
+    /// Time at which the fault has healed.
     pub(crate) until: Instant,
 }
 
-/// The course of a run with faults.
+/// Faults and restarts of a run, from which its recoveries are computed.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct History<'a> {
-    /// In the order of time.
+pub(crate) struct FaultHistory<'a> {
+    /// In chronological order.
     pub(crate) faults: &'a [ActiveFault],
     pub(crate) restarts: &'a [RestartFacts],
-    /// Whether a restart stops the job. With active replication other copies work meanwhile.
+    /// Whether a restart stops the job. With active replication, other copies keep working.
     pub(crate) restarts_stop: bool,
-    /// When the job had done all its work, if it has.
+    /// Time at which the job had done all its work; `Instant::FAR` if it never did.
     pub(crate) finished: Instant,
-    /// When the last record arrived.
+    /// Arrival time of the last record.
     pub(crate) input_ended: Instant,
     pub(crate) ended: Instant,
     /// Why the last recovery has no end, if the job did not finish its work.
     pub(crate) unfinished: Option<UnknownRecovery>,
 }
 
-/// The time that one recovery takes.
+/// Time interval of one recovery.
 #[derive(Clone, Copy, Debug)]
 struct Period {
     fault: Option<usize>,
@@ -49,19 +49,19 @@ struct Period {
 /// A reason for a recovery to begin or to continue.
 enum Evidence<'a> {
     Restart(&'a RestartFacts),
-    Late(Late),
+    Late(Overdue),
 }
 
-impl History<'_> {
-    /// The recoveries of the run, in order.
+impl FaultHistory<'_> {
+    /// Returns the recoveries of the run, in order.
     pub(crate) fn recoveries(&self, timeliness: &Timeliness) -> Vec<RecoveryFacts> {
         let late = timeliness.late_executions.iter().chain(&timeliness.late_outputs);
-        self.recoveries_from(late.copied(), &timeliness.silences)
+        self.recoveries_from(late.copied(), &timeliness.long_gaps)
     }
 
     fn recoveries_from(
         &self,
-        late: impl Iterator<Item = Late>,
+        late: impl Iterator<Item = Overdue>,
         silences: &[(Instant, Span)],
     ) -> Vec<RecoveryFacts> {
         let restarts = self.restarts.iter().map(|of| (of.began, Evidence::Restart(of)));
@@ -70,13 +70,13 @@ impl History<'_> {
         let mut periods = Vec::new();
         for (_, evidence) in all {
             let period = match evidence {
-                Evidence::Restart(restart) => self.of_restart(restart, periods.last()),
-                Evidence::Late(late) => self.of_late(late, periods.last()),
+                Evidence::Restart(restart) => self.restart_period(restart, periods.last()),
+                Evidence::Late(late) => self.delay_period(late, periods.last()),
             };
             periods.extend(period);
             merge(&mut periods);
         }
-        // A silence that is too short to be late by itself has delayed outputs all the same.
+        // An output gap that is too short to count as late has still delayed outputs.
         for (at, added) in silences {
             let recovered = periods.iter().rfind(|period| period.began <= *at).map(|of| of.end);
             let later = self.last_fault(*at).filter(|fault| Some(fault.at) > recovered);
@@ -100,40 +100,42 @@ impl History<'_> {
         self.faults.iter().rfind(|fault| fault.at <= until)
     }
 
-    /// A restart that a fault caused begins a recovery. Others occur without faults, too: they only
-    /// prolong one. Tasks that spread when all work is done delay nothing.
-    fn of_restart(&self, restart: &RestartFacts, last: Option<&Period>) -> Option<Period> {
+    /// Returns the recovery period of a restart, if it has one. A restart after a failure begins a
+    /// recovery. Planned restarts also occur without faults, so they only prolong one. Spreading
+    /// tasks after a fault counts, unless all work is done.
+    fn restart_period(&self, restart: &RestartFacts, last: Option<&Period>) -> Option<Period> {
         let began = restart.began;
         let after_fault =
             restart.reason == RestartReason::Spread && self.last_fault(began).is_some();
-        let counts = restart.reason.is_failure()
+        let is_relevant = restart.reason.is_failure()
             || after_fault && self.restarts_stop && began < self.finished
             || last.is_some_and(|last| began <= last.end);
         let end = if self.restarts_stop { restart.end() } else { began };
-        counts.then_some(Period { fault: restart.fault, began, end })
+        is_relevant.then_some(Period { fault: restart.fault, began, end })
     }
 
-    /// A delay belongs to the recovery during which its record waited, unless a later fault was
-    /// active meanwhile. Without either it is chance, unless it is too long for that.
-    fn of_late(&self, late: Late, last: Option<&Period>) -> Option<Period> {
-        let Late { pending, due, done, kind } = late;
+    /// Returns the recovery period of a delay, if it has one. A delay belongs to the recovery
+    /// during which its record waited, unless a later fault was active meanwhile. With neither, it
+    /// is ignored as noise unless it is very long.
+    fn delay_period(&self, late: Overdue, last: Option<&Period>) -> Option<Period> {
+        let Overdue { waiting_since: pending, due, done, kind } = late;
         let prolonged = last.map(|last| Period { end: done, ..*last });
         let waited = last.filter(|last| pending <= last.end);
-        if kind == LateKind::Execution {
+        if kind == OverdueKind::Execution {
             return waited.and(prolonged);
         }
         let active = self.faults.iter().rfind(|fault| fault.at <= due && fault.until >= pending);
         if waited.is_some_and(|last| due <= last.end || active.is_none_or(|of| of.at <= last.end)) {
             return prolonged;
         }
-        // A job that is on time again after a restart has recovered, though on fewer machines.
+        // A job that is on time again after a restart has recovered, even on fewer machines.
         let restarted = |fault: &ActiveFault| {
-            let by_it = |of: &RestartFacts| of.fault == Some(fault.number) && of.began <= due;
-            self.restarts_stop && self.restarts.iter().any(by_it)
+            let is_caused = |of: &RestartFacts| of.fault == Some(fault.number) && of.began <= due;
+            self.restarts_stop && self.restarts.iter().any(is_caused)
         };
-        let active = active.filter(|of| kind == LateKind::VeryLateOutput || !restarted(of));
+        let active = active.filter(|of| kind == OverdueKind::VeryLateOutput || !restarted(of));
         let meanwhile = || self.faults.iter().find(|fault| (due..=done).contains(&fault.at));
-        let earlier = || self.last_fault(done).filter(|_| kind == LateKind::VeryLateOutput);
+        let earlier = || self.last_fault(done).filter(|_| kind == OverdueKind::VeryLateOutput);
         active.or_else(meanwhile).or_else(earlier).map(|fault| fault.period(done))
     }
 
@@ -141,7 +143,8 @@ impl History<'_> {
         let during = |restart: &&RestartFacts| (began..=end).contains(&restart.began);
         let restarts: Vec<&RestartFacts> = self.restarts.iter().filter(during).collect();
         let limits = restarts.iter().skip(1).map(|next| next.began).chain([end]);
-        // Until a failure by another fault, the job was catching up with the first one.
+        // If a later fault caused the first restart, the time before it is catch-up from the first
+        // fault.
         let first = restarts.first();
         let is_own = first.is_some_and(|first| first.began == began || first.fault == fault);
         let mut from = if is_own { began } else { first.map_or(end, |first| first.began) };
@@ -175,7 +178,7 @@ impl ActiveFault {
     }
 }
 
-/// Puts periods in order, and joins those that overlap.
+/// Sorts periods and merges those that overlap.
 fn merge(periods: &mut Vec<Period>) {
     periods.sort_by_key(|period| period.began);
     periods.dedup_by(|next, period| {

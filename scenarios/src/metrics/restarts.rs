@@ -1,7 +1,7 @@
 //! Every restart of a job: its reason, the fault that caused it, and its phases up to the replay.
 //!
-//! A restart is a granted generation after the first one. The coordinator does not say why it
-//! grants one; the reason follows from what was observed since the generation before.
+//! A restart is any granted generation after the first. The coordinator does not report why it
+//! grants one, so the reason is inferred from the observations since the previous generation.
 
 use std::ops::Range;
 
@@ -13,77 +13,81 @@ use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::watch::Stamp;
 
-use crate::checkers::checker::Conditions;
+use crate::checkers::checker::RunDescription;
 use crate::checkers::finding::Name;
 use crate::outcome::{RestartFacts, RestartReason};
-use crate::protocol_state::{Backlog, Generations};
+use crate::protocol_state::{Backlog, GenerationTracker};
 
-/// Time for which the lag must be low, or a suspect be heard, until that counts.
-const STEADY: Span = Span::secs(1);
+/// Minimum time for which the lag must be low to count as recovered. Also the minimum time after a
+/// suspicion from which a heartbeat casts doubt on it.
+const SETTLE_TIME: Span = Span::secs(1);
 
 /// A fault that took effect on a process or its machine.
 #[derive(Clone, Debug)]
-pub(crate) struct Struck {
+pub(crate) struct InjectedFault {
     /// Number of the fault in the plan, from 1.
     pub(crate) fault: usize,
     pub(crate) at: Instant,
-    /// When it has healed.
+    /// Time at which the fault has healed.
     pub(crate) until: Instant,
     pub(crate) node: NodeId,
-    /// The offsets that the sources had reached.
+    /// Highest source offsets at the time of the fault.
     pub(crate) offsets: Vec<u64>,
-    /// Whether it may strike again by itself.
-    pub(crate) again: bool,
+    /// Whether the fault repeats by itself, like a crash loop.
+    pub(crate) repeats: bool,
 }
 
 /// The offsets of the sources, by spout and partition.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Offsets<'a> {
-    /// The furthest that were ever reached.
-    pub(super) furthest: &'a [u64],
+pub(super) struct SourceOffsets<'a> {
+    /// Highest offsets ever reached.
+    pub(super) highest: &'a [u64],
     /// Offsets of the newest generation.
-    pub(super) position: &'a [u64],
+    pub(super) current: &'a [u64],
 }
 
-/// The restarts of a run.
+/// Tracks the restarts of a run and infers their causes.
 #[derive(Clone, Debug)]
-pub(crate) struct Restarts {
+pub(crate) struct RestartTracker {
     all: Vec<Restart>,
     /// Faults that have not caused a restart.
-    struck: Vec<Struck>,
+    unblamed_faults: Vec<InjectedFault>,
     /// Failures that were noticed since the last generation was granted.
     failures: Vec<Failure>,
-    /// When a coordinator took over since then, and the workers that it has not heard running.
+    /// Time at which a new leader took over since the last grant, and the workers whose heartbeats
+    /// it has not received.
     takeover: Option<(Instant, Vec<NodeId>)>,
-    /// Requests of operators that have not caused a restart, the latest first.
+    /// Times of operator requests that have not caused a restart, the latest first.
     requests: Vec<Instant>,
-    /// When the last generation was granted, and to how many workers.
-    granted: Option<(Instant, u16)>,
-    /// By partition: the offsets that the last restart repeats.
-    repeated: Vec<Range<u64>>,
-    /// Whether the job was stopped or killed, or gave up.
-    ended: bool,
+    /// Time and worker count of the last grant.
+    last_grant: Option<(Instant, u16)>,
+    /// By partition: the offsets that the last restart replays.
+    replayed: Vec<Range<u64>>,
+    /// Whether the job was stopped, was killed or failed permanently.
+    has_ended: bool,
     partitions: usize,
     tasks: usize,
-    /// Maximum time from the end of a fault until a failure by it is noticed.
-    patience: Span,
+    /// Maximum time from the end of a fault until the resulting failure is detected.
+    max_detection_time: Span,
     balances_load: bool,
-    /// Whether every copy of a task works, so that the first one with its state is enough.
-    all_copies_work: bool,
+    /// Whether all copies of a task are active, so that the first one to restore its state is
+    /// enough.
+    is_active_replication: bool,
 }
 
-/// A failure that a coordinator noticed.
+/// A failure that a coordinator detected.
 #[derive(Clone, Debug)]
 struct Failure {
     kind: FailureKind,
-    noticed: Instant,
+    detected: Instant,
     /// The process that failed, if that is known, and when it died.
     node: Option<NodeId>,
     died: Option<Instant>,
-    /// The offsets that the sources had reached when it was noticed.
+    /// Highest source offsets at the time of detection.
     offsets: Vec<u64>,
-    /// Whether the suspect has been heard running since: the suspicion was probably lifted.
-    doubted: bool,
+    /// Whether the suspect has sent a heartbeat since, so that the suspicion was probably
+    /// withdrawn.
+    is_doubted: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -95,165 +99,169 @@ enum FailureKind {
 }
 
 #[derive(Clone, Debug)]
-enum Cause {
+enum RestartCause {
     Failure(Failure),
     Planned(RestartReason),
 }
 
-/// A restart, as far as it has come.
+/// Progress of one restart.
 #[derive(Clone, Debug)]
 struct Restart {
-    cause: Cause,
-    /// The fault that caused it, and when that struck if the failure began then.
+    cause: RestartCause,
+    /// Number of the fault that caused the restart.
     fault: Option<usize>,
-    struck: Option<Instant>,
-    /// When the generation before it was granted.
-    earliest: Instant,
+    /// Injection time of that fault, if the failure began with it.
+    injected_at: Option<Instant>,
+    /// Time at which the previous generation was granted.
+    previous_grant: Instant,
     generation: Generation,
     checkpoint: Option<CheckpointId>,
     granted: Instant,
     /// Whether the coordinator has started the sources.
-    running: bool,
-    /// By task: whether it has its state.
+    is_running: bool,
+    /// By task: whether it has restored its state.
     restored: Vec<bool>,
-    /// The last step of the restore, and the last execution of a repeated record.
+    /// Time of the last step of the restore.
     restored_at: Instant,
+    /// Time of the last execution of a replayed record.
     replayed_at: Instant,
-    /// The offsets that the sources had reached at the failure, until they pass them again.
-    offsets: Option<Vec<u64>>,
-    /// Since when the lag has been low, and whether that has lasted.
+    /// Source offsets at the time of the failure; `None` once the sources have reached them again.
+    replay_until: Option<Vec<u64>>,
+    /// Time since which the lag has been low.
     low_since: Option<Instant>,
-    settled: bool,
+    /// Whether the lag has been low for `SETTLE_TIME`.
+    is_settled: bool,
 }
 
-impl Restarts {
-    pub(super) fn new(run: &Conditions) -> Restarts {
+impl RestartTracker {
+    pub(super) fn new(run: &RunDescription) -> RestartTracker {
         let scenario = &run.scenario;
-        let mut requests = run.requests.clone();
+        let mut requests = run.rebalance_times.clone();
         requests.sort_by(|a, b| b.cmp(a));
         let silence = scenario.cluster.heartbeat_timeout.max(scenario.network.patience);
-        Restarts {
+        RestartTracker {
             all: Vec::new(),
-            struck: Vec::new(),
+            unblamed_faults: Vec::new(),
             failures: Vec::new(),
             takeover: None,
             requests,
-            granted: None,
-            repeated: Vec::new(),
-            ended: false,
+            last_grant: None,
+            replayed: Vec::new(),
+            has_ended: false,
             partitions: run.log.partitions.len(),
             tasks: run.dataflow.topology.tasks().into(),
-            patience: silence + scenario.cluster.monitor_interval,
+            max_detection_time: silence + scenario.cluster.monitor_interval,
             balances_load: scenario.cluster.scheduler == Scheduler::Load,
-            all_copies_work: scenario.recovery == RecoveryMechanism::ActiveReplication,
+            is_active_replication: scenario.recovery == RecoveryMechanism::ActiveReplication,
         }
     }
 
-    /// Notes a fault that took effect.
-    pub(crate) fn struck(&mut self, struck: Struck) {
-        self.struck.push(struck);
+    /// Records a fault that took effect.
+    pub(crate) fn on_fault(&mut self, struck: InjectedFault) {
+        self.unblamed_faults.push(struck);
     }
 
-    /// Whether a restart is due or under way, or the sources are still behind after it.
-    pub(crate) fn is_open(&self) -> bool {
-        let is_due = self.failures.iter().any(|failure| !failure.doubted);
-        !self.ended && (is_due || self.all.last().is_some_and(|last| !last.settled))
+    /// Whether a restart is due or in progress, or the sources are still catching up after one.
+    pub(crate) fn is_recovering(&self) -> bool {
+        let is_due = self.failures.iter().any(|failure| !failure.is_doubted);
+        !self.has_ended && (is_due || self.all.last().is_some_and(|last| !last.is_settled))
     }
 
-    /// Whether the job was stopped or killed, or gave up.
+    /// Whether the job was stopped, was killed or failed permanently.
     pub(crate) fn job_ended(&self) -> bool {
-        self.ended
+        self.has_ended
     }
 
-    /// The work that the sources have left after a failure, once the job runs again.
+    /// Returns the work that the sources have left after a failure, once the job runs again.
     pub(crate) fn backlog(&self) -> Option<Backlog> {
-        let is_behind = |last: &&Restart| last.running && !last.settled && last.failure().is_some();
+        let is_behind = |last: &&Restart| last.is_running && !last.is_settled && last.failure().is_some();
         let last = self.all.last().filter(is_behind)?;
-        Some(if last.offsets.is_some() { Backlog::Replay } else { Backlog::Lag })
+        Some(if last.replay_until.is_some() { Backlog::Replay } else { Backlog::Lag })
     }
 
-    /// When the failure behind the last restart occurred.
-    pub(super) fn last_began(&self) -> Option<Instant> {
+    /// Returns the time of the failure that caused the last restart.
+    pub(super) fn last_failure_time(&self) -> Option<Instant> {
         self.all.last().map(Restart::began)
     }
 
-    pub(super) fn observed(
+    pub(super) fn on_observation(
         &mut self,
         at: Stamp,
-        what: &Observation,
-        generations: &Generations,
-        offsets: Offsets<'_>,
+        observation: &Observation,
+        generations: &GenerationTracker,
+        offsets: SourceOffsets<'_>,
     ) {
         let now = at.time;
-        let mut failed = |kind, node| {
-            let (offsets, died, doubted) = (offsets.furthest.to_vec(), None, false);
-            self.failures.push(Failure { kind, noticed: now, node, died, offsets, doubted });
+        let mut add_failure = |kind, node| {
+            let (offsets, died, doubted) = (offsets.highest.to_vec(), None, false);
+            self.failures.push(Failure { kind, detected: now, node, died, offsets, is_doubted: doubted });
         };
-        match *what {
+        match *observation {
             Observation::Suspected { node, reason } => {
-                failed(FailureKind::Suspected(node, reason), Some(node));
+                add_failure(FailureKind::Suspected(node, reason), Some(node));
             }
             Observation::JobFailed { reason, .. } => {
-                failed(FailureKind::CheckpointFailed(reason), None);
+                add_failure(FailureKind::CheckpointFailed(reason), None);
             }
             Observation::CheckpointUnreadable { .. } => {
-                failed(FailureKind::CheckpointUnreadable, None);
+                add_failure(FailureKind::CheckpointUnreadable, None);
             }
             Observation::Leads { .. } => {
-                let tasks = generations.all.last().into_iter().flat_map(|last| &last.tasks);
+                let tasks = generations.history.last().into_iter().flat_map(|last| &last.tasks);
                 let mut workers: Vec<NodeId> = tasks.map(|(_, node)| *node).collect();
                 workers.sort_unstable();
                 workers.dedup();
-                // After several elections, the first leader could have noticed the failure.
+                // After several elections, keep the time of the first leader that could have
+                // detected the failure.
                 let earlier = self.takeover.take().filter(|(_, missing)| !missing.is_empty());
                 self.takeover = Some((earlier.map_or(now, |(since, _)| since), workers));
             }
             // Only a leader that has adopted the running generation takes checkpoints.
             Observation::CheckpointTriggered { .. } => self.takeover = None,
             Observation::Granted { generation, workers, restore } => {
-                if let Some(before) = self.granted.replace((now, workers)) {
-                    let cause = self.cause(now, before, workers, offsets.furthest);
-                    self.restart(now, cause, before.0, (generation, restore), offsets);
+                if let Some(previous) = self.last_grant.replace((now, workers)) {
+                    let cause = self.infer_cause(now, previous, workers, offsets.highest);
+                    self.add_restart(now, cause, previous.0, (generation, restore), offsets);
                 }
                 self.failures.clear();
                 self.takeover = None;
             }
             Observation::Running { generation } => {
                 if let Some(last) = self.all.last_mut().filter(|of| of.generation == generation) {
-                    (last.running, last.restored_at) = (true, now);
+                    (last.is_running, last.restored_at) = (true, now);
                 }
             }
             Observation::Restored { task, generation, .. } => {
-                let works = self.all_copies_work || generations.worker(task) == Some(at.node);
-                let last = self.all.last_mut().filter(|of| works && of.generation == generation);
+                let is_active = self.is_active_replication || generations.worker(task) == Some(at.node);
+                let last = self.all.last_mut().filter(|of| is_active && of.generation == generation);
                 if let Some(last) = last {
                     last.on_restored(now, task);
                 }
             }
             Observation::Stopped { .. }
             | Observation::Killed { .. }
-            | Observation::FailureCounted { delay: None, .. } => self.ended = true,
+            | Observation::FailureCounted { delay: None, .. } => self.has_ended = true,
             _ => {}
         }
     }
 
-    /// Notes that the leader heard a worker that has the tasks of the newest generation.
+    /// Records that the leader received a heartbeat from a worker of the newest generation.
     #[inline]
-    pub(crate) fn heard(&mut self, now: Instant, worker: NodeId) {
+    pub(crate) fn on_heartbeat(&mut self, now: Instant, worker: NodeId) {
         if let Some((_, missing)) = &mut self.takeover {
             missing.retain(|node| *node != worker);
         }
         for failure in self.failures.iter_mut().filter(|of| of.node == Some(worker)) {
-            failure.doubted |= now.since(failure.noticed) >= STEADY;
+            failure.is_doubted |= now.since(failure.detected) >= SETTLE_TIME;
         }
     }
 
-    /// Notes that the newest generation executed tuples of some records.
+    /// Records that the newest generation executed tuples of these records.
     #[inline]
-    pub(super) fn executed(&mut self, now: Instant, mut roots: impl Iterator<Item = Root>) {
+    pub(super) fn on_executed(&mut self, now: Instant, mut roots: impl Iterator<Item = Root>) {
         let Some(last) = self.all.last_mut() else { return };
         let is_repeated = |root: Root| {
-            let repeated = self.repeated.get(usize::from(root.partition().0));
+            let repeated = self.replayed.get(usize::from(root.partition().0));
             repeated.is_some_and(|offsets| offsets.contains(&root.offset()))
         };
         if roots.any(is_repeated) {
@@ -261,25 +269,25 @@ impl Restarts {
         }
     }
 
-    /// The cause of a generation that is granted now to `workers` workers.
-    fn cause(
+    /// Infers the cause of a generation that is granted now to `workers` workers.
+    fn infer_cause(
         &mut self,
         now: Instant,
         (granted, workers_before): (Instant, u16),
         workers: u16,
         furthest: &[u64],
-    ) -> Cause {
-        if let Some(failure) = self.failures.iter().find(|failure| !failure.doubted) {
-            return Cause::Failure(failure.clone());
+    ) -> RestartCause {
+        if let Some(failure) = self.failures.iter().find(|failure| !failure.is_doubted) {
+            return RestartCause::Failure(failure.clone());
         }
         let takeover = self.takeover.take().map(|(noticed, missing)| {
-            let hit = |node: &NodeId| self.struck.iter().any(|of| of.node.machine == node.machine);
-            let node = missing.iter().copied().find(hit).or(missing.first().copied());
+            let has_fault = |node: &NodeId| self.unblamed_faults.iter().any(|of| of.node.machine == node.machine);
+            let node = missing.iter().copied().find(has_fault).or(missing.first().copied());
             let (kind, offsets) = (FailureKind::NewLeader, furthest.to_vec());
-            Failure { kind, noticed, node, died: None, offsets, doubted: false }
+            Failure { kind, detected: noticed, node, died: None, offsets, is_doubted: false }
         });
         if let Some(failure) = takeover.as_ref().filter(|of| of.node.is_some() || self.is_retry()) {
-            return Cause::Failure(failure.clone());
+            return RestartCause::Failure(failure.clone());
         }
         // A restart after a failure may have fulfilled an older request.
         let request = self.requests.iter().position(|at| *at <= now);
@@ -287,113 +295,116 @@ impl Restarts {
         let spreads = workers > workers_before;
         if request.is_some() && (is_new || !spreads) {
             self.requests.pop();
-            return Cause::Planned(RestartReason::Operation);
+            return RestartCause::Planned(RestartReason::Operation);
         }
         if spreads {
-            return Cause::Planned(RestartReason::Spread);
+            return RestartCause::Planned(RestartReason::Spread);
         }
         let planned = match self.balances_load {
-            true => return Cause::Planned(RestartReason::Load),
-            false => Cause::Planned(RestartReason::Unexplained),
+            true => return RestartCause::Planned(RestartReason::Load),
+            false => RestartCause::Planned(RestartReason::Unexplained),
         };
-        self.failures.last().cloned().or(takeover).map_or(planned, Cause::Failure)
+        self.failures.last().cloned().or(takeover).map_or(planned, RestartCause::Failure)
     }
 
-    /// The fault that caused a failure, and whether the failure began with it. A fault that was
-    /// active recently comes first, and among those one on the same machine. Each is blamed once.
-    fn blame(&mut self, failure: &Failure) -> Option<(Struck, bool)> {
-        let there = |of: &Struck| failure.node.is_some_and(|node| node.machine == of.node.machine);
-        let recent = |of: &Struck| failure.noticed.since(of.until) <= self.patience;
-        let last = |fits: &dyn Fn(&Struck) -> bool| {
-            self.struck.iter().rposition(|of| of.at <= failure.noticed && fits(of))
+    /// Returns the fault that caused a failure, and whether the failure began with it. Prefers a
+    /// recently active fault, and among those one on the same machine. A fault is blamed only once,
+    /// unless it repeats.
+    fn blame(&mut self, failure: &Failure) -> Option<(InjectedFault, bool)> {
+        let is_on_machine = |of: &InjectedFault| failure.node.is_some_and(|node| node.machine == of.node.machine);
+        let is_recent = |of: &InjectedFault| failure.detected.since(of.until) <= self.max_detection_time;
+        let find_last = |predicate: &dyn Fn(&InjectedFault) -> bool| {
+            self.unblamed_faults.iter().rposition(|of| of.at <= failure.detected && predicate(of))
         };
-        // Without a leader, nobody notices a failure for any length of time.
-        let unwatched = matches!(failure.kind, FailureKind::NewLeader);
-        let direct = last(&|of| there(of) && (unwatched || recent(of)))
-            .or_else(|| last(&recent).filter(|_| !self.is_retry()));
-        let at = direct.or_else(|| last(&there))?;
-        let struck = &self.struck[at];
-        let struck = if struck.again { struck.clone() } else { self.struck.remove(at) };
+        // Without a leader, a failure can stay undetected for any length of time.
+        let was_leaderless = matches!(failure.kind, FailureKind::NewLeader);
+        let direct = find_last(&|of| is_on_machine(of) && (was_leaderless || is_recent(of)))
+            .or_else(|| find_last(&is_recent).filter(|_| !self.is_retry()));
+        let at = direct.or_else(|| find_last(&is_on_machine))?;
+        let struck = &self.unblamed_faults[at];
+        let struck = if struck.repeats { struck.clone() } else { self.unblamed_faults.remove(at) };
         Some((struck, direct.is_some()))
     }
 
     /// Whether the last restart has failed before the job ran again.
     fn is_retry(&self) -> bool {
-        self.all.last().is_some_and(|last| !last.running)
+        self.all.last().is_some_and(|last| !last.is_running)
     }
 
-    fn restart(
+    fn add_restart(
         &mut self,
         now: Instant,
-        cause: Cause,
-        earliest: Instant,
+        cause: RestartCause,
+        previous_grant: Instant,
         (generation, checkpoint): (Generation, Option<CheckpointId>),
-        offsets: Offsets<'_>,
+        offsets: SourceOffsets<'_>,
     ) {
-        let (mut fault, mut struck, mut reached) = (None, None, offsets.furthest);
-        let blamed = if let Cause::Failure(failure) = &cause {
+        let (mut fault, mut injected_at, mut reached) = (None, None, offsets.highest);
+        let blamed = if let RestartCause::Failure(failure) = &cause {
             reached = &failure.offsets;
             fault = self.all.last().and_then(|last| last.fault).filter(|_| self.is_retry());
             self.blame(failure).map(|blamed| (blamed, failure.died))
         } else {
             None
         };
-        if let Some(((of, direct), died)) = &blamed {
-            (fault, struck) = (Some(of.fault), direct.then_some(of.at));
-            // A process that died later than the fault struck has worked until then.
-            if *direct && !of.again && died.is_none_or(|died| died <= of.at) {
-                reached = &of.offsets;
+        if let Some(((injected, direct), died)) = &blamed {
+            (fault, injected_at) = (Some(injected.fault), direct.then_some(injected.at));
+            // A process that died after the injection kept working until then, so the fault's
+            // offsets are too old.
+            if *direct && !injected.repeats && died.is_none_or(|died| died <= injected.at) {
+                reached = &injected.offsets;
             }
         }
         let reached = reached.to_vec();
-        self.repeated = vec![0..0; self.partitions];
-        for (place, (from, to)) in offsets.position.iter().zip(&reached).enumerate() {
-            let known = &mut self.repeated[place % self.partitions];
+        self.replayed = vec![0..0; self.partitions];
+        for (index, (from, to)) in offsets.current.iter().zip(&reached).enumerate() {
+            let range = &mut self.replayed[index % self.partitions];
             if from < to {
-                let start = if known.is_empty() { *from } else { known.start.min(*from) };
-                *known = start..known.end.max(*to);
+                let start = if range.is_empty() { *from } else { range.start.min(*from) };
+                *range = start..range.end.max(*to);
             }
         }
         self.all.push(Restart {
             cause,
             fault,
-            struck,
-            earliest,
+            injected_at,
+            previous_grant,
             generation,
             checkpoint,
             granted: now,
-            running: false,
+            is_running: false,
             restored: vec![false; self.tasks],
             restored_at: now,
             replayed_at: now,
-            offsets: Some(reached),
+            replay_until: Some(reached),
             low_since: None,
-            settled: false,
+            is_settled: false,
         });
     }
 
-    /// Looks up when suspects died. A failure began no earlier, though its fault was armed before.
-    pub(super) fn look(&mut self, died: impl Fn(NodeId) -> Option<Instant>) {
+    /// Looks up when suspects died. A failure begins no earlier than that, even if its fault was
+    /// armed before.
+    pub(super) fn resolve_death_times(&mut self, died: impl Fn(NodeId) -> Option<Instant>) {
         let last = self.all.last_mut().and_then(|last| match &mut last.cause {
-            Cause::Failure(failure) => Some(failure),
-            Cause::Planned(_) => None,
+            RestartCause::Failure(failure) => Some(failure),
+            RestartCause::Planned(_) => None,
         });
         for failure in self.failures.iter_mut().chain(last).filter(|of| of.died.is_none()) {
-            failure.died = failure.node.and_then(&died).filter(|died| *died <= failure.noticed);
+            failure.died = failure.node.and_then(&died).filter(|died| *died <= failure.detected);
         }
     }
 
-    /// Notes the positions of the sources, and whether their lag is as low as before the faults.
-    pub(super) fn sampled(&mut self, now: Instant, position: &[u64], is_low: bool) {
-        let Some(last) = self.all.last_mut().filter(|of| of.running && !of.settled) else { return };
-        last.offsets.take_if(|offsets| position.iter().zip(&*offsets).all(|(next, to)| next >= to));
+    /// Records the source positions, and whether the lag is as low as before the faults.
+    pub(super) fn on_sample(&mut self, now: Instant, position: &[u64], is_low: bool) {
+        let Some(last) = self.all.last_mut().filter(|of| of.is_running && !of.is_settled) else { return };
+        last.replay_until.take_if(|offsets| position.iter().zip(&*offsets).all(|(next, to)| next >= to));
         match is_low && last.has_replayed() {
-            true => last.settled = now.since(*last.low_since.get_or_insert(now)) >= STEADY,
+            true => last.is_settled = now.since(*last.low_since.get_or_insert(now)) >= SETTLE_TIME,
             false => last.low_since = None,
         }
     }
 
-    /// All restarts. The phases of one end no later than the next one begins.
+    /// Returns all restarts. The phases of each end no later than the start of the next.
     pub(crate) fn facts(&self, now: Instant, name: impl Fn(NodeId) -> String) -> Vec<RestartFacts> {
         let limits = self.all.iter().skip(1).map(Restart::began).chain([now]);
         self.all.iter().zip(limits).map(|(restart, limit)| restart.facts(limit, &name)).collect()
@@ -403,8 +414,8 @@ impl Restarts {
 impl Restart {
     fn failure(&self) -> Option<&Failure> {
         match &self.cause {
-            Cause::Failure(failure) => Some(failure),
-            Cause::Planned(_) => None,
+            RestartCause::Failure(failure) => Some(failure),
+            RestartCause::Planned(_) => None,
         }
     }
 
@@ -415,26 +426,26 @@ impl Restart {
     }
 
     fn has_restored(&self) -> bool {
-        self.running && self.restored.iter().all(|restored| *restored)
+        self.is_running && self.restored.iter().all(|restored| *restored)
     }
 
     fn has_replayed(&self) -> bool {
-        self.offsets.is_none() && self.has_restored()
+        self.replay_until.is_none() && self.has_restored()
     }
 
     fn began(&self) -> Instant {
         let Some(failure) = self.failure() else { return self.granted };
-        self.struck.max(failure.died).unwrap_or(failure.noticed).max(self.earliest)
+        self.injected_at.max(failure.died).unwrap_or(failure.detected).max(self.previous_grant)
     }
 
     fn facts(&self, limit: Instant, name: &impl Fn(NodeId) -> String) -> RestartFacts {
         let began = self.began();
-        let noticed = self.failure().map_or(began, |failure| failure.noticed);
+        let noticed = self.failure().map_or(began, |failure| failure.detected);
         let restored = if self.has_restored() { self.restored_at.min(limit) } else { limit };
         let replayed = if self.has_replayed() { self.replayed_at } else { Instant::FAR };
         let reason = match &self.cause {
-            Cause::Planned(reason) => reason.clone(),
-            Cause::Failure(failure) => match failure.kind {
+            RestartCause::Planned(reason) => reason.clone(),
+            RestartCause::Failure(failure) => match failure.kind {
                 FailureKind::Suspected(node, why) => {
                     RestartReason::Suspected(Name(name(node)), why)
                 }

@@ -1,84 +1,84 @@
-//! How much flowed when. Buckets grow wider as a run goes on: its chronicle has a bounded size.
+//! Time series of a run. Buckets widen as the run gets longer, which bounds their number.
 
 use stormglass_sim::time::{Instant, Span};
 
-use super::{Histogram, SAMPLE};
+use super::{Histogram, SAMPLE_INTERVAL};
 use crate::outcome::recording::{Bucket, TimeSeries};
 
 impl TimeSeries {
-    /// As many buckets at most.
-    pub const MOST: usize = 1_200;
+    /// Maximum number of buckets.
+    pub const MAX_BUCKETS: usize = 1_200;
 }
 
 impl Default for TimeSeries {
     fn default() -> Self {
-        TimeSeries { width: SAMPLE, buckets: Vec::new() }
+        TimeSeries { width: SAMPLE_INTERVAL, buckets: Vec::new() }
     }
 }
 
-/// Counts into buckets.
+/// Accumulates measurements in time buckets.
 #[derive(Clone, Debug)]
-pub(crate) struct Counter {
+pub(crate) struct SeriesBuilder {
     width: Span,
-    /// How many of today's buckets make one of the next width: 5 and 2 in turn, so that widths are
-    /// round.
-    next: usize,
-    full: Vec<(Bucket, Histogram)>,
+    /// Number of buckets that the next widening merges into one. It alternates between 5 and 2, so
+    /// that widths are round numbers.
+    merge_factor: usize,
+    closed: Vec<(Bucket, Histogram)>,
     current: (Bucket, Histogram),
 }
 
-impl Default for Counter {
+impl Default for SeriesBuilder {
     fn default() -> Self {
-        Counter { width: SAMPLE, next: 5, full: Vec::new(), current: Default::default() }
+        SeriesBuilder { width: SAMPLE_INTERVAL, merge_factor: 5, closed: Vec::new(), current: Default::default() }
     }
 }
 
-impl Counter {
-    /// The bucket of this moment.
+impl SeriesBuilder {
+    /// Returns the bucket that contains `now`, closing earlier ones.
     #[inline]
-    pub(crate) fn now(&mut self, now: Instant) -> &mut Bucket {
-        while now.since(Instant::ZERO) >= self.width * (self.full.len() as u64 + 1) {
-            self.close();
+    pub(crate) fn bucket_at(&mut self, now: Instant) -> &mut Bucket {
+        while now.since(Instant::ZERO) >= self.width * (self.closed.len() as u64 + 1) {
+            self.close_bucket();
         }
         &mut self.current.0
     }
 
-    /// Time from the arrival of a record until its output became visible.
-    pub(crate) fn visible(&mut self, now: Instant, latency: Span) {
-        self.now(now).visible += 1;
+    /// Counts a visible output. `latency` is the time since the arrival of its record.
+    pub(crate) fn on_visible(&mut self, now: Instant, latency: Span) {
+        self.bucket_at(now).visible += 1;
         self.current.1.add(latency.as_nanos());
     }
 
-    fn close(&mut self) {
+    fn close_bucket(&mut self) {
         let full = std::mem::take(&mut self.current);
-        self.full.push(full);
-        if self.full.len() < TimeSeries::MOST {
+        self.closed.push(full);
+        if self.closed.len() < TimeSeries::MAX_BUCKETS {
             return;
         }
-        let merged = self.full.chunks(self.next).map(|chunk| {
+        let merged = self.closed.chunks(self.merge_factor).map(|chunk| {
             let mut whole = (Bucket::default(), Histogram::default());
             chunk.iter().for_each(|part| merge(&mut whole, part));
             whole
         });
-        self.full = merged.collect();
-        self.width = self.width * self.next as u64;
-        self.next = 7 - self.next;
+        self.closed = merged.collect();
+        self.width = self.width * self.merge_factor as u64;
+        self.merge_factor = 7 - self.merge_factor;
     }
 
     pub(crate) fn series(&self) -> TimeSeries {
-        let all = self.full.iter().chain([&self.current]);
+        let all = self.closed.iter().chain([&self.current]);
         let buckets = all.map(|(b, latency)| Bucket { latency: latency.quantiles(), ..*b });
         TimeSeries { width: self.width, buckets: buckets.collect() }
     }
 }
 
 fn merge(into: &mut (Bucket, Histogram), part: &(Bucket, Histogram)) {
-    let (whole, part_of) = (&mut into.0, &part.0);
-    whole.arrived += part_of.arrived;
-    whole.read += part_of.read;
-    whole.again += part_of.again;
-    whole.hops += part_of.hops;
-    whole.visible += part_of.visible;
-    whole.lag = whole.lag.max(part_of.lag);
+    let (total, addend) = (&mut into.0, &part.0);
+    total.arrived += addend.arrived;
+    total.read += addend.read;
+    total.replayed += addend.replayed;
+    total.hops += addend.hops;
+    total.visible += addend.visible;
+    total.lag = total.lag.max(addend.lag);
     into.1.merge(&part.1);
 }

@@ -1,17 +1,17 @@
-//! What is measured of stories by hand.
+//! Tests of the leader and detection metrics, with handwritten histories.
 
 use stormglass_engine::model::ids::{Generation, TaskId};
-use stormglass_engine::observation::{Call, Observation as O, OperationId, Suspicion};
+use stormglass_engine::observation::{RegisterOp, Observation as O, OperationId, Suspicion};
 use stormglass_engine::raft::{Index, RaftPoint, Term};
-use stormglass_sim::fault::{Fault, Links, Weather};
+use stormglass_sim::fault::{Fault, Links, Impairment};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::watch::Stamp;
 
-use super::detection::Detection;
-use super::leaders::Leaders;
+use super::detection::DetectionMetrics;
+use super::leaders::LeaderMetrics;
 use crate::outcome::LeaderFacts;
-use crate::protocol_state::Leadership;
+use crate::protocol_state::LeaderTracker;
 
 const A: NodeId = NodeId::new(0, 1);
 const B: NodeId = NodeId::new(1, 1);
@@ -33,45 +33,45 @@ fn leads(term: u32) -> O {
     O::Leads { term: Term(term) }
 }
 
-/// What is measured of leaders, and what that goes by.
+/// Leader metrics and the leader tracker that they depend on.
 #[derive(Default)]
-struct Measured(Leaders, Leadership);
+struct Measured(LeaderMetrics, LeaderTracker);
 
 impl Measured {
-    fn observed(&mut self, at: Stamp, what: &O) {
+    fn on_observation(&mut self, at: Stamp, what: &O) {
         match *what {
-            O::Raft(point) => self.1.passed(at.node, point),
-            _ => self.1.observed(at.node, what),
+            O::Raft(point) => self.1.on_raft_event(at.node, point),
+            _ => self.1.on_observation(at.node, what),
         }
-        self.0.observed(at, what, &self.1);
+        self.0.on_observation(at, what, &self.1);
     }
-    fn injected(&mut self, now: Instant, fault: &Fault) {
-        self.0.injected(now, fault, &self.1);
+    fn on_fault(&mut self, now: Instant, fault: &Fault) {
+        self.0.on_fault(now, fault, &self.1);
     }
     fn facts(&self) -> LeaderFacts {
         self.0.facts(&self.1)
     }
 }
 
-/// A leads in term 1 and commits.
-fn led() -> Measured {
+/// Returns metrics in which A leads term 1 and has committed.
+fn with_leader() -> Measured {
     let mut leaders = Measured::default();
     for (at, what) in [(1, elected(1)), (2, committed(1, 1)), (3, leads(1))] {
-        leaders.observed(stamp(at, A), &what);
+        leaders.on_observation(stamp(at, A), &what);
     }
     leaders
 }
 
 #[test]
 fn a_leader_is_lost_until_the_next_one_commits() {
-    let mut leaders = led();
+    let mut leaders = with_leader();
     assert_eq!((leaders.facts().elections, leaders.facts().changes), (1, 0));
-    leaders.injected(second(10), &Fault::Crash { node: B });
-    leaders.injected(second(11), &Fault::Crash { node: A });
-    // The new leader's followers, and its election, are not a commit yet.
+    leaders.on_fault(second(10), &Fault::Crash { node: B });
+    leaders.on_fault(second(11), &Fault::Crash { node: A });
+    // Neither a follower's commit nor the election ends the leaderless time.
     for (at, what) in [(13, elected(2)), (14, committed(2, 2)), (15, leads(2)), (16, leads(2))] {
-        leaders.observed(stamp(at, A), &committed(9, 7));
-        leaders.observed(stamp(at, B), &what);
+        leaders.on_observation(stamp(at, A), &committed(9, 7));
+        leaders.on_observation(stamp(at, B), &what);
     }
     let facts = leaders.facts();
     assert_eq!((facts.elections, facts.changes), (2, 1));
@@ -79,13 +79,13 @@ fn a_leader_is_lost_until_the_next_one_commits() {
 }
 
 #[test]
-fn a_leader_that_goes_on_was_not_lost() {
-    let mut leaders = led();
-    leaders.injected(second(10), &Fault::Pause { node: A, duration: Span::secs(1) });
-    leaders.observed(stamp(12, A), &committed(2, 1));
-    leaders.observed(stamp(20, A), &O::Raft(RaftPoint::SteppedDown { term: Term(1) }));
-    leaders.observed(stamp(22, B), &elected(2));
-    leaders.observed(stamp(23, B), &committed(3, 2));
+fn a_leader_that_commits_again_was_not_lost() {
+    let mut leaders = with_leader();
+    leaders.on_fault(second(10), &Fault::Pause { node: A, duration: Span::secs(1) });
+    leaders.on_observation(stamp(12, A), &committed(2, 1));
+    leaders.on_observation(stamp(20, A), &O::Raft(RaftPoint::SteppedDown { term: Term(1) }));
+    leaders.on_observation(stamp(22, B), &elected(2));
+    leaders.on_observation(stamp(23, B), &committed(3, 2));
     let lost = leaders.facts().leaderless;
     assert_eq!((lost.count, lost.max), (1, Span::secs(3)));
 }
@@ -97,10 +97,10 @@ fn every_way_to_lose_a_leader_counts() {
     let one_way = Fault::Cut { links: Links::one(A.machine, B.machine), duration };
     let power = Fault::CrashMachine { machine: A.machine };
     for (fault, due) in [(two_ways, 4), (one_way, 4), (power, 4), (Fault::Start { node: A }, 2)] {
-        let mut leaders = led();
-        leaders.injected(second(10), &fault);
-        leaders.observed(stamp(12, B), &elected(2));
-        leaders.observed(stamp(14, B), &committed(2, 2));
+        let mut leaders = with_leader();
+        leaders.on_fault(second(10), &fault);
+        leaders.on_observation(stamp(12, B), &elected(2));
+        leaders.on_observation(stamp(14, B), &committed(2, 2));
         assert_eq!(leaders.facts().leaderless.max, Span::secs(due), "{fault:?}");
     }
 }
@@ -110,10 +110,10 @@ fn operations_are_counted_once() {
     let mut leaders = Measured::default();
     for number in 1..=3 {
         let operation = OperationId { client: B, number };
-        leaders.observed(stamp(1, B), &O::Invoked { operation, key: 0, call: Call::Read });
+        leaders.on_observation(stamp(1, B), &O::Invoked { operation, key: 0, call: RegisterOp::Read });
         for at in [4, 6] {
             if number < 3 {
-                leaders.observed(stamp(at, B), &O::Responded { operation, value: 0 });
+                leaders.on_observation(stamp(at, B), &O::Responded { operation, value: 0 });
             }
         }
     }
@@ -122,29 +122,30 @@ fn operations_are_counted_once() {
     assert_eq!((facts.response.count, facts.response.max), (2, Span::secs(3)));
 }
 
-/// A worker that takes part in generation 1.
-fn working() -> Detection {
-    let mut detection = Detection::default();
-    detection.observed(stamp(1, WORKER), &O::WorkerStarted { node: WORKER, incarnation: 1 });
-    detection.observed(stamp(2, A), &granted(1));
+/// Returns metrics with one worker that participates in generation 1.
+fn with_worker() -> DetectionMetrics {
+    let mut detection = DetectionMetrics::default();
+    detection.on_observation(stamp(1, WORKER), &O::WorkerStarted { node: WORKER, incarnation: 1 });
+    detection.on_observation(stamp(2, A), &granted(1));
     detection
 }
 fn granted(generation: u32) -> O {
     O::Granted { generation: Generation(generation), workers: 1, restore: None }
 }
-/// Suspected by A: how many were, how many wrongly, and how late the last one.
-fn suspect(detection: Detection, at: u64, reason: Suspicion) -> (u64, u64, Span) {
+/// Lets A suspect the worker. Returns the number of suspicions, the number of false ones, and the
+/// maximum delay.
+fn suspect(detection: DetectionMetrics, at: u64, reason: Suspicion) -> (u64, u64, Span) {
     suspect_dead(detection, at, reason, None)
 }
-/// The same of a process that died then, as the world knows.
+/// Like `suspect`, for a worker that the simulator knows to have crashed at `died`.
 fn suspect_dead(
-    mut detection: Detection,
+    mut detection: DetectionMetrics,
     at: u64,
     reason: Suspicion,
     died: Option<u64>,
 ) -> (u64, u64, Span) {
-    detection.observed(stamp(at, A), &O::Suspected { node: WORKER, reason });
-    detection.look(|_| died.map(second));
+    detection.on_observation(stamp(at, A), &O::Suspected { node: WORKER, reason });
+    detection.classify(|_| died.map(second));
     let facts = detection.facts();
     assert_eq!(facts.wrong + facts.delay.count, facts.suspicions);
     (facts.suspicions, facts.wrong, facts.delay.max)
@@ -152,53 +153,53 @@ fn suspect_dead(
 const SILENT: Suspicion = Suspicion::HeartbeatTimeout;
 
 #[test]
-fn who_lives_is_suspected_wrongly() {
-    assert_eq!(suspect(working(), 10, SILENT), (1, 1, Span::ZERO));
-    let mut other = working();
-    other.injected(second(9), &Fault::Crash { node: NodeId::new(5, 3) });
-    other.injected(second(9), &Fault::CrashMachine { machine: B.machine });
+fn suspecting_a_live_worker_is_wrong() {
+    assert_eq!(suspect(with_worker(), 10, SILENT), (1, 1, Span::ZERO));
+    let mut other = with_worker();
+    other.on_fault(second(9), &Fault::Crash { node: NodeId::new(5, 3) });
+    other.on_fault(second(9), &Fault::CrashMachine { machine: B.machine });
     assert_eq!(suspect(other, 10, Suspicion::ConnectionLost), (1, 1, Span::ZERO));
 }
 
 #[test]
-fn who_died_is_suspected_rightly() {
+fn suspecting_a_dead_worker_is_right() {
     let deaths = [Fault::Crash { node: WORKER }, Fault::CrashMachine { machine: WORKER.machine }];
     for death in deaths {
-        let mut dead = working();
-        dead.injected(second(7), &death);
+        let mut dead = with_worker();
+        dead.on_fault(second(7), &death);
         assert_eq!(suspect(dead.clone(), 10, SILENT), (1, 0, Span::secs(3)));
-        // The new process is not the one that took part.
-        dead.observed(stamp(8, WORKER), &O::WorkerStarted { node: WORKER, incarnation: 2 });
+        // The new incarnation is not the one that participated in the generation.
+        dead.on_observation(stamp(8, WORKER), &O::WorkerStarted { node: WORKER, incarnation: 2 });
         assert_eq!(suspect(dead.clone(), 10, Suspicion::Reincarnated), (1, 0, Span::secs(3)));
-        dead.observed(stamp(11, A), &granted(2));
+        dead.on_observation(stamp(11, A), &granted(2));
         assert_eq!(suspect(dead, 12, SILENT), (1, 1, Span::ZERO));
     }
-    let mut failed = working();
+    let mut failed = with_worker();
     let (task, generation) = (TaskId(1), Generation(1));
-    failed.observed(stamp(7, WORKER), &O::TaskFailed { task, generation });
+    failed.on_observation(stamp(7, WORKER), &O::TaskFailed { task, generation });
     assert_eq!(suspect(failed, 8, SILENT), (1, 0, Span::secs(1)));
-    let mut left = working();
-    left.observed(stamp(7, WORKER), &O::ZombieExit { node: WORKER, generation });
+    let mut left = with_worker();
+    left.on_observation(stamp(7, WORKER), &O::ZombieExit { node: WORKER, generation });
     assert_eq!(suspect(left, 9, SILENT), (1, 0, Span::secs(2)));
 }
 
 #[test]
-fn who_stands_still_or_is_cut_off_is_suspected_rightly() {
+fn suspecting_a_paused_or_cut_off_worker_is_right() {
     let duration = Span::secs(6);
-    let mut paused = working();
-    paused.injected(second(5), &Fault::Pause { node: WORKER, duration });
+    let mut paused = with_worker();
+    paused.on_fault(second(5), &Fault::Pause { node: WORKER, duration });
     assert_eq!(suspect(paused.clone(), 10, SILENT), (1, 0, Span::secs(5)));
     assert_eq!(suspect(paused, 11, SILENT), (1, 1, Span::ZERO));
-    assert_eq!(suspect_dead(working(), 40, SILENT, Some(38)), (1, 0, Span::secs(2)));
-    assert_eq!(suspect_dead(working(), 40, SILENT, Some(41)), (1, 1, Span::ZERO));
-    let mut clogged = working();
+    assert_eq!(suspect_dead(with_worker(), 40, SILENT, Some(38)), (1, 0, Span::secs(2)));
+    assert_eq!(suspect_dead(with_worker(), 40, SILENT, Some(41)), (1, 1, Span::ZERO));
+    let mut clogged = with_worker();
     let links = Links::From(WORKER.machine);
-    clogged.injected(second(5), &Fault::Weather { links, weather: Weather::clog(), duration });
+    clogged.on_fault(second(5), &Fault::Impair { links, impairment: Impairment::clog(), duration });
     assert_eq!(suspect(clogged, 10, SILENT), (1, 0, Span::secs(5)));
     let cut = |from: NodeId, to: NodeId| {
         let links = Links::one(from.machine, to.machine);
-        let mut detection = working();
-        detection.injected(second(5), &Fault::Cut { links, duration });
+        let mut detection = with_worker();
+        detection.on_fault(second(5), &Fault::Cut { links, duration });
         detection
     };
     assert_eq!(suspect(cut(WORKER, A), 10, SILENT), (1, 0, Span::secs(5)));

@@ -1,9 +1,8 @@
-//! Useful work: CPU time spent on what is counted for the first time, of the CPU time there was.
+//! Useful work: the share of the available CPU time that is spent on inputs for the first time.
 //!
-//! An input counts once, however often a restore makes a task execute it again. How far a component
-//! has come is the number of inputs that it has executed and not lost: a restore takes it back to
-//! where it was at the cut. What it executes up to the furthest that it had ever come is work done
-//! again; only what lies beyond is useful.
+//! An input counts once, however often restores make a task execute it again. The progress of a
+//! component is the number of inputs that it has executed and not lost; a restore resets it to the
+//! value at the snapshot. Only executions beyond the highest earlier progress are useful.
 
 use std::sync::Arc;
 
@@ -19,90 +18,92 @@ use crate::outcome::UsefulWork;
 #[cfg(test)]
 mod tests;
 
-/// Checkpoints back to which a restore may go.
-const KEPT: u32 = 16;
+/// Number of checkpoints before the newest whose execution counts are kept for a restore.
+const RETAINED_CHECKPOINTS: u32 = 16;
 
-/// How far each component has come.
+/// Tracks the progress and the useful work of each component.
 #[derive(Clone, Debug)]
-pub(super) struct Useful {
+pub(super) struct WorkTracker {
     topology: Arc<Topology>,
-    /// Inputs that each task has executed and not lost; the first entry is that of task 1.
+    /// Number of inputs that each task has executed and not lost, indexed by task id - 1.
     executed: Vec<u64>,
-    /// The same at the cuts of checkpoints that a restore may choose.
-    cuts: SortedMap<CheckpointId, Vec<u64>>,
-    /// The furthest that each component had come when it was last taken back.
-    furthest: Vec<u64>,
-    /// What each task has executed and lost with a restore.
+    /// Values of `executed` at the snapshots of each checkpoint that may be restored.
+    at_checkpoint: SortedMap<CheckpointId, Vec<u64>>,
+    /// Highest progress of each component as of the last restore.
+    max_progress: Vec<u64>,
+    /// Number of executions that each task has lost to restores.
     lost: Vec<u64>,
     /// By task: the part of the input that its tuples came from.
-    covered: Vec<Covered>,
-    /// When faults strike: only that time is measured.
-    storm: Between<Instant>,
-    /// How far each component had come when the storm began, and when it ended.
-    began: Option<(Instant, Vec<u64>)>,
-    ended: Option<(Instant, Vec<u64>)>,
+    covered: Vec<InputCoverage>,
+    /// The fault phase; only this time is measured.
+    fault_phase: Between<Instant>,
+    /// Time and progress of each component at the start of the fault phase.
+    at_start: Option<(Instant, Vec<u64>)>,
+    /// Time and progress of each component at the end of the fault phase.
+    at_end: Option<(Instant, Vec<u64>)>,
 }
 
-/// A part of the input, in units of 2^-32 of it: what earlier generations covered, and from where
-/// to where the newest one came. What is covered twice counts twice.
+/// Share of the input that a task has processed, in units of 2^-32: the total of earlier
+/// generations, and the range of the newest one. Input that is processed twice counts twice.
 #[derive(Clone, Debug, Default)]
-struct Covered {
+struct InputCoverage {
     before: u64,
     newest: Option<(u64, u64)>,
 }
 
-impl Covered {
-    fn all(&self) -> u64 {
+impl InputCoverage {
+    fn total(&self) -> u64 {
         self.before + self.newest.map_or(0, |(from, to)| to.saturating_sub(from))
     }
 }
 
-/// The whole input.
-pub(super) const WHOLE: u64 = 1 << 32;
+/// The whole input, in the units of `InputCoverage`.
+pub(super) const WHOLE_INPUT: u64 = 1 << 32;
 
-impl Useful {
-    pub(super) fn new(topology: &Arc<Topology>, storm: Between<Instant>) -> Self {
-        Useful {
+impl WorkTracker {
+    pub(super) fn new(topology: &Arc<Topology>, fault_phase: Between<Instant>) -> Self {
+        WorkTracker {
             executed: vec![0; usize::from(topology.tasks())],
             lost: vec![0; usize::from(topology.tasks())],
-            covered: vec![Covered::default(); usize::from(topology.tasks())],
-            cuts: SortedMap::new(),
-            furthest: vec![0; topology.components().len()],
-            storm,
-            began: None,
-            ended: None,
+            covered: vec![InputCoverage::default(); usize::from(topology.tasks())],
+            at_checkpoint: SortedMap::new(),
+            max_progress: vec![0; topology.components().len()],
+            fault_phase,
+            at_start: None,
+            at_end: None,
             topology: Arc::clone(topology),
         }
     }
 
-    /// A task of the newest generation executed inputs.
+    /// Counts inputs that a task of the newest generation executed.
     #[inline]
-    pub(super) fn executed(&mut self, task: TaskId, inputs: u64) {
+    pub(super) fn on_executed(&mut self, task: TaskId, inputs: u64) {
         self.executed[usize::from(task.0) - 1] += inputs;
     }
 
-    /// The first and the last of them came from these places of the input, in units of 2^-32.
+    /// Extends a task's coverage by the input positions of a batch's first and last tuple, in units
+    /// of 2^-32.
     #[inline]
-    pub(super) fn covers(&mut self, task: TaskId, first: u64, last: u64) {
+    pub(super) fn extend_coverage(&mut self, task: TaskId, first: u64, last: u64) {
         let newest = &mut self.covered[usize::from(task.0) - 1].newest;
         let (from, to) = newest.unwrap_or((first, last));
         *newest = Some((from, to.max(last)));
     }
 
-    pub(super) fn observed(&mut self, what: &Observation, newest: Generation) {
-        match *what {
+    pub(super) fn on_observation(&mut self, observation: &Observation, newest: Generation) {
+        match *observation {
             Observation::Cut { task, generation, checkpoint } if generation == newest => {
-                let none = || vec![0; self.executed.len()];
+                let zeros = || vec![0; self.executed.len()];
                 let at = usize::from(task.0) - 1;
-                self.cuts.entry(checkpoint).or_insert_with(none)[at] = self.executed[at];
+                self.at_checkpoint.entry(checkpoint).or_insert_with(zeros)[at] = self.executed[at];
             }
             Observation::CheckpointCompleted { checkpoint, .. } => {
-                self.cuts.retain(|id, _| id.0 + KEPT >= checkpoint.0);
+                self.at_checkpoint.retain(|id, _| id.0 + RETAINED_CHECKPOINTS >= checkpoint.0);
             }
             Observation::Granted { restore, .. } => {
-                self.furthest = self.come();
+                self.max_progress = self.progress();
                 let before = self.executed.clone();
-                match restore.and_then(|checkpoint| self.cuts.get(&checkpoint)) {
+                match restore.and_then(|checkpoint| self.at_checkpoint.get(&checkpoint)) {
                     Some(cut) => self.executed.clone_from(cut),
                     None => self.executed.fill(0),
                 }
@@ -111,7 +112,7 @@ impl Useful {
                     *lost += before.saturating_sub(*kept);
                 }
                 for covered in &mut self.covered {
-                    *covered = Covered { before: covered.all(), newest: None };
+                    *covered = InputCoverage { before: covered.total(), newest: None };
                 }
             }
             _ => {}
@@ -122,59 +123,59 @@ impl Useful {
         &self.topology
     }
 
-    /// How many tuples a task has executed, whether they counted or not.
+    /// Returns the number of tuples that a task has executed, including those lost to restores.
     pub(super) fn executions(&self, task: TaskId) -> u64 {
         let at = usize::from(task.0) - 1;
         self.executed[at] + self.lost[at]
     }
 
-    /// The CPU time that a task has spent on tuples.
-    pub(super) fn busy(&self, task: TaskId) -> Span {
+    /// Returns the CPU time that a task has spent on tuples.
+    pub(super) fn busy_time(&self, task: TaskId) -> Span {
         self.topology.component_of(task).cpu * self.executions(task)
     }
 
-    /// The component of the task that needs the most time for all records, and that time, if all of
-    /// them cost what those did that were executed. Where the job has not finished, tuples of many
-    /// records that were read may still wait, or may have been lost with a restart.
+    /// Returns the component of the busiest task, and the extrapolated time that this task needs
+    /// for the whole input. For an unfinished job the estimate uses the task's input coverage,
+    /// because tuples of records that were read may still be queued or were lost in a restart.
     pub(super) fn slowest(
         &self,
         (read, records): (u64, u64),
         finished: bool,
     ) -> Option<(ComponentId, Span)> {
         let tasks = (1..=self.topology.tasks()).map(TaskId);
-        let task = tasks.max_by_key(|task| self.busy(*task))?;
-        let needs = match self.covered[usize::from(task.0) - 1].all() {
-            covered if covered > 0 && !finished => self.busy(task).scale(WHOLE, covered),
-            _ => self.busy(task).scale(records, read.max(1)),
+        let task = tasks.max_by_key(|task| self.busy_time(*task))?;
+        let needed = match self.covered[usize::from(task.0) - 1].total() {
+            covered if covered > 0 && !finished => self.busy_time(task).scale(WHOLE_INPUT, covered),
+            _ => self.busy_time(task).scale(records, read.max(1)),
         };
-        Some((self.topology.component_of(task).id, needs))
+        Some((self.topology.component_of(task).id, needed))
     }
 
-    /// How far each component has come at the furthest.
-    pub(super) fn come(&self) -> Vec<u64> {
-        let now = |component: &Component| -> u64 {
+    /// Returns the highest progress that each component has reached.
+    pub(super) fn progress(&self) -> Vec<u64> {
+        let current = |component: &Component| -> u64 {
             component.tasks().map(|task| self.executed[usize::from(task.0) - 1]).sum()
         };
-        let components = self.topology.components().iter().zip(&self.furthest);
-        components.map(|(component, furthest)| now(component).max(*furthest)).collect()
+        let components = self.topology.components().iter().zip(&self.max_progress);
+        components.map(|(component, furthest)| current(component).max(*furthest)).collect()
     }
 
-    /// Looks at how far everything has come, if the storm begins or ends.
-    pub(super) fn sampled(&mut self, now: Instant) {
-        if self.began.is_none() && now >= self.storm.min {
-            self.began = Some((now, self.come()));
+    /// Records the progress when the fault phase starts and when it ends.
+    pub(super) fn on_sample(&mut self, now: Instant) {
+        if self.at_start.is_none() && now >= self.fault_phase.min {
+            self.at_start = Some((now, self.progress()));
         }
-        if self.ended.is_none() && now >= self.storm.max {
-            self.ended = Some((now, self.come()));
+        if self.at_end.is_none() && now >= self.fault_phase.max {
+            self.at_end = Some((now, self.progress()));
         }
     }
 
-    /// Of the component that had most to do.
+    /// Returns the useful work of the component with the highest share.
     pub(super) fn facts(&self, now: Instant) -> UsefulWork {
-        let Some((began, before)) = &self.began else { return UsefulWork::default() };
-        let (ended, after) = match &self.ended {
+        let Some((began, before)) = &self.at_start else { return UsefulWork::default() };
+        let (ended, after) = match &self.at_end {
             Some((ended, after)) => (*ended, after.clone()),
-            None => (now, self.come()),
+            None => (now, self.progress()),
         };
         let each = self.topology.components().iter().zip(before.iter().zip(after));
         let each = each.map(|(component, (before, after))| {

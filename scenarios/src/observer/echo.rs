@@ -1,37 +1,39 @@
-//! Which decisions have been heard before.
+//! Deduplicates reports of the coordinators' decisions.
 //!
-//! Every coordinator says what an entry of the metadata log decided when it applies it, and says it
-//! again after a restart. A decision is made once: by whoever says it first. What the others say of
-//! it is an echo, and nobody but the count of all observations takes note of it.
+//! Every coordinator reports the decisions of a metadata log entry when it applies the entry, and
+//! again after a restart. Only the first report counts. Repetitions are ignored, except in the
+//! total number of observations.
 //!
-//! All say the same about an entry, in the same order. So if a crash cuts one short, the next to
-//! apply the entry goes on where that one stopped.
+//! All coordinators report the same decisions for an entry, in the same order. So if one crashes
+//! midway, the next one to apply the entry supplies the remaining decisions.
 
 use stormglass_engine::observation::Observation;
-use stormglass_engine::observation::acking::Acking;
+use stormglass_engine::observation::acking::AckingEvent;
 use stormglass_engine::raft::Index;
 use stormglass_sim::node::NodeId;
 
 #[cfg(test)]
 mod tests;
 
-/// Tells decisions from their echoes.
+/// Distinguishes the first report of a decision from repetitions.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Echoes {
-    /// The last entry that anybody has applied, and how many decisions of it were said.
+pub(crate) struct DecisionDeduplicator {
+    /// Highest log index that any coordinator has applied, and the number of its decisions reported
+    /// so far.
     newest: (Index, u32),
-    /// The same of each coordinator's last entry.
-    speakers: Vec<(NodeId, Index, u32)>,
+    /// For each coordinator: its last applied index, and the number of decisions that it has
+    /// reported for that entry.
+    coordinators: Vec<(NodeId, Index, u32)>,
 }
 
-impl Echoes {
-    /// Takes note of an observation; whether it is an echo of a decision.
+impl DecisionDeduplicator {
+    /// Records an observation, and returns whether it repeats an earlier report of a decision.
     #[inline]
-    pub(crate) fn is_echo(&mut self, node: NodeId, observation: &Observation) -> bool {
+    pub(crate) fn is_repeat(&mut self, node: NodeId, observation: &Observation) -> bool {
         match *observation {
             Observation::Applied { index, .. } => {
-                self.speakers.retain(|(speaker, ..)| *speaker != node);
-                self.speakers.push((node, index, 0));
+                self.coordinators.retain(|(speaker, ..)| *speaker != node);
+                self.coordinators.push((node, index, 0));
                 if index > self.newest.0 {
                     self.newest = (index, 0);
                 }
@@ -45,19 +47,20 @@ impl Echoes {
             | Observation::FailureCounted { .. }
             | Observation::Activated { .. }
             | Observation::Killed { .. }
-            | Observation::Acking(Acking::Stepped { .. }) => self.was_said(node),
+            | Observation::Acking(AckingEvent::Stepped { .. }) => self.was_reported(node),
             _ => false,
         }
     }
 
-    /// Whether somebody said before what a coordinator says now of its last entry.
-    fn was_said(&mut self, node: NodeId) -> bool {
-        let speaker = self.speakers.iter_mut().find(|(speaker, ..)| *speaker == node);
-        let Some((_, index, said)) = speaker else { return false };
-        *said += 1;
-        let (newest, all) = &mut self.newest;
-        if *index == *newest && *said > *all {
-            *all = *said;
+    /// Counts a decision that `node` reports for its last entry, and returns whether it was
+    /// reported before.
+    fn was_reported(&mut self, node: NodeId) -> bool {
+        let entry = self.coordinators.iter_mut().find(|(speaker, ..)| *speaker == node);
+        let Some((_, index, reported)) = entry else { return false };
+        *reported += 1;
+        let (newest, known) = &mut self.newest;
+        if *index == *newest && *reported > *known {
+            *known = *reported;
             return false;
         }
         true

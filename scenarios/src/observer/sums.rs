@@ -7,30 +7,30 @@ use stormglass_engine::message::Data;
 use crate::checkers::finding::{Name, UserText};
 use crate::outcome::Why;
 
-/// Looks at the tuples of aggregating sinks.
+/// Validates the values sent to aggregating sinks.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct SummedValues {
+pub(crate) struct SumValidator {
     /// The first value that is neither an integer nor null.
-    pub(crate) mistake: Option<Why>,
+    pub(crate) error: Option<Why>,
 }
 
-const fn adds(kind: &ComponentKind) -> bool {
+const fn is_aggregating(kind: &ComponentKind) -> bool {
     matches!(kind, ComponentKind::Sink(Delivery::Aggregating))
 }
 
-impl SummedValues {
-    /// Creates one if the topology has an aggregating sink.
-    pub(crate) fn of(topology: &Topology) -> Option<SummedValues> {
-        topology.sinks().any(|sink| adds(&sink.kind)).then(SummedValues::default)
+impl SumValidator {
+    /// Creates a validator if the topology has an aggregating sink.
+    pub(crate) fn for_topology(topology: &Topology) -> Option<SumValidator> {
+        topology.sinks().any(|sink| is_aggregating(&sink.kind)).then(SumValidator::default)
     }
 
-    /// A sink task executes a batch.
+    /// Validates a batch that a sink task executes.
     pub(crate) fn on_batch(&mut self, topology: &Topology, data: &Data) {
         let sink = topology.component_of(data.to);
-        if self.mistake.is_some() || !adds(&sink.kind) {
+        if self.error.is_some() || !is_aggregating(&sink.kind) {
             return;
         }
-        self.mistake = data.batch.iter().find_map(|(head, values)| {
+        self.error = data.batch.iter().find_map(|(head, values)| {
             let value = values.last().filter(|of| !matches!(of, Value::Int(_) | Value::Null))?;
             let stream = &topology.component_of(data.from).streams[usize::from(head.stream.0)];
             let field = Name(stream.fields.0.last()?.to_string());

@@ -1,9 +1,9 @@
-//! Triggers with conditions, as they wait.
+//! Runtime state of triggers with conditions.
 
 use stormglass_engine::model::ids::{CheckpointId, TaskId};
 use stormglass_engine::observation::Observation;
 use stormglass_format::scenario::{
-    Awaited, EventKind, EventSubject, Moment, Phase, ProtocolKind, Tasks, TriggerEvent,
+    PlannedEventTrigger, EventKind, EventSubject, ProtocolPhases, Phase, ProtocolKind, TaskThreshold, TriggerEvent,
 };
 use stormglass_sim::time::Instant;
 use stormglass_sim::watch::Stamp;
@@ -11,177 +11,178 @@ use stormglass_sim::watch::Stamp;
 use super::targets::{TargetResolver, TriggerContext};
 use crate::protocol_state::Backlog;
 
-/// As many checkpoints or generations have their tasks counted: of older ones nothing comes.
-const REMEMBERED: usize = 8;
+/// Number of checkpoints or generations whose tasks are counted. Older ones produce no more events.
+const MAX_GROUPS: usize = 8;
 
-/// A trigger with conditions, and what it has counted.
+/// A trigger with conditions, and its progress.
 #[derive(Clone, Debug)]
-pub(crate) struct Aim {
-    /// What comes one after the other, the first first.
-    stages: Vec<Stage>,
-    /// The stage that counts.
-    at: usize,
+pub(crate) struct ConditionalTrigger {
+    /// Events that must occur, in order.
+    stages: Vec<TriggerStage>,
+    /// Index of the stage that is being waited for.
+    current: usize,
 }
 
 #[derive(Clone, Debug)]
-struct Stage {
-    on: Awaited,
-    /// How many tasks of a checkpoint or a generation make one time.
-    tasks: Option<usize>,
-    /// How often it has happened.
-    seen: u32,
-    /// The tasks that have had the event, by checkpoint or generation.
+struct TriggerStage {
+    awaited: PlannedEventTrigger,
+    /// Number of tasks of one checkpoint or generation that must report the event for one
+    /// occurrence.
+    required_tasks: Option<usize>,
+    occurrences: u32,
+    /// The tasks that have reported the event, by checkpoint or generation.
     groups: Vec<(u32, Vec<TaskId>)>,
-    /// The phase that it waits for was the case when this was looked at last.
-    inside: bool,
+    /// Whether the awaited phase held at the last check.
+    was_in_phase: bool,
 }
 
-/// An observation, and what is known at it.
-pub(crate) struct Seen<'a> {
+/// An observation, with the state needed to evaluate triggers.
+pub(crate) struct TriggerInput<'a> {
     pub(crate) at: Stamp,
-    pub(crate) what: &'a Observation,
+    pub(crate) observation: &'a Observation,
     pub(crate) kind: Option<EventKind>,
     pub(crate) targets: TargetResolver<'a>,
     pub(crate) backlog: Option<Backlog>,
 }
 
-impl Seen<'_> {
-    /// What targets go by.
+impl TriggerInput<'_> {
+    /// Returns the details that fault targets can refer to.
     pub(crate) fn context(&self) -> TriggerContext {
         TriggerContext {
-            by: Some(self.at.node),
-            checkpoint: EventSubject::of(self.what).checkpoint,
+            reporter: Some(self.at.node),
+            checkpoint: EventSubject::of(self.observation).checkpoint,
         }
     }
 }
 
-impl Aim {
-    pub(crate) fn new(on: &Awaited, targets: &TargetResolver<'_>) -> Aim {
-        let mut stages: Vec<Stage> = on.chain().map(|on| Stage::new(on, targets)).collect();
+impl ConditionalTrigger {
+    pub(crate) fn new(awaited: &PlannedEventTrigger, targets: &TargetResolver<'_>) -> ConditionalTrigger {
+        let mut stages: Vec<TriggerStage> = awaited.chain().map(|on| TriggerStage::new(on, targets)).collect();
         stages.reverse();
-        Aim { stages, at: 0 }
+        ConditionalTrigger { stages, current: 0 }
     }
 
-    /// The observations that it has to see; none for all that may change a phase.
+    /// Returns the event kind that the current stage waits for; `None` if it waits for a phase.
     pub(crate) fn kind(&self) -> Option<EventKind> {
-        match self.stages[self.at].on.event {
-            TriggerEvent::Seen(kind) => Some(kind),
+        match self.stages[self.current].awaited.event {
+            TriggerEvent::Observed(kind) => Some(kind),
             TriggerEvent::Entered(_) => None,
         }
     }
 
-    /// Sees an observation. What the fault has to know of it, if that makes the last number full.
-    pub(crate) fn sees(&mut self, seen: &Seen<'_>) -> Option<TriggerContext> {
-        // Tuples enter no phase.
-        let of_tuple = matches!(seen.what, Observation::Executed { .. });
-        let stage = &mut self.stages[self.at];
-        if stage.on.is_phase() && of_tuple {
+    /// Handles an observation. Returns the context for the fault if it completes the last stage.
+    pub(crate) fn on_observation(&mut self, input: &TriggerInput<'_>) -> Option<TriggerContext> {
+        // Executions never change a phase.
+        let is_execution = matches!(input.observation, Observation::Executed { .. });
+        let stage = &mut self.stages[self.current];
+        if stage.awaited.is_phase() && is_execution {
             return None;
         }
-        let subject = EventSubject::of(seen.what);
-        if !stage.sees(&subject, seen) {
+        let subject = EventSubject::of(input.observation);
+        if !stage.on_observation(&subject, input) {
             return None;
         }
-        self.at += 1;
-        if let Some(next) = self.stages.get_mut(self.at) {
-            next.begin(seen);
+        self.current += 1;
+        if let Some(next) = self.stages.get_mut(self.current) {
+            next.activate(input);
             return None;
         }
-        let last = &self.stages[self.at - 1].on;
+        let last = &self.stages[self.current - 1].awaited;
         Some(match last.event {
-            TriggerEvent::Seen(_) => seen.context(),
+            TriggerEvent::Observed(_) => input.context(),
             TriggerEvent::Entered(_) => {
-                TriggerContext { checkpoint: last.checkpoint.map(CheckpointId), ..seen.context() }
+                TriggerContext { checkpoint: last.checkpoint.map(CheckpointId), ..input.context() }
             }
         })
     }
 }
 
-impl Stage {
-    fn new(on: &Awaited, targets: &TargetResolver<'_>) -> Stage {
-        let tasks = match (on.tasks, on.event) {
-            (Some(tasks), TriggerEvent::Seen(kind)) => {
-                let all = targets.tasks_with(kind, on.of.as_deref());
+impl TriggerStage {
+    fn new(awaited: &PlannedEventTrigger, targets: &TargetResolver<'_>) -> TriggerStage {
+        let tasks = match (awaited.tasks, awaited.event) {
+            (Some(tasks), TriggerEvent::Observed(kind)) => {
+                let all = targets.reporting_tasks(kind, awaited.component.as_deref());
                 Some(match tasks {
-                    Tasks::Share(share) => {
+                    TaskThreshold::Share(share) => {
                         (u64::from(share.0) * all as u64).div_ceil(1_000_000) as usize
                     }
-                    Tasks::Left(left) => all.saturating_sub(left.into()),
+                    TaskThreshold::AllBut(left) => all.saturating_sub(left.into()),
                 })
             }
             _ => None,
         };
-        let inside = matches!(on.event, TriggerEvent::Entered(phase) if Moment::FIRST.are(phase));
-        Stage { on: on.clone(), tasks, seen: 0, groups: Vec::new(), inside }
+        let was_in_phase = matches!(awaited.event, TriggerEvent::Entered(phase) if ProtocolPhases::INITIAL.contains(phase));
+        TriggerStage { awaited: awaited.clone(), required_tasks: tasks, occurrences: 0, groups: Vec::new(), was_in_phase }
     }
 
-    /// It counts from the observation after this on.
-    fn begin(&mut self, seen: &Seen<'_>) {
-        if let TriggerEvent::Entered(phase) = self.on.event {
-            self.inside = self.is(phase, seen, None);
+    /// Activates the stage. It counts from the next observation on.
+    fn activate(&mut self, input: &TriggerInput<'_>) {
+        if let TriggerEvent::Entered(phase) = self.awaited.event {
+            self.was_in_phase = self.is_in_phase(phase, input, None);
         }
     }
 
-    /// Whether an observation makes its number full.
-    fn sees(&mut self, subject: &EventSubject, seen: &Seen<'_>) -> bool {
-        let happens = match self.on.event {
-            TriggerEvent::Seen(kind) => seen.kind == Some(kind),
+    /// Handles an observation, and returns whether it completes this stage.
+    fn on_observation(&mut self, subject: &EventSubject, input: &TriggerInput<'_>) -> bool {
+        let happens = match self.awaited.event {
+            TriggerEvent::Observed(kind) => input.kind == Some(kind),
             TriggerEvent::Entered(phase) => {
-                let before = self.inside;
-                self.inside = self.is(phase, seen, None);
-                self.inside && !before
+                let before = self.was_in_phase;
+                self.was_in_phase = self.is_in_phase(phase, input, None);
+                self.was_in_phase && !before
             }
         };
-        if !happens || !self.holds(subject, seen) || !self.is_of_enough(subject) {
+        if !happens || !self.conditions_hold(subject, input) || !self.count_task(subject) {
             return false;
         }
-        self.seen += 1;
-        self.seen == self.on.nth
+        self.occurrences += 1;
+        self.occurrences == self.awaited.nth
     }
 
-    /// Whether every condition is met.
-    fn holds(&self, subject: &EventSubject, seen: &Seen<'_>) -> bool {
-        let on = &self.on;
-        let same = |wanted: Option<u32>, is: Option<u32>| wanted.is_none_or(|n| is == Some(n));
-        let of_event = matches!(on.event, TriggerEvent::Seen(_));
-        on.since.is_none_or(|since| seen.at.time >= Instant::ZERO + since)
-            && (!of_event || same(on.checkpoint, subject.checkpoint.map(|id| id.0)))
+    fn conditions_hold(&self, subject: &EventSubject, input: &TriggerInput<'_>) -> bool {
+        let on = &self.awaited;
+        let same = |wanted: Option<u32>, actual: Option<u32>| wanted.is_none_or(|n| actual == Some(n));
+        let is_event = matches!(on.event, TriggerEvent::Observed(_));
+        on.since.is_none_or(|since| input.at.time >= Instant::ZERO + since)
+            && (!is_event || same(on.checkpoint, subject.checkpoint.map(|id| id.0)))
             && same(on.generation, subject.generation.map(|id| id.0))
             && on
-                .of
+                .component
                 .as_ref()
-                .is_none_or(|of| subject.task.is_some_and(|task| seen.targets.is_task_of(task, of)))
-            && on.by.as_ref().is_none_or(|by| seen.targets.is(by, seen.at.node))
-            && ProtocolKind::ALL.iter().all(|protocol| self.is_in_time(*protocol, subject, seen))
+                .is_none_or(|of| subject.task.is_some_and(|task| input.targets.is_task_of(task, of)))
+            && on.reporter.as_ref().is_none_or(|by| input.targets.matches(by, input.at.node))
+            && ProtocolKind::ALL.iter().all(|protocol| self.matches_during(*protocol, subject, input))
     }
 
-    /// Whether a protocol is in one of its phases that are named, if any are.
-    fn is_in_time(&self, protocol: ProtocolKind, subject: &EventSubject, seen: &Seen<'_>) -> bool {
-        let mut named = self.on.during.iter().filter(|phase| phase.protocol() == protocol);
+    /// Whether `protocol` is in one of the phases that `during` lists for it. True if none is
+    /// listed.
+    fn matches_during(&self, protocol: ProtocolKind, subject: &EventSubject, input: &TriggerInput<'_>) -> bool {
+        let mut named = self.awaited.during.iter().filter(|phase| phase.protocol() == protocol);
         let Some(first) = named.next() else { return true };
-        self.is(*first, seen, Some(subject)) || named.any(|p| self.is(*p, seen, Some(subject)))
+        self.is_in_phase(*first, input, Some(subject)) || named.any(|p| self.is_in_phase(*p, input, Some(subject)))
     }
 
-    /// Whether a phase is the case: that of the checkpoint that is named, or, if it is one of
-    /// checkpoints, of that which an observation is about.
-    fn is(&self, phase: Phase, seen: &Seen<'_>, subject: Option<&EventSubject>) -> bool {
+    /// Whether `phase` holds. It refers to the checkpoint that the trigger names; otherwise a
+    /// checkpoint phase refers to the checkpoint of `subject`.
+    fn is_in_phase(&self, phase: Phase, input: &TriggerInput<'_>, subject: Option<&EventSubject>) -> bool {
         let about = subject.filter(|_| phase.protocol() == ProtocolKind::Checkpoint);
         let about = about.and_then(|subject| subject.checkpoint);
-        let of = self.on.checkpoint.map(CheckpointId).or(about);
-        seen.targets.is_phase(phase, of, seen.targets.protocols.moment(seen.at.time, seen.backlog))
+        let checkpoint = self.awaited.checkpoint.map(CheckpointId).or(about);
+        input.targets.is_in_phase(phase, checkpoint, input.targets.protocols.phases(input.at.time, input.backlog))
     }
 
-    /// Whether this is one time: where tasks are counted, if it is of the one that was missing.
-    fn is_of_enough(&mut self, subject: &EventSubject) -> bool {
-        let Some(enough) = self.tasks else { return true };
-        let by_generation = self.on.event == TriggerEvent::Seen(EventKind::Restored);
+    /// Counts the reporting task, and returns whether it is the last one required. Always true if
+    /// tasks are not counted.
+    fn count_task(&mut self, subject: &EventSubject) -> bool {
+        let Some(required) = self.required_tasks else { return true };
+        let by_generation = self.awaited.event == TriggerEvent::Observed(EventKind::Restored);
         let group = match by_generation {
             true => subject.generation.map(|id| id.0),
             false => subject.checkpoint.map(|id| id.0),
         };
         let (Some(group), Some(task)) = (group, subject.task) else { return false };
         if !self.groups.iter().any(|(known, _)| *known == group) {
-            if self.groups.len() == REMEMBERED {
+            if self.groups.len() == MAX_GROUPS {
                 self.groups.remove(0);
             }
             self.groups.push((group, Vec::new()));
@@ -192,6 +193,6 @@ impl Stage {
             return false;
         }
         tasks.push(task);
-        tasks.len() == enough
+        tasks.len() == required
     }
 }

@@ -1,5 +1,5 @@
-//! What the user's own spouts and bolts make of the input, in the order in which tasks consumed it.
-//! A tuple is known by its name at the component that gets it, so the task does not matter.
+//! Re-executes the user's spouts and bolts in the order in which tasks consumed their inputs.
+//! Tuples are identified by their id at the receiving component, so routing to tasks is ignored.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -12,46 +12,46 @@ use stormglass_engine::api::value::{Value, fingerprint};
 use stormglass_engine::model::ids::{Child, Partition, Root, TaskId};
 
 use crate::checkers::finding::TupleId;
-use crate::oracle::dataflow::{Dataflow, KeySpread, hash_fields};
-use crate::oracle::keyed_state::Table;
-use crate::oracle::user_code::{Code, Execution, Feed, Output, key_of};
+use crate::oracle::dataflow::{Dataflow, KeyGroupAssigner, hash_fields};
+use crate::oracle::keyed_state::OracleTable;
+use crate::oracle::user_code::{UserCode, Execution, TaskInput, ExecutionHost, key_of};
 
-/// The user's code, with its state, and what it has sent.
+/// User code with its state and its unconsumed output tuples.
 #[derive(Clone, Debug)]
-pub(crate) struct Values {
+pub(crate) struct ChangelogOracle {
     dataflow: Arc<Dataflow>,
     /// By task.
-    code: Vec<Code>,
+    code: Vec<UserCode>,
     /// By task: operator and broadcast state.
-    own: Vec<Vec<Value>>,
+    operator_state: Vec<Vec<Value>>,
     /// By component, then partition: the state of a spout.
-    remembered: Vec<Vec<Value>>,
-    /// By component; none unless keyed.
-    tables: Vec<Option<Arc<Table>>>,
+    spout_state: Vec<Vec<Value>>,
+    /// Keyed state by component; `None` unless the component is keyed.
+    tables: Vec<Option<Arc<OracleTable>>>,
     /// By receiving component, then partition: tuples that are not consumed yet.
-    sent: Vec<Vec<Sent>>,
-    /// Results depend on time, on chance or on the user's own routing.
-    pub(crate) blind: bool,
+    sent: Vec<Vec<PendingTuples>>,
+    /// Whether results cannot be predicted, because they depend on time, randomness or custom
+    /// groupings, or because user code failed.
+    pub(crate) is_disabled: bool,
 }
 
-/// Tuples of the records of a partition, from the first one of which there are any.
+/// Unconsumed tuples of one partition, by record offset starting at `first`.
 #[derive(Clone, Debug, Default)]
-struct Sent {
+struct PendingTuples {
     first: u64,
-    records: VecDeque<SmallVec<[Emitted; 1]>>,
+    records: VecDeque<SmallVec<[EmittedTuple; 1]>>,
 }
 
-/// A tuple.
 #[derive(Clone, Debug)]
-struct Emitted {
+struct EmittedTuple {
     child: Child,
     /// Position of the receiver's subscription.
     input: u16,
     values: Arc<[Value]>,
 }
 
-impl Sent {
-    fn add(&mut self, offset: u64, tuple: Emitted) {
+impl PendingTuples {
+    fn add(&mut self, offset: u64, tuple: EmittedTuple) {
         if self.records.is_empty() {
             self.first = offset;
         }
@@ -67,17 +67,17 @@ impl Sent {
     }
 }
 
-/// Where an execution emits to.
+/// Collects the tuples that one execution emits.
 struct Emissions<'a> {
     component: &'a Component,
     default_stream: Option<u16>,
     task: TaskId,
     /// Streams, direct targets and values, in order.
-    all: Vec<(u16, Option<TaskId>, Arc<[Value]>)>,
-    asked: bool,
+    tuples: Vec<(u16, Option<TaskId>, Arc<[Value]>)>,
+    used_nondet: bool,
 }
 
-impl Output for Emissions<'_> {
+impl ExecutionHost for Emissions<'_> {
     fn component(&self) -> &Component {
         self.component
     }
@@ -88,10 +88,10 @@ impl Output for Emissions<'_> {
         self.task
     }
     fn send(&mut self, stream: Option<u16>, direct: Option<TaskId>, values: &[Value]) {
-        self.all.extend(stream.map(|stream| (stream, direct, values.into())));
+        self.tuples.extend(stream.map(|stream| (stream, direct, values.into())));
     }
-    fn answer(&mut self) -> u64 {
-        self.asked = true;
+    fn next_nondet(&mut self) -> u64 {
+        self.used_nondet = true;
         0
     }
     fn watermark(&self) -> i64 {
@@ -99,141 +99,142 @@ impl Output for Emissions<'_> {
     }
 }
 
-impl Values {
+impl ChangelogOracle {
     pub(crate) fn new(dataflow: &Arc<Dataflow>, partitions: usize) -> Self {
         let topology = &dataflow.topology;
         let components = topology.components();
-        let spread = KeySpread::new(topology);
+        let assigner = KeyGroupAssigner::new(topology);
         let table =
-            |c: &Component| c.is_keyed().then(|| Arc::new(Table::new(spread, c.cells.len())));
-        let mut own = vec![Vec::new()];
-        let mut code = vec![Code::Sink];
+            |c: &Component| c.is_keyed().then(|| Arc::new(OracleTable::new(assigner, c.cells.len())));
+        let mut operator_state = vec![Vec::new()];
+        let mut code = vec![UserCode::Sink];
         for task in (1..=topology.tasks()).map(TaskId) {
             let component = topology.component_of(task);
-            own.push(vec![Value::Null; component.operator_cells.len()]);
-            code.push(Code::of(component, task));
+            operator_state.push(vec![Value::Null; component.operator_cells.len()]);
+            code.push(UserCode::new(component, task));
         }
-        let by_time = |c: &Component| {
-            c.timing.source.is_some() || c.timing.clock.is_some() || c.timing.timers.is_some()
+        let uses_time = |c: &Component| {
+            c.timing.source.is_some() || c.timing.watermark_slot.is_some() || c.timing.timer_slot.is_some()
         };
-        Values {
+        ChangelogOracle {
             code,
-            own,
-            remembered: vec![vec![Value::Null; partitions]; components.len()],
+            operator_state,
+            spout_state: vec![vec![Value::Null; partitions]; components.len()],
             tables: components.iter().map(table).collect(),
-            sent: vec![vec![Sent::default(); partitions]; components.len()],
-            blind: components.iter().any(by_time),
+            sent: vec![vec![PendingTuples::default(); partitions]; components.len()],
+            is_disabled: components.iter().any(uses_time),
             dataflow: Arc::clone(dataflow),
         }
     }
 
-    /// A source task has committed a record.
-    pub(crate) fn read(&mut self, task: TaskId, root: Root, record: &Record) {
+    /// Runs the spout on a record that a source task has committed.
+    pub(crate) fn run_spout(&mut self, task: TaskId, root: Root, record: &Record) {
         let dataflow = Arc::clone(&self.dataflow);
         let component = dataflow.topology.component_of(task);
-        let Code::Spout(spout) = &mut self.code[usize::from(task.0)] else { return };
+        let UserCode::Spout(spout) = &mut self.code[usize::from(task.0)] else { return };
         let Partition(partition) = root.partition();
-        let remembered = &mut self.remembered[usize::from(component.id.0)];
-        let own = &mut remembered[usize::from(partition)..=usize::from(partition)];
+        let spout_state = &mut self.spout_state[usize::from(component.id.0)];
+        let partition_state = &mut spout_state[usize::from(partition)..=usize::from(partition)];
         let mut out = emissions(&dataflow, component, task);
-        let outcome = spout.next(record, &mut Execution::new(&mut out, None, own));
-        self.blind |= outcome.is_err();
-        self.emitted(out, TupleId { root, child: Child::ROOT });
+        let outcome = spout.next(record, &mut Execution::new(&mut out, None, partition_state));
+        self.is_disabled |= outcome.is_err();
+        self.route(out, TupleId { root, child: Child::ROOT });
     }
 
-    /// A bolt's task has committed what it made of tuples. Gives back the first that nobody had
+    /// Runs a bolt on the tuples that a task has committed. Returns the first tuple that was never
     /// sent.
-    pub(crate) fn execute(
+    pub(crate) fn run_bolt(
         &mut self,
         task: TaskId,
         tuples: impl Iterator<Item = TupleId>,
     ) -> Option<TupleId> {
         let dataflow = Arc::clone(&self.dataflow);
         let component = dataflow.topology.component_of(task);
-        let feeds = Feed::all(&dataflow.topology, component);
-        let mut invented = None;
+        let feeds = TaskInput::all(&dataflow.topology, component);
+        let mut never_sent = None;
         for tuple in tuples {
-            let Some(Emitted { input, values, .. }) = self.take(component, tuple) else {
-                invented = invented.or((!self.blind).then_some(tuple));
+            let Some(EmittedTuple { input, values, .. }) = self.take(component, tuple) else {
+                never_sent = never_sent.or((!self.is_disabled).then_some(tuple));
                 continue;
             };
-            self.step(component, task, &feeds[usize::from(input)], tuple, &values);
+            self.execute_tuple(component, task, &feeds[usize::from(input)], tuple, &values);
         }
-        invented
+        never_sent
     }
 
-    fn step(
+    fn execute_tuple(
         &mut self,
         component: &Component,
         task: TaskId,
-        feed: &Feed<'_>,
+        feed: &TaskInput<'_>,
         tuple: TupleId,
         values: &[Value],
     ) {
         let dataflow = Arc::clone(&self.dataflow);
-        let Code::Bolt(bolt) = &mut self.code[usize::from(task.0)] else { return };
-        let own = &mut self.own[usize::from(task.0)][..];
+        let UserCode::Bolt(bolt) = &mut self.code[usize::from(task.0)] else { return };
+        let operator_state = &mut self.operator_state[usize::from(task.0)][..];
         let mut out = emissions(&dataflow, component, task);
         let input = feed.tuple(tuple.root, values);
-        let table = self.tables[usize::from(component.id.0)].as_mut().filter(|_| feed.keyed);
+        let table = self.tables[usize::from(component.id.0)].as_mut().filter(|_| feed.is_keyed);
         let outcome = match table {
             Some(table) => {
-                let mut gathered = Vec::new();
-                let hash = hash_fields(values, feed.key);
-                let key = key_of(values, feed.key, &mut gathered);
+                let mut key_buffer = Vec::new();
+                let hash = hash_fields(values, feed.key_fields);
+                let key = key_of(values, feed.key_fields, &mut key_buffer);
                 let table = Arc::make_mut(table);
                 table.with_row(hash, key, |row| {
-                    let mut execution = Execution::new(&mut out, Some(row), own);
+                    let mut execution = Execution::new(&mut out, Some(row), operator_state);
                     (true, bolt.execute(&input, &mut execution))
                 })
             }
-            None => bolt.execute(&input, &mut Execution::new(&mut out, None, own)),
+            None => bolt.execute(&input, &mut Execution::new(&mut out, None, operator_state)),
         };
-        self.blind |= outcome.is_err();
-        self.emitted(out, tuple);
+        self.is_disabled |= outcome.is_err();
+        self.route(out, tuple);
     }
 
-    /// The fingerprint of what a sink publishes of a tuple; none if nobody had sent it.
+    /// Consumes a tuple at a sink and returns its fingerprint; `None` if it was never sent.
     pub(crate) fn publish(&mut self, sink: &Component, tuple: TupleId) -> Option<u64> {
         Some(fingerprint(&self.take(sink, tuple)?.values))
     }
 
-    fn take(&mut self, by: &Component, TupleId { root, child }: TupleId) -> Option<Emitted> {
-        let sent = &mut self.sent[usize::from(by.id.0)];
-        let of_partition = sent.get_mut(usize::from(root.partition().0))?;
-        let at = root.offset().checked_sub(of_partition.first)? as usize;
-        let of_record = of_partition.records.get_mut(at)?;
-        let at = of_record.iter().position(|sent| sent.child == child)?;
-        let taken = of_record.swap_remove(at);
-        while of_partition.records.front().is_some_and(SmallVec::is_empty) {
-            of_partition.records.pop_front();
-            of_partition.first += 1;
+    fn take(&mut self, receiver: &Component, TupleId { root, child }: TupleId) -> Option<EmittedTuple> {
+        let sent = &mut self.sent[usize::from(receiver.id.0)];
+        let pending = sent.get_mut(usize::from(root.partition().0))?;
+        let at = root.offset().checked_sub(pending.first)? as usize;
+        let tuples = pending.records.get_mut(at)?;
+        let at = tuples.iter().position(|sent| sent.child == child)?;
+        let taken = tuples.swap_remove(at);
+        while pending.records.front().is_some_and(SmallVec::is_empty) {
+            pending.records.pop_front();
+            pending.first += 1;
         }
         Some(taken)
     }
 
-    /// An execution is over: its emissions have names by their order.
-    fn emitted(&mut self, out: Emissions<'_>, input: TupleId) {
-        self.blind |= out.asked;
-        let outlets = &self.dataflow.parts[usize::from(out.component.id.0)].outlets;
+    /// Numbers the tuples of a finished execution in emission order, and queues them for
+    /// subscribers.
+    fn route(&mut self, out: Emissions<'_>, input: TupleId) {
+        self.is_disabled |= out.used_nondet;
+        let outlets = &self.dataflow.routing[usize::from(out.component.id.0)].outlets;
         let (partition, offset) = (usize::from(input.root.partition().0), input.root.offset());
-        for (number, (stream, direct, values)) in (0..).zip(out.all) {
+        for (number, (stream, direct, values)) in (0..).zip(out.tuples) {
             for outlet in outlets.iter().filter(|outlet| outlet.stream == stream) {
                 let copies = match (&outlet.grouping, direct) {
                     (Grouping::All, None) => outlet.tasks,
                     (Grouping::Direct, Some(task)) => {
-                        u16::from(task.0.wrapping_sub(outlet.first) < outlet.tasks)
+                        u16::from(task.0.wrapping_sub(outlet.first_task) < outlet.tasks)
                     }
                     (Grouping::Direct, None) | (_, Some(_)) => 0,
                     (Grouping::Custom(_), None) => {
-                        self.blind = true;
+                        self.is_disabled = true;
                         0
                     }
                     _ => 1,
                 };
                 for copy in 0..copies {
                     let child = outlet.child_at(input.child.step(number), copy);
-                    let tuple = Emitted { child, input: outlet.input, values: Arc::clone(&values) };
+                    let tuple = EmittedTuple { child, input: outlet.input, values: Arc::clone(&values) };
                     self.sent[usize::from(outlet.to)][partition].add(offset, tuple);
                 }
             }
@@ -242,6 +243,6 @@ impl Values {
 }
 
 fn emissions<'a>(dataflow: &Dataflow, component: &'a Component, task: TaskId) -> Emissions<'a> {
-    let default_stream = dataflow.parts[usize::from(component.id.0)].default_stream;
-    Emissions { component, default_stream, task, all: Vec::new(), asked: false }
+    let default_stream = dataflow.routing[usize::from(component.id.0)].default_stream;
+    Emissions { component, default_stream, task, tuples: Vec::new(), used_nondet: false }
 }

@@ -1,8 +1,7 @@
-//! The checkers' own reading of a topology: who sends to whom, over which lane, by which rule.
+//! The checkers' own model of a topology: its channels, subscriptions and routing rules.
 //!
-//! A lane is the channel from one task to another. Rules after Storm's documentation of its
-//! groupings and Flink's of key groups; hashes after the Java class library's documentation. None
-//! of this is shared with the engine.
+//! A channel connects one task to another. Groupings follow Storm's documentation, key groups
+//! Flink's, and hashes that of the Java class library. No code is shared with the engine.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -13,57 +12,55 @@ use stormglass_engine::api::value::Value;
 use stormglass_engine::model::ids::{Child, ComponentId, Generation, Partition, TaskId};
 use stormglass_engine::operators::window::LATE;
 
-use super::grouping::is_loose;
+use super::grouping::needs_router;
 use crate::checkers::finding::{Name, Subject};
 
-/// No lane.
-pub(crate) const NONE: u32 = u32::MAX;
+pub(crate) const NO_CHANNEL: u32 = u32::MAX;
 
-/// A topology, prepared for judging.
+/// A topology with precomputed routing tables.
 #[derive(Debug)]
 pub(crate) struct Dataflow {
-    /// The topology itself.
     pub(crate) topology: Arc<Topology>,
-    /// What is known of each component, by id.
-    pub(crate) parts: Vec<Part>,
-    /// The component of each task; that of the broker (0) means nothing.
+    /// Indexed by component id.
+    pub(crate) routing: Vec<ComponentRouting>,
+    /// Component id of each task. Entry 0 (the broker) is unused.
     pub(crate) component_of: Vec<u16>,
-    /// Number of lanes.
-    pub(crate) lanes: usize,
+    pub(crate) channel_count: usize,
 }
 
-/// One component's place in the flow.
+/// Routing information of one component.
 #[derive(Debug)]
-pub(crate) struct Part {
-    /// Its subscribers' subscriptions, in the order of names and declarations.
+pub(crate) struct ComponentRouting {
+    /// Subscriptions to the component's streams, ordered by subscriber name, then by declaration.
     pub(crate) outlets: Vec<Outlet>,
-    /// The position of its default stream.
+    /// Index of the default stream.
     pub(crate) default_stream: Option<u16>,
-    /// By emitting task: the lane to this component's first task, the others follow.
-    pub(crate) lanes_from: Vec<u32>,
-    /// Which components are upstream of it.
+    /// By sending task: the channel to this component's first task. Channels to its other tasks
+    /// follow consecutively.
+    pub(crate) channels_from: Vec<u32>,
+    /// By component id: whether that component is upstream of this one.
     pub(crate) upstream: Vec<bool>,
-    /// How many steps below their root its inputs are, at most.
+    /// Length of the longest path from a spout to this component.
     pub(crate) depth: u32,
-    /// Whether an input is grouped in a way that the tuple alone does not decide.
-    pub(crate) loose: bool,
-    /// By stream: whether all its subscribers are sinks with transactions. They only need the
-    /// fingerprints of its tuples.
-    pub(crate) printed: Vec<bool>,
-    /// The stream on which a bolt with timers says what is too late for it; none beyond all others.
-    pub(crate) late: u16,
-    pub(crate) shortcut: Shortcut,
+    /// Whether any input has a grouping for which [`needs_router`] is true.
+    pub(crate) needs_router: bool,
+    /// By stream: whether all subscribers are transactional sinks, which need only the fingerprints
+    /// of tuples.
+    pub(crate) fingerprint_only: Vec<bool>,
+    /// Stream on which a bolt with timers emits late tuples; `u16::MAX` if there is none.
+    pub(crate) late_stream: u16,
+    pub(crate) fast_path: FastPath,
 }
 
-/// The way of a component's tuples, if it is one of the two usual ones: the component has no event
-/// time, and one outlet, for its first stream.
+/// Fast path for the two most common kinds of routing. Applies if the component has no event time
+/// and exactly one subscription, to its first stream.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Shortcut {
+pub(crate) enum FastPath {
     None,
-    /// They are grouped by this one field.
+    /// Fields grouping on this single field.
     ByKey(u16),
-    /// They are shuffled.
-    InTurn,
+    /// Shuffle grouping.
+    Shuffle,
 }
 
 /// One subscription, seen from the emitter.
@@ -73,39 +70,36 @@ pub(crate) struct Outlet {
     pub(crate) stream: u16,
     /// The subscriber.
     pub(crate) to: u16,
-    /// Which of the subscriber's inputs.
+    /// Index among the subscriber's inputs.
     pub(crate) input: u16,
-    /// The subscriber's first task.
-    pub(crate) first: u16,
+    pub(crate) first_task: u16,
     /// The subscriber's number of tasks.
     pub(crate) tasks: u16,
-    /// How tuples are spread.
     pub(crate) grouping: Grouping,
-    /// The lane from the emitter's first to the subscriber's first task.
-    pub(crate) lanes: u32,
-    /// Whether it brings watermarks, and no tuples of the user's.
-    pub(crate) timed: bool,
+    /// Channel from the emitter's first task to the subscriber's first task.
+    pub(crate) first_channel: u32,
+    /// Whether the subscription carries watermarks instead of user tuples.
+    pub(crate) carries_watermarks: bool,
     /// The first of the subscriber's inputs that comes from this emitter.
     first_input: u16,
 }
 
 impl Outlet {
-    /// The number that an emission has at the subscriber's task with this index.
+    /// Returns the child number that an emitted tuple has at the subscriber's task `index`.
     #[inline(always)]
     pub(crate) fn child_at(&self, child: Child, index: u16) -> Child {
-        let copies = matches!(self.grouping, Grouping::All | Grouping::Custom(_)) && !self.timed;
+        let copies = matches!(self.grouping, Grouping::All | Grouping::Custom(_)) && !self.carries_watermarks;
         child.via(self.first_input, if copies { index } else { 0 })
     }
 }
 
 impl Dataflow {
-    /// Reads a topology.
     pub(crate) fn new(topology: Arc<Topology>) -> Self {
         let components = topology.components();
         let mut dataflow = Dataflow {
-            parts: components.iter().map(|c| Part::new(c, components.len())).collect(),
+            routing: components.iter().map(|c| ComponentRouting::new(c, components.len())).collect(),
             component_of: vec![0; usize::from(topology.tasks()) + 1],
-            lanes: 0,
+            channel_count: 0,
             topology: Arc::clone(&topology),
         };
         for component in components {
@@ -129,57 +123,57 @@ impl Dataflow {
         });
         for (to, position, input) in inputs {
             let at = usize::from(to.id.0);
-            if self.parts[at].lanes_from.is_empty() {
-                self.parts[at].lanes_from = vec![NONE; self.component_of.len()];
+            if self.routing[at].channels_from.is_empty() {
+                self.routing[at].channels_from = vec![NO_CHANNEL; self.component_of.len()];
             }
-            let mut lanes = self.parts[at].lanes_from[usize::from(component.first_task.0)];
-            if lanes == NONE {
-                lanes = self.lanes as u32;
-                self.lanes += usize::from(component.parallelism) * usize::from(to.parallelism);
+            let mut first_channel = self.routing[at].channels_from[usize::from(component.first_task.0)];
+            if first_channel == NO_CHANNEL {
+                first_channel = self.channel_count as u32;
+                self.channel_count += usize::from(component.parallelism) * usize::from(to.parallelism);
                 for (index, task) in component.tasks().enumerate() {
-                    self.parts[at].lanes_from[usize::from(task.0)] =
-                        lanes + index as u32 * u32::from(to.parallelism);
+                    self.routing[at].channels_from[usize::from(task.0)] =
+                        first_channel + index as u32 * u32::from(to.parallelism);
                 }
             }
-            let prints = matches!(to.kind, ComponentKind::Sink(Delivery::Transactional))
+            let fingerprint_only = matches!(to.kind, ComponentKind::Sink(Delivery::Transactional))
                 && topology.whole_input().is_none();
-            self.parts[id].printed[usize::from(input.stream.0)] &= prints;
-            self.parts[id].outlets.push(Outlet {
+            self.routing[id].fingerprint_only[usize::from(input.stream.0)] &= fingerprint_only;
+            self.routing[id].outlets.push(Outlet {
                 stream: input.stream.0,
                 to: to.id.0,
                 input: position as u16,
-                first: to.first_task.0,
+                first_task: to.first_task.0,
                 tasks: to.parallelism,
                 grouping: input.grouping.clone(),
-                lanes,
-                timed: topology.is_timed(input),
+                first_channel,
+                carries_watermarks: topology.is_watermark_input(input),
                 first_input: to.inputs.iter().take_while(|of| of.from != input.from).count() as u16,
             });
-            let (upstream, depth) = (self.parts[id].upstream.clone(), self.parts[id].depth);
-            let part = &mut self.parts[at];
+            let (upstream, depth) = (self.routing[id].upstream.clone(), self.routing[id].depth);
+            let part = &mut self.routing[at];
             part.upstream.iter_mut().zip(upstream).for_each(|(mine, theirs)| *mine |= theirs);
             part.upstream[id] = true;
             part.depth = part.depth.max(depth + 1);
         }
-        let part = &mut self.parts[id];
-        let has_time = part.late != u16::MAX || component.timing.source.is_some();
+        let part = &mut self.routing[id];
+        let has_time = part.late_stream != u16::MAX || component.timing.source.is_some();
         if let ([Outlet { stream: 0, grouping, .. }], false) = (&part.outlets[..], has_time) {
-            part.shortcut = match grouping {
-                Grouping::Fields(fields) if fields.len() == 1 => Shortcut::ByKey(fields[0]),
-                Grouping::Shuffle => Shortcut::InTurn,
-                _ => Shortcut::None,
+            part.fast_path = match grouping {
+                Grouping::Fields(fields) if fields.len() == 1 => FastPath::ByKey(fields[0]),
+                Grouping::Shuffle => FastPath::Shuffle,
+                _ => FastPath::None,
             };
         }
     }
 
     /// Whether any bolt sets timers.
     pub(crate) fn has_timers(&self) -> bool {
-        self.topology.components().iter().any(|of| of.timing.timers.is_some())
+        self.topology.components().iter().any(|of| of.timing.timer_slot.is_some())
     }
-    /// The components whose tuples lead to one.
-    pub(crate) fn upstream(&self, of: &Component) -> impl Iterator<Item = &Component> {
+    /// Returns the components upstream of `component`.
+    pub(crate) fn upstream(&self, component: &Component) -> impl Iterator<Item = &Component> {
         let both =
-            self.topology.components().iter().zip(&self.parts[usize::from(of.id.0)].upstream);
+            self.topology.components().iter().zip(&self.routing[usize::from(component.id.0)].upstream);
         both.filter(|(_, leads)| **leads).map(|(component, _)| component)
     }
     /// The component of a task, if there is such a task.
@@ -187,38 +181,38 @@ impl Dataflow {
         let known = task != TaskId::BROKER && usize::from(task.0) < self.component_of.len();
         known.then(|| self.topology.component_of(task))
     }
-    /// The component of a task, as the one that broke an invariant.
+    /// Returns the component of a task as the subject of a violation.
     pub(crate) fn subject(&self, task: TaskId) -> Subject {
         self.component(task).map_or(Subject::Cluster, |component| self.subject_of(component.id))
     }
-    /// A component, as the one that broke an invariant.
+    /// Returns a component as the subject of a violation.
     pub(crate) fn subject_of(&self, component: ComponentId) -> Subject {
         Subject::Component(Name(self.topology.component(component).name.to_string()))
     }
-    /// The lane between two tasks, if the one sends to the other.
+    /// Returns the channel from task `from` to task `index` of component `to`, if there is one.
     #[inline]
-    pub(crate) fn lane(&self, from: TaskId, to: &Component, index: u16) -> Option<usize> {
-        let lanes = &self.parts[usize::from(to.id.0)].lanes_from;
-        let first = *lanes.get(usize::from(from.0))?;
-        (first != NONE).then(|| first as usize + usize::from(index))
+    pub(crate) fn channel(&self, from: TaskId, to: &Component, index: u16) -> Option<usize> {
+        let channels = &self.routing[usize::from(to.id.0)].channels_from;
+        let first = *channels.get(usize::from(from.0))?;
+        (first != NO_CHANNEL).then(|| first as usize + usize::from(index))
     }
-    /// Which components can be reached from one over the streams in a set: one bit each, the
-    /// highest for all streams from 15 on.
-    fn reach(&self, from: &Component, streams: u16) -> Vec<bool> {
-        let mut reached = vec![false; self.parts.len()];
-        let outlets = &self.parts[usize::from(from.id.0)].outlets;
-        let in_set = |outlet: &&Outlet| !outlet.timed && streams >> outlet.stream.min(15) & 1 == 1;
+    /// Returns, by component, whether it is reachable over the given streams of `from`. `streams`
+    /// is a bit mask whose highest bit stands for all streams from 15 on.
+    fn reachable(&self, from: &Component, streams: u16) -> Vec<bool> {
+        let mut reached = vec![false; self.routing.len()];
+        let outlets = &self.routing[usize::from(from.id.0)].outlets;
+        let in_set = |outlet: &&Outlet| !outlet.carries_watermarks && streams >> outlet.stream.min(15) & 1 == 1;
         for first in outlets.iter().filter(in_set).map(|outlet| usize::from(outlet.to)) {
             reached[first] = true;
-            for (at, part) in self.parts.iter().enumerate() {
+            for (at, part) in self.routing.iter().enumerate() {
                 reached[at] |= part.upstream[first];
             }
         }
         reached
     }
-    /// The components that can be reached from one over streams in a set, and over no others.
-    pub(crate) fn only_over(&self, from: &Component, streams: u16) -> Vec<usize> {
-        let (over, others) = (self.reach(from, streams), self.reach(from, !streams));
+    /// Returns the components that are reachable from `from` only over the streams in the bit mask.
+    pub(crate) fn reachable_only_over(&self, from: &Component, streams: u16) -> Vec<usize> {
+        let (over, others) = (self.reachable(from, streams), self.reachable(from, !streams));
         (0..over.len()).filter(|at| over[*at] && !others[*at]).collect()
     }
     /// The spouts through which the records of a partition can reach a component.
@@ -227,24 +221,24 @@ impl Dataflow {
         to: ComponentId,
         partition: Partition,
     ) -> impl Iterator<Item = ComponentId> {
-        let all = self.topology.components().iter().zip(&self.parts[usize::from(to.0)].upstream);
+        let all = self.topology.components().iter().zip(&self.routing[usize::from(to.0)].upstream);
         all.filter(move |(of, above)| **above && of.partitions.contains(&partition.0))
             .map(|(spout, _)| spout.id)
     }
 }
 
-impl Part {
+impl ComponentRouting {
     fn new(component: &Component, components: usize) -> Self {
-        Part {
+        ComponentRouting {
             outlets: Vec::new(),
             default_stream: component.stream_id(DEFAULT_STREAM).map(|id| id.0),
-            lanes_from: Vec::new(),
+            channels_from: Vec::new(),
             upstream: vec![false; components],
             depth: 0,
-            loose: component.inputs.iter().any(|input| is_loose(&input.grouping)),
-            printed: vec![true; component.streams.len()],
-            shortcut: Shortcut::None,
-            late: match component.timing.timers {
+            needs_router: component.inputs.iter().any(|input| needs_router(&input.grouping)),
+            fingerprint_only: vec![true; component.streams.len()],
+            fast_path: FastPath::None,
+            late_stream: match component.timing.timer_slot {
                 Some(_) => component.stream_id(LATE).map_or(u16::MAX, |id| id.0),
                 None => u16::MAX,
             },
@@ -252,7 +246,7 @@ impl Part {
     }
 }
 
-/// The state of a shuffle: its order of visits, and the place it visited last.
+/// State of a shuffle grouping: the order of targets, and the position used last.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Shuffle {
     order: Vec<u16>,
@@ -260,24 +254,26 @@ pub(crate) struct Shuffle {
 }
 
 impl Shuffle {
-    /// The order in which the task `from` visits `tasks` targets over a stream in a generation. As
-    /// documented: shuffled from the last place down, places drawn from SplitMix64's words by the
-    /// high half of a product, seeded by `generation << 32 | task << 16 | stream`.
+    /// Creates the shuffle of task `from` over `tasks` targets, for one stream and generation.
+    ///
+    /// The order is a Fisher-Yates shuffle from the last position down. Each position is the high
+    /// half of the product of a SplitMix64 output and the range. The seed is `generation << 32 |
+    /// task << 16 | stream`.
     pub(crate) fn new(tasks: u16, generation: Generation, from: TaskId, stream: u16) -> Self {
         let seed = (u64::from(generation.0) << 32) + (u64::from(from.0) << 16) + u64::from(stream);
-        let mut words = SplitMix(seed);
+        let mut rng = SplitMix(seed);
         let mut order: Vec<u16> = (0..tasks).collect();
         let mut last = order.len();
         while last > 1 {
-            let place = (u128::from(words.next()) * last as u128) >> 64;
+            let place = (u128::from(rng.next()) * last as u128) >> 64;
             last -= 1;
             order.swap(place as usize, last);
         }
         Shuffle { order, last: 0 }
     }
-    /// The next target; the first visit is to the second place, as in Storm.
+    /// Returns the next target. As in Storm, the first tuple goes to the second position.
     #[inline]
-    pub(crate) fn visit(&mut self) -> u16 {
+    pub(crate) fn next_target(&mut self) -> u16 {
         self.last += 1;
         if self.last >= self.order.len() {
             self.last = 0;
@@ -302,16 +298,16 @@ impl SplitMix {
 pub(crate) fn hash_fields(values: &[Value], fields: &[u16]) -> i32 {
     let mut hash = 1i32;
     for field in fields {
-        let of_one = match values.get(usize::from(*field)) {
+        let field_hash = match values.get(usize::from(*field)) {
             Some(value) => java_hash(value),
             None => 0,
         };
-        hash = hash.wrapping_mul(31).wrapping_add(of_one);
+        hash = hash.wrapping_mul(31).wrapping_add(field_hash);
     }
     hash
 }
 
-/// Java's `Math.floorMod(hash, n)`; 0 if `n` is.
+/// Java's `Math.floorMod(hash, n)`; 0 if `n` is 0.
 #[inline]
 pub(crate) fn floor_mod(hash: i32, n: u16) -> u16 {
     match n.is_power_of_two() {
@@ -320,25 +316,26 @@ pub(crate) fn floor_mod(hash: i32, n: u16) -> u16 {
     }
 }
 
-/// How many key groups there are, and whether the remainder of a plain hash tells them.
+/// Assignment of key hashes to key groups.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct KeySpread {
+pub(crate) struct KeyGroupAssigner {
     pub(crate) groups: u16,
+    /// Whether the group is the hash modulo the number of groups, without MurmurHash3.
     plain: bool,
 }
 
-impl KeySpread {
+impl KeyGroupAssigner {
     #[cfg(test)]
     pub(crate) fn plain(groups: u16) -> Self {
-        KeySpread { groups, plain: true }
+        KeyGroupAssigner { groups, plain: true }
     }
 
     pub(crate) fn new(topology: &Topology) -> Self {
-        KeySpread { groups: topology.max_parallelism(), plain: topology.groups().plain }
+        KeyGroupAssigner { groups: topology.max_parallelism(), plain: topology.groups().plain }
     }
 
-    /// The key group of a hash: Flink scrambles the hash code by the steps of MurmurHash3 for one
-    /// word of four bytes, and drops the sign.
+    /// Returns the key group of a hash. Like Flink, applies MurmurHash3 to the four bytes of the
+    /// hash code and drops the sign.
     #[inline]
     pub(crate) fn group(self, hash: i32) -> u16 {
         if self.plain {
@@ -365,19 +362,19 @@ pub(crate) fn owner(group: u16, tasks: u16, groups: u16) -> u16 {
     }
 }
 
-/// The key groups that a task owns: those of which it is the [`owner`].
-pub(crate) fn owned(index: u16, tasks: u16, groups: u16) -> Range<u16> {
+/// Returns the key groups of which task `index` is the [`owner`].
+pub(crate) fn owned_groups(index: u16, tasks: u16, groups: u16) -> Range<u16> {
     let first = |index: u32| (index * u32::from(groups)).div_ceil(u32::from(tasks.max(1))) as u16;
     first(index.into())..first(u32::from(index) + 1)
 }
 
-/// Java's polynomial over parts: `h(s) = s[0] * 31^(n-1) + ... + s[n-1]`, and `start * 31^n`.
+/// Java's polynomial hash: `start * 31^n + s[0] * 31^(n-1) + ... + s[n-1]`.
 #[inline]
 fn polynomial(start: i32, parts: impl Iterator<Item = i32>) -> i32 {
     parts.fold(start, |h, part| h.wrapping_mul(31).wrapping_add(part))
 }
 
-/// Java's `hashCode` of what the value is in Java.
+/// Returns the `hashCode` of the corresponding Java value.
 #[inline(always)]
 pub(crate) fn java_hash(value: &Value) -> i32 {
     if let Value::Str(text) = value {
@@ -389,12 +386,12 @@ pub(crate) fn java_hash(value: &Value) -> i32 {
             return hash;
         }
     }
-    any_java_hash(value)
+    java_hash_slow(value)
 }
 
 #[inline(never)]
-fn any_java_hash(value: &Value) -> i32 {
-    let halves = |bits: u64| ((bits >> 32) as u32 ^ bits as u32) as i32;
+fn java_hash_slow(value: &Value) -> i32 {
+    let long_hash = |bits: u64| ((bits >> 32) as u32 ^ bits as u32) as i32;
     match value {
         Value::Null => 0,
         Value::Bool(yes) => {
@@ -404,9 +401,9 @@ fn any_java_hash(value: &Value) -> i32 {
                 1237
             }
         }
-        Value::Int(n) => halves(*n as u64),
-        Value::Float(x) if x.is_nan() => halves(0x7ff8 << 48),
-        Value::Float(x) => halves(x.to_bits()),
+        Value::Int(n) => long_hash(*n as u64),
+        Value::Float(x) if x.is_nan() => long_hash(0x7ff8 << 48),
+        Value::Float(x) => long_hash(x.to_bits()),
         Value::Str(s) => polynomial(0, s.encode_utf16().map(i32::from)),
         Value::Bytes(bytes) => polynomial(1, bytes.iter().map(|b| i32::from(*b as i8))),
         Value::List(items) => polynomial(1, items.iter().map(java_hash)),

@@ -1,16 +1,19 @@
-//! Verifies: that the order in which tasks consumed their inputs is legal: records in the order of
-//! the log from where the last checkpoint left off, tuples first in, first out on every channel,
-//! nothing missing, nothing invented (`legal-order`); that a completed checkpoint holds exactly
-//! what was sent before it, executed or as what was in flight, in order (`consistent-cut`); that
-//! keyed state and outputs are what the user's own spouts and bolts make of the input in that order
-//! (`state-equals-oracle`, `output-equals-oracle`); and, of a topology that declares its state or
-//! its outputs commutative, that they are at the end what they are of the whole log in no
-//! particular order.
+//! The oracle re-executes the user's spouts and bolts in the order in which tasks consumed their
+//! inputs. It verifies:
 //!
-//! Does not verify: the values of tuples under way (only what becomes of them); what generations
-//! did that never completed a checkpoint; the order-free state if a spout or bolt asks for time or
-//! chance. After the first illegal order or cut it goes blind: it cannot know what state to
-//! expect.
+//! * Records are read in log order from the last checkpoint on, and every channel is FIFO, without
+//!   gaps or additions (`legal-order`).
+//! * A completed checkpoint contains exactly the tuples sent before it, either executed or in
+//!   flight, in order (`consistent-cut`).
+//! * Keyed state and outputs equal those of the re-execution (`state-equals-oracle`,
+//!   `output-equals-oracle`).
+//! * State or outputs that the topology declares commutative finally equal those of a different
+//!   order of the input.
+//!
+//! Does not verify: the values of in-flight tuples (only their effects), generations that never
+//! completed a checkpoint, or order independence if user code reads the clock or random numbers.
+//! After the first illegal order or cut, the oracle disables itself, because it cannot know which
+//! state to expect.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -24,19 +27,19 @@ use stormglass_engine::observation::Observation;
 use stormglass_sim::hash;
 
 use crate::checkers::checker::Findings;
-use crate::checkers::data_plane::late_tuples::Late;
+use crate::checkers::data_plane::late_tuples::LateEntry;
 use crate::checkers::finding::Finding;
 use crate::checkers::pending::Pending;
-use crate::checkers::recovery::barriers::direct::Due;
+use crate::checkers::recovery::barriers::direct::EpochWrites;
 use crate::checkers::recovery::barriers::history::History;
-use crate::checkers::recovery::barriers::outputs::Outputs;
-use crate::oracle::dataflow::{Dataflow, KeySpread, owner};
-use crate::oracle::event_time::SpoutTime;
-use crate::oracle::grouping::Way;
-use crate::oracle::keyed_state::{Table, encode_values};
-use crate::oracle::order_free::{Pass, Watermarks};
-use crate::oracle::results::Results;
-use crate::oracle::user_code::Code;
+use crate::checkers::recovery::barriers::outputs::ExpectedOutputs;
+use crate::oracle::dataflow::{Dataflow, KeyGroupAssigner, owner};
+use crate::oracle::event_time::SpoutWatermarks;
+use crate::oracle::grouping::GroupingRouter;
+use crate::oracle::keyed_state::{OracleTable, encode_values};
+use crate::oracle::order_free::{ReorderedEvaluator, TupleWatermarks};
+use crate::oracle::results::SinkResults;
+use crate::oracle::user_code::UserCode;
 use crate::outcome::ReopenedWindow;
 
 mod collector;
@@ -45,115 +48,116 @@ mod in_flight;
 mod repeatability;
 mod violations;
 
-/// The oracle: at any time exactly the state of the last completed checkpoint.
+/// Holds the expected state as of the last completed checkpoint.
 #[derive(Clone, Debug)]
 pub(crate) struct Oracle {
     dataflow: Arc<Dataflow>,
     log: InputLog,
-    /// By component; none unless keyed.
-    pub(crate) tables: Vec<Option<Arc<Table>>>,
-    /// By task: its row of operator and broadcast state.
-    own: Vec<Vec<Value>>,
+    /// Keyed state by component; `None` unless the component is keyed.
+    pub(crate) tables: Vec<Option<Arc<OracleTable>>>,
+    /// Operator and broadcast state by task.
+    operator_state: Vec<Vec<Value>>,
     /// By component, then partition: the next record to read; empty unless a spout.
     pub(crate) positions: Vec<Vec<u64>>,
-    /// By component: event time; none unless a spout that makes watermarks.
-    times: Vec<Option<SpoutTime>>,
+    /// By component: the watermark generator; `None` unless it is a spout that emits watermarks.
+    spout_watermarks: Vec<Option<SpoutWatermarks>>,
     /// By component, then partition: the state of a spout; empty if it keeps none.
-    remembered: Vec<Vec<Value>>,
-    /// By component: which watermarks its inputs met, if results are compared by event time.
-    pub(crate) watermarks: Watermarks,
-    /// What bolts said was too late for them.
-    pub(crate) late: Vec<Late>,
-    /// By task: what it has of its own in the newest generation.
-    stages: Vec<Stage>,
+    spout_state: Vec<Vec<Value>>,
+    /// By component: the watermarks that its inputs saw, if results are compared by event time.
+    pub(crate) watermarks: TupleWatermarks,
+    /// Tuples that bolts reported as late.
+    pub(crate) late: Vec<LateEntry>,
+    /// By task.
+    instances: Vec<TaskInstance>,
     generation: Generation,
-    /// What the last completed checkpoint left on its way.
-    carried: Vec<in_flight::Carried>,
+    /// In-flight tuples of the last completed checkpoint.
+    in_flight: Vec<in_flight::InFlightTuple>,
     /// Outputs that are yet to become visible.
-    pub(crate) outputs: Outputs,
-    /// What sinks without transactions wrote in the epoch that was evaluated last.
-    pub(crate) direct: Vec<Due>,
-    /// By component: what sinks publish in all, if the topology declares it commutative.
-    pub(crate) results: Vec<Results>,
-    /// The same records in another order, if the topology declares its state commutative.
-    pub(crate) backwards: Option<Box<Pass>>,
-    pub(crate) blind: bool,
+    pub(crate) outputs: ExpectedOutputs,
+    /// Expected writes of non-transactional sinks in the last evaluated epoch.
+    pub(crate) direct_writes: Vec<EpochWrites>,
+    /// By component: accumulated sink outputs, if they are compared with another computation.
+    pub(crate) results: Vec<SinkResults>,
+    /// Evaluation of each epoch in reverse order, if the topology declares its state commutative.
+    pub(crate) reversed: Option<Box<ReorderedEvaluator>>,
+    /// Whether the oracle has stopped evaluating and only tracks spout offsets.
+    pub(crate) is_disabled: bool,
     /// Whether a task may save single rows instead of its key groups.
     pub(crate) saves_rows: bool,
     scratch: epoch::Scratch,
 }
 
-/// What an oracle leaves to that of the next run.
+/// Oracle state that is carried over to the next run.
 #[derive(Clone, Debug)]
-pub(crate) struct Inherited {
-    tables: Vec<Option<Arc<Table>>>,
+pub(crate) struct OracleSnapshot {
+    tables: Vec<Option<Arc<OracleTable>>>,
     /// By component, then by task.
-    own: Vec<Vec<Vec<Value>>>,
+    operator_state: Vec<Vec<Vec<Value>>>,
     positions: Vec<Vec<u64>>,
-    times: Vec<Option<SpoutTime>>,
-    remembered: Vec<Vec<Value>>,
-    watermarks: Watermarks,
-    late: Vec<Late>,
-    results: Vec<Results>,
-    backwards: Option<Box<Pass>>,
-    blind: bool,
+    spout_watermarks: Vec<Option<SpoutWatermarks>>,
+    spout_state: Vec<Vec<Value>>,
+    watermarks: TupleWatermarks,
+    late: Vec<LateEntry>,
+    results: Vec<SinkResults>,
+    reversed: Option<Box<ReorderedEvaluator>>,
+    is_disabled: bool,
 }
 
-impl Inherited {
-    /// By partition: the furthest that any spout has come.
-    pub(crate) fn furthest(&self) -> Vec<u64> {
+impl OracleSnapshot {
+    /// Returns, by partition, the highest offset that any spout has reached.
+    pub(crate) fn max_offsets(&self) -> Vec<u64> {
         let partitions = self.positions.iter().map(Vec::len).max().unwrap_or(0);
-        let of = |partition| self.positions.iter().filter_map(move |of| of.get(partition));
-        (0..partitions).map(|partition| of(partition).copied().max().unwrap_or(0)).collect()
+        let offsets = |partition| self.positions.iter().filter_map(move |of| of.get(partition));
+        (0..partitions).map(|partition| offsets(partition).copied().max().unwrap_or(0)).collect()
     }
 }
 
-/// What a task has of its own within a generation.
+/// State of a task that lasts for one generation: its user code and routing state.
 #[derive(Clone, Debug, Default)]
-struct Stage {
-    code: Option<Code>,
-    /// Beside its bolt, while it is compared.
-    twin: Option<repeatability::Twin>,
+struct TaskInstance {
+    code: Option<UserCode>,
+    /// Second copy of the bolt, for the repeatability check.
+    shadow: Option<repeatability::ShadowBolt>,
     /// By outlet of its component.
-    ways: Vec<Way>,
+    routers: Vec<GroupingRouter>,
 }
 
 impl Oracle {
-    /// At the start of the log, with empty state.
+    /// Creates an oracle at the start of the log, with empty state.
     pub(crate) fn new(dataflow: Arc<Dataflow>, log: InputLog) -> Self {
         let topology = Arc::clone(&dataflow.topology);
         let table = |c: &Component| {
-            let empty = || Table::new(KeySpread::new(&topology), c.cells.len());
-            c.is_keyed().then(|| Arc::new(empty().with_timers(c.timing.timers)))
+            let empty = || OracleTable::new(KeyGroupAssigner::new(&topology), c.cells.len());
+            c.is_keyed().then(|| Arc::new(empty().with_timers(c.timing.timer_slot)))
         };
         let time = |c: &Component| {
-            c.timing.source.is_some().then(|| SpoutTime::new(c, log.partitions.len()))
+            c.timing.source.is_some().then(|| SpoutWatermarks::new(c, log.partitions.len()))
         };
-        let remembered = |c: &Component| match c.remembers {
+        let spout_state = |c: &Component| match c.has_partition_state {
             true => vec![Value::Null; log.partitions.len()],
             false => Vec::new(),
         };
-        let mut own = vec![Vec::new(); usize::from(topology.tasks()) + 1];
+        let mut operator_state = vec![Vec::new(); usize::from(topology.tasks()) + 1];
         for component in topology.components() {
             let row = vec![Value::Null; component.operator_cells.len()];
-            component.tasks().for_each(|task| own[usize::from(task.0)].clone_from(&row));
+            component.tasks().for_each(|task| operator_state[usize::from(task.0)].clone_from(&row));
         }
         Oracle {
-            own,
+            operator_state,
             tables: topology.components().iter().map(table).collect(),
-            positions: topology.components().iter().map(|c| beginning(c, &log)).collect(),
-            remembered: topology.components().iter().map(remembered).collect(),
-            times: topology.components().iter().map(time).collect(),
-            stages: vec![Stage::default(); usize::from(topology.tasks()) + 1],
+            positions: topology.components().iter().map(|c| initial_offsets(c, &log)).collect(),
+            spout_state: topology.components().iter().map(spout_state).collect(),
+            spout_watermarks: topology.components().iter().map(time).collect(),
+            instances: vec![TaskInstance::default(); usize::from(topology.tasks()) + 1],
             generation: Generation(0),
-            carried: Vec::new(),
-            outputs: Outputs::default(),
-            direct: Vec::new(),
+            in_flight: Vec::new(),
+            outputs: ExpectedOutputs::default(),
+            direct_writes: Vec::new(),
             watermarks: vec![Vec::new(); topology.components().len()],
             late: Vec::new(),
-            results: vec![Results::default(); topology.components().len()],
-            backwards: topology.is_commutative().then(|| Box::new(Pass::new(&dataflow))),
-            blind: false,
+            results: vec![SinkResults::default(); topology.components().len()],
+            reversed: topology.is_commutative().then(|| Box::new(ReorderedEvaluator::new(&dataflow))),
+            is_disabled: false,
             saves_rows: false,
             scratch: epoch::Scratch::default(),
             dataflow,
@@ -161,99 +165,100 @@ impl Oracle {
         }
     }
 
-    /// What it knows of the last completed checkpoint.
-    pub(crate) fn leave(&self) -> Inherited {
+    /// Returns the state as of the last completed checkpoint, for the next run.
+    pub(crate) fn snapshot(&self) -> OracleSnapshot {
         let (tables, positions) = (self.tables.clone(), self.positions.clone());
-        let (results, backwards) = (self.results.clone(), self.backwards.clone());
-        let of = |component: &Component| {
-            component.tasks().map(|task| self.own[usize::from(task.0)].clone()).collect()
+        let (results, reversed) = (self.results.clone(), self.reversed.clone());
+        let task_states = |component: &Component| {
+            component.tasks().map(|task| self.operator_state[usize::from(task.0)].clone()).collect()
         };
-        let own = self.dataflow.topology.components().iter().map(of).collect();
-        Inherited {
+        let operator_state = self.dataflow.topology.components().iter().map(task_states).collect();
+        OracleSnapshot {
             tables,
-            own,
+            operator_state,
             positions,
-            times: self.times.clone(),
-            remembered: self.remembered.clone(),
+            spout_watermarks: self.spout_watermarks.clone(),
+            spout_state: self.spout_state.clone(),
             watermarks: self.watermarks.clone(),
             late: self.late.clone(),
             results,
-            backwards,
-            blind: self.blind,
+            reversed,
+            is_disabled: self.is_disabled,
         }
     }
-    /// Starts from there. Tasks of which there are as many keep what they have of their own.
-    pub(crate) fn inherit(&mut self, from: &Inherited) {
+    /// Restores a snapshot of a previous run. Operator state is redistributed if a component's
+    /// parallelism has changed.
+    pub(crate) fn inherit(&mut self, from: &OracleSnapshot) {
         self.tables.clone_from(&from.tables);
         self.positions.clone_from(&from.positions);
-        self.remembered.clone_from(&from.remembered);
+        self.spout_state.clone_from(&from.spout_state);
         self.watermarks.clone_from(&from.watermarks);
         self.late.clone_from(&from.late);
-        for (time, from) in self.times.iter_mut().zip(&from.times) {
+        for (time, from) in self.spout_watermarks.iter_mut().zip(&from.spout_watermarks) {
             if let (Some(time), Some(from)) = (time, from) {
                 time.inherit(from);
             }
         }
         self.results.clone_from(&from.results);
-        self.backwards.clone_from(&from.backwards);
-        if let Some(backwards) = &mut self.backwards {
-            backwards.dataflow = Arc::clone(&self.dataflow);
+        self.reversed.clone_from(&from.reversed);
+        if let Some(reversed) = &mut self.reversed {
+            reversed.dataflow = Arc::clone(&self.dataflow);
         }
-        self.blind = from.blind;
-        for (component, rows) in self.dataflow.topology.components().iter().zip(&from.own) {
+        self.is_disabled = from.is_disabled;
+        for (component, rows) in self.dataflow.topology.components().iter().zip(&from.operator_state) {
             for (index, task) in component.tasks().enumerate() {
-                let own = &mut self.own[usize::from(task.0)];
+                let state = &mut self.operator_state[usize::from(task.0)];
                 match rows.len() == usize::from(component.parallelism) {
-                    true => own.clone_from(&rows[index]),
-                    false => *own = dealt(component, rows, index),
+                    true => state.clone_from(&rows[index]),
+                    false => *state = redistribute(component, rows, index),
                 }
             }
         }
     }
 
-    /// A source whose end of event time no checkpoint covers. One whose partitions are empty sends
-    /// it without a record, so the positions do not tell.
-    pub(crate) fn awaited_end(&self) -> Option<Pending> {
-        let mut spouts = self.dataflow.topology.components().iter().zip(&self.times);
+    /// Returns a source whose final watermark no checkpoint covers. Offsets cannot show this,
+    /// because a source with empty partitions emits the watermark without a record.
+    pub(crate) fn pending_final_watermark(&self) -> Option<Pending> {
+        let mut spouts = self.dataflow.topology.components().iter().zip(&self.spout_watermarks);
         let task = spouts
             .find_map(|(spout, time)| spout.tasks().nth(time.as_ref()?.unfinished_task()?))?;
-        (!self.blind && !self.log.endless).then_some(Pending::EndOfInput { task })
+        (!self.is_disabled && !self.log.is_unbounded).then_some(Pending::EndOfInput { task })
     }
 
-    /// A new generation starts from the last completed checkpoint: scratch and ways are new, and
-    /// event time begins anew if it is not part of checkpoints.
-    pub(crate) fn granted(&mut self, generation: Generation, keeps_time: bool) {
+    /// Starts a new generation from the last completed checkpoint. Resets user code and routing
+    /// state, and also event time unless checkpoints save it.
+    pub(crate) fn on_granted(&mut self, generation: Generation, saves_event_time: bool) {
         self.generation = generation;
-        if !keeps_time {
-            self.forget_time();
+        if !saves_event_time {
+            self.reset_event_time();
         }
-        for stage in &mut self.stages {
-            let twin = stage.code.take().and_then(repeatability::Twin::survivor);
-            *stage = Stage { twin, ..Stage::default() };
+        for instance in &mut self.instances {
+            let shadow = instance.code.take().and_then(repeatability::ShadowBolt::survivor);
+            *instance = TaskInstance { shadow, ..TaskInstance::default() };
         }
     }
-    /// Event time begins anew. How far it had come tells which windows open again.
-    fn forget_time(&mut self) {
-        self.times.iter_mut().flatten().for_each(SpoutTime::forget);
+    /// Resets event time. Keeps the highest watermark, to detect windows that reopen.
+    fn reset_event_time(&mut self) {
+        self.spout_watermarks.iter_mut().flatten().for_each(SpoutWatermarks::reset);
         for component in self.dataflow.topology.components() {
-            let Some(slot) = component.timing.clock else { continue };
-            for own in component.tasks().map(|task| usize::from(task.0)) {
-                let now = epoch::watermark(component, &self.own[own]);
+            let Some(slot) = component.timing.watermark_slot else { continue };
+            for task_index in component.tasks().map(|task| usize::from(task.0)) {
+                let now = epoch::watermark(component, &self.operator_state[task_index]);
                 if let Some(table) = &mut self.tables[usize::from(component.id.0)] {
                     let table = Arc::make_mut(table);
-                    table.passed = table.passed.max(now);
+                    table.lost_watermark = table.lost_watermark.max(now);
                 }
-                self.own[own][usize::from(slot)] = Value::Null;
+                self.operator_state[task_index][usize::from(slot)] = Value::Null;
             }
         }
     }
 
-    /// The windows that opened again because event time began anew.
-    pub(crate) fn reopened(&self) -> Vec<ReopenedWindow> {
+    /// Returns the windows that reopened because event time was reset.
+    pub(crate) fn reopened_windows(&self) -> Vec<ReopenedWindow> {
         let all = self.dataflow.topology.components().iter().zip(&self.tables);
         let all = all.flat_map(|(component, table)| {
-            let again = table.iter().flat_map(|table| &table.again);
-            again.map(|(at, key)| ReopenedWindow {
+            let refired = table.iter().flat_map(|table| &table.refired_timers);
+            refired.map(|(at, key)| ReopenedWindow {
                 component: component.name.to_string(),
                 key: key.iter().map(Value::to_string).collect::<Vec<_>>().join(", "),
                 time: *at,
@@ -262,57 +267,57 @@ impl Oracle {
         all.collect()
     }
 
-    /// Goes back to the state of an earlier completed checkpoint, for `gone` is unreadable.
-    pub(crate) fn go_back(&mut self, to: &Oracle, gone: CheckpointId) {
+    /// Rolls back to the state of an earlier checkpoint, because `lost` is unreadable.
+    pub(crate) fn roll_back(&mut self, to: &Oracle, lost: CheckpointId) {
         self.tables.clone_from(&to.tables);
-        self.own.clone_from(&to.own);
+        self.operator_state.clone_from(&to.operator_state);
         self.positions.clone_from(&to.positions);
-        self.times.clone_from(&to.times);
-        self.remembered.clone_from(&to.remembered);
+        self.spout_watermarks.clone_from(&to.spout_watermarks);
+        self.spout_state.clone_from(&to.spout_state);
         self.watermarks.clone_from(&to.watermarks);
         self.late.clone_from(&to.late);
         self.results.clone_from(&to.results);
-        self.backwards.clone_from(&to.backwards);
-        self.carried.clone_from(&to.carried);
-        self.stages.iter_mut().for_each(|stage| *stage = Stage::default());
-        self.outputs.forget(gone);
+        self.reversed.clone_from(&to.reversed);
+        self.in_flight.clone_from(&to.in_flight);
+        self.instances.iter_mut().for_each(|stage| *stage = TaskInstance::default());
+        self.outputs.drop_checkpoint(lost);
     }
-    /// It cannot know any more what to expect.
-    pub(crate) fn go_blind(&mut self) {
-        self.blind = true;
+    /// Stops evaluating, because the expected state is no longer known.
+    pub(crate) fn disable(&mut self) {
+        self.is_disabled = true;
     }
 
-    /// A checkpoint completed: evaluates what it covers since the last one, and compares.
-    pub(crate) fn complete(
+    /// Evaluates the epoch that a completed checkpoint ends, and compares the resulting state.
+    pub(crate) fn on_checkpoint_completed(
         &mut self,
         checkpoint: CheckpointId,
         history: &History,
         findings: &mut Findings,
     ) {
         let at = findings.now;
-        if self.blind {
-            self.follow(checkpoint, history);
+        if self.is_disabled {
+            self.adopt_offsets(checkpoint, history);
             return;
         }
         if let Err(violation) = self.evaluate(checkpoint, history, at) {
             findings.raise(*violation);
-            self.blind = true;
-            self.follow(checkpoint, history);
+            self.is_disabled = true;
+            self.adopt_offsets(checkpoint, history);
             return;
         }
-        self.compare_own(checkpoint, history, findings);
-        self.compare(checkpoint, history, findings);
+        self.compare_operator_state(checkpoint, history, findings);
+        self.compare_keyed_state(checkpoint, history, findings);
     }
 
-    /// Blind, it takes the engine's word for where the spouts are.
-    fn follow(&mut self, checkpoint: CheckpointId, history: &History) {
+    /// Adopts the spout offsets that the engine reported. Used while the oracle is disabled.
+    fn adopt_offsets(&mut self, checkpoint: CheckpointId, history: &History) {
         for component in self.dataflow.topology.components() {
             let positions = &mut self.positions[usize::from(component.id.0)];
             for task in component.tasks() {
-                let said = history.task(task).into_iter().flat_map(|of| of.positions(checkpoint));
-                for next in said {
+                let reported = history.task(task).into_iter().flat_map(|of| of.positions(checkpoint));
+                for next in reported {
                     let partition = usize::from(next.partition().0);
-                    if partition < positions.len() && reader(component, partition) == task {
+                    if partition < positions.len() && reader_task(component, partition) == task {
                         positions[partition] = next.offset();
                     }
                 }
@@ -321,28 +326,28 @@ impl Oracle {
     }
 
     /// Compares the key groups of a checkpoint with the tables.
-    fn compare(&mut self, checkpoint: CheckpointId, history: &History, findings: &mut Findings) {
+    fn compare_keyed_state(&mut self, checkpoint: CheckpointId, history: &History, findings: &mut Findings) {
         let dataflow = &self.dataflow;
         for (component, table) in dataflow.topology.components().iter().zip(&mut self.tables) {
             let Some(table) = table.as_mut().map(Arc::make_mut) else { continue };
             let subject = || dataflow.subject_of(component.id);
-            let mut missing = vec![true; usize::from(table.groups())];
-            let mut unseen = table.keys();
+            let mut missing = vec![true; usize::from(table.group_count())];
+            let mut unmatched_keys = table.key_count();
             for task in component.tasks() {
-                for seen in history.task(task).into_iter().flat_map(|of| of.part(checkpoint)) {
-                    let Observation::GroupCut { group, keys, print: found, .. } = seen.what else {
+                for event in history.task(task).into_iter().flat_map(|of| of.snapshot_events(checkpoint)) {
+                    let Observation::GroupCut { group, keys, print: found, .. } = event.observation else {
                         continue;
                     };
                     let group = group.0;
-                    let (expected_keys, expected) = table.print(group);
+                    let (expected_keys, expected) = table.group_fingerprint(group);
                     if let Some(missing) = missing.get_mut(usize::from(group)) {
-                        unseen -= if std::mem::take(missing) { expected_keys as usize } else { 0 };
+                        unmatched_keys -= if std::mem::take(missing) { expected_keys as usize } else { 0 };
                     }
                     let groups = dataflow.topology.max_parallelism();
                     let index = owner(group, component.parallelism, groups);
                     let owner = TaskId(component.first_task.0 + index);
                     if (owner, expected_keys, expected) != (task, keys, found) {
-                        let what = Finding::KeyGroupDiffers {
+                        let finding = Finding::KeyGroupDiffers {
                             task,
                             owner,
                             group,
@@ -352,77 +357,77 @@ impl Oracle {
                             expected_keys,
                             expected,
                         };
-                        findings.report(subject(), what, [*seen]);
+                        findings.report(subject(), finding, [*event]);
                     }
                 }
             }
-            let mut groups = 0..if self.saves_rows || unseen == 0 { 0 } else { table.groups() };
+            let mut groups = 0..if self.saves_rows || unmatched_keys == 0 { 0 } else { table.group_count() };
             let lost = groups.find(|g| missing[usize::from(*g)] && !table.is_empty(*g));
             if let Some(group) = lost {
-                let (component, (keys, _)) = (component.id, table.print(group));
-                let what = Finding::KeyGroupMissing { component, group, checkpoint, keys };
-                findings.report(subject(), what, []);
+                let (component, (keys, _)) = (component.id, table.group_fingerprint(group));
+                let finding = Finding::KeyGroupMissing { component, group, checkpoint, keys };
+                findings.report(subject(), finding, []);
             }
         }
     }
 
     /// Compares the operator and broadcast state of each task.
-    fn compare_own(&self, checkpoint: CheckpointId, history: &History, findings: &mut Findings) {
+    fn compare_operator_state(&self, checkpoint: CheckpointId, history: &History, findings: &mut Findings) {
         let components = self.dataflow.topology.components().iter();
         let stateful = components.filter(|component| !component.operator_cells.is_empty());
         for task in stateful.flat_map(Component::tasks) {
-            let expected = row_print(&self.own[usize::from(task.0)]);
-            let mut part = history.task(task).into_iter().flat_map(|of| of.part(checkpoint));
-            let mark = part.find_map(|seen| match seen.what {
+            let expected = row_fingerprint(&self.operator_state[usize::from(task.0)]);
+            let mut events = history.task(task).into_iter().flat_map(|of| of.snapshot_events(checkpoint));
+            let reported = events.find_map(|seen| match seen.observation {
                 Observation::OperatorCut { print, .. } => Some((print, *seen)),
                 _ => None,
             });
-            let found = mark.map(|(print, _)| print);
+            let found = reported.map(|(print, _)| print);
             if found != Some(expected) {
-                let what = Finding::OperatorStateDiffers { task, checkpoint, found, expected };
-                findings.report(self.dataflow.subject(task), what, mark.map(|(_, seen)| seen));
+                let finding = Finding::OperatorStateDiffers { task, checkpoint, found, expected };
+                findings.report(self.dataflow.subject(task), finding, reported.map(|(_, seen)| seen));
             }
         }
     }
 }
 
-/// The fingerprint of a row: the number of values in 16 bits, then each one.
-fn row_print(row: &[Value]) -> u64 {
+/// Returns the checksum of a row's encoding: a 16-bit count, then each value.
+fn row_fingerprint(row: &[Value]) -> u64 {
     let mut out = Vec::new();
     encode_values(row, &mut out);
     hash::checksum(&out)
 }
 
-/// What the `index`-th task of a component has of its own, of what another number of tasks had:
-/// elements of lists go round, beginning with the first task's; maps are the same for all.
-fn dealt(component: &Component, rows: &[Vec<Value>], index: usize) -> Vec<Value> {
+/// Returns the operator state of task `index` after rescaling. List elements are distributed round
+/// robin, starting with those of the first task. Broadcast state is copied.
+fn redistribute(component: &Component, rows: &[Vec<Value>], index: usize) -> Vec<Value> {
     let tasks = usize::from(component.parallelism);
-    let mut own = vec![Value::Null; component.operator_cells.len()];
-    for (slot, (cell, own)) in component.operator_cells.iter().zip(&mut own).enumerate() {
+    let mut state = vec![Value::Null; component.operator_cells.len()];
+    for (slot, (cell, value)) in component.operator_cells.iter().zip(&mut state).enumerate() {
         if cell.kind == CellKind::Broadcast {
-            *own = rows.get(index % rows.len().max(1)).map_or(Value::Null, |of| of[slot].clone());
+            *value = rows.get(index % rows.len().max(1)).map_or(Value::Null, |of| of[slot].clone());
             continue;
         }
-        let (mut dealt, mut mine) = (0, Vec::new());
+        let (mut position, mut assigned) = (0, Vec::new());
         for row in rows {
             let Value::List(elements) = &row[slot] else { continue };
             for element in elements.iter() {
-                if dealt % tasks == index {
-                    mine.push(element.clone());
+                if position % tasks == index {
+                    assigned.push(element.clone());
                 }
-                dealt += 1;
+                position += 1;
             }
         }
-        if !mine.is_empty() {
-            *own = Value::List(Arc::new(mine));
+        if !assigned.is_empty() {
+            *value = Value::List(Arc::new(assigned));
         }
     }
-    own
+    state
 }
 
-/// The task of a spout that reads a partition; that of nobody if the partition is of a topic that
-/// it does not read.
-pub(crate) fn reader(component: &Component, partition: usize) -> TaskId {
+/// Returns the task of a spout that reads a partition, or `TaskId::BROKER` if the spout does not
+/// read that topic.
+pub(crate) fn reader_task(component: &Component, partition: usize) -> TaskId {
     let Range { start, end } = component.partitions;
     match (usize::from(start)..usize::from(end)).contains(&partition) {
         true => {
@@ -433,12 +438,13 @@ pub(crate) fn reader(component: &Component, partition: usize) -> TaskId {
     }
 }
 
-/// By partition, where a spout begins: at the end of what it does not read. Nothing for others.
-fn beginning(component: &Component, log: &InputLog) -> Vec<u64> {
+/// Returns a spout's initial offset in each partition: 0, or the end if it does not read the
+/// partition. Empty for other components.
+fn initial_offsets(component: &Component, log: &InputLog) -> Vec<u64> {
     let ComponentKind::Spout(_) = component.kind else { return Vec::new() };
-    let begins = |(partition, log): (usize, &PartitionLog)| match reader(component, partition) {
+    let initial_offset = |(partition, log): (usize, &PartitionLog)| match reader_task(component, partition) {
         TaskId::BROKER => log.len(),
         _ => 0,
     };
-    log.partitions.iter().enumerate().map(begins).collect()
+    log.partitions.iter().enumerate().map(initial_offset).collect()
 }

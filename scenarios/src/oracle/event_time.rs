@@ -1,6 +1,8 @@
-//! The checkers' own event time: what sources have to say of it, what a task makes of what it
-//! hears, and which timers are due. Rules after the documentation of Flink's watermarks, as
-//! `stormglass_engine::api::time` states them. None of this is shared with the engine.
+//! The checkers' own model of event time: watermark generation at sources, watermark merging at
+//! tasks, and timers.
+//!
+//! The rules follow Flink's documentation of watermarks, as stated in
+//! `stormglass_engine::api::time`. No code is shared with the engine.
 
 use smallvec::SmallVec;
 use stormglass_engine::api::time::{BEGINNING, END, TimeDomain, WatermarkStrategy};
@@ -8,91 +10,92 @@ use stormglass_engine::api::topology::{Component, ComponentKind, Topology};
 use stormglass_engine::api::value::Value;
 use stormglass_engine::model::ids::TaskId;
 
-/// Event time in the partitions of a spout, and what its tasks have said of it.
+/// Watermark generator of a spout: event time per partition, and the last emission of each task.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct SpoutTime {
-    /// By partition: the highest time so far, and whether nothing came for a while.
+pub(crate) struct SpoutWatermarks {
+    /// By partition: the highest event time so far, and whether the partition is idle.
     partitions: Vec<(Option<i64>, bool)>,
-    /// The first one that the spout reads.
-    first: usize,
+    first_partition: usize,
     /// By task.
-    tasks: Vec<Told>,
+    tasks: Vec<EmittedStatus>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-struct Told {
+struct EmittedStatus {
     watermark: Option<i64>,
     idle: bool,
     ticks: u32,
 }
 
-impl SpoutTime {
+impl SpoutWatermarks {
     pub(crate) fn new(component: &Component, partitions: usize) -> Self {
-        let tasks = vec![Told::default(); component.parallelism.into()];
-        let read = usize::from(component.partitions.end).min(partitions);
+        let tasks = vec![EmittedStatus::default(); component.parallelism.into()];
+        let end = usize::from(component.partitions.end).min(partitions);
         let first = usize::from(component.partitions.start);
-        SpoutTime { partitions: vec![(None, false); read], first, tasks }
+        SpoutWatermarks { partitions: vec![(None, false); end], first_partition: first, tasks }
     }
 
-    /// What the next run takes over: what is known of the partitions; its tasks say it again.
-    pub(crate) fn inherit(&mut self, from: &SpoutTime) {
+    /// Takes over the partition state of the previous run. Tasks emit their watermarks again.
+    pub(crate) fn inherit(&mut self, from: &SpoutWatermarks) {
         self.partitions.clone_from(&from.partitions);
         let ticks = from.tasks.iter().map(|task| task.ticks).max().unwrap_or(0);
-        self.tasks.iter_mut().for_each(|task| *task = Told { ticks, ..Told::default() });
+        self.tasks.iter_mut().for_each(|task| *task = EmittedStatus { ticks, ..EmittedStatus::default() });
     }
 
-    /// Nothing is known any more, but how often its tasks have ticked.
-    pub(crate) fn forget(&mut self) {
+    /// Resets everything except the tick counts.
+    pub(crate) fn reset(&mut self) {
         self.partitions.fill((None, false));
         self.tasks
             .iter_mut()
-            .for_each(|task| *task = Told { ticks: task.ticks, ..Told::default() });
+            .for_each(|task| *task = EmittedStatus { ticks: task.ticks, ..EmittedStatus::default() });
     }
 
-    /// A task that reads partitions, and has not sent the last watermark.
+    /// Returns the first task that reads partitions and has not emitted the final watermark.
     pub(crate) fn unfinished_task(&self) -> Option<usize> {
-        let mut readers = self.tasks.iter().take(self.partitions.len().saturating_sub(self.first));
+        let mut readers = self.tasks.iter().take(self.partitions.len().saturating_sub(self.first_partition));
         readers.position(|told| told.watermark != Some(END))
     }
 
-    /// A task says something without a record. False if this is not its next time.
-    pub(crate) fn ticks(&mut self, task: usize, number: u32) -> bool {
+    /// Counts a tick, on which a task may emit a watermark without a record. Returns false if
+    /// `number` is not the task's next tick.
+    pub(crate) fn on_tick(&mut self, task: usize, number: u32) -> bool {
         self.tasks[task].ticks += 1;
         self.tasks[task].ticks == number
     }
 
-    /// A partition rests, unless it has ended.
-    pub(crate) fn rests(&mut self, partition: usize) {
+    /// Marks a partition as idle. This has no effect on a partition that has ended.
+    pub(crate) fn mark_idle(&mut self, partition: usize) {
         self.partitions[partition].1 = true;
     }
 
-    /// A record comes. Whether the task has to say first that it is not idle any more.
-    pub(crate) fn wakes(&mut self, task: usize, partition: usize) -> bool {
+    /// Marks a partition as active when a record arrives. Returns whether the task was idle and
+    /// must first announce that it is active.
+    pub(crate) fn mark_active(&mut self, task: usize, partition: usize) -> bool {
         self.partitions[partition].1 = false;
         std::mem::take(&mut self.tasks[task].idle)
     }
 
-    /// A record came to a task, with tuples up to this time. Whether the task can have something to
-    /// say then, unless the partition ends with it.
-    pub(crate) fn read(&mut self, task: usize, partition: usize, time: Option<i64>) -> bool {
+    /// Records the highest event time among a record's tuples. Returns whether the task's watermark
+    /// may advance, not counting the end of the partition.
+    pub(crate) fn on_record(&mut self, task: usize, partition: usize, time: Option<i64>) -> bool {
         let highest = &mut self.partitions[partition].0;
         let rises = time > *highest;
         *highest = time.max(*highest);
         rises || self.tasks[task].watermark.is_none()
     }
 
-    /// What a task has to say now: a watermark, and whether it is idle. `ended` tells it of each
-    /// partition.
-    pub(crate) fn due(
+    /// Returns the signals that a task must emit now: an `Int` for a new watermark, and
+    /// `Bool(false)` if it becomes idle. `has_ended` reports whether a partition has ended.
+    pub(crate) fn poll(
         &mut self,
         task: usize,
         strategy: &WatermarkStrategy,
-        ended: impl Fn(usize) -> bool,
+        has_ended: impl Fn(usize) -> bool,
     ) -> Vec<Value> {
         let tasks = self.tasks.len();
-        let mine = self.partitions.iter().enumerate().skip(self.first + task).step_by(tasks);
-        let open: SmallVec<[(i64, bool); 4]> = mine
-            .filter(|(at, _)| !ended(*at))
+        let assigned = self.partitions.iter().enumerate().skip(self.first_partition + task).step_by(tasks);
+        let open: SmallVec<[(i64, bool); 4]> = assigned
+            .filter(|(at, _)| !has_ended(*at))
             .map(|(_, (time, idle))| {
                 (
                     time.map_or(BEGINNING, |time| {
@@ -102,180 +105,187 @@ impl SpoutTime {
                 )
             })
             .collect();
-        let rests = !open.is_empty() && open.iter().all(|(_, idle)| *idle);
-        let told = &mut self.tasks[task];
-        let (now, last) = (slowest(&open), told.watermark.unwrap_or(BEGINNING));
-        let mut due = Vec::new();
-        let far = now == END || rests || now >= last.saturating_add(strategy.every.as_millis());
-        if now > last && far {
-            told.watermark = Some(now);
-            due.push(Value::Int(now));
+        let all_idle = !open.is_empty() && open.iter().all(|(_, idle)| *idle);
+        let emitted = &mut self.tasks[task];
+        let (now, last) = (combined_watermark(&open), emitted.watermark.unwrap_or(BEGINNING));
+        let mut signals = Vec::new();
+        let is_due = now == END || all_idle || now >= last.saturating_add(strategy.every.as_millis());
+        if now > last && is_due {
+            emitted.watermark = Some(now);
+            signals.push(Value::Int(now));
         }
-        if rests && !std::mem::replace(&mut told.idle, rests) {
-            due.push(Value::Bool(false));
+        if all_idle && !std::mem::replace(&mut emitted.idle, all_idle) {
+            signals.push(Value::Bool(false));
         }
-        due
+        signals
     }
 }
 
-/// The time of several that have not ended: each with its own and whether it is idle.
-fn slowest(open: &[(i64, bool)]) -> i64 {
-    let busy = open.iter().filter(|(_, idle)| !idle).map(|(time, _)| *time).min();
-    busy.or_else(|| open.iter().map(|(time, _)| *time).max()).unwrap_or(END)
+/// Combines the `(watermark, is_idle)` pairs of unfinished inputs. Returns the minimum of the
+/// active inputs, the maximum if all are idle, or `END` if there are none.
+fn combined_watermark(open: &[(i64, bool)]) -> i64 {
+    let active = open.iter().filter(|(_, idle)| !idle).map(|(time, _)| *time).min();
+    active.or_else(|| open.iter().map(|(time, _)| *time).max()).unwrap_or(END)
 }
 
-/// Whom a task hears: of each component that sends watermarks, the first task, how many there are,
-/// and how many of them have something to say.
+/// Merges the watermarks that a task receives, like Flink's `StatusWatermarkValve`.
+///
+/// Has one entry per upstream component that sends watermarks: its first task, its number of tasks,
+/// and the number of tasks that emit watermarks.
 #[derive(Clone, Debug)]
-pub(crate) struct Heard(Vec<(u16, usize, usize)>);
+pub(crate) struct WatermarkMerger(Vec<(u16, usize, usize)>);
 
-/// The states of a channel: it counts; it is idle; it is back and has not caught up.
-const COUNTS: i64 = 0;
+/// Channel states: active and aligned; idle; active again but still behind the watermark.
+const ALIGNED: i64 = 0;
 const IDLE: i64 = 1;
-const BACK: i64 = 2;
+const CATCHING_UP: i64 = 2;
 
-impl Heard {
-    pub(crate) fn of(topology: &Topology, component: &Component, partitions: usize) -> Heard {
-        let timed = component.inputs.iter().filter(|input| topology.is_timed(input));
+impl WatermarkMerger {
+    pub(crate) fn new(topology: &Topology, component: &Component, partitions: usize) -> WatermarkMerger {
+        let timed = component.inputs.iter().filter(|input| topology.is_watermark_input(input));
         let mut all: Vec<_> = timed
             .map(|input| {
                 let from = topology.component(input.from);
                 let tasks = usize::from(from.parallelism);
-                let speak = match from.kind {
+                let emitting = match from.kind {
                     ComponentKind::Spout(_) => {
                         let end = usize::from(from.partitions.end).min(partitions);
                         tasks.min(end.saturating_sub(from.partitions.start.into()))
                     }
                     _ => tasks,
                 };
-                (from.first_task.0, tasks, speak)
+                (from.first_task.0, tasks, emitting)
             })
             .collect();
         all.sort_unstable();
-        Heard(all)
+        WatermarkMerger(all)
     }
 
-    /// The state of a task that has heard nothing, with this watermark.
-    fn nothing(&self, now: i64) -> Vec<i64> {
-        let mut all = vec![now];
-        for (_, tasks, speak) in &self.0 {
-            all.extend([*tasks as i64, now]);
-            let mute = |task| if task < *speak { BEGINNING } else { END };
-            all.extend((0..*tasks).flat_map(|task| [mute(task), COUNTS]));
+    /// Returns the state of a task that has this watermark and has received nothing.
+    ///
+    /// The layout is the task's watermark, then for each input its number of channels, its
+    /// watermark, and the watermark and state of each channel.
+    fn initial_state(&self, watermark: i64) -> Vec<i64> {
+        let mut state = vec![watermark];
+        for (_, tasks, emitting) in &self.0 {
+            state.extend([*tasks as i64, watermark]);
+            let initial = |task| if task < *emitting { BEGINNING } else { END };
+            state.extend((0..*tasks).flat_map(|task| [initial(task), ALIGNED]));
         }
-        all
+        state
     }
 
-    /// Takes what a task hears into its state. Gives back its watermark if that has risen, and
-    /// whether it is idle if that has changed.
-    pub(crate) fn hear(
+    /// Applies a watermark or idleness signal to a task's state. Returns the task's watermark if it
+    /// has advanced, and its idleness if that has changed.
+    pub(crate) fn on_signal(
         &self,
         state: &mut Value,
         from: TaskId,
-        said: &Value,
+        signal: &Value,
     ) -> (Option<i64>, Option<bool>) {
-        let mut all: Vec<i64> = match &*state {
+        let mut words: Vec<i64> = match &*state {
             Value::List(all) => all.iter().filter_map(Value::as_int).collect(),
-            _ => self.nothing(BEGINNING),
+            _ => self.initial_state(BEGINNING),
         };
-        let fits = self.inputs(&all).is_some();
+        let fits = self.input_offsets(&words).is_some();
         if !fits {
-            all = self.nothing(all.first().copied().unwrap_or(BEGINNING));
+            words = self.initial_state(words.first().copied().unwrap_or(BEGINNING));
         }
-        let places = self.inputs(&all).unwrap_or_default();
-        let (before, was_idle) = (all[0], self.is_idle(&all, &places));
-        for ((first, tasks, _), at) in self.0.iter().zip(&places) {
+        let offsets = self.input_offsets(&words).unwrap_or_default();
+        let (before, was_idle) = (words[0], self.is_idle(&words, &offsets));
+        for ((first, tasks, _), at) in self.0.iter().zip(&offsets) {
             if (*first..).take(*tasks).any(|task| task == from.0) {
                 let channel = at + 2 + 2 * usize::from(from.0 - first);
-                change(&mut all, (*at, *tasks), channel, said);
+                update_channel(&mut words, (*at, *tasks), channel, signal);
             }
         }
-        let open = self.open(&all, &places);
-        all[0] = before.max(slowest(&open));
-        let (now, is_idle) = (all[0], self.is_idle(&all, &places));
-        *state = Value::List(std::sync::Arc::new(all.into_iter().map(Value::Int).collect()));
+        let open = self.open_inputs(&words, &offsets);
+        words[0] = before.max(combined_watermark(&open));
+        let (now, is_idle) = (words[0], self.is_idle(&words, &offsets));
+        *state = Value::List(std::sync::Arc::new(words.into_iter().map(Value::Int).collect()));
         ((now > before).then_some(now), (is_idle != was_idle).then_some(is_idle))
     }
 
-    /// Where each input begins in a state; none if it is that of other inputs.
-    fn inputs(&self, all: &[i64]) -> Option<Vec<usize>> {
-        let (mut at, mut places) = (1, Vec::new());
+    /// Returns the offset of each input in `state`; `None` if the state has the layout of other
+    /// inputs.
+    fn input_offsets(&self, state: &[i64]) -> Option<Vec<usize>> {
+        let (mut at, mut offsets) = (1, Vec::new());
         for (_, tasks, _) in &self.0 {
-            if all.get(at) != Some(&(*tasks as i64)) {
+            if state.get(at) != Some(&(*tasks as i64)) {
                 return None;
             }
-            places.push(at);
+            offsets.push(at);
             at += 2 + 2 * tasks;
         }
-        (at == all.len()).then_some(places)
+        (at == state.len()).then_some(offsets)
     }
 
-    fn open(&self, all: &[i64], places: &[usize]) -> Vec<(i64, bool)> {
-        let of = |((_, tasks, _), at): (&(u16, usize, usize), &usize)| {
-            (all[at + 1], rests(&all[at + 2..][..2 * tasks]))
+    fn open_inputs(&self, state: &[i64], offsets: &[usize]) -> Vec<(i64, bool)> {
+        let status = |((_, tasks, _), at): (&(u16, usize, usize), &usize)| {
+            (state[at + 1], all_idle(&state[at + 2..][..2 * tasks]))
         };
-        self.0.iter().zip(places).map(of).filter(|(time, _)| *time != END).collect()
+        self.0.iter().zip(offsets).map(status).filter(|(time, _)| *time != END).collect()
     }
 
-    fn is_idle(&self, all: &[i64], places: &[usize]) -> bool {
-        let open = self.open(all, places);
+    fn is_idle(&self, state: &[i64], offsets: &[usize]) -> bool {
+        let open = self.open_inputs(state, offsets);
         !open.is_empty() && open.iter().all(|(_, idle)| *idle)
     }
 }
 
-/// Whether all channels rest that have not ended, and there is one.
-fn rests(channels: &[i64]) -> bool {
+/// Whether there are unfinished channels and all of them are idle.
+fn all_idle(channels: &[i64]) -> bool {
     let mut open = channels.chunks(2).filter(|of| of[0] != END).peekable();
     open.peek().is_some() && open.all(|of| of[1] == IDLE)
 }
 
-/// One channel of an input says something.
-fn change(all: &mut [i64], (input, tasks): (usize, usize), channel: usize, said: &Value) {
-    let (now, state) = (all[input + 1], all[channel + 1]);
-    match said {
+/// Applies a signal from one channel and updates the watermark of its input.
+fn update_channel(words: &mut [i64], (input, tasks): (usize, usize), channel: usize, signal: &Value) {
+    let (now, state) = (words[input + 1], words[channel + 1]);
+    match signal {
         Value::Int(_) if state == IDLE => return,
         Value::Int(time) => {
-            all[channel] = all[channel].max(*time);
-            if all[channel] >= now {
-                all[channel + 1] = COUNTS;
+            words[channel] = words[channel].max(*time);
+            if words[channel] >= now {
+                words[channel + 1] = ALIGNED;
             }
         }
         Value::Bool(true) if state == IDLE => {
-            all[channel + 1] = if all[channel] >= now { COUNTS } else { BACK };
+            words[channel + 1] = if words[channel] >= now { ALIGNED } else { CATCHING_UP };
             return;
         }
         Value::Bool(true) => return,
-        _ => all[channel + 1] = IDLE,
+        _ => words[channel + 1] = IDLE,
     }
-    let channels = all[input + 2..][..2 * tasks].chunks(2);
-    let next = if channels.clone().any(|of| of[1] == BACK) {
-        channels.filter(|of| of[1] == COUNTS).map(|of| of[0]).min().unwrap_or(BEGINNING)
+    let channels = words[input + 2..][..2 * tasks].chunks(2);
+    let next = if channels.clone().any(|of| of[1] == CATCHING_UP) {
+        channels.filter(|of| of[1] == ALIGNED).map(|of| of[0]).min().unwrap_or(BEGINNING)
     } else {
         let open = channels.filter(|of| of[0] != END).map(|of| (of[0], of[1] == IDLE));
-        slowest(&open.collect::<Vec<_>>())
+        combined_watermark(&open.collect::<Vec<_>>())
     };
-    all[input + 1] = now.max(next);
+    words[input + 1] = now.max(next);
 }
 
-/// The timers in a cell of a key's row, ascending: those in event time, which are integers, and
-/// then those in processing time, which are floats.
-pub(crate) fn timers(cell: Option<&Value>) -> Vec<(TimeDomain, i64)> {
-    let one = |value: &Value| match value {
+/// Decodes the timers in a state cell, in ascending order: first event-time timers (stored as
+/// integers), then processing-time timers (stored as floats).
+pub(crate) fn decode_timers(cell: Option<&Value>) -> Vec<(TimeDomain, i64)> {
+    let decode = |value: &Value| match value {
         Value::Int(at) => Some((TimeDomain::Event, *at)),
         Value::Float(at) => Some((TimeDomain::Processing, *at as i64)),
         _ => None,
     };
     match cell {
-        Some(Value::List(all)) => all.iter().filter_map(one).collect(),
-        other => other.and_then(one).into_iter().collect(),
+        Some(Value::List(all)) => all.iter().filter_map(decode).collect(),
+        other => other.and_then(decode).into_iter().collect(),
     }
 }
 
-/// Sets a timer in a cell, or deletes it.
-pub(crate) fn set_timer(cell: &mut Value, timer: (TimeDomain, i64), there: bool) {
-    let mut all = timers(Some(cell));
+/// Adds a timer to a cell if `is_set`, or deletes it otherwise.
+pub(crate) fn set_timer(cell: &mut Value, timer: (TimeDomain, i64), is_set: bool) {
+    let mut all = decode_timers(Some(cell));
     all.retain(|one| *one != timer);
-    if there {
+    if is_set {
         all.push(timer);
         all.sort_unstable();
     }

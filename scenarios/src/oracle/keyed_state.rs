@@ -7,8 +7,8 @@ use stormglass_engine::api::time::{BEGINNING, TimeDomain};
 use stormglass_engine::api::value::{Value, fingerprint, rank};
 use stormglass_sim::hash;
 
-use super::dataflow::KeySpread;
-use super::event_time::timers;
+use super::dataflow::KeyGroupAssigner;
+use super::event_time::decode_timers;
 
 mod rows;
 #[cfg(test)]
@@ -16,39 +16,38 @@ mod tests;
 
 use rows::Rows;
 
-/// The keyed state of one component, over all its tasks. Clones of a run share it until it changes.
+/// Keyed state of one component, across all its tasks. Clones of a run share it until it changes.
 #[derive(Clone, Debug)]
-pub(crate) struct Table {
+pub(crate) struct OracleTable {
     rows: Rows,
     /// By row: whether it has changed since its group was encoded.
     changed: Vec<bool>,
-    groups: Vec<Group>,
-    /// Number of rows, from the first one on, that their groups list.
-    listed: usize,
-    /// Some group is stale.
-    stale: bool,
-    spread: KeySpread,
-    /// The cells of a key without a row: nulls.
-    none: Vec<Value>,
-    /// Where the next group is encoded.
-    spare: Vec<u8>,
-    /// The cell that holds the timers of a key, if there are any.
-    timers: Option<usize>,
-    /// What that cell held before the row was handed out.
-    before: Value,
-    /// No timer is due before this time.
-    calm_until: i64,
-    /// How far event time had come before it began anew.
-    pub(crate) passed: i64,
-    /// The timers that were called again since: their times and keys.
-    pub(crate) again: Vec<(i64, Vec<Value>)>,
-    /// What timers elsewhere had emitted came here after its time.
-    pub(crate) overtaken: bool,
+    groups: Vec<GroupState>,
+    /// Number of leading rows that are in the row lists of their groups.
+    listed_rows: usize,
+    has_stale_group: bool,
+    assigner: KeyGroupAssigner,
+    /// Null cells, handed out for a key without a row.
+    empty_cells: Vec<Value>,
+    /// Reusable buffer for encoding a group.
+    encode_buffer: Vec<u8>,
+    /// Slot of the cell that holds a key's timers, if the component has timers.
+    timer_slot: Option<usize>,
+    /// Contents of the timer cell before the current change.
+    timers_before: Value,
+    /// Lower bound on the time of the next event-time timer.
+    next_timer_bound: i64,
+    /// Highest watermark reached before a restart reset event time.
+    pub(crate) lost_watermark: i64,
+    /// Time and key of each timer that has fired at or before `lost_watermark` after the reset.
+    pub(crate) refired_timers: Vec<(i64, Vec<Value>)>,
+    /// Whether a result of an upstream timer arrived after the watermark had passed its time.
+    pub(crate) has_late_timer_input: bool,
 }
 
-/// A key, and where it is in a table.
+/// Result of looking up a key in a table.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct FoundKey<'a> {
+pub(crate) struct KeyLookup<'a> {
     key: &'a [Value],
     hash: i32,
     pub(crate) group: u16,
@@ -60,196 +59,194 @@ pub(crate) struct FoundKey<'a> {
 pub(crate) struct KeyRow<'a> {
     /// All cells; nulls if there is no row.
     pub(crate) cells: &'a mut [Value],
-    /// Whether there is one.
+    /// Whether the row exists.
     pub(crate) exists: &'a mut bool,
 }
 
 impl KeyRow<'_> {
-    /// Its cells, if there is one.
+    /// Returns the cells if the row exists.
     pub(crate) fn existing(&self) -> Option<&[Value]> {
         self.exists.then_some(&*self.cells)
     }
-    pub(crate) fn holds_something(&self) -> bool {
+    pub(crate) fn has_value(&self) -> bool {
         self.cells.iter().any(|value| !matches!(value, Value::Null))
     }
-    /// Changes a cell; a row without any value is none. Whether it may have changed.
+    /// Changes a cell, and deletes the row if all cells are then null. Returns whether the row may
+    /// have changed.
     pub(crate) fn update(&mut self, slot: usize, change: &mut dyn FnMut(&mut Value)) -> bool {
         let existed = *self.exists;
         change(&mut self.cells[slot]);
-        *self.exists = self.holds_something();
+        *self.exists = self.has_value();
         existed || *self.exists
     }
 }
 
 #[derive(Clone, Debug, Default)]
-struct Group {
-    /// Number of its rows.
+struct GroupState {
+    /// Number of keys in the group.
     keys: u32,
-    /// Fingerprint of the encoding; none if the rows changed since it was made.
-    print: Option<u64>,
-    /// Its listed rows. The first `sorted` of them are in the order of their keys.
-    order: Vec<Listed>,
+    /// Fingerprint of the encoding; `None` if rows have changed since it was computed.
+    fingerprint: Option<u64>,
+    /// Row list. The first `sorted` entries are in key order.
+    order: Vec<RowEntry>,
     sorted: usize,
-    /// One of its rows was removed since, or has another number: they have to be listed again.
-    stale: bool,
-    /// The encoding that was made last.
+    /// Whether the row list must be rebuilt because a row was removed or renumbered.
+    is_stale: bool,
+    /// The last encoding.
     encoding: Vec<u8>,
-    /// The timers of all keys, in the order of time and then of the hashes of keys.
-    due: BTreeSet<(TimeDomain, i64, i32)>,
+    /// Timers of all keys, ordered by domain, time and key hash.
+    timers: BTreeSet<(TimeDomain, i64, i32)>,
 }
 
-/// A row in the list of its group.
+/// Entry in the row list of a key group.
 #[derive(Clone, Copy, Debug)]
-struct Listed {
+struct RowEntry {
     row: u32,
-    /// The [`rank`] of its key.
+    /// The [`rank`] of the row's key.
     rank: u32,
-    /// Number of its bytes in the last encoding; zero if it is not in there.
+    /// Size of the row in the last encoding, in bytes; 0 if it is not part of it.
     bytes: u32,
 }
 
-impl Listed {
+impl RowEntry {
     fn new(rows: &Rows, row: usize) -> Self {
-        Listed { row: row as u32, rank: rank(rows.row(row).0), bytes: 0 }
+        RowEntry { row: row as u32, rank: rank(rows.row(row).0), bytes: 0 }
     }
 }
 
-impl Group {
-    /// The first timer by a clock: its time and the hash of the key.
-    fn next_due(&self, domain: TimeDomain) -> Option<(i64, i32)> {
-        let (of, at, hash) = *self.due.range((domain, i64::MIN, i32::MIN)..).next()?;
-        (of == domain).then_some((at, hash))
+impl GroupState {
+    /// Returns the time and key hash of the earliest timer in a time domain.
+    fn next_timer(&self, domain: TimeDomain) -> Option<(i64, i32)> {
+        let (found_domain, at, hash) = *self.timers.range((domain, i64::MIN, i32::MIN)..).next()?;
+        (found_domain == domain).then_some((at, hash))
     }
 
-    /// Puts all of its listed rows in order.
+    /// Sorts the row list by key.
     fn sort(&mut self, rows: &Rows) {
-        let key = |at: &Listed| rows.row(at.row as usize).0;
-        let compare = |a: &Listed, b: &Listed| a.rank.cmp(&b.rank).then_with(|| key(a).cmp(key(b)));
+        let key = |at: &RowEntry| rows.row(at.row as usize).0;
+        let compare = |a: &RowEntry, b: &RowEntry| a.rank.cmp(&b.rank).then_with(|| key(a).cmp(key(b)));
         if self.order.len() - self.sorted > 64 {
             self.order.sort_by(compare);
         } else {
             for new in self.sorted..self.order.len() {
-                let own = self.order[new];
-                let place = self.order[..new].partition_point(|at| compare(at, &own).is_lt());
+                let entry = self.order[new];
+                let place = self.order[..new].partition_point(|at| compare(at, &entry).is_lt());
                 self.order.copy_within(place..new, place + 1);
-                self.order[place] = own;
+                self.order[place] = entry;
             }
         }
         self.sorted = self.order.len();
     }
 }
 
-impl Table {
-    /// Empty state.
-    pub(crate) fn new(spread: KeySpread, cells: usize) -> Self {
-        let groups = vec![Group::default(); usize::from(spread.groups)];
-        Table {
+impl OracleTable {
+    pub(crate) fn new(spread: KeyGroupAssigner, cells: usize) -> Self {
+        let groups = vec![GroupState::default(); usize::from(spread.groups)];
+        OracleTable {
             rows: Rows::default(),
             changed: Vec::new(),
             groups,
-            listed: 0,
-            stale: false,
-            before: Value::Null,
-            spread,
-            none: vec![Value::Null; cells],
-            spare: Vec::new(),
-            timers: None,
-            calm_until: i64::MAX,
-            passed: BEGINNING,
-            again: Vec::new(),
-            overtaken: false,
+            listed_rows: 0,
+            has_stale_group: false,
+            timers_before: Value::Null,
+            assigner: spread,
+            empty_cells: vec![Value::Null; cells],
+            encode_buffer: Vec::new(),
+            timer_slot: None,
+            next_timer_bound: i64::MAX,
+            lost_watermark: BEGINNING,
+            refired_timers: Vec::new(),
+            has_late_timer_input: false,
         }
     }
 
-    /// The same, with timers in this cell.
+    /// Sets the slot of the cell that holds timers.
     pub(crate) fn with_timers(self, timers: Option<u16>) -> Self {
-        Table { timers: timers.map(usize::from), ..self }
+        OracleTable { timer_slot: timers.map(usize::from), ..self }
     }
 
-    /// The first timer by a clock up to a time in these groups: its time, and the hash and the
-    /// values of its key.
+    /// Returns the earliest timer up to `until` in these key groups: its time, key hash and key.
     pub(crate) fn next_timer(
         &mut self,
         domain: TimeDomain,
         until: i64,
         groups: Range<u16>,
     ) -> Option<(i64, i32, Vec<Value>)> {
-        let of_event = domain == TimeDomain::Event;
-        if of_event && until < self.calm_until {
+        let is_event_time = domain == TimeDomain::Event;
+        if is_event_time && until < self.next_timer_bound {
             return None;
         }
         let next =
-            groups.filter_map(|group| self.groups[usize::from(group)].next_due(domain)).min();
+            groups.filter_map(|group| self.groups[usize::from(group)].next_timer(domain)).min();
         let next = next.filter(|(at, _)| *at <= until);
-        let next = next.and_then(|(at, hash)| Some((at, hash, self.holder((domain, at), hash)?)));
+        let next = next.and_then(|(at, hash)| Some((at, hash, self.timer_key((domain, at), hash)?)));
         let next = next.map(|(at, hash, key)| (at, hash, key.to_vec()));
-        if next.is_none() && of_event {
-            // Others may still have to call theirs.
-            let all = self.groups.iter().filter_map(|group| group.next_due(domain));
-            self.calm_until = all.map(|(at, _)| at).min().unwrap_or(i64::MAX);
+        if next.is_none() && is_event_time {
+            // Include all groups: other tasks may still have timers to fire.
+            let all = self.groups.iter().filter_map(|group| group.next_timer(domain));
+            self.next_timer_bound = all.map(|(at, _)| at).min().unwrap_or(i64::MAX);
         }
         next
     }
 
-    /// The first key with this hash that has a timer at this time.
-    fn holder(&self, at: (TimeDomain, i64), hash: i32) -> Option<&[Value]> {
-        let (slot, rows) = (self.timers?, self.rows.with_hash(hash).map(|row| self.row(row)));
-        rows.filter(|(_, cells)| timers(cells.get(slot)).contains(&at)).map(|(key, _)| key).min()
+    /// Returns the smallest key with this hash that has this timer.
+    fn timer_key(&self, timer: (TimeDomain, i64), hash: i32) -> Option<&[Value]> {
+        let (slot, rows) = (self.timer_slot?, self.rows.with_hash(hash).map(|row| self.row(row)));
+        rows.filter(|(_, cells)| decode_timers(cells.get(slot)).contains(&timer)).map(|(key, _)| key).min()
     }
 
     /// The key and the cells of a row.
     #[inline(always)]
     fn row(&self, at: usize) -> (&[Value], &[Value]) {
         let (key, rest) = self.rows.row(at);
-        (key, &rest[..self.none.len()])
+        (key, &rest[..self.empty_cells.len()])
     }
 
-    /// Reads the rows of the keys with these hashes into the processor's cache. It waits for all of
-    /// them at once, where executing one tuple after the other would wait for each.
+    /// Loads the rows with these key hashes into the CPU cache, so that the cache misses overlap
+    /// instead of stalling each tuple in turn.
     #[inline(never)]
-    pub(crate) fn prefetch(&self, searches: usize, hashes: impl Iterator<Item = i32>) {
-        self.rows.prefetch(searches, hashes);
+    pub(crate) fn prefetch(&self, lookups: usize, hashes: impl Iterator<Item = i32>) {
+        self.rows.prefetch(lookups, hashes);
     }
 
-    /// Looks up the key with this hash. What is found is valid until a row is changed.
+    /// Looks up a key. The result is valid until a row is changed.
     #[inline(always)]
-    pub(crate) fn find<'k>(&self, hash: i32, key: &'k [Value]) -> FoundKey<'k> {
+    pub(crate) fn find<'k>(&self, hash: i32, key: &'k [Value]) -> KeyLookup<'k> {
         let row = self.rows.find(hash, key);
-        let group = row.map_or_else(|| self.spread.group(hash), |at| self.rows.head(at).group);
-        FoundKey { key, hash, group, row }
+        let group = row.map_or_else(|| self.assigner.group(hash), |at| self.rows.header(at).group);
+        KeyLookup { key, hash, group, row }
     }
 
-    /// Hands out the row of a key, to be changed in place. `change` returns whether it changed
-    /// anything, and a result.
+    /// Passes the row of a key to `change`, which returns whether it changed the row, and a result.
     #[inline(always)]
     pub(crate) fn change<R>(
         &mut self,
-        found: FoundKey<'_>,
+        found: KeyLookup<'_>,
         change: impl FnOnce(KeyRow<'_>) -> (bool, R),
     ) -> R {
         let cells = match found.row {
-            Some(at) => &mut self.rows.after_key(at, found.key.len())[..self.none.len()],
-            None => &mut self.none,
+            Some(at) => &mut self.rows.cells_mut(at, found.key.len())[..self.empty_cells.len()],
+            None => &mut self.empty_cells,
         };
-        if let Some(slot) = self.timers {
-            self.before = cells[slot].clone();
+        if let Some(slot) = self.timer_slot {
+            self.timers_before = cells[slot].clone();
         }
         let mut exists = found.row.is_some();
         let (changed, result) = change(KeyRow { cells, exists: &mut exists });
         if changed {
-            // A row that has changed before has told its group.
-            let known = found.row.is_some_and(|at| std::mem::replace(&mut self.changed[at], true));
-            if !known {
-                self.groups[usize::from(found.group)].print = None;
+            // If the row was dirty already, so is its group.
+            let was_dirty = found.row.is_some_and(|at| std::mem::replace(&mut self.changed[at], true));
+            if !was_dirty {
+                self.groups[usize::from(found.group)].fingerprint = None;
             }
         }
-        if exists != found.row.is_some() || self.timers.is_some() {
-            self.settle(found.key, (found.hash, found.group), found.row, exists);
+        if exists != found.row.is_some() || self.timer_slot.is_some() {
+            self.finish_change(found.key, (found.hash, found.group), found.row, exists);
         }
         result
     }
 
-    /// [`Table::find`], then [`Table::change`].
+    /// Calls [`OracleTable::find`], then [`OracleTable::change`].
     #[inline(always)]
     pub(crate) fn with_row<R>(
         &mut self,
@@ -260,66 +257,67 @@ impl Table {
         self.change(self.find(hash, key), change)
     }
 
-    /// After a change: the row may be new or gone, and have other timers.
+    /// Inserts or removes the row after a change, and updates the timer index.
     #[inline(never)]
-    fn settle(
+    fn finish_change(
         &mut self,
         key: &[Value],
         (hash, group): (i32, u16),
         row: Option<usize>,
         exists: bool,
     ) {
-        let before = std::mem::replace(&mut self.before, Value::Null);
-        let cells = row.map_or(&self.none[..], |at| self.row(at).1);
-        let after = self.timers.map(|slot| &cells[slot]).filter(|after| **after != before);
+        let before = std::mem::replace(&mut self.timers_before, Value::Null);
+        let cells = row.map_or(&self.empty_cells[..], |at| self.row(at).1);
+        let after = self.timer_slot.map(|slot| &cells[slot]).filter(|after| **after != before);
         if after.is_some() {
-            let after = timers(after);
-            self.retime((hash, group), &timers(Some(&before)), &after);
+            let after = decode_timers(after);
+            self.reindex_timers((hash, group), &decode_timers(Some(&before)), &after);
         }
         let keys = &mut self.groups[usize::from(group)].keys;
         match row {
             Some(at) if !exists => {
                 *keys -= 1;
                 for moved in [at, self.rows.len() - 1] {
-                    self.groups[usize::from(self.rows.head(moved).group)].stale = true;
+                    self.groups[usize::from(self.rows.header(moved).group)].is_stale = true;
                 }
                 self.rows.remove(at);
-                (self.listed, self.stale) = (self.listed.min(self.rows.len()), true);
+                (self.listed_rows, self.has_stale_group) = (self.listed_rows.min(self.rows.len()), true);
                 self.changed.swap_remove(at);
             }
             None if exists => {
                 *keys += 1;
-                self.rows.insert((hash, group), key, &mut self.none);
+                self.rows.insert((hash, group), key, &mut self.empty_cells);
                 self.changed.push(true);
             }
             _ => {}
         }
     }
 
-    /// The timers of a key are these now.
-    fn retime(
+    /// Updates the timer index after a key's timers changed from `before` to `after`.
+    fn reindex_timers(
         &mut self,
         (hash, group): (i32, u16),
         before: &[(TimeDomain, i64)],
         after: &[(TimeDomain, i64)],
     ) {
         let group = usize::from(group);
-        for gone in before.iter().filter(|at| !after.contains(at)) {
-            if self.holder(*gone, hash).is_none() {
-                self.groups[group].due.remove(&(gone.0, gone.1, hash));
+        for removed in before.iter().filter(|at| !after.contains(at)) {
+            if self.timer_key(*removed, hash).is_none() {
+                self.groups[group].timers.remove(&(removed.0, removed.1, hash));
             }
         }
-        self.groups[group].due.extend(after.iter().map(|(domain, at)| (*domain, *at, hash)));
+        self.groups[group].timers.extend(after.iter().map(|(domain, at)| (*domain, *at, hash)));
         if let Some((TimeDomain::Event, at)) = after.first() {
-            self.calm_until = self.calm_until.min(*at);
+            self.next_timer_bound = self.next_timer_bound.min(*at);
         }
     }
 
-    /// Number of keys in a group, and the fingerprint of its canonical encoding: the number of
-    /// keys, then for each key in order its values and its row, each with a 16-bit count.
+    /// Returns the number of keys in a group and the fingerprint of its canonical encoding. The
+    /// encoding is the number of keys, then each key and its row in key order, both prefixed by a
+    /// 16-bit count.
     #[inline]
-    pub(crate) fn print(&mut self, group: u16) -> (u32, u64) {
-        let Some(&Group { keys, print, .. }) = self.groups.get(usize::from(group)) else {
+    pub(crate) fn group_fingerprint(&mut self, group: u16) -> (u32, u64) {
+        let Some(&GroupState { keys, fingerprint: print, .. }) = self.groups.get(usize::from(group)) else {
             return (0, 0);
         };
         (keys, print.unwrap_or_else(|| self.encode(group.into())))
@@ -327,80 +325,78 @@ impl Table {
 
     #[inline(never)]
     fn encode(&mut self, group: usize) -> u64 {
-        self.list();
+        self.update_row_lists();
         self.groups[group].sort(&self.rows);
-        let Table { rows, groups, changed, none, spare, .. } = self;
-        let Group { keys, order, encoding: last, print, .. } = &mut groups[group];
+        let OracleTable { rows, groups, changed, empty_cells: none, encode_buffer: spare, .. } = self;
+        let GroupState { keys, order, encoding: last, fingerprint: print, .. } = &mut groups[group];
         let mut out = std::mem::take(spare);
         out.clear();
         out.extend(keys.to_le_bytes());
-        // Rows that have not changed are copied from the last encoding, neighbours together.
-        let mut kept = 4..4;
-        for Listed { row, bytes, .. } in order {
+        // Copy unchanged rows from the last encoding, adjacent rows in one piece.
+        let mut unchanged = 4..4;
+        for RowEntry { row, bytes, .. } in order {
             if !std::mem::take(&mut changed[*row as usize]) && *bytes > 0 {
-                kept.end += *bytes as usize;
+                unchanged.end += *bytes as usize;
                 continue;
             }
-            if !kept.is_empty() {
-                out.extend_from_slice(&last[kept.clone()]);
+            if !unchanged.is_empty() {
+                out.extend_from_slice(&last[unchanged.clone()]);
             }
-            let (after, start) = (kept.end + *bytes as usize, out.len());
+            let (after, start) = (unchanged.end + *bytes as usize, out.len());
             let (key, rest) = rows.row(*row as usize);
             encode_values(key, &mut out);
             encode_values(&rest[..none.len()], &mut out);
-            (kept, *bytes) = (after..after, (out.len() - start) as u32);
+            (unchanged, *bytes) = (after..after, (out.len() - start) as u32);
         }
-        out.extend_from_slice(last.get(kept).unwrap_or_default());
+        out.extend_from_slice(last.get(unchanged).unwrap_or_default());
         last.clone_from(&out);
         *spare = out;
         *print.insert(hash::checksum(last))
     }
 
-    /// Lists all rows in their groups.
-    fn list(&mut self) {
-        if std::mem::take(&mut self.stale) {
-            let mut again = vec![Vec::new(); self.groups.len()];
-            for at in 0..self.listed {
-                let group = usize::from(self.rows.head(at).group);
-                again[group].extend(self.groups[group].stale.then(|| Listed::new(&self.rows, at)));
+    /// Brings the row lists of all groups up to date.
+    fn update_row_lists(&mut self) {
+        if std::mem::take(&mut self.has_stale_group) {
+            let mut rebuilt = vec![Vec::new(); self.groups.len()];
+            for at in 0..self.listed_rows {
+                let group = usize::from(self.rows.header(at).group);
+                rebuilt[group].extend(self.groups[group].is_stale.then(|| RowEntry::new(&self.rows, at)));
             }
-            for (group, order) in self.groups.iter_mut().zip(again).filter(|of| of.0.stale) {
-                (group.order, group.sorted, group.stale) = (order, 0, false);
+            for (group, order) in self.groups.iter_mut().zip(rebuilt).filter(|of| of.0.is_stale) {
+                (group.order, group.sorted, group.is_stale) = (order, 0, false);
             }
         }
-        for at in self.listed..self.rows.len() {
-            self.groups[usize::from(self.rows.head(at).group)]
+        for at in self.listed_rows..self.rows.len() {
+            self.groups[usize::from(self.rows.header(at).group)]
                 .order
-                .push(Listed::new(&self.rows, at));
+                .push(RowEntry::new(&self.rows, at));
         }
-        self.listed = self.rows.len();
+        self.listed_rows = self.rows.len();
     }
 
-    /// The fingerprint of the row of the key with this hash and fingerprint; that of an empty row
-    /// if there is none.
-    pub(crate) fn row_print(&self, hash: i32, key: u64) -> u64 {
+    /// Returns the fingerprint of a key's row, or of an empty row if there is none. `key` is the
+    /// fingerprint of the key.
+    pub(crate) fn row_fingerprint(&self, hash: i32, key: u64) -> u64 {
         let mut rows = self.rows.with_hash(hash).map(|at| self.row(at));
         let row = rows.find(|(name, _)| fingerprint(name) == key);
         fingerprint(row.map_or(&[], |(_, cells)| cells))
     }
 
-    /// Number of keys.
-    pub(crate) fn keys(&self) -> usize {
+    pub(crate) fn key_count(&self) -> usize {
         self.rows.len()
     }
-    /// Number of groups.
-    pub(crate) fn groups(&self) -> u16 {
+    pub(crate) fn group_count(&self) -> u16 {
         self.groups.len() as u16
     }
     /// Whether a group has no key.
     pub(crate) fn is_empty(&self, group: u16) -> bool {
         self.groups.get(usize::from(group)).is_none_or(|group| group.keys == 0)
     }
-    /// Whether two tables hold the same.
-    pub(crate) fn equals(&self, other: &Table) -> bool {
+    /// Whether two tables have the same rows.
+    pub(crate) fn equals(&self, other: &OracleTable) -> bool {
         let same = |at: usize| {
             let (key, cells) = self.row(at);
-            other.rows.find(self.rows.head(at).hash, key).is_some_and(|at| other.row(at).1 == cells)
+            other.rows.find(self.rows.header(at).hash, key).is_some_and(|at| other.row(at).1 == cells)
         };
         self.rows.len() == other.rows.len() && (0..self.rows.len()).all(same)
     }

@@ -1,15 +1,14 @@
-//! The records in another order: every one through the whole topology, with one task a component
-//! and plain keyed state. For topologies that declare that order does not matter: records go
-//! through in blocks, from component to component, for that takes the least time.
+//! Order-independence check for topologies that are declared commutative. Evaluates the records in
+//! a different order, with one task per component and plain keyed state. For speed, records move
+//! from component to component in blocks.
 //!
-//! A run whose state has to be independent of order brings its records here as checkpoints
-//! complete: each time those since the last one, backwards. The whole log at once, partition by
-//! partition, goes through only where the state differs then, or where outputs are compared.
+//! If state must be independent of order, each completed checkpoint feeds its new records to the
+//! evaluator in reverse order. The whole log is evaluated, partition by partition, only if the
+//! state then differs or if outputs are compared too.
 //!
-//! With event time the order that counts is that of the records' times: each component then takes
-//! all of its input in that order, and timers are called as if nothing had ever been out of order.
-//! What came too late in the run does so here, too: each tuple meets the watermark that it met
-//! there.
+//! With event time, each component processes all of its input in event-time order, and timers fire
+//! as if nothing had been out of order. Each tuple sees the watermark that it saw in the run, so
+//! tuples that were late in the run are late here too.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,68 +20,68 @@ use stormglass_engine::api::value::{Value, fingerprint};
 use stormglass_engine::model::ids::{ComponentId, Generation, Partition, Root, TaskId};
 use stormglass_engine::model::log::{InputLog, PartitionLog};
 
-use super::dataflow::{Dataflow, KeySpread, Part, hash_fields};
+use super::dataflow::{Dataflow, KeyGroupAssigner, ComponentRouting, hash_fields};
 use super::event_time::set_timer;
-use super::grouping::{Due, Way};
-use super::keyed_state::Table;
-use super::results::Results;
-use super::user_code::{Code, Execution, Feed, Output, key_fields, key_of};
+use super::grouping::{ExpectedTargets, GroupingRouter};
+use super::keyed_state::OracleTable;
+use super::results::SinkResults;
+use super::user_code::{UserCode, Execution, TaskInput, ExecutionHost, key_fields, key_of};
 use crate::checkers::checker::Findings;
 use crate::checkers::finding::{Finding, OutputRow, StateRow, UserText};
 use crate::outcome::Skipped;
 
-/// Compares the final state of a run and the results of its sinks, by component, with the
-/// order-free ones, as far as the topology declares that they are. To be called when all of the log
-/// is covered; `backwards` has taken it epoch by epoch.
+/// Compares the final state and sink results of a run with an evaluation in a different order, as
+/// far as the topology declares them commutative. Call this when checkpoints cover the whole log.
+/// `reversed` has evaluated each epoch in reverse order.
 ///
 /// # Errors
-/// The reason, if they cannot be compared.
+/// Returns the reason if the comparison is not possible.
 pub(crate) fn compare(
     dataflow: &Arc<Dataflow>,
-    (log, backwards): (&InputLog, Option<&Pass>),
-    (state, results): (&[Option<Arc<Table>>], &[Results]),
-    watermarks: &Watermarks,
+    (log, reversed): (&InputLog, Option<&ReorderedEvaluator>),
+    (state, results): (&[Option<Arc<OracleTable>>], &[SinkResults]),
+    watermarks: &TupleWatermarks,
     findings: &mut Findings,
 ) -> Result<(), Skipped> {
-    let outputs_too = dataflow.topology.has_commutative_outputs();
-    if outputs_too && dataflow.has_timers() {
+    let compares_outputs = dataflow.topology.has_commutative_outputs();
+    if compares_outputs && dataflow.has_timers() {
         let tables = || state.iter().flatten();
-        if log.endless {
+        if log.is_unbounded {
             return Err(Skipped::Endless);
-        } else if tables().any(|table| !table.again.is_empty()) {
+        } else if tables().any(|table| !table.refired_timers.is_empty()) {
             return Err(Skipped::Reopened);
-        } else if tables().any(|table| table.overtaken) {
-            // Sources that were idle did not hold time back: results depend on when they woke.
+        } else if tables().any(|table| table.has_late_timer_input) {
+            // Idle sources did not hold back the watermark, so results depend on when they resumed.
             return Err(Skipped::Overtaken);
         }
-        let pass = Pass::in_time(dataflow, log, watermarks);
-        pass.has_result()?;
-        pass.compare_results(results, |again| again.run_in_time(log), findings);
+        let pass = ReorderedEvaluator::by_event_time(dataflow, log, watermarks);
+        pass.check_comparable()?;
+        pass.compare_results(results, |again| again.run_by_event_time(log), findings);
         return Ok(());
     }
-    let differs = backwards.and_then(|pass| pass.compare_state(state));
-    if !outputs_too && differs.is_none() {
-        return backwards.map_or(Ok(()), Pass::has_result);
+    let reversed_finding = reversed.and_then(|pass| pass.compare_state(state));
+    if !compares_outputs && reversed_finding.is_none() {
+        return reversed.map_or(Ok(()), ReorderedEvaluator::check_comparable);
     }
-    let mut pass = Pass::new(dataflow);
-    if outputs_too {
-        pass.matters.fill(true);
+    let mut pass = ReorderedEvaluator::new(dataflow);
+    if compares_outputs {
+        pass.is_relevant.fill(true);
     }
     pass.run(log);
-    if outputs_too && pass.is_useful() {
+    if compares_outputs && pass.is_valid() {
         pass.compare_results(results, |again| again.run(log), findings);
     }
-    let wrong = pass.compare_state(state).filter(|_| backwards.is_some() || pass.failed.is_some());
-    match wrong.or(differs) {
+    let full_finding = pass.compare_state(state).filter(|_| reversed.is_some() || pass.failure.is_some());
+    match full_finding.or(reversed_finding) {
         Some(what) => findings.report(dataflow.subject_of(what.0), what.1, []),
-        None => pass.has_result()?,
+        None => pass.check_comparable()?,
     }
     Ok(())
 }
 
-/// The first key in which two tables differ, as each of them has it.
-fn difference(free: &Table, ordered: &Table) -> Option<(Option<StateRow>, Option<StateRow>)> {
-    let (mut free, mut ordered) = (free.rows(), ordered.rows());
+/// Returns the first pair of rows in which two tables differ.
+fn first_difference(reordered: &OracleTable, actual: &OracleTable) -> Option<(Option<StateRow>, Option<StateRow>)> {
+    let (mut free, mut ordered) = (reordered.rows(), actual.rows());
     loop {
         let (a, b) = (free.next(), ordered.next());
         if a == b {
@@ -97,54 +96,54 @@ fn difference(free: &Table, ordered: &Table) -> Option<(Option<StateRow>, Option
     }
 }
 
-/// So many records go through the topology together, from component to component.
-const BLOCK: usize = 1024;
+/// Number of records that move from component to component together.
+const BLOCK_SIZE: usize = 1024;
 
-/// A tuple that waits: its values lie in the arena of the component that emitted it.
+/// A tuple in an inbox. The values are stored in the arena of the emitting component.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Waiting {
+pub(crate) struct QueuedTuple {
     pub(crate) root: Root,
     pub(crate) hash: i32,
-    pub(crate) at: u32,
+    pub(crate) arena_offset: u32,
     pub(crate) arity: u16,
     pub(crate) input: u16,
-    /// Its event time, where that decides the order.
+    /// Event time; used only when evaluating in event-time order.
     pub(crate) time: i64,
 }
 
-/// By component: the watermarks that tuples met, where there was one.
-pub(crate) type Watermarks = Vec<Vec<Met>>;
+/// By component: the watermarks that tuples saw, for tuples that arrived after a watermark.
+pub(crate) type TupleWatermarks = Vec<Vec<TupleWatermark>>;
 
-/// The watermark that a tuple met at a bolt.
+/// The watermark of a bolt at the time when it executed a tuple.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Met {
-    /// Fingerprint of its input and values. In another order, only that tells the tuple: a join or
-    /// a timer emits it for another record.
-    tuple: u64,
+pub(crate) struct TupleWatermark {
+    /// Fingerprint of the tuple's input and values. The root does not identify a tuple across
+    /// orders, because a join or a timer may emit it for a different record.
+    fingerprint: u64,
     pub(crate) watermark: i64,
     /// The watermark that the bolt had reached before a restart reset its event time.
     lost_watermark: i64,
     pub(crate) root: Root,
 }
 
-impl Met {
+impl TupleWatermark {
     pub(crate) fn new(
         root: Root,
         (input, values): (u16, &[Value]),
         watermark: i64,
         lost_watermark: i64,
-    ) -> Met {
-        Met { tuple: Met::tuple(input, values), watermark, lost_watermark, root }
+    ) -> TupleWatermark {
+        TupleWatermark { fingerprint: TupleWatermark::fingerprint_of(input, values), watermark, lost_watermark, root }
     }
 
-    fn tuple(input: u16, values: &[Value]) -> u64 {
+    fn fingerprint_of(input: u16, values: &[Value]) -> u64 {
         fingerprint(values).wrapping_add(input.into())
     }
 
-    /// The entry of a tuple, of which `seen` equal ones have come before. `all` is sorted.
-    fn find(all: &[Met], tuple: u64, seen: usize) -> Option<&Met> {
-        let met = all.get(all.partition_point(|met| met.tuple < tuple) + seen);
-        met.filter(|met| met.tuple == tuple)
+    /// Returns the entry of a tuple that follows `earlier` equal tuples. `entries` must be sorted.
+    fn find(entries: &[TupleWatermark], tuple: u64, earlier: usize) -> Option<&TupleWatermark> {
+        let entry = entries.get(entries.partition_point(|met| met.fingerprint < tuple) + earlier);
+        entry.filter(|met| met.fingerprint == tuple)
     }
 
     /// Whether a tuple with this event time was on time only because a restart reset the watermark.
@@ -154,41 +153,40 @@ impl Met {
     }
 }
 
-/// The topology, as far as records have gone through.
+/// Evaluates a topology with one task per component, and holds the resulting state.
 #[derive(Clone, Debug)]
-pub(crate) struct Pass {
+pub(crate) struct ReorderedEvaluator {
     pub(crate) dataflow: Arc<Dataflow>,
-    code: Vec<Code>,
-    tables: Vec<Option<Arc<Table>>>,
-    /// By component: what waits for it, and the values of what it has emitted.
-    inboxes: Vec<Vec<Waiting>>,
+    code: Vec<UserCode>,
+    tables: Vec<Option<Arc<OracleTable>>>,
+    /// By component: the queued input tuples.
+    inboxes: Vec<Vec<QueuedTuple>>,
+    /// By component: the values of its emitted tuples.
     arenas: Vec<Vec<Value>>,
-    /// By component: whether it is keyed or leads to one that is. What goes elsewhere leaves no
-    /// trace in the result.
-    matters: Vec<bool>,
+    /// By component: whether its input affects the compared result. By default only keyed
+    /// components and their upstream components do.
+    is_relevant: Vec<bool>,
     /// By component, then outlet.
-    ways: Vec<Vec<Way>>,
-    /// By component: operator and broadcast state, which is not compared; of a spout that of its
-    /// partitions.
-    own: Vec<Vec<Value>>,
-    /// By component: what sinks publish.
-    results: Vec<Results>,
-    /// The sink and fingerprint of an output whose values are sought, and those.
-    sought: Option<(usize, u64, Vec<Value>)>,
-    /// Somebody asked for time or chance: there is no order-free result.
-    asked: bool,
+    routers: Vec<Vec<GroupingRouter>>,
+    /// By component: operator and broadcast state, or a spout's partition state. Not compared.
+    operator_state: Vec<Vec<Value>>,
+    /// By component: the outputs of a sink.
+    results: Vec<SinkResults>,
+    /// Output to capture as an example: its sink, its fingerprint, and its values once found.
+    example: Option<(usize, u64, Vec<Value>)>,
+    /// Whether user code read the clock or a random number, which makes the result incomparable.
+    used_nondet: bool,
     /// A tuple would have been late, had a restart not reset the watermark.
     missed_late_tuple: bool,
-    /// The first error of user code. Nothing is executed any more.
-    failed: Option<Failure>,
-    /// Those of the run, ascending, if event time decides the order.
-    watermarks: Option<Arc<Watermarks>>,
+    /// First error of user code. Evaluation stops there.
+    failure: Option<Failure>,
+    /// Sorted watermarks of the run, when evaluating in event-time order.
+    watermarks: Option<Arc<TupleWatermarks>>,
 }
 
 type Failure = (usize, Root, ComponentError);
 
-/// The component that fails on a record which comes alone, with no state anywhere, and what it
-/// says; none if all goes well.
+/// Evaluates one record on empty state. Returns the failing component and its error, if any.
 pub(crate) fn fails_alone(
     dataflow: &Arc<Dataflow>,
     log: &InputLog,
@@ -196,306 +194,307 @@ pub(crate) fn fails_alone(
 ) -> Option<(usize, ComponentError)> {
     let record = log.partitions.get(usize::from(root.partition().0))?;
     let record = record.records().get(root.offset() as usize)?;
-    let mut pass = Pass::new(dataflow);
-    pass.matters.fill(true);
-    pass.block(root, std::slice::from_ref(record));
-    pass.failure()
+    let mut pass = ReorderedEvaluator::new(dataflow);
+    pass.is_relevant.fill(true);
+    pass.run_block(root, std::slice::from_ref(record));
+    pass.into_failure()
 }
 
-/// The same for the whole input, with state and timers.
+/// Evaluates the whole input, with state and timers. Returns the failing component and its error,
+/// if any.
 pub(crate) fn fails_on_input(
     dataflow: &Arc<Dataflow>,
     log: &InputLog,
 ) -> Option<(usize, ComponentError)> {
-    Pass::in_time(dataflow, log, &vec![Vec::new(); dataflow.parts.len()]).failure()
+    ReorderedEvaluator::by_event_time(dataflow, log, &vec![Vec::new(); dataflow.routing.len()]).into_failure()
 }
 
-/// The event times of the tuples that a spout makes of each partition, in order.
+/// Returns, by partition, the event times of the tuples that a spout emits, in order.
 pub(crate) fn event_times(
     dataflow: &Arc<Dataflow>,
     log: &InputLog,
     spout: &Component,
 ) -> Vec<Vec<i64>> {
-    let of_partition = |(partition, log): (u16, &PartitionLog)| {
-        let mut pass = Pass::new(dataflow);
-        pass.matters.fill(true);
-        pass.step(spout, &[], (Root::new(Partition(partition), 0), log.records()));
+    let partition_times = |(partition, log): (u16, &PartitionLog)| {
+        let mut pass = ReorderedEvaluator::new(dataflow);
+        pass.is_relevant.fill(true);
+        pass.run_component(spout, &[], (Root::new(Partition(partition), 0), log.records()));
         let fullest = pass.inboxes.iter().max_by_key(|inbox| inbox.len());
         fullest.into_iter().flatten().map(|tuple| tuple.time).collect()
     };
-    (0..=u16::MAX).zip(log.partitions.iter()).map(of_partition).collect()
+    (0..=u16::MAX).zip(log.partitions.iter()).map(partition_times).collect()
 }
 
-impl Pass {
-    /// No record has gone through.
+impl ReorderedEvaluator {
     pub(crate) fn new(dataflow: &Arc<Dataflow>) -> Self {
-        let ways = |component: &Component| {
-            let outlets = dataflow.parts[usize::from(component.id.0)].outlets.iter();
+        let routers = |component: &Component| {
+            let outlets = dataflow.routing[usize::from(component.id.0)].outlets.iter();
             let (from, generation) = (component.first_task, Generation(0));
-            outlets.map(|outlet| Way::new(dataflow, outlet, from, generation, &|_| None)).collect()
+            outlets.map(|outlet| GroupingRouter::new(dataflow, outlet, from, generation, &|_| None)).collect()
         };
-        let spread = KeySpread::new(&dataflow.topology);
+        let assigner = KeyGroupAssigner::new(&dataflow.topology);
         let table = |c: &Component| {
-            let table = || Table::new(spread, c.cells.len()).with_timers(c.timing.timers);
+            let table = || OracleTable::new(assigner, c.cells.len()).with_timers(c.timing.timer_slot);
             c.is_keyed().then(|| Arc::new(table()))
         };
         let components = dataflow.topology.components();
         let keyed = components.iter().map(Component::is_keyed);
-        let mut matters: Vec<bool> = keyed.collect();
+        let mut is_relevant: Vec<bool> = keyed.collect();
         for component in components.iter().filter(|component| component.is_keyed()) {
-            let upstream = &dataflow.parts[usize::from(component.id.0)].upstream;
-            matters.iter_mut().zip(upstream).for_each(|(mine, above)| *mine |= above);
+            let upstream = &dataflow.routing[usize::from(component.id.0)].upstream;
+            is_relevant.iter_mut().zip(upstream).for_each(|(mine, above)| *mine |= above);
         }
-        Pass {
-            matters,
+        ReorderedEvaluator {
+            is_relevant,
             dataflow: Arc::clone(dataflow),
-            code: components.iter().map(|of| Code::of(of, of.first_task)).collect(),
+            code: components.iter().map(|of| UserCode::new(of, of.first_task)).collect(),
             tables: components.iter().map(table).collect(),
             inboxes: vec![Vec::new(); components.len()],
             arenas: vec![Vec::new(); components.len()],
-            ways: components.iter().map(ways).collect(),
-            own: components.iter().map(|c| vec![Value::Null; c.operator_cells.len()]).collect(),
-            results: vec![Results::default(); components.len()],
-            sought: None,
-            asked: false,
+            routers: components.iter().map(routers).collect(),
+            operator_state: components.iter().map(|c| vec![Value::Null; c.operator_cells.len()]).collect(),
+            results: vec![SinkResults::default(); components.len()],
+            example: None,
+            used_nondet: false,
             missed_late_tuple: false,
-            failed: None,
+            failure: None,
             watermarks: None,
         }
     }
 
-    /// All records, in the order of event time.
-    fn in_time(dataflow: &Arc<Dataflow>, log: &InputLog, watermarks: &Watermarks) -> Self {
+    /// Creates an evaluator and runs all records in event-time order.
+    fn by_event_time(dataflow: &Arc<Dataflow>, log: &InputLog, watermarks: &TupleWatermarks) -> Self {
         let mut watermarks = watermarks.clone();
         watermarks.iter_mut().for_each(|of| of.sort_unstable());
-        let mut pass = Pass::new(dataflow);
-        pass.matters.fill(true);
+        let mut pass = ReorderedEvaluator::new(dataflow);
+        pass.is_relevant.fill(true);
         pass.watermarks = Some(Arc::new(watermarks));
-        pass.run_in_time(log);
+        pass.run_by_event_time(log);
         pass
     }
 
-    /// Whether it has a result.
-    fn is_useful(&self) -> bool {
-        !self.asked && self.failed.is_none()
+    /// Whether user code was deterministic and has not failed.
+    fn is_valid(&self) -> bool {
+        !self.used_nondet && self.failure.is_none()
     }
 
-    /// The same, with the reason if it has none.
-    fn has_result(&self) -> Result<(), Skipped> {
-        match &self.failed {
-            _ if self.asked => Err(Skipped::UsesClock),
+    /// Returns the reason as an error if the result cannot be compared.
+    fn check_comparable(&self) -> Result<(), Skipped> {
+        match &self.failure {
+            _ if self.used_nondet => Err(Skipped::UsesClock),
             _ if self.missed_late_tuple => Err(Skipped::EventTimeLost),
             Some((.., error)) => Err(Skipped::FailsInOtherOrder { error: error.into() }),
             None => Ok(()),
         }
     }
 
-    /// The component that failed and its error, unless that may depend on time or chance.
-    fn failure(self) -> Option<(usize, ComponentError)> {
-        let (component, _, error) = self.failed.filter(|_| !self.asked)?;
+    /// Returns the failing component and its error, unless user code was nondeterministic.
+    fn into_failure(self) -> Option<(usize, ComponentError)> {
+        let (component, _, error) = self.failure.filter(|_| !self.used_nondet)?;
         Some((component, error))
     }
 
-    /// What the order has changed, compared with the state of a run; none if that depends on time
-    /// or chance anyway.
-    fn compare_state(&self, of_run: &[Option<Arc<Table>>]) -> Option<(ComponentId, Finding)> {
-        if self.asked {
+    /// Returns the first difference from the state of a run. Returns `None` if there is none or
+    /// user code was nondeterministic.
+    fn compare_state(&self, actual: &[Option<Arc<OracleTable>>]) -> Option<(ComponentId, Finding)> {
+        if self.used_nondet {
             return None;
         }
-        if let Some((component, root, error)) = &self.failed {
+        if let Some((component, root, error)) = &self.failure {
             let (component, error) = (ComponentId(*component as u16), UserText::from(error));
             return Some((component, Finding::FailsInOtherOrder { component, root: *root, error }));
         }
-        let mut both = self.tables.iter().zip(of_run).enumerate();
-        both.find_map(|(component, (mine, of_run))| {
-            let (mine, of_run) = (mine.as_ref()?, of_run.as_ref()?);
+        let mut both = self.tables.iter().zip(actual).enumerate();
+        both.find_map(|(component, (reordered, actual))| {
+            let (mine, of_run) = (reordered.as_ref()?, actual.as_ref()?);
             let (expected, found) =
-                if mine.equals(of_run) { None } else { difference(mine, of_run) }?;
+                if mine.equals(of_run) { None } else { first_difference(mine, of_run) }?;
             let component = ComponentId(component as u16);
             Some((component, Finding::OrderMatters { component, found, expected }))
         })
     }
 
-    /// Compares what sinks published. An example costs another pass.
+    /// Compares sink outputs with those of a run. Finding an example of a difference takes another
+    /// evaluation.
     fn compare_results(
         &self,
-        of_run: &[Results],
-        run: impl Fn(&mut Pass),
+        actual: &[SinkResults],
+        run: impl Fn(&mut ReorderedEvaluator),
         findings: &mut Findings,
     ) {
-        for (at, (mine, of_run)) in self.results.iter().zip(of_run).enumerate() {
-            let outputs = mine.missing_in(of_run).max(of_run.missing_in(mine));
+        for (at, (reordered, of_run)) in self.results.iter().zip(actual).enumerate() {
+            let outputs = reordered.missing_in(of_run).max(of_run.missing_in(reordered));
             if outputs == 0 {
                 continue;
             }
-            let mut again = Pass::new(&self.dataflow);
-            again.matters.fill(true);
-            again.watermarks.clone_from(&self.watermarks);
-            again.sought = mine.first_missing_in(of_run).map(|output| (at, output, Vec::new()));
-            run(&mut again);
-            let example = again.sought.map(|(.., values)| OutputRow(values));
+            let mut second_pass = ReorderedEvaluator::new(&self.dataflow);
+            second_pass.is_relevant.fill(true);
+            second_pass.watermarks.clone_from(&self.watermarks);
+            second_pass.example = reordered.first_missing_in(of_run).map(|output| (at, output, Vec::new()));
+            run(&mut second_pass);
+            let example = second_pass.example.map(|(.., values)| OutputRow(values));
             let component = ComponentId(at as u16);
-            let what = Finding::OutputsDependOnOrder { component, outputs, example };
-            findings.report(self.dataflow.subject_of(component), what, []);
+            let finding = Finding::OutputsDependOnOrder { component, outputs, example };
+            findings.report(self.dataflow.subject_of(component), finding, []);
         }
     }
 
-    /// All records.
+    /// Evaluates all records, partition by partition.
     fn run(&mut self, log: &InputLog) {
         for (partition, log) in (0..=u16::MAX).map(Partition).zip(log.partitions.iter()) {
-            for (nth, records) in (0..).zip(log.records().chunks(BLOCK)) {
-                self.block(Root::new(partition, nth * BLOCK as u64), records);
+            for (nth, records) in (0..).zip(log.records().chunks(BLOCK_SIZE)) {
+                self.run_block(Root::new(partition, nth * BLOCK_SIZE as u64), records);
             }
         }
     }
 
-    /// The same, in the order of event time: each component has all of its input before it begins.
-    fn run_in_time(&mut self, log: &InputLog) {
+    /// Evaluates all records in event-time order. Each component starts when it has all of its
+    /// input.
+    fn run_by_event_time(&mut self, log: &InputLog) {
         let dataflow = Arc::clone(&self.dataflow);
         for component in dataflow.topology.in_order() {
             if component.inputs.is_empty() {
                 for (partition, log) in (0..=u16::MAX).map(Partition).zip(log.partitions.iter()) {
-                    self.step(component, &[], (Root::new(partition, 0), log.records()));
+                    self.run_component(component, &[], (Root::new(partition, 0), log.records()));
                 }
             } else {
                 self.inboxes[usize::from(component.id.0)].sort_by_key(|tuple| tuple.time);
-                self.step(component, &[], (Root(0), &[]));
+                self.run_component(component, &[], (Root(0), &[]));
             }
         }
     }
 
-    /// Records that follow one another; the first one has this root.
-    fn block(&mut self, first: Root, records: &[Record]) {
+    /// Evaluates consecutive records, the first of which has the root `first`.
+    fn run_block(&mut self, first: Root, records: &[Record]) {
         let dataflow = Arc::clone(&self.dataflow);
         self.arenas.iter_mut().for_each(Vec::clear);
         for component in dataflow.topology.in_order() {
-            self.step(component, &[], (first, records));
+            self.run_component(component, &[], (first, records));
         }
     }
 
-    /// What spouts have emitted elsewhere: `emitted` has the values by component, and `waiting`
-    /// tells which tuples a component gets from spouts.
-    pub(crate) fn take(
+    /// Evaluates spout tuples that the oracle has already computed. `emitted` has their values by
+    /// component, and `fill_inbox` adds the tuples that a component receives from spouts.
+    pub(crate) fn run_emitted(
         &mut self,
         emitted: &[Vec<Value>],
-        mut waiting: impl FnMut(&Component, &mut Vec<Waiting>),
+        mut fill_inbox: impl FnMut(&Component, &mut Vec<QueuedTuple>),
     ) {
         let dataflow = Arc::clone(&self.dataflow);
         self.arenas.iter_mut().for_each(Vec::clear);
         for component in dataflow.topology.in_order().filter(|of| !of.inputs.is_empty()) {
             let at = usize::from(component.id.0);
-            if self.matters[at] {
-                waiting(component, &mut self.inboxes[at]);
-                self.step(component, emitted, (Root(0), &[]));
+            if self.is_relevant[at] {
+                fill_inbox(component, &mut self.inboxes[at]);
+                self.run_component(component, emitted, (Root(0), &[]));
             }
         }
     }
 
-    /// A component takes what waits for it; a spout these records, of which the first one has this
-    /// root.
-    fn step(
+    /// Runs one component. A bolt or sink drains its inbox; a spout reads `records`, the first of
+    /// which has the root `first`.
+    fn run_component(
         &mut self,
         component: &Component,
-        of_spouts: &[Vec<Value>],
+        spout_arenas: &[Vec<Value>],
         (first, records): (Root, &[Record]),
     ) {
         let at = usize::from(component.id.0);
         let mut inbox = std::mem::take(&mut self.inboxes[at]);
-        if !self.is_useful() {
+        if !self.is_valid() {
             return;
         }
-        let Pass { dataflow, code, tables, inboxes, arenas, matters, ways, own, asked, .. } = self;
+        let ReorderedEvaluator { dataflow, code, tables, inboxes, arenas, is_relevant: matters, routers: ways, operator_state: own, used_nondet: asked, .. } = self;
         let watermarks = self.watermarks.as_ref();
         let mut arena = std::mem::take(&mut arenas[at]);
         let mut replay = BlockReplay {
             component,
-            part: &dataflow.parts[at],
-            is_heard: dataflow.parts[at].outlets.iter().any(|of| matters[usize::from(of.to)]),
-            matters,
-            ways: &mut ways[at],
+            routing: &dataflow.routing[at],
+            has_relevant_subscriber: dataflow.routing[at].outlets.iter().any(|of| matters[usize::from(of.to)]),
+            is_relevant: matters,
+            routers: &mut ways[at],
             inboxes,
             arena: &mut arena,
-            asked,
+            used_nondet: asked,
             missed_late_tuple: &mut self.missed_late_tuple,
             root: first,
             time: BEGINNING,
             watermark: BEGINNING,
-            untimed: None,
+            event_time_error: None,
         };
         let components = dataflow.topology.components().iter().enumerate();
-        let emitted = components.map(|(from, of)| match of_spouts.get(from) {
+        let emitted = components.map(|(from, of)| match spout_arenas.get(from) {
             Some(arena) if of.inputs.is_empty() => &arena[..],
             _ => &arenas[from][..],
         });
         let emitted: Vec<&[Value]> = emitted.collect();
         let outcome = match &mut code[at] {
-            Code::Spout(spout) => replay.read(spout.as_mut(), &mut own[at], first, records),
-            Code::Bolt(bolt) => {
+            UserCode::Spout(spout) => replay.run_spout(spout.as_mut(), &mut own[at], first, records),
+            UserCode::Bolt(bolt) => {
                 let state = (tables[at].as_mut().map(Arc::make_mut), &mut own[at][..]);
-                let met = watermarks.as_ref().map(|all| &all[at][..]);
-                replay.execute(bolt.as_mut(), (&inbox, met), &emitted, dataflow, state)
+                let tuple_watermarks = watermarks.as_ref().map(|all| &all[at][..]);
+                replay.run_bolt(bolt.as_mut(), (&inbox, tuple_watermarks), &emitted, dataflow, state)
             }
-            Code::Sink => {
-                let sought = self.sought.as_mut().filter(|(sink, ..)| *sink == at);
-                publish(component, &inbox, &emitted, &mut self.results[at], sought);
+            UserCode::Sink => {
+                let example = self.example.as_mut().filter(|(sink, ..)| *sink == at);
+                publish(component, &inbox, &emitted, &mut self.results[at], example);
                 Ok(())
             }
         };
         inbox.clear();
         (self.inboxes[at], self.arenas[at]) = (inbox, arena);
-        self.failed = outcome.err().map(|(root, error)| (at, root, error));
+        self.failure = outcome.err().map(|(root, error)| (at, root, error));
     }
 }
 
-/// What a sink makes of its inputs.
+/// Adds the inputs of a sink to its results.
 fn publish(
     sink: &Component,
-    inbox: &[Waiting],
+    inbox: &[QueuedTuple],
     emitted: &[&[Value]],
-    results: &mut Results,
-    mut sought: Option<&mut (usize, u64, Vec<Value>)>,
+    results: &mut SinkResults,
+    mut example: Option<&mut (usize, u64, Vec<Value>)>,
 ) {
     let keyed = matches!(sink.kind, ComponentKind::Sink(Delivery::Idempotent));
-    let mut gathered = Vec::new();
-    for &Waiting { at, arity, input, .. } in inbox {
+    let mut key_buffer = Vec::new();
+    for &QueuedTuple { arena_offset: at, arity, input, .. } in inbox {
         let input = &sink.inputs[usize::from(input)];
         let values = &emitted[usize::from(input.from.0)][at as usize..][..usize::from(arity)];
-        let key = keyed.then(|| key_of(values, key_fields(&input.grouping), &mut gathered));
+        let key = keyed.then(|| key_of(values, key_fields(&input.grouping), &mut key_buffer));
         let entry = results.add(sink, key.map_or(0, fingerprint), fingerprint(values));
-        if let Some((.., found)) = sought.as_deref_mut().filter(|of| Some(of.1) == entry) {
+        if let Some((.., found)) = example.as_deref_mut().filter(|of| Some(of.1) == entry) {
             *found = values.to_vec();
         }
     }
 }
 
-/// A component at work on a block.
+/// Context in which one component processes one block.
 struct BlockReplay<'a> {
     component: &'a Component,
-    part: &'a Part,
-    matters: &'a [bool],
-    /// Whether any of its subscribers matters.
-    is_heard: bool,
+    routing: &'a ComponentRouting,
+    is_relevant: &'a [bool],
+    has_relevant_subscriber: bool,
     /// By outlet.
-    ways: &'a mut [Way],
+    routers: &'a mut [GroupingRouter],
     /// By component.
-    inboxes: &'a mut [Vec<Waiting>],
+    inboxes: &'a mut [Vec<QueuedTuple>],
     arena: &'a mut Vec<Value>,
-    asked: &'a mut bool,
+    used_nondet: &'a mut bool,
     missed_late_tuple: &'a mut bool,
-    /// The record at the root of what is executed, the event time of what is emitted, and the
-    /// watermark.
+    /// Root of the tuple being executed.
     root: Root,
+    /// Event time of the tuples being emitted.
     time: i64,
     watermark: i64,
     /// The error of a spout that has emitted a tuple without an event time.
-    untimed: Option<ComponentError>,
+    event_time_error: Option<ComponentError>,
 }
 
 impl BlockReplay<'_> {
-    fn read(
+    fn run_spout(
         &mut self,
         spout: &mut dyn Spout,
-        remembered: &mut Vec<Value>,
+        partition_state: &mut Vec<Value>,
         first: Root,
         records: &[Record],
     ) -> Result<(), (Root, ComponentError)> {
@@ -504,76 +503,76 @@ impl BlockReplay<'_> {
             return Ok(());
         }
         let at = usize::from(partition);
-        if self.component.remembers && remembered.len() <= at {
-            remembered.resize(at + 1, Value::Null);
+        if self.component.has_partition_state && partition_state.len() <= at {
+            partition_state.resize(at + 1, Value::Null);
         }
         for (offset, record) in (first.offset()..).zip(records) {
             self.root = Root::new(first.partition(), offset);
-            let own = remembered.get_mut(at..=at).unwrap_or_default();
-            let outcome = spout.next(record, &mut Execution::new(&mut *self, None, own));
-            let outcome = outcome.and(self.untimed.take().map_or(Ok(()), Err));
+            let state = partition_state.get_mut(at..=at).unwrap_or_default();
+            let outcome = spout.next(record, &mut Execution::new(&mut *self, None, state));
+            let outcome = outcome.and(self.event_time_error.take().map_or(Ok(()), Err));
             outcome.map_err(|error| (self.root, error))?;
         }
         Ok(())
     }
 
     #[inline(never)]
-    fn execute<'v>(
+    fn run_bolt<'v>(
         &mut self,
         bolt: &mut dyn Bolt,
-        (inbox, met): (&[Waiting], Option<&[Met]>),
+        (inbox, watermarks): (&[QueuedTuple], Option<&[TupleWatermark]>),
         emitted: &[&'v [Value]],
         dataflow: &'v Dataflow,
-        (mut table, own): (Option<&mut Table>, &mut [Value]),
+        (mut table, operator_state): (Option<&mut OracleTable>, &mut [Value]),
     ) -> Result<(), (Root, ComponentError)> {
-        let feeds = Feed::all(&dataflow.topology, self.component);
+        let feeds = TaskInput::all(&dataflow.topology, self.component);
         if let Some(table) = &table {
             table.prefetch(inbox.len(), inbox.iter().map(|tuple| tuple.hash));
         }
-        let mut seen: BTreeMap<u64, usize> = BTreeMap::new();
-        // With event time, timers may be due between any two.
-        for run in inbox.chunk_by(|a, b| a.input == b.input && met.is_none()) {
-            let Waiting { input, time, at, arity, .. } = run[0];
+        let mut occurrences: BTreeMap<u64, usize> = BTreeMap::new();
+        // With event time, a timer may fire between any two tuples, so runs have length 1.
+        for run in inbox.chunk_by(|a, b| a.input == b.input && watermarks.is_none()) {
+            let QueuedTuple { input, time, arena_offset: at, arity, .. } = run[0];
             let feed = &feeds[usize::from(input)];
-            if let Some(met) = met {
-                self.call(bolt, table.as_deref_mut(), own, time.saturating_sub(1))?;
+            if let Some(met) = watermarks {
+                self.fire_timers(bolt, table.as_deref_mut(), operator_state, time.saturating_sub(1))?;
                 let values = &emitted[feed.from][at as usize..][..usize::from(arity)];
-                let tuple = Met::tuple(input, values);
-                let seen = seen.entry(tuple).or_default();
-                let met = Met::find(met, tuple, *seen);
-                *self.missed_late_tuple |= met.is_some_and(|met| met.was_late_before_restart(time));
-                let known = met.map_or(BEGINNING, |met| met.watermark);
-                *seen += 1;
-                (self.time, self.watermark) = (time, known.max(time.saturating_sub(1)));
+                let tuple = TupleWatermark::fingerprint_of(input, values);
+                let count = occurrences.entry(tuple).or_default();
+                let entry = TupleWatermark::find(met, tuple, *count);
+                *self.missed_late_tuple |= entry.is_some_and(|met| met.was_late_before_restart(time));
+                let recorded = entry.map_or(BEGINNING, |met| met.watermark);
+                *count += 1;
+                (self.time, self.watermark) = (time, recorded.max(time.saturating_sub(1)));
             }
-            let table = table.as_deref_mut().filter(|_| feed.keyed);
-            let outcome = self.tuples(bolt, run, (feed, emitted[feed.from]), (table, own));
+            let table = table.as_deref_mut().filter(|_| feed.is_keyed);
+            let outcome = self.execute_tuples(bolt, run, (feed, emitted[feed.from]), (table, operator_state));
             outcome.map_err(|error| (self.root, error))?;
         }
-        match met {
-            Some(_) => self.call(bolt, table, own, END),
+        match watermarks {
+            Some(_) => self.fire_timers(bolt, table, operator_state, END),
             None => Ok(()),
         }
     }
 
-    /// Executes tuples of one input, whose values lie in this arena.
+    /// Executes tuples of one input, whose values are stored in `arena`.
     #[inline(never)]
-    fn tuples<'v>(
+    fn execute_tuples<'v>(
         &mut self,
         bolt: &mut dyn Bolt,
-        run: &[Waiting],
-        (feed, arena): (&Feed<'v>, &'v [Value]),
-        (mut table, own): (Option<&mut Table>, &mut [Value]),
+        run: &[QueuedTuple],
+        (feed, arena): (&TaskInput<'v>, &'v [Value]),
+        (mut table, operator_state): (Option<&mut OracleTable>, &mut [Value]),
     ) -> Outcome {
-        let (mut tuple, mut gathered) = (feed.tuple(Root(0), &[]), Vec::new());
-        for &Waiting { root, hash, at, arity, .. } in run {
+        let (mut tuple, mut key_buffer) = (feed.tuple(Root(0), &[]), Vec::new());
+        for &QueuedTuple { root, hash, arena_offset: at, arity, .. } in run {
             let values = &arena[at as usize..][..usize::from(arity)];
             (self.root, tuple.root, tuple.values) = (root, root, values);
             match &mut table {
-                None => Execution::new(&mut *self, None, own).execute(bolt, &tuple)?,
+                None => Execution::new(&mut *self, None, operator_state).execute(bolt, &tuple)?,
                 Some(table) => {
-                    table.with_row(hash, key_of(values, feed.key, &mut gathered), |row| {
-                        (true, Execution::new(&mut *self, Some(row), own).execute(bolt, &tuple))
+                    table.with_row(hash, key_of(values, feed.key_fields, &mut key_buffer), |row| {
+                        (true, Execution::new(&mut *self, Some(row), operator_state).execute(bolt, &tuple))
                     })?
                 }
             }
@@ -581,24 +580,24 @@ impl BlockReplay<'_> {
         Ok(())
     }
 
-    /// Event time reaches this: calls the timers up to it.
+    /// Fires the event-time timers up to `until`.
     #[inline(never)]
-    fn call(
+    fn fire_timers(
         &mut self,
         bolt: &mut dyn Bolt,
-        mut table: Option<&mut Table>,
-        own: &mut [Value],
+        mut table: Option<&mut OracleTable>,
+        operator_state: &mut [Value],
         until: i64,
     ) -> Result<(), (Root, ComponentError)> {
-        let slot = self.component.timing.timers.unwrap_or_default();
-        let (domain, all) = (TimeDomain::Event, 0..table.as_ref().map_or(0, |of| of.groups()));
+        let slot = self.component.timing.timer_slot.unwrap_or_default();
+        let (domain, groups) = (TimeDomain::Event, 0..table.as_ref().map_or(0, |of| of.group_count()));
         while let Some(table) = table.as_deref_mut()
-            && let Some((at, hash, key)) = table.next_timer(domain, until, all.clone())
+            && let Some((at, hash, key)) = table.next_timer(domain, until, groups.clone())
         {
             (self.time, self.watermark) = (at, at);
             let outcome = table.with_row(hash, &key, |mut row| {
                 row.update(slot.into(), &mut |cell| set_timer(cell, (domain, at), false));
-                let mut execution = Execution::new(&mut *self, Some(row), own);
+                let mut execution = Execution::new(&mut *self, Some(row), operator_state);
                 (true, bolt.timer(&Timer { domain, at, key: &key }, &mut execution))
             });
             outcome.map_err(|error| (self.root, error))?;
@@ -607,18 +606,18 @@ impl BlockReplay<'_> {
     }
 }
 
-impl Output for BlockReplay<'_> {
+impl ExecutionHost for BlockReplay<'_> {
     fn component(&self) -> &Component {
         self.component
     }
     fn default_stream(&self) -> Option<u16> {
-        self.part.default_stream
+        self.routing.default_stream
     }
     fn task(&self) -> TaskId {
         self.component.first_task
     }
-    fn answer(&mut self) -> u64 {
-        *self.asked = true;
+    fn next_nondet(&mut self) -> u64 {
+        *self.used_nondet = true;
         0
     }
     fn watermark(&self) -> i64 {
@@ -626,17 +625,17 @@ impl Output for BlockReplay<'_> {
     }
     #[inline(always)]
     fn send(&mut self, stream: Option<u16>, direct: Option<TaskId>, values: &[Value]) {
-        if let Some(stream) = stream.filter(|_| self.is_heard) {
-            self.hand_on(stream, direct, values);
+        if let Some(stream) = stream.filter(|_| self.has_relevant_subscriber) {
+            self.route(stream, direct, values);
         }
     }
 }
 
 impl BlockReplay<'_> {
     #[inline(never)]
-    fn hand_on(&mut self, stream: u16, direct: Option<TaskId>, values: &[Value]) {
+    fn route(&mut self, stream: u16, direct: Option<TaskId>, values: &[Value]) {
         let BlockReplay {
-            component, part, matters, ways, inboxes, arena, root, time, untimed, ..
+            component, routing: part, is_relevant: matters, routers: ways, inboxes, arena, root, time, event_time_error: untimed, ..
         } = &mut *self;
         if let Some((_, field, _)) = component.timing.source.filter(|(of, ..)| of.0 == stream) {
             match &values[usize::from(field)] {
@@ -655,18 +654,18 @@ impl BlockReplay<'_> {
                 (Grouping::Fields(fields), None) => (1, hash_fields(values, fields)),
                 (Grouping::All, None) => (outlet.tasks, 0),
                 (Grouping::Direct, Some(task)) => {
-                    (u16::from(task.0.wrapping_sub(outlet.first) < outlet.tasks), 0)
+                    (u16::from(task.0.wrapping_sub(outlet.first_task) < outlet.tasks), 0)
                 }
                 (Grouping::Custom(_), None) => {
-                    match ways[nth].next(outlet, component.first_task, values) {
-                        Due::Each(targets) => (targets.len() as u16, 0),
-                        Due::One(_) | Due::Told => (1, 0),
+                    match ways[nth].route(outlet, component.first_task, values) {
+                        ExpectedTargets::Each(targets) => (targets.len() as u16, 0),
+                        ExpectedTargets::One(_) | ExpectedTargets::Reported => (1, 0),
                     }
                 }
                 (Grouping::Direct, None) | (_, Some(_)) => (0, 0),
                 (_, None) => (1, 0),
             };
-            let tuple = Waiting { root, hash, at, arity, input: outlet.input, time };
+            let tuple = QueuedTuple { root, hash, arena_offset: at, arity, input: outlet.input, time };
             (0..copies).for_each(|_| inboxes[to].push(tuple));
             reached |= copies > 0;
         }

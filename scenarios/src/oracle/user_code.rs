@@ -1,4 +1,4 @@
-//! User code and the keyed state that it works on, as the checkers run it.
+//! Runs user code on the checkers' own keyed state.
 
 use stormglass_engine::api::cell::{Cell, Ttl};
 use stormglass_engine::api::component::{
@@ -18,54 +18,54 @@ use super::keyed_state::KeyRow;
 
 /// A copy of the user's spout or bolt.
 #[derive(Clone, Debug)]
-pub(crate) enum Code {
+pub(crate) enum UserCode {
     Spout(Box<dyn Spout>),
     Bolt(Box<dyn Bolt>),
     Sink,
 }
 
-impl Code {
-    /// That of a task which has executed nothing yet.
-    pub(crate) fn of(component: &Component, task: TaskId) -> Code {
+impl UserCode {
+    /// Creates a fresh instance for a task.
+    pub(crate) fn new(component: &Component, task: TaskId) -> UserCode {
         match &component.kind {
-            ComponentKind::Spout(spout) => Code::Spout(spout.clone()),
+            ComponentKind::Spout(spout) => UserCode::Spout(spout.clone()),
             ComponentKind::Bolt(bolt) => {
                 let mut bolt = bolt.clone();
                 bolt.prepare(task);
-                Code::Bolt(bolt)
+                UserCode::Bolt(bolt)
             }
-            ComponentKind::Sink(_) => Code::Sink,
+            ComponentKind::Sink(_) => UserCode::Sink,
         }
     }
 }
 
-/// An input of a component, ready to make tuples of what comes over it.
+/// An input of a component, with the metadata needed to build its tuples.
 #[derive(Debug)]
-pub(crate) struct Feed<'a> {
+pub(crate) struct TaskInput<'a> {
     /// The emitting component.
     pub(crate) from: usize,
-    /// Whether its tuples have a key, and in which fields.
-    pub(crate) keyed: bool,
-    pub(crate) key: &'a [u16],
-    /// Whether it brings watermarks.
-    pub(crate) timed: bool,
-    /// What all of its tuples have in common.
-    tuple: Tuple<'a>,
+    /// Whether the input is grouped by fields.
+    pub(crate) is_keyed: bool,
+    pub(crate) key_fields: &'a [u16],
+    /// Whether the input carries watermarks.
+    pub(crate) carries_watermarks: bool,
+    /// The fields that all tuples of the input have in common.
+    template: Tuple<'a>,
 }
 
-impl<'a> Feed<'a> {
-    /// Those of a component, by input.
-    pub(crate) fn all(topology: &'a Topology, component: &'a Component) -> Vec<Feed<'a>> {
+impl<'a> TaskInput<'a> {
+    /// Returns the inputs of a component, in order.
+    pub(crate) fn all(topology: &'a Topology, component: &'a Component) -> Vec<TaskInput<'a>> {
         let feed = |(number, input): (usize, &'a Input)| {
             let Stream { fields, name: stream, .. } =
                 &topology.component(input.from).streams[usize::from(input.stream.0)];
             let (source, root, id) = (input.from, Root(0), MessageId::default());
-            Feed {
+            TaskInput {
                 from: usize::from(source.0),
-                keyed: matches!(input.grouping, Grouping::Fields(_)),
-                key: key_fields(&input.grouping),
-                timed: topology.is_timed(input),
-                tuple: Tuple { values: &[], fields, source, stream, input: number, root, id },
+                is_keyed: matches!(input.grouping, Grouping::Fields(_)),
+                key_fields: key_fields(&input.grouping),
+                carries_watermarks: topology.is_watermark_input(input),
+                template: Tuple { values: &[], fields, source, stream, input: number, root, id },
             }
         };
         component.inputs.iter().enumerate().map(feed).collect()
@@ -73,26 +73,26 @@ impl<'a> Feed<'a> {
 
     #[inline]
     pub(crate) fn tuple(&self, root: Root, values: &'a [Value]) -> Tuple<'a> {
-        Tuple { values, root, ..self.tuple }
+        Tuple { values, root, ..self.template }
     }
 }
 
-/// Where the tuples of an execution go, and what its questions are answered.
-pub(crate) trait Output {
+/// Environment of an execution: receives emitted tuples and supplies nondeterministic values.
+pub(crate) trait ExecutionHost {
     fn component(&self) -> &Component;
     fn default_stream(&self) -> Option<u16>;
     fn task(&self) -> TaskId;
-    /// A tuple was emitted on a stream; on none if the component has no such stream.
+    /// Handles an emitted tuple. `stream` is `None` if the component has not declared the stream.
     fn send(&mut self, stream: Option<u16>, direct: Option<TaskId>, values: &[Value]);
-    /// A question about time or chance.
-    fn answer(&mut self) -> u64;
+    /// Returns the next nondeterministic value: a clock reading or a random number.
+    fn next_nondet(&mut self) -> u64;
     /// The watermark of the task.
     fn watermark(&self) -> i64;
-    /// The bolt reports a late tuple.
-    fn late(&mut self, _kind: LateKind, _time: i64, _values: &[Value]) {}
+    /// Handles a tuple that the bolt reports as late.
+    fn on_late_tuple(&mut self, _kind: LateKind, _time: i64, _values: &[Value]) {}
 }
 
-impl<O: Output> Output for &mut O {
+impl<O: ExecutionHost> ExecutionHost for &mut O {
     fn component(&self) -> &Component {
         (**self).component()
     }
@@ -107,42 +107,42 @@ impl<O: Output> Output for &mut O {
     fn send(&mut self, stream: Option<u16>, direct: Option<TaskId>, values: &[Value]) {
         (**self).send(stream, direct, values);
     }
-    fn answer(&mut self) -> u64 {
-        (**self).answer()
+    fn next_nondet(&mut self) -> u64 {
+        (**self).next_nondet()
     }
     fn watermark(&self) -> i64 {
         (**self).watermark()
     }
-    fn late(&mut self, kind: LateKind, time: i64, values: &[Value]) {
-        (**self).late(kind, time, values);
+    fn on_late_tuple(&mut self, kind: LateKind, time: i64, values: &[Value]) {
+        (**self).on_late_tuple(kind, time, values);
     }
 }
 
 /// One execution of user code.
 pub(crate) struct Execution<'a, O> {
     pub(crate) out: O,
-    /// The row of the current key. None unless the bolt is keyed.
+    /// Row of the current key; `None` unless the bolt is keyed.
     row: Option<KeyRow<'a>>,
-    /// The task's own row: operator and broadcast state; of a spout the state of the partition.
-    own: &'a mut [Value],
-    /// The wall clock, if it was asked.
+    /// Operator and broadcast state of the task. For a spout, the state of the current partition.
+    operator_state: &'a mut [Value],
+    /// Cached wall clock reading, if the clock was read.
     pub(crate) clock: Option<u64>,
-    /// The row may have changed.
+    /// Whether the row may have changed.
     pub(crate) changed: bool,
-    /// A cell that was written but is not declared.
+    /// Slot of a state cell that was written but not declared.
     pub(crate) undeclared: Option<u16>,
-    /// The bolt has failed its tuple.
+    /// Whether the bolt has failed its input tuple.
     failed: bool,
 }
 
-impl<'a, O: Output> Execution<'a, O> {
+impl<'a, O: ExecutionHost> Execution<'a, O> {
     #[inline]
-    pub(crate) fn new(out: O, row: Option<KeyRow<'a>>, own: &'a mut [Value]) -> Execution<'a, O> {
+    pub(crate) fn new(out: O, row: Option<KeyRow<'a>>, operator_state: &'a mut [Value]) -> Execution<'a, O> {
         let (clock, changed, undeclared, failed) = (None, false, None, false);
-        Execution { out, row, own, clock, changed, undeclared, failed }
+        Execution { out, row, operator_state, clock, changed, undeclared, failed }
     }
 
-    /// Executes a tuple. One that the bolt has failed is an error, too.
+    /// Executes a tuple. Also returns an error if the bolt fails the tuple.
     #[inline(always)]
     pub(crate) fn execute(mut self, bolt: &mut dyn Bolt, tuple: &Tuple<'_>) -> Outcome {
         bolt.execute(tuple, &mut self)?;
@@ -152,9 +152,9 @@ impl<'a, O: Output> Execution<'a, O> {
         }
     }
 
-    /// The row of the key, if the bolt is keyed, and the task's own, as they are now.
+    /// Returns the current row of the key, if the bolt is keyed, and the operator state.
     pub(crate) fn rows(&self) -> (Option<&KeyRow<'a>>, &[Value]) {
-        (self.row.as_ref(), self.own)
+        (self.row.as_ref(), self.operator_state)
     }
 
     #[inline(never)]
@@ -164,7 +164,7 @@ impl<'a, O: Output> Execution<'a, O> {
     }
 }
 
-impl<O: Output> Collector for Execution<'_, O> {
+impl<O: ExecutionHost> Collector for Execution<'_, O> {
     #[inline]
     fn emit(&mut self, values: &[Value]) {
         let stream = self.out.default_stream();
@@ -180,20 +180,20 @@ impl<O: Output> Collector for Execution<'_, O> {
         self.out.task()
     }
     fn now(&mut self) -> Instant {
-        Instant(self.out.answer())
+        Instant(self.out.next_nondet())
     }
     fn random(&mut self) -> u64 {
-        self.out.answer()
+        self.out.next_nondet()
     }
 }
 
-impl<O: Output> SpoutContext for Execution<'_, O> {
+impl<O: ExecutionHost> SpoutContext for Execution<'_, O> {
     fn state(&mut self) -> &mut Value {
-        self.own.first_mut().expect("a spout that has not declared its state fails in the engine")
+        self.operator_state.first_mut().expect("a spout that has not declared its state fails in the engine")
     }
 }
 
-impl<O: Output> BoltContext for Execution<'_, O> {
+impl<O: ExecutionHost> BoltContext for Execution<'_, O> {
     #[inline]
     fn get(&self, state: ValueState) -> Option<&Value> {
         let value = self.row.as_ref()?.cells.get(usize::from(state.slot))?;
@@ -212,25 +212,25 @@ impl<O: Output> BoltContext for Execution<'_, O> {
         }
     }
     fn clear(&mut self) {
-        let timers = self.out.component().timing.timers.map(usize::from);
+        let timers = self.out.component().timing.timer_slot.map(usize::from);
         if let Some(row) = &mut self.row {
             self.changed |= *row.exists;
             let others = row.cells.iter_mut().enumerate().filter(|(at, _)| Some(*at) != timers);
             others.for_each(|(_, cell)| *cell = Value::Null);
-            *row.exists = row.holds_something();
+            *row.exists = row.has_value();
         }
     }
     fn cell(&self, cell: &Cell) -> Option<&Value> {
         let row: &[Value] = match cell.kind.is_keyed() {
             true => self.row.as_ref()?.cells,
-            false => self.own,
+            false => self.operator_state,
         };
         row.get(usize::from(cell.slot)).filter(|value| !matches!(value, Value::Null))
     }
     fn update(&mut self, cell: &Cell, change: &mut dyn FnMut(&mut Value)) {
         let slot = usize::from(cell.slot);
         match &mut self.row {
-            _ if !cell.kind.is_keyed() && slot < self.own.len() => change(&mut self.own[slot]),
+            _ if !cell.kind.is_keyed() && slot < self.operator_state.len() => change(&mut self.operator_state[slot]),
             Some(row) if cell.kind.is_keyed() && slot < row.cells.len() => {
                 self.changed |= row.update(slot, change);
             }
@@ -238,14 +238,14 @@ impl<O: Output> BoltContext for Execution<'_, O> {
         }
     }
     fn stamp(&mut self) -> i64 {
-        *self.clock.get_or_insert_with(|| self.out.answer()) as i64
+        *self.clock.get_or_insert_with(|| self.out.next_nondet()) as i64
     }
     fn horizon(&mut self, ttl: Ttl) -> i64 {
         let after = i64::try_from(ttl.after.as_nanos()).unwrap_or(i64::MAX);
         self.stamp().saturating_sub(after)
     }
     fn change_timer(&mut self, domain: TimeDomain, at: i64, sets: bool) {
-        let slot = self.out.component().timing.timers.unwrap_or(u16::MAX);
+        let slot = self.out.component().timing.timer_slot.unwrap_or(u16::MAX);
         match &mut self.row {
             Some(row) if usize::from(slot) < row.cells.len() => {
                 let mut change = |cell: &mut Value| set_timer(cell, (domain, at), sets);
@@ -258,30 +258,30 @@ impl<O: Output> BoltContext for Execution<'_, O> {
         self.out.watermark()
     }
     fn late(&mut self, kind: LateKind, time: i64, values: &[Value]) {
-        self.out.late(kind, time, values);
+        self.out.on_late_tuple(kind, time, values);
     }
-    /// What is executed here need not be acked.
+    /// Does nothing: the checkers do not track acks.
     fn ack(&mut self, _: MessageId) {}
     fn fail(&mut self, _: MessageId) {
         self.failed = true;
     }
-    /// With checkpoints, tuples need no anchor.
+    /// Ignores the anchor, which checkpoints do not need.
     fn emit_anchored(&mut self, _: Option<MessageId>, stream: &str, values: &[Value]) {
         self.send(stream, None, values);
     }
-    /// What was read is among the answers: the length of its encoding, then the encoding. Whether
-    /// the owner had this value is checked where it gave it.
+    /// Decodes the value from the recorded nondeterministic values: first the length, then the
+    /// encoding. The value itself is checked at the task that owns it.
     fn read(&mut self, _: &str, _: ValueState) -> Option<Value> {
-        let length = usize::try_from(self.out.answer()).ok()?;
+        let length = usize::try_from(self.out.next_nondet()).ok()?;
         let mut bytes = Vec::new();
         while bytes.len() < length.min(1 << 20) {
-            bytes.extend(self.out.answer().to_le_bytes());
+            bytes.extend(self.out.next_nondet().to_le_bytes());
         }
         Value::decode(&mut bytes.get(..length)?).filter(|value| *value != Value::Null)
     }
 }
 
-/// The fields that are the key; none unless tuples are grouped by fields.
+/// Returns the key fields; empty unless the grouping is by fields.
 pub(crate) fn key_fields(grouping: &Grouping) -> &[u16] {
     match grouping {
         Grouping::Fields(fields) => fields,
@@ -289,24 +289,24 @@ pub(crate) fn key_fields(grouping: &Grouping) -> &[u16] {
     }
 }
 
-/// The values of these fields: the key.
+/// Returns the key of a tuple. A key of several fields is copied into `buffer`.
 #[inline(always)]
 pub(crate) fn key_of<'a>(
     values: &'a [Value],
     fields: &[u16],
-    gathered: &'a mut Vec<Value>,
+    buffer: &'a mut Vec<Value>,
 ) -> &'a [Value] {
     match fields {
         [field] if usize::from(*field) < values.len() => {
             std::slice::from_ref(&values[usize::from(*field)])
         }
-        fields => gather(values, fields, gathered),
+        fields => gather(values, fields, buffer),
     }
 }
 
 #[inline(never)]
-fn gather<'a>(values: &[Value], fields: &[u16], gathered: &'a mut Vec<Value>) -> &'a [Value] {
-    gathered.clear();
-    gathered.extend(fields.iter().filter_map(|at| values.get(usize::from(*at))).cloned());
-    gathered
+fn gather<'a>(values: &[Value], fields: &[u16], buffer: &'a mut Vec<Value>) -> &'a [Value] {
+    buffer.clear();
+    buffer.extend(fields.iter().filter_map(|at| values.get(usize::from(*at))).cloned());
+    buffer
 }

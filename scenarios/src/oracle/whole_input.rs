@@ -1,9 +1,9 @@
-//! The table that a sink publishes as changes, compared with the one that a topology computes from
-//! the whole input at once ([`WholeInput`]).
+//! Compares the table that a sink publishes as changes with the table that the topology's reference
+//! computation ([`WholeInput`]) derives from the whole input.
 //!
-//! The check runs under every recovery mechanism. Where the oracle has followed the run, the table
-//! is made of its outputs, which other checks compare with the visible ones. Otherwise it is made
-//! of the visible outputs themselves.
+//! The check runs under every recovery mechanism. If the oracle has evaluated the run, the table is
+//! built from the oracle's outputs, which other checks compare with the visible outputs. Otherwise
+//! it is built from the visible outputs.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -18,11 +18,11 @@ use stormglass_format::scenario::{Guarantee, Medium, Scenario};
 
 use super::dataflow::Dataflow;
 use super::order_free::event_times;
-use super::results::Results;
-use crate::checkers::checker::{Conditions, Findings};
-use crate::checkers::data_plane::late_tuples::Late;
+use super::results::SinkResults;
+use crate::checkers::checker::{RunDescription, Findings};
+use crate::checkers::data_plane::late_tuples::LateEntry;
 use crate::checkers::finding::{Finding, Name, OutputRow, UserText};
-use crate::checkers::recovery::mechanism::Mechanism;
+use crate::checkers::recovery::mechanism::RecoveryChecker;
 use crate::outcome::{CheckFacts, CheckKind, DuplicateFacts, Skipped};
 
 /// Compares the tables of the sinks at the end of a run.
@@ -30,116 +30,119 @@ use crate::outcome::{CheckFacts, CheckKind, DuplicateFacts, Skipped};
 pub(crate) struct WholeInputCheck {
     scenario: Arc<Scenario>,
     dataflow: Arc<Dataflow>,
-    /// All that was published, also the records that compaction has removed.
+    /// The complete input, including records that compaction has removed.
     input: InputLog,
     is_compacted: bool,
 }
 
-/// The end of a run.
+/// Facts about a finished run.
 pub(crate) struct RunEnd<'a> {
     pub(crate) seed: u64,
-    /// Number of generations after the first, and of records that were read again.
+    /// Number of generations after the first.
     pub(crate) restarts: u64,
+    /// Number of records that were read again.
     pub(crate) replayed: u64,
-    /// The visible outputs of a sink; none if they were left to the oracle.
+    /// Returns the visible outputs of a sink; `None` if they were not kept because the oracle has
+    /// them.
     pub(crate) outputs: &'a dyn Fn(&Component) -> Option<Vec<Vec<Value>>>,
 }
 
 impl WholeInputCheck {
-    pub(crate) fn new(run: &Conditions) -> WholeInputCheck {
+    pub(crate) fn new(run: &RunDescription) -> WholeInputCheck {
         WholeInputCheck {
             scenario: Arc::clone(&run.scenario),
             dataflow: Arc::clone(&run.dataflow),
-            input: run.published.as_ref().unwrap_or(&run.log).clone(),
-            is_compacted: run.published.is_some(),
+            input: run.uncompacted.as_ref().unwrap_or(&run.log).clone(),
+            is_compacted: run.uncompacted.is_some(),
         }
     }
 
-    /// Compares each table that the topology computes, and notes for each sink whether it did.
+    /// Compares the table of each sink that has a reference computation, and records for each sink
+    /// whether the check ran.
     pub(crate) fn finish(
         &self,
-        (recovery, late): (&dyn Mechanism, &[Late]),
+        (recovery, late): (&dyn RecoveryChecker, &[LateEntry]),
         end: &RunEnd<'_>,
         findings: &mut Findings,
     ) {
         let topology = &*self.dataflow.topology;
-        let Some(whole) = topology.whole_input() else {
-            return findings.note(CheckKind::WholeInput, Err(Skipped::NoReference));
+        let Some(reference) = topology.whole_input() else {
+            return findings.record_check(CheckKind::WholeInput, Err(Skipped::NoReference));
         };
         for sink in topology.sinks() {
             let compare = || match topology.is_computed(sink) {
-                true => self.compare(whole, sink, (recovery, late), end),
+                true => self.compare(reference, sink, (recovery, late), end),
                 false => Err(Skipped::NoReference),
             };
             let found = catch_unwind(AssertUnwindSafe(compare)).unwrap_or_else(|payload| {
                 let check = Name(format!("the `whole_input` check of {}", sink.name));
-                let message = UserText::of_panic(&*payload);
+                let message = UserText::from_panic(&*payload);
                 Ok(Some(Finding::CheckPanicked { check, message, seed: end.seed }))
             });
             let result = found.map(|found| {
                 let subject = || self.dataflow.subject_of(sink.id);
                 found.into_iter().for_each(|what| findings.report(subject(), what, []));
             });
-            findings.checks.push(CheckFacts::new(CheckKind::WholeInput, result).of(&sink.name));
+            findings.checks.push(CheckFacts::new(CheckKind::WholeInput, result).with_subject(&sink.name));
         }
     }
 
-    /// The difference between the tables of a sink, if there is one.
+    /// Returns the difference between a sink's table and the reference table, if there is one.
     fn compare(
         &self,
-        whole: &dyn WholeInput,
+        reference: &dyn WholeInput,
         sink: &Component,
-        (recovery, late): (&dyn Mechanism, &[Late]),
+        (recovery, late): (&dyn RecoveryChecker, &[LateEntry]),
         end: &RunEnd<'_>,
     ) -> Result<Option<Finding>, Skipped> {
-        self.has_final_table(recovery, end)?;
+        self.check_table_is_final(recovery, end)?;
         let (evaluated, mut visible, mut is_exact) =
-            (recovery.evaluated(), Results::default(), true);
+            (recovery.oracle_results(), SinkResults::default(), true);
         if evaluated.is_none() {
             let outputs = (end.outputs)(sink).ok_or(Skipped::AfterViolation)?;
-            let changes = || outputs.iter().map(|output| whole.change(output));
+            let changes = || outputs.iter().map(|output| reference.change(output));
             is_exact = self.is_exact(recovery, end);
             // Without state and retractions, repeated records can only repeat rows.
             if !is_exact && (self.has_state() || changes().any(|(by, _)| by < 0)) {
                 let RunEnd { restarts, replayed, .. } = *end;
                 return Err(Skipped::EffectsRepeated { restarts, replayed });
             }
-            changes().for_each(|change| visible.change(change));
+            changes().for_each(|change| visible.apply_change(change));
         }
         let found = evaluated.map_or(&visible, |of| &of.results[usize::from(sink.id.0)]);
-        let input = self.read(recovery, late);
+        let input = self.input_records(recovery, late);
         let late: Vec<&LateTuple> = late.iter().map(|late| &late.1).collect();
         let in_order = self.scenario.input.medium != Medium::Queue;
         let rows =
-            whole.table(&WholeRun { sink: &sink.name, input: &input, in_order, late: &late });
+            reference.table(&WholeRun { sink: &sink.name, input: &input, in_order, late: &late });
         let rows = rows.map_err(|reason| Skipped::Abstained { reason: UserText(reason) })?;
-        let mut expected = Results::default();
-        rows.iter().for_each(|row| expected.change((1, row)));
-        let mut wrong = expected.wrong_rows(found);
+        let mut expected = SinkResults::default();
+        rows.iter().for_each(|row| expected.apply_change((1, row)));
+        let mut differing = expected.differing_rows(found);
         if !is_exact {
             let may_lose = self.scenario.guarantee == Guarantee::AtMostOnce;
-            wrong.retain(|row| match (expected.times(row), found.times(row)) {
+            differing.retain(|row| match (expected.multiplicity(row), found.multiplicity(row)) {
                 (0, _) => true,
                 (expected, found) if may_lose => found > expected,
                 (expected, found) => found < expected,
             });
         }
-        let example = wrong.first().map(|row| OutputRow(row.to_vec()));
-        let rows = wrong.len() as u64;
+        let example = differing.first().map(|row| OutputRow(row.to_vec()));
+        let rows = differing.len() as u64;
         Ok((rows > 0).then_some(Finding::TableDiffers { component: sink.id, rows, example }))
     }
 
-    /// Whether the job has published all that it makes of its input.
-    fn has_final_table(&self, recovery: &dyn Mechanism, end: &RunEnd<'_>) -> Result<(), Skipped> {
+    /// Checks that the job has published its final table, and returns the reason to skip otherwise.
+    fn check_table_is_final(&self, recovery: &dyn RecoveryChecker, end: &RunEnd<'_>) -> Result<(), Skipped> {
         let components = self.dataflow.topology.components();
-        let has_event_time = components.iter().any(|of| of.timing.clock.is_some());
+        let has_event_time = components.iter().any(|of| of.timing.watermark_slot.is_some());
         if !recovery.has_finished() {
             Err(Skipped::Unfinished)
-        } else if has_event_time && self.input.endless {
+        } else if has_event_time && self.input.is_unbounded {
             Err(Skipped::Endless)
         } else if has_event_time && self.is_compacted {
             Err(Skipped::Compacted)
-        } else if !recovery.reopened().is_empty() {
+        } else if !recovery.reopened_windows().is_empty() {
             Err(Skipped::Reopened)
         } else if end.restarts > 0 && !self.scenario.checkpoint.event_time && self.can_be_late() {
             Err(Skipped::EventTimeLost)
@@ -165,11 +168,11 @@ impl WholeInputCheck {
         })
     }
 
-    /// Whether each record had its effect once: because the scenario claims that, or because
-    /// nothing happened in this run that could repeat or lose an effect.
-    fn is_exact(&self, recovery: &dyn Mechanism, end: &RunEnd<'_>) -> bool {
+    /// Whether each record took effect exactly once: because the recovery mechanism uses
+    /// changelogs, or because nothing in this run could have repeated or lost an effect.
+    fn is_exact(&self, recovery: &dyn RecoveryChecker, end: &RunEnd<'_>) -> bool {
         let has_changelogs =
-            !self.scenario.recovery.acks() && !self.scenario.recovery.takes_checkpoints();
+            !self.scenario.recovery.uses_acking() && !self.scenario.recovery.takes_checkpoints();
         has_changelogs
             || (end.restarts, end.replayed) == (0, 0)
                 && recovery.duplicates() == DuplicateFacts::default()
@@ -179,38 +182,38 @@ impl WholeInputCheck {
         self.dataflow.topology.components().iter().any(Component::has_state)
     }
 
-    /// The records of each spout, with the watermarks that they met.
-    fn read(&self, recovery: &dyn Mechanism, late: &[Late]) -> Vec<ReadRecord<'_>> {
+    /// Returns the records of each spout, with the watermarks that they saw.
+    fn input_records(&self, recovery: &dyn RecoveryChecker, late: &[LateEntry]) -> Vec<ReadRecord<'_>> {
         let topology = &*self.dataflow.topology;
         let is_spout = |component: &Component| component.inputs.is_empty();
-        // What comes later depends on bolts: it is as late as they are slow.
+        // Consider only bolts next to spouts: further downstream, watermarks depend on bolt speed.
         let first_bolts = topology.components().iter().filter(|component| {
             component.inputs.iter().any(|input| is_spout(topology.component(input.from)))
         });
-        let mut met: BTreeMap<Root, i64> = BTreeMap::new();
+        let mut watermarks: BTreeMap<Root, i64> = BTreeMap::new();
         for bolt in first_bolts {
-            let evaluated = recovery.evaluated().map(|of| &of.watermarks[usize::from(bolt.id.0)]);
+            let evaluated = recovery.oracle_results().map(|of| &of.watermarks[usize::from(bolt.id.0)]);
             let reported = late.iter().filter(|late| late.1.bolt == bolt.name);
             let reported = reported.map(|late| (late.0, late.1.watermark));
             let evaluated = evaluated.into_iter().flatten().map(|met| (met.root, met.watermark));
             for (root, watermark) in evaluated.chain(reported) {
-                let highest = met.entry(root).or_insert(BEGINNING);
+                let highest = watermarks.entry(root).or_insert(BEGINNING);
                 *highest = (*highest).max(watermark);
             }
         }
-        let mut all = Vec::new();
+        let mut records = Vec::new();
         for spout in topology.components().iter().filter(|of| is_spout(of)) {
             let partitions = (0..=u16::MAX).zip(self.input.partitions.iter());
             for (at, log) in partitions.filter(|(at, _)| spout.partitions.contains(at)) {
                 let partition = Partition(at);
-                all.extend((0..).zip(log.records()).map(|(offset, record)| ReadRecord {
+                records.extend((0..).zip(log.records()).map(|(offset, record)| ReadRecord {
                     spout: &spout.name,
                     partition,
                     record,
-                    watermark: met.get(&Root::new(partition, offset)).copied().unwrap_or(BEGINNING),
+                    watermark: watermarks.get(&Root::new(partition, offset)).copied().unwrap_or(BEGINNING),
                 }));
             }
         }
-        all
+        records
     }
 }

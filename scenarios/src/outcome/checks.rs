@@ -35,11 +35,10 @@ names! {
 /// A check, and whether it ran. Failures of checks that ran are in the verdict.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CheckFacts {
-    /// The check.
     pub check: CheckKind,
-    /// The sink, metric or submitted topology that it is about, unless it is about the whole job.
+    /// The sink, metric or submitted topology that was checked; `None` for the whole job.
     pub subject: Option<String>,
-    /// The reason, if it did not run.
+    /// The reason, if the check did not run.
     pub skipped: Option<Skipped>,
 }
 
@@ -103,7 +102,7 @@ named! {
 }
 
 named! {
-    /// Something that breaks no invariant, but that the author of a job probably did not intend.
+    /// A condition that breaks no invariant, but that the author of a job probably did not intend.
     Warning:
     /// A sink has published nothing from an input with records.
     NothingPublished { sink: Name, records: u64 } = "nothing-published":
@@ -131,8 +130,8 @@ named! {
 }
 
 impl Warning {
-    /// The same about a submitted topology: its sink or bolt is named `TOPOLOGY/COMPONENT`.
-    pub(crate) fn within(mut self, topology: &str) -> Warning {
+    /// Prefixes the warning's sink or bolt with a submitted topology: `TOPOLOGY/COMPONENT`.
+    pub(crate) fn in_topology(mut self, topology: &str) -> Warning {
         if let Warning::NothingPublished { sink: name, .. }
         | Warning::WatermarkStood { bolt: name, .. }
         | Warning::WatermarkStands { bolt: name, .. } = &mut self
@@ -144,20 +143,20 @@ impl Warning {
 }
 
 impl CheckFacts {
-    /// A check of the whole job.
+    /// Creates a check of the whole job.
     pub fn new(check: CheckKind, result: Result<(), Skipped>) -> CheckFacts {
         CheckFacts { check, subject: None, skipped: result.err() }
     }
-    /// The same check of one sink or metric.
+    /// Restricts the check to one sink or metric.
     #[must_use]
-    pub fn of(self, subject: &str) -> CheckFacts {
+    pub fn with_subject(self, subject: &str) -> CheckFacts {
         CheckFacts { subject: Some(subject.to_string()), ..self }
     }
 }
 
 impl RunOutcome {
-    /// Lists the check of thresholds, once the verdict is known.
-    pub(crate) fn note_thresholds(&mut self, thresholds: &[Threshold]) {
+    /// Adds a check for each threshold. Call it once the verdict is known.
+    pub(crate) fn add_threshold_checks(&mut self, thresholds: &[Threshold]) {
         let missed =
             self.violations().first().map(|of| of.invariant()) == Some(Invariant::Threshold);
         for threshold in thresholds {
@@ -169,28 +168,28 @@ impl RunOutcome {
                 Some(_) => Ok(()),
             };
             self.checks
-                .push(CheckFacts::new(CheckKind::Thresholds, result).of(threshold.metric.name()));
+                .push(CheckFacts::new(CheckKind::Thresholds, result).with_subject(threshold.metric.name()));
         }
     }
     /// Whether a check ran, at least for one of its subjects.
     pub fn checked(&self, check: CheckKind) -> bool {
         self.checks.iter().any(|of| of.check == check && of.skipped.is_none())
     }
-    /// The reason why a table was not compared, although the topology can compute it from the whole
-    /// input or the scenario has its expected rows; or why no comparison of any kind was made,
-    /// although the recovery mechanism has an oracle.
+    /// Returns why a table was not compared although it has a reference (the whole input or
+    /// expected rows). Failing that, returns why nothing at all was compared although the recovery
+    /// mechanism has an oracle.
     pub fn uncompared(&self) -> Option<&Skipped> {
-        let of_tables = [CheckKind::WholeInput, CheckKind::ExpectedRows];
-        let all = self.checks.iter().filter(|of| of_tables.contains(&of.check));
+        let table_checks = [CheckKind::WholeInput, CheckKind::ExpectedRows];
+        let all = self.checks.iter().filter(|of| table_checks.contains(&of.check));
         let mut skipped = all.filter_map(|of| of.skipped.as_ref());
         skipped.find(|why| **why != Skipped::NoReference).or_else(|| {
-            let is_compared = of_tables.iter().any(|check| self.checked(*check));
+            let is_compared = table_checks.iter().any(|check| self.checked(*check));
             let is_due =
                 |why: &&Skipped| !matches!(why, Skipped::NoOracle | Skipped::NotClaimed { .. });
             self.skipped(CheckKind::Outputs).filter(is_due).filter(|_| !is_compared)
         })
     }
-    /// The reason why a check did not run, for the first subject for which it did not.
+    /// Returns why a check was skipped, for the first subject that skipped it.
     pub fn skipped(&self, check: CheckKind) -> Option<&Skipped> {
         self.checks.iter().filter(|of| of.check == check).find_map(|of| of.skipped.as_ref())
     }

@@ -1,8 +1,7 @@
-//! What somebody asked a run to write down: how much flowed when, what each task did for each
-//! checkpoint, how long each process lived, and how long each fault lasted.
+//! Optional recording of a run: throughput over time, the steps of each task in each checkpoint,
+//! the lifetime of each process, and the duration of each fault.
 //!
-//! Nothing is written down unless [`crate::run::Setup::chronicle`] asks for it, and whether it does
-//! changes nothing else of a run.
+//! It is made only if [`crate::run::Setup::record_history`] is set, and has no effect on the run.
 
 use stormglass_engine::model::checkpoint::CheckpointKind;
 use stormglass_engine::model::ids::{CheckpointId, Generation, TaskId};
@@ -12,32 +11,32 @@ use stormglass_sim::time::{Instant, Span};
 
 use crate::outcome::Quantiles;
 
-/// What was written down of a run.
+/// The recorded history of a run.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Chronicle {
-    /// How much flowed, from the start of the run to its end.
+pub struct RunHistory {
+    /// Throughput, latency and lag from the start of the run to its end.
     pub series: TimeSeries,
     /// The checkpoints, in the order of their triggers.
     pub checkpoints: Vec<CheckpointHistory>,
     /// The generations that were granted, in order.
     pub generations: Vec<GenerationHistory>,
-    /// The lives of processes, in the order in which they began.
-    pub lives: Vec<Life>,
-    /// The faults that struck somebody, in the order of the plan.
-    pub bands: Vec<Band>,
+    /// Incarnations of processes, in order of their start.
+    pub lifetimes: Vec<ProcessLifetime>,
+    /// Faults that had a target, in plan order.
+    pub faults: Vec<FaultInterval>,
 }
 
-/// How much flowed, in buckets of equal width.
+/// Throughput, latency and lag, in time buckets of equal width.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TimeSeries {
-    /// The width of a bucket: 100 ms, 500 ms, 1 s, 5 s and so on, so that there are never more than
-    /// [`TimeSeries::MOST`] of them.
+    /// Width of a bucket: 100 ms, 500 ms, 1 s, 5 s and so on, so that there are at most
+    /// [`TimeSeries::MAX_BUCKETS`] of them.
     pub width: Span,
     /// The buckets, from time zero on.
     pub buckets: Vec<Bucket>,
 }
 
-/// What flowed in one bucket of time.
+/// Measurements of one time bucket.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Bucket {
     /// Records that arrived in the input log.
@@ -45,106 +44,97 @@ pub struct Bucket {
     /// Records that sources read for the first time.
     pub read: u64,
     /// Records that sources read again.
-    pub again: u64,
+    pub replayed: u64,
     /// Tuples that bolts and sinks executed.
     pub hops: u64,
     /// Outputs that became visible.
     pub visible: u64,
-    /// Of those: from the arrival of the record to that moment.
+    /// End-to-end latency of the visible outputs, from the arrival of their records.
     pub latency: Quantiles,
-    /// The largest lag that was seen: records arrived but not read.
+    /// Maximum sampled lag: records that had arrived but were not read.
     pub lag: u64,
 }
 
-/// One checkpoint.
+/// Timeline of one checkpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CheckpointHistory {
-    /// Which.
     pub checkpoint: CheckpointId,
-    /// What it was for.
     pub kind: CheckpointKind,
     /// The generation that took it.
     pub generation: Generation,
-    /// When it was triggered.
     pub triggered: Instant,
-    /// What became of it, and when; none if the run ended before.
-    pub end: Option<(Instant, End)>,
-    /// What each task did for it, in the order of tasks.
-    pub parts: Vec<PartHistory>,
+    /// Time and result of its end; `None` if it was still pending when the run ended.
+    pub end: Option<(Instant, CheckpointEnd)>,
+    /// Steps of each task, ordered by task id.
+    pub parts: Vec<TaskCheckpointHistory>,
 }
 
-/// What became of a checkpoint.
+/// Result of a checkpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum End {
-    /// It is complete.
+pub enum CheckpointEnd {
     Completed {
         /// Logical size of its state in bytes.
         bytes: u64,
     },
-    /// It was given up.
     Aborted(AbortReason),
 }
 
-/// What one task did for a checkpoint, and when. What it never came to, or has no use for, is
-/// missing.
+/// Times of one task's steps in a checkpoint. A step that the task did not reach or does not need
+/// is `None`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct PartHistory {
-    /// The task.
+pub struct TaskCheckpointHistory {
     pub task: TaskId,
-    /// The first barrier came, others were missing.
+    /// Start of alignment: the first of several barriers arrived.
     pub aligning: Option<Instant>,
-    /// It took its part of the state.
-    pub cut: Option<Instant>,
-    /// Its own barriers were on their way.
-    pub sent: Option<Instant>,
-    /// Its part was on its way to the durable store.
+    /// Time of the state snapshot.
+    pub snapshot: Option<Instant>,
+    /// Time at which the task sent its barriers.
+    pub barriers_sent: Option<Instant>,
+    /// Start of the upload to the durable store.
     pub uploading: Option<Instant>,
-    /// The coordinator took its acknowledgement.
+    /// Time at which the coordinator accepted the acknowledgement.
     pub acked: Option<Instant>,
-    /// It was told that the checkpoint is complete.
+    /// Time at which the task was notified of the completion.
     pub notified: Option<Instant>,
-    /// Logical size of its part in bytes.
+    /// Logical size of the snapshot in bytes.
     pub bytes: u64,
 }
 
-/// One generation.
+/// Timeline of one generation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GenerationHistory {
-    /// Which.
     pub generation: Generation,
-    /// When it was granted.
     pub granted: Instant,
-    /// When every task ran; none if it never came to that.
+    /// Time at which all tasks were running; `None` if that never happened.
     pub running: Option<Instant>,
-    /// The checkpoint it started from.
+    /// The checkpoint that it restored.
     pub restore: Option<CheckpointId>,
-    /// Who got which task.
+    /// Assignment of tasks to workers.
     pub tasks: Vec<(TaskId, NodeId)>,
 }
 
-/// One life of a process.
+/// Lifetime of one incarnation of a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Life {
-    /// The process.
+pub struct ProcessLifetime {
     pub node: NodeId,
-    /// Which life, 1 for the first.
+    /// Number of the incarnation, from 1.
     pub incarnation: u32,
-    /// When it was first seen, which is exact if it said something at its start.
+    /// Time at which it was first seen. Exact if the process reported its start.
     pub from: Instant,
-    /// When it was first seen to be over; none if it outlived the run. Exact if a fault of the plan
-    /// ended it, otherwise late by 100 ms at most.
+    /// Time at which it was first seen down; `None` if it outlived the run. Exact if a planned
+    /// fault ended it, otherwise up to 100 ms late.
     pub until: Option<Instant>,
 }
 
-/// How long a fault lasted.
+/// Time interval in which a fault was active.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Band {
-    /// Its number in the plan, counted from 1.
+pub struct FaultInterval {
+    /// Number of the fault in the plan, from 1.
     pub fault: usize,
-    /// Which process it struck.
+    /// The target process.
     pub node: NodeId,
-    /// When.
+    /// Time of injection.
     pub from: Instant,
-    /// When it was over, as the plan has it: the same instant for what is done at once.
+    /// Planned end; equal to `from` for an instantaneous fault.
     pub until: Instant,
 }

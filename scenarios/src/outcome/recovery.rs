@@ -12,12 +12,11 @@ use stormglass_sim::time::{Instant, Span};
 use super::{abort_name, instant, span, suspicion_name};
 use crate::checkers::finding::Name;
 
-/// One restart: a generation after the first one. Its phases follow one another from `began`.
+/// One restart: a generation after the first. Its phases follow one another from `began`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct RestartFacts {
-    /// The generation that it started.
+    /// The new generation.
     pub generation: u32,
-    /// Why the job restarted.
     #[serde(flatten)]
     pub reason: RestartReason,
     /// The number of the fault that caused it, if one did.
@@ -27,16 +26,17 @@ pub struct RestartFacts {
     /// Time of the failure, or of the decision for a planned restart.
     #[serde(rename = "began_ns", serialize_with = "instant")]
     pub began: Instant,
-    /// Until a coordinator noticed the failure.
+    /// Time until a coordinator detected the failure.
     #[serde(rename = "detection_ns", serialize_with = "span")]
     pub detection: Span,
-    /// Until the new generation was decided.
+    /// Time from detection until the new generation was granted.
     #[serde(rename = "decision_ns", serialize_with = "span")]
     pub decision: Span,
-    /// Until the last task had its state.
+    /// Time from the grant until the last task had restored its state.
     #[serde(rename = "restore_ns", serialize_with = "span")]
     pub restore: Span,
-    /// Until the records that had been read since the restored offsets were processed again.
+    /// Time from the restore until all records read since the restored offsets were processed
+    /// again.
     #[serde(rename = "replay_ns", serialize_with = "span")]
     pub replay: Span,
     /// Whether the next restart or the end of the run came before the end of the replay.
@@ -44,21 +44,21 @@ pub struct RestartFacts {
 }
 
 impl RestartFacts {
-    /// When the new generation was decided.
+    /// Returns the time at which the new generation was granted.
     pub fn decided(&self) -> Instant {
         self.began + self.detection + self.decision
     }
-    /// Time from the failure until all tasks had their state.
+    /// Returns the time from the failure until all tasks had restored their state.
     pub fn downtime(&self) -> Span {
         self.detection + self.decision + self.restore
     }
-    /// When its last phase ended.
+    /// Returns the time at which the replay ended.
     pub fn end(&self) -> Instant {
         self.began + self.downtime() + self.replay
     }
 }
 
-/// Why a job restarted.
+/// Reason for a restart.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RestartReason {
     /// The coordinator suspected this worker.
@@ -75,12 +75,12 @@ pub enum RestartReason {
     Spread,
     /// The scheduler moved tasks away from busy workers.
     Load,
-    /// Nothing that was observed explains it: the invariant `no-needless-restart` is broken.
+    /// No observation explains the restart, which violates the invariant `no-needless-restart`.
     Unexplained,
 }
 
 impl RestartReason {
-    /// The name, for programs.
+    /// Returns the machine-readable name.
     pub const fn name(&self) -> &'static str {
         match self {
             RestartReason::Suspected(_, why) => suspicion_name(*why),
@@ -120,39 +120,39 @@ impl Serialize for RestartReason {
 /// Faults and restarts that come before its end are part of it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecoveryFacts {
-    /// The number of the fault with which it began; none if it began with a restart of another
-    /// cause.
+    /// Number of the fault that started the recovery; `None` if it started with a restart that no
+    /// fault caused.
     pub fault: Option<usize>,
-    /// When it began.
     pub began: Instant,
     /// The generations that were started during it.
     pub generations: Vec<u32>,
-    /// Detection, decision, restore, replay and catch-up after each of its restarts, in the order
-    /// of time and without gaps. A delay without a restart is an entry that is all catch-up.
+    /// Durations of detection, decision, restore, replay and catch-up for each restart, in
+    /// chronological order and without gaps. A delay without a restart is an entry that has only
+    /// catch-up.
     pub stages: Vec<[Span; 5]>,
-    /// Whether the last record had arrived before its end: with more input it may last longer.
+    /// Whether the input ended during the recovery. With more input it might have lasted longer.
     pub outlasts_input: bool,
-    /// Why its end is unknown, if it is. Its phases then end with the run.
+    /// The reason, if the end of the recovery is unknown. Its phases then end with the run.
     pub unknown: Option<UnknownRecovery>,
 }
 
 impl RecoveryFacts {
-    /// The time spent in each phase: detection, decision, restore, replay, catch-up.
+    /// Returns the total time in each phase: detection, decision, restore, replay, catch-up.
     pub fn phases(&self) -> [Span; 5] {
         std::array::from_fn(|phase| self.stages.iter().fold(Span::ZERO, |sum, of| sum + of[phase]))
     }
-    /// Each phase of each stage: its number among the five, its beginning and its length.
-    pub fn course(&self) -> impl Iterator<Item = (usize, Instant, Span)> {
+    /// Returns each phase of each stage in order: its index (0 to 4), start and length.
+    pub fn intervals(&self) -> impl Iterator<Item = (usize, Instant, Span)> {
         let phases = self.stages.iter().flat_map(|stage| stage.iter().enumerate());
         phases.scan(self.began, |from, (phase, length)| {
             Some((phase, std::mem::replace(from, *from + *length), *length))
         })
     }
-    /// The sum of its phases: the recovery time, unless that is unknown.
+    /// Returns the sum of all phases. This is the recovery time, unless `unknown` is set.
     pub fn length(&self) -> Span {
         self.phases().into_iter().fold(Span::ZERO, |sum, phase| sum + phase)
     }
-    /// The recovery time.
+    /// Returns the recovery time, or the reason why it is unknown.
     pub fn time(&self) -> RecoveryTime {
         self.unknown.map_or_else(|| RecoveryTime::Known(self.length()), RecoveryTime::Unknown)
     }
@@ -177,7 +177,7 @@ impl Serialize for RecoveryFacts {
 /// The recovery time of a run, which is that of its longest recovery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RecoveryTime {
-    /// Nobody asked for it.
+    /// The measurement was not requested.
     NotMeasured,
     /// No fault took effect, and the job did not fail.
     NoFaults,
@@ -188,7 +188,7 @@ pub enum RecoveryTime {
 }
 
 impl RecoveryTime {
-    /// The time, if it is known.
+    /// Returns the time, if it is known.
     pub const fn known(self) -> Option<Span> {
         match self {
             RecoveryTime::Known(time) => Some(time),
@@ -196,7 +196,7 @@ impl RecoveryTime {
         }
     }
 
-    /// The reason, if it is unknown.
+    /// Returns the reason, if the time is unknown.
     pub const fn unknown(self) -> Option<UnknownRecovery> {
         match self {
             RecoveryTime::Unknown(why) => Some(why),

@@ -1,7 +1,7 @@
 //! The rows that sinks have made visible, and the table that they add up to.
 //!
-//! They are what readers of the sink's target see, not what the oracle computes: a row that was
-//! published twice is there twice. `recorder` collects them.
+//! These are the rows that readers of the sink's target see, not those that the oracle computes: a
+//! row that was published twice appears twice. `recorder` collects them.
 
 use std::collections::BTreeMap;
 
@@ -16,29 +16,29 @@ pub use stormglass_format::rows::{ExpectedRows, PublishedRow, RowDifference, Row
 /// Number of rows of each sink that [`RowRecording::First`] keeps.
 pub const FIRST_ROWS: usize = 5;
 
-/// Which of the published rows a run keeps. It changes nothing else.
+/// Selects the published rows that a run keeps. It has no effect on the run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RowRecording {
-    /// None; then they cost nothing.
+    /// No rows, at no cost.
     #[default]
     None,
     /// The first [`FIRST_ROWS`] of each sink.
     First,
-    /// All.
+    /// All rows.
     All,
 }
 
 /// A change that a sink has made visible.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VisibleChange {
-    /// When it became visible. Changes from before a savepoint have the times of their own run.
+    /// Time at which it became visible. Changes from before a savepoint have the times of their own
+    /// run.
     pub at: Instant,
-    /// `+I` for a new row. A stream of changes has its own kinds. In a sink with keys, `+U`
-    /// replaces the row of its key, and no `-U` comes before it.
+    /// `+I` for a new row; a changelog stream supplies its own kinds. In a keyed sink, `+U`
+    /// replaces the row of its key without a preceding `-U`.
     pub kind: RowKind,
     /// Fingerprint of the key, if the sink writes rows under keys.
     pub key: Option<u64>,
-    /// The row.
     pub row: PublishedRow,
 }
 
@@ -51,13 +51,13 @@ pub struct SinkRows {
     pub fields: Vec<RowField>,
     /// The changes, in the order in which they became visible.
     pub changes: Vec<VisibleChange>,
-    /// Number of the first changes that are from before the savepoint that the run started from.
+    /// Number of leading changes that predate the savepoint from which the run started.
     pub inherited: usize,
 }
 
 impl SinkRows {
-    /// The table that the changes add up to: how often it has each row. The number is negative for
-    /// a row that was retracted more often than it was added, and never 0.
+    /// Returns the multiplicity of each row in the table that the changes add up to. It is never 0,
+    /// and negative for a row that was retracted more often than added.
     pub fn counts(&self) -> BTreeMap<PublishedRow, i64> {
         let mut counts: BTreeMap<PublishedRow, i64> = BTreeMap::new();
         let mut latest: BTreeMap<u64, &VisibleChange> = BTreeMap::new();
@@ -65,8 +65,8 @@ impl SinkRows {
             match change.key {
                 Some(key) => drop(latest.insert(key, change)),
                 None => {
-                    let by = if change.kind.adds() { 1 } else { -1 };
-                    *counts.entry(change.row.clone()).or_default() += by;
+                    let delta = if change.kind.adds() { 1 } else { -1 };
+                    *counts.entry(change.row.clone()).or_default() += delta;
                 }
             }
         }
@@ -77,13 +77,14 @@ impl SinkRows {
         counts
     }
 
-    /// The rows of the table that the changes add up to, sorted by their values.
+    /// Returns the rows of the table that the changes add up to, sorted by their values.
     pub fn table(&self) -> Vec<PublishedRow> {
         let copies = |(row, times)| std::iter::repeat_n(row, usize::try_from(times).unwrap_or(0));
         self.counts().into_iter().flat_map(copies).collect()
     }
 
-    /// Number of retractions that found no row, because they were published again after a failure.
+    /// Returns the number of retractions that matched no row, because they were published again
+    /// after a failure.
     pub fn unmatched_retractions(&self) -> u64 {
         self.counts().values().filter(|times| **times < 0).map(|times| times.unsigned_abs()).sum()
     }

@@ -1,13 +1,13 @@
 //! Compares the metrics of a run with the thresholds of its scenario.
 
-use stormglass_format::scenario::{Amount, Metric, Threshold};
+use stormglass_format::scenario::{MetricValue, Metric, Threshold};
 
 use super::{Quantiles, RunOutcome, Verdict};
 use crate::checkers::finding::{Finding, Subject, Violation};
 
 impl RunOutcome {
-    /// Makes the verdict "broken" if the run misses a threshold: with one violation for each.
-    pub(crate) fn compare(&mut self, thresholds: &[Threshold]) {
+    /// Sets the verdict to `Broken` if the run misses thresholds, with one violation for each.
+    pub(crate) fn check_thresholds(&mut self, thresholds: &[Threshold]) {
         let missed = thresholds.iter().filter_map(|threshold| {
             let threshold = *threshold;
             let finding = match (threshold.metric, self.recovery_time.unknown()) {
@@ -32,10 +32,11 @@ impl RunOutcome {
         }
     }
 
-    /// The value of a metric; none without a sample, like the recovery time without faults.
-    pub fn metric(&self, metric: Metric) -> Option<Amount> {
+    /// Returns the value of a metric, or `None` without a sample (for example, the recovery time
+    /// without faults).
+    pub fn metric(&self, metric: Metric) -> Option<MetricValue> {
         let (latency, checkpoint) = (&self.flow.latency, &self.checkpoints.duration);
-        let time = |of: &Quantiles, value| (of.count > 0).then_some(Amount::Time(value));
+        let time = |of: &Quantiles, value| (of.count > 0).then_some(MetricValue::Time(value));
         match metric {
             Metric::LatencyP50 => time(latency, latency.p50),
             Metric::LatencyP95 => time(latency, latency.p95),
@@ -45,9 +46,9 @@ impl RunOutcome {
             Metric::CheckpointP95 => time(checkpoint, checkpoint.p95),
             Metric::CheckpointP99 => time(checkpoint, checkpoint.p99),
             Metric::CheckpointMax => time(checkpoint, checkpoint.max),
-            Metric::RecoveryTimeMax => self.recovery_time.known().map(Amount::Time),
-            Metric::LagMax => Some(Amount::Records(self.flow.max_lag)),
-            Metric::Throughput => Some(Amount::Rate(self.flow.records_per_second_milli)),
+            Metric::RecoveryTimeMax => self.recovery_time.known().map(MetricValue::Time),
+            Metric::LagMax => Some(MetricValue::Records(self.flow.max_lag)),
+            Metric::Throughput => Some(MetricValue::Rate(self.flow.records_per_second_milli)),
         }
     }
 }

@@ -1,289 +1,291 @@
-//! Checkpoints under way, task by task.
+//! Progress of pending checkpoints, per task.
 
 use std::collections::VecDeque;
 
 use stormglass_engine::api::topology::{ComponentKind, Topology};
 use stormglass_engine::model::ids::{CheckpointId, TaskId};
 use stormglass_engine::model::state_transaction::TransactionPhase;
-use stormglass_engine::observation::acking::Acking;
+use stormglass_engine::observation::acking::AckingEvent;
 use stormglass_engine::observation::{CheckpointStep, Observation};
 use stormglass_format::scenario::Phase;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Instant;
 
-use crate::outcome::recording::{CheckpointHistory, End, PartHistory};
+use crate::outcome::recording::{CheckpointHistory, CheckpointEnd, TaskCheckpointHistory};
 
-/// As many checkpoints are remembered: more are never under way at once.
-const REMEMBERED: usize = 4;
+/// Number of checkpoints that are tracked. No more than this are ever pending at once.
+const MAX_TRACKED: usize = 4;
 
-/// The newest checkpoints, the latest triggered last.
+/// Tracks the most recent checkpoints.
 #[derive(Clone, Debug)]
-pub(crate) struct Checkpoints {
-    rounds: VecDeque<Checkpoint>,
-    /// How far each task, from the first on, has come at the beginning: those that owe no part have
-    /// nothing left to do.
-    first: Vec<Come>,
-    /// How many tasks are told of a completion: the sinks. None where stateful bolts commit.
-    told: Option<u16>,
-    /// All of them, if somebody asked for a recording.
+pub(crate) struct CheckpointTracker {
+    /// In trigger order.
+    recent: VecDeque<TrackedCheckpoint>,
+    /// Initial progress of each task, indexed by task id - 1. Tasks that take no snapshot start as
+    /// `Notified`.
+    initial_progress: Vec<SnapshotProgress>,
+    /// Number of tasks that are notified of a completion: the sink tasks. `None` if stateful bolts
+    /// commit their state.
+    tasks_to_notify: Option<u16>,
+    /// History of all checkpoints, if recording is on.
     recording: Option<Recording>,
 }
 
-/// What became of each checkpoint, and when.
+/// Timelines of all checkpoints of a run.
 #[derive(Clone, Debug, Default)]
 struct Recording {
     checkpoints: Vec<CheckpointHistory>,
-    /// Where a checkpoint is in the list.
-    places: SortedMap<CheckpointId, usize>,
+    /// Index of each checkpoint in `checkpoints`.
+    indices: SortedMap<CheckpointId, usize>,
 }
 
-/// How far a task has come with a checkpoint; it never goes back.
+/// Progress of a task in a checkpoint. It only advances.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) enum Come {
-    /// It has seen no barrier.
-    Nowhere,
-    /// It has one barrier and waits for others.
+pub(crate) enum SnapshotProgress {
+    /// No barrier has arrived.
+    NotStarted,
+    /// One barrier has arrived, and others are missing.
     Aligning,
-    /// It has taken its part, and its barriers leave.
-    Cut,
-    /// Its part is on its way to the store.
+    /// The snapshot is taken, and the barriers are being sent.
+    Snapshotted,
+    /// The snapshot is being uploaded to the store.
     Uploading,
-    /// Its part is acknowledged.
+    /// The coordinator has accepted the acknowledgement.
     Acknowledged,
-    /// It was told that the checkpoint is complete.
+    /// The task was notified that the checkpoint is complete.
     Notified,
 }
 
-/// One checkpoint.
+/// Progress of one checkpoint.
 #[derive(Clone, Debug)]
-pub(crate) struct Checkpoint {
+pub(crate) struct TrackedCheckpoint {
     pub(crate) checkpoint: CheckpointId,
     pub(crate) triggered: Instant,
-    /// How far each task has come, from the first on.
-    come: Vec<Come>,
-    /// How many of those that owe a part have come so far and no farther.
-    exactly: [u16; Come::Notified as usize + 1],
-    complete: bool,
-    /// Nothing is to follow.
-    over: bool,
-    last_cut: Option<TaskId>,
+    /// Progress of each task, indexed by task id - 1.
+    progress: Vec<SnapshotProgress>,
+    /// Number of participating tasks at each step of `SnapshotProgress`.
+    tasks_at_step: [u16; SnapshotProgress::Notified as usize + 1],
+    is_complete: bool,
+    /// Whether all steps are done, including notifications.
+    is_finished: bool,
+    last_snapshotted: Option<TaskId>,
     last_acknowledged: Option<TaskId>,
 }
 
-impl Checkpoints {
-    pub(crate) fn new(topology: &Topology, acking: bool) -> Checkpoints {
-        // Where stateful bolts commit, those with keyed state have something to prepare.
-        let first = |task| {
+impl CheckpointTracker {
+    pub(crate) fn new(topology: &Topology, acking: bool) -> CheckpointTracker {
+        // If stateful bolts commit their state, only bolts with keyed state participate.
+        let initial = |task| {
             let component = topology.component_of(task);
-            let owes =
+            let participates =
                 !acking || component.is_keyed() && matches!(component.kind, ComponentKind::Bolt(_));
-            if owes { Come::Nowhere } else { Come::Notified }
+            if participates { SnapshotProgress::NotStarted } else { SnapshotProgress::Notified }
         };
-        let first = (1..=topology.tasks()).map(|task| first(TaskId(task))).collect();
+        let initial_progress = (1..=topology.tasks()).map(|task| initial(TaskId(task))).collect();
         let sinks =
             topology.components().iter().filter(|c| matches!(c.kind, ComponentKind::Sink(_)));
-        let told = sinks.map(|sink| sink.tasks().count() as u16).sum();
-        Checkpoints {
-            rounds: VecDeque::new(),
-            first,
-            told: (!acking).then_some(told),
+        let sink_tasks = sinks.map(|sink| sink.tasks().count() as u16).sum();
+        CheckpointTracker {
+            recent: VecDeque::new(),
+            initial_progress,
+            tasks_to_notify: (!acking).then_some(sink_tasks),
             recording: None,
         }
     }
 
-    /// From now on, all checkpoints are recorded.
-    pub(crate) fn record(&mut self) {
+    /// Starts recording the history of all checkpoints.
+    pub(crate) fn start_recording(&mut self) {
         self.recording = Some(Recording::default());
     }
 
-    /// All checkpoints, in the order of their triggers, if they were recorded.
+    /// Returns all checkpoints in trigger order; empty unless recording is on.
     pub(crate) fn recorded(&self) -> &[CheckpointHistory] {
         self.recording.as_ref().map_or(&[], |recording| &recording.checkpoints)
     }
 
-    pub(crate) fn observed(&mut self, now: Instant, what: &Observation) {
+    pub(crate) fn on_observation(&mut self, now: Instant, observation: &Observation) {
         if let Some(recording) = &mut self.recording {
-            recording.observed(now, what);
+            recording.on_observation(now, observation);
         }
-        match *what {
+        match *observation {
             Observation::CheckpointTriggered { checkpoint, .. } => self.begin(checkpoint, now),
             Observation::Stepped { step, task, checkpoint, .. } => match step {
-                CheckpointStep::Aligning => self.come(checkpoint, task, Come::Aligning),
-                CheckpointStep::Uploading => self.come(checkpoint, task, Come::Uploading),
+                CheckpointStep::Aligning => self.advance(checkpoint, task, SnapshotProgress::Aligning),
+                CheckpointStep::Uploading => self.advance(checkpoint, task, SnapshotProgress::Uploading),
                 CheckpointStep::Notified => {
-                    self.come(checkpoint, task, Come::Notified);
-                    self.end_if_told(checkpoint);
+                    self.advance(checkpoint, task, SnapshotProgress::Notified);
+                    self.finish_if_notified(checkpoint);
                 }
                 CheckpointStep::BarrierSent => {}
             },
-            Observation::Cut { task, checkpoint, .. } => self.come(checkpoint, task, Come::Cut),
+            Observation::Cut { task, checkpoint, .. } => self.advance(checkpoint, task, SnapshotProgress::Snapshotted),
             Observation::CheckpointAcked { checkpoint, task, .. } => {
-                self.come(checkpoint, task, Come::Acknowledged);
+                self.advance(checkpoint, task, SnapshotProgress::Acknowledged);
             }
             Observation::CheckpointCompleted { checkpoint, kind, .. } => {
-                if let Some(round) = self.find(checkpoint) {
-                    round.complete = true;
-                    // Nobody is told of a savepoint.
-                    round.over = !kind.publishes();
+                if let Some(tracked) = self.find(checkpoint) {
+                    tracked.is_complete = true;
+                    // Tasks are not notified of a savepoint.
+                    tracked.is_finished = !kind.notifies_tasks();
                 }
-                self.end_if_told(checkpoint);
+                self.finish_if_notified(checkpoint);
             }
-            Observation::Acking(Acking::Stepped {
+            Observation::Acking(AckingEvent::Stepped {
                 version,
                 phase: TransactionPhase::Committed,
                 ..
             }) => {
-                if let Some(round) = self.find(version) {
-                    round.over = true;
+                if let Some(tracked) = self.find(version) {
+                    tracked.is_finished = true;
                 }
             }
             Observation::CheckpointAborted { checkpoint, .. } => {
-                self.rounds.retain(|round| round.checkpoint != checkpoint);
+                self.recent.retain(|round| round.checkpoint != checkpoint);
             }
-            // A new leader knows of none that waits for acknowledgements.
+            // A new leader does not know the checkpoints that still wait for acknowledgements.
             Observation::Leads { .. } => {
-                self.rounds.retain(|round| round.complete || round.is_acknowledged());
+                self.recent.retain(|round| round.is_complete || round.is_acknowledged());
             }
-            // What the generation before has begun is over.
+            // Checkpoints of the previous generation are abandoned.
             Observation::Granted { .. }
             | Observation::Stopped { .. }
-            | Observation::Killed { .. } => self.rounds.clear(),
+            | Observation::Killed { .. } => self.recent.clear(),
             _ => {}
         }
     }
 
     fn begin(&mut self, checkpoint: CheckpointId, triggered: Instant) {
-        if self.rounds.len() == REMEMBERED {
-            self.rounds.pop_front();
+        if self.recent.len() == MAX_TRACKED {
+            self.recent.pop_front();
         }
-        let mut exactly = [0; Come::Notified as usize + 1];
-        exactly[Come::Nowhere as usize] =
-            self.first.iter().filter(|come| **come == Come::Nowhere).count() as u16;
-        self.rounds.push_back(Checkpoint {
+        let mut tasks_at_step = [0; SnapshotProgress::Notified as usize + 1];
+        tasks_at_step[SnapshotProgress::NotStarted as usize] =
+            self.initial_progress.iter().filter(|come| **come == SnapshotProgress::NotStarted).count() as u16;
+        self.recent.push_back(TrackedCheckpoint {
             checkpoint,
             triggered,
-            come: self.first.clone(),
-            exactly,
-            complete: false,
-            over: false,
-            last_cut: None,
+            progress: self.initial_progress.clone(),
+            tasks_at_step,
+            is_complete: false,
+            is_finished: false,
+            last_snapshotted: None,
             last_acknowledged: None,
         });
     }
 
-    /// A complete one of which every sink has been told is over.
-    fn end_if_told(&mut self, checkpoint: CheckpointId) {
-        let told = self.told;
-        if let Some(round) = self.find(checkpoint) {
-            let notified = round.exactly[Come::Notified as usize];
-            round.over |= round.complete && told.is_some_and(|told| notified >= told);
+    /// Marks a complete checkpoint as finished once every sink task has been notified.
+    fn finish_if_notified(&mut self, checkpoint: CheckpointId) {
+        let to_notify = self.tasks_to_notify;
+        if let Some(tracked) = self.find(checkpoint) {
+            let notified = tracked.tasks_at_step[SnapshotProgress::Notified as usize];
+            tracked.is_finished |= tracked.is_complete && to_notify.is_some_and(|told| notified >= told);
         }
     }
 
-    fn find(&mut self, checkpoint: CheckpointId) -> Option<&mut Checkpoint> {
-        self.rounds.iter_mut().rev().find(|round| round.checkpoint == checkpoint)
+    fn find(&mut self, checkpoint: CheckpointId) -> Option<&mut TrackedCheckpoint> {
+        self.recent.iter_mut().rev().find(|round| round.checkpoint == checkpoint)
     }
 
-    fn come(&mut self, checkpoint: CheckpointId, task: TaskId, to: Come) {
-        let at = usize::from(task.0) - 1;
-        let Some(round) = self.find(checkpoint) else { return };
-        let from = round.come[at];
+    fn advance(&mut self, checkpoint: CheckpointId, task: TaskId, to: SnapshotProgress) {
+        let index = usize::from(task.0) - 1;
+        let Some(tracked) = self.find(checkpoint) else { return };
+        let from = tracked.progress[index];
         if to <= from {
             return;
         }
-        round.come[at] = to;
-        round.exactly[from as usize] -= 1;
-        round.exactly[to as usize] += 1;
-        if from < Come::Cut && to >= Come::Cut {
-            round.last_cut = Some(task);
+        tracked.progress[index] = to;
+        tracked.tasks_at_step[from as usize] -= 1;
+        tracked.tasks_at_step[to as usize] += 1;
+        if from < SnapshotProgress::Snapshotted && to >= SnapshotProgress::Snapshotted {
+            tracked.last_snapshotted = Some(task);
         }
-        if from < Come::Acknowledged && to >= Come::Acknowledged {
-            round.last_acknowledged = Some(task);
+        if from < SnapshotProgress::Acknowledged && to >= SnapshotProgress::Acknowledged {
+            tracked.last_acknowledged = Some(task);
         }
     }
 
-    /// The newest checkpoint under way.
-    pub(crate) fn newest(&self) -> Option<&Checkpoint> {
-        self.rounds.back()
+    /// Returns the most recently triggered checkpoint that is still tracked.
+    pub(crate) fn newest(&self) -> Option<&TrackedCheckpoint> {
+        self.recent.back()
     }
 
-    /// A checkpoint, if it is remembered and has not been given up.
-    pub(crate) fn get(&self, checkpoint: CheckpointId) -> Option<&Checkpoint> {
-        self.rounds.iter().rev().find(|round| round.checkpoint == checkpoint)
+    /// Returns a checkpoint, unless it was aborted or is too old to be tracked.
+    pub(crate) fn get(&self, checkpoint: CheckpointId) -> Option<&TrackedCheckpoint> {
+        self.recent.iter().rev().find(|round| round.checkpoint == checkpoint)
     }
 
-    /// Whether a task owes a part.
-    pub(crate) fn owes(&self, task: TaskId) -> bool {
-        self.first[usize::from(task.0) - 1] == Come::Nowhere
+    /// Whether a task must take a snapshot in each checkpoint.
+    pub(crate) fn participates(&self, task: TaskId) -> bool {
+        self.initial_progress[usize::from(task.0) - 1] == SnapshotProgress::NotStarted
     }
 
-    /// The phase of the newest.
+    /// Returns the phase of the newest checkpoint.
     pub(crate) fn phase(&self) -> Phase {
-        self.newest().map_or(Phase::BetweenCheckpoints, Checkpoint::phase)
+        self.newest().map_or(Phase::BetweenCheckpoints, TrackedCheckpoint::phase)
     }
 }
 
-impl Checkpoint {
-    /// How many tasks have come so far, or farther.
-    fn at_least(&self, come: Come) -> u16 {
-        self.exactly[come as usize..].iter().sum()
+impl TrackedCheckpoint {
+    /// Returns the number of participating tasks that have reached or passed `step`.
+    fn count_reached(&self, step: SnapshotProgress) -> u16 {
+        self.tasks_at_step[step as usize..].iter().sum()
     }
 
-    /// Whether every part is acknowledged.
+    /// Whether all participating tasks have acknowledged.
     fn is_acknowledged(&self) -> bool {
-        self.at_least(Come::Acknowledged) == self.at_least(Come::Nowhere)
+        self.count_reached(SnapshotProgress::Acknowledged) == self.count_reached(SnapshotProgress::NotStarted)
     }
 
     pub(crate) fn phase(&self) -> Phase {
-        let owed = self.at_least(Come::Nowhere);
-        let acknowledged = self.at_least(Come::Acknowledged);
-        if self.over {
+        let total = self.count_reached(SnapshotProgress::NotStarted);
+        let acknowledged = self.count_reached(SnapshotProgress::Acknowledged);
+        if self.is_finished {
             Phase::BetweenCheckpoints
-        } else if self.complete {
+        } else if self.is_complete {
             Phase::CompletedNotNotified
-        } else if acknowledged == owed {
+        } else if acknowledged == total {
             Phase::AllAcknowledged
-        } else if 2 * acknowledged >= owed {
+        } else if 2 * acknowledged >= total {
             Phase::HalfAcknowledged
-        } else if self.at_least(Come::Cut) == owed {
+        } else if self.count_reached(SnapshotProgress::Snapshotted) == total {
             Phase::Uploading
-        } else if self.exactly[Come::Aligning as usize] > 0 {
+        } else if self.tasks_at_step[SnapshotProgress::Aligning as usize] > 0 {
             Phase::Aligning
-        } else if self.at_least(Come::Cut) > 0 {
+        } else if self.count_reached(SnapshotProgress::Snapshotted) > 0 {
             Phase::BarriersTravelling
         } else {
             Phase::Triggered
         }
     }
 
-    /// A task that has not taken its part; if all have, the one that did so last.
-    pub(crate) fn holder(&self) -> Option<TaskId> {
-        self.without(Come::Cut).next().or(self.last_cut)
+    /// Returns a task that has not taken its snapshot, or else the task that took it last.
+    pub(crate) fn last_barrier_holder(&self) -> Option<TaskId> {
+        self.tasks_before(SnapshotProgress::Snapshotted).next().or(self.last_snapshotted)
     }
 
-    /// A task whose part is not acknowledged; one that has not even taken it, if there is any.
+    /// Returns a task that has not acknowledged, preferably one that has not even taken its
+    /// snapshot.
     pub(crate) fn slowest(&self) -> Option<TaskId> {
-        self.without(Come::Cut).next().or_else(|| self.without(Come::Acknowledged).next())
+        self.tasks_before(SnapshotProgress::Snapshotted).next().or_else(|| self.tasks_before(SnapshotProgress::Acknowledged).next())
     }
 
-    /// The task whose part was acknowledged last.
     pub(crate) fn last_acknowledged(&self) -> Option<TaskId> {
         self.last_acknowledged
     }
 
-    /// The tasks that have not come so far, in order.
-    fn without(&self, come: Come) -> impl Iterator<Item = TaskId> {
-        let all = (1..).map(TaskId).zip(&self.come);
-        all.filter(move |(_, at)| **at < come).map(|(task, _)| task)
+    /// Returns the tasks that have not reached `step`, in order.
+    fn tasks_before(&self, step: SnapshotProgress) -> impl Iterator<Item = TaskId> {
+        let all = (1..).map(TaskId).zip(&self.progress);
+        all.filter(move |(_, at)| **at < step).map(|(task, _)| task)
     }
 }
 
 impl Recording {
-    fn observed(&mut self, now: Instant, observation: &Observation) {
+    fn on_observation(&mut self, now: Instant, observation: &Observation) {
         match *observation {
             Observation::CheckpointTriggered { checkpoint, kind, generation } => {
-                let place = self.checkpoints.len();
-                self.places.entry(checkpoint).or_insert(place);
+                let index = self.checkpoints.len();
+                self.indices.entry(checkpoint).or_insert(index);
                 let (end, parts) = (None, Vec::new());
                 let triggered = now;
                 let history =
@@ -291,20 +293,20 @@ impl Recording {
                 self.checkpoints.push(history);
             }
             Observation::CheckpointCompleted { checkpoint, bytes, .. } => {
-                self.end(now, checkpoint, End::Completed { bytes });
+                self.end(now, checkpoint, CheckpointEnd::Completed { bytes });
             }
             Observation::CheckpointAborted { checkpoint, reason, .. } => {
-                self.end(now, checkpoint, End::Aborted(reason));
+                self.end(now, checkpoint, CheckpointEnd::Aborted(reason));
             }
             Observation::Cut { task, checkpoint, .. } => {
-                if let Some(part) = self.part(checkpoint, task) {
-                    part.cut.get_or_insert(now);
+                if let Some(part) = self.task_history(checkpoint, task) {
+                    part.snapshot.get_or_insert(now);
                 }
             }
             Observation::Stepped { step, task, checkpoint, .. } => {
-                if let Some(part) = self.part(checkpoint, task) {
+                if let Some(part) = self.task_history(checkpoint, task) {
                     let at = match step {
-                        CheckpointStep::BarrierSent => &mut part.sent,
+                        CheckpointStep::BarrierSent => &mut part.barriers_sent,
                         CheckpointStep::Aligning => &mut part.aligning,
                         CheckpointStep::Uploading => &mut part.uploading,
                         CheckpointStep::Notified => &mut part.notified,
@@ -313,7 +315,7 @@ impl Recording {
                 }
             }
             Observation::CheckpointAcked { checkpoint, task, bytes, .. } => {
-                if let Some(part) = self.part(checkpoint, task) {
+                if let Some(part) = self.task_history(checkpoint, task) {
                     part.acked.get_or_insert(now);
                     part.bytes = bytes;
                 }
@@ -322,28 +324,28 @@ impl Recording {
         }
     }
 
-    fn end(&mut self, now: Instant, checkpoint: CheckpointId, end: End) {
-        if let Some(at) = self.place(checkpoint) {
+    fn end(&mut self, now: Instant, checkpoint: CheckpointId, end: CheckpointEnd) {
+        if let Some(at) = self.index_of(checkpoint) {
             self.checkpoints[at].end.get_or_insert((now, end));
         }
     }
 
-    fn place(&self, checkpoint: CheckpointId) -> Option<usize> {
-        // As a rule it is the last one.
+    fn index_of(&self, checkpoint: CheckpointId) -> Option<usize> {
+        // Fast path: usually it is the last checkpoint.
         match self.checkpoints.last() {
             Some(last) if last.checkpoint == checkpoint => Some(self.checkpoints.len() - 1),
-            _ => self.places.get(&checkpoint).copied(),
+            _ => self.indices.get(&checkpoint).copied(),
         }
     }
 
-    /// What a task did for a checkpoint so far.
-    fn part(&mut self, checkpoint: CheckpointId, task: TaskId) -> Option<&mut PartHistory> {
-        let at = self.place(checkpoint)?;
+    /// Returns the history of a task in a checkpoint, creating it if necessary.
+    fn task_history(&mut self, checkpoint: CheckpointId, task: TaskId) -> Option<&mut TaskCheckpointHistory> {
+        let at = self.index_of(checkpoint)?;
         let parts = &mut self.checkpoints[at].parts;
         let at = match parts.binary_search_by_key(&task, |part| part.task) {
             Ok(at) => at,
             Err(at) => {
-                parts.insert(at, PartHistory { task, ..PartHistory::default() });
+                parts.insert(at, TaskCheckpointHistory { task, ..TaskCheckpointHistory::default() });
                 at
             }
         };

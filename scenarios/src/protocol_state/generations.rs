@@ -1,4 +1,4 @@
-//! Generations of the job, from a failure to the next that runs.
+//! Tracks the generations of the job, from a failure until the next generation runs.
 
 use stormglass_engine::api::topology::Topology;
 use stormglass_engine::model::ids::{Generation, TaskId};
@@ -10,54 +10,51 @@ use stormglass_sim::time::Instant;
 
 use crate::outcome::recording::GenerationHistory;
 
-/// How far the job's newest generation has come.
+/// State of the newest generation, and the history of all generations.
 #[derive(Clone, Debug)]
-pub(crate) struct Generations {
+pub(crate) struct GenerationTracker {
     pub(crate) generation: Generation,
-    /// All of them, the newest last.
-    pub(crate) all: Vec<GenerationHistory>,
-    step: Step,
-    /// Why the generation that was decided last was decided.
-    cause: Cause,
+    /// All generations, the newest last.
+    pub(crate) history: Vec<GenerationHistory>,
+    state: JobState,
+    /// Reason for the newest generation.
+    cause: GenerationCause,
     /// The worker of each task, as last assigned.
     workers: Vec<Option<NodeId>>,
-    /// The tasks that have restored their state in this generation.
+    /// By task: whether it has restored its state in this generation.
     restored: Vec<bool>,
     last_restored: Option<TaskId>,
-    /// Processes with tasks that faults have silenced since the generation was decided, and until
-    /// when.
+    /// Workers that faults have made unresponsive since the generation was granted, and until when.
     silenced: Vec<(NodeId, Instant)>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Step {
-    /// The newest generation gets its tasks.
+enum JobState {
+    /// The tasks of the newest generation are being deployed.
     Starting,
-    /// It runs.
     Running,
-    /// It is to be replaced; `ran` tells whether it had come to run.
+    /// The generation must be replaced. `ran` is whether it had reached `Running`.
     Failed { ran: bool },
-    /// It has failed, and the job restarts after a delay.
+    /// The generation has failed, and the job waits for its restart delay.
     Delayed,
-    /// The job has ended.
     Ended,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Cause {
+enum GenerationCause {
     First,
     Failure,
-    Wish,
+    Planned,
 }
 
-impl Generations {
-    pub(crate) fn new(topology: &Topology) -> Generations {
+impl GenerationTracker {
+    pub(crate) fn new(topology: &Topology) -> GenerationTracker {
         let tasks = usize::from(topology.tasks());
-        Generations {
+        GenerationTracker {
             generation: Generation(0),
-            all: Vec::new(),
-            step: Step::Starting,
-            cause: Cause::First,
+            history: Vec::new(),
+            state: JobState::Starting,
+            cause: GenerationCause::First,
             workers: vec![None; tasks],
             restored: vec![false; tasks],
             last_restored: None,
@@ -65,25 +62,25 @@ impl Generations {
         }
     }
 
-    pub(crate) fn observed(&mut self, now: Instant, what: &Observation) {
-        match *what {
+    pub(crate) fn on_observation(&mut self, now: Instant, observation: &Observation) {
+        match *observation {
             Observation::Granted { generation, restore, .. } => {
-                self.cause = match self.step {
-                    Step::Failed { .. } | Step::Delayed => Cause::Failure,
-                    _ if self.generation == Generation(0) => Cause::First,
-                    // One that nobody suspected, and that had not come to run.
-                    Step::Starting => self.cause,
-                    _ => Cause::Wish,
+                self.cause = match self.state {
+                    JobState::Failed { .. } | JobState::Delayed => GenerationCause::Failure,
+                    _ if self.generation == Generation(0) => GenerationCause::First,
+                    // The previous generation neither failed nor ran, so its cause still applies.
+                    JobState::Starting => self.cause,
+                    _ => GenerationCause::Planned,
                 };
-                (self.generation, self.step) = (generation, Step::Starting);
+                (self.generation, self.state) = (generation, JobState::Starting);
                 self.restored.fill(false);
                 self.last_restored = None;
                 self.silenced.clear();
                 let (granted, running, tasks) = (now, None, Vec::new());
-                self.all.push(GenerationHistory { generation, granted, running, restore, tasks });
+                self.history.push(GenerationHistory { generation, granted, running, restore, tasks });
             }
             Observation::Assigned { generation, task, node } => {
-                let last = self.all.last_mut().filter(|last| last.generation == generation);
+                let last = self.history.last_mut().filter(|last| last.generation == generation);
                 last.into_iter().for_each(|last| last.tasks.push((task, node)));
                 self.workers[usize::from(task.0) - 1] = Some(node);
             }
@@ -93,79 +90,79 @@ impl Generations {
             }
             Observation::Running { generation } => {
                 if generation == self.generation {
-                    self.step = Step::Running;
+                    self.state = JobState::Running;
                 }
-                if let Some(of) = self.all.iter_mut().rfind(|of| of.generation == generation) {
-                    of.running.get_or_insert(now);
+                if let Some(entry) = self.history.iter_mut().rfind(|of| of.generation == generation) {
+                    entry.running.get_or_insert(now);
                 }
             }
             Observation::Suspected { .. } | Observation::JobFailed { .. } => {
-                let ran = match self.step {
-                    Step::Failed { ran } => ran,
-                    step => step == Step::Running,
+                let ran = match self.state {
+                    JobState::Failed { ran } => ran,
+                    step => step == JobState::Running,
                 };
-                let is_over = matches!(self.step, Step::Ended | Step::Delayed);
+                let is_over = matches!(self.state, JobState::Ended | JobState::Delayed);
                 if !is_over && self.generation > Generation(0) {
-                    self.step = Step::Failed { ran };
+                    self.state = JobState::Failed { ran };
                 }
             }
-            // Whoever suspected somebody does not lead any more: the new leader finds out itself.
+            // A new leader does not inherit suspicions; it detects failures itself.
             Observation::Leads { .. } => {
-                if let Step::Failed { ran } = self.step {
-                    self.step = if ran { Step::Running } else { Step::Starting };
+                if let JobState::Failed { ran } = self.state {
+                    self.state = if ran { JobState::Running } else { JobState::Starting };
                 }
             }
-            Observation::FailureCounted { delay: Some(_), .. } => self.step = Step::Delayed,
+            Observation::FailureCounted { delay: Some(_), .. } => self.state = JobState::Delayed,
             Observation::FailureCounted { delay: None, .. }
             | Observation::Stopped { .. }
-            | Observation::Killed { .. } => self.step = Step::Ended,
+            | Observation::Killed { .. } => self.state = JobState::Ended,
             _ => {}
         }
     }
 
-    pub(crate) fn struck(&mut self, now: Instant, fault: &Fault) {
+    pub(crate) fn on_fault(&mut self, now: Instant, fault: &Fault) {
         let (node, machine, until) = match fault {
             Fault::Crash { node } => (Some(*node), node.machine, Instant::FAR),
             Fault::Pause { node, duration } => (Some(*node), node.machine, now + *duration),
             Fault::CrashMachine { machine } => (None, *machine, Instant::FAR),
-            // A machine that is cut from every other one.
+            // The machine is isolated from all others.
             Fault::Cut { links: Links::Of(one) | Links::From(one) | Links::To(one), duration } => {
                 (None, *one, now + *duration)
             }
             _ => return,
         };
-        let hit = |worker: &NodeId| match node {
+        let is_affected = |worker: &NodeId| match node {
             None => worker.machine == machine,
             Some(node) => *worker == node,
         };
-        let worker = self.workers.iter().flatten().find(|worker| hit(worker));
+        let worker = self.workers.iter().flatten().find(|worker| is_affected(worker));
         self.silenced.extend(worker.map(|worker| (*worker, until)));
     }
 
-    /// The phase, but for what is to be made up for once the generation runs.
+    /// Returns the recovery phase. Replay and catch-up are reported as `Running`.
     pub(crate) fn phase(&self, now: Instant) -> Phase {
-        match (self.step, self.cause) {
-            (Step::Ended, _) => Phase::JobEnded,
-            (Step::Failed { .. } | Step::Delayed, _) => Phase::Decision,
-            (Step::Starting, Cause::First) => Phase::Deployment,
-            (Step::Starting, Cause::Failure) => Phase::Restore,
-            (Step::Starting, Cause::Wish) => Phase::Rescale,
-            (Step::Running, _) if self.silenced.iter().any(|(_, until)| now < *until) => {
+        match (self.state, self.cause) {
+            (JobState::Ended, _) => Phase::JobEnded,
+            (JobState::Failed { .. } | JobState::Delayed, _) => Phase::Decision,
+            (JobState::Starting, GenerationCause::First) => Phase::Deployment,
+            (JobState::Starting, GenerationCause::Failure) => Phase::Restore,
+            (JobState::Starting, GenerationCause::Planned) => Phase::Rescale,
+            (JobState::Running, _) if self.silenced.iter().any(|(_, until)| now < *until) => {
                 Phase::Detection
             }
-            (Step::Running, _) => Phase::Running,
+            (JobState::Running, _) => Phase::Running,
         }
     }
 
-    /// The worker of a task.
+    /// Returns the worker to which a task was last assigned.
     pub(crate) fn worker(&self, task: TaskId) -> Option<NodeId> {
         self.workers[usize::from(task.0) - 1]
     }
 
-    /// A task that has not restored its state in a generation that does not run yet, or the one
-    /// that did so last.
-    pub(crate) fn restoring(&self) -> Option<TaskId> {
-        if self.step != Step::Starting || self.generation == Generation(0) {
+    /// While a generation starts, returns a task that has not restored its state, or else the task
+    /// that restored last.
+    pub(crate) fn restoring_task(&self) -> Option<TaskId> {
+        if self.state != JobState::Starting || self.generation == Generation(0) {
             return None;
         }
         let missing = (1..).map(TaskId).zip(&self.restored).find(|(_, restored)| !**restored);

@@ -1,4 +1,4 @@
-//! Who leads the coordinators, and who is about to.
+//! Tracks the leader of the coordinators, and elections.
 
 use stormglass_engine::observation::Observation;
 use stormglass_engine::raft::{Index, RaftPoint, ReplicaId, Term};
@@ -6,97 +6,97 @@ use stormglass_format::scenario::Phase;
 use stormglass_sim::fault::Fault;
 use stormglass_sim::node::NodeId;
 
-/// The newest leader, and what it is at.
+/// The current leader and its activity.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Leadership {
-    /// The newest leader that serves, unless it stepped down or died since; and the newest term
-    /// that was served.
+pub(crate) struct LeaderTracker {
+    /// The newest serving leader, unless it has stepped down or crashed.
     pub(crate) leader: Option<NodeId>,
+    /// Newest term in which a leader has served.
     term: Term,
-    /// How often a leader began to serve after another one.
+    /// Number of leader changes.
     pub(crate) changes: u64,
     /// The coordinator that was elected last.
     pub(crate) elected: Option<(NodeId, Term)>,
-    /// Who stands for the newest term, or was elected for it, until a leader serves in that.
+    /// Candidate or winner of the newest election, until a leader serves in that term.
     candidate: Option<Candidate>,
-    /// Who granted its vote last.
-    pub(crate) voter: Option<NodeId>,
-    /// The leader hands its leadership over.
-    transfers: bool,
-    /// The newest membership, if it is joint.
-    joint: Option<Index>,
-    /// To whom the leader sends a snapshot.
-    sends: Option<ReplicaId>,
+    /// The coordinator that last granted a vote.
+    pub(crate) last_voter: Option<NodeId>,
+    /// Whether a leadership transfer is in progress.
+    is_transferring: bool,
+    /// Log index of the newest membership, if that is a joint configuration.
+    joint_index: Option<Index>,
+    /// Replica to which the leader is sending a snapshot.
+    snapshot_target: Option<ReplicaId>,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Candidate {
     node: NodeId,
     term: Term,
-    elected: bool,
+    is_elected: bool,
 }
 
-impl Leadership {
-    pub(crate) fn observed(&mut self, by: NodeId, what: &Observation) {
-        // A leader of an older term may learn late that it leads: nobody follows it.
-        let Observation::Leads { term } = *what else { return };
+impl LeaderTracker {
+    pub(crate) fn on_observation(&mut self, by: NodeId, observation: &Observation) {
+        // A leader of an older term may report late that it leads; it has no followers.
+        let Observation::Leads { term } = *observation else { return };
         if term < self.term {
             return;
         }
         self.changes += u64::from(self.term > Term(0) && term > self.term);
         (self.leader, self.term) = (Some(by), term);
         self.candidate = self.candidate.filter(|candidate| candidate.term > term);
-        self.nothing();
+        self.clear_activity();
     }
 
-    /// The leader is at nothing special.
-    fn nothing(&mut self) {
-        (self.transfers, self.sends) = (false, None);
+    /// Clears the leadership transfer and the snapshot transfer.
+    fn clear_activity(&mut self) {
+        (self.is_transferring, self.snapshot_target) = (false, None);
     }
 
-    pub(crate) fn passed(&mut self, by: NodeId, point: RaftPoint) {
-        let leads = self.leader == Some(by);
+    pub(crate) fn on_raft_event(&mut self, by: NodeId, point: RaftPoint) {
+        let is_leader = self.leader == Some(by);
         if let RaftPoint::Elected { term } = point {
             self.elected = Some((by, term));
         }
         match point {
             RaftPoint::Campaigned { term } if self.is_newer(term) => {
-                self.candidate = Some(Candidate { node: by, term, elected: false });
+                self.candidate = Some(Candidate { node: by, term, is_elected: false });
             }
             RaftPoint::Elected { term } if term > self.term => {
-                self.candidate = Some(Candidate { node: by, term, elected: true });
+                self.candidate = Some(Candidate { node: by, term, is_elected: true });
             }
-            RaftPoint::VoteGranted { .. } => self.voter = Some(by),
-            // A new life has forgotten that it led.
+            RaftPoint::VoteGranted { .. } => self.last_voter = Some(by),
+            // A restarted coordinator is no longer leader.
             RaftPoint::SteppedDown { .. } | RaftPoint::Recovered { .. } => {
-                if leads {
+                if is_leader {
                     self.leader = None;
-                    self.nothing();
+                    self.clear_activity();
                 }
                 self.candidate = self.candidate.filter(|candidate| candidate.node != by);
             }
-            RaftPoint::TransferBegan { .. } if leads => self.transfers = true,
-            // While it hands over it takes nothing: so it has given that up.
-            RaftPoint::Appended { .. } if leads => self.transfers = false,
+            RaftPoint::TransferBegan { .. } if is_leader => self.is_transferring = true,
+            // A leader appends nothing during a transfer, so the transfer was aborted.
+            RaftPoint::Appended { .. } if is_leader => self.is_transferring = false,
             RaftPoint::MembershipChanged { index, joint, .. }
-                if self.joint.is_none_or(|old| index >= old) =>
+                if self.joint_index.is_none_or(|old| index >= old) =>
             {
-                self.joint = joint.then_some(index);
+                self.joint_index = joint.then_some(index);
             }
-            RaftPoint::Truncated { from } => self.joint = self.joint.filter(|joint| *joint < from),
-            RaftPoint::SnapshotSent { to, .. } if leads => self.sends = Some(to),
-            RaftPoint::SnapshotInstalled { .. } => self.sends = None,
+            RaftPoint::Truncated { from } => self.joint_index = self.joint_index.filter(|joint| *joint < from),
+            RaftPoint::SnapshotSent { to, .. } if is_leader => self.snapshot_target = Some(to),
+            RaftPoint::SnapshotInstalled { .. } => self.snapshot_target = None,
             _ => {}
         }
     }
 
-    /// Whether a candidate's term is newer than all that are known.
+    /// Whether `term` is newer than the terms of the leader and of the candidate.
     fn is_newer(&self, term: Term) -> bool {
         term > self.term && self.candidate.is_none_or(|candidate| term > candidate.term)
     }
 
-    /// A fault took effect: whoever died does not lead.
-    pub(crate) fn struck(&mut self, fault: &Fault) {
+    /// Handles a fault that took effect: a crashed coordinator is neither leader nor candidate.
+    pub(crate) fn on_fault(&mut self, fault: &Fault) {
         let dead = |coordinator: NodeId| match fault {
             Fault::Crash { node } => coordinator == *node,
             Fault::CrashMachine { machine } => coordinator.machine == *machine,
@@ -104,30 +104,30 @@ impl Leadership {
         };
         if self.leader.is_some_and(dead) {
             self.leader = None;
-            self.nothing();
+            self.clear_activity();
         }
         self.candidate = self.candidate.filter(|candidate| !dead(candidate.node));
     }
 
     pub(crate) fn phase(&self) -> Phase {
         match self.candidate {
-            Some(Candidate { elected: true, .. }) => Phase::ElectedNotServing,
+            Some(Candidate { is_elected: true, .. }) => Phase::ElectedNotServing,
             Some(_) => Phase::Election,
             None if self.leader.is_none() => Phase::Election,
-            None if self.transfers => Phase::Transferring,
-            None if self.joint.is_some() => Phase::MembershipChange,
-            None if self.sends.is_some() => Phase::SendingSnapshot,
+            None if self.is_transferring => Phase::Transferring,
+            None if self.joint_index.is_some() => Phase::MembershipChange,
+            None if self.snapshot_target.is_some() => Phase::SendingSnapshot,
             None => Phase::Serving,
         }
     }
 
-    /// Who stands for election, or was elected and does not serve yet.
+    /// Returns the coordinator that is campaigning, or was elected and does not serve yet.
     pub(crate) fn candidate(&self) -> Option<NodeId> {
         self.candidate.map(|candidate| candidate.node)
     }
-    /// Who was elected and does not serve yet, or the leader.
+    /// Returns the coordinator that was elected and does not serve yet, or else the leader.
     pub(crate) fn new_leader(&self) -> Option<NodeId> {
-        let elected = self.candidate.filter(|candidate| candidate.elected);
+        let elected = self.candidate.filter(|candidate| candidate.is_elected);
         elected.map(|candidate| candidate.node).or(self.leader)
     }
 }

@@ -1,6 +1,7 @@
-//! Which completed checkpoints a job can go back to. Checkers and metrics keep something for each.
+//! Models which completed checkpoints a job can restore. Checkers and metrics store a value for
+//! each.
 //!
-//! The rule is that of Flink's `CheckpointSubsumeHelper`. The engine has its own code for it.
+//! The rule is that of Flink's `CheckpointSubsumeHelper`. The engine has a separate implementation.
 
 use stormglass_engine::model::checkpoint::CheckpointKind;
 use stormglass_engine::model::ids::CheckpointId;
@@ -8,43 +9,43 @@ use stormglass_engine::model::ids::CheckpointId;
 /// A value for each retained checkpoint.
 #[derive(Clone, Debug)]
 pub(crate) struct Retention<T> {
-    most: usize,
+    limit: usize,
     /// Oldest first.
-    kept: Vec<(CheckpointId, CheckpointKind, T)>,
+    retained: Vec<(CheckpointId, CheckpointKind, T)>,
 }
 
 impl<T> Retention<T> {
-    /// Keeps `most` checkpoints (`checkpoint.retained`).
-    pub(crate) fn new(most: u16) -> Self {
-        Retention { most: most.into(), kept: Vec::new() }
+    /// Creates a list that retains `limit` checkpoints (`checkpoint.retained`).
+    pub(crate) fn new(limit: u16) -> Self {
+        Retention { limit: limit.into(), retained: Vec::new() }
     }
 
-    /// Adds a completed checkpoint and drops the oldest ones beyond the limit: never the newest,
-    /// and never the latest that is no savepoint.
+    /// Adds a completed checkpoint and drops the oldest ones beyond the limit. Never drops the
+    /// newest, or the latest that is not a savepoint.
     pub(crate) fn push(&mut self, checkpoint: CheckpointId, kind: CheckpointKind, value: T) {
-        self.kept.push((checkpoint, kind, value));
-        while self.kept.len() > self.most {
-            let base = self.kept.iter().rposition(|(_, kind, _)| !kind.is_savepoint());
-            let Some(oldest) = (0..self.kept.len() - 1).find(|at| Some(*at) != base) else { break };
-            self.kept.remove(oldest);
+        self.retained.push((checkpoint, kind, value));
+        while self.retained.len() > self.limit {
+            let base = self.retained.iter().rposition(|(_, kind, _)| !kind.is_savepoint());
+            let Some(oldest) = (0..self.retained.len() - 1).find(|at| Some(*at) != base) else { break };
+            self.retained.remove(oldest);
         }
     }
 
     /// Drops a checkpoint that is unreadable.
     pub(crate) fn remove(&mut self, checkpoint: CheckpointId) {
-        self.kept.retain(|(id, ..)| *id != checkpoint);
+        self.retained.retain(|(id, ..)| *id != checkpoint);
     }
 
     pub(crate) fn get(&self, checkpoint: CheckpointId) -> Option<&T> {
-        self.kept.iter().find(|(id, ..)| *id == checkpoint).map(|(.., value)| value)
+        self.retained.iter().find(|(id, ..)| *id == checkpoint).map(|(.., value)| value)
     }
 
     pub(crate) fn newest(&self) -> Option<(CheckpointId, &T)> {
-        self.kept.last().map(|(id, _, value)| (*id, value))
+        self.retained.last().map(|(id, _, value)| (*id, value))
     }
 
-    /// The values of a checkpoint and of all later ones.
+    /// Returns the values of a checkpoint and of all later ones.
     pub(crate) fn since(&mut self, checkpoint: CheckpointId) -> impl Iterator<Item = &mut T> {
-        self.kept.iter_mut().filter(move |(id, ..)| *id >= checkpoint).map(|(.., value)| value)
+        self.retained.iter_mut().filter(move |(id, ..)| *id >= checkpoint).map(|(.., value)| value)
     }
 }

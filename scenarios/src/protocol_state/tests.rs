@@ -8,79 +8,78 @@ use stormglass_sim::time::Span;
 use stormglass_topologies::Registry;
 
 use super::*;
-use crate::outcome::recording::End;
+use crate::outcome::recording::CheckpointEnd;
 
-/// Word counts with two tasks of each component: 1 and 2 read, 3 and 4 count, 5 and 6 are
-/// transactions.
+/// Number of tasks of the word count: two for each of its three components.
 const TASKS: u16 = 6;
 const LEADER: NodeId = NodeId::new(0, 1);
 const OTHER: NodeId = NodeId::new(1, 1);
 
-fn tracker() -> Protocols {
+fn tracker() -> ProtocolTracker {
     let text = "name = 'x'\ninput = { rate = '1k/s', words = { count = 10 } }\n\
                 topology = { name = 'word-count', parallelism = { count = 2 } }";
     let scenario = Scenario::parse(text, "x.toml").unwrap();
     let topology = scenario.topology(&Registry::default()).unwrap();
     assert_eq!(topology.tasks(), TASKS);
-    Protocols::new(&topology, false)
+    ProtocolTracker::new(&topology, false)
 }
 
-/// The worker of a task: one each.
+/// Returns the worker of a task. Each task has its own.
 fn worker(task: u16) -> NodeId {
     NodeId::new(10 + task, 2)
 }
 
-impl Protocols {
-    fn hear(&mut self, what: Observation) -> &mut Self {
-        self.observed(Instant::ZERO, LEADER, &what);
+impl ProtocolTracker {
+    fn observe(&mut self, what: Observation) -> &mut Self {
+        self.on_observation(Instant::ZERO, LEADER, &what);
         self
     }
-    fn hear_raft(&mut self, by: NodeId, point: RaftPoint) -> Phase {
-        self.observed(Instant::ZERO, by, &Observation::Raft(point));
-        self.at(ProtocolKind::Leadership)
+    fn observe_raft(&mut self, by: NodeId, point: RaftPoint) -> Phase {
+        self.on_observation(Instant::ZERO, by, &Observation::Raft(point));
+        self.phase_of(ProtocolKind::Leadership)
     }
-    fn at(&self, protocol: ProtocolKind) -> Phase {
-        self.moment(Instant::ZERO, None).of(protocol)
+    fn phase_of(&self, protocol: ProtocolKind) -> Phase {
+        self.phases(Instant::ZERO, None).phase_of(protocol)
     }
     fn trigger(&mut self, checkpoint: u32) -> &mut Self {
         let (checkpoint, kind) = (CheckpointId(checkpoint), CheckpointKind::Checkpoint);
-        self.hear(Observation::CheckpointTriggered { checkpoint, kind, generation: FIRST })
+        self.observe(Observation::CheckpointTriggered { checkpoint, kind, generation: FIRST })
     }
     fn step(&mut self, step: CheckpointStep, task: u16, checkpoint: u32) -> &mut Self {
         let (task, checkpoint) = (TaskId(task), CheckpointId(checkpoint));
-        self.hear(Observation::Stepped { step, task, generation: FIRST, checkpoint })
+        self.observe(Observation::Stepped { step, task, generation: FIRST, checkpoint })
     }
-    fn cut(&mut self, task: u16, checkpoint: u32) -> &mut Self {
+    fn snapshot(&mut self, task: u16, checkpoint: u32) -> &mut Self {
         let (task, checkpoint) = (TaskId(task), CheckpointId(checkpoint));
-        self.hear(Observation::Cut { task, generation: FIRST, checkpoint })
+        self.observe(Observation::Cut { task, generation: FIRST, checkpoint })
     }
     fn ack(&mut self, task: u16, checkpoint: u32) -> &mut Self {
         let (task, checkpoint, attempt) = (TaskId(task), CheckpointId(checkpoint), Attempt(1));
-        self.hear(Observation::CheckpointAcked { checkpoint, task, attempt, bytes: 0 })
+        self.observe(Observation::CheckpointAcked { checkpoint, task, attempt, bytes: 0 })
     }
     fn complete(&mut self, checkpoint: u32, kind: CheckpointKind) -> &mut Self {
         let (checkpoint, generation) = (CheckpointId(checkpoint), FIRST);
-        self.hear(Observation::CheckpointCompleted { checkpoint, kind, generation, bytes: 0 })
+        self.observe(Observation::CheckpointCompleted { checkpoint, kind, generation, bytes: 0 })
     }
     fn grant(&mut self, generation: u32) -> &mut Self {
         let generation = Generation(generation);
-        self.hear(Observation::Granted { generation, workers: TASKS, restore: None });
+        self.observe(Observation::Granted { generation, workers: TASKS, restore: None });
         for task in 1..=TASKS {
             let node = worker(task);
-            self.hear(Observation::Assigned { generation, task: TaskId(task), node });
+            self.observe(Observation::Assigned { generation, task: TaskId(task), node });
         }
         self
     }
     fn restored(&mut self, task: u16, generation: u32) -> &mut Self {
         let (task, generation, attempt) = (TaskId(task), Generation(generation), Attempt(1));
-        self.hear(Observation::Restored { task, generation, attempt, checkpoint: None })
+        self.observe(Observation::Restored { task, generation, attempt, checkpoint: None })
     }
     fn run(&mut self, generation: u32) -> &mut Self {
-        self.hear(Observation::Running { generation: Generation(generation) })
+        self.observe(Observation::Running { generation: Generation(generation) })
     }
     fn suspect(&mut self, task: u16) -> &mut Self {
         let (node, reason) = (worker(task), Suspicion::HeartbeatTimeout);
-        self.hear(Observation::Suspected { node, reason })
+        self.observe(Observation::Suspected { node, reason })
     }
 }
 
@@ -90,27 +89,27 @@ const FIRST: Generation = Generation(1);
 fn phases_belong_to_one_protocol_each() {
     for protocol in ProtocolKind::ALL {
         assert!(Phase::ALL.iter().filter(|phase| phase.protocol() == *protocol).count() > 2);
-        assert_eq!(Moment::FIRST.of(*protocol).protocol(), *protocol);
+        assert_eq!(ProtocolPhases::INITIAL.phase_of(*protocol).protocol(), *protocol);
     }
-    assert_eq!(tracker().moment(Instant::ZERO, None), Moment::FIRST);
+    assert_eq!(tracker().phases(Instant::ZERO, None), ProtocolPhases::INITIAL);
 }
 
 #[test]
 fn a_checkpoint_goes_through_its_phases() {
     let mut tracker = tracker();
-    let at = |tracker: &Protocols| tracker.at(ProtocolKind::Checkpoint);
+    let at = |tracker: &ProtocolTracker| tracker.phase_of(ProtocolKind::Checkpoint);
     assert_eq!(at(&tracker), Phase::BetweenCheckpoints);
     assert_eq!(at(tracker.trigger(7)), Phase::Triggered);
     assert_eq!(
-        at(tracker.cut(1, 7).step(CheckpointStep::BarrierSent, 1, 7)),
+        at(tracker.snapshot(1, 7).step(CheckpointStep::BarrierSent, 1, 7)),
         Phase::BarriersTravelling
     );
     assert_eq!(at(tracker.step(CheckpointStep::Aligning, 3, 7)), Phase::Aligning);
-    assert_eq!(at(tracker.cut(2, 7)), Phase::Aligning, "another one still waits");
-    assert_eq!(at(tracker.cut(3, 7)), Phase::BarriersTravelling);
-    tracker.cut(4, 7).cut(5, 7).step(CheckpointStep::Uploading, 3, 7).ack(1, 7).ack(2, 7);
+    assert_eq!(at(tracker.snapshot(2, 7)), Phase::Aligning, "another one still waits");
+    assert_eq!(at(tracker.snapshot(3, 7)), Phase::BarriersTravelling);
+    tracker.snapshot(4, 7).snapshot(5, 7).step(CheckpointStep::Uploading, 3, 7).ack(1, 7).ack(2, 7);
     assert_eq!(at(&tracker), Phase::BarriersTravelling, "task 6 has seen no barrier");
-    assert_eq!(at(tracker.cut(6, 7)), Phase::Uploading);
+    assert_eq!(at(tracker.snapshot(6, 7)), Phase::Uploading);
     assert_eq!(at(tracker.ack(2, 7)), Phase::Uploading, "said twice");
     assert_eq!(at(tracker.ack(3, 7)), Phase::HalfAcknowledged);
     assert_eq!(at(tracker.ack(4, 7).ack(5, 7)), Phase::HalfAcknowledged);
@@ -127,41 +126,41 @@ fn a_checkpoint_goes_through_its_phases() {
 #[test]
 fn a_checkpoint_that_is_given_up_is_under_way_no_more() {
     let (mut tracker, generation) = (tracker(), FIRST);
-    let at = |tracker: &Protocols| tracker.at(ProtocolKind::Checkpoint);
-    tracker.trigger(7).cut(1, 7).trigger(8);
+    let at = |tracker: &ProtocolTracker| tracker.phase_of(ProtocolKind::Checkpoint);
+    tracker.trigger(7).snapshot(1, 7).trigger(8);
     assert_eq!(at(&tracker), Phase::Triggered, "the newest counts");
     let (checkpoint, reason) = (CheckpointId(8), AbortReason::Expired);
-    tracker.hear(Observation::CheckpointAborted { checkpoint, generation, reason });
+    tracker.observe(Observation::CheckpointAborted { checkpoint, generation, reason });
     assert_eq!(at(&tracker), Phase::BarriersTravelling);
-    tracker.hear(Observation::Leads { term: Term(2) });
+    tracker.observe(Observation::Leads { term: Term(2) });
     assert_eq!(at(&tracker), Phase::BetweenCheckpoints, "a new leader knows nothing of it");
-    tracker.trigger(9).cut(1, 9).grant(2);
+    tracker.trigger(9).snapshot(1, 9).grant(2);
     assert_eq!(at(&tracker), Phase::BetweenCheckpoints);
 }
 
 #[test]
-fn nobody_is_told_of_a_savepoint() {
+fn a_savepoint_has_no_notification_phase() {
     let mut tracker = tracker();
     tracker.trigger(3);
-    (1..=TASKS).for_each(|task| _ = tracker.cut(task, 3).ack(task, 3));
-    // A new leader may decide what its predecessor has asked for.
-    tracker.hear(Observation::Leads { term: Term(2) });
-    assert_eq!(tracker.at(ProtocolKind::Checkpoint), Phase::AllAcknowledged);
+    (1..=TASKS).for_each(|task| _ = tracker.snapshot(task, 3).ack(task, 3));
+    // A new leader may commit the completion that its predecessor proposed.
+    tracker.observe(Observation::Leads { term: Term(2) });
+    assert_eq!(tracker.phase_of(ProtocolKind::Checkpoint), Phase::AllAcknowledged);
     tracker.complete(3, CheckpointKind::Savepoint);
-    assert_eq!(tracker.at(ProtocolKind::Checkpoint), Phase::BetweenCheckpoints);
+    assert_eq!(tracker.phase_of(ProtocolKind::Checkpoint), Phase::BetweenCheckpoints);
 }
 
 #[test]
-fn who_is_slow_with_a_checkpoint_is_known() {
+fn the_slowest_task_of_a_checkpoint_is_known() {
     let mut tracker = tracker();
     assert!(tracker.checkpoints.newest().is_none());
-    tracker.trigger(1).cut(1, 1).cut(2, 1).cut(3, 1).ack(2, 1);
+    tracker.trigger(1).snapshot(1, 1).snapshot(2, 1).snapshot(3, 1).ack(2, 1);
     let round = tracker.checkpoints.newest().unwrap();
-    assert_eq!((round.holder(), round.slowest()), (Some(TaskId(4)), Some(TaskId(4))));
+    assert_eq!((round.last_barrier_holder(), round.slowest()), (Some(TaskId(4)), Some(TaskId(4))));
     assert_eq!(round.last_acknowledged(), Some(TaskId(2)));
-    tracker.cut(6, 1).cut(4, 1).cut(5, 1);
+    tracker.snapshot(6, 1).snapshot(4, 1).snapshot(5, 1);
     let round = tracker.checkpoints.newest().unwrap();
-    assert_eq!((round.holder(), round.slowest()), (Some(TaskId(5)), Some(TaskId(1))));
+    assert_eq!((round.last_barrier_holder(), round.slowest()), (Some(TaskId(5)), Some(TaskId(1))));
     (1..=TASKS).for_each(|task| _ = tracker.ack(task, 1));
     assert_eq!(tracker.checkpoints.newest().unwrap().slowest(), None);
 }
@@ -169,7 +168,7 @@ fn who_is_slow_with_a_checkpoint_is_known() {
 #[test]
 fn sinks_are_between_pre_commit_and_commit() {
     let (mut tracker, records, generation) = (tracker(), 1, FIRST);
-    let at = |tracker: &Protocols| tracker.at(ProtocolKind::Sink);
+    let at = |tracker: &ProtocolTracker| tracker.phase_of(ProtocolKind::Sink);
     let pre = |task, checkpoint| {
         let (task, checkpoint) = (TaskId(task), CheckpointId(checkpoint));
         Observation::PreCommitted { task, generation, checkpoint, records }
@@ -179,59 +178,59 @@ fn sinks_are_between_pre_commit_and_commit() {
         Observation::Published { task, generation, checkpoint, records }
     };
     assert_eq!(at(&tracker), Phase::SinksOpen);
-    assert_eq!(at(tracker.hear(pre(5, 1)).hear(pre(6, 1))), Phase::PreCommitted);
-    assert_eq!(tracker.transactions.latest(), Some(TaskId(6)));
+    assert_eq!(at(tracker.observe(pre(5, 1)).observe(pre(6, 1))), Phase::PreCommitted);
+    assert_eq!(tracker.transactions.last_pre_committed(), Some(TaskId(6)));
     assert_eq!(at(tracker.complete(1, CheckpointKind::Savepoint)), Phase::PreCommitted);
-    assert_eq!(at(tracker.hear(pre(5, 2))), Phase::PreCommitted);
+    assert_eq!(at(tracker.observe(pre(5, 2))), Phase::PreCommitted);
     assert_eq!(at(tracker.complete(1, CheckpointKind::Checkpoint)), Phase::Committing);
     assert_eq!(
-        at(tracker.hear(pre(6, 1))),
+        at(tracker.observe(pre(6, 1))),
         Phase::Committing,
         "a restarted receiver says it again"
     );
-    assert_eq!(at(tracker.hear(published(5, 1))), Phase::Committing);
-    assert_eq!(at(tracker.hear(published(6, 1))), Phase::PreCommitted);
+    assert_eq!(at(tracker.observe(published(5, 1))), Phase::Committing);
+    assert_eq!(at(tracker.observe(published(6, 1))), Phase::PreCommitted);
     let (task, checkpoint) = (TaskId(5), Some(CheckpointId(2)));
-    tracker.hear(Observation::TransactionAborted { task, generation, checkpoint, records });
-    assert_eq!((at(&tracker), tracker.transactions.latest()), (Phase::SinksOpen, None));
+    tracker.observe(Observation::TransactionAborted { task, generation, checkpoint, records });
+    assert_eq!((at(&tracker), tracker.transactions.last_pre_committed()), (Phase::SinksOpen, None));
 }
 
 #[test]
 fn an_outage_goes_through_its_phases() {
     let mut tracker = tracker();
-    let at = |tracker: &Protocols| tracker.at(ProtocolKind::Recovery);
+    let at = |tracker: &ProtocolTracker| tracker.phase_of(ProtocolKind::Recovery);
     assert_eq!(at(tracker.grant(1)), Phase::Deployment);
-    assert_eq!(tracker.generations.restoring(), Some(TaskId(1)));
+    assert_eq!(tracker.generations.restoring_task(), Some(TaskId(1)));
     assert_eq!(at(tracker.run(1)), Phase::Running);
-    assert_eq!(tracker.generations.restoring(), None, "it runs");
-    tracker.struck(Instant::ZERO, &Fault::Crash { node: worker(3) });
+    assert_eq!(tracker.generations.restoring_task(), None, "it runs");
+    tracker.on_fault(Instant::ZERO, &Fault::Crash { node: worker(3) });
     assert_eq!(at(&tracker), Phase::Detection);
     assert_eq!(at(tracker.suspect(3)), Phase::Decision);
     assert_eq!(at(tracker.grant(2)), Phase::Restore);
     assert_eq!(at(tracker.run(1)), Phase::Restore, "an older generation runs");
     tracker.restored(1, 2).restored(2, 1).restored(3, 2);
-    assert_eq!(tracker.generations.restoring(), Some(TaskId(2)), "that was an older generation's");
+    assert_eq!(tracker.generations.restoring_task(), Some(TaskId(2)), "that was an older generation's");
     assert_eq!(at(tracker.suspect(2)), Phase::Decision);
     assert_eq!(at(tracker.grant(3)), Phase::Restore);
     (1..=TASKS).for_each(|task| _ = tracker.restored(task, 3));
-    assert_eq!(tracker.generations.restoring(), Some(TaskId(TASKS)), "it was the last");
+    assert_eq!(tracker.generations.restoring_task(), Some(TaskId(TASKS)), "it was the last");
     tracker.run(3);
     for (backlog, phase) in [
         (Some(Backlog::Replay), Phase::Replay),
         (Some(Backlog::Lag), Phase::CatchUp),
         (None, Phase::Running),
     ] {
-        assert_eq!(tracker.moment(Instant::ZERO, backlog).of(ProtocolKind::Recovery), phase);
+        assert_eq!(tracker.phases(Instant::ZERO, backlog).phase_of(ProtocolKind::Recovery), phase);
     }
     assert_eq!(at(tracker.grant(4)), Phase::Rescale, "nobody had failed");
     assert_eq!(at(tracker.run(4)), Phase::Running);
     let checkpoint = CheckpointId(1);
-    tracker.hear(Observation::Stopped { generation: Generation(4), checkpoint });
+    tracker.observe(Observation::Stopped { generation: Generation(4), checkpoint });
     assert_eq!(at(tracker.suspect(1)), Phase::JobEnded);
 }
 
 #[test]
-fn what_silences_a_worker_is_to_be_detected_as_long_as_it_lasts() {
+fn detection_lasts_while_a_fault_silences_a_worker() {
     let lasting = Span::secs(2);
     let duration = lasting;
     let pause = |node| Fault::Pause { node, duration };
@@ -250,10 +249,10 @@ fn what_silences_a_worker_is_to_be_detected_as_long_as_it_lasts() {
         ),
     ] {
         let mut tracker = tracker();
-        tracker.grant(1).run(1).struck(Instant::ZERO, &fault);
-        assert_eq!(tracker.at(ProtocolKind::Recovery), now, "{fault:?}");
-        let healed = tracker.moment(Instant::ZERO + lasting, None);
-        assert_eq!(healed.of(ProtocolKind::Recovery), later, "{fault:?}");
+        tracker.grant(1).run(1).on_fault(Instant::ZERO, &fault);
+        assert_eq!(tracker.phase_of(ProtocolKind::Recovery), now, "{fault:?}");
+        let healed = tracker.phases(Instant::ZERO + lasting, None);
+        assert_eq!(healed.phase_of(ProtocolKind::Recovery), later, "{fault:?}");
     }
 }
 
@@ -261,69 +260,69 @@ fn what_silences_a_worker_is_to_be_detected_as_long_as_it_lasts() {
 fn a_suspicion_dies_with_the_leader_that_had_it() {
     let mut tracker = tracker();
     tracker.grant(1).run(1).suspect(2).suspect(3);
-    tracker.hear(Observation::Leads { term: Term(2) });
-    assert_eq!(tracker.at(ProtocolKind::Recovery), Phase::Running);
-    assert_eq!(tracker.suspect(2).grant(2).at(ProtocolKind::Recovery), Phase::Restore);
+    tracker.observe(Observation::Leads { term: Term(2) });
+    assert_eq!(tracker.phase_of(ProtocolKind::Recovery), Phase::Running);
+    assert_eq!(tracker.suspect(2).grant(2).phase_of(ProtocolKind::Recovery), Phase::Restore);
 }
 
 #[test]
 fn leadership_goes_through_its_phases() {
     let mut tracker = tracker();
     let term = Term(1);
-    assert_eq!(tracker.at(ProtocolKind::Leadership), Phase::Election);
-    assert_eq!(tracker.hear_raft(LEADER, RaftPoint::Campaigned { term }), Phase::Election);
+    assert_eq!(tracker.phase_of(ProtocolKind::Leadership), Phase::Election);
+    assert_eq!(tracker.observe_raft(LEADER, RaftPoint::Campaigned { term }), Phase::Election);
     assert_eq!(tracker.leadership.candidate(), Some(LEADER));
-    tracker.hear_raft(OTHER, RaftPoint::VoteGranted { term, to: ReplicaId(0) });
-    assert_eq!(tracker.leadership.voter, Some(OTHER));
-    assert_eq!(tracker.hear_raft(LEADER, RaftPoint::Elected { term }), Phase::ElectedNotServing);
+    tracker.observe_raft(OTHER, RaftPoint::VoteGranted { term, to: ReplicaId(0) });
+    assert_eq!(tracker.leadership.last_voter, Some(OTHER));
+    assert_eq!(tracker.observe_raft(LEADER, RaftPoint::Elected { term }), Phase::ElectedNotServing);
     assert_eq!(tracker.leadership.new_leader(), Some(LEADER));
-    tracker.hear(Observation::Leads { term });
-    assert_eq!(tracker.at(ProtocolKind::Leadership), Phase::Serving);
+    tracker.observe(Observation::Leads { term });
+    assert_eq!(tracker.phase_of(ProtocolKind::Leadership), Phase::Serving);
     assert_eq!(tracker.leadership.candidate(), None);
 
     let snapshot = RaftPoint::SnapshotSent { to: ReplicaId(1), index: Index(9) };
-    assert_eq!(tracker.hear_raft(OTHER, snapshot), Phase::Serving, "it does not lead");
-    assert_eq!(tracker.hear_raft(LEADER, snapshot), Phase::SendingSnapshot);
+    assert_eq!(tracker.observe_raft(OTHER, snapshot), Phase::Serving, "it does not lead");
+    assert_eq!(tracker.observe_raft(LEADER, snapshot), Phase::SendingSnapshot);
     let installed = RaftPoint::SnapshotInstalled { index: Index(9), term };
-    assert_eq!(tracker.hear_raft(OTHER, installed), Phase::Serving);
+    assert_eq!(tracker.observe_raft(OTHER, installed), Phase::Serving);
 
     let member =
         |index, joint| RaftPoint::MembershipChanged { index: Index(index), voters: 3, joint };
-    assert_eq!(tracker.hear_raft(LEADER, member(10, true)), Phase::MembershipChange);
-    assert_eq!(tracker.hear_raft(LEADER, member(11, false)), Phase::Serving);
-    assert_eq!(tracker.hear_raft(OTHER, member(10, true)), Phase::MembershipChange);
-    assert_eq!(tracker.hear_raft(OTHER, RaftPoint::Truncated { from: Index(10) }), Phase::Serving);
+    assert_eq!(tracker.observe_raft(LEADER, member(10, true)), Phase::MembershipChange);
+    assert_eq!(tracker.observe_raft(LEADER, member(11, false)), Phase::Serving);
+    assert_eq!(tracker.observe_raft(OTHER, member(10, true)), Phase::MembershipChange);
+    assert_eq!(tracker.observe_raft(OTHER, RaftPoint::Truncated { from: Index(10) }), Phase::Serving);
 
     let begins = RaftPoint::TransferBegan { to: ReplicaId(1) };
-    assert_eq!(tracker.hear_raft(LEADER, begins), Phase::Transferring);
+    assert_eq!(tracker.observe_raft(LEADER, begins), Phase::Transferring);
     let appended = RaftPoint::Appended { index: Index(12), term, print: 0 };
-    assert_eq!(tracker.hear_raft(OTHER, appended), Phase::Transferring);
-    assert_eq!(tracker.hear_raft(LEADER, appended), Phase::Serving, "it was given up");
-    assert_eq!(tracker.hear_raft(LEADER, RaftPoint::SteppedDown { term }), Phase::Election);
+    assert_eq!(tracker.observe_raft(OTHER, appended), Phase::Transferring);
+    assert_eq!(tracker.observe_raft(LEADER, appended), Phase::Serving, "it was given up");
+    assert_eq!(tracker.observe_raft(LEADER, RaftPoint::SteppedDown { term }), Phase::Election);
 }
 
 #[test]
 fn a_dead_coordinator_neither_leads_nor_stands() {
     let mut tracker = tracker();
-    tracker.hear(Observation::Leads { term: Term(1) });
-    tracker.hear_raft(OTHER, RaftPoint::Campaigned { term: Term(2) });
-    assert_eq!(tracker.at(ProtocolKind::Leadership), Phase::Election);
-    tracker.struck(Instant::ZERO, &Fault::Crash { node: OTHER });
-    assert_eq!(tracker.at(ProtocolKind::Leadership), Phase::Serving);
-    tracker.struck(Instant::ZERO, &Fault::Crash { node: LEADER });
-    assert_eq!(tracker.at(ProtocolKind::Leadership), Phase::Election);
+    tracker.observe(Observation::Leads { term: Term(1) });
+    tracker.observe_raft(OTHER, RaftPoint::Campaigned { term: Term(2) });
+    assert_eq!(tracker.phase_of(ProtocolKind::Leadership), Phase::Election);
+    tracker.on_fault(Instant::ZERO, &Fault::Crash { node: OTHER });
+    assert_eq!(tracker.phase_of(ProtocolKind::Leadership), Phase::Serving);
+    tracker.on_fault(Instant::ZERO, &Fault::Crash { node: LEADER });
+    assert_eq!(tracker.phase_of(ProtocolKind::Leadership), Phase::Election);
 }
 
 #[test]
-fn a_checkpoint_is_told_by_its_parts() {
+fn checkpoint_steps_are_recorded_per_task() {
     let at = |millis| Instant::ZERO + Span::millis(millis);
     let mut protocols = tracker();
-    protocols.checkpoints.record();
+    protocols.checkpoints.start_recording();
     let (generation, checkpoint, kind) =
         (Generation(1), CheckpointId(4), CheckpointKind::Checkpoint);
     let (task, attempt) = (TaskId(2), Attempt(1));
     let aborted = CheckpointId(5);
-    let story = [
+    let history = [
         (10, Observation::CheckpointTriggered { checkpoint, kind, generation }),
         (11, Observation::Stepped { step: CheckpointStep::Aligning, task, generation, checkpoint }),
         (12, Observation::Cut { task, generation, checkpoint }),
@@ -339,17 +338,17 @@ fn a_checkpoint_is_told_by_its_parts() {
                 reason: AbortReason::Io,
             },
         ),
-        // A new coordinator says it again.
+        // A new coordinator reports the completion again.
         (18, Observation::CheckpointCompleted { checkpoint, kind, generation, bytes: 9 }),
     ];
-    for (millis, what) in story {
-        protocols.observed(at(millis), LEADER, &what);
+    for (millis, what) in history {
+        protocols.on_observation(at(millis), LEADER, &what);
     }
     let checkpoints = protocols.checkpoints.recorded();
-    assert_eq!(checkpoints[0].end, Some((at(16), End::Completed { bytes: 9 })));
-    assert_eq!(checkpoints[1].end, Some((at(17), End::Aborted(AbortReason::Io))));
+    assert_eq!(checkpoints[0].end, Some((at(16), CheckpointEnd::Completed { bytes: 9 })));
+    assert_eq!(checkpoints[1].end, Some((at(17), CheckpointEnd::Aborted(AbortReason::Io))));
     let [first, second] = checkpoints[0].parts[..] else { panic!("two tasks took part") };
-    assert_eq!((first.task, first.cut, first.acked), (TaskId(1), Some(at(13)), None));
-    assert_eq!((second.aligning, second.cut), (Some(at(11)), Some(at(12))));
-    assert_eq!((second.acked, second.bytes, second.sent), (Some(at(14)), 9, None));
+    assert_eq!((first.task, first.snapshot, first.acked), (TaskId(1), Some(at(13)), None));
+    assert_eq!((second.aligning, second.snapshot), (Some(at(11)), Some(at(12))));
+    assert_eq!((second.acked, second.bytes, second.barriers_sent), (Some(at(14)), 9, None));
 }

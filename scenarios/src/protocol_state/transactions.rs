@@ -1,99 +1,102 @@
-//! Transactions of sinks that are not visible yet, and what is in them.
+//! Tracks sink transactions that are not visible yet, and their records.
 
 use stormglass_engine::model::ids::{CheckpointId, Generation, Root, TaskId};
 use stormglass_engine::observation::Observation;
 use stormglass_format::scenario::Phase;
 
-/// A transaction: the sink task, its generation, and the checkpoint that ends it.
-type Name = (TaskId, Generation, CheckpointId);
+/// Identifies a transaction: the sink task, its generation, and the checkpoint that ends it.
+type TransactionKey = (TaskId, Generation, CheckpointId);
 
-/// The transactions at the receiver.
+/// Tracks the transactions at the receiver.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Transactions {
-    /// The records of each, as far as they are staged.
-    staged: Vec<(Name, Vec<Root>)>,
-    /// Those between pre-commit and commit, the latest pre-committed last, and whether their
-    /// checkpoint is complete.
-    waiting: Vec<(Name, bool)>,
-    /// The newest published one of each sink task. A receiver may report it again.
-    newest: Vec<Name>,
-    /// The records that became visible when a transaction was published last.
+pub(crate) struct TransactionTracker {
+    /// Records staged so far in each transaction.
+    staged: Vec<(TransactionKey, Vec<Root>)>,
+    /// Pre-committed transactions in order of pre-commit, each with whether its checkpoint is
+    /// complete.
+    pre_committed: Vec<(TransactionKey, bool)>,
+    /// Newest published transaction of each sink task, to recognize repeated reports.
+    last_published: Vec<TransactionKey>,
+    /// Records of the transaction that was published last; empty if that report was a repetition.
     pub(crate) visible: Vec<Root>,
 }
 
-impl Transactions {
-    /// Takes note of outputs of one transaction.
+impl TransactionTracker {
+    /// Records staged outputs, which all belong to one transaction.
     #[inline]
-    pub(crate) fn staged(&mut self, all: &[Observation]) {
-        let Some(&Observation::Staged { task, generation, checkpoint, .. }) = all.first() else {
+    pub(crate) fn on_staged(&mut self, observations: &[Observation]) {
+        let Some(&Observation::Staged { task, generation, checkpoint, .. }) = observations.first() else {
             return;
         };
-        let name = (task, generation, checkpoint);
-        let mut staged = Vec::with_capacity(all.len());
-        staged.extend(all.iter().filter_map(|one| match one {
+        let key = (task, generation, checkpoint);
+        let mut staged = Vec::with_capacity(observations.len());
+        staged.extend(observations.iter().filter_map(|one| match one {
             Observation::Staged { root, .. } => Some(*root),
             _ => None,
         }));
-        match self.staged.iter_mut().rev().find(|(of, _)| *of == name) {
+        match self.staged.iter_mut().rev().find(|(of, _)| *of == key) {
             Some((_, roots)) => roots.extend(staged),
-            None => self.staged.push((name, staged)),
+            None => self.staged.push((key, staged)),
         }
     }
 
-    pub(super) fn observed(&mut self, what: &Observation) {
-        match *what {
+    pub(super) fn on_observation(&mut self, observation: &Observation) {
+        match *observation {
             Observation::PreCommitted { task, generation, checkpoint, records } => {
-                let name = (task, generation, checkpoint);
-                let complete = self.gone(name);
-                self.waiting.push((name, complete));
-                // A receiver that died had begun to stage them before: the last ones count.
-                if let Some((_, roots)) = self.staged.iter_mut().rev().find(|(of, _)| *of == name) {
+                let key = (task, generation, checkpoint);
+                let complete = self.remove_pre_committed(key);
+                self.pre_committed.push((key, complete));
+                // A receiver that crashed may have staged some of them before; keep only the last
+                // `records`.
+                if let Some((_, roots)) = self.staged.iter_mut().rev().find(|(of, _)| *of == key) {
                     roots.drain(..roots.len().saturating_sub(records as usize));
                 }
             }
             Observation::Published { task, generation, checkpoint, .. } => {
-                self.gone((task, generation, checkpoint));
-                self.published((task, generation, checkpoint));
+                self.remove_pre_committed((task, generation, checkpoint));
+                self.on_published((task, generation, checkpoint));
             }
             Observation::TransactionAborted { task, generation, checkpoint: Some(c), .. }
             | Observation::TransactionExpired { task, generation, checkpoint: Some(c), .. } => {
-                self.gone((task, generation, c));
+                self.remove_pre_committed((task, generation, c));
                 self.staged.retain(|(of, _)| *of != (task, generation, c));
             }
             Observation::TransactionLost { task, generation, checkpoint, .. } => {
-                self.gone((task, generation, checkpoint));
+                self.remove_pre_committed((task, generation, checkpoint));
             }
             Observation::CheckpointCompleted { checkpoint, kind, generation, .. }
-                if kind.publishes() =>
+                if kind.notifies_tasks() =>
             {
-                // One that was given up is covered by the next of its generation.
-                let covered = |(_, by, ends): Name| by == generation && ends <= checkpoint;
-                self.waiting.iter_mut().for_each(|(name, complete)| *complete |= covered(*name));
+                // The transaction of an aborted checkpoint is covered by the next checkpoint of its
+                // generation.
+                let covered = |(_, by, ends): TransactionKey| by == generation && ends <= checkpoint;
+                self.pre_committed.iter_mut().for_each(|(name, complete)| *complete |= covered(*name));
             }
             _ => {}
         }
     }
 
-    /// It does not wait any more; whether its checkpoint was complete.
-    fn gone(&mut self, name: Name) -> bool {
-        let at = self.waiting.iter().position(|(of, _)| *of == name);
-        at.is_some_and(|at| self.waiting.remove(at).1)
+    /// Removes a pre-committed transaction. Returns whether its checkpoint was complete.
+    fn remove_pre_committed(&mut self, key: TransactionKey) -> bool {
+        let at = self.pre_committed.iter().position(|(of, _)| *of == key);
+        at.is_some_and(|at| self.pre_committed.remove(at).1)
     }
 
-    fn published(&mut self, name: Name) {
-        let at = self.staged.iter().position(|(of, _)| *of == name);
+    fn on_published(&mut self, key: TransactionKey) {
+        let at = self.staged.iter().position(|(of, _)| *of == key);
         self.visible = at.map(|at| self.staged.swap_remove(at).1).unwrap_or_default();
-        match self.newest.iter_mut().find(|(task, ..)| *task == name.0) {
-            Some(newest) if *newest >= name => self.visible.clear(),
-            Some(newest) => *newest = name,
-            None => self.newest.push(name),
+        match self.last_published.iter_mut().find(|(task, ..)| *task == key.0) {
+            Some(newest) if *newest >= key => self.visible.clear(),
+            Some(newest) => *newest = key,
+            None => self.last_published.push(key),
         }
     }
 
-    /// The phase of all, or of those that a checkpoint ends.
-    pub(crate) fn phase(&self, of: Option<CheckpointId>) -> Phase {
-        let ended = |((.., ends), _): &&(Name, bool)| of.is_none_or(|of| of == *ends);
-        let phases = self.waiting.iter().filter(ended).map(|(_, complete)| *complete);
+    /// Returns the phase of the transactions of one checkpoint, or of all if `checkpoint` is
+    /// `None`.
+    pub(crate) fn phase(&self, checkpoint: Option<CheckpointId>) -> Phase {
+        let is_selected = |((.., ends), _): &&(TransactionKey, bool)| checkpoint.is_none_or(|of| of == *ends);
+        let phases = self.pre_committed.iter().filter(is_selected).map(|(_, complete)| *complete);
         match phases.max() {
             None => Phase::SinksOpen,
             Some(false) => Phase::PreCommitted,
@@ -101,8 +104,8 @@ impl Transactions {
         }
     }
 
-    /// The sink whose transaction was pre-committed last.
-    pub(crate) fn latest(&self) -> Option<TaskId> {
-        self.waiting.last().map(|((task, ..), _)| *task)
+    /// Returns the sink task of the newest transaction that is pre-committed and not yet published.
+    pub(crate) fn last_pre_committed(&self) -> Option<TaskId> {
+        self.pre_committed.last().map(|((task, ..), _)| *task)
     }
 }

@@ -1,40 +1,40 @@
-//! What came of the faults of a run so far.
+//! State of the faults of a run.
 
 use stormglass_format::plan::Resolved;
-use stormglass_format::scenario::{Moment, ProtocolRole};
+use stormglass_format::scenario::{ProtocolPhases, ProtocolRole};
 use stormglass_sim::fault::{ArmedId, Fault};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 
-/// What became of a fault so far.
+/// Effects of one fault so far.
 #[derive(Clone, Debug, Default)]
 pub(super) struct FaultState {
     pub resolved: Option<Resolved>,
-    /// Whether it hit something when it was done.
-    pub hit: bool,
-    /// What it left armed: whether that hit is known at the end.
+    /// Whether the fault affected anything when it was injected.
+    pub has_hit: bool,
+    /// Armed faults that it left in the world. Whether they hit is known only at the end.
     pub armed: Vec<ArmedId>,
-    /// Which process it struck, and until when it lasts.
-    pub lasts: Option<(NodeId, Instant)>,
+    /// The target process, and the time at which the fault ends.
+    pub target_until: Option<(NodeId, Instant)>,
     pub messages_lost: u64,
     pub in_flight: u64,
-    pub phases: Option<Moment>,
-    pub part: Option<ProtocolRole>,
+    pub phases: Option<ProtocolPhases>,
+    pub target_role: Option<ProtocolRole>,
 }
 
-/// Something that follows from a fault that has struck: its later part, or a repair.
+/// A later step of an injected fault, or its repair.
 #[derive(Clone, Debug)]
-pub(super) struct Later {
+pub(super) struct ScheduledStep {
     pub at: Instant,
-    /// The place of the fault in the plan.
-    pub number: usize,
-    pub what: Fault,
+    /// Index of the fault in the plan.
+    pub plan_index: usize,
+    pub fault: Fault,
 }
 
-/// How often a service ended by itself after the last fault had healed.
+/// Exits of a service by itself since the last fault healed.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Endings {
+pub(super) struct ServiceExits {
     pub node: NodeId,
-    pub times: u32,
+    pub count: u32,
     pub last: Instant,
 }

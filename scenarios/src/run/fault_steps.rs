@@ -1,11 +1,11 @@
-//! From a planned action to the words of `sim`.
+//! Translates a planned action into the faults of `sim`.
 
 use stormglass_format::plan::PlannedAction as Action;
 use stormglass_format::scenario::{Among, PowerDomain, Role, Shape, Ways};
 use stormglass_format::units::{Drift, SignedSpan};
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::fault::{
-    Break, ClockStep, DiskFailure, Fault, Links, MessageAction, Party, Weather, partition,
+    Break, ClockStep, DiskFailure, Fault, Links, MessageAction, Party, Impairment, partition,
 };
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::net::Latency;
@@ -15,13 +15,14 @@ use stormglass_sim::time::Span;
 use super::Run;
 use crate::observer::TriggerContext;
 
-/// Half of what a heavy tail catches takes more than twice its least, a quarter four times.
-const TAIL: u32 = 100;
+/// Pareto shape of heavy-tailed delays: half of them exceed twice the minimum, and a quarter exceed
+/// four times the minimum.
+const PARETO_SHAPE: u32 = 100;
 
-/// Faults and their repairs, each so long after the action strikes.
-pub(super) type Steps = Vec<(Span, Fault)>;
+/// Faults and their repairs, each with its delay after the injection of the action.
+pub(super) type FaultSteps = Vec<(Span, Fault)>;
 
-/// Whether something is made good again: nothing is struck by it.
+/// Whether a step repairs an earlier fault instead of causing damage.
 pub(super) const fn is_repair(fault: &Fault) -> bool {
     matches!(
         fault,
@@ -33,25 +34,25 @@ pub(super) const fn is_repair(fault: &Fault) -> bool {
 }
 
 impl Run {
-    /// What an action is when done to a process or its machine; `context` is the observation that
-    /// fired it. None if the other end is nobody at this moment.
-    pub(super) fn steps(
+    /// Returns the steps of an action on a process or its machine. `context` is the triggering
+    /// observation. Returns `None` if the action's `to` target resolves to no process.
+    pub(super) fn fault_steps(
         &self,
         action: &Action,
         node: NodeId,
         context: TriggerContext,
-    ) -> Option<Steps> {
+    ) -> Option<FaultSteps> {
         let machine = node.machine;
         let duration = action.lasting().copied().unwrap_or_default();
         let to = match action.to() {
             Some(to) => Some(self.world.watcher().resolve(to, context)?),
             None => None,
         };
-        let weather = |ways: &Ways, weather| {
+        let degrade = |ways: &Ways, weather| {
             let links = links(machine, to.map(|to| to.machine), *ways);
-            Fault::Weather { links, weather, duration }
+            Fault::Impair { links, impairment: weather, duration }
         };
-        let calm = Weather::default;
+        let healthy = Impairment::default;
         let message = |nth: &u32, action| {
             Some(Fault::Message { from: node, to: to?, nth: u64::from(*nth), action })
         };
@@ -64,7 +65,7 @@ impl Run {
             | Action::CrashMachine { .. }
             | Action::WipeAndRejoin { .. }
             | Action::PowerLoss { .. }
-            | Action::RollingRestart { .. } => return Some(self.deaths(action, node)),
+            | Action::RollingRestart { .. } => return Some(self.crash_steps(action, node)),
             Action::CrashLoop { times, after, down } => {
                 let restart = down.unwrap_or_default();
                 Fault::CrashLoop { node, times: *times, after: *after, restart }
@@ -81,35 +82,35 @@ impl Run {
                 Fault::Cut { links: links(machine, to.map(|to| to.machine), ways), duration }
             }
             Action::Partition { shape, among, deal, .. } => {
-                let group = self.dealt(machine, *among, *deal);
-                Fault::Cut { links: fallen_apart(*shape, &group), duration }
+                let group = self.shuffled_group(machine, *among, *deal);
+                Fault::Cut { links: partition_links(*shape, &group), duration }
             }
-            Action::SlowLink { extra, .. } => weather(&Ways::Out, Weather::slow(*extra)),
-            Action::Clog { ways, .. } => weather(ways, Weather::clog()),
+            Action::SlowLink { extra, .. } => degrade(&Ways::Out, Impairment::slow(*extra)),
+            Action::Clog { ways, .. } => degrade(ways, Impairment::clog()),
             Action::ThrottleLink { ways, speed, .. } => {
-                weather(ways, Weather { speed: Some(speed.0), ..calm() })
+                degrade(ways, Impairment { speed: Some(speed.0), ..healthy() })
             }
             Action::LosePackets { ways, share, run, .. } => {
-                weather(ways, Weather { loss_ppm: share.0, loss_run: *run, ..calm() })
+                degrade(ways, Impairment { loss_ppm: share.0, loss_burst: *run, ..healthy() })
             }
             Action::DuplicatePackets { ways, share, late, .. } => {
-                weather(ways, Weather { duplicate_ppm: share.0, duplicate_late: *late, ..calm() })
+                degrade(ways, Impairment { duplicate_ppm: share.0, duplicate_delay: *late, ..healthy() })
             }
             Action::ReorderPackets { ways, share, late, .. } => {
-                weather(ways, Weather { reorder_ppm: share.0, reorder_extra: *late, ..calm() })
+                degrade(ways, Impairment { reorder_ppm: share.0, reorder_extra: *late, ..healthy() })
             }
             Action::CorruptPackets { ways, share, .. } => {
-                weather(ways, Weather { corrupt_ppm: share.0, ..calm() })
+                degrade(ways, Impairment { corrupt_ppm: share.0, ..healthy() })
             }
             Action::HeavyTail { ways, share, extra, most, .. } => {
-                let tail = Latency::Pareto { min: *extra, shape: TAIL, max: *most };
-                weather(ways, Weather { tail_ppm: share.0, tail, ..calm() })
+                let tail = Latency::Pareto { min: *extra, shape: PARETO_SHAPE, max: *most };
+                degrade(ways, Impairment { tail_ppm: share.0, tail, ..healthy() })
             }
             Action::ThrottleCard { speed, .. } => {
                 Fault::SlowCard { machine, speed: speed.0, duration }
             }
             Action::BreakConnections { how, .. } => {
-                return Some(self.breaks(node, to, *how));
+                return Some(self.break_steps(node, to, *how));
             }
             Action::DropMessage { nth, .. } => message(nth, MessageAction::Drop)?,
             Action::DelayMessage { nth, by, .. } => message(nth, MessageAction::Delay(*by))?,
@@ -134,7 +135,7 @@ impl Run {
             Action::StallDisk { .. } => Fault::StallDisk { machine, duration },
             Action::Rot { file, bit } => {
                 let (file, bit) = (u64::from(*file), u64::from(*bit));
-                Fault::RotFile { machine, prefix: self.files(node), file, bit }
+                Fault::RotFile { machine, prefix: self.file_prefix(node), file, bit }
             }
             Action::Wipe {} => Fault::WipeDisk { machine },
             Action::LoseDisk { .. } => Fault::LoseDisk { machine, duration },
@@ -162,13 +163,13 @@ impl Run {
             Action::DriftClock { by: Drift(ppm), .. } => {
                 Fault::DriftClock { machine, ppm: *ppm, duration }
             }
-            Action::StepClock { by } => Fault::StepClock { machine, step: step(*by) },
-            Action::SetClock { by } => Fault::SetClock { machine, offset: step(*by) },
+            Action::StepClock { by } => Fault::StepClock { machine, step: clock_step(*by) },
+            Action::SetClock { by } => Fault::SetClock { machine, offset: clock_step(*by) },
             Action::FreezeClock { then, .. } => {
                 Fault::FreezeClock { machine, duration, then: *then }
             }
             Action::SmearClock { by, .. } => {
-                Fault::SmearClock { machine, step: step(*by), duration }
+                Fault::SmearClock { machine, step: clock_step(*by), duration }
             }
             Action::StrobeClock { by, period, .. } => {
                 Fault::StrobeClock { machine, delta: *by, period: *period, duration }
@@ -180,22 +181,22 @@ impl Run {
                 let site = *at as u16;
                 Fault::RefuseMemory { node, site, count: *count }
             }
-            // They are asked of the process.
+            // These are sent to the process as console requests.
             Action::Rewind { .. } | Action::Trim { .. } => return Some(Vec::new()),
         };
         Some(vec![(Span::ZERO, fault)])
     }
 
-    /// Deaths, and what brings the dead back.
-    fn deaths(&self, action: &Action, node: NodeId) -> Steps {
+    /// Returns the steps of a crash and of the restart that follows.
+    fn crash_steps(&self, action: &Action, node: NodeId) -> FaultSteps {
         let machine = node.machine;
         let off = |machine| (Span::ZERO, Fault::CrashMachine { machine });
         let on = |down: Span| (down, Fault::StartMachine { machine });
         match action {
             Action::Crash { down } => {
                 let mut steps = vec![(Span::ZERO, Fault::Crash { node })];
-                // Its supervisor brings a worker back.
-                if self.places.role_of(node).is_none_or(|(role, _)| role != Role::Worker) {
+                // A worker is restarted by its supervisor.
+                if self.layout.role_of(node).is_none_or(|(role, _)| role != Role::Worker) {
                     let down = down.unwrap_or(self.setup.scenario.cluster.restart_delay);
                     steps.push((down, Fault::Start { node }));
                 }
@@ -203,17 +204,17 @@ impl Run {
             }
             Action::CrashMachine { down, leaves } => {
                 let leaves =
-                    leaves.map(|leaves| (Span::ZERO, Fault::NextPowerLoss { machine, leaves }));
+                    leaves.map(|leaves| (Span::ZERO, Fault::NextPowerLoss { machine, mode: leaves }));
                 leaves.into_iter().chain([off(machine), on(*down)]).collect()
             }
             Action::WipeAndRejoin { down } => {
                 vec![off(machine), (Span::ZERO, Fault::WipeDisk { machine }), on(*down)]
             }
             Action::PowerLoss { of, down, stagger } => {
-                let Some((rack, zone)) = self.places.stands(machine) else { return Vec::new() };
+                let Some((rack, zone)) = self.layout.rack_and_zone(machine) else { return Vec::new() };
                 let domain = match of {
-                    PowerDomain::Rack => self.places.rack(rack),
-                    PowerDomain::Zone => self.places.zone(zone),
+                    PowerDomain::Rack => self.layout.rack(rack),
+                    PowerDomain::Zone => self.layout.zone(zone),
                 };
                 let on = Fault::StartDomain { domain, stagger: *stagger };
                 vec![(Span::ZERO, Fault::CrashDomain { domain }), (*down, on)]
@@ -224,51 +225,51 @@ impl Run {
                     let on = Fault::StartMachine { machine };
                     [(at, Fault::CrashMachine { machine }), (at + *down, on)]
                 };
-                (0..).zip(self.of_its_role(machine)).flat_map(turn).collect()
+                (0..).zip(self.role_machines(machine)).flat_map(turn).collect()
             }
             other => unreachable!("{} kills nobody at once", other.name()),
         }
     }
 
-    /// The machines of the role that a machine has, itself first, then round the role.
-    fn of_its_role(&self, machine: MachineId) -> Vec<MachineId> {
-        let roles = Role::ALL.iter().map(|role| self.places.machines_of(*role));
-        let mut its = roles.into_iter().find(|its| its.contains(&machine)).unwrap_or_default();
-        let at = its.iter().position(|one| *one == machine).unwrap_or(0);
-        its.rotate_left(at);
-        its
+    /// Returns all machines with the same role as `machine`, rotated so that it comes first.
+    fn role_machines(&self, machine: MachineId) -> Vec<MachineId> {
+        let roles = Role::ALL.iter().map(|role| self.layout.machines_of(*role));
+        let mut machines = roles.into_iter().find(|its| its.contains(&machine)).unwrap_or_default();
+        let at = machines.iter().position(|one| *one == machine).unwrap_or(0);
+        machines.rotate_left(at);
+        machines
     }
 
-    /// The members of a group: one first, the others as they are dealt.
-    fn dealt(&self, first: MachineId, among: Among, deal: u32) -> Vec<MachineId> {
+    /// Returns the machines of a group: `first`, then the others shuffled with the seed `deal`.
+    fn shuffled_group(&self, first: MachineId, among: Among, deal: u32) -> Vec<MachineId> {
         let mut group = match among.role() {
-            Some(role) => self.places.machines_of(role),
-            None => self.places.machines().collect(),
+            Some(role) => self.layout.machines_of(role),
+            None => self.layout.machines().collect(),
         };
         group.retain(|machine| *machine != first);
-        let mut draw = RandomStream::new(deal.into(), &[fingerprint(b"deal")]);
+        let mut rng = RandomStream::new(deal.into(), &[fingerprint(b"deal")]);
         for left in (1..group.len()).rev() {
-            group.swap(left, draw.below(left as u64 + 1) as usize);
+            group.swap(left, rng.below(left as u64 + 1) as usize);
         }
         group.insert(0, first);
         group
     }
 
-    /// Connections of a process break: those with another, or all.
-    fn breaks(&self, node: NodeId, to: Option<NodeId>, how: Break) -> Steps {
+    /// Returns the steps that break a process's connections to `to`, or to all other machines.
+    fn break_steps(&self, node: NodeId, to: Option<NodeId>, how: Break) -> FaultSteps {
         let fault = |other| Fault::Break { one: Party::Node(node), other, how };
         match to {
             Some(to) => vec![(Span::ZERO, fault(Party::Node(to)))],
             None => {
-                let others = self.places.others(node.machine).into_iter();
+                let others = self.layout.other_machines(node.machine).into_iter();
                 others.map(|other| (Span::ZERO, fault(Party::Machine(other)))).collect()
             }
         }
     }
 
-    /// How the names of the files begin that a process keeps.
-    fn files(&self, node: NodeId) -> FileName {
-        FileName::from(match self.places.role_of(node) {
+    /// Returns the name prefix of a process's files.
+    fn file_prefix(&self, node: NodeId) -> FileName {
+        FileName::from(match self.layout.role_of(node) {
             Some((Role::Coordinator, _)) => "coordinator/",
             Some((Role::Broker, _)) => "broker/",
             Some((Role::Store, _)) => "checkpoint/",
@@ -282,7 +283,7 @@ impl Run {
     }
 }
 
-/// The links of a machine, or those to another one.
+/// Returns the links of a machine to `to`, or to all other machines.
 fn links(machine: MachineId, to: Option<MachineId>, ways: Ways) -> Links {
     match (to, ways) {
         (None, Ways::Both) => Links::Of(machine),
@@ -294,8 +295,8 @@ fn links(machine: MachineId, to: Option<MachineId>, ways: Ways) -> Links {
     }
 }
 
-/// The links that a partition cuts in a group; its first member is the one it is about.
-fn fallen_apart(shape: Shape, group: &[MachineId]) -> Links {
+/// Returns the links that a partition cuts in a group. The first member is the fault's target.
+fn partition_links(shape: Shape, group: &[MachineId]) -> Links {
     let (half, other) = group.split_at(group.len() / 2);
     match shape {
         Shape::Isolate => partition::isolate(group[0], group),
@@ -307,8 +308,8 @@ fn fallen_apart(shape: Shape, group: &[MachineId]) -> Links {
     }
 }
 
-/// A jump in the words of `sim`.
-const fn step(SignedSpan(nanos): SignedSpan) -> ClockStep {
+/// Converts a signed duration into a clock step.
+const fn clock_step(SignedSpan(nanos): SignedSpan) -> ClockStep {
     let span = Span::nanos(nanos.unsigned_abs());
     if nanos < 0 { ClockStep::Back(span) } else { ClockStep::Forward(span) }
 }

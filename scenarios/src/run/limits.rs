@@ -11,10 +11,10 @@ use stormglass_format::input;
 use stormglass_sim::node::Work;
 use stormglass_sim::time::Instant;
 
-use super::{Run, Setup, time_of};
-use crate::metrics::SAMPLE;
+use super::{Run, Setup, injection_time};
+use crate::metrics::SAMPLE_INTERVAL;
 use crate::outcome::Why;
-use crate::run::placement::Places;
+use crate::run::placement::ClusterLayout;
 
 /// Default limits of a run without input.
 const BASE: Work = Work { events: 10_000_000, bytes: 1_000_000_000 };
@@ -22,11 +22,11 @@ const BASE: Work = Work { events: 10_000_000, bytes: 1_000_000_000 };
 const PER_RECORD: Work = Work { events: 1_000, bytes: 8_000 };
 /// Additional allowance for each byte of the input.
 const PER_BYTE: Work = Work { events: 4, bytes: 64 };
-/// Additional events for each machine and task in each planned second: heartbeats, checkpoints.
+/// Additional events per machine, task and planned second, for heartbeats and checkpoints.
 const IDLE_EVENTS: u64 = 100;
-/// Maximum of those events in all.
+/// Maximum total of the idle events.
 const MAX_IDLE_EVENTS: u64 = 200_000_000;
-/// Copies of the state: in the task, in the oracle, and in snapshots.
+/// Number of copies of the state: in the task, in the oracle, and in snapshots.
 const STATE_COPIES: u64 = 3;
 
 /// The limits of a run, and its use of memory.
@@ -44,7 +44,7 @@ pub(super) struct Limits {
 }
 
 impl Limits {
-    /// The limits that the scenario states, or else those that follow from its input.
+    /// Uses the limits that the scenario states, or else derives them from its input.
     pub(super) fn new(setup: &Setup) -> Limits {
         let (stated, default) = (setup.scenario.limits, allowance(setup));
         let max = Work {
@@ -54,24 +54,25 @@ impl Limits {
         Limits { max, epoch: (0, Generation(0)), released: 0, state: 0, measured: 0 }
     }
 
-    /// The maximum of the world's work until the next sample. Each sample counts as an event.
-    pub(super) fn of_world(&self, now: Instant) -> Work {
+    /// Returns the world's work limit until the next sample. Each sample counts as an event.
+    pub(super) fn world_limit(&self, now: Instant) -> Work {
         Work {
-            events: self.max.events.saturating_sub(now.nanos() / SAMPLE.as_nanos()),
+            events: self.max.events.saturating_sub(now.nanos() / SAMPLE_INTERVAL.as_nanos()),
             bytes: self.released.saturating_add(self.max.bytes).saturating_sub(self.state),
         }
     }
 }
 
-/// The work that input, cluster and planned duration justify, submitted topologies included.
+/// Returns the work allowed for the input, the cluster and the planned duration, including
+/// submitted topologies.
 fn allowance(setup: &Setup) -> Work {
     let Setup { scenario, topology, log, plan, submitted, .. } = setup;
     let records = log.partitions.iter().flat_map(|partition| partition.records());
     let bytes: u64 = records.map(|record| record.text.len() as u64).sum();
-    let last_fault = plan.faults.iter().filter_map(time_of).max().unwrap_or(Instant::ZERO);
+    let last_fault = plan.faults.iter().filter_map(injection_time).max().unwrap_or(Instant::ZERO);
     let busy = input::duration(log).as_nanos().max(last_fault.nanos());
-    let seconds = busy / 1_000_000_000 + scenario.lull().as_nanos() / 500_000_000;
-    let size = Places::new(scenario).machines().len() as u64 + u64::from(topology.tasks());
+    let seconds = busy / 1_000_000_000 + scenario.drain_timeout().as_nanos() / 500_000_000;
+    let size = ClusterLayout::new(scenario).machines().len() as u64 + u64::from(topology.tasks());
     let idle = seconds.saturating_mul(size * IDLE_EVENTS).min(MAX_IDLE_EVENTS);
     let own = Work {
         events: log.len() * PER_RECORD.events + bytes * PER_BYTE.events + idle,
@@ -84,15 +85,16 @@ fn allowance(setup: &Setup) -> Work {
 }
 
 impl Run {
-    /// Updates the estimate of memory, and the limits of the world with it.
+    /// Updates the memory estimate and the world's work limit.
     pub(super) fn sample_limits(&mut self, now: Instant) {
         let Some(limits) = &mut self.limits else { return };
         let (observer, charged) = (self.world.watcher(), self.world.work().bytes);
-        let commits = observer.metrics.completed() + observer.metrics.committed_offsets();
+        let commits = observer.metrics.completed_checkpoints() + observer.metrics.committed_offsets();
         let epoch = (commits, observer.protocols.generations.generation);
         if epoch != limits.epoch {
             (limits.epoch, limits.released) = (epoch, charged);
-            // A measurement reads all state. Small runs never make one, and large ones few.
+            // A measurement reads all state, so it is made only after an eighth of the limit has
+            // been charged.
             if charged - limits.measured > limits.max.bytes / 8 {
                 let processes = self.world.nodes().filter_map(|node| self.world.process(node));
                 let bytes = processes.map(|process| match process {
@@ -102,17 +104,17 @@ impl Run {
                 (limits.state, limits.measured) = (STATE_COPIES * bytes.sum::<u64>(), charged);
             }
         }
-        let limit = limits.of_world(now);
+        let limit = limits.world_limit(now);
         self.world.limit_work(limit);
     }
 
-    /// The limit that has ended the run, if one has.
+    /// Returns the limit that ended the run, if any.
     pub(super) fn exceeded_limit(&self) -> Option<Why> {
         let (exceeded, max) = (self.world.exceeded()?, self.limits.as_ref()?.max);
-        // Tasks of submitted topologies have the same numbers.
+        // Task ids are ambiguous if there are submitted topologies.
         let part = exceeded.part.filter(|_| self.submitted.is_empty());
         let task = part.and_then(|part| u16::try_from(part).ok()).map(TaskId);
-        Some(match exceeded.bytes {
+        Some(match exceeded.is_memory {
             true => Why::MemoryLimit { limit: max.bytes, task },
             false => Why::EventLimit { limit: max.events, task },
         })

@@ -1,22 +1,23 @@
-//! A savepoint as a value: one run ends with it or retains it, and another starts from it.
+//! A savepoint as a value that one run produces and another run starts from.
 //!
-//! It is whole: the state of every task, and what the checkers know up to it. What is published
-//! after it goes to a receiver of its own, and is judged together with what was published before
-//! it. A retained checkpoint is as good: what lies in several files is put together, and the run
-//! that starts from it owns it alone. Only what was in flight cannot go with it, for that belongs
-//! to channels between the tasks there were (Flink: a checkpoint with in-flight data cannot be
-//! restored where a job's graph is another; a savepoint can).
+//! The value is self-contained: it holds the state of every task and of the checkers. The next run
+//! publishes to a new receiver, and its output is checked together with the output before the
+//! savepoint.
+//!
+//! A retained checkpoint works too: its files are merged, and the new run owns the copy. A
+//! checkpoint with in-flight data is rejected, because that data belongs to the channels between
+//! the old tasks. Flink likewise cannot restore such a checkpoint into a different job graph.
 
 use std::ops::Range;
 use std::sync::Arc;
 
 use stormglass_engine::api::topology::Topology;
-use stormglass_engine::model::checkpoint::{CheckpointKind, Completed, Origin};
-use stormglass_engine::model::files::{FileRef, Part};
+use stormglass_engine::model::checkpoint::{CheckpointKind, CompletedCheckpoint, InitialSavepoint};
+use stormglass_engine::model::files::{FileRef, SnapshotHandle};
 use stormglass_engine::model::ids::{Attempt, CheckpointId, Generation};
 use stormglass_engine::model::log::InputLog;
 use stormglass_engine::state::snapshot::Snapshot;
-use stormglass_format::problem::Problem;
+use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Operation, OperationSpec, Scenario, Time};
 use stormglass_format::units::{Between, Share};
 use stormglass_sim::payload::Payload;
@@ -24,130 +25,130 @@ use stormglass_sim::payload::Payload;
 use crate::checkers::recovery::barriers::snapshot::CheckerSnapshot;
 use crate::outcome::rows::SinkRows;
 
-/// What a run leaves to the next one of its job.
+/// State that a run hands to the next run of the same job.
 #[derive(Clone, Debug)]
 pub struct Savepoint {
-    /// All parts inline, as taken by the tasks there were.
-    completed: Arc<Completed>,
-    /// The components and their tasks, by name, in order.
-    shape: Vec<(String, Range<u16>)>,
+    /// The completed checkpoint, with all task snapshots inline.
+    completed: Arc<CompletedCheckpoint>,
+    /// Name and task range of each component, in topology order.
+    task_ranges: Vec<(String, Range<u16>)>,
     max_parallelism: u16,
-    files: usize,
-    /// The input, which goes on.
+    file_count: usize,
+    /// The input, which the next run continues to read.
     pub(crate) log: InputLog,
-    /// What the checkers know up to it.
-    pub(crate) known: CheckerSnapshot,
+    /// Checker state as of the savepoint.
+    pub(crate) checkers: CheckerSnapshot,
     /// The changes that sinks had made visible, as far as the run has recorded them.
     pub(crate) rows: Vec<SinkRows>,
 }
 
-/// The same scenario, in which an operator ends the job with a savepoint when half of the input has
-/// arrived, and asks for nothing else.
-pub fn halfway(scenario: &Scenario) -> Scenario {
+/// Returns the scenario with a single operation: stop with a savepoint when half of the input has
+/// arrived.
+pub fn stop_halfway(scenario: &Scenario) -> Scenario {
     let at = Time::Share(Between::just(Share::percent(50)));
     let stop = OperationSpec { at, operation: Operation::StopWithSavepoint {}, patience: None };
     Scenario { operations: vec![stop], ..scenario.clone() }
 }
 
 impl Savepoint {
-    /// Gathers a completed savepoint or checkpoint; `read` finds a sound copy of a file.
+    /// Collects a completed savepoint or checkpoint. `read` returns an intact copy of a file.
     ///
     /// # Errors
-    /// If a file is gone, or something was in flight.
+    /// If a file is lost or corrupt, or the checkpoint contains in-flight data.
     pub(crate) fn new(
-        completed: &Completed,
+        completed: &CompletedCheckpoint,
         topology: &Topology,
         log: &InputLog,
-        known: CheckerSnapshot,
+        checkers: CheckerSnapshot,
         read: impl Fn(&FileRef) -> Option<Payload>,
-    ) -> Result<Self, Problem> {
-        let inline = |part: &Arc<Part>| {
-            let data = gather(part, &read).map_err(|why| refused(completed.checkpoint, &why))?;
-            Ok(Arc::new(Part { inline: Some(data), files: Vec::new(), ..(**part).clone() }))
+    ) -> Result<Self, Diagnostic> {
+        let inline = |part: &Arc<SnapshotHandle>| {
+            let data = read_snapshot(part, &read).map_err(|why| not_restorable(completed.checkpoint, &why))?;
+            Ok(Arc::new(SnapshotHandle { inline: Some(data), files: Vec::new(), ..(**part).clone() }))
         };
-        let gathered = completed;
-        let completed = Completed {
-            // To the next run it is a savepoint like any other, taken before its first generation.
+        let original = completed;
+        let completed = CompletedCheckpoint {
+            // The next run sees an ordinary savepoint, taken before its first generation.
             kind: CheckpointKind::Savepoint,
             generation: Generation(0),
             attempt: Attempt(0),
-            parts: completed.parts.iter().map(inline).collect::<Result<_, Problem>>()?,
+            parts: completed.parts.iter().map(inline).collect::<Result<_, Diagnostic>>()?,
             ..completed.clone()
         };
-        let files = gathered.parts.iter().map(|part| part.files.len()).sum();
-        let shape = topology.components().iter().map(|component| {
+        let files = original.parts.iter().map(|part| part.files.len()).sum();
+        let task_ranges = topology.components().iter().map(|component| {
             let first = component.first_task.0 - 1;
             (component.name.to_string(), first..first + component.parallelism)
         });
         Ok(Savepoint {
             completed: Arc::new(completed),
-            shape: shape.collect(),
+            task_ranges: task_ranges.collect(),
             max_parallelism: topology.max_parallelism(),
-            files,
+            file_count: files,
             log: log.clone(),
-            known,
+            checkers,
             rows: Vec::new(),
         })
     }
 
-    /// Its id. The ids of the next run's checkpoints follow.
+    /// Returns the checkpoint id. The next run continues numbering from it.
     pub fn checkpoint(&self) -> CheckpointId {
         self.completed.checkpoint
     }
 
-    /// How many files of the durable store it was put together from.
-    pub fn files(&self) -> usize {
-        self.files
+    /// Returns the number of files in the durable store that were merged into this savepoint.
+    pub fn file_count(&self) -> usize {
+        self.file_count
     }
 
-    /// How many tasks of each component took it, in the order of their names.
+    /// Returns the name and parallelism of each component at the time of the savepoint.
     pub fn tasks(&self) -> impl Iterator<Item = (&str, usize)> {
-        self.shape.iter().map(|(name, tasks)| (name.as_str(), tasks.len()))
+        self.task_ranges.iter().map(|(name, tasks)| (name.as_str(), tasks.len()))
     }
 
-    /// Whether a topology can start from it.
-    pub(crate) fn fits(&self, scenario: &Scenario, topology: &Topology) -> Result<(), Problem> {
+    /// Checks that `topology` has the same maximum parallelism and components as the savepoint.
+    pub(crate) fn check_compatible(&self, scenario: &Scenario, topology: &Topology) -> Result<(), Diagnostic> {
         let fail = |path: &str, message: String, help: &str| {
-            Err(scenario.origin.problem(path, message).help(help))
+            Err(scenario.origin.error_at_value(path, message).help(help))
         };
-        let (mine, theirs) = (self.max_parallelism, topology.max_parallelism());
-        if mine != theirs {
-            let message = format!("the savepoint has {mine} key groups, the topology {theirs}");
+        let (saved, requested) = (self.max_parallelism, topology.max_parallelism());
+        if saved != requested {
+            let message = format!("the savepoint has {saved} key groups, the topology {requested}");
             let help =
                 "key groups are what moves: set `topology.max-parallelism` once for all runs";
             return fail("topology.max-parallelism", message, help);
         }
         let names = topology.components().iter().map(|component| &*component.name);
-        if !names.eq(self.shape.iter().map(|(name, _)| name.as_str())) {
-            let names: Vec<&str> = self.shape.iter().map(|(name, _)| name.as_str()).collect();
+        if !names.eq(self.task_ranges.iter().map(|(name, _)| name.as_str())) {
+            let names: Vec<&str> = self.task_ranges.iter().map(|(name, _)| name.as_str()).collect();
             let message = "the savepoint is of another topology".to_string();
             return fail("topology.name", message, &format!("it has {}", names.join(", ")));
         }
         Ok(())
     }
 
-    /// It as the engine knows it.
-    pub(crate) fn origin(&self, topology: &Topology) -> Arc<Origin> {
-        assert_eq!(topology.components().len(), self.shape.len(), "it was compared before");
-        let shape = self.shape.iter().map(|(_, tasks)| tasks.clone()).collect();
-        Arc::new(Origin { completed: Arc::clone(&self.completed), shape })
+    /// Converts the savepoint to the engine's representation.
+    pub(crate) fn origin(&self, topology: &Topology) -> Arc<InitialSavepoint> {
+        assert_eq!(topology.components().len(), self.task_ranges.len(), "it was compared before");
+        let shape = self.task_ranges.iter().map(|(_, tasks)| tasks.clone()).collect();
+        Arc::new(InitialSavepoint { completed: Arc::clone(&self.completed), component_ranges: shape })
     }
 }
 
-/// The contents of a part: inline, in a file, or in one and what has changed since. If they are not
-/// to be had, why.
-fn gather(part: &Part, read: &impl Fn(&FileRef) -> Option<Payload>) -> Result<Payload, String> {
-    let sound = |file: &FileRef| {
+/// Reads a task's snapshot, which is inline, in one file, or in a base file plus increments. Fails
+/// if a file is lost or corrupt, or the snapshot contains in-flight data.
+fn read_snapshot(part: &SnapshotHandle, read: &impl Fn(&FileRef) -> Option<Payload>) -> Result<Payload, String> {
+    let read_intact = |file: &FileRef| {
         read(file).ok_or_else(|| format!("no store has a sound copy of file {}", file.id))
     };
     let damaged = || format!("what task {} kept is no snapshot", part.task.0);
     let data = match (&part.inline, &part.files[..]) {
         (Some(inline), _) => inline.clone(),
-        (None, [file]) => sound(file)?,
+        (None, [file]) => read_intact(file)?,
         (None, files) => {
-            let files: Vec<Payload> = files.iter().map(sound).collect::<Result<_, _>>()?;
+            let files: Vec<Payload> = files.iter().map(read_intact).collect::<Result<_, _>>()?;
             let files: Option<Vec<Snapshot>> = files.iter().map(Snapshot::decode).collect();
-            files.and_then(Snapshot::over).ok_or_else(damaged)?.encode()
+            files.and_then(Snapshot::merge).ok_or_else(damaged)?.encode()
         }
     };
     let snapshot = Snapshot::decode(&data).ok_or_else(damaged)?;
@@ -157,8 +158,8 @@ fn gather(part: &Part, read: &impl Fn(&FileRef) -> Option<Payload>) -> Result<Pa
     }
 }
 
-/// No other run can start from a checkpoint.
-pub(crate) fn refused(checkpoint: CheckpointId, why: &str) -> Problem {
+/// Returns the error for a checkpoint that no run can start from.
+pub(crate) fn not_restorable(checkpoint: CheckpointId, why: &str) -> Diagnostic {
     let message = format!("no run can start from checkpoint {}: {why}", checkpoint.0);
-    Problem::new("", message).help("a savepoint waits for what is in flight: end with one")
+    Diagnostic::new("", message).help("a savepoint waits for what is in flight: end with one")
 }

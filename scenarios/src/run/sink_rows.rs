@@ -3,7 +3,7 @@
 use stormglass_engine::api::topology::{Component, ComponentKind, Delivery};
 use stormglass_engine::api::value::Value;
 use stormglass_format::input::Loader;
-use stormglass_format::problem::Problem;
+use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Guarantee, Scenario};
 
 use super::{Run, Setup};
@@ -15,9 +15,9 @@ use crate::outcome::rows::{
 use crate::outcome::{CheckFacts, CheckKind, RunOutcome, Skipped};
 
 impl Setup {
-    /// The same with the expected rows that its scenario names.
-    pub(super) fn with_expected_rows(self, loader: &Loader<'_>) -> Result<Setup, Problem> {
-        let expected = ExpectedRows::of(&self.scenario, &self.topology, loader)?.into();
+    /// Loads the expected rows that the scenario names.
+    pub(super) fn with_expected_rows(self, loader: &Loader<'_>) -> Result<Setup, Diagnostic> {
+        let expected = ExpectedRows::load(&self.scenario, &self.topology, loader)?.into();
         Ok(Setup { expected, ..self })
     }
 
@@ -33,21 +33,21 @@ impl Setup {
         self.topology.whole_input().is_some() && !has_oracle
     }
 
-    /// A recorder of the rows that are asked for or expected; none if there are none.
+    /// Creates a recorder of the requested and expected rows; `None` if no rows are needed.
     pub(super) fn row_recorder(&self) -> Option<Box<RowRecorder>> {
-        let first = self.rows >= RowRecording::First;
-        if !first && !self.needs_all_rows() {
+        let keeps_first = self.rows >= RowRecording::First;
+        if !keeps_first && !self.needs_all_rows() {
             return None;
         }
-        let whole = |sink: &str| {
+        let keeps_all = |sink: &str| {
             self.rows == RowRecording::All
                 || self.expected.iter().any(|of| of.sink == sink)
                 || self.compares_visible_rows()
         };
-        let mut recorder = RowRecorder::new(&self.scenario, &self.topology, first, whole);
-        if let Some(savepoint) = self.from.as_ref().filter(|_| self.needs_all_rows()) {
-            let again = |run: &Setup| Setup { rows: RowRecording::All, ..run.clone() }.run().rows;
-            let repeated = self.predecessor.as_deref().map(again);
+        let mut recorder = RowRecorder::new(&self.scenario, &self.topology, keeps_first, keeps_all);
+        if let Some(savepoint) = self.savepoint.as_ref().filter(|_| self.needs_all_rows()) {
+            let rerun = |run: &Setup| Setup { rows: RowRecording::All, ..run.clone() }.run().rows;
+            let repeated = self.predecessor.as_deref().map(rerun);
             recorder.inherit(repeated.as_ref().unwrap_or(&savepoint.rows));
         }
         Some(Box::new(recorder))
@@ -55,14 +55,15 @@ impl Setup {
 }
 
 impl Run {
-    /// The changes that each sink has made visible so far, as far as [`Setup::rows`] asks for them.
+    /// Returns the changes that each sink has made visible so far, as far as [`Setup::rows`]
+    /// requests them.
     pub fn rows(&self) -> Vec<SinkRows> {
         self.world.watcher().rows.as_ref().map_or(Vec::new(), |recorder| recorder.rows())
     }
 
     /// Compares the tables of the sinks with those that the topology computes from the whole input.
     pub(super) fn compare_with_whole_input(&mut self) {
-        let Setup { topology, plan, from, .. } = &*self.setup;
+        let Setup { topology, plan, savepoint: from, .. } = &*self.setup;
         let visible = self.setup.compares_visible_rows().then(|| self.rows());
         let outputs = |sink: &Component| {
             let rows = visible.as_ref()?.iter().find(|rows| rows.sink == sink.name)?;
@@ -84,21 +85,21 @@ impl Run {
         });
     }
 
-    /// Lists the expected rows that were not compared, because the verdict was decided before.
-    pub(super) fn note_expected_rows(&self, outcome: &mut RunOutcome) {
+    /// Lists the checks of expected rows as skipped if the verdict was decided before them.
+    pub(super) fn add_skipped_row_checks(&self, outcome: &mut RunOutcome) {
         if outcome.checks.iter().all(|of| of.check != CheckKind::ExpectedRows) {
             let skipped = CheckFacts::new(CheckKind::ExpectedRows, Err(Skipped::AlreadyDecided));
             outcome
                 .checks
-                .extend(self.setup.expected.iter().map(|of| skipped.clone().of(&of.sink)));
+                .extend(self.setup.expected.iter().map(|of| skipped.clone().with_subject(&of.sink)));
         }
     }
 
-    /// Compares the tables of a run in which all other invariants hold with the expected ones.
+    /// Compares the sinks' tables with the expected rows. Called only if all other invariants hold.
     pub(super) fn check_expected_rows(&self, outcome: &mut RunOutcome) -> Option<Vec<Violation>> {
         let mut violations = Vec::new();
         for expected in self.setup.expected.iter() {
-            let result = self.difference(expected, outcome).map(|difference| {
+            let result = self.row_difference(expected, outcome).map(|difference| {
                 let (sink, file) = (Name(expected.sink.clone()), Name(expected.file.clone()));
                 violations.extend(difference.map(|difference| Violation {
                     subject: Subject::Component(sink.clone()),
@@ -109,14 +110,14 @@ impl Run {
             });
             outcome
                 .checks
-                .push(CheckFacts::new(CheckKind::ExpectedRows, result).of(&expected.sink));
+                .push(CheckFacts::new(CheckKind::ExpectedRows, result).with_subject(&expected.sink));
         }
         Some(violations).filter(|all| !all.is_empty())
     }
 
-    /// The difference between the table of a sink and the expected one, if there is one that the
-    /// guarantee does not allow.
-    fn difference(
+    /// Returns the difference between a sink's table and the expected one, unless the guarantee
+    /// allows it.
+    fn row_difference(
         &self,
         expected: &ExpectedRows,
         outcome: &RunOutcome,
@@ -130,17 +131,17 @@ impl Run {
         let mut difference = expected.compare(&rows.counts());
         let RunOutcome { duplicates, flow, .. } = outcome;
         let guarantee = self.setup.scenario.guarantee;
-        // A queue can get a message again without a replay, over a new connection.
+        // A queue can receive a duplicate over a new connection, without any replay.
         let was_disturbed = flow.replayed > 0 || outcome.effective_faults() > 0;
-        let repeats =
+        let may_repeat =
             guarantee == Guarantee::AtLeastOnce && (was_disturbed || duplicates.outputs > 0);
-        if repeats {
+        if may_repeat {
             difference.repeated.clear();
         }
         if difference == RowDifference::default() {
             return Ok(None);
         }
-        // In sums and in streams of changes, an output that comes again changes other rows.
+        // In sums and changelog streams, a duplicate output changes other rows.
         let accumulates = matches!(sink.kind, ComponentKind::Sink(Delivery::Aggregating))
             || rows.changes.iter().any(|change| change.key.is_none() && !change.kind.adds());
         let is_allowed =

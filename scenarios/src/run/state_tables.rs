@@ -1,4 +1,4 @@
-//! The state of a running topology as tables, to look into.
+//! The state of a running topology as tables, for inspection.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -22,13 +22,13 @@ pub struct ComponentTable {
     pub rows: Vec<Vec<Value>>,
 }
 
-/// The names of the fields by which the inputs of a component are grouped.
-fn key(topology: &Topology, component: &Component) -> Vec<String> {
-    let of_input = component.inputs.iter().find_map(|input| match &input.grouping {
+/// Returns the names of the fields by which a component's inputs are grouped.
+fn key_columns(topology: &Topology, component: &Component) -> Vec<String> {
+    let keyed_input = component.inputs.iter().find_map(|input| match &input.grouping {
         Grouping::Fields(fields) => Some((input, fields)),
         _ => None,
     });
-    let Some((input, fields)) = of_input else { return Vec::new() };
+    let Some((input, fields)) = keyed_input else { return Vec::new() };
     let stream = &topology.component(input.from).streams[usize::from(input.stream.0)];
     fields.iter().map(|at| stream.fields.0[usize::from(*at)].to_string()).collect()
 }
@@ -37,18 +37,18 @@ fn key(topology: &Topology, component: &Component) -> Vec<String> {
 pub type TablesAndRows = (Option<Vec<ComponentTable>>, Vec<SinkRows>);
 
 impl Run {
-    /// As [`Run::finish`]; also returns [`Run::tables`] and [`Run::rows`] as they are at an
-    /// instant, or at the end if that comes first.
+    /// Like [`Run::finish`], but also returns [`Run::tables`] and [`Run::rows`] as of `at`, or as
+    /// of the end if that comes first.
     pub fn finish_with_tables(mut self, at: Instant) -> (RunOutcome, TablesAndRows) {
         let panicked = catch_unwind(AssertUnwindSafe(|| self.advance(at))).err();
         let tables = (self.tables(), self.rows());
-        (if panicked.is_some() { self.ended(panicked).0 } else { self.finish() }, tables)
+        (if panicked.is_some() { self.conclude(panicked).0 } else { self.finish() }, tables)
     }
 
-    /// The state of all components that have keys, as the last completed checkpoint has it. None
-    /// if the topology recovers without checkpoints.
+    /// Returns the state of all keyed components at the last completed checkpoint, or `None` if the
+    /// topology recovers without checkpoints.
     pub fn tables(&self) -> Option<Vec<ComponentTable>> {
-        let (Recovery::Checkpoints(half) | Recovery::MicroBatches(half)) =
+        let (Recovery::Checkpoints(checker) | Recovery::MicroBatches(checker)) =
             &self.world.watcher().checkers.recovery
         else {
             return None;
@@ -57,13 +57,13 @@ impl Run {
         let mut all = Vec::new();
         for component in topology.components() {
             let (at, name) = (usize::from(component.id.0), component.name.to_string());
-            if let Some(table) = &half.oracle.tables[at] {
-                let timers = component.timing.timers.map(usize::from);
+            if let Some(table) = &checker.oracle.tables[at] {
+                let timers = component.timing.timer_slot.map(usize::from);
                 let is_state = |(at, _): &(usize, &Value)| Some(*at) != timers;
                 let cells = component.cells.iter().enumerate();
                 let cells = cells.filter(|(at, _)| Some(*at) != timers);
                 let cells = cells.map(|(_, cell)| cell.name.to_string());
-                let columns = key(topology, component).into_iter().chain(cells).collect();
+                let columns = key_columns(topology, component).into_iter().chain(cells).collect();
                 let row = |(key, cells): (&[Value], &[Value])| {
                     let cells = cells.iter().enumerate().filter(is_state).map(|(_, cell)| cell);
                     key.iter().chain(cells).cloned().collect()

@@ -1,5 +1,5 @@
-//! An input that another scenario publishes. Nothing flows back from a topic to its writers, so the
-//! other run is made first, as a whole.
+//! Input read from a topic that another scenario publishes. Readers cannot affect a topic's
+//! writers, so the upstream scenario is first run to completion.
 
 use std::borrow::Cow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -9,9 +9,9 @@ use stormglass_engine::api::component::Spout;
 use stormglass_engine::api::topology::{Component, ComponentKind, Topology};
 use stormglass_engine::connectors::kafka::model::error::{TopicError, TopicResult};
 use stormglass_engine::model::log::InputLog;
-use stormglass_engine::planted::Switches;
+use stormglass_engine::planted::BugSwitches;
 use stormglass_format::input::Loader;
-use stormglass_format::problem::{Problem, suggest};
+use stormglass_format::problem::{Diagnostic, suggest};
 use stormglass_format::scenario::{InputSource, Scenario};
 use stormglass_format::{catalog, generate, input};
 use stormglass_sim::draw::{RandomStream, Rng};
@@ -22,59 +22,60 @@ use stormglass_topologies::Registry;
 use super::{Run, Setup};
 use crate::checkers::finding::UserText;
 use crate::outcome::{RunOutcome, Verdict};
-use crate::run::published_topic::{TopicFacts, TopicReader, compacted};
+use crate::run::published_topic::{TopicFacts, TopicReader, compact_partition};
 
 #[cfg(test)]
 mod tests;
 
-/// The records of a run, and the topic that they come from, if they do.
+/// The input records of a run, with facts about the upstream topic if they come from one.
 pub(super) type Input = (InputLog, Option<TopicFacts>);
 
-/// The input of a seed. `readers` are the scenarios that read a topic of this one, directly or
-/// through others, the last one first.
+/// Builds the input of a seed. `readers` are the scenarios that read a topic of this scenario,
+/// directly or indirectly, nearest first.
 ///
 /// # Errors
-/// If a file or a scenario is wrong, or the scenarios read each other in a cycle.
-pub(super) fn input(
+/// If a file or a scenario is invalid, or the scenarios read each other in a cycle.
+pub(super) fn build_input(
     scenario: &Scenario,
     topology: &Topology,
     registry: &Registry,
     seed: u64,
     loader: &Loader<'_>,
     readers: &[&Scenario],
-) -> Result<Input, Problem> {
-    let (mut log, facts) = first(scenario, topology, registry, seed, loader, readers)?;
+) -> Result<Input, Diagnostic> {
+    let (mut log, facts) = primary_input(scenario, topology, registry, seed, loader, readers)?;
     for (name, topic) in &scenario.topics {
         let seed = RandomStream::new(seed, &[fingerprint(name.as_bytes())]).next_u64();
         let path = format!("topics.{name}");
         let spouts = spouts_of(topology, log.partitions.len());
-        log = log.beside(guarded(scenario, &path, || {
+        log = log.concat(catch_user_panic(scenario, &path, || {
             scenario.records(&path, topic, &spouts, registry, seed, loader)
         })?);
     }
-    Ok((InputLog { endless: scenario.input.endless, ..log }, facts))
+    Ok((InputLog { is_unbounded: scenario.input.endless, ..log }, facts))
 }
 
-/// Makes the records of the topic at `path`. That calls user code, whose panic is the user's error.
-fn guarded(
+/// Generates the records of the topic at `path`. A panic in user code is reported as a scenario
+/// error.
+fn catch_user_panic(
     scenario: &Scenario,
     path: &str,
-    records: impl FnOnce() -> Result<InputLog, Problem>,
-) -> Result<InputLog, Problem> {
+    records: impl FnOnce() -> Result<InputLog, Diagnostic>,
+) -> Result<InputLog, Diagnostic> {
     catch_unwind(AssertUnwindSafe(records)).unwrap_or_else(|panic| {
-        let UserText(message) = UserText::of_panic(&*panic);
+        let UserText(message) = UserText::from_panic(&*panic);
         let message =
             format!("a panic occurred while the records of `{path}` were made: {message}");
         let help = "look at the topic's generator, and at `record_key` of the spouts that read it";
-        Err(scenario.origin.problem(path, message).help(help))
+        Err(scenario.origin.error_at_value(path, message).help(help))
     })
 }
 
-/// The spouts that read the topic whose partitions begin with this one.
-fn spouts_of(topology: &Topology, first: usize) -> Vec<&dyn Spout> {
-    let all = topology.components().iter();
-    all.filter_map(|component| match &component.kind {
-        ComponentKind::Spout(spout) if usize::from(component.partitions.start) == first => {
+/// Returns the spouts that read the topic starting at `first_partition`.
+fn spouts_of(topology: &Topology, first_partition: usize) -> Vec<&dyn Spout> {
+    let components = topology.components().iter();
+    components.filter_map(|component| match &component.kind {
+        ComponentKind::Spout(spout) if usize::from(component.partitions.start) == first_partition => {
             Some(&**spout)
         }
         _ => None,
@@ -82,92 +83,92 @@ fn spouts_of(topology: &Topology, first: usize) -> Vec<&dyn Spout> {
     .collect()
 }
 
-/// The topic that is called `input`.
-fn first(
+/// Builds the topic named `input`, running the upstream scenario if there is one.
+fn primary_input(
     scenario: &Scenario,
     topology: &Topology,
     registry: &Registry,
     seed: u64,
     loader: &Loader<'_>,
     readers: &[&Scenario],
-) -> Result<Input, Problem> {
+) -> Result<Input, Diagnostic> {
     let InputSource::Topic { from, sink, isolation, settings, limit, .. } = &scenario.input.source
     else {
         let spouts = spouts_of(topology, 0);
-        let log = guarded(scenario, "input", || {
+        let log = catch_user_panic(scenario, "input", || {
             scenario.records("input", &scenario.input, &spouts, registry, seed, loader)
         })?;
         return Ok((log, None));
     };
-    let wrong = |path: &str, message: String, help: String| {
-        scenario.origin.problem(&format!("input.topic.{path}"), message).help(help)
+    let error_at = |path: &str, message: String, help: String| {
+        scenario.origin.error_at_value(&format!("input.topic.{path}"), message).help(help)
     };
-    let other = other(scenario, from, settings, "input.topic.from", loader)?;
+    let upstream = load_scenario(scenario, from, settings, "input.topic.from", loader)?;
     let readers = [&[scenario], readers].concat();
-    let text = |of: &Scenario| of.origin.written().map(|(text, _)| text.to_string());
-    if readers.iter().any(|reader| text(reader) == text(&other)) {
+    let text = |of: &Scenario| of.origin.text_and_settings().map(|(text, _)| text.to_string());
+    if readers.iter().any(|reader| text(reader) == text(&upstream)) {
         let names = readers.iter().rev().map(|reader| reader.origin.source());
         let names = names.chain([from.as_str()]).collect::<Vec<_>>().join(" reads ");
         let help = "give one of them another input, such as `words`".to_string();
-        return Err(wrong("from", format!("topics cannot form a cycle: {names}"), help));
+        return Err(error_at("from", format!("topics cannot form a cycle: {names}"), help));
     }
-    let beside = beside(from, loader);
-    let setup = Setup::make(&other, registry, seed, |other, topology| {
-        let input = input(other, topology, registry, seed, &beside, &readers)?;
+    let upstream_loader = relative_loader(from, loader);
+    let setup = Setup::build(&upstream, registry, seed, |other, topology| {
+        let input = build_input(other, topology, registry, seed, &upstream_loader, &readers)?;
         let plan = generate::plan(other, seed, input::duration(&input.0))?;
         Ok((input, plan))
     })?
-    .with_expected_rows(&beside)?;
-    if setup.from.is_some() {
+    .with_expected_rows(&upstream_loader)?;
+    if setup.savepoint.is_some() {
         let message = format!("`{from}` starts from a savepoint: its topic lacks what came before");
         let help = "read a scenario without `rescaled-from`".to_string();
-        return Err(wrong("from", message, help));
+        return Err(error_at("from", message, help));
     }
     let sink = find_sink(&setup.topology, sink.as_deref())
-        .map_err(|(message, help)| wrong("sink", format!("`{from}` {message}"), help))?;
+        .map_err(|(message, help)| error_at("sink", format!("`{from}` {message}"), help))?;
     let timeout = setup.scenario.sink.transaction_timeout;
-    let wanted = (scenario.input.partitions, *isolation, *limit);
-    let mut reader = TopicReader::new(&setup.topology, sink, timeout, wanted);
+    let read_options = (scenario.input.partitions, *isolation, *limit);
+    let mut reader = TopicReader::new(&setup.topology, sink, timeout, read_options);
     if setup.scenario.sink.queue.is_some_and(|queue| queue.remove_duplicates) {
-        reader = reader.once();
+        reader = reader.with_deduplication();
     }
-    reader.facts.scenario.clone_from(&other.name);
-    Run::new(setup).publish(reader).map_err(|why| {
+    reader.facts.scenario.clone_from(&upstream.name);
+    Run::new(setup).run_upstream(reader).map_err(|why| {
         let message = format!("the broker refuses records of `{from}`: {why}");
-        wrong("from", message, "publish smaller records".to_string())
+        error_at("from", message, "publish smaller records".to_string())
     })
 }
 
-/// Another scenario that one names at a path: a shipped one or a file.
-pub(super) fn other(
+/// Loads the shipped scenario or `.toml` file named `from`. Errors refer to the setting at `path`.
+pub(super) fn load_scenario(
     scenario: &Scenario,
     from: &str,
     settings: &[String],
     path: &str,
     loader: &Loader<'_>,
-) -> Result<Scenario, Problem> {
-    let wrong = |message: String, help: String| scenario.origin.problem(path, message).help(help);
-    let other = match from.ends_with(".toml") {
+) -> Result<Scenario, Diagnostic> {
+    let error = |message: String, help: String| scenario.origin.error_at_value(path, message).help(help);
+    let loaded = match from.ends_with(".toml") {
         true => {
-            let text = loader(from).map_err(|why| wrong(why, String::new()))?;
+            let text = loader(from).map_err(|why| error(why, String::new()))?;
             Scenario::parse_with(&text, from, settings)
         }
         false if catalog::find(from).is_some() => catalog::load(from, settings),
         false => {
             let names = catalog::list().iter().map(|entry| entry.name);
             let message = format!("`{from}` is neither a shipped scenario nor a `.toml` file");
-            return Err(wrong(message, suggest(from, names, "scenarios")));
+            return Err(error(message, suggest(from, names, "scenarios")));
         }
     };
     let table = path.rsplit_once('.').map_or("", |(table, _)| table);
-    other.map_err(|problem| match problem.source.as_str() {
-        "--set" => Problem { source: format!("{table}.settings"), ..problem },
+    loaded.map_err(|problem| match problem.source.as_str() {
+        "--set" => Diagnostic { source: format!("{table}.settings"), ..problem },
         _ => problem,
     })
 }
 
-/// Reads the files that another scenario names.
-pub(super) fn beside<'a>(
+/// Returns a loader that resolves file names relative to the scenario `from`.
+pub(super) fn relative_loader<'a>(
     from: &'a str,
     loader: &'a Loader<'a>,
 ) -> impl Fn(&str) -> Result<Cow<'static, str>, String> + use<'a> {
@@ -178,7 +179,7 @@ pub(super) fn beside<'a>(
     }
 }
 
-/// The sink with a name, or the only one.
+/// Returns the sink with this name, or the only sink if no name is given.
 fn find_sink<'a>(
     topology: &'a Topology,
     name: Option<&str>,
@@ -200,7 +201,7 @@ fn find_sink<'a>(
 }
 
 impl Setup {
-    /// Compacts the topic that the input comes from, if it is to be compacted.
+    /// Compacts the input topic if the scenario asks for compaction.
     ///
     /// # Panics
     /// If the broker refuses records that it has accepted before.
@@ -208,34 +209,34 @@ impl Setup {
         let source = &self.scenario.input.source;
         let InputSource::Topic { compacted_until: Some(share), .. } = source else { return };
         let start = input::duration(&self.log).scale(share.0.into(), 1_000_000);
-        let planted = Switches::of(|bug| self.bugs.contains(&bug));
+        let planted = BugSwitches::from_fn(|bug| self.bugs.contains(&bug));
         let partitions = (0..).zip(self.log.partitions.iter()).map(|(at, log)| {
-            // Behind those of the topic are those of others.
+            // Higher partition numbers belong to other topics.
             match at < self.scenario.input.partitions {
-                true => compacted(log, Instant::ZERO + start, planted),
+                true => compact_partition(log, Instant::ZERO + start, planted),
                 false => Ok(log.records().to_vec()),
             }
         });
         let partitions = partitions.collect::<TopicResult<_>>().expect("they come from a topic");
-        let (repeats, endless) = (Arc::clone(&self.log.repeats), self.log.endless);
-        let left = InputLog { repeats, endless, ..InputLog::new(partitions) };
+        let (repeats, endless) = (Arc::clone(&self.log.repeats), self.log.is_unbounded);
+        let remaining = InputLog { repeats, is_unbounded: endless, ..InputLog::new(partitions) };
         if let Some(facts) = &mut self.topic {
-            facts.compacted = self.log.len() - left.len();
+            facts.compacted = self.log.len() - remaining.len();
         }
-        self.published = Some(std::mem::replace(&mut self.log, left));
+        self.published = Some(std::mem::replace(&mut self.log, remaining));
     }
 }
 
 impl Run {
-    /// Runs to the end, and reads meanwhile what a sink publishes.
-    fn publish(mut self, reader: TopicReader) -> Result<Input, TopicError> {
+    /// Runs to completion while `reader` reads the sink's output.
+    fn run_upstream(mut self, reader: TopicReader) -> Result<Input, TopicError> {
         self.world.watcher_mut().topic = Some(Box::new(reader));
         let panicked = catch_unwind(AssertUnwindSafe(|| while self.advance(Instant::FAR) {}));
         let reader = self.world.watcher_mut().topic.take().expect("it was put there");
         let (log, facts) = reader.finish(self.now())?;
-        let (RunOutcome { verdict, duplicates, .. }, _) = self.ended(panicked.err());
+        let (RunOutcome { verdict, duplicates, .. }, _) = self.conclude(panicked.err());
         let held = verdict == Verdict::Holds;
-        let verdict = verdict.words();
+        let verdict = verdict.summary();
         Ok((log, Some(TopicFacts { held, verdict, repeated: duplicates.outputs, ..facts })))
     }
 }

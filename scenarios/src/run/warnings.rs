@@ -1,5 +1,5 @@
-//! Warnings about a job: watermarks that stand still, sinks without outputs, and planted bugs that
-//! break nothing.
+//! Warnings about a job: stalled watermarks, sinks without output, and planted bugs that break no
+//! invariant.
 
 use stormglass_engine::api::topology::{Component, ComponentKind, Input};
 use stormglass_engine::node::Node;
@@ -11,27 +11,27 @@ use stormglass_sql::timestamp_text;
 
 use super::Run;
 use crate::checkers::finding::Name;
-use crate::metrics::event_times::timed_bolts;
+use crate::metrics::event_times::event_time_bolts;
 use crate::oracle::order_free::event_times;
 use crate::outcome::{DEAD_LETTERS, RunOutcome, Verdict, Warning};
 
-/// A partition that holds a watermark for this time is reported.
-const STANDSTILL: Span = Span::secs(10);
+/// Minimum time that a partition must hold back a watermark to be reported.
+const STALL_THRESHOLD: Span = Span::secs(10);
 
-fn name(component: &Component) -> Name {
+fn component_name(component: &Component) -> Name {
     Name(component.name.to_string())
 }
 
 impl Run {
-    /// Samples event time in the sources.
-    pub(super) fn look_at_watermarks(&mut self) {
+    /// Samples the event time of the source tasks.
+    pub(super) fn sample_watermarks(&mut self) {
         let (world, observer) = (&self.world, self.world.watcher());
         let dataflow = &observer.checkers.dataflow;
         if !dataflow.has_timers() {
             return;
         }
         let workers =
-            self.places.each(Role::Worker).filter_map(|node| match world.process(node)? {
+            self.layout.iter_nodes(Role::Worker).filter_map(|node| match world.process(node)? {
                 Node::Worker(worker) => Some(worker),
                 _ => None,
             });
@@ -40,25 +40,25 @@ impl Run {
         self.event_times.sample(world.now(), dataflow, tasks);
     }
 
-    /// The warnings about a run that has its verdict.
+    /// Returns the warnings for a finished run.
     pub(super) fn warnings(&self, outcome: &RunOutcome) -> Vec<Warning> {
-        let mut all = Vec::new();
+        let mut warnings = Vec::new();
         if self.complete_at.is_some() {
-            all.extend(self.silent_sinks(outcome));
-            all.extend(self.standing_watermarks());
+            warnings.extend(self.silent_sinks(outcome));
+            warnings.extend(self.stalled_watermarks());
         }
         let planted = outcome.reached.iter().filter(|_| outcome.verdict == Verdict::Holds);
-        all.extend(planted.map(|&(bug, times)| match (Name(bug.to_string()), times) {
+        warnings.extend(planted.map(|&(bug, times)| match (Name(bug.to_string()), times) {
             (bug, 0) => Warning::BugNotReached { bug },
             (bug, times) => Warning::BugNotNoticed { bug, times },
         }));
-        all
+        warnings
     }
 
-    /// The sinks without outputs, except those for records that could not be used.
+    /// Warns about sinks without output, except sinks for late, timed-out or dead-letter records.
     fn silent_sinks(&self, outcome: &RunOutcome) -> Vec<Warning> {
         let (topology, records) = (&self.setup.topology, outcome.flow.records);
-        let has_rejects = |input: &Input| {
+        let is_reject_stream = |input: &Input| {
             let stream = &topology.component(input.from).streams[usize::from(input.stream.0)];
             [LATE, TIMED_OUT].contains(&stream.name.as_str())
         };
@@ -66,35 +66,36 @@ impl Run {
             matches!(of.kind, ComponentKind::Sink(_))
                 && outcome.published.get(of.name.as_str()) == Some(&0)
                 && of.name != DEAD_LETTERS
-                && !of.inputs.iter().all(has_rejects)
+                && !of.inputs.iter().all(is_reject_stream)
         });
-        silent.map(|sink| Warning::NothingPublished { sink: name(sink), records }).collect()
+        silent.map(|sink| Warning::NothingPublished { sink: component_name(sink), records }).collect()
     }
 
-    /// One warning for each source that holds a watermark at the end, or held one for long.
-    fn standing_watermarks(&self) -> Vec<Warning> {
+    /// Returns one warning per source partition that holds back a watermark at the end of the run,
+    /// or did so for at least [`STALL_THRESHOLD`].
+    fn stalled_watermarks(&self) -> Vec<Warning> {
         let (dataflow, log) = (&self.world.watcher().checkers.dataflow, &self.setup.log);
-        let (mut all, mut named) = (Vec::new(), Vec::new());
-        for component in timed_bolts(dataflow) {
-            let last = self.event_times.slowest(dataflow, component).filter(|_| log.endless);
-            let stands = last.and_then(|(source, time)| {
+        let (mut warnings, mut reported) = (Vec::new(), Vec::new());
+        for component in event_time_bolts(dataflow) {
+            let last = self.event_times.slowest(dataflow, component).filter(|_| log.is_unbounded);
+            let current_stall = last.and_then(|(source, time)| {
                 let spouts = dataflow.upstream(component).filter(|of| of.inputs.is_empty());
                 let times = spouts.flat_map(|spout| event_times(dataflow, log, spout)).flatten();
                 let waiting = times.filter(|of| Some(*of) > time.highest).count() as u64;
                 (waiting > 0).then_some((source, time.highest, Ok(waiting)))
             });
-            let stood = self.event_times.longest.get(&component.id).filter(|of| of.0 >= STANDSTILL);
-            let stood = stood.map(|&(time, source, highest)| (source, highest, Err(time)));
-            let found = stands.or(stood).filter(|(source, ..)| !named.contains(source));
+            let past_stall = self.event_times.longest_stalls.get(&component.id).filter(|of| of.0 >= STALL_THRESHOLD);
+            let stood = past_stall.map(|&(time, source, highest)| (source, highest, Err(time)));
+            let found = current_stall.or(stood).filter(|(source, ..)| !reported.contains(source));
             let Some((source @ (spout, partition), highest, extent)) = found else { continue };
-            named.push(source);
+            reported.push(source);
             let (topic, partition) = dataflow.topology.topic_of(partition);
-            let (bolt, topic) = (name(component), Name(topic.to_string()));
+            let (bolt, topic) = (component_name(component), Name(topic.to_string()));
             let newest = highest.map(|time| Name(timestamp_text(time)));
             let spout = dataflow.topology.component(spout);
-            let (strategy, spout) = (spout.timing.source, name(spout));
+            let (strategy, spout) = (spout.timing.source, component_name(spout));
             let idles = strategy.is_some_and(|(.., strategy)| strategy.idle.is_some());
-            all.push(match extent {
+            warnings.push(match extent {
                 Ok(waiting) => Warning::WatermarkStands {
                     bolt,
                     waiting,
@@ -109,6 +110,6 @@ impl Run {
                 }
             });
         }
-        all
+        warnings
     }
 }

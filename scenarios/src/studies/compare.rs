@@ -1,8 +1,9 @@
-//! Variants of a scenario under the same faults: recovery mechanisms, settings, or scenarios.
+//! Comparison of scenario variants (recovery mechanisms, settings or whole scenarios) under the
+//! same faults.
 //!
-//! A fault that waits for an event, or for the worker of a component, strikes at another time or
-//! another process once a setting changes. So the faults are taken from a run of one scenario, each
-//! with its time and its process, and the variants get these.
+//! If a fault is triggered by an event or targets the worker of a component, its time or process
+//! changes with the settings. Therefore one reference scenario runs first, and the variants replay
+//! its faults with the resolved times and processes.
 //!
 //! ```
 //! use stormglass_scenarios::studies::compare::{ScenarioComparison, Variant};
@@ -26,16 +27,16 @@ use std::sync::Arc;
 use stormglass_engine::api::topology::Topology;
 use stormglass_engine::planted::PlantedBug;
 use stormglass_format::plan::Plan;
-use stormglass_format::problem::Problem;
+use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{Guarantee, RecoveryMechanism, Scenario};
 use stormglass_sim::settings::SettingsValue;
 use stormglass_topologies::Registry;
 
 use crate::outcome::RunOutcome;
 use crate::run::Setup;
-use crate::studies::sweep::Point;
+use crate::studies::sweep::CellResults;
 use crate::studies::sweep::facts::{Measure, SweepFacts};
-use crate::studies::sweep::statistics::{Difference, Summary};
+use crate::studies::sweep::statistics::{PairedDifference, Summary};
 
 #[cfg(test)]
 mod tests;
@@ -43,20 +44,18 @@ mod tests;
 /// One of the scenarios that are compared.
 #[derive(Clone, Debug)]
 pub struct Variant {
-    /// Its name beside the others.
+    /// Display name in the comparison.
     pub label: String,
-    /// The scenario.
     pub scenario: Arc<Scenario>,
-    /// Whether the faults that strike the first scenario strike it too, and not its own.
+    /// Whether this variant replays the reference scenario's faults instead of using its own.
     pub shares_faults: bool,
 }
 
 /// Variants that run with the same seeds and faults.
 #[derive(Clone, Debug)]
 pub struct ScenarioComparison {
-    /// The scenario whose runs say when and whom faults strike.
-    aims: Arc<Scenario>,
-    /// What is compared.
+    /// Scenario whose runs determine the times and targets of the faults.
+    reference: Arc<Scenario>,
     pub variants: Vec<Variant>,
     /// Planted bugs to switch on in every run.
     pub bugs: Vec<PlantedBug>,
@@ -65,49 +64,50 @@ pub struct ScenarioComparison {
 /// The run of one variant.
 #[derive(Clone, Debug)]
 pub struct ComparedRun {
-    /// The scenario as the seed has it.
+    /// Scenario with the settings that the seed drew.
     pub scenario: Arc<Scenario>,
-    /// Its topology.
     pub topology: Arc<Topology>,
-    /// The result.
     pub outcome: RunOutcome,
 }
 
-/// Loads the files of a variant by its number, for all threads.
+/// Thread-safe file loader. The first argument is the index of the variant.
 pub type VariantLoader<'a> = dyn Fn(usize, &str) -> Result<Cow<'static, str>, String> + Sync + 'a;
 
 impl Variant {
-    /// A scenario beside the first one. If its input, faults or operations are written differently,
-    /// that is what is compared: it has faults of its own.
+    /// Creates a variant to compare with `first`. If its input, faults or operations differ from
+    /// those of `first`, they are the subject of the comparison, and the variant keeps its own
+    /// faults.
     pub fn new(label: &str, scenario: Scenario, first: &Scenario) -> Variant {
-        let parts = |scenario: &Scenario| {
+        let workload = |scenario: &Scenario| {
             let Scenario { input, topics, faults, chaos, operations, phases, .. } =
                 scenario.clone();
             (input, topics, faults, chaos, operations, phases.storm)
         };
-        let shares_faults = parts(&scenario) == parts(first);
+        let shares_faults = workload(&scenario) == workload(first);
         Variant { label: label.to_string(), scenario: Arc::new(scenario), shares_faults }
     }
 
-    /// A scenario with another recovery mechanism, and with the strongest guarantee that this
-    /// mechanism can keep for its topology. Settings that have no effect with it are left out, and
-    /// so are the scenario's own faults, some of which wait for events of another mechanism.
+    /// Creates a variant that uses `mechanism`, with the strongest guarantee that the mechanism
+    /// provides for the topology.
+    ///
+    /// Settings of other mechanisms are reset. The scenario's own faults are removed, because they
+    /// may be triggered by events of another mechanism.
     ///
     /// # Errors
-    /// Why the scenario cannot run with this mechanism.
+    /// If the scenario cannot run with this mechanism.
     pub fn recovery(
         scenario: &Scenario,
         mechanism: RecoveryMechanism,
         registry: &Registry,
-    ) -> Result<Variant, Problem> {
+    ) -> Result<Variant, Diagnostic> {
         let label = mechanism.name().to_string();
-        let strongest = mechanism.promises();
+        let strongest = mechanism.max_guarantee();
         if (scenario.recovery, scenario.guarantee) == (mechanism, strongest) {
             return Ok(Variant::new(&label, scenario.clone(), scenario));
         }
-        let Some((text, settings)) = scenario.origin.written() else {
+        let Some((text, settings)) = scenario.origin.text_and_settings() else {
             let message = "a scenario built in Rust has no keys to change";
-            return Err(Problem::new("", message));
+            return Err(Diagnostic::new("", message));
         };
         let written = scenario.origin.document();
         let defaults = Scenario::blank().write();
@@ -118,7 +118,7 @@ impl Variant {
         let mut settings = settings.to_vec();
         settings.extend(reset);
         settings.extend([format!("recovery={label}"), "fault=[]".into(), "chaos=[]".into()]);
-        let with = |guarantee: &Guarantee| {
+        let with_guarantee = |guarantee: &Guarantee| {
             let guarantee = format!("guarantee={guarantee}");
             let settings: Vec<&String> = settings.iter().chain([&guarantee]).collect();
             let scenario = Scenario::parse_with(text, scenario.origin.source(), &settings)?;
@@ -126,36 +126,37 @@ impl Variant {
             let (label, scenario) = (label.clone(), Arc::new(scenario));
             Ok(Variant { label, scenario, shares_faults: true })
         };
-        // Some sinks repeat outputs with any mechanism.
+        // Some sinks duplicate outputs under any mechanism, so fall back to weaker guarantees.
         let weaker = Guarantee::ALL.iter().filter(|guarantee| **guarantee > strongest);
-        with(&strongest).or_else(|problem| weaker.map(with).find_map(Result::ok).ok_or(problem))
+        with_guarantee(&strongest).or_else(|problem| weaker.map(with_guarantee).find_map(Result::ok).ok_or(problem))
     }
 }
 
 impl ScenarioComparison {
-    /// Compares variants under the faults of a scenario, which may be the first of them.
-    pub fn new(aims: Scenario, variants: Vec<Variant>) -> ScenarioComparison {
-        ScenarioComparison { aims: Arc::new(aims), variants, bugs: Vec::new() }
+    /// Creates a comparison under the faults of `reference`, which may itself be one of the
+    /// variants.
+    pub fn new(reference: Scenario, variants: Vec<Variant>) -> ScenarioComparison {
+        ScenarioComparison { reference: Arc::new(reference), variants, bugs: Vec::new() }
     }
 
     /// Runs all variants with a seed, in order.
     ///
     /// # Errors
-    /// A problem with one of the scenarios itself.
+    /// If the reference scenario or a variant cannot be set up.
     pub fn run(
         &self,
         registry: &Registry,
         load: &VariantLoader<'_>,
         seed: u64,
-    ) -> Result<Vec<ComparedRun>, Problem> {
-        let setup = Setup::new(&self.aims, registry, &|file| load(0, file), seed)?;
-        // It is also the run of the variant that has the same scenario.
-        let is_variant = self.variants.iter().any(|variant| *variant.scenario == *self.aims);
-        let first = self.one(setup, is_variant);
-        let plan = first.outcome.plan.by_times();
+    ) -> Result<Vec<ComparedRun>, Diagnostic> {
+        let setup = Setup::new(&self.reference, registry, &|file| load(0, file), seed)?;
+        // The reference run is reused for the variant that has the same scenario.
+        let is_variant = self.variants.iter().any(|variant| *variant.scenario == *self.reference);
+        let first = self.run_setup(setup, is_variant);
+        let plan = first.outcome.plan.pinned();
         let mut first = Some(first);
         let run = |(number, variant): (usize, &Variant)| {
-            if *variant.scenario == *self.aims
+            if *variant.scenario == *self.reference
                 && let Some(first) = first.take()
             {
                 return Ok(first);
@@ -168,12 +169,12 @@ impl ScenarioComparison {
                 }
                 false => Setup::new(scenario, registry, &load, seed)?,
             };
-            Ok(self.one(setup, true))
+            Ok(self.run_setup(setup, true))
         };
         self.variants.iter().enumerate().map(run).collect()
     }
 
-    fn one(&self, mut setup: Setup, recovery_time: bool) -> ComparedRun {
+    fn run_setup(&self, mut setup: Setup, recovery_time: bool) -> ComparedRun {
         setup.recovery_time = recovery_time;
         setup.bugs.clone_from(&self.bugs);
         let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
@@ -181,51 +182,51 @@ impl ScenarioComparison {
     }
 }
 
-/// A number by which variants are compared: one for each run.
+/// A metric by which variants are compared. Each run yields at most one value.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Aspect {
-    /// Its name for programs.
+pub struct ComparisonMetric {
+    /// Machine-readable name.
     pub name: &'static str,
-    /// Its name for people.
+    /// Display name.
     pub label: &'static str,
-    /// What is measured.
     pub measure: Measure,
 }
 
-/// All aspects, in the order of tables. Less is better in each.
-pub const ASPECTS: [Aspect; 9] = [
-    Aspect::new("recovery-time", "recovery time", Measure::RecoveryTime),
-    Aspect::new("latency-p50", "latency p50", Measure::LatencyMedian),
-    Aspect::new("latency-p99", "latency p99", Measure::Latency99),
-    Aspect::new("duplicates", "duplicate outputs", Measure::Duplicates),
-    Aspect::new("read-again", "records read again", Measure::ReadAgain),
-    Aspect::new("network", "network traffic", Measure::Network),
-    Aspect::new("disk", "disk traffic", Measure::Disk),
-    Aspect::new("cpu", "CPU time", Measure::Cpu),
-    Aspect::new("memory", "peak memory", Measure::Memory),
+/// All comparison metrics, in table order. Lower is better for each.
+pub const COMPARISON_METRICS: [ComparisonMetric; 9] = [
+    ComparisonMetric::new("recovery-time", "recovery time", Measure::RecoveryTime),
+    ComparisonMetric::new("latency-p50", "latency p50", Measure::LatencyMedian),
+    ComparisonMetric::new("latency-p99", "latency p99", Measure::Latency99),
+    ComparisonMetric::new("duplicates", "duplicate outputs", Measure::Duplicates),
+    ComparisonMetric::new("read-again", "records read again", Measure::ReadAgain),
+    ComparisonMetric::new("network", "network traffic", Measure::Network),
+    ComparisonMetric::new("disk", "disk traffic", Measure::Disk),
+    ComparisonMetric::new("cpu", "CPU time", Measure::Cpu),
+    ComparisonMetric::new("memory", "peak memory", Measure::Memory),
 ];
 
-impl Aspect {
-    const fn new(name: &'static str, label: &'static str, measure: Measure) -> Aspect {
-        Aspect { name, label, measure }
+impl ComparisonMetric {
+    const fn new(name: &'static str, label: &'static str, measure: Measure) -> ComparisonMetric {
+        ComparisonMetric { name, label, measure }
     }
 
-    /// The number of a run; none if it was not judged, or there was nothing to measure.
-    pub fn of(&self, facts: &SweepFacts) -> Option<f64> {
+    /// Returns the value for one run; `None` if the verdict is `could-not-judge` or there was
+    /// nothing to measure.
+    pub fn value(&self, facts: &SweepFacts) -> Option<f64> {
         self.measure.samples(facts).pop().filter(|_| facts.verdict != "could-not-judge")
     }
 
-    /// The numbers of all runs of a variant in a few.
-    pub fn summary(&self, runs: &Point) -> Summary {
-        let all: Vec<f64> = runs.runs.iter().filter_map(|row| self.of(&row.facts)).collect();
+    /// Returns summary statistics over all runs of a variant.
+    pub fn summary(&self, runs: &CellResults) -> Summary {
+        let all: Vec<f64> = runs.runs.iter().filter_map(|row| self.value(&row.facts)).collect();
         Summary::of(&all)
     }
 
-    /// How much more it is in one variant than in another, seed by seed. The rows of both are in
-    /// the order of the same seeds.
-    pub fn difference(&self, more: &Point, than: &Point) -> Difference {
-        let pairs = more.runs.iter().zip(&than.runs);
-        let pairs = pairs.filter_map(|(a, b)| Some(self.of(&a.facts)? - self.of(&b.facts)?));
-        Difference::of(&pairs.collect::<Vec<f64>>())
+    /// Returns the per-seed difference `variant - baseline`. Both must contain the same seeds in
+    /// the same order.
+    pub fn difference(&self, variant: &CellResults, baseline: &CellResults) -> PairedDifference {
+        let pairs = variant.runs.iter().zip(&baseline.runs);
+        let pairs = pairs.filter_map(|(a, b)| Some(self.value(&a.facts)? - self.value(&b.facts)?));
+        PairedDifference::of(&pairs.collect::<Vec<f64>>())
     }
 }

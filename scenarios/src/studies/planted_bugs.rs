@@ -1,13 +1,13 @@
 //! Planted bugs, and the invariants that must catch them.
 //!
 //! In reading order: `matrix` is the table of all planted bugs. [`worlds`] draws runs from the
-//! general catalog, [`search`] looks for all bugs in them, and [`canaries`] are searches whose
-//! result is known. [`hunt`] runs the scenario that reaches a bug soon
-//! ([`catalog::of_bugs`](stormglass_format::catalog::of_bugs)). [`fork`] compares a run with its own clone.
+//! general catalog, [`search`] looks for all bugs in those runs, and [`canaries`] are searches with
+//! a known result. [`hunt`] runs the scenario that reaches one bug quickly
+//! ([`catalog::of_bugs`](crate::catalog::of_bugs)). [`fork`] compares a run with its own clone.
 
 use stormglass_engine::api::topology::Topology;
 use stormglass_engine::planted::PlantedBug;
-use stormglass_format::problem::{Problem, suggest};
+use stormglass_format::problem::{Diagnostic, suggest};
 use stormglass_format::scenario::Scenario;
 use stormglass_sim::units::Text as _;
 
@@ -22,86 +22,85 @@ pub mod search;
 mod tests;
 pub mod worlds;
 
-use fork::ForkDiffers;
+use fork::ForkDivergence;
 
-/// Where a planted bug is.
+/// Location of a planted bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Plant {
+pub enum BugSite {
     /// In the engine.
     Bug(PlantedBug),
     /// In the topology of this name.
     Topology(&'static str),
-    /// Nowhere: a canary.
+    /// No bug is planted; used for canaries.
     Nothing,
 }
 
 /// A planted bug.
 #[derive(Clone, Copy, Debug)]
 pub struct Bug {
-    /// Name, as `--bug` takes it.
+    /// Name, as accepted by `--bug`.
     pub name: &'static str,
     /// The system, issue or document that the bug comes from.
     pub source: &'static str,
     /// Description in one clause, without a full stop.
-    pub story: &'static str,
-    /// Where it is.
-    pub plant: Plant,
-    /// Shipped scenario that reaches it soon.
+    pub description: &'static str,
+    pub site: BugSite,
+    /// Shipped scenario that reaches the bug quickly.
     pub scenario: &'static str,
     /// Settings that change the scenario, as with `--set`.
     pub settings: &'static [&'static str],
-    /// The checker that must catch it.
-    pub checker: Checker,
-    /// Why no checker can catch it, if so.
+    /// The check that must catch the bug.
+    pub checker: ExpectedCheck,
+    /// Reason why no checker can catch the bug, if none can.
     pub harmless: Option<&'static str>,
 }
 
-/// What catches a bug.
+/// The check that is expected to catch a bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Checker {
-    /// One of these invariants is the first to break. A test holds the bug's own scenario to the
-    /// first of the list; the others can come before it in other seeds and scenarios.
+pub enum ExpectedCheck {
+    /// One of these invariants must break first. A test requires the first in the list for the
+    /// bug's own scenario; the others may break earlier with other seeds and scenarios.
     Invariants(&'static [Invariant]),
     /// A run differs from its own clone.
     CheckFork,
 }
 
-/// What was noticed of a planted bug.
+/// Evidence of a planted bug.
 #[derive(Clone, Copy, Debug)]
-pub enum Noticed<'a> {
+pub enum BugEvidence<'a> {
     /// An invariant was broken in a run.
     Broken(&'a Violation, &'a Scenario, &'a Topology),
-    /// A run and its clone had different futures.
-    Fork(&'a ForkDiffers),
+    /// A run and its clone diverged.
+    Fork(&'a ForkDivergence),
 }
 
-/// Puts into words what was noticed, for people who read the results.
-pub type Wording<'a> = dyn Fn(Noticed<'_>) -> String + Sync + 'a;
+/// Callback that describes the evidence of a bug for the user.
+pub type DescribeEvidence<'a> = dyn Fn(BugEvidence<'_>) -> String + Sync + 'a;
 
 /// All planted bugs.
 pub const ALL: &[Bug] = matrix::ROWS;
 
-/// The planted bug with this name.
+/// Returns the planted bug with this name.
 ///
 /// # Errors
 /// If the name is unknown.
-pub fn find(name: &str) -> Result<&'static Bug, Problem> {
+pub fn find(name: &str) -> Result<&'static Bug, Diagnostic> {
     ALL.iter().find(|bug| bug.name == name).ok_or_else(|| {
-        let problem = Problem::new("", format!("there is no planted bug `{name}`"));
+        let problem = Diagnostic::new("", format!("there is no planted bug `{name}`"));
         problem.help(suggest(name, ALL.iter().map(|bug| bug.name), "planted bugs"))
     })
 }
 
-/// The planted bug of the engine with this name.
+/// Returns the engine bug with this name.
 ///
 /// # Errors
 /// If the name is unknown, or the bug is in a topology.
-pub fn bug(name: &str) -> Result<PlantedBug, Problem> {
+pub fn find_engine_bug(name: &str) -> Result<PlantedBug, Diagnostic> {
     PlantedBug::parse(name).map_err(|error| {
         if ALL.iter().any(|bug| bug.name == name) {
             let message = format!("`{name}` is a bug of a topology, not of the engine");
-            return Problem::new("--bug", message).help("check it with `stormglass bugs NAME`");
+            return Diagnostic::new("--bug", message).help("check it with `stormglass bugs NAME`");
         }
-        Problem::new("--bug", error.message).help(error.help)
+        Diagnostic::new("--bug", error.message).help(error.help)
     })
 }

@@ -1,5 +1,5 @@
-//! Many runs over a grid of settings: what is varied, what is kept of each run, and what the
-//! formulas say.
+//! Sweeps: many runs over a grid of settings, with their metrics and a comparison with analytical
+//! formulas.
 //!
 //! ```
 //! use stormglass_scenarios::campaign::Next;
@@ -22,16 +22,16 @@
 //! assert_eq!(swept.points[1].samples(Measure::UsefulWork).len(), 2);
 //! ```
 //!
-//! In reading order: [`grid`], what is varied; [`facts`], what is kept of a run, and what of it
-//! can be drawn; [`statistics`], many samples in a few numbers, and curves through points;
-//! [`work`], useful work held against the formulas.
+//! In reading order: [`grid`] defines the varied settings; [`facts`] has the metrics stored per run
+//! and the measures that can be plotted; [`statistics`] summarizes samples and fits curves;
+//! [`useful_work`] compares measured useful work with the formulas.
 
 use std::ops::Range;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use stormglass_format::input::Loader;
-use stormglass_format::problem::Problem;
+use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
 use stormglass_topologies::Registry;
 
@@ -50,48 +50,48 @@ use facts::{Measure, SweepFacts};
 use grid::Grid;
 use statistics::Summary;
 
-/// A scenario at every cell of a grid, over some seeds. Its runs are numbered from 0: cell by
-/// cell, and in each cell seed by seed.
+/// A scenario run at every cell of a grid with a range of seeds. Runs are numbered from 0, by cell
+/// and then by seed.
 #[derive(Clone, Debug)]
 pub struct Sweep {
-    /// What is varied.
     pub grid: Grid,
-    /// The scenario at each cell.
+    /// Scenario of each cell.
     pub cells: Vec<Arc<Scenario>>,
-    /// The seeds of each cell: the same in all of them, so that they meet the same chance.
+    /// Seeds to run. All cells use the same seeds, so that they see the same random draws.
     pub seeds: Range<u64>,
     /// Whether the recovery time is measured, which doubles the work; true by default.
     pub recovery_time: bool,
 }
 
-/// One run of a sweep.
+/// Result of one run of a sweep.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Row {
-    /// The number of its cell.
+pub struct SweepRow {
+    /// Index of the cell.
     pub cell: usize,
-    /// The cell by its labels, one of each axis.
+    /// Labels of the cell, one per axis.
     pub at: Vec<String>,
-    /// The seed. Written as text: JSON has no 64-bit integers.
+    /// Serialized as a string, because JSON has no 64-bit integers.
     #[serde(with = "seed_as_text")]
     pub seed: u64,
-    /// What was kept of it.
+    /// Metrics of the run.
     #[serde(flatten)]
     pub facts: SweepFacts,
 }
 
 impl Sweep {
-    /// The scenario laid out over a grid.
+    /// Creates a sweep by applying the settings of each cell to `base`.
     ///
     /// # Errors
-    /// The first cell that makes no sense, or if the scenario was built in Rust.
-    pub fn new(base: &Scenario, grid: Grid, seeds: Range<u64>) -> Result<Sweep, Problem> {
-        let Some((text, settings)) = base.origin.written() else {
+    /// If the settings of a cell are invalid, the sweep has more than 2^64 runs, or the scenario
+    /// was built in Rust.
+    pub fn new(base: &Scenario, grid: Grid, seeds: Range<u64>) -> Result<Sweep, Diagnostic> {
+        let Some((text, settings)) = base.origin.text_and_settings() else {
             let message = "a scenario built in Rust has no keys to vary";
-            return Err(Problem::new("", message));
+            return Err(Diagnostic::new("", message));
         };
         if (seeds.end - seeds.start).checked_mul(grid.cells() as u64).is_none() {
             let message = "the sweep has more than 2^64 runs";
-            return Err(Problem::new("--seeds", message).help("write fewer seeds, e.g. 20"));
+            return Err(Diagnostic::new("--seeds", message).help("write fewer seeds, e.g. 20"));
         }
         let cell = |number: usize| {
             let mut all = settings.to_vec();
@@ -102,119 +102,119 @@ impl Sweep {
         Ok(Sweep { grid, cells, seeds, recovery_time: true })
     }
 
-    /// How many runs there are.
+    /// Returns the total number of runs.
     pub fn runs(&self) -> u64 {
-        self.cells.len() as u64 * self.of_a_cell()
+        self.cells.len() as u64 * self.runs_per_cell()
     }
 
-    fn of_a_cell(&self) -> u64 {
+    fn runs_per_cell(&self) -> u64 {
         self.seeds.end - self.seeds.start
     }
 
-    /// The number of the run of a cell and a seed.
-    pub fn number(&self, cell: usize, seed: u64) -> u64 {
-        cell as u64 * self.of_a_cell() + (seed - self.seeds.start)
+    /// Returns the number of the run with this cell and seed.
+    pub fn run_number(&self, cell: usize, seed: u64) -> u64 {
+        cell as u64 * self.runs_per_cell() + (seed - self.seeds.start)
     }
 
-    /// Runs those whose numbers are wanted; hands over their rows in order, whatever order they
-    /// end in.
+    /// Executes the runs whose numbers `is_selected` accepts. Passes the rows to `on_row` in the
+    /// order of their numbers.
     ///
     /// # Errors
-    /// The first run's problem with the scenario itself.
+    /// The first error in setting up a run.
     pub fn run(
         &self,
         registry: &Registry,
         loader: &SharedLoader<'_>,
         jobs: usize,
-        wanted: &(dyn Fn(u64) -> bool + Sync),
-        each: impl FnMut(Row) -> Next,
-    ) -> Result<(), Problem> {
-        let one = |number: u64| self.one(registry, &|file| loader(file), number);
-        campaign::run(&one, jobs, 0..self.runs(), wanted, each)
+        is_selected: &(dyn Fn(u64) -> bool + Sync),
+        on_row: impl FnMut(SweepRow) -> Next,
+    ) -> Result<(), Diagnostic> {
+        let run_one = |number: u64| self.run_one(registry, &|file| loader(file), number);
+        campaign::run(&run_one, jobs, 0..self.runs(), is_selected, on_row)
     }
 
-    /// One run, by its number.
+    /// Executes the run with this number.
     ///
     /// # Errors
-    /// A problem with the scenario itself.
-    pub fn one(&self, registry: &Registry, load: &Loader<'_>, number: u64) -> Result<Row, Problem> {
-        let cell = (number / self.of_a_cell()) as usize;
-        let seed = self.seeds.start + number % self.of_a_cell();
+    /// If the run cannot be set up.
+    pub fn run_one(&self, registry: &Registry, load: &Loader<'_>, number: u64) -> Result<SweepRow, Diagnostic> {
+        let cell = (number / self.runs_per_cell()) as usize;
+        let seed = self.seeds.start + number % self.runs_per_cell();
         let scenario = &self.cells[cell];
         let setup = Setup::new(scenario, registry, load, seed)?;
         let outcome = Setup { recovery_time: self.recovery_time, ..setup }.run();
         let facts = SweepFacts::of(&outcome, scenario);
-        Ok(Row { cell, at: self.grid.labels(cell), seed, facts })
+        Ok(SweepRow { cell, at: self.grid.labels(cell), seed, facts })
     }
 }
 
-/// What came of a sweep, cell by cell.
+/// Results of a sweep, grouped by cell.
 #[derive(Clone, Debug)]
-pub struct Swept {
-    /// What was varied.
+pub struct SweepResults {
     pub grid: Grid,
-    /// The cells, in order; a cell that was not run has no runs.
-    pub points: Vec<Point>,
+    /// Results per cell, in cell order. A cell that was not run has no runs.
+    pub points: Vec<CellResults>,
 }
 
 /// The runs of one cell.
 #[derive(Clone, Debug, Default)]
-pub struct Point {
-    /// In the order of their seeds.
-    pub runs: Vec<Row>,
+pub struct CellResults {
+    /// Sorted by seed.
+    pub runs: Vec<SweepRow>,
 }
 
-impl Swept {
-    /// Sorts rows into their cells, whatever order they come in.
-    pub fn new(grid: &Grid, rows: impl IntoIterator<Item = Row>) -> Swept {
-        let mut points = vec![Point::default(); grid.cells()];
+impl SweepResults {
+    /// Groups rows, given in any order, by cell.
+    pub fn new(grid: &Grid, rows: impl IntoIterator<Item = SweepRow>) -> SweepResults {
+        let mut points = vec![CellResults::default(); grid.cells()];
         for row in rows {
             points[row.cell].runs.push(row);
         }
         points.iter_mut().for_each(|point| point.runs.sort_by_key(|row| row.seed));
-        Swept { grid: grid.clone(), points }
+        SweepResults { grid: grid.clone(), points }
     }
 
-    /// How many runs there are.
+    /// Returns the total number of runs.
     pub fn runs(&self) -> u64 {
         self.points.iter().map(|point| point.runs.len() as u64).sum()
     }
 
-    /// The cells where all axes but one stand at given points, with the numbers of that axis;
-    /// points of it that are no numbers are left out.
-    pub fn along(&self, axis: usize, others: &[usize]) -> Vec<(f64, &Point)> {
+    /// Returns the cells along `axis`, each with its numeric value on that axis. `others` gives the
+    /// point index for each of the other axes. Non-numeric points are skipped.
+    pub fn along_axis(&self, axis: usize, others: &[usize]) -> Vec<(f64, &CellResults)> {
         let axes = &self.grid.axes;
         let numbers = axes[axis].points.iter().enumerate();
         let numbers = numbers.filter_map(|(at, point)| point.number.map(|number| (at, number)));
         let cell = |at: usize| {
             let mut others = others.iter();
-            axes.iter().enumerate().fold(0, |cell, (number, of)| {
+            axes.iter().enumerate().fold(0, |cell, (number, grid_axis)| {
                 let at = if number == axis { at } else { *others.next().unwrap_or(&0) };
-                cell * of.points.len() + at
+                cell * grid_axis.points.len() + at
             })
         };
         numbers.map(|(at, number)| (number, &self.points[cell(at)])).collect()
     }
 }
 
-impl Point {
-    /// All samples of a measure, run after run.
+impl CellResults {
+    /// Returns the samples of `measure` from all runs, in seed order.
     pub fn samples(&self, measure: Measure) -> Vec<f64> {
         self.runs.iter().flat_map(|run| measure.samples(&run.facts)).collect()
     }
 
-    /// They in a few numbers.
+    /// Returns summary statistics of the samples of `measure`.
     pub fn summary(&self, measure: Measure) -> Summary {
         Summary::of(&self.samples(measure))
     }
 
-    /// The number of runs whose recovery time is unknown, and the reason of the first one.
+    /// Returns the number of runs whose recovery time is unknown, and the reason for the first of
+    /// them.
     pub fn unknown_recoveries(&self) -> Option<(u64, UnknownRecovery)> {
         let mut reasons = self.runs.iter().filter_map(|run| run.facts.recovery_unknown);
         reasons.next().map(|first| (reasons.count() as u64 + 1, first))
     }
 
-    /// How many runs did not hold.
+    /// Returns the number of runs whose verdict is not `holds`.
     pub fn failed(&self) -> usize {
         self.runs.iter().filter(|run| run.facts.verdict != "holds").count()
     }
@@ -223,11 +223,11 @@ impl Point {
 mod seed_as_text {
     use serde::{Deserialize, Deserializer, Serializer, de};
 
-    pub(crate) fn serialize<S: Serializer>(n: &u64, to: S) -> Result<S::Ok, S::Error> {
-        to.serialize_str(&n.to_string())
+    pub(crate) fn serialize<S: Serializer>(n: &u64, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&n.to_string())
     }
-    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
-        let text = String::deserialize(from)?;
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
+        let text = String::deserialize(deserializer)?;
         text.parse().map_err(|_| de::Error::custom(format!("`{text}` is no number")))
     }
 }

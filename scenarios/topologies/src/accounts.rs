@@ -1,10 +1,10 @@
-//! Accounts whose balances follow from events alone, and a view of them.
+//! Event-sourced account balances, and a materialized view of them.
 //!
-//! A record is the name of an account. What happens to it follows from the record and its arrival:
-//! somebody pays in, withdraws, or closes the account. `accounts` refuses what the balance does not
-//! allow, and publishes each new balance; one that is null belongs to an account that was closed.
+//! A record is the name of an account. A hash of the record and its arrival time selects a deposit,
+//! a withdrawal or the closing of the account. `accounts` rejects overdrafts and publishes each new
+//! balance. A null balance means that the account was closed.
 //!
-//! `balances` keeps a view of what `accounts` publishes: it reads a topic, which can be compacted.
+//! `balances` maintains a view of the topic that `accounts` publishes. The topic may be compacted.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use stormglass_sim::hash::fingerprint;
 
 use super::topic::{self, TopicSpout};
 
-/// Emits each record as a payment. One of 0 closes the account.
+/// Emits each record as a payment. An amount of 0 closes the account.
 #[derive(Clone, Debug)]
 pub struct Payments;
 
@@ -29,15 +29,15 @@ impl Spout for Payments {
         declarer.stream(&["account", "amount"]);
     }
     fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
-        let drawn = fingerprint(record.text.as_bytes()) ^ record.arrival.nanos();
-        let drawn = fingerprint(&drawn.to_le_bytes());
+        let hash = fingerprint(record.text.as_bytes()) ^ record.arrival.nanos();
+        let drawn = fingerprint(&hash.to_le_bytes());
         let amount = if drawn.is_multiple_of(20) { 0 } else { (drawn >> 8) as i64 % 200 - 100 };
         out.emit(&[Value::from(&record.text), amount.into()]);
         Ok(())
     }
 }
 
-/// The event that ends an account; all others are amounts.
+/// Event that closes an account. All other events are amounts.
 const CLOSED: &str = "closed";
 
 fn decide(balance: &Value, payment: &[Value]) -> Vec<Value> {
@@ -66,7 +66,7 @@ pub fn topology() -> TopologyBuilder {
     builder
 }
 
-/// The last balance of each account in the topic.
+/// Oracle that computes the last balance of each account in the topic.
 #[derive(Debug)]
 struct LastBalances;
 

@@ -1,7 +1,7 @@
-//! How often were the pages of an editor visited? Ready-made bolts answer requests of visitors.
+//! Page views per editor, served on request. Built only from ready-made bolts.
 //!
-//! A record is the name of a page. Visitors with small numbers are editors: a page belongs to the
-//! one who visited it last. Some visitors want to know how an editor is doing.
+//! A record is the name of a page. Visitors with small numbers are editors, and a page belongs to
+//! the editor who visited it last. Some visits also request the view count of an editor.
 
 use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::api::stream::DEFAULT_STREAM;
@@ -14,25 +14,26 @@ use super::visits::PageViews;
 
 /// Number of editors.
 const EDITORS: i64 = 20;
-/// One visit of this number comes with a request.
-const ASKS: i64 = 10;
+/// One in this number of visits carries a request.
+const REQUEST_EVERY: i64 = 10;
 
 fn visitor(tuple: &Tuple<'_>) -> i64 {
     tuple.values[1].as_int().unwrap_or(0)
 }
 
-/// The visitor's number asks, and the time names the request.
+/// Returns the request of a visit, if any. The visit's time is the request ID, and the visitor's
+/// number selects the editor.
 fn request(tuple: &Tuple<'_>) -> Vec<Vec<Value>> {
     let time = &tuple.values[2];
-    let asks = time.as_int().is_some_and(|time| time % ASKS == 0);
-    if asks { vec![vec![time.clone(), Value::Int(visitor(tuple) % EDITORS)]] } else { vec![] }
+    let has_request = time.as_int().is_some_and(|time| time % REQUEST_EVERY == 0);
+    if has_request { vec![vec![time.clone(), Value::Int(visitor(tuple) % EDITORS)]] } else { vec![] }
 }
 
 /// `visits` -> `with-editor`, with the table `editors` -> `views` by editor, which answers
 /// `requests` -> `replies`.
 pub fn topology() -> TopologyBuilder {
     let mut builder = TopologyBuilder::new("editor-views");
-    PageViews::default().visits(&mut builder);
+    PageViews::default().add_spout(&mut builder);
     let editors = Transform::filter(&["page", "visitor"], |visit| visitor(visit) < EDITORS);
     builder.bolt("editors", editors, 1).shuffle("visits");
     let table = Transform::map(&["page", "editor"], |visit| visit.values.to_vec());

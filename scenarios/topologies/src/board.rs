@@ -1,8 +1,8 @@
-//! The board of every airport: what its departures have lately been like, with every kind of state.
+//! A departure board per airport with recent delay statistics. Uses every kind of state.
 //!
-//! Rows are those of [`flights`]. `alerts` tells every task of `board` about very
-//! late flights; `board` keeps what it shows for each airport; `batch` collects what the boards
-//! show, and passes on the sums of eight at a time (or more, after a restore by fewer tasks).
+//! The input rows are those of [`flights`]. `alerts` broadcasts very late flights to all tasks of
+//! `board`. `board` keeps the statistics of each airport. `batch` buffers the updates and emits the
+//! sums of every eight (or more, after a restore with fewer tasks).
 
 use std::sync::Arc;
 
@@ -20,36 +20,36 @@ use stormglass_sim::time::Span;
 
 use super::flights::{self, Clean, FLIGHTS, LineSpout};
 
-/// The last delays of an airport, at most `SHOWN` of them, and none that is older than 4 s.
+/// Last delays of an airport: at most `MAX_RECENT`, and none older than 4 s.
 pub const RECENT: ListState = ListState::new(0, "recent").ttl(Ttl::new(Span::secs(4)));
-/// How many flights went to each destination.
-pub const TO: MapState = MapState::new(1, "to");
+/// Number of flights per destination.
+pub const DESTINATIONS: MapState = MapState::new(1, "to");
 /// The longest delay.
 pub const WORST: ReducingState = ReducingState::new(2, "worst", |a, b| a.max(b).clone());
 /// The mean delay.
 pub const MEAN: AggregatingState = AggregatingState::new(3, "mean", &Mean);
-/// How many flights were how late.
-pub const SPREAD: UserState = UserState::new(4, "spread", &Histogram);
-/// Where the last flight went; forgotten if nobody looks for 2 s.
-pub const LAST: ValueState = ValueState::new(5, "last").ttl(Ttl::since_read(Span::secs(2)));
-/// The longest alert of each airport.
+/// Histogram of delays.
+pub const DELAY_HISTOGRAM: UserState = UserState::new(4, "spread", &Histogram);
+/// Destination of the last flight. Expires if it is not accessed for 2 s.
+pub const LAST_DESTINATION: ValueState = ValueState::new(5, "last").ttl(Ttl::since_read(Span::secs(2)));
+/// Longest alerted delay of each airport.
 pub const ALERTS: BroadcastState = BroadcastState::new(0, "alerts");
-/// What waits for the rest of its batch.
+/// Buffered updates of the current batch.
 pub const WAITING: OperatorListState = OperatorListState::new(0, "waiting");
 
-/// Delays that a board shows.
-const SHOWN: usize = 6;
-/// Boards to a batch.
-const BATCH: usize = 8;
-/// From how many minutes on everybody is told.
+/// Maximum number of recent delays kept per airport.
+const MAX_RECENT: usize = 6;
+/// Number of board updates per batch.
+const BATCH_SIZE: usize = 8;
+/// Minimum delay in minutes for which an alert is broadcast.
 const VERY_LATE: i64 = 60;
 
-/// The mean of whole numbers, rounded down: their number and their sum.
+/// Mean of integers, rounded down. The accumulator is a count and a sum.
 #[derive(Clone, Copy, Debug)]
 pub struct Mean;
 
-fn pair(of: &Value) -> (i64, i64) {
-    match of {
+fn pair(value: &Value) -> (i64, i64) {
+    match value {
         Value::List(pair) => (pair[0].as_int().unwrap_or(0), pair[1].as_int().unwrap_or(0)),
         _ => (0, 0),
     }
@@ -65,8 +65,8 @@ impl Aggregate for Mean {
         *accumulator = Value::List(Arc::new(vec![Value::Int(count + 1), Value::Int(sum)]));
     }
     fn merge(&self, accumulator: &mut Value, other: &Value) {
-        let ((count, sum), (more, further)) = (pair(accumulator), pair(other));
-        let both = vec![Value::Int(count + more), Value::Int(sum + further)];
+        let ((count, sum), (other_count, other_sum)) = (pair(accumulator), pair(other));
+        let both = vec![Value::Int(count + other_count), Value::Int(sum + other_sum)];
         *accumulator = Value::List(Arc::new(both));
     }
     fn result(&self, accumulator: &Value) -> Value {
@@ -75,49 +75,48 @@ impl Aggregate for Mean {
     }
 }
 
-/// Counts whole numbers by their number of decimal digits, which is below `DIGITS`.
+/// Histogram of integers by their number of decimal digits.
 #[derive(Clone, Copy, Debug)]
 pub struct Histogram;
 
-/// Kinds of numbers of digits; those of more digits are counted with the last.
-const DIGITS: usize = 5;
+/// Number of histogram buckets. The last also counts all longer numbers.
+const BUCKETS: usize = 5;
 
-/// The counts of a histogram, to be changed.
-fn counts(state: &mut Value) -> &mut [Value] {
+fn counts_mut(state: &mut Value) -> &mut [Value] {
     match state {
         Value::List(counts) => &mut Arc::make_mut(counts)[..],
         _ => &mut [],
     }
 }
 
-fn digits(of: &Value) -> usize {
-    let magnitude = of.as_int().unwrap_or(0).unsigned_abs();
-    (magnitude.checked_ilog10().map_or(0, |log| log as usize + 1)).min(DIGITS - 1)
+fn bucket(value: &Value) -> usize {
+    let magnitude = value.as_int().unwrap_or(0).unsigned_abs();
+    (magnitude.checked_ilog10().map_or(0, |log| log as usize + 1)).min(BUCKETS - 1)
 }
 
 impl StateFactory for Histogram {
     fn create(&self) -> Value {
-        Value::List(Arc::new(vec![Value::Int(0); DIGITS]))
+        Value::List(Arc::new(vec![Value::Int(0); BUCKETS]))
     }
     fn get(&self, state: &Value, about: &Value) -> Option<Value> {
         match state {
-            Value::List(counts) => counts.get(digits(about)).cloned(),
+            Value::List(counts) => counts.get(bucket(about)).cloned(),
             _ => None,
         }
     }
     fn put(&self, state: &mut Value, about: &Value, value: Value) {
-        if let Some(count) = counts(state).get_mut(digits(about)) {
+        if let Some(count) = counts_mut(state).get_mut(bucket(about)) {
             *count = value;
         }
     }
     fn add(&self, state: &mut Value, item: &Value) {
-        if let Some(Value::Int(count)) = counts(state).get_mut(digits(item)) {
+        if let Some(Value::Int(count)) = counts_mut(state).get_mut(bucket(item)) {
             *count += 1;
         }
     }
     fn merge(&self, state: &mut Value, other: &Value) {
         let Value::List(more) = other else { return };
-        for (count, more) in counts(state).iter_mut().zip(more.iter()) {
+        for (count, more) in counts_mut(state).iter_mut().zip(more.iter()) {
             *count = Value::Int(count.as_int().unwrap_or(0) + more.as_int().unwrap_or(0));
         }
     }
@@ -126,7 +125,7 @@ impl StateFactory for Histogram {
     }
 }
 
-/// Passes very late flights on to everybody.
+/// Emits very late flights, which are broadcast to all boards.
 #[derive(Clone, Debug)]
 pub struct Alerts;
 
@@ -143,7 +142,7 @@ impl Bolt for Alerts {
     }
 }
 
-/// Shows what the departures from each airport are like.
+/// Emits the departure statistics of each airport.
 #[derive(Clone, Debug)]
 pub struct Board;
 
@@ -152,15 +151,15 @@ impl Bolt for Board {
         declarer
             .stream(&["origin", "recent", "again", "worst", "mean", "alerts"])
             .state(RECENT)
-            .state(TO)
+            .state(DESTINATIONS)
             .state(WORST)
             .state(MEAN)
-            .state(SPREAD)
-            .state(LAST)
+            .state(DELAY_HISTOGRAM)
+            .state(LAST_DESTINATION)
             .state(ALERTS);
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        // Alerts of several tasks come to each board in another order: the largest wins everywhere.
+        // Each task receives alerts in its own order. Keeping the maximum makes all tasks agree.
         if let [origin, delay] = tuple.values {
             let worse = ALERTS.get(cx, origin).is_none_or(|worst| worst < delay);
             if worse {
@@ -171,22 +170,22 @@ impl Bolt for Board {
         let [origin, destination, delay] = tuple.values else { return Ok(()) };
         RECENT.add(cx, delay.clone());
         let recent: Vec<Value> = RECENT.get(cx).cloned().collect();
-        if recent.len() > SHOWN {
-            RECENT.put(cx, recent[recent.len() - SHOWN..].iter().cloned());
+        if recent.len() > MAX_RECENT {
+            RECENT.put(cx, recent[recent.len() - MAX_RECENT..].iter().cloned());
         }
-        let flown = TO.get(cx, destination).and_then(Value::as_int).unwrap_or(0) + 1;
-        TO.put(cx, destination.clone(), flown.into());
-        if TO.entries(cx).len() > 12 {
-            TO.clear(cx);
+        let flown = DESTINATIONS.get(cx, destination).and_then(Value::as_int).unwrap_or(0) + 1;
+        DESTINATIONS.put(cx, destination.clone(), flown.into());
+        if DESTINATIONS.entries(cx).len() > 12 {
+            DESTINATIONS.clear(cx);
         }
         WORST.add(cx, delay.clone());
         MEAN.add(cx, delay);
-        SPREAD.add(cx, delay);
-        if SPREAD.get(cx, delay) >= Some(Value::Int(100)) {
-            SPREAD.put(cx, delay, Value::Int(0));
+        DELAY_HISTOGRAM.add(cx, delay);
+        if DELAY_HISTOGRAM.get(cx, delay) >= Some(Value::Int(100)) {
+            DELAY_HISTOGRAM.put(cx, delay, Value::Int(0));
         }
-        let again = LAST.get(cx) == Some(destination);
-        LAST.put(cx, destination.clone());
+        let again = LAST_DESTINATION.get(cx) == Some(destination);
+        LAST_DESTINATION.put(cx, destination.clone());
         let worst = WORST.get(cx).cloned().unwrap_or(Value::Null);
         let mean = MEAN.get(cx).unwrap_or(Value::Null);
         let alerts = ALERTS.entries(cx).len() as i64;
@@ -196,7 +195,8 @@ impl Bolt for Board {
     }
 }
 
-/// Passes on the sums of a batch (the buffering sink of Flink's documentation of operator state).
+/// Emits the sums of each batch. Modelled on the buffering sink in Flink's documentation of
+/// operator state.
 #[derive(Clone, Debug)]
 pub struct BatchSums;
 
@@ -208,9 +208,9 @@ impl Bolt for BatchSums {
         let [_, recent, _, _, mean, _] = tuple.values else { return Ok(()) };
         WAITING.add(cx, Value::List(Arc::new(vec![recent.clone(), mean.clone()])));
         let waiting = WAITING.get(cx);
-        // Fewer tasks than before have more than a batch to begin with.
+        // After a restore with fewer tasks, the buffer can hold more than one batch.
         let boards = waiting.len();
-        if boards >= BATCH {
+        if boards >= BATCH_SIZE {
             let sums = waiting.map(pair).fold((0, 0), |(a, b), (c, d)| (a + c, b + d));
             WAITING.clear(cx);
             cx.emit(&[(boards as i64).into(), sums.0.into(), sums.1.into()]);
@@ -219,7 +219,8 @@ impl Bolt for BatchSums {
     }
 }
 
-/// `flights` -> `clean` -> `board` by origin, with `alerts` to all of it -> `batch` -> `publish`.
+/// `flights` -> `clean` -> `board` by origin -> `batch` -> `publish`, with `alerts` broadcast to
+/// `board`.
 pub fn topology() -> TopologyBuilder {
     let mut builder = TopologyBuilder::new("flight-board");
     builder.spout("flights", LineSpout, 2);

@@ -1,7 +1,8 @@
-//! Word count over what may not be words: two ways with a record that nobody can read.
+//! Word count with two ways of handling malformed records.
 //!
-//! `checked-words` sends it to the dead letters with its reason, once, and goes on. `strict-words`
-//! gives up on it: its worker dies, is started again, reads the record again, and dies again.
+//! `checked-words` sends a malformed record to the dead letters once, with the reason, and
+//! continues. `strict-words` fails on it: the worker dies, restarts, reads the record again, and
+//! dies again.
 
 use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::api::component::{Bolt, BoltContext, ComponentError, Outcome};
@@ -11,13 +12,13 @@ use stormglass_engine::api::value::Value;
 
 use super::words::{Count, Words};
 
-/// The stream of what are words.
+/// Stream of valid words.
 pub const WORDS: &str = "words";
-/// The stream of what are not.
+/// Stream of malformed records.
 pub const DEAD_LETTERS: &str = "dead-letters";
 
-/// Why a text is no word: words are of small letters.
-fn flaw(text: &str) -> Option<&'static str> {
+/// Returns the reason why `text` is not a word, if any. A word consists of lowercase ASCII letters.
+fn rejection_reason(text: &str) -> Option<&'static str> {
     match text.bytes().all(|letter| letter.is_ascii_lowercase()) {
         true if text.is_empty() => Some("an empty word"),
         true => None,
@@ -25,7 +26,7 @@ fn flaw(text: &str) -> Option<&'static str> {
     }
 }
 
-/// Passes words on, and what is none to the dead letters.
+/// Forwards words, and sends malformed records to the dead letters.
 #[derive(Clone, Debug)]
 pub struct Check;
 
@@ -35,7 +36,7 @@ impl Bolt for Check {
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let text = &tuple.values[0];
-        match flaw(text.as_str().unwrap_or_default()) {
+        match rejection_reason(text.as_str().unwrap_or_default()) {
             None => cx.emit_to(WORDS, std::slice::from_ref(text)),
             Some(reason) => cx.emit_to(DEAD_LETTERS, &[text.clone(), Value::from(reason)]),
         }
@@ -43,7 +44,7 @@ impl Bolt for Check {
     }
 }
 
-/// Passes words on, and fails on what is none.
+/// Forwards words, and fails on a malformed record.
 #[derive(Clone, Debug)]
 pub struct Strict;
 
@@ -53,7 +54,7 @@ impl Bolt for Strict {
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let text = &tuple.values[0];
-        match flaw(text.as_str().unwrap_or_default()) {
+        match rejection_reason(text.as_str().unwrap_or_default()) {
             None => cx.emit_to(WORDS, std::slice::from_ref(text)),
             Some(reason) => return Err(ComponentError(reason.into())),
         }
@@ -61,26 +62,26 @@ impl Bolt for Strict {
     }
 }
 
-/// `words` -> `check` -> `count` by word -> `publish`, and what is no word to `dead-letters`.
+/// `words` -> `check` -> `count` by word -> `publish`, and malformed records to `dead-letters`.
 pub fn checked() -> TopologyBuilder {
     let mut builder = TopologyBuilder::new("checked-words");
     builder.spout("words", Words, 2);
     builder.bolt("check", Check, 2).shuffle("words");
-    count(&mut builder);
+    add_counting(&mut builder);
     builder.sink("dead-letters", 1).shuffle_stream("check", DEAD_LETTERS).key(&["text"]);
     builder
 }
 
-/// The same without dead letters: `check` fails on what is no word.
+/// Like [`checked`], but `check` fails on a malformed record.
 pub fn strict() -> TopologyBuilder {
     let mut builder = TopologyBuilder::new("strict-words");
     builder.spout("words", Words, 2);
     builder.bolt("check", Strict, 2).shuffle("words");
-    count(&mut builder);
+    add_counting(&mut builder);
     builder
 }
 
-fn count(builder: &mut TopologyBuilder) {
+fn add_counting(builder: &mut TopologyBuilder) {
     builder.bolt("count", Count, 4).fields_stream("check", WORDS, &["word"]);
     builder.sink("publish", 2).shuffle("count").key(&["word"]);
     builder.commutative();

@@ -1,5 +1,5 @@
-//! Documents: a record names one that is edited. Each weighs a megabyte, so that state is heavy
-//! while a simulated one is light.
+//! Document edits, for testing large state. A record is the name of an edited document. Each
+//! document counts as a megabyte of state, but takes little real memory.
 
 use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::api::component::{Bolt, BoltContext, Outcome};
@@ -10,10 +10,10 @@ use stormglass_engine::api::value::Value;
 
 use super::words::Words;
 
-/// How often a document was edited; a document weighs 1 MB.
+/// Number of edits of a document. Counts as 1 MB of state.
 pub const DOCUMENT: ValueState = ValueState::new(0, "document").weight(1_000_000);
 
-/// Keeps the documents, and emits the name of each that is edited, with how often it was.
+/// Stores the documents, and emits the name and edit count of each edited one.
 #[derive(Clone, Debug)]
 pub struct Shelf;
 

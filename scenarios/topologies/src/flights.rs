@@ -1,7 +1,7 @@
-//! Flight delays: a record is a row `departure,origin,destination,delay,distance`; how late are the
-//! flights from each airport and on each route?
+//! Flight delays per airport and per route. A record is a row
+//! `departure,origin,destination,delay,distance`.
 //!
-//! Rows that are not of this form go to the dead letters, each with its reason.
+//! Malformed rows go to the dead letters, each with the reason.
 
 use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
@@ -10,14 +10,14 @@ use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::tuple::Tuple;
 use stormglass_engine::api::value::Value;
 
-/// How many flights have been seen.
+/// Number of flights.
 pub const COUNT: ValueState = ValueState::new(0, "count");
-/// Their delay in minutes, added up.
+/// Total delay in minutes.
 pub const TOTAL: ValueState = ValueState::new(1, "total");
 
-/// The stream of rows that are flights.
+/// Stream of valid flights.
 pub const FLIGHTS: &str = "flights";
-/// The stream of rows that are not.
+/// Stream of malformed rows.
 pub const DEAD_LETTERS: &str = "dead-letters";
 
 /// Emits each record as a line.
@@ -34,7 +34,7 @@ impl Spout for LineSpout {
     }
 }
 
-/// Takes lines apart.
+/// Parses lines into flights, and sends malformed ones to the dead letters.
 #[derive(Clone, Debug)]
 pub struct Clean;
 
@@ -56,22 +56,22 @@ impl Bolt for Clean {
     }
 }
 
-/// What a row says.
+/// A parsed row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Flight<'a> {
-    /// The airport it left, as three capital letters.
+    /// Departure airport, as three capital letters.
     pub origin: &'a str,
-    /// The airport it went to.
+    /// Arrival airport, as three capital letters.
     pub destination: &'a str,
-    /// How late it was in minutes; below zero if early.
+    /// Delay in minutes; negative if the flight was early.
     pub delay: i64,
 }
 
 impl<'a> Flight<'a> {
-    /// Reads a row strictly.
+    /// Parses a row strictly.
     ///
     /// # Errors
-    /// The reason, if it is not of the form `2001-01-13T14:56,SAN,SJC,32,418`.
+    /// If the row is not of the form `2001-01-13T14:56,SAN,SJC,32,418`.
     pub fn parse(row: &'a str) -> Result<Flight<'a>, &'static str> {
         let mut columns = row.split(',');
         let mut next = || columns.next().ok_or("fewer than 5 columns");
@@ -80,7 +80,7 @@ impl<'a> Flight<'a> {
         if columns.next().is_some() {
             return Err("more than 5 columns");
         }
-        if !is_minute(departure.as_bytes()) {
+        if !is_timestamp(departure.as_bytes()) {
             return Err("the departure is not a date and time");
         }
         if !is_airport(origin.as_bytes()) || !is_airport(destination.as_bytes()) {
@@ -90,14 +90,14 @@ impl<'a> Flight<'a> {
             Some(minutes) => (-1, minutes),
             None => (1, delay),
         };
-        let minutes = whole(minutes.as_bytes()).ok_or("the delay is not a number")?;
-        whole(distance.as_bytes()).ok_or("the distance is not a number")?;
+        let minutes = parse_number(minutes.as_bytes()).ok_or("the delay is not a number")?;
+        parse_number(distance.as_bytes()).ok_or("the distance is not a number")?;
         Ok(Flight { origin, destination, delay: sign * minutes })
     }
 }
 
-/// `2001-01-13T14:56`, of any century.
-fn is_minute(text: &[u8]) -> bool {
+/// Whether `text` is a date and time of the form `2001-01-13T14:56`.
+fn is_timestamp(text: &[u8]) -> bool {
     const FORM: &[u8; 16] = b"0000-00-00T00:00";
     let fits = |(letter, form): (&u8, &u8)| match form {
         b'0' => letter.is_ascii_digit(),
@@ -106,16 +106,16 @@ fn is_minute(text: &[u8]) -> bool {
     if text.len() != FORM.len() || !text.iter().zip(FORM).all(fits) {
         return false;
     }
-    let two = |at: usize| (text[at] - b'0') * 10 + (text[at + 1] - b'0');
-    (1..=12).contains(&two(5)) && (1..=31).contains(&two(8)) && two(11) < 24 && two(14) < 60
+    let two_digits = |at: usize| (text[at] - b'0') * 10 + (text[at + 1] - b'0');
+    (1..=12).contains(&two_digits(5)) && (1..=31).contains(&two_digits(8)) && two_digits(11) < 24 && two_digits(14) < 60
 }
 
 fn is_airport(text: &[u8]) -> bool {
     text.len() == 3 && text.iter().all(u8::is_ascii_uppercase)
 }
 
-/// One to six digits.
-fn whole(text: &[u8]) -> Option<i64> {
+/// Parses a number of one to six digits.
+fn parse_number(text: &[u8]) -> Option<i64> {
     if !(1..=6).contains(&text.len()) {
         return None;
     }
@@ -125,7 +125,7 @@ fn whole(text: &[u8]) -> Option<i64> {
 }
 
 /// Adds a delay to the key's count and total.
-fn add(delay: &Value, cx: &mut dyn BoltContext) -> (Value, Value) {
+fn add_delay(delay: &Value, cx: &mut dyn BoltContext) -> (Value, Value) {
     let count = cx.get(COUNT).and_then(Value::as_int).unwrap_or(0) + 1;
     let total = cx.get(TOTAL).and_then(Value::as_int).unwrap_or(0) + delay.as_int().unwrap_or(0);
     let (count, total) = (Value::Int(count), Value::Int(total));
@@ -134,7 +134,7 @@ fn add(delay: &Value, cx: &mut dyn BoltContext) -> (Value, Value) {
     (count, total)
 }
 
-/// Flights and delays of each origin.
+/// Emits the number of flights and the total delay per origin.
 #[derive(Clone, Debug)]
 pub struct ByOrigin;
 
@@ -144,13 +144,13 @@ impl Bolt for ByOrigin {
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let [origin, _, delay] = tuple.values else { return Ok(()) };
-        let (count, total) = add(delay, cx);
+        let (count, total) = add_delay(delay, cx);
         cx.emit(&[origin.clone(), count, total]);
         Ok(())
     }
 }
 
-/// Flights and delays of each route.
+/// Emits the number of flights and the total delay per route.
 #[derive(Clone, Debug)]
 pub struct ByRoute;
 
@@ -160,13 +160,13 @@ impl Bolt for ByRoute {
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let [origin, destination, delay] = tuple.values else { return Ok(()) };
-        let (count, total) = add(delay, cx);
+        let (count, total) = add_delay(delay, cx);
         cx.emit(&[origin.clone(), destination.clone(), count, total]);
         Ok(())
     }
 }
 
-/// `flights` -> `clean` -> `by-origin` and `by-route` -> `publish`, and what is no flight to
+/// `flights` -> `clean` -> `by-origin` and `by-route` -> `publish`, and malformed rows to
 /// `dead-letters`.
 pub fn topology() -> TopologyBuilder {
     let mut builder = TopologyBuilder::new("flight-delays");

@@ -1,7 +1,7 @@
-//! Word count in which a bolt uses the state of others.
+//! Word count in which a bolt reads and writes the state of other bolts.
 //!
-//! For each word and for each new count of one, `compare` reads what the count is now. It has
-//! `initials` count the words with the same initial.
+//! For each word and each count update, `compare` reads the word's current count from the state of
+//! `count`. It also writes to `initials`, which counts words by their first letter.
 
 use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::api::component::{Bolt, BoltContext, ComponentError, Outcome};
@@ -15,10 +15,10 @@ use super::words::{COUNT, Count, Words};
 
 /// The last count that was read for a word.
 const LATEST: ValueState = ValueState::new(0, "latest");
-/// How many words with this initial there were.
+/// Number of words with this initial.
 const TOTAL: ValueState = ValueState::new(0, "total");
 
-/// Emits each word with its present count, which may have risen since it was read.
+/// Emits each word with its current count, which may have risen since the tuple was emitted.
 #[derive(Clone, Debug)]
 pub struct Compare;
 
@@ -29,22 +29,22 @@ impl Bolt for Compare {
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let (word, count) = (&tuple.values[0], tuple.values.get(1));
-        let present = cx.read("count", COUNT).unwrap_or(Value::Int(0));
-        if let Some(count) = count.filter(|count| present < **count) {
-            let mistake = format!("the count of `{word}` was {count}, and is {present}");
-            return Err(ComponentError(mistake));
+        let current = cx.read("count", COUNT).unwrap_or(Value::Int(0));
+        if let Some(count) = count.filter(|count| current < **count) {
+            let message = format!("the count of `{word}` was {count}, and is {current}");
+            return Err(ComponentError(message));
         }
-        cx.put(LATEST, present.clone());
+        cx.put(LATEST, current.clone());
         if count.is_none() {
             let initial = word.as_str().and_then(|word| word.chars().next()).unwrap_or(' ');
             cx.write("initials", &[initial.to_string().into()], TOTAL, Value::Int(1));
         }
-        cx.emit(&[word.clone(), present]);
+        cx.emit(&[word.clone(), current]);
         Ok(())
     }
 }
 
-/// Adds up what is written to it, and emits each new sum.
+/// Sums the values written to its state, and emits each new sum.
 #[derive(Clone, Debug)]
 pub struct Initials;
 

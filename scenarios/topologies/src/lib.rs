@@ -56,7 +56,7 @@ use std::sync::Arc;
 
 use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::model::ids::Root;
-use stormglass_sim::settings::{Mistake, Schema, SettingsValue, TreeNode};
+use stormglass_sim::settings::{SettingsError, Schema, SettingsValue, TreeNode};
 
 pub mod accounts;
 pub mod answers;
@@ -81,27 +81,27 @@ pub mod words;
 /// Topologies by name. [`Registry::default`] contains the shipped ones.
 #[derive(Clone)]
 pub struct Registry {
-    makers: BTreeMap<String, Arc<dyn Maker + Send + Sync + RefUnwindSafe>>,
+    factories: BTreeMap<String, Arc<dyn TopologyFactory + Send + Sync + RefUnwindSafe>>,
     generators: BTreeMap<String, Generator>,
 }
 
-/// Makes the record of a seed at a place, or none after the last one of a partition.
+/// Generates the record for a seed, partition and offset; `None` past the end of the partition.
 type Generator = fn(u64, Root) -> Option<String>;
 
-/// Makes a topology from its settings as they are written.
-trait Maker {
-    fn make(&self, settings: &TreeNode) -> Result<TopologyBuilder, Mistake>;
-    /// What the settings may hold; none if there are none.
+/// Creates a topology from its unparsed settings.
+trait TopologyFactory {
+    fn make(&self, settings: &TreeNode) -> Result<TopologyBuilder, SettingsError>;
+    /// Returns the schema of the settings; `None` if the topology has no settings.
     fn schema(&self) -> Option<Schema>;
 }
 
-impl Maker for fn() -> TopologyBuilder {
-    fn make(&self, settings: &TreeNode) -> Result<TopologyBuilder, Mistake> {
+impl TopologyFactory for fn() -> TopologyBuilder {
+    fn make(&self, settings: &TreeNode) -> Result<TopologyBuilder, SettingsError> {
         match settings.entries().first() {
             None => Ok(self()),
             Some(entry) => {
                 let message = "this topology has no settings";
-                Err(Mistake::new(entry.at.clone(), message, "remove `topology.settings`"))
+                Err(SettingsError::new(entry.key_span.clone(), message, "remove `topology.settings`"))
             }
         }
     }
@@ -110,13 +110,13 @@ impl Maker for fn() -> TopologyBuilder {
     }
 }
 
-/// One that knows its settings.
+/// Factory of a topology with settings of type `S`.
 struct WithSettings<S>(fn(&S) -> TopologyBuilder);
 
-impl<S: SettingsValue> Maker for WithSettings<S> {
-    fn make(&self, written: &TreeNode) -> Result<TopologyBuilder, Mistake> {
+impl<S: SettingsValue> TopologyFactory for WithSettings<S> {
+    fn make(&self, tree: &TreeNode) -> Result<TopologyBuilder, SettingsError> {
         let mut settings = S::blank();
-        settings.read(written)?;
+        settings.read(tree)?;
         Ok((self.0)(&settings))
     }
     fn schema(&self) -> Option<Schema> {
@@ -132,8 +132,8 @@ impl fmt::Debug for Registry {
 
 impl Default for Registry {
     fn default() -> Self {
-        let none = Registry { makers: BTreeMap::new(), generators: BTreeMap::new() };
-        none.with("word-count", words::topology)
+        let empty = Registry { factories: BTreeMap::new(), generators: BTreeMap::new() };
+        empty.with("word-count", words::topology)
             .with("accounts", accounts::topology)
             .with("balances", accounts::view)
             .with("word-totals", words::totals)
@@ -164,7 +164,7 @@ impl Registry {
     /// Adds a topology, or replaces the one with this name.
     #[must_use]
     pub fn with(mut self, name: &str, make: fn() -> TopologyBuilder) -> Self {
-        self.makers.insert(name.to_string(), Arc::new(make));
+        self.factories.insert(name.to_string(), Arc::new(make));
         self
     }
     /// Adds a topology with settings of its own, which a scenario writes under `topology.settings`.
@@ -175,13 +175,14 @@ impl Registry {
         name: &str,
         make: fn(&S) -> TopologyBuilder,
     ) -> Self {
-        self.makers.insert(name.to_string(), Arc::new(WithSettings(make)));
+        self.factories.insert(name.to_string(), Arc::new(WithSettings(make)));
         self
     }
-    /// Adds a source of records, to which scenarios refer as `input.generator.name`. It is given
-    /// the seed and a place, and answers with the text of the record there, or with none after the
-    /// last one of a partition. The answer must depend on nothing else: spouts read records again
-    /// after a failure.
+    /// Adds a record generator, to which scenarios refer as `input.generator.name`.
+    ///
+    /// The generator receives the seed and a partition and offset. It returns the text of that
+    /// record, or `None` past the end of the partition. It must be a pure function, because spouts
+    /// read records again after a failure.
     ///
     /// ```
     /// # use stormglass_topologies::Registry;
@@ -196,11 +197,11 @@ impl Registry {
         self.generators.insert(name.to_string(), make);
         self
     }
-    /// The source of records with this name.
+    /// Returns the generator with this name.
     pub fn generator(&self, name: &str) -> Option<fn(u64, Root) -> Option<String>> {
         self.generators.get(name).copied()
     }
-    /// Names of the sources of records, in alphabetical order.
+    /// Returns the names of all generators, in alphabetical order.
     pub fn generators(&self) -> impl Iterator<Item = &str> + Clone {
         self.generators.keys().map(String::as_str)
     }
@@ -215,15 +216,15 @@ impl Registry {
         &self,
         name: &str,
         settings: &TreeNode,
-    ) -> Option<Result<TopologyBuilder, Mistake>> {
-        self.makers.get(name).map(|maker| maker.make(settings))
+    ) -> Option<Result<TopologyBuilder, SettingsError>> {
+        self.factories.get(name).map(|maker| maker.make(settings))
     }
-    /// The settings that a topology knows, if it has any.
+    /// Returns the schema of a topology's settings, if it has any.
     pub fn settings(&self, name: &str) -> Option<Schema> {
-        self.makers.get(name)?.schema()
+        self.factories.get(name)?.schema()
     }
-    /// All names, in alphabetical order.
+    /// Returns the names of all topologies, in alphabetical order.
     pub fn names(&self) -> impl Iterator<Item = &str> + Clone {
-        self.makers.keys().map(String::as_str)
+        self.factories.keys().map(String::as_str)
     }
 }

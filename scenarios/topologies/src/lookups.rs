@@ -1,8 +1,8 @@
-//! Word count behind a bolt that works in batches, and acks its tuples by itself.
+//! Word count behind a bolt that batches tuples and acks them manually.
 //!
-//! `lookup` asks an outside system about many words at once. Until it has the answer, it keeps the
-//! words in a field and does not ack them. Some questions fail: their words are read again. How
-//! long each batch was goes to `sizes` without an anchor: nobody minds if that is lost.
+//! `lookup` queries an external system for many words at once. Until then it buffers the words in a
+//! field and does not ack them. Some queries fail, and their words are replayed. The size of each
+//! batch goes to `sizes` unanchored, because it may be lost.
 
 use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::api::component::{Bolt, BoltContext, Outcome};
@@ -13,7 +13,7 @@ use stormglass_engine::api::value::Value;
 
 use super::words::{Count, Words};
 
-/// The stream of lengths.
+/// Stream of batch sizes.
 const SIZES: &str = "sizes";
 
 stormglass_sim::settings! {
@@ -29,11 +29,11 @@ stormglass_sim::settings! {
 /// A batch that is not full is looked up after this time, in milliseconds.
 const LINGER: i64 = 50;
 
-/// Looks words up, many at once.
+/// Looks up words in batches.
 #[derive(Clone, Debug)]
 pub struct WordLookup {
-    most: usize,
-    failing: u64,
+    batch_size: usize,
+    fail_one_in: u64,
     waiting: Vec<(MessageId, Value)>,
 }
 
@@ -43,7 +43,7 @@ impl WordLookup {
         if batch.is_empty() {
             return;
         }
-        if cx.random().is_multiple_of(self.failing) {
+        if cx.random().is_multiple_of(self.fail_one_in) {
             return batch.iter().for_each(|(id, _)| cx.fail(*id));
         }
         for (id, word) in &batch {
@@ -61,7 +61,7 @@ impl Bolt for WordLookup {
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         self.waiting.push((tuple.id, tuple.values[0].clone()));
-        if self.waiting.len() >= self.most {
+        if self.waiting.len() >= self.batch_size {
             self.look_up(cx);
         } else {
             let now = cx.stamp() / 1_000_000;
@@ -75,12 +75,12 @@ impl Bolt for WordLookup {
     }
 }
 
-/// `words` -> `lookup` by word -> `count` by word -> `publish`, and the lengths to `sizes`.
+/// `words` -> `lookup` by word -> `count` by word -> `publish`, and the batch sizes to `sizes`.
 pub fn topology(settings: &Lookups) -> TopologyBuilder {
     let mut builder = TopologyBuilder::new("word-lookup");
     builder.spout("words", Words, 2);
-    let (most, failing) = (settings.batch.max(1) as usize, u64::from(settings.failing.max(1)));
-    let lookup = WordLookup { most, failing, waiting: Vec::new() };
+    let (batch_size, fail_one_in) = (settings.batch.max(1) as usize, u64::from(settings.failing.max(1)));
+    let lookup = WordLookup { batch_size, fail_one_in, waiting: Vec::new() };
     builder.bolt("lookup", lookup, 2).fields("words", &["word"]);
     builder.bolt("count", Count, 4).fields("lookup", &["word"]);
     builder.sink("publish", 2).shuffle("count").key(&["word"]);

@@ -1,7 +1,8 @@
-//! Machines: how busy is each of them, and which one suddenly behaves unlike before?
+//! Machine monitoring: average CPU load per machine, with anomaly detection.
 //!
-//! A record is the name of a machine that reports its CPU load. How high the load is and when it
-//! was measured follows from the record and its arrival: reports come late, each by another time.
+//! A record is the name of a machine that reports its CPU load. The load and the event time are
+//! derived from a hash of the record and its arrival time. Each report has its own delay, so
+//! reports arrive out of order.
 
 use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
@@ -40,44 +41,44 @@ pub struct Reports {
     delays: Delays,
 }
 
-/// A machine gets more or less work after this time, in milliseconds.
-const SHIFT: i64 = 10_000;
+/// Interval at which the workload of a machine changes, in milliseconds.
+const WORKLOAD_PERIOD_MS: i64 = 10_000;
 
 impl Spout for Reports {
     fn declare(&self, declarer: &mut Declarer) {
         declarer.stream(&["machine", "load", "time"]);
     }
     fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
-        let (draw, time) = self.delays.event(record);
+        let (draw, time) = self.delays.sample(record);
         let machine = fingerprint(record.text.as_bytes());
-        let shift = fingerprint(&(machine ^ (time / SHIFT) as u64).to_le_bytes());
-        // Most of the time a machine is as busy as ever, and now and then something runs away.
-        let work = if shift.is_multiple_of(10) { 50 } else { shift % 5 };
+        let period_hash = fingerprint(&(machine ^ (time / WORKLOAD_PERIOD_MS) as u64).to_le_bytes());
+        // The load is normally steady, and spikes in one of ten periods.
+        let work = if period_hash.is_multiple_of(10) { 50 } else { period_hash % 5 };
         let load = 5 + machine % 35 + work + (draw >> 40) % 10;
         out.emit(&[Value::from(&record.text), Value::Int(load as i64), time.into()]);
         Ok(())
     }
 }
 
-const USUAL: ValueState = ValueState::new(0, "usual");
+const MOVING_AVERAGE: ValueState = ValueState::new(0, "usual");
 
-/// Finds loads that are far from the moving average of their machine, to which each new load
-/// contributes a fifth. The average takes them in, too: a change that stays is not unusual for
-/// long.
+/// Emits loads that are far from their machine's exponential moving average, in which each new load
+/// has a weight of 1/5. Anomalous loads also update the average, so a lasting change soon stops
+/// being reported.
 #[derive(Clone, Debug)]
-pub struct Unusual {
+pub struct AnomalyDetector {
     limit: f64,
 }
 
-impl Bolt for Unusual {
+impl Bolt for AnomalyDetector {
     fn declare(&self, declarer: &mut Declarer) {
-        declarer.stream(&["machine", "window_start", "load", "usual"]).state(USUAL);
+        declarer.stream(&["machine", "window_start", "load", "usual"]).state(MOVING_AVERAGE);
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let [machine, start, _, _, load] = tuple.values else { return Ok(()) };
         let new = load.as_float().unwrap_or(0.0);
-        let usual = cx.get(USUAL).and_then(Value::as_float).unwrap_or(new);
-        cx.put(USUAL, (usual + (new - usual) / 5.0).into());
+        let usual = cx.get(MOVING_AVERAGE).and_then(Value::as_float).unwrap_or(new);
+        cx.put(MOVING_AVERAGE, (usual + (new - usual) / 5.0).into());
         if (new - usual).abs() > self.limit {
             cx.emit(&[machine.clone(), start.clone(), load.clone(), usual.into()]);
         }
@@ -85,8 +86,8 @@ impl Bolt for Unusual {
     }
 }
 
-/// `reports` -> `load`, by machine in windows -> `dashboard`, and `unusual` by machine -> `alarms`;
-/// what comes too late goes to `late`.
+/// `reports` -> `load`, by machine in windows -> `dashboard`, and `unusual` by machine -> `alarms`.
+/// Late reports go to `late`.
 pub fn topology(settings: &MachineLoad) -> TopologyBuilder {
     let mut builder = TopologyBuilder::new("machine-load");
     let reports = Reports { delays: Delays::new(settings.delay, settings.stragglers) };
@@ -95,7 +96,7 @@ pub fn topology(settings: &MachineLoad) -> TopologyBuilder {
     let machine = ["machine"];
     let load = Window::tumbling(settings.window).aggregate(&machine, "time", ("load", AVERAGE));
     builder.bolt("load", load, 3).fields("reports", &machine);
-    builder.bolt("unusual", Unusual { limit: settings.limit.into() }, 2).fields("load", &machine);
+    builder.bolt("unusual", AnomalyDetector { limit: settings.limit.into() }, 2).fields("load", &machine);
     let row = ["machine", "window_start"];
     builder.sink("dashboard", 2).shuffle("load").key(&row);
     builder.sink("alarms", 1).shuffle("unusual").key(&row);

@@ -1,12 +1,13 @@
-//! Copies of a database's tables, kept up to date from the log of its changes.
+//! Change data capture: materialized views of database tables, updated from the change log.
 //!
-//! The records are changes of a table of orders, see [`ChangeRecord`]. `changes` turns each into
-//! rows that are new or gone: an update that changes the key of a row is both. `view` has the row
-//! of each order, and tells what that adds to the sum of a status, or takes from it. `totals` adds
-//! up. `known` looks up what the sink `orders` has published of each order so far, if that is asked
-//! for: the answers depend on when they come.
+//! The records are changes to a table of orders, see [`ChangeRecord`]. `changes` turns each into
+//! upserts and deletions; an update of a row's key yields both. `view` stores the row of each order
+//! and emits the resulting changes to the sums per status. `totals` adds these up. The optional
+//! `known` looks up the row that the sink `orders` has published for each order so far, so its
+//! results depend on timing.
 //!
-//! [`generate`] is an application: orders are opened, paid, moved and sent, and most are deleted.
+//! [`generate`] simulates the application: orders are opened, paid, renumbered and sent, and most
+//! are then deleted.
 
 use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::api::component::{
@@ -24,7 +25,7 @@ use stormglass_sim::hash::Mixer;
 use super::rows::KnownRows;
 
 stormglass_sim::settings! {
-    /// Who uses the copies.
+    /// Settings of the `order-view` topology.
     pub struct ViewUse {
         /// Whether a bolt looks orders up. It needs acking, and `sink.database` or a distributed
         /// table.
@@ -36,49 +37,48 @@ stormglass_sim::settings! {
 const ROW: ValueState = ValueState::new(0, "row");
 /// Number of orders with a status, and the sum of their amounts.
 const TOTAL: ValueState = ValueState::new(0, "total");
-/// The stream of what orders add to sums.
+/// Stream of changes to the sums per status.
 const SUMS: &str = "sums";
 
-/// Number of orders of a table that change in turn.
-const AT_ONCE: u64 = 40;
-/// Number of changes of an order.
-const STEPS: u64 = 5;
+/// Number of orders per table whose changes are interleaved.
+const CONCURRENT_ORDERS: u64 = 40;
+const CHANGES_PER_ORDER: u64 = 5;
 
-fn draw(seed: u64, place: Root, number: u64) -> u64 {
-    let mut mixer = Mixer::new();
-    mixer.pair(seed, u64::from(place.partition().0));
-    mixer.word(number);
-    mixer.finish64()
+fn draw(seed: u64, position: Root, number: u64) -> u64 {
+    let mut hasher = Mixer::new();
+    hasher.pair(seed, u64::from(position.partition().0));
+    hasher.word(number);
+    hasher.finish64()
 }
 
-/// The change at a place of the log of orders. Each partition is a table.
-pub fn generate(seed: u64, place: Root) -> Option<String> {
-    let offset = place.offset();
-    // A transaction has one to seven changes, and the next one the rest of eight.
+/// Generates the change at a position of the orders' change log. Each partition is one table.
+pub fn generate(seed: u64, position: Root) -> Option<String> {
+    let offset = position.offset();
+    // Each group of eight changes is split into two transactions at a random point.
     let (group, in_group) = (offset / 8, offset % 8);
-    let transaction = 2 * group + u64::from(in_group > draw(seed, place, group) % 7);
-    let (round, step) = (offset / AT_ONCE / STEPS, offset / AT_ONCE % STEPS);
-    let order = round * AT_ONCE + offset % AT_ONCE + 1;
-    let drawn = draw(seed, place, order) / 7;
-    // Orders of different tables have different numbers. One that moves gets another one.
-    let first = (2 * order * 1_000 + u64::from(place.partition().0)) as i64;
-    let moved = first + 1_000;
-    let amount = (drawn % 500 + 1) as i64;
+    let transaction = 2 * group + u64::from(in_group > draw(seed, position, group) % 7);
+    let (round, step) = (offset / CONCURRENT_ORDERS / CHANGES_PER_ORDER, offset / CONCURRENT_ORDERS % CHANGES_PER_ORDER);
+    let order = round * CONCURRENT_ORDERS + offset % CONCURRENT_ORDERS + 1;
+    let hash = draw(seed, position, order) / 7;
+    // Order numbers are unique across tables. Step 2 gives an order a new number.
+    let first_key = (2 * order * 1_000 + u64::from(position.partition().0)) as i64;
+    let new_key = first_key + 1_000;
+    let amount = (hash % 500 + 1) as i64;
     let row = |number: i64, status: &str, amount: i64| -> Vec<Value> {
         vec![number.into(), status.into(), amount.into()]
     };
     let (kind, old_key, row) = match step {
-        0 => (ChangeKind::Insert, None, row(first, "open", amount)),
-        1 => (ChangeKind::Update, None, row(first, "paid", amount)),
-        2 => (ChangeKind::Update, Some(first.into()), row(moved, "paid", amount + 5)),
-        3 => (ChangeKind::Update, None, row(moved, "sent", amount + 5)),
-        _ if drawn.is_multiple_of(4) => (ChangeKind::Update, None, row(moved, "kept", amount)),
-        _ => (ChangeKind::Delete, Some(moved.into()), Vec::new()),
+        0 => (ChangeKind::Insert, None, row(first_key, "open", amount)),
+        1 => (ChangeKind::Update, None, row(first_key, "paid", amount)),
+        2 => (ChangeKind::Update, Some(first_key.into()), row(new_key, "paid", amount + 5)),
+        3 => (ChangeKind::Update, None, row(new_key, "sent", amount + 5)),
+        _ if hash.is_multiple_of(4) => (ChangeKind::Update, None, row(new_key, "kept", amount)),
+        _ => (ChangeKind::Delete, Some(new_key.into()), Vec::new()),
     };
     Some(ChangeRecord { transaction, kind, old_key, row }.to_string())
 }
 
-/// Turns changes into rows: those that are gone have no status and no amount.
+/// Turns changes into rows. A deleted row has a null status and amount.
 #[derive(Clone, Debug)]
 pub struct Changes;
 
@@ -87,11 +87,11 @@ impl Spout for Changes {
         declarer.stream(&["order", "status", "amount"]);
     }
     fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
-        let Some(change) = ChangeRecord::read(&record.text) else {
+        let Some(change) = ChangeRecord::parse(&record.text) else {
             return Err(ComponentError(format!("`{}` is no change of a row", record.text)));
         };
-        if let Some(gone) = change.old_key {
-            out.emit(&[gone, Value::Null, Value::Null]);
+        if let Some(deleted_key) = change.old_key {
+            out.emit(&[deleted_key, Value::Null, Value::Null]);
         }
         if !change.row.is_empty() {
             out.emit(&change.row);
@@ -100,11 +100,11 @@ impl Spout for Changes {
     }
 }
 
-/// Has the row of each order.
+/// Stores the row of each order.
 #[derive(Clone, Debug)]
 pub struct View {
-    /// Whether it tells what a row adds to sums.
-    pub sums: bool,
+    /// Whether to emit the changes to the sums per status.
+    pub emit_sums: bool,
 }
 
 impl Bolt for View {
@@ -113,7 +113,7 @@ impl Bolt for View {
         declarer.named_stream(SUMS, &["status", "orders", "amount"]);
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        if !self.sums {
+        if !self.emit_sums {
             cx.emit(tuple.values);
             return Ok(());
         }
@@ -160,15 +160,15 @@ impl Bolt for Totals {
 
 /// `changes` -> `view` by order -> `orders`, and the sums -> `totals` by status -> `statuses`.
 ///
-/// With look-ups there are no sums, which a replay would count again, but `changes` -> `known` by
-/// order -> `seen`.
+/// With look-ups, the sums are left out, because a replay would count them twice. Instead there is
+/// `changes` -> `known` by order -> `seen`.
 pub fn topology(settings: &ViewUse) -> TopologyBuilder {
     let mut builder = TopologyBuilder::new("order-view");
     builder.spout("changes", Changes, 2);
-    builder.bolt("view", View { sums: !settings.look_ups }, 4).fields("changes", &["order"]);
+    builder.bolt("view", View { emit_sums: !settings.look_ups }, 4).fields("changes", &["order"]);
     builder.sink("orders", 2).fields("view", &["order"]).idempotent();
     if settings.look_ups {
-        let known = KnownRows { table: "orders", none: Value::Null, waiting: Vec::new() };
+        let known = KnownRows { table: "orders", default_value: Value::Null, waiting: Vec::new() };
         builder.bolt("known", known, 2).fields("changes", &["order"]);
         builder.sink("seen", 1).shuffle("known");
     } else {

@@ -1,8 +1,9 @@
 //! Word count that publishes its counts to a table, where another bolt looks them up.
 //!
-//! With a distributed table (`cluster.table-nodes`) or a database (`sink.database`) the answers
-//! come later: until then `known` keeps its words in a field, and does not ack them. With
-//! `updates`, `tally` uses counters, conditional writes and batches of a distributed table.
+//! With a distributed table (`cluster.table-nodes`) or a database (`sink.database`), lookups are
+//! asynchronous: `known` buffers its words in a field and acks them only when the reply arrives.
+//! With `updates`, `tally` uses the counters, conditional writes and batches of a distributed
+//! table.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +16,7 @@ use stormglass_engine::api::value::Value;
 use super::words::{Count, Words};
 
 stormglass_sim::settings! {
-    /// Who uses the table.
+    /// Settings of the `known-words` topology.
     pub struct TableUse {
         /// Whether a bolt looks the words up. It needs a distributed table.
         pub look_ups: bool = true,
@@ -24,14 +25,14 @@ stormglass_sim::settings! {
     }
 }
 
-/// Emits each key with the second value of the row that has been published for it so far.
+/// Looks up each key, and emits it with the second column of its published row.
 #[derive(Clone, Debug)]
 pub struct KnownRows {
     /// The sink that publishes the rows.
     pub table: &'static str,
-    /// The value for a key without a row.
-    pub none: Value,
-    /// Keys that are being looked up.
+    /// Value emitted for a key that has no row.
+    pub default_value: Value,
+    /// Tuples whose lookups are pending, with their keys.
     pub waiting: Vec<(MessageId, Value)>,
 }
 
@@ -46,31 +47,31 @@ impl Bolt for KnownRows {
         Ok(())
     }
     fn found(&mut self, row: &FoundRow<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        let value = row.values.map_or(&self.none, |values| &values[1]).clone();
-        // One answer is enough for all that wait for it.
+        let value = row.values.map_or(&self.default_value, |values| &values[1]).clone();
+        // One reply serves all tuples that wait for this key.
         self.waiting.retain(|(id, key)| {
-            let waits = *key != row.key[0];
-            if !waits {
+            let is_other_key = *key != row.key[0];
+            if !is_other_key {
                 cx.emit_anchored(Some(*id), DEFAULT_STREAM, &[key.clone(), value.clone()]);
                 cx.ack(*id);
             }
-            waits
+            is_other_key
         });
         Ok(())
     }
 }
 
-/// Counts words in the table, notes there which word with an initial was the last one, and writes
-/// each word together with its length.
+/// Rotates through three kinds of table update: counting the word, conditionally recording it as
+/// the last word with its initial, and writing the word and its length in one batch.
 #[derive(Clone, Debug, Default)]
 pub struct WordTally {
     words: u64,
-    /// What the table is known to have for an initial.
+    /// Last known table row for each initial.
     last: BTreeMap<Value, Vec<Value>>,
     waiting: Vec<(MessageId, Vec<Value>)>,
 }
 
-/// The table that it uses: its own.
+/// Name of the `tally` bolt and of its table.
 const TALLY: &str = "tally";
 
 impl Bolt for WordTally {
@@ -89,7 +90,7 @@ impl Bolt for WordTally {
                 let initial = word.as_str().and_then(|word| word.get(..1)).unwrap_or("");
                 let key = vec!["last".into(), initial.into()];
                 let expected = self.last.get(&key[1]).cloned();
-                // No other task writes the same.
+                // The random value makes each write unique.
                 let values = vec![word.clone(), Value::Int(cx.random() as i64)];
                 (key.clone(), TableUpdate::WriteIf { key, expected, values })
             }
@@ -103,7 +104,7 @@ impl Bolt for WordTally {
                 (key, TableUpdate::Batch(rows))
             }
         };
-        // No answers come to what was asked before a restart.
+        // Requests from before a restart get no replies.
         self.waiting.retain(|(id, _)| id.generation() == tuple.id.generation());
         self.waiting.push((tuple.id, key));
         cx.update_table(TALLY, update);
@@ -131,7 +132,7 @@ pub fn topology(settings: &TableUse) -> TopologyBuilder {
     builder.bolt("count", Count, 2).fields("words", &["word"]);
     builder.sink("publish", 2).fields("count", &["word"]).idempotent();
     if settings.look_ups {
-        let known = KnownRows { table: "publish", none: Value::Int(0), waiting: Vec::new() };
+        let known = KnownRows { table: "publish", default_value: Value::Int(0), waiting: Vec::new() };
         builder.bolt("known", known, 2).fields("words", &["word"]);
         builder.sink("seen", 1).shuffle("known");
     }

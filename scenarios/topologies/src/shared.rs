@@ -1,6 +1,6 @@
-//! A topology that breaks the rules: its bolt shares a counter between clones.
+//! A deliberately invalid topology: clones of its bolt share a counter.
 //!
-//! It exists to be caught by `check_fork` of the planted bugs.
+//! This is a planted bug, which `check_fork` must catch.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -12,7 +12,7 @@ use stormglass_engine::api::tuple::Tuple;
 
 use super::{Registry, words};
 
-/// Counts all words in a cell that every clone of it shares, which no world can see.
+/// Counts all words in a cell that all clones share. The simulator cannot see or fork this state.
 #[derive(Clone, Debug, Default)]
 struct SharedCounter {
     seen: Arc<AtomicI64>,
@@ -37,7 +37,7 @@ fn topology() -> TopologyBuilder {
     builder
 }
 
-/// The registry with this topology added.
+/// Adds this topology to `registry`.
 #[must_use]
 pub fn register(registry: Registry) -> Registry {
     registry.with("shared-counter", topology)

@@ -1,7 +1,8 @@
-//! A shop: which ads lead to a click, what does a click cost, and which payments look like fraud?
+//! Online shop: joins ads with clicks and clicks with prices, and detects card fraud.
 //!
-//! A record is the name of an article. What happened to it, to which customer and when follows from
-//! the record and its arrival: events are reported late, each by another time.
+//! A record is the name of an article. The kind of event, the customer and the event time are
+//! derived from a hash of the record and its arrival time. Each event has its own delay, so events
+//! arrive out of order.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -51,10 +52,10 @@ impl Spout for Shop {
         declarer.stream(&FIELDS);
     }
     fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
-        let (draw, time) = self.delays.event(record);
+        let (draw, time) = self.delays.sample(record);
         let customer = (draw >> 16) % self.customers.max(1);
         let number = draw >> 36;
-        // Every tenth is large.
+        // One in ten amounts is large.
         let amount = if number % 100 < 10 { 500 + number % 97 } else { number % 23 };
         let numbers = [customer, number, amount].map(|number| Value::Int(number as i64));
         let [customer, number, amount] = numbers;
@@ -63,11 +64,11 @@ impl Spout for Shop {
     }
 }
 
-/// Passes on the events of some kinds. The kind is the last digit of an event's number.
+/// Forwards the events whose kind is in a range. The kind is the last digit of an event's number.
 #[derive(Clone, Debug)]
-pub struct OfKind(Range<i64>);
+pub struct KindFilter(Range<i64>);
 
-impl Bolt for OfKind {
+impl Bolt for KindFilter {
     fn declare(&self, declarer: &mut Declarer) {
         declarer.stream(&FIELDS);
     }
@@ -81,7 +82,7 @@ impl Bolt for OfKind {
 
 impl ShopEvents {
     /// Adds the spout `events`.
-    fn events(&self, builder: &mut TopologyBuilder) {
+    fn add_spout(&self, builder: &mut TopologyBuilder) {
         let delays = Delays::new(self.delay, self.stragglers);
         let strategy = WatermarkStrategy::bounded(self.disorder).idle_after(self.idle);
         let shop = Shop { delays, customers: self.customers.into() };
@@ -89,21 +90,21 @@ impl ShopEvents {
     }
 }
 
-/// `events` -> `shown`, `clicked` and `priced`, by kind. An ad is joined with the clicks on it
-/// (`clicks`), and a click with the price at its time (`costs`); both go to `publish`, and what
-/// comes too late for them to `late`.
+/// `events` -> `shown`, `clicked` and `priced`, by kind. `clicks` joins each ad with the clicks on
+/// it, and `costs` joins each click with the price at its time. Both go to `publish`. Late events
+/// go to `late`.
 pub fn clicks(settings: &ShopEvents) -> TopologyBuilder {
     let mut builder = TopologyBuilder::new("ad-clicks");
-    settings.events(&mut builder);
+    settings.add_spout(&mut builder);
     for (name, kinds) in [("shown", 0..5), ("clicked", 5..9), ("priced", 9..10)] {
-        builder.bolt(name, OfKind(kinds), 2).shuffle("events");
+        builder.bolt(name, KindFilter(kinds), 2).shuffle("events");
     }
-    let view = ["article", "customer"];
-    let event = JoinInput::new(&view, "time", &["number"]);
-    let near = Join::new(event.clone(), event).kind(JoinKind::Left);
-    // What is joined must not depend on which event came first.
-    let clicks = near.between(0, settings.window.as_millis()).retention(Span::millis(1));
-    builder.bolt("clicks", clicks, 3).fields("shown", &view).fields("clicked", &view);
+    let join_key = ["article", "customer"];
+    let event = JoinInput::new(&join_key, "time", &["number"]);
+    let join = Join::new(event.clone(), event).kind(JoinKind::Left);
+    // The join result must not depend on which event arrived first.
+    let clicks = join.between(0, settings.window.as_millis()).retention(Span::millis(1));
+    builder.bolt("clicks", clicks, 3).fields("shown", &join_key).fields("clicked", &join_key);
     let article = |field| JoinInput::new(&["article"], "time", &[field]);
     let costs = Join::new(article("number"), article("amount")).kind(JoinKind::Left).as_of();
     builder.bolt("costs", costs, 2).fields("clicked", &["article"]).fields("priced", &["article"]);
@@ -114,7 +115,7 @@ pub fn clicks(settings: &ShopEvents) -> TopologyBuilder {
     builder
 }
 
-/// Says what is wrong with the payments of a customer.
+/// Emits an alarm for a customer's suspicious payments.
 #[derive(Clone, Debug)]
 pub struct Alarm;
 
@@ -123,7 +124,7 @@ impl Bolt for Alarm {
         declarer.stream(&["customer", "alarm", "payments"]);
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        // When an alarm was raised depends on the watermark, what for does not.
+        // Drop the time of the match: it depends on the watermark, whereas the payments do not.
         let [customer, _, payments @ ..] = tuple.values else { return Ok(()) };
         let alarm = ["stolen card", "not confirmed"][tuple.input];
         let payments = Value::List(Arc::new(payments.to_vec()));
@@ -133,13 +134,13 @@ impl Bolt for Alarm {
 }
 
 /// `events` -> `thefts` and `unconfirmed`, patterns over the payments of a customer -> `alarms` ->
-/// `publish`; what comes too late for the first goes to `late`.
+/// `publish`. Events that are late for `thefts` go to `late`.
 ///
-/// A theft is a large payment that follows small ones. A large payment is unconfirmed if nothing is
-/// paid for the same article soon.
+/// A theft is a large payment that follows small ones. A large payment is unconfirmed if no other
+/// payment for the same article follows within the window.
 pub fn fraud(settings: &ShopEvents) -> TopologyBuilder {
     let mut builder = TopologyBuilder::new("card-fraud");
-    settings.events(&mut builder);
+    settings.add_spout(&mut builder);
     let fields = ["article", "number", "amount"];
     let probes = Pattern::begin("probe", |event| event.int("amount") < 5).times_or_more(2);
     let thefts = probes
@@ -148,10 +149,10 @@ pub fn fraud(settings: &ShopEvents) -> TopologyBuilder {
         .skip(Skip::PastLast)
         .sorted();
     let large = Pattern::begin("payment", |event| event.int("amount") >= 500);
-    let same = |event: &stormglass_engine::operators::pattern::Candidate<'_>| {
+    let same_article = |event: &stormglass_engine::operators::pattern::Candidate<'_>| {
         event.taken("payment", "article").next() == Some(event.get("article"))
     };
-    let unconfirmed = large.not_followed_by("confirmation", same).within(settings.window).sorted();
+    let unconfirmed = large.not_followed_by("confirmation", same_article).within(settings.window).sorted();
     let customer = ["customer"];
     for (name, pattern) in [("thefts", thefts), ("unconfirmed", unconfirmed)] {
         let bolt = pattern.detect(&customer, "time", &fields);

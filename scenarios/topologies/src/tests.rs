@@ -10,7 +10,7 @@ fn the_shipped_topologies_build() {
     for name in registry.names() {
         let topology = registry.get(name).unwrap().build().unwrap();
         assert_eq!(topology.name(), name);
-        let in_order = [
+        let order_dependent = [
             "accounts",
             "ad-clicks",
             "balances",
@@ -25,7 +25,7 @@ fn the_shipped_topologies_build() {
             "word-initials",
             "word-lookup",
         ];
-        assert_eq!(topology.is_commutative(), !in_order.contains(&name), "{name}");
+        assert_eq!(topology.is_commutative(), !order_dependent.contains(&name), "{name}");
     }
     let flights = registry.get("flight-delays").unwrap().build().unwrap();
     assert_eq!(flights.tasks(), 19);
@@ -34,7 +34,7 @@ fn the_shipped_topologies_build() {
     assert_eq!(registry.get("word-count").unwrap().build().unwrap().tasks(), 8);
 }
 
-/// A bolt reads the count behind its back, and another one adds up what it writes.
+/// `compare` reads the state of `count`, and `initials` sums the values that `compare` writes.
 #[test]
 fn a_bolt_uses_the_state_of_others() {
     use stormglass_engine::api::harness::TopologyHarness;
@@ -44,13 +44,13 @@ fn a_bolt_uses_the_state_of_others() {
         harness.record("words", word).unwrap();
     }
     let published = harness.take_published();
-    let of = |key: &str| -> Vec<i64> {
+    let values_of = |key: &str| -> Vec<i64> {
         let rows = published.iter().filter(|row| row[0] == key.into());
         rows.filter_map(|row| row[1].as_int()).collect()
     };
     // Each word is compared twice, the first time before or after it is counted.
-    assert_eq!((of("batch").last(), of("bolt").last()), (Some(&1), Some(&2)));
-    assert_eq!((of("bolt").len(), of("b")), (4, vec![1, 2, 3]));
+    assert_eq!((values_of("batch").last(), values_of("bolt").last()), (Some(&1), Some(&2)));
+    assert_eq!((values_of("bolt").len(), values_of("b")), (4, vec![1, 2, 3]));
 }
 
 #[test]
@@ -61,7 +61,8 @@ fn every_shipped_row_is_a_flight() {
     assert_eq!(rows.count(), 20_000);
 }
 
-/// Transactions of the application touch a row once, and only rows that are there.
+/// A generated transaction touches each row at most once, and updates or deletes only existing
+/// rows.
 #[test]
 fn orders_change_as_rows_of_a_table_do() {
     use std::collections::BTreeSet;
@@ -69,23 +70,23 @@ fn orders_change_as_rows_of_a_table_do() {
     use stormglass_engine::connectors::postgres::model::record::ChangeRecord;
     use stormglass_engine::model::ids::{Partition, Root};
 
-    let (mut there, mut gone, mut last) = (BTreeSet::new(), 0, (0, BTreeSet::new()));
+    let (mut existing, mut removed, mut transaction) = (BTreeSet::new(), 0, (0, BTreeSet::new()));
     for offset in 0..2_000 {
         let text = orders::generate(7, Root::new(Partition(1), offset)).unwrap();
-        let change = ChangeRecord::read(&text).unwrap();
+        let change = ChangeRecord::parse(&text).unwrap();
         assert_eq!(change.to_string(), text);
-        if change.transaction != last.0 {
-            assert!(change.transaction > last.0 || offset == 0);
-            last = (change.transaction, BTreeSet::new());
+        if change.transaction != transaction.0 {
+            assert!(change.transaction > transaction.0 || offset == 0);
+            transaction = (change.transaction, BTreeSet::new());
         }
         let (old, new) = (change.old_key, change.row.first().cloned());
         let row = old.clone().or(new.clone()).unwrap();
-        assert!(last.1.insert(row.clone()), "{text}");
-        assert_eq!(there.contains(&row), change.kind.name() != "insert", "{text}");
-        gone += u32::from(old.is_some_and(|old| there.remove(&old)));
-        there.extend(new);
+        assert!(transaction.1.insert(row.clone()), "{text}");
+        assert_eq!(existing.contains(&row), change.kind.name() != "insert", "{text}");
+        removed += u32::from(old.is_some_and(|old| existing.remove(&old)));
+        existing.extend(new);
     }
-    assert!(there.len() > 50 && gone > 500, "{} {gone}", there.len());
+    assert!(existing.len() > 50 && removed > 500, "{} {removed}", existing.len());
 }
 
 #[test]

@@ -1,9 +1,8 @@
-//! Records that one topology publishes to a topic and another one reads: their values as text, and
-//! back.
+//! Text encoding of the records that one topology publishes to a topic and another reads.
 //!
-//! A record has its values in order, separated by commas: `home,1767225600000,12,0.5,true`. An
-//! empty value is null. A string that could be taken for something else stands in double quotes,
-//! and so does one with a comma or a double quote, which is doubled.
+//! A record is its values, separated by commas: `home,1767225600000,12,0.5,true`. An empty value is
+//! null. A string is enclosed in double quotes if it looks like another type, or contains a comma
+//! or a double quote. A double quote inside a string is doubled.
 //!
 //! ```
 //! use stormglass_engine::api::value::Value;
@@ -31,22 +30,22 @@ impl Spout for TopicSpout {
         let values = read(&record.text).map_err(|why| ComponentError(why.into()))?;
         if values.len() != self.0.len() {
             let (values, fields) = (values.len(), self.0.join(", "));
-            let why = format!("the record has {values} values, but the fields are {fields}");
-            return Err(ComponentError(why));
+            let message = format!("the record has {values} values, but the fields are {fields}");
+            return Err(ComponentError(message));
         }
         out.emit(&values);
         Ok(())
     }
 }
 
-/// The text of a record with these values.
+/// Encodes values as the text of a record.
 pub fn write(values: &[Value]) -> String {
     let mut text = String::new();
     for (at, value) in values.iter().enumerate() {
         text += if at == 0 { "" } else { "," };
         match value {
             Value::Null => {}
-            Value::Str(string) => match plain(string) {
+            Value::Str(string) => match parse_unquoted(string) {
                 Value::Str(_) if !string.contains([',', '"']) => text += string,
                 _ => text += &format!("\"{}\"", string.replace('"', "\"\"")),
             },
@@ -62,10 +61,10 @@ pub fn write(values: &[Value]) -> String {
     text
 }
 
-/// The values of a record.
+/// Decodes the text of a record.
 ///
 /// # Errors
-/// If a double quote is missing or in a wrong place.
+/// If a double quote is missing or misplaced.
 pub fn read(text: &str) -> Result<Vec<Value>, &'static str> {
     let (mut values, mut rest) = (Vec::new(), text);
     loop {
@@ -74,7 +73,7 @@ pub fn read(text: &str) -> Result<Vec<Value>, &'static str> {
             Some(quoted) => unquote(quoted).ok_or("a double quote is missing")?,
             None => {
                 let (value, rest) = rest.split_at(rest.find(',').unwrap_or(rest.len()));
-                (plain(value), rest)
+                (parse_unquoted(value), rest)
             }
         };
         values.push(value);
@@ -86,7 +85,8 @@ pub fn read(text: &str) -> Result<Vec<Value>, &'static str> {
     }
 }
 
-/// The string before the closing quote, and what follows.
+/// Parses a quoted string after its opening quote. Returns the string and the text after the
+/// closing quote.
 fn unquote(mut rest: &str) -> Option<(Value, &str)> {
     let mut string = String::new();
     loop {
@@ -99,18 +99,17 @@ fn unquote(mut rest: &str) -> Option<(Value, &str)> {
     }
 }
 
-/// A value without quotes.
-fn plain(text: &str) -> Value {
+fn parse_unquoted(text: &str) -> Value {
     let number = || text.parse().map(Value::Int).or_else(|_| text.parse().map(Value::Float));
     match text {
         "" => Value::Null,
         "true" | "false" => Value::Bool(text == "true"),
-        _ => number().ok().or_else(|| encoded(text)).unwrap_or_else(|| text.into()),
+        _ => number().ok().or_else(|| parse_hex(text)).unwrap_or_else(|| text.into()),
     }
 }
 
-/// A byte string or a list: its encoding in hexadecimal digits.
-fn encoded(text: &str) -> Option<Value> {
+/// Decodes a byte string or list from `0x` and its encoding in hexadecimal.
+fn parse_hex(text: &str) -> Option<Value> {
     let digits = text.strip_prefix("0x")?.as_bytes().chunks(2);
     let byte = |pair| u8::from_str_radix(str::from_utf8(pair).ok()?, 16).ok();
     let bytes: Vec<u8> = digits.map(byte).collect::<Option<_>>()?;

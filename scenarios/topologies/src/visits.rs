@@ -1,9 +1,9 @@
-//! Page views: how often was a page visited in each minute, and by how many visitors?
+//! Page views: the number of views and of distinct visitors per page and window.
 //!
-//! A record is the name of a page. Who visited it and when follows from the record and its arrival:
-//! visits are reported late, each by another time.
+//! A record is the name of a page. The visitor and the event time are derived from a hash of the
+//! record and its arrival time. Each visit has its own delay, so visits arrive out of order.
 //!
-//! `page-totals` adds up what `page-views` publishes: it reads a topic.
+//! `page-totals` reads the topic that `page-views` publishes, and sums the views.
 
 use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
@@ -18,7 +18,7 @@ use stormglass_sim::time::Span;
 
 use super::topic::TopicSpout;
 
-/// The beginning of a run in event time: 1 January 2026, in milliseconds since 1970.
+/// Event time at the start of a run: 1 January 2026, in milliseconds since 1970.
 pub const EPOCH: i64 = 1_767_225_600_000;
 
 stormglass_sim::settings! {
@@ -41,28 +41,30 @@ stormglass_sim::settings! {
     }
 }
 
-/// How long after it happened something is reported.
+/// Distribution of the delay between an event and the arrival of its record.
 #[derive(Clone, Debug)]
 pub(crate) struct Delays {
-    longest: u64,
-    stragglers: u64,
+    max_delay_ms: u64,
+    straggler_one_in: u64,
 }
 
 impl Delays {
-    /// At most `longest`; one of `stragglers` up to ten times later.
-    pub(crate) fn new(longest: Span, stragglers: u32) -> Delays {
-        Delays { longest: ms(longest), stragglers: stragglers.into() }
+    /// Creates delays of at most `max_delay`. For one in `stragglers` records, the limit is ten
+    /// times higher.
+    pub(crate) fn new(max_delay: Span, stragglers: u32) -> Delays {
+        Delays { max_delay_ms: ms(max_delay), straggler_one_in: stragglers.into() }
     }
-    /// A random number that belongs to a record, and when it happened.
-    pub(crate) fn event(&self, record: &Record) -> (u64, i64) {
+    /// Returns a hash of the record, for use as a random number, and its event time in
+    /// milliseconds.
+    pub(crate) fn sample(&self, record: &Record) -> (u64, i64) {
         let draw = fingerprint(record.text.as_bytes()) ^ record.arrival.nanos();
         let draw = fingerprint(&draw.to_le_bytes());
-        let longest = match (draw >> 32).is_multiple_of(self.stragglers.max(1)) {
-            true => self.longest * 10,
-            false => self.longest,
+        let max_delay_ms = match (draw >> 32).is_multiple_of(self.straggler_one_in.max(1)) {
+            true => self.max_delay_ms * 10,
+            false => self.max_delay_ms,
         };
         let arrival = record.arrival.nanos() / 1_000_000;
-        (draw, EPOCH + arrival as i64 - (draw % (longest + 1)) as i64)
+        (draw, EPOCH + arrival as i64 - (draw % (max_delay_ms + 1)) as i64)
     }
 }
 
@@ -82,7 +84,7 @@ impl Spout for Visits {
         declarer.stream(&["page", "visitor", "time"]);
     }
     fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
-        let (draw, time) = self.delays.event(record);
+        let (draw, time) = self.delays.sample(record);
         let visitor = (draw >> 16) % self.visitors.max(1);
         let page = Value::from(&record.text);
         out.emit(&[page, Value::Int(visitor as i64), Value::Int(time)]);
@@ -93,8 +95,9 @@ impl Spout for Visits {
 const VIEWS: ValueState = ValueState::new(0, "views");
 const VISITORS: ValueState = ValueState::new(1, "visitors");
 
-/// Puts views and visitors of a page and window together. They come from two bolts, each when its
-/// own event time has reached the end of the window; when that of both has, the row is complete.
+/// Joins the view and visitor counts of a page and window. The two counts come from different bolts
+/// at different times. The row is emitted when the watermarks of both have reached the end of the
+/// window.
 #[derive(Clone, Debug)]
 pub struct PageReport;
 
@@ -105,8 +108,8 @@ impl Bolt for PageReport {
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let [_, _, _, time, result] = tuple.values else { return Ok(()) };
-        let of = if tuple.get("views").is_some() { VIEWS } else { VISITORS };
-        cx.put(of, result.clone());
+        let state = if tuple.get("views").is_some() { VIEWS } else { VISITORS };
+        cx.put(state, result.clone());
         cx.set_timer(time.as_int().unwrap_or(0));
         Ok(())
     }
@@ -119,25 +122,25 @@ impl Bolt for PageReport {
     }
 }
 
-const LAST: ValueState = ValueState::new(0, "last");
+const LAST_VISIT: ValueState = ValueState::new(0, "last");
 
-/// Reports visitors who have left: who has not visited any page for a while.
+/// Reports visitors who have not visited any page for `timeout_ms` of event time.
 #[derive(Clone, Debug)]
-pub struct Left {
-    away: i64,
+pub struct VisitorTimeout {
+    timeout_ms: i64,
 }
 
-impl Bolt for Left {
+impl Bolt for VisitorTimeout {
     fn declare(&self, declarer: &mut Declarer) {
-        declarer.stream(&["visitor", "time"]).state(LAST).timers();
+        declarer.stream(&["visitor", "time"]).state(LAST_VISIT).timers();
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let time = tuple.values[2].as_int().unwrap_or(0);
-        let last = cx.get(LAST).and_then(Value::as_int);
+        let last = cx.get(LAST_VISIT).and_then(Value::as_int);
         if last.is_none_or(|last| time > last) {
-            last.into_iter().for_each(|last| cx.delete_timer(last + self.away));
-            cx.put(LAST, time.into());
-            cx.set_timer(time + self.away);
+            last.into_iter().for_each(|last| cx.delete_timer(last + self.timeout_ms));
+            cx.put(LAST_VISIT, time.into());
+            cx.set_timer(time + self.timeout_ms);
         }
         Ok(())
     }
@@ -150,7 +153,7 @@ impl Bolt for Left {
 
 impl PageViews {
     /// Adds the spout `visits`.
-    pub fn visits(&self, builder: &mut TopologyBuilder) {
+    pub fn add_spout(&self, builder: &mut TopologyBuilder) {
         let delays = Delays::new(self.delay, self.stragglers);
         let visits = Visits { delays, visitors: self.visitors.into() };
         let strategy = WatermarkStrategy::bounded(self.disorder).idle_after(self.idle);
@@ -161,18 +164,18 @@ impl PageViews {
 /// `visits` -> `left` by visitor -> `publish`.
 pub fn visitors(settings: &PageViews) -> TopologyBuilder {
     let mut builder = TopologyBuilder::new("visitors");
-    settings.visits(&mut builder);
-    let away = ms(settings.window) as i64;
-    builder.bolt("left", Left { away }, 3).fields("visits", &["visitor"]);
+    settings.add_spout(&mut builder);
+    let timeout_ms = ms(settings.window) as i64;
+    builder.bolt("left", VisitorTimeout { timeout_ms }, 3).fields("visits", &["visitor"]);
     builder.sink("publish", 2).shuffle("left").key(&["visitor", "time"]);
     builder
 }
 
-/// `visits` -> `views` and `visitors`, by page in windows -> `report` -> `publish`; what comes too
-/// late for the views goes to `late`.
+/// `visits` -> `views` and `visitors`, by page in windows -> `report` -> `publish`. Visits that are
+/// late for `views` go to `late`.
 pub fn topology(settings: &PageViews) -> TopologyBuilder {
     let mut builder = TopologyBuilder::new("page-views");
-    settings.visits(&mut builder);
+    settings.add_spout(&mut builder);
     let window = Window::tumbling(settings.window).lateness(settings.lateness);
     let views = window.clone().aggregate(&["page"], "time", ("views", COUNT));
     let visitors = window.aggregate(&["page"], "time", ("visitor", DISTINCT));
@@ -200,7 +203,7 @@ stormglass_sim::settings! {
     }
 }
 
-/// `reports` -> `totals`, by page in windows -> `publish`; what comes too late goes to `late`.
+/// `reports` -> `totals`, by page in windows -> `publish`. Late reports go to `late`.
 pub fn totals(settings: &PageTotals) -> TopologyBuilder {
     let mut builder = TopologyBuilder::new("page-totals");
     let reports = TopicSpout(&["page", "window_start", "views", "visitors"]);

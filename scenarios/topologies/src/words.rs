@@ -1,8 +1,8 @@
-//! Word count: a record is a word; how often has it been seen?
+//! Word count.
 //!
-//! [`topology`] counts in a bolt, and publishes each new count. [`lines`] does so for records with
-//! several words, which a bolt splits. [`totals`] counts in a table that outlives the job, to which
-//! each batch adds, as Trident does.
+//! [`topology`] reads one word per record, counts in a bolt, and publishes each new count.
+//! [`lines`] first splits records into words. [`totals`] adds each micro-batch to a table that
+//! outlives the job, as Trident does.
 
 use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
@@ -13,7 +13,7 @@ use stormglass_engine::api::value::Value;
 use stormglass_engine::model::ids::Root;
 use stormglass_sim::hash::fingerprint;
 
-/// How often a word has been seen.
+/// Number of occurrences of a word.
 pub const COUNT: ValueState = ValueState::new(0, "count");
 
 /// Emits each record as a word.
@@ -85,7 +85,7 @@ pub fn lines() -> TopologyBuilder {
     builder
 }
 
-/// A sentence, made of a seed and a place: the records `input.generator.name = "sentences"`.
+/// Generates the sentence at a partition and offset, for `input.generator.name = "sentences"`.
 pub fn sentence(seed: u64, at: Root) -> Option<String> {
     const PARTS: [&[&str]; 5] = [
         &["The", "A", "One", "Every", "No"],
@@ -94,8 +94,8 @@ pub fn sentence(seed: u64, at: Root) -> Option<String> {
         &["the", "a", "one", "every", "no"],
         &["leader", "record", "checkpoint", "disk", "barrier"],
     ];
-    let place = (u64::from(at.partition().0) << 48) ^ at.offset();
-    let mut draw = fingerprint(&[seed.to_le_bytes(), place.to_le_bytes()].concat());
+    let position = (u64::from(at.partition().0) << 48) ^ at.offset();
+    let mut draw = fingerprint(&[seed.to_le_bytes(), position.to_le_bytes()].concat());
     let words = PARTS.map(|part| {
         let word = part[(draw % part.len() as u64) as usize];
         draw /= part.len() as u64;
@@ -118,7 +118,7 @@ impl Bolt for One {
     }
 }
 
-/// `words` -> `one` -> `totals`, which adds up by word. It needs micro-batches.
+/// `words` -> `one` -> `totals`, which sums by word. Requires micro-batches.
 pub fn totals() -> TopologyBuilder {
     let mut builder = TopologyBuilder::new("word-totals");
     builder.spout("words", Words, 2);

@@ -1,4 +1,4 @@
-//! What a disk has promised and does not keep, and what of it came to light.
+//! Tracks writes and syncs that a disk acknowledged falsely, and the damage that resulted.
 
 use alloc::vec::Vec;
 
@@ -7,74 +7,74 @@ use crate::fault::{Damage, DamageKind};
 use crate::node::FileName;
 use crate::time::Instant;
 
-/// Damages of a machine that are kept at most: the first ones, and the last instant of each.
-pub(crate) const DAMAGES: usize = 4_096;
+/// Maximum number of damage records per machine. Further ones are dropped; repeated damage only
+/// updates the time of its record.
+pub(crate) const MAX_DAMAGE_RECORDS: usize = 4_096;
 
-/// A part of a file that a write should have filled and did not.
+/// A byte range that an acknowledged write did not fill.
 #[derive(Clone, Debug)]
-struct Hollow {
+struct LostWrite {
     inode: u32,
     from: u64,
     to: u64,
 }
 
-/// The books of a disk; empty unless a fault makes an entry.
+/// False acknowledgements and damage of one disk. Empty unless a fault took effect.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Books {
-    hollows: Vec<Hollow>,
-    /// Files whose contents a lying sync has claimed to be durable, as they were then.
-    pub(crate) claims: Vec<(u32, Content)>,
+pub(crate) struct DamageLog {
+    lost_writes: Vec<LostWrite>,
+    /// Contents that a lying sync reported as durable, by inode.
+    pub(crate) false_syncs: Vec<(u32, Content)>,
     damage: Vec<(u32, Damage)>,
 }
 
-impl Books {
-    pub(crate) fn hollow(&mut self, inode: u32, from: u64, to: u64) {
-        self.hollows.push(Hollow { inode, from, to });
+impl DamageLog {
+    pub(crate) fn record_lost_write(&mut self, inode: u32, from: u64, to: u64) {
+        self.lost_writes.push(LostWrite { inode, from, to });
     }
 
-    /// A part of a file was written as it should be.
-    pub(crate) fn written(&mut self, inode: u32, from: u64, to: u64) {
-        self.hollows.retain(|h| h.inode != inode || h.from < from || h.to > to);
+    /// Forgets the lost writes that a successful write covers completely.
+    pub(crate) fn on_write(&mut self, inode: u32, from: u64, to: u64) {
+        self.lost_writes.retain(|h| h.inode != inode || h.from < from || h.to > to);
     }
 
-    /// A lying sync has claimed a file's contents.
-    pub(crate) fn claim(&mut self, inode: u32, content: Content) {
-        self.claims.retain(|claim| claim.0 != inode);
-        self.claims.push((inode, content));
+    pub(crate) fn record_false_sync(&mut self, inode: u32, content: Content) {
+        self.false_syncs.retain(|claim| claim.0 != inode);
+        self.false_syncs.push((inode, content));
     }
 
-    /// A file was synced, and said so. Gives back whether it is as it should be.
-    pub(crate) fn synced(&mut self, inode: u32) -> bool {
-        self.claims.retain(|claim| claim.0 != inode);
-        let before = self.hollows.len();
-        self.hollows.retain(|h| h.inode != inode);
-        self.hollows.len() == before
+    /// Records a successful sync. Returns false if the file contains a lost write.
+    pub(crate) fn on_sync(&mut self, inode: u32) -> bool {
+        self.false_syncs.retain(|claim| claim.0 != inode);
+        let before = self.lost_writes.len();
+        self.lost_writes.retain(|h| h.inode != inode);
+        self.lost_writes.len() == before
     }
 
-    /// The machine lost power: what was not synced was not promised.
-    pub(crate) fn power_lost(&mut self) -> Vec<(u32, Content)> {
-        self.hollows.clear();
-        core::mem::take(&mut self.claims)
+    /// Forgets lost writes, which no sync has confirmed, and returns the false syncs.
+    pub(crate) fn on_power_loss(&mut self) -> Vec<(u32, Content)> {
+        self.lost_writes.clear();
+        core::mem::take(&mut self.false_syncs)
     }
 
-    pub(crate) fn damaged(&mut self, inode: u32, file: &FileName, kind: DamageKind, at: Instant) {
-        let known = |d: &&mut (u32, Damage)| d.0 == inode && d.1.kind == kind && d.1.file == *file;
-        if let Some((_, damage)) = self.damage.iter_mut().find(known) {
+    pub(crate) fn record_damage(&mut self, inode: u32, file: &FileName, kind: DamageKind, at: Instant) {
+        let is_same = |d: &&mut (u32, Damage)| d.0 == inode && d.1.kind == kind && d.1.file == *file;
+        if let Some((_, damage)) = self.damage.iter_mut().find(is_same) {
             damage.at = at;
-        } else if self.damage.len() < DAMAGES {
+        } else if self.damage.len() < MAX_DAMAGE_RECORDS {
             self.damage.push((inode, Damage { file: file.clone(), kind, at }));
         }
     }
 
-    pub(crate) fn renamed(&mut self, inode: u32, to: &FileName) {
+    pub(crate) fn on_rename(&mut self, inode: u32, to: &FileName) {
         for (_, damage) in self.damage.iter_mut().filter(|d| d.0 == inode) {
             damage.file = to.clone();
         }
     }
 
-    /// What is left of the books when the files are gone.
-    pub(crate) fn closed(&self) -> Books {
-        Books { damage: self.damage.clone(), ..Books::default() }
+    /// Returns a copy with only the damage records, for a wiped disk.
+    pub(crate) fn damage_only(&self) -> DamageLog {
+        DamageLog { damage: self.damage.clone(), ..DamageLog::default() }
     }
 
     pub(crate) fn damage(&self) -> Vec<Damage> {

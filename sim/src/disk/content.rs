@@ -1,4 +1,4 @@
-//! What is in one file: the page cache's view and the durable one.
+//! Contents of one file, both in the page cache and on the device.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -6,12 +6,12 @@ use alloc::vec;
 use alloc::vec::Vec;
 use core::ops::Range;
 
-use crate::disk::strike::Keyed;
+use crate::disk::strike::FileDraws;
 use crate::fault::PowerLoss;
 use crate::node::DiskError;
 use crate::payload::Payload;
 
-/// What a device writes at once; a crash tears contents along its edges.
+/// Unit of atomic writes in bytes. A power loss tears contents at sector boundaries.
 pub(crate) const SECTOR: usize = 512;
 const PAGE: usize = 4096;
 
@@ -20,29 +20,29 @@ type Page = Arc<[u8; PAGE]>;
 /// The contents of one file.
 #[derive(Clone, Debug)]
 pub(crate) enum Content {
-    /// Written whole or appended to: payloads one after the other, shared with their writers.
+    /// A file that is written whole or appended to: a list of payloads, shared with their writers.
     Log { chunks: Arc<Vec<Payload>>, durable: Durable },
-    /// Written at offsets.
+    /// A file that is written at offsets.
     Paged(Paged),
 }
 
-/// What is durable of a log.
+/// Durable contents of a [`Content::Log`].
 #[derive(Clone, Debug)]
 pub(crate) enum Durable {
-    /// Its first chunks.
+    /// This number of leading chunks.
     Prefix(usize),
-    /// Something else.
-    Other(Arc<Vec<Payload>>),
+    /// Earlier contents, which a write has replaced in the page cache.
+    Replaced(Arc<Vec<Payload>>),
 }
 
-/// Pages, the last one filled up with zeros.
+/// Contents as pages. The last page is padded with zeros.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Paged {
     pages: Vec<Page>,
     len: u64,
     durable: Vec<Page>,
     durable_len: u64,
-    /// Pages that differ, or may.
+    /// Indexes of the pages that may differ from their durable version.
     dirty: BTreeSet<usize>,
 }
 
@@ -52,17 +52,17 @@ fn join(chunks: &[Payload]) -> Payload {
         _ => {
             let mut bytes = Vec::with_capacity(chunks.iter().map(|c| c.bytes().len()).sum());
             chunks.iter().for_each(|c| bytes.extend_from_slice(c.bytes()));
-            Payload::weighing(bytes, weight(chunks))
+            Payload::with_size(bytes, logical_size(chunks))
         }
     }
 }
 
-fn weight(chunks: &[Payload]) -> u64 {
+fn logical_size(chunks: &[Payload]) -> u64 {
     chunks.iter().map(Payload::size).sum()
 }
 
 impl Content {
-    /// An empty file, durably empty too.
+    /// Creates a file that is empty both in the page cache and on the device.
     pub(crate) fn empty() -> Self {
         Content::Log { chunks: Arc::default(), durable: Durable::Prefix(0) }
     }
@@ -70,7 +70,7 @@ impl Content {
     /// Logical size in bytes.
     pub(crate) fn size(&self) -> u64 {
         match self {
-            Content::Log { chunks, .. } => weight(chunks),
+            Content::Log { chunks, .. } => logical_size(chunks),
             Content::Paged(paged) => paged.len,
         }
     }
@@ -86,36 +86,36 @@ impl Content {
     pub(crate) fn read(&self) -> Payload {
         match self {
             Content::Log { chunks, .. } => join(chunks),
-            Content::Paged(paged) => Payload::new(flat(&paged.pages, paged.len)),
+            Content::Paged(paged) => Payload::new(flatten(&paged.pages, paged.len)),
         }
     }
 
-    /// What would be left if nothing that is not durable survived.
+    /// Returns the contents that would remain if all unsynced data were lost.
     pub(crate) fn durable(&self) -> Payload {
         match self {
             Content::Log { chunks, durable: Durable::Prefix(n) } => join(&chunks[..*n]),
-            Content::Log { durable: Durable::Other(old), .. } => join(old),
-            Content::Paged(paged) => Payload::new(flat(&paged.durable, paged.durable_len)),
+            Content::Log { durable: Durable::Replaced(old), .. } => join(old),
+            Content::Paged(paged) => Payload::new(flatten(&paged.durable, paged.durable_len)),
         }
     }
 
-    /// Whether all of it is durable as it is.
+    /// Whether the file has no unsynced writes.
     pub(crate) fn is_clean(&self) -> bool {
         match self {
             Content::Log { chunks, durable } => match durable {
                 Durable::Prefix(n) => *n == chunks.len(),
-                Durable::Other(_) => false,
+                Durable::Replaced(_) => false,
             },
             Content::Paged(paged) => paged.dirty.is_empty() && paged.len == paged.durable_len,
         }
     }
 
-    /// Whether its bytes are others than the durable ones.
-    pub(crate) fn differs(&self) -> bool {
+    /// Whether the cached bytes differ from the durable ones.
+    pub(crate) fn differs_from_durable(&self) -> bool {
         !self.is_clean() && self.read().bytes() != self.durable().bytes()
     }
 
-    /// Replaces all of it.
+    /// Replaces the whole contents in the page cache.
     pub(crate) fn write(&mut self, data: Payload) {
         let old = match self {
             Content::Log { chunks, durable: Durable::Prefix(n) } => {
@@ -126,13 +126,13 @@ impl Content {
                 }
                 old
             }
-            Content::Log { durable: Durable::Other(old), .. } => old.clone(),
+            Content::Log { durable: Durable::Replaced(old), .. } => old.clone(),
             Content::Paged(_) => Arc::new(vec![self.durable()]),
         };
-        *self = Content::Log { chunks: Arc::new(vec![data]), durable: Durable::Other(old) };
+        *self = Content::Log { chunks: Arc::new(vec![data]), durable: Durable::Replaced(old) };
     }
 
-    /// Adds to its end. Gives back by how much its logical size grows.
+    /// Appends `data` and returns the increase in logical size.
     pub(crate) fn append(&mut self, data: Payload) -> u64 {
         match self {
             Content::Log { chunks, .. } => {
@@ -147,7 +147,7 @@ impl Content {
         }
     }
 
-    /// Makes it durable as it is.
+    /// Makes the cached contents durable.
     pub(crate) fn sync(&mut self) {
         match self {
             Content::Log { chunks, durable } => *durable = Durable::Prefix(chunks.len()),
@@ -178,40 +178,41 @@ impl Content {
         Ok(())
     }
 
-    /// `len` bytes from an offset; none if it ends before.
-    pub(crate) fn part(&self, offset: u64, len: u64) -> Option<Vec<u8>> {
+    /// Returns `len` bytes from `offset`, or `None` if the file is too short.
+    pub(crate) fn read_range(&self, offset: u64, len: u64) -> Option<Vec<u8>> {
         let mut bytes = vec![0; len as usize];
         self.read_at(offset, &mut bytes).ok().map(|()| bytes)
     }
 
-    /// Writes at an offset; from now on the file is kept in pages.
+    /// Writes at `offset`, converting the file to pages if necessary.
     pub(crate) fn write_at(&mut self, offset: u64, data: &[u8]) {
         self.paged().write_at(offset, data);
     }
 
-    /// Flips a bit, counted round over its bytes: in the page cache, and on the device too if that
-    /// has the same byte there. Says whether it does; none if the file has no bit.
+    /// Flips bit number `bit`, modulo the file's length, in the page cache. Flips it on the device
+    /// too if that holds the same byte, and returns whether it did. Returns `None` for an empty
+    /// file.
     pub(crate) fn rot(&mut self, bit: u64) -> Option<bool> {
         let bit = bit.checked_rem(8 * self.len())?;
         let (at, mask) = (bit / 8, 1 << (bit % 8));
-        let mut live = [0];
-        self.read_at(at, &mut live).expect("it is inside");
-        let rotten = [live[0] ^ mask];
+        let mut cached = [0];
+        self.read_at(at, &mut cached).expect("it is inside");
+        let rotten = [cached[0] ^ mask];
         Some(match self {
             Content::Log { chunks, durable: Durable::Prefix(n) } => {
                 let durable: usize = chunks[..*n].iter().map(|c| c.bytes().len()).sum();
                 splice(&mut Arc::make_mut(chunks)[..], at, &rotten);
                 at < durable as u64
             }
-            Content::Log { chunks, durable: Durable::Other(old) } => {
+            Content::Log { chunks, durable: Durable::Replaced(old) } => {
                 splice(&mut Arc::make_mut(chunks)[..], at, &rotten);
-                let durable = join(old).bytes().get(at as usize) == Some(&live[0]);
+                let durable = join(old).bytes().get(at as usize) == Some(&cached[0]);
                 durable && splice(&mut Arc::make_mut(old)[..], at, &rotten)
             }
             Content::Paged(paged) => {
                 let (page, byte) = (at as usize / PAGE, at as usize % PAGE);
                 Arc::make_mut(&mut paged.pages[page])[byte] = rotten[0];
-                let durable = at < paged.durable_len && paged.durable[page][byte] == live[0];
+                let durable = at < paged.durable_len && paged.durable[page][byte] == cached[0];
                 if durable {
                     Arc::make_mut(&mut paged.durable[page])[byte] = rotten[0];
                 }
@@ -220,74 +221,74 @@ impl Content {
         })
     }
 
-    /// Writes over what is durable at an offset, as far as that goes, and so over the page cache
-    /// where it is clean. False if nothing was changed by it.
-    pub(crate) fn scribble(&mut self, offset: u64, data: &[u8]) -> bool {
+    /// Overwrites durable bytes at `offset` without extending the file. Clean parts of the page
+    /// cache change too. Returns whether any byte changed.
+    pub(crate) fn overwrite_durable(&mut self, offset: u64, data: &[u8]) -> bool {
         match self {
             Content::Log { chunks, durable: Durable::Prefix(n) } => {
                 splice(&mut Arc::make_mut(chunks)[..*n], offset, data)
             }
-            Content::Log { durable: Durable::Other(old), .. } => {
+            Content::Log { durable: Durable::Replaced(old), .. } => {
                 splice(&mut Arc::make_mut(old)[..], offset, data)
             }
-            Content::Paged(paged) => paged.scribble(offset, data),
+            Content::Paged(paged) => paged.overwrite_durable(offset, data),
         }
     }
 
-    /// The page cache takes what is not durable for clean, and shows what the device has: old
-    /// bytes, zeros where there were none. The length stays.
-    pub(crate) fn forget(&mut self) {
+    /// Reverts unsynced bytes in the page cache to the device's contents, or to zeros beyond their
+    /// end. The length does not change.
+    pub(crate) fn discard_dirty(&mut self) {
         match self {
             Content::Log { chunks, durable: Durable::Prefix(n) } => {
                 let chunks = Arc::make_mut(chunks);
                 let lost = chunks.split_off(*n);
                 let zeros = vec![0; lost.iter().map(|c| c.bytes().len()).sum()];
-                chunks.push(Payload::weighing(zeros, weight(&lost)));
+                chunks.push(Payload::with_size(zeros, logical_size(&lost)));
             }
-            Content::Log { chunks, durable: Durable::Other(old) } => {
+            Content::Log { chunks, durable: Durable::Replaced(old) } => {
                 let mut bytes = join(old).bytes().to_vec();
                 bytes.resize(chunks.iter().map(|c| c.bytes().len()).sum(), 0);
-                *chunks = Arc::new(vec![Payload::weighing(bytes, weight(chunks))]);
+                *chunks = Arc::new(vec![Payload::with_size(bytes, logical_size(chunks))]);
             }
             Content::Paged(paged) => {
                 for &page in &paged.dirty {
-                    if let Some(live) = paged.pages.get_mut(page) {
+                    if let Some(cached) = paged.pages.get_mut(page) {
                         let old = paged.durable.get(page).cloned();
-                        *live = old.unwrap_or_else(|| Arc::new([0; PAGE]));
+                        *cached = old.unwrap_or_else(|| Arc::new([0; PAGE]));
                     }
                 }
-                let cut = paged.len as usize % PAGE;
-                if let Some(last) = paged.pages.last_mut().filter(|_| cut > 0) {
-                    Arc::make_mut(last)[cut..].fill(0);
+                let tail_len = paged.len as usize % PAGE;
+                if let Some(last) = paged.pages.last_mut().filter(|_| tail_len > 0) {
+                    Arc::make_mut(last)[tail_len..].fill(0);
                 }
             }
         }
     }
 
-    /// Bytes that are durable.
+    /// Length of the durable contents in bytes.
     pub(crate) fn durable_len(&self) -> u64 {
         let sum = |chunks: &[Payload]| chunks.iter().map(|c| c.bytes().len() as u64).sum();
         match self {
             Content::Log { chunks, durable: Durable::Prefix(n) } => sum(&chunks[..*n]),
-            Content::Log { durable: Durable::Other(old), .. } => sum(old),
+            Content::Log { durable: Durable::Replaced(old), .. } => sum(old),
             Content::Paged(paged) => paged.durable_len,
         }
     }
 
-    /// Cuts or extends it with zeros.
+    /// Truncates the file, or extends it with zeros.
     pub(crate) fn set_len(&mut self, len: u64) {
         self.paged().set_len(len);
     }
 
     fn paged(&mut self) -> &mut Paged {
         if let Content::Log { .. } = self {
-            let (live, durable) = (self.read(), self.durable());
+            let (cached, durable) = (self.read(), self.durable());
             let mut paged = Paged::default();
             paged.write_at(0, durable.bytes());
             paged.sync();
             if !self.is_clean() {
                 paged.set_len(0);
-                paged.write_at(0, live.bytes());
+                paged.write_at(0, cached.bytes());
             }
             *self = Content::Paged(paged);
         }
@@ -297,11 +298,11 @@ impl Content {
         }
     }
 
-    /// What a power loss leaves of it; gives back how many bytes were lost.
+    /// Applies a power loss and returns the number of bytes lost.
     ///
-    /// Sector by sector the new contents survive or the old ones do (zeros where there was
-    /// nothing), and so does the new length, unless it is cut to the old one.
-    pub(crate) fn lose_power(&mut self, mode: PowerLoss, draws: Keyed) -> u64 {
+    /// Each sector keeps either its new or its old contents (zeros if it had none). The length may
+    /// also revert to the old one.
+    pub(crate) fn lose_power(&mut self, mode: PowerLoss, draws: FileDraws) -> u64 {
         if self.is_clean() {
             return 0;
         }
@@ -310,79 +311,79 @@ impl Content {
             return 0;
         }
         let (new, old) = (self.read(), self.durable());
-        let fate = Fate::new(mode, draws, new.bytes(), old.bytes());
-        let mut left = old.bytes().to_vec();
-        left.resize(fate.len, 0);
-        let (mut lost, mut whole) = (0, fate.len == new.bytes().len());
-        for sector in &fate.changed {
-            let (start, end) = (sector.start, sector.end.min(fate.len));
+        let loss = SectorLoss::new(mode, draws, new.bytes(), old.bytes());
+        let mut remaining = old.bytes().to_vec();
+        remaining.resize(loss.len, 0);
+        let (mut lost, mut all_survived) = (0, loss.len == new.bytes().len());
+        for sector in &loss.changed {
+            let (start, end) = (sector.start, sector.end.min(loss.len));
             let bytes = &new.bytes()[sector.clone()];
-            if end > start && fate.survives(start) {
-                left[start..end].copy_from_slice(&bytes[..end - start]);
-                let rest = fate.len.min(start + SECTOR);
-                left[end..rest].fill(0);
-                whole &= end == sector.end;
+            if end > start && loss.survives(start) {
+                remaining[start..end].copy_from_slice(&bytes[..end - start]);
+                let rest = loss.len.min(start + SECTOR);
+                remaining[end..rest].fill(0);
+                all_survived &= end == sector.end;
                 lost += (sector.end - end) as u64;
                 continue;
             }
-            whole = false;
+            all_survived = false;
             lost += bytes.len() as u64;
-            if end > start && fate.is_garbage(start) {
-                fate.fill(start, &mut left[start..end], bytes);
+            if end > start && loss.is_garbage(start) {
+                loss.fill_garbage(start, &mut remaining[start..end], bytes);
             }
         }
-        if whole {
+        if all_survived {
             self.sync();
             return 0;
         }
-        let weight = old.size().max(left.len() as u64);
-        let chunks = Arc::new(vec![Payload::weighing(left, weight)]);
+        let size = old.size().max(remaining.len() as u64);
+        let chunks = Arc::new(vec![Payload::with_size(remaining, size)]);
         *self = Content::Log { chunks, durable: Durable::Prefix(1) };
         lost
     }
 }
 
-/// What a power loss does to one file.
-struct Fate {
+/// Random choices of a power loss for one file.
+struct SectorLoss {
     mode: PowerLoss,
-    draws: Keyed,
+    draws: FileDraws,
     /// The sectors of the new contents that differ from the old ones.
     changed: Vec<Range<usize>>,
-    /// Under [`PowerLoss::Torn`]: where the first one begins that does not survive.
-    torn: usize,
-    /// The length that is left.
+    /// Offset of the first changed sector that is lost, under [`PowerLoss::Torn`].
+    torn_at: usize,
+    /// File length after the power loss.
     len: usize,
 }
 
-impl Fate {
-    fn new(mode: PowerLoss, draws: Keyed, new: &[u8], old: &[u8]) -> Self {
+impl SectorLoss {
+    fn new(mode: PowerLoss, draws: FileDraws, new: &[u8], old: &[u8]) -> Self {
         let sectors = (0..new.len()).step_by(SECTOR).map(|at| at..new.len().min(at + SECTOR));
         let changed: Vec<_> =
             sectors.filter(|s| old.get(s.clone()) != Some(&new[s.clone()])).collect();
-        let mut fate = Fate { mode, draws, changed, torn: 0, len: old.len() };
+        let mut loss = SectorLoss { mode, draws, changed, torn_at: 0, len: old.len() };
         match mode {
             PowerLoss::Nothing => {}
             PowerLoss::Torn => {
-                let survivors = draws.below(TORN, fate.changed.len() as u64 + 1) as usize;
-                let next = fate.changed.get(survivors);
-                fate.torn = next.map_or(new.len(), |s| s.start);
+                let survivors = draws.below(TORN, loss.changed.len() as u64 + 1) as usize;
+                let next = loss.changed.get(survivors);
+                loss.torn_at = next.map_or(new.len(), |s| s.start);
                 let grown = new.len() > old.len();
                 if next.is_none() || (!grown && draws.below(LENGTH, 2) == 0) {
-                    fate.len = new.len();
+                    loss.len = new.len();
                 } else if grown {
-                    fate.len = old.len().max(fate.torn);
+                    loss.len = old.len().max(loss.torn_at);
                 }
             }
-            _ if draws.below(LENGTH, 2) == 0 => fate.len = new.len(),
+            _ if draws.below(LENGTH, 2) == 0 => loss.len = new.len(),
             _ => {}
         }
-        fate
+        loss
     }
 
     fn survives(&self, sector: usize) -> bool {
         match self.mode {
             PowerLoss::Nothing => false,
-            PowerLoss::Torn => sector < self.torn,
+            PowerLoss::Torn => sector < self.torn_at,
             _ => self.draws.below(SECTORS + sector as u64, 2) == 0,
         }
     }
@@ -391,39 +392,40 @@ impl Fate {
         self.mode == PowerLoss::Garbage && self.draws.below(SECTORS + sector as u64 + 1, 2) == 0
     }
 
-    /// Puts drawn bytes where a sector was to change, from the first such byte to the last.
-    fn fill(&self, sector: usize, left: &mut [u8], new: &[u8]) {
-        let differs = |at: &usize| left[*at] != new[*at];
-        let (first, last) = ((0..left.len()).find(differs), (0..left.len()).rfind(differs));
+    /// Fills a sector with random bytes, from the first to the last byte that was to change.
+    fn fill_garbage(&self, sector: usize, remaining: &mut [u8], new: &[u8]) {
+        let differs = |at: &usize| remaining[*at] != new[*at];
+        let (first, last) = ((0..remaining.len()).find(differs), (0..remaining.len()).rfind(differs));
         let (Some(first), Some(last)) = (first, last) else { return };
-        for (at, byte) in left.iter_mut().enumerate().take(last + 1).skip(first) {
+        for (at, byte) in remaining.iter_mut().enumerate().take(last + 1).skip(first) {
             *byte = self.draws.below(BYTES + (sector + at) as u64, 256) as u8;
         }
     }
 }
 
-/// What the draws of a power loss are about. Sectors, and bytes, are told apart by their offset.
+/// Aspects of the draws of a power loss. Sectors and bytes add their offset.
 const LENGTH: u64 = 1;
 const TORN: u64 = 2;
 const SECTORS: u64 = 1 << 32;
 const BYTES: u64 = 1 << 33;
 
-/// Whether a power loss, sector by sector, left what had been claimed to be durable, or what
-/// replaced it since.
-pub(crate) fn was_kept(left: &[u8], claimed: &[u8], new: &[u8]) -> bool {
-    if left.len() < claimed.len() && left.len() != new.len() {
+/// Whether each sector that remains after a power loss holds either the contents that a lying sync
+/// claimed to be durable, or newer ones.
+pub(crate) fn claim_survived(remaining: &[u8], claimed: &[u8], new: &[u8]) -> bool {
+    if remaining.len() < claimed.len() && remaining.len() != new.len() {
         return false;
     }
     let same = |at: usize, end: usize, other: &[u8]| {
-        left[at..end] == other[at.min(other.len())..end.min(other.len())]
+        remaining[at..end] == other[at.min(other.len())..end.min(other.len())]
     };
-    (0..left.len().min(claimed.len())).step_by(SECTOR).all(|at| {
-        let end = left.len().min(claimed.len()).min(at + SECTOR);
+    (0..remaining.len().min(claimed.len())).step_by(SECTOR).all(|at| {
+        let end = remaining.len().min(claimed.len()).min(at + SECTOR);
         same(at, end, claimed) || same(at, end, new)
     })
 }
 
-/// Writes into a list of chunks at an offset, as far as they go. False if that changed nothing.
+/// Overwrites bytes of `chunks` at `offset` without extending them. Returns whether any byte
+/// changed.
 fn splice(chunks: &mut [Payload], offset: u64, data: &[u8]) -> bool {
     let (mut at, mut changed) = (0, false);
     for chunk in chunks {
@@ -431,11 +433,11 @@ fn splice(chunks: &mut [Payload], offset: u64, data: &[u8]) -> bool {
         let (from, to) = (offset.max(at), (offset + data.len() as u64).min(at + len));
         if from < to {
             let new = &data[(from - offset) as usize..(to - offset) as usize];
-            let place = (from - at) as usize..(to - at) as usize;
-            if chunk.bytes()[place.clone()] != *new {
+            let range = (from - at) as usize..(to - at) as usize;
+            if chunk.bytes()[range.clone()] != *new {
                 let mut bytes = chunk.bytes().to_vec();
-                bytes[place].copy_from_slice(new);
-                *chunk = Payload::weighing(bytes, chunk.size());
+                bytes[range].copy_from_slice(new);
+                *chunk = Payload::with_size(bytes, chunk.size());
                 changed = true;
             }
         }
@@ -444,7 +446,7 @@ fn splice(chunks: &mut [Payload], offset: u64, data: &[u8]) -> bool {
     changed
 }
 
-fn flat(pages: &[Page], len: u64) -> Vec<u8> {
+fn flatten(pages: &[Page], len: u64) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(pages.len() * PAGE);
     pages.iter().for_each(|p| bytes.extend_from_slice(&p[..]));
     bytes.truncate(len as usize);
@@ -479,8 +481,8 @@ impl Paged {
         }
     }
 
-    /// See [`Content::scribble`].
-    fn scribble(&mut self, offset: u64, data: &[u8]) -> bool {
+    /// See [`Content::overwrite_durable`].
+    fn overwrite_durable(&mut self, offset: u64, data: &[u8]) -> bool {
         let end = self.durable_len.min(offset + data.len() as u64);
         let mut changed = false;
         for at in offset..end {
@@ -492,9 +494,9 @@ impl Paged {
             changed = true;
             Arc::make_mut(&mut self.durable[page])[byte] = new;
             if !self.dirty.contains(&page)
-                && let Some(live) = self.pages.get_mut(page)
+                && let Some(cached) = self.pages.get_mut(page)
             {
-                Arc::make_mut(live)[byte] = new;
+                Arc::make_mut(cached)[byte] = new;
             }
         }
         changed
@@ -516,12 +518,12 @@ impl Paged {
     fn sync(&mut self) {
         self.durable.truncate(self.pages.len());
         for &page in &self.dirty {
-            let Some(live) = self.pages.get(page) else { continue };
+            let Some(cached) = self.pages.get(page) else { continue };
             if page < self.durable.len() {
-                self.durable[page] = live.clone();
+                self.durable[page] = cached.clone();
             } else {
                 assert!(page == self.durable.len(), "new pages are dirty");
-                self.durable.push(live.clone());
+                self.durable.push(cached.clone());
             }
         }
         self.dirty.clear();

@@ -1,20 +1,20 @@
-//! Files and names: what is in the page cache, and what a power loss would leave.
+//! The file system of one disk: cached and durable contents and directory entries.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::chance::Draws;
-use crate::disk::Outcome;
-use crate::disk::books::Books;
-use crate::disk::content::{Content, was_kept};
-use crate::disk::strike::{Keyed, Strike};
+use crate::disk::DiskResult;
+use crate::disk::books::DamageLog;
+use crate::disk::content::{Content, claim_survived};
+use crate::disk::strike::{FileDraws, MatchedFailure};
 use crate::fault::{Damage, DamageKind, PowerLoss};
 use crate::node::{DiskError, DiskOp, DiskReply, FileName};
 use crate::payload::Payload;
 use crate::sorted::{SortedMap, SortedSet};
 use crate::time::Instant;
 
-/// What a device is asked to do.
+/// An operation on a disk, from the asynchronous or the blocking API.
 #[derive(Clone, Debug)]
 pub(crate) enum Action {
     Op(DiskOp),
@@ -27,8 +27,8 @@ pub(crate) enum Action {
         file: FileName,
         len: u64,
     },
-    /// A read of the blocking view: of so many bytes of a file or, without one, of its length.
-    Look {
+    /// A blocking read of `bytes` bytes, or of the file's length if `bytes` is zero.
+    ReadAt {
         file: FileName,
         offset: u64,
         bytes: u64,
@@ -36,56 +36,56 @@ pub(crate) enum Action {
 }
 
 impl Action {
-    fn only_reads(&self) -> bool {
-        matches!(self, Action::Look { .. } | Action::Op(DiskOp::Read { .. } | DiskOp::List { .. }))
+    fn is_read_only(&self) -> bool {
+        matches!(self, Action::ReadAt { .. } | Action::Op(DiskOp::Read { .. } | DiskOp::List { .. }))
     }
 
-    /// Bytes that the device moves for it.
-    pub(crate) fn cost(&self, files: &Files) -> u64 {
+    /// Returns the number of bytes that the device transfers for this operation.
+    pub(crate) fn transfer_size(&self, files: &Files) -> u64 {
         match self {
             Action::Op(DiskOp::Read { file }) => files.content(file).map_or(0, Content::size),
             Action::Op(DiskOp::Write { data, .. } | DiskOp::Append { data, .. })
             | Action::WriteAt { data, .. } => data.size(),
-            Action::Look { bytes, .. } => *bytes,
+            Action::ReadAt { bytes, .. } => *bytes,
             Action::Op(_) | Action::SetLen { .. } => 0,
         }
     }
 }
 
-/// A change of names that is not durable yet.
+/// A directory change that is not durable yet.
 #[derive(Clone, Debug)]
-enum Change {
+enum DirChange {
     Create { name: FileName, inode: u32 },
     Rename { from: FileName, to: FileName, inode: u32 },
     Remove { name: FileName },
 }
 
-impl Change {
-    /// The name that is there because of it, or is not.
+impl DirChange {
+    /// Returns the name that the change adds or removes.
     fn name(&self) -> &FileName {
         match self {
-            Change::Create { name, .. } | Change::Remove { name } => name,
-            Change::Rename { to, .. } => to,
+            DirChange::Create { name, .. } | DirChange::Remove { name } => name,
+            DirChange::Rename { to, .. } => to,
         }
     }
 
-    /// Whether it is about a file whose name starts or started with this.
-    fn concerns(&self, prefix: &str) -> bool {
+    /// Whether the old or the new name starts with `prefix`.
+    fn matches_prefix(&self, prefix: &str) -> bool {
         let from = match self {
-            Change::Rename { from, .. } => Some(from),
+            DirChange::Rename { from, .. } => Some(from),
             _ => None,
         };
         self.name().starts_with(prefix) || from.is_some_and(|f| f.starts_with(prefix))
     }
 }
 
-/// What a power loss took.
+/// Numbers of bytes and directory changes that a power loss destroyed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Losses {
     pub(crate) bytes: u64,
     pub(crate) names: u64,
-    /// Whether there was anything that was not synced.
-    pub(crate) met_something: bool,
+    /// Whether the disk had any unsynced data or directory change.
+    pub(crate) had_unsynced: bool,
 }
 
 /// All files of one disk.
@@ -93,15 +93,15 @@ pub(crate) struct Losses {
 pub(crate) struct Files {
     inodes: SortedMap<u32, Content>,
     names: BTreeMap<FileName, u32>,
-    durable: BTreeMap<FileName, u32>,
-    /// Each with whether a lying sync has claimed it.
-    changes: Vec<(Change, bool)>,
-    next: u32,
+    durable_names: BTreeMap<FileName, u32>,
+    /// Unsynced directory changes, each with whether a lying sync reported it as durable.
+    changes: Vec<(DirChange, bool)>,
+    next_inode: u32,
     /// Logical bytes of all inodes.
     used: u64,
-    /// Counts what may have changed a file or a name.
+    /// Number of operations that may have changed a file or a name.
     edits: u64,
-    books: Books,
+    damage_log: DamageLog,
 }
 
 impl Files {
@@ -117,49 +117,50 @@ impl Files {
         self.inodes.get(self.names.get(file)?)
     }
 
-    /// The durable contents under a durable name: what a crash that spares nothing would leave.
+    /// Returns the durable contents under a durable name, which survive any power loss.
     pub(crate) fn durable(&self, file: &str) -> Option<Payload> {
-        self.inodes.get(self.durable.get(file)?).map(Content::durable)
+        self.inodes.get(self.durable_names.get(file)?).map(Content::durable)
     }
 
-    /// Does what is asked, or what an armed failure makes of it; says whether that struck.
+    /// Performs an action, altered by `failure` if there is one. Also returns whether the failure
+    /// took effect.
     pub(crate) fn perform(
         &mut self,
         action: &Action,
-        strike: Option<&Strike>,
+        failure: Option<&MatchedFailure>,
         capacity: u64,
         at: Instant,
-    ) -> (Outcome, bool) {
-        self.edits += u64::from(strike.is_some() || !action.only_reads());
-        match strike.and_then(|strike| self.struck(action, strike, capacity, at)) {
+    ) -> (DiskResult, bool) {
+        self.edits += u64::from(failure.is_some() || !action.is_read_only());
+        match failure.and_then(|strike| self.perform_faulty(action, strike, capacity, at)) {
             Some(outcome) => (outcome, true),
-            None => (self.done(action, capacity, at), false),
+            None => (self.apply(action, capacity, at), false),
         }
     }
 
-    fn done(&mut self, action: &Action, capacity: u64, at: Instant) -> Outcome {
+    fn apply(&mut self, action: &Action, capacity: u64, at: Instant) -> DiskResult {
         match action {
-            Action::Op(op) => self.operate(op, capacity, at),
+            Action::Op(op) => self.apply_op(op, capacity, at),
             Action::WriteAt { file, offset, data } => {
                 let end = offset.saturating_add(data.bytes().len() as u64);
                 let size = self.content(file).map_or(0, Content::size);
-                self.room(end.saturating_sub(size), capacity)?;
-                let inode = self.change(file, |c| c.write_at(*offset, data.bytes()));
-                self.books.written(inode, *offset, end);
+                self.ensure_space(end.saturating_sub(size), capacity)?;
+                let inode = self.edit_file(file, |c| c.write_at(*offset, data.bytes()));
+                self.damage_log.on_write(inode, *offset, end);
                 Ok(DiskReply::Done)
             }
             Action::SetLen { file, len } => {
                 let size = self.content(file).map_or(0, Content::size);
-                self.room(len.saturating_sub(size), capacity)?;
-                let inode = self.change(file, |c| c.set_len(*len));
-                self.books.written(inode, *len, u64::MAX);
+                self.ensure_space(len.saturating_sub(size), capacity)?;
+                let inode = self.edit_file(file, |c| c.set_len(*len));
+                self.damage_log.on_write(inode, *len, u64::MAX);
                 Ok(DiskReply::Done)
             }
-            Action::Look { .. } => Ok(DiskReply::Done),
+            Action::ReadAt { .. } => Ok(DiskReply::Done),
         }
     }
 
-    fn operate(&mut self, op: &DiskOp, capacity: u64, at: Instant) -> Outcome {
+    fn apply_op(&mut self, op: &DiskOp, capacity: u64, at: Instant) -> DiskResult {
         match op {
             DiskOp::Read { file } => {
                 let content = self.content(file).ok_or(DiskError::NotFound)?;
@@ -172,32 +173,32 @@ impl Files {
             }
             DiskOp::Write { file, data } => {
                 let size = self.content(file).map_or(0, Content::size);
-                self.room(data.size().saturating_sub(size), capacity)?;
-                let inode = self.change(file, |c| c.write(data.clone()));
-                self.books.written(inode, 0, u64::MAX);
+                self.ensure_space(data.size().saturating_sub(size), capacity)?;
+                let inode = self.edit_file(file, |c| c.write(data.clone()));
+                self.damage_log.on_write(inode, 0, u64::MAX);
             }
             DiskOp::Append { file, data } => {
-                self.room(data.size(), capacity)?;
-                // Not through `change`: a log's size is the sum over all that was ever appended.
+                self.ensure_space(data.size(), capacity)?;
+                // Bypass `edit_file`: computing a log's size takes a sum over all its chunks.
                 self.used += self.open(file).1.append(data.clone());
             }
             DiskOp::Sync { file } => {
                 let inode = *self.names.get(file).ok_or(DiskError::NotFound)?;
                 self.inodes.get_mut(&inode).expect("a name has an inode").sync();
-                if !self.books.synced(inode) {
-                    self.books.damaged(inode, file, DamageKind::NeverWritten, at);
+                if !self.damage_log.on_sync(inode) {
+                    self.damage_log.record_damage(inode, file, DamageKind::NeverWritten, at);
                 }
             }
             DiskOp::Rename { from, to } => {
                 let inode = self.names.remove(from).ok_or(DiskError::NotFound)?;
                 self.names.insert(to.clone(), inode);
-                self.books.renamed(inode, to);
-                let change = Change::Rename { from: from.clone(), to: to.clone(), inode };
+                self.damage_log.on_rename(inode, to);
+                let change = DirChange::Rename { from: from.clone(), to: to.clone(), inode };
                 self.changes.push((change, false));
             }
             DiskOp::Remove { file } => {
                 self.names.remove(file).ok_or(DiskError::NotFound)?;
-                self.changes.push((Change::Remove { name: file.clone() }, false));
+                self.changes.push((DirChange::Remove { name: file.clone() }, false));
             }
             DiskOp::SyncDir => {
                 self.commit_all();
@@ -206,8 +207,8 @@ impl Files {
         Ok(DiskReply::Done)
     }
 
-    /// The files whose names start with a prefix, in order.
-    pub(crate) fn named(&self, prefix: &str) -> impl Iterator<Item = (&FileName, u32, &Content)> {
+    /// Returns the files whose names start with `prefix`, in order.
+    pub(crate) fn with_prefix(&self, prefix: &str) -> impl Iterator<Item = (&FileName, u32, &Content)> {
         let names = self.names.range(FileName::from(prefix)..);
         let named = names.take_while(move |(name, _)| name.starts_with(prefix));
         named.map(|(name, inode)| (name, *inode, self.inode(*inode)))
@@ -217,71 +218,72 @@ impl Files {
         self.inodes.get(&inode).expect("a name has an inode")
     }
 
-    /// Flips a bit of one of the files whose names start with a prefix.
+    /// Flips a bit of one of the files whose names start with `prefix`. Returns whether a bit
+    /// flipped.
     pub(crate) fn rot(&mut self, prefix: &str, file: u64, bit: u64, at: Instant) -> bool {
-        let names: Vec<FileName> = self.named(prefix).map(|file| file.0.clone()).collect();
+        let names: Vec<FileName> = self.with_prefix(prefix).map(|file| file.0.clone()).collect();
         let Some(number) = file.checked_rem(names.len() as u64) else { return false };
         self.rot_file(&names[number as usize], bit, at)
     }
 
-    /// Flips a bit of a file. False if there is none.
+    /// Flips a bit of a file. Returns false if the file is empty.
     pub(crate) fn rot_file(&mut self, file: &FileName, bit: u64, at: Instant) -> bool {
         self.edits += 1;
         let inode = *self.names.get(file).expect("it was just found");
         let content = self.inodes.get_mut(&inode).expect("a name has an inode");
         let Some(durable) = content.rot(bit) else { return false };
         if durable {
-            self.damaged(inode, DamageKind::Rotted, at);
+            self.record_damage(inode, DamageKind::Rotted, at);
         }
         true
     }
 
-    /// Writes over what is durable of a file. False if that changed nothing.
-    pub(crate) fn scribble(&mut self, inode: u32, offset: u64, data: &[u8], at: Instant) -> bool {
+    /// Overwrites durable contents of a file. Returns whether any byte changed.
+    pub(crate) fn overwrite_durable(&mut self, inode: u32, offset: u64, data: &[u8], at: Instant) -> bool {
         let content = self.inodes.get_mut(&inode).expect("a place is in a file");
-        let changed = content.scribble(offset, data);
+        let changed = content.overwrite_durable(offset, data);
         if changed {
-            self.damaged(inode, DamageKind::Overwritten, at);
+            self.record_damage(inode, DamageKind::Overwritten, at);
         }
         changed
     }
 
-    /// Enters a damage to durable contents, if they have a durable name too.
-    fn damaged(&mut self, inode: u32, kind: DamageKind, at: Instant) {
+    /// Records damage to durable contents, provided that the file has a durable name.
+    fn record_damage(&mut self, inode: u32, kind: DamageKind, at: Instant) {
         let has_name = |(name, other): (&FileName, &u32)| (*other == inode).then(|| name.clone());
-        if self.durable.iter().any(|n| *n.1 == inode)
-            && let Some(name) = self.names.iter().chain(&self.durable).find_map(has_name)
+        if self.durable_names.iter().any(|n| *n.1 == inode)
+            && let Some(name) = self.names.iter().chain(&self.durable_names).find_map(has_name)
         {
-            self.books.damaged(inode, &name, kind, at);
+            self.damage_log.record_damage(inode, &name, kind, at);
         }
     }
 
-    /// A part of a file is not what it should be, and nobody was told.
-    pub(crate) fn hollow(&mut self, file: &str, from: u64, to: u64) {
+    /// Records that an acknowledged write did not reach a byte range.
+    pub(crate) fn record_lost_write(&mut self, file: &str, from: u64, to: u64) {
         let inode = *self.names.get(file).expect("it was just written");
-        self.books.hollow(inode, from, to);
+        self.damage_log.record_lost_write(inode, from, to);
     }
 
-    /// A sync lies about a file. False if it tells the truth.
-    pub(crate) fn claim(&mut self, file: &str) -> bool {
+    /// Records a lying sync of a file. Returns false if there is nothing to lie about.
+    pub(crate) fn fake_sync(&mut self, file: &str) -> bool {
         let Some(&inode) = self.names.get(file) else { return false };
         let content = self.inode(inode);
-        let lies = content.differs();
+        let lies = content.differs_from_durable();
         if lies {
             let content = content.clone();
-            self.books.claim(inode, content);
+            self.damage_log.record_false_sync(inode, content);
         }
         lies
     }
 
-    /// A sync of the directory lies about the names that start with a prefix, and does the others.
-    /// False, and nothing is done, if there is no such change.
-    pub(crate) fn sync_names(&mut self, but: &str) -> bool {
-        if !self.names_changed(but) {
+    /// Performs a lying directory sync: commits all changes except those of names that start with
+    /// `prefix`. Does nothing and returns false if no such name has changed.
+    pub(crate) fn fake_sync_dir(&mut self, prefix: &str) -> bool {
+        if !self.names_changed(prefix) {
             return false;
         }
         for (change, _) in core::mem::take(&mut self.changes) {
-            if change.concerns(but) {
+            if change.matches_prefix(prefix) {
                 self.changes.push((change, true));
             } else {
                 self.commit(change);
@@ -290,64 +292,65 @@ impl Files {
         true
     }
 
-    /// Whether a name that starts with a prefix has changed since the directory was synced.
+    /// Whether a name that starts with `prefix` has changed since the last directory sync.
     pub(crate) fn names_changed(&self, prefix: &str) -> bool {
-        self.changes.iter().any(|(change, _)| change.concerns(prefix))
+        self.changes.iter().any(|(change, _)| change.matches_prefix(prefix))
     }
 
-    /// A failing sync drops what it should have made durable. False if there is nothing.
-    pub(crate) fn forget(&mut self, file: &FileName) -> bool {
+    /// Discards a file's unsynced data, as a failed `fsync` does on Linux. Returns false if there
+    /// is none.
+    pub(crate) fn discard_dirty(&mut self, file: &FileName) -> bool {
         let Some(&inode) = self.names.get(file) else { return false };
-        if !self.inode(inode).differs() {
+        if !self.inode(inode).differs_from_durable() {
             return false;
         }
         let before = self.inode(inode).read();
-        self.change(file, Content::forget);
+        self.edit_file(file, Content::discard_dirty);
         let after = self.inode(inode).read();
         let differs = |at: &usize| before.bytes()[*at] != after.bytes()[*at];
         let mut all = 0..after.bytes().len();
         if let Some(first) = all.find(differs) {
             let last = all.rfind(differs).unwrap_or(first);
-            self.books.hollow(inode, first as u64, last as u64 + 1);
+            self.damage_log.record_lost_write(inode, first as u64, last as u64 + 1);
         }
         true
     }
 
-    /// Nothing is left but the books.
+    /// Returns an empty file system that keeps the damage records and adds the wiped files to them.
     pub(crate) fn wiped(&self, at: Instant) -> Files {
-        let mut books = self.books.closed();
-        for (name, &inode) in &self.durable {
+        let mut damage_log = self.damage_log.damage_only();
+        for (name, &inode) in &self.durable_names {
             if self.inode(inode).durable_len() > 0 {
-                books.damaged(inode, name, DamageKind::Wiped, at);
+                damage_log.record_damage(inode, name, DamageKind::Wiped, at);
             }
         }
-        // inodes are never reused: the books name them
-        Files { books, next: self.next, edits: self.edits + 1, ..Files::default() }
+        // Inode numbers are never reused, because damage records refer to them.
+        Files { damage_log, next_inode: self.next_inode, edits: self.edits + 1, ..Files::default() }
     }
 
     pub(crate) fn damage(&self) -> Vec<Damage> {
-        self.books.damage()
+        self.damage_log.damage()
     }
 
-    /// Checks that there is room for `more` bytes. Before a file system reports that it is full, it
-    /// commits its journal, which frees the blocks of removed files.
-    fn room(&mut self, more: u64, capacity: u64) -> Result<(), DiskError> {
+    /// Checks that `more` bytes fit. Before a file system reports that it is full, it commits its
+    /// journal, which frees the blocks of removed files.
+    fn ensure_space(&mut self, more: u64, capacity: u64) -> Result<(), DiskError> {
         if self.used.saturating_add(more) > capacity && !self.changes.is_empty() {
             self.commit_all();
         }
         if self.used.saturating_add(more) > capacity { Err(DiskError::Full) } else { Ok(()) }
     }
 
-    /// Makes all changes of names durable.
+    /// Makes all directory changes durable.
     fn commit_all(&mut self) {
         for (change, _) in core::mem::take(&mut self.changes) {
             self.commit(change);
         }
-        self.sweep();
+        self.free_orphans();
     }
 
-    /// Changes a file's contents, creating it if need be.
-    fn change(&mut self, file: &FileName, edit: impl FnOnce(&mut Content)) -> u32 {
+    /// Edits a file's contents, creating the file if necessary. Returns its inode.
+    fn edit_file(&mut self, file: &FileName, edit: impl FnOnce(&mut Content)) -> u32 {
         let (inode, content) = self.open(file);
         let before = content.size();
         edit(content);
@@ -356,45 +359,45 @@ impl Files {
         inode
     }
 
-    /// A file's contents; it is created if need be.
+    /// Returns a file's inode and contents, creating the file if necessary.
     fn open(&mut self, file: &FileName) -> (u32, &mut Content) {
         let inode = match self.names.get(file) {
             Some(&inode) => inode,
             None => {
-                let inode = self.next;
-                self.next += 1;
+                let inode = self.next_inode;
+                self.next_inode += 1;
                 self.names.insert(file.clone(), inode);
                 self.inodes.insert(inode, Content::empty());
-                self.changes.push((Change::Create { name: file.clone(), inode }, false));
+                self.changes.push((DirChange::Create { name: file.clone(), inode }, false));
                 inode
             }
         };
         (inode, self.inodes.get_mut(&inode).expect("a name has an inode"))
     }
 
-    /// Makes one change of names durable.
-    fn commit(&mut self, change: Change) {
+    /// Makes one directory change durable.
+    fn commit(&mut self, change: DirChange) {
         match change {
-            Change::Create { name, inode } => {
-                self.durable.insert(name, inode);
+            DirChange::Create { name, inode } => {
+                self.durable_names.insert(name, inode);
             }
-            Change::Rename { from, to, inode } => {
-                if self.durable.get(&from) == Some(&inode) {
-                    self.durable.remove(&from);
+            DirChange::Rename { from, to, inode } => {
+                if self.durable_names.get(&from) == Some(&inode) {
+                    self.durable_names.remove(&from);
                 } else {
-                    // an earlier rename of it was lost: it still has one name only
-                    self.durable.retain(|_, other| *other != inode);
+                    // An earlier rename was lost. Remove the stale name: a file has only one.
+                    self.durable_names.retain(|_, other| *other != inode);
                 }
-                self.durable.insert(to, inode);
+                self.durable_names.insert(to, inode);
             }
-            Change::Remove { name } => {
-                self.durable.remove(&name);
+            DirChange::Remove { name } => {
+                self.durable_names.remove(&name);
             }
         }
     }
 
-    /// Forgets contents that have no name. All names must be durable.
-    fn sweep(&mut self) {
+    /// Frees the inodes that have no name. All directory changes must be durable.
+    fn free_orphans(&mut self) {
         assert!(self.changes.is_empty(), "every change of names was settled");
         if self.inodes.len() == self.names.len() {
             return;
@@ -404,43 +407,44 @@ impl Files {
         self.used = self.inodes.values().map(Content::size).sum();
     }
 
-    /// What is not durable is lost, but for a part drawn sector by sector and name by name.
+    /// Applies a power loss. `mode` and `draws` decide which unsynced sectors and directory changes
+    /// survive.
     pub(crate) fn lose_power(&mut self, mode: PowerLoss, draws: Draws, at: Instant) -> Losses {
         self.edits += 1;
         let changes = core::mem::take(&mut self.changes);
         let dirty = |content: &Content| !content.is_clean();
-        let met_something = !changes.is_empty() || self.inodes.values().any(dirty);
-        let mut losses = Losses { met_something, ..Losses::default() };
-        let (keys, nameless) = (self.keys(draws, at), Keyed::new(draws, at, ""));
-        let claims = self.books.power_lost();
-        self.lose_names(changes, mode, nameless, &mut losses, at);
-        self.names = self.durable.clone();
+        let had_unsynced = !changes.is_empty() || self.inodes.values().any(dirty);
+        let mut losses = Losses { had_unsynced, ..Losses::default() };
+        let (file_draws, dir_draws) = (self.dirty_file_draws(draws, at), FileDraws::new(draws, at, ""));
+        let claims = self.damage_log.on_power_loss();
+        self.lose_names(changes, mode, dir_draws, &mut losses, at);
+        self.names = self.durable_names.clone();
         for (inode, content) in self.inodes.iter_mut() {
             if content.is_clean() {
                 continue;
             }
             let claim = claims.iter().find(|claim| claim.0 == *inode);
-            let key = keys.get(inode).copied().unwrap_or(nameless);
+            let key = file_draws.get(inode).copied().unwrap_or(dir_draws);
             let before = claim.map(|_| content.read());
             losses.bytes += content.lose_power(mode, key);
             if let (Some((_, claimed)), Some(new)) = (claim, before)
-                && !was_kept(content.read().bytes(), claimed.read().bytes(), new.bytes())
+                && !claim_survived(content.read().bytes(), claimed.read().bytes(), new.bytes())
                 && let Some((name, _)) = self.names.iter().find(|n| n.1 == inode)
             {
-                self.books.damaged(*inode, name, DamageKind::NeverSynced, at);
+                self.damage_log.record_damage(*inode, name, DamageKind::NeverSynced, at);
             }
         }
-        self.sweep();
+        self.free_orphans();
         self.used = self.inodes.values().map(Content::size).sum();
         losses
     }
 
-    /// Draws for what becomes of each file that is not synced, by its name.
-    fn keys(&self, draws: Draws, at: Instant) -> SortedMap<u32, Keyed> {
+    /// Returns the draws for each unsynced file, keyed by its name and indexed by inode.
+    fn dirty_file_draws(&self, draws: Draws, at: Instant) -> SortedMap<u32, FileDraws> {
         let mut keys = SortedMap::new();
-        for (name, inode) in self.durable.iter().chain(&self.names) {
+        for (name, inode) in self.durable_names.iter().chain(&self.names) {
             if !self.inode(*inode).is_clean() {
-                keys.insert(*inode, Keyed::new(draws, at, name));
+                keys.insert(*inode, FileDraws::new(draws, at, name));
             }
         }
         keys
@@ -448,13 +452,13 @@ impl Files {
 
     fn lose_names(
         &mut self,
-        changes: Vec<(Change, bool)>,
+        changes: Vec<(DirChange, bool)>,
         mode: PowerLoss,
-        draws: Keyed,
+        draws: FileDraws,
         losses: &mut Losses,
         at: Instant,
     ) {
-        let kept = match mode {
+        let survivors = match mode {
             PowerLoss::Torn => draws.below(0, changes.len() as u64 + 1),
             _ => 0,
         };
@@ -462,7 +466,7 @@ impl Files {
             let survives = match mode {
                 PowerLoss::Nothing => false,
                 PowerLoss::Everything => true,
-                PowerLoss::Torn => (n as u64) < kept,
+                PowerLoss::Torn => (n as u64) < survivors,
                 PowerLoss::Scattered | PowerLoss::Garbage => draws.below(1 + n as u64, 2) == 0,
             };
             if survives {
@@ -470,10 +474,10 @@ impl Files {
                 continue;
             }
             losses.names += 1;
-            if let Change::Create { name, inode } | Change::Rename { to: name, inode, .. } = change
+            if let DirChange::Create { name, inode } | DirChange::Rename { to: name, inode, .. } = change
                 && claimed
             {
-                self.books.damaged(inode, &name, DamageKind::NeverSynced, at);
+                self.damage_log.record_damage(inode, &name, DamageKind::NeverSynced, at);
             }
         }
     }

@@ -1,4 +1,4 @@
-//! The disk against a model of what is durable.
+//! Tests of the disk against a model of durability.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
@@ -8,7 +8,7 @@ use alloc::{format, vec};
 use proptest::prelude::*;
 
 use super::*;
-use crate::chance::{Chance, Purpose};
+use crate::chance::{RngRoot, Purpose};
 use crate::disk::content::{Content, SECTOR};
 use crate::fault::DiskFailure;
 use crate::node::FileName;
@@ -16,10 +16,10 @@ use crate::payload::Payload;
 
 mod faults;
 
-const ME: Owner = Owner { slot: 0, incarnation: 1 };
+const ME: ProcessId = ProcessId { slot: 0, incarnation: 1 };
 
 fn disk(seed: u64) -> Disk {
-    Disk::new(DiskSpec::default(), Chance::new(seed).draws(Purpose::Disk, 0))
+    Disk::new(DiskSpec::default(), RngRoot::new(seed).draws(Purpose::Disk, 0))
 }
 
 #[derive(Clone, Debug)]
@@ -32,7 +32,7 @@ enum Act {
     Rename(u8, u8),
     Remove(u8),
     SyncDir,
-    Power,
+    LosePower,
 }
 
 fn act() -> impl Strategy<Value = Act> {
@@ -47,7 +47,7 @@ fn act() -> impl Strategy<Value = Act> {
         2 => (file(), file()).prop_map(|(f, g)| Act::Rename(f, g)),
         1 => file().prop_map(Act::Remove),
         2 => Just(Act::SyncDir),
-        1 => Just(Act::Power),
+        1 => Just(Act::LosePower),
     ]
 }
 
@@ -55,24 +55,24 @@ fn name(file: u8) -> FileName {
     format!("f{file}").into()
 }
 
-/// Plain files, all versions of each since it was last durable, all names it may have.
+/// Reference model: cached and durable names and contents.
 #[derive(Default)]
 struct Model {
-    live: BTreeMap<u8, usize>,
+    cached: BTreeMap<u8, usize>,
     durable: BTreeMap<u8, usize>,
     /// Names whose durable state is unknown until the directory is synced.
-    loose: BTreeSet<u8>,
-    /// By inode: present contents, durable contents, whether they may differ.
+    unsynced_names: BTreeSet<u8>,
+    /// Cached and durable contents, by inode.
     inodes: Vec<(Vec<u8>, Vec<u8>)>,
 }
 
 impl Model {
     fn open(&mut self, file: u8) -> &mut Vec<u8> {
         let next = self.inodes.len();
-        let inode = *self.live.entry(file).or_insert(next);
+        let inode = *self.cached.entry(file).or_insert(next);
         if inode == next {
             self.inodes.push((vec![], vec![]));
-            self.loose.insert(file);
+            self.unsynced_names.insert(file);
         }
         &mut self.inodes[inode].0
     }
@@ -100,47 +100,47 @@ impl Model {
                 Action::SetLen { file: name(f), len }
             }
             Act::Sync(f) => {
-                found = self.live.contains_key(&f);
-                if let Some(&inode) = self.live.get(&f) {
+                found = self.cached.contains_key(&f);
+                if let Some(&inode) = self.cached.get(&f) {
                     self.inodes[inode].1 = self.inodes[inode].0.clone();
                 }
                 Action::Op(DiskOp::Sync { file: name(f) })
             }
             Act::Rename(f, g) => {
-                found = self.live.contains_key(&f);
-                if let Some(inode) = self.live.remove(&f) {
-                    self.live.insert(g, inode);
-                    self.loose.extend([f, g]);
+                found = self.cached.contains_key(&f);
+                if let Some(inode) = self.cached.remove(&f) {
+                    self.cached.insert(g, inode);
+                    self.unsynced_names.extend([f, g]);
                 }
                 Action::Op(DiskOp::Rename { from: name(f), to: name(g) })
             }
             Act::Remove(f) => {
-                found = self.live.remove(&f).is_some();
-                self.loose.insert(f);
+                found = self.cached.remove(&f).is_some();
+                self.unsynced_names.insert(f);
                 Action::Op(DiskOp::Remove { file: name(f) })
             }
             Act::SyncDir => {
-                self.durable = self.live.clone();
-                self.loose.clear();
+                self.durable = self.cached.clone();
+                self.unsynced_names.clear();
                 Action::Op(DiskOp::SyncDir)
             }
-            Act::Power => return None,
+            Act::LosePower => return None,
         };
         Some((action, found))
     }
 
-    /// Every sector is new, old or (beyond what was durable) empty; no name is lost or invented
-    /// that the directory's last sync settled.
+    /// Checks that every sector is new, old, or zero beyond the durable length, and that names
+    /// covered by the last directory sync are unchanged.
     fn check_power_loss(&mut self, files: &Files) -> Result<(), TestCaseError> {
         let mut after = Model::default();
         for file in 0..4u8 {
-            let left = files.content(&name(file)).map(Content::read);
-            if !self.loose.contains(&file) {
-                prop_assert_eq!(left.is_some(), self.durable.contains_key(&file));
+            let remaining = files.content(&name(file)).map(Content::read);
+            if !self.unsynced_names.contains(&file) {
+                prop_assert_eq!(remaining.is_some(), self.durable.contains_key(&file));
             }
-            let Some(left) = left else { continue };
+            let Some(left) = remaining else { continue };
             prop_assert_eq!(files.durable(&name(file)), Some(left.clone()));
-            if let Some(&inode) = self.durable.get(&file).filter(|_| !self.loose.contains(&file)) {
+            if let Some(&inode) = self.durable.get(&file).filter(|_| !self.unsynced_names.contains(&file)) {
                 let (new, old) = &self.inodes[inode];
                 check_sectors(left.bytes(), new, old)?;
             } else {
@@ -148,18 +148,18 @@ impl Model {
                 let fits = all.any(|(new, old)| check_sectors(left.bytes(), new, old).is_ok());
                 prop_assert!(fits, "contents that nobody wrote");
             }
-            after.live.insert(file, after.inodes.len());
+            after.cached.insert(file, after.inodes.len());
             after.inodes.push((left.bytes().to_vec(), left.bytes().to_vec()));
         }
-        after.durable = after.live.clone();
+        after.durable = after.cached.clone();
         *self = after;
         Ok(())
     }
 }
 
-fn check_sectors(left: &[u8], new: &[u8], old: &[u8]) -> Result<(), TestCaseError> {
-    prop_assert!(left.len() == new.len() || left.len() == old.len());
-    for (n, sector) in left.chunks(SECTOR).enumerate() {
+fn check_sectors(remaining: &[u8], new: &[u8], old: &[u8]) -> Result<(), TestCaseError> {
+    prop_assert!(remaining.len() == new.len() || remaining.len() == old.len());
+    for (n, sector) in remaining.chunks(SECTOR).enumerate() {
         let at = |from: &[u8]| {
             let mut bytes = from.get(n * SECTOR..).unwrap_or_default().to_vec();
             bytes.resize(sector.len(), 0);
@@ -184,30 +184,30 @@ proptest! {
         let mut now = Instant(0);
         for (ticket, (act, blocking)) in acts.into_iter().enumerate() {
             let Some((action, found)) = model.action(&act) else {
-                disk.power_lost(now);
+                disk.on_power_loss(now);
                 model.check_power_loss(&disk.files)?;
                 continue;
             };
             let outcome = match (action, blocking) {
                 (Action::Op(op), false) => {
                     now = disk.submit(now, now, ME, ticket as u64, op);
-                    let Finish::Done(outcome) = disk.finish(now, ticket as u64) else {
+                    let OpStatus::Done(outcome) = disk.poll(now, ticket as u64) else {
                         panic!("it completes when it said")
                     };
                     outcome
                 }
                 (action, _) => {
-                    let (outcome, completes) = disk.block(now, now, ME, action);
+                    let (outcome, completes) = disk.perform_blocking(now, now, ME, action);
                     now = completes;
                     outcome
                 }
             };
             let expected = if found { Ok(DiskReply::Done) } else { Err(DiskError::NotFound) };
             prop_assert_eq!(outcome, expected);
-            disk.settle(now);
+            disk.advance_to(now);
             let mut used = 0;
             for file in 0..4u8 {
-                let live = model.live.get(&file).map(|&i| model.inodes[i].0.clone());
+                let live = model.cached.get(&file).map(|&i| model.inodes[i].0.clone());
                 let read = disk.files.content(&name(file)).map(|c| c.read().bytes().to_vec());
                 prop_assert_eq!(&read, &live);
                 used += live.map_or(0, |l| l.len());
@@ -233,10 +233,10 @@ fn a_crash_finds_the_device_as_it_was_at_that_instant() {
     let late = Instant(first.0 + 1_000_000);
     let second = disk.submit(Instant(0), late, ME, 2, write("a", b"two"));
     assert!(first < late && late < second);
-    // the process dies between the two departures: the second was never submitted
-    disk.process_died(Instant(first.0 + 5), ME);
-    assert_eq!(disk.finish(second, 1), Finish::Done(Ok(DiskReply::Done)));
-    assert_eq!(disk.finish(second, 2), Finish::Lost);
+    // The process dies between the two departures, so the second write is never submitted.
+    disk.on_process_death(Instant(first.0 + 5), ME);
+    assert_eq!(disk.poll(second, 1), OpStatus::Done(Ok(DiskReply::Done)));
+    assert_eq!(disk.poll(second, 2), OpStatus::Lost);
     assert_eq!(read(&disk, "a").as_deref(), Some("one"));
 }
 
@@ -244,8 +244,8 @@ fn a_crash_finds_the_device_as_it_was_at_that_instant() {
 fn what_was_submitted_before_a_crash_is_the_kernels_business() {
     let mut disk = disk(1);
     let done = disk.submit(Instant(0), Instant(0), ME, 1, write("a", b"one"));
-    disk.process_died(Instant(1), ME);
-    assert_eq!(disk.finish(done, 1), Finish::Done(Ok(DiskReply::Done)));
+    disk.on_process_death(Instant(1), ME);
+    assert_eq!(disk.poll(done, 1), OpStatus::Done(Ok(DiskReply::Done)));
     assert_eq!(read(&disk, "a").as_deref(), Some("one"));
 }
 
@@ -255,15 +255,15 @@ fn the_blocking_view_is_ahead_of_the_device_and_a_crash_takes_it_back() {
     let data = Payload::new(*b"12345");
     let file: FileName = "a".into();
     let act = |at| Action::WriteAt { file: file.clone(), offset: at, data: data.clone() };
-    let (_, first) = disk.block(Instant(0), Instant(0), ME, act(0));
-    let (_, second) = disk.block(Instant(0), first, ME, act(5));
+    let (_, first) = disk.perform_blocking(Instant(0), Instant(0), ME, act(0));
+    let (_, second) = disk.perform_blocking(Instant(0), first, ME, act(5));
     let len = |disk: &mut Disk, at| disk.len(Instant(0), at, ME, "a").0;
     assert_eq!(len(&mut disk, second), Ok(10));
     let mut crashed = disk.clone();
-    crashed.process_died(Instant(first.0 - 1), ME);
-    crashed.settle(second);
+    crashed.on_process_death(Instant(first.0 - 1), ME);
+    crashed.advance_to(second);
     assert_eq!(read(&crashed, "a").as_deref(), Some("12345"));
-    disk.settle(second);
+    disk.advance_to(second);
     assert_eq!(read(&disk, "a").as_deref(), Some("1234512345"));
 }
 
@@ -279,7 +279,7 @@ fn a_synced_file_without_a_durable_name_may_vanish_and_with_one_it_stays() {
         run(&mut disk, DiskOp::SyncDir);
         run(&mut disk, write("new", b"new"));
         run(&mut disk, DiskOp::Sync { file: "new".into() });
-        let losses = disk.power_lost(now);
+        let losses = disk.on_power_loss(now);
         assert_eq!(read(&disk, "old").as_deref(), Some("old"));
         assert_eq!(losses.names, u64::from(read(&disk, "new").is_none()));
         kept += 1 - losses.names;
@@ -298,7 +298,7 @@ fn unsynced_data_may_be_torn_by_sectors() {
         run(&mut disk, DiskOp::Sync { file: "f".into() });
         run(&mut disk, DiskOp::SyncDir);
         run(&mut disk, write("f", &[b'n'; 2 * SECTOR]));
-        disk.power_lost(now);
+        disk.on_power_loss(now);
         let left = read(&disk, "f").expect("the name is durable");
         kinds.insert([left.as_bytes()[0], left.as_bytes()[SECTOR]]);
     }
@@ -308,8 +308,8 @@ fn unsynced_data_may_be_torn_by_sectors() {
 #[test]
 fn operations_queue_for_the_device_by_logical_size() {
     let spec = DiskSpec { bytes_per_second: 1_000_000, ..DiskSpec::default() };
-    let mut disk = Disk::new(spec, Chance::new(1).draws(Purpose::Disk, 0));
-    let data = Payload::weighing(vec![1], 500_000);
+    let mut disk = Disk::new(spec, RngRoot::new(1).draws(Purpose::Disk, 0));
+    let data = Payload::with_size(vec![1], 500_000);
     let op = DiskOp::Append { file: "a".into(), data };
     let first = disk.submit(Instant(0), Instant(0), ME, 1, op.clone());
     let second = disk.submit(Instant(0), Instant(0), ME, 2, op);
@@ -318,26 +318,26 @@ fn operations_queue_for_the_device_by_logical_size() {
     let third = disk.submit(Instant(0), Instant(0), ME, 3, DiskOp::SyncDir);
     assert_eq!(third, Instant(1_000_540_000));
     assert_eq!(disk.stall(Instant(600_000_000), Span::secs(1)), [], "nobody is blocked");
-    assert_eq!(disk.finish(third, 2), Finish::Later(Instant(2_000_040_000)));
+    assert_eq!(disk.poll(third, 2), OpStatus::Pending(Instant(2_000_040_000)));
     assert_eq!(disk.files.used(), 500_000);
 }
 
 #[test]
 fn a_payload_weighs_what_it_is_said_to() {
-    let light = Payload::weighing(vec![7; 900], 4);
+    let light = Payload::with_size(vec![7; 900], 4);
     assert_eq!((light.size(), light.bytes().len()), (4, 900));
     assert_eq!(light.fingerprint(), Payload::new(vec![7; 900]).fingerprint());
-    assert_eq!(light.clone().weighed(900), Payload::new(vec![7; 900]));
+    assert_eq!(light.clone().with_logical_size(900), Payload::new(vec![7; 900]));
     let mut disk = disk(1);
     let op = DiskOp::Write { file: "a".into(), data: light };
     let at = disk.submit(Instant(0), Instant(0), ME, 1, op);
-    assert_eq!(disk.finish(at, 1), Finish::Done(Ok(DiskReply::Done)));
+    assert_eq!(disk.poll(at, 1), OpStatus::Done(Ok(DiskReply::Done)));
     assert_eq!(disk.files.used(), 4);
 }
 
 fn arm(disk: &mut Disk, kind: DiskFailure, id: u32) {
     let (prefix, until) = ("".into(), Instant::FAR);
-    disk.arm(Instant(0), Armed { kind, prefix, left: 1, pending: 0, until, id: ArmedId(id) });
+    disk.arm(Instant(0), ArmedFailure { kind, prefix, remaining: 1, pending: 0, until, id: ArmedId(id) });
 }
 
 #[test]
@@ -346,7 +346,7 @@ fn armed_failures_hit_the_next_operations_of_their_kind() {
     let mut now = Instant(0);
     let mut run = |disk: &mut Disk, op| {
         now = disk.submit(now, now, ME, 0, op);
-        let Finish::Done(outcome) = disk.finish(now, 0) else { panic!("it is done") };
+        let OpStatus::Done(outcome) = disk.poll(now, 0) else { panic!("it is done") };
         outcome
     };
     arm(&mut disk, DiskFailure::LyingSyncs, 0);
@@ -366,11 +366,11 @@ fn armed_failures_hit_the_next_operations_of_their_kind() {
 #[test]
 fn a_full_disk_refuses() {
     let spec = DiskSpec { capacity: 10, ..DiskSpec::default() };
-    let mut disk = Disk::new(spec, Chance::new(1).draws(Purpose::Disk, 0));
-    let full = disk.block(Instant(0), Instant(0), ME, Action::Op(write("a", b"12345678901")));
+    let mut disk = Disk::new(spec, RngRoot::new(1).draws(Purpose::Disk, 0));
+    let full = disk.perform_blocking(Instant(0), Instant(0), ME, Action::Op(write("a", b"12345678901")));
     assert_eq!(full.0, Err(DiskError::Full));
-    let fits = disk.block(full.1, full.1, ME, Action::Op(write("a", b"1234567890")));
+    let fits = disk.perform_blocking(full.1, full.1, ME, Action::Op(write("a", b"1234567890")));
     assert_eq!(fits.0, Ok(DiskReply::Done));
     let more = Action::SetLen { file: "a".into(), len: 11 };
-    assert_eq!(disk.block(fits.1, fits.1, ME, more).0, Err(DiskError::Full));
+    assert_eq!(disk.perform_blocking(fits.1, fits.1, ME, more).0, Err(DiskError::Full));
 }

@@ -1,4 +1,4 @@
-//! Which links a fault of the network meets, and what it does to their packets.
+//! Targets and parameters of network faults.
 
 use alloc::vec::Vec;
 
@@ -6,20 +6,20 @@ use crate::net::Latency;
 use crate::node::{MachineId, NodeId};
 use crate::time::Span;
 
-/// Some links. A link is an ordered pair of machines; none leads from a machine to itself, and what
-/// stays on a machine meets no fault of a link.
+/// A set of links. A link is an ordered pair of distinct machines, so traffic within a machine is
+/// never affected by a link fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Links {
     /// Every link of the world.
     All,
-    /// All that leave a machine.
+    /// All outgoing links of a machine.
     From(MachineId),
-    /// All that lead to a machine.
+    /// All incoming links of a machine.
     To(MachineId),
-    /// All of a machine, in both directions.
+    /// All links of a machine, in both directions.
     Of(MachineId),
-    /// These, as (sender, receiver); in any order, and named twice is named once. The module
-    /// [`partition`](super::partition) makes the usual shapes.
+    /// Explicit (sender, receiver) pairs; order and duplicates do not matter. The module
+    /// [`partition`](super::partition) builds the common shapes.
     Pairs(Vec<(MachineId, MachineId)>),
 }
 
@@ -29,7 +29,7 @@ impl Links {
         Links::Pairs(Vec::from([(from, to)]))
     }
 
-    /// Whether the link from one machine to another is one of them.
+    /// Whether the set contains the link from `from` to `to`.
     pub fn covers(&self, from: MachineId, to: MachineId) -> bool {
         from != to
             && match self {
@@ -41,8 +41,8 @@ impl Links {
             }
     }
 
-    /// Whether one of them leaves a machine.
-    pub fn leave(&self, machine: MachineId) -> bool {
+    /// Whether the set contains an outgoing link of `machine`.
+    pub fn has_outgoing(&self, machine: MachineId) -> bool {
         match self {
             Links::All | Links::To(_) => *self != Links::To(machine),
             Links::From(from) => *from == machine,
@@ -51,7 +51,8 @@ impl Links {
         }
     }
 
-    /// The links themselves in a world of so many machines, sorted, each once.
+    /// Lists the links for a world with the given number of machines, sorted and without
+    /// duplicates.
     pub fn pairs(&self, machines: u16) -> Vec<(MachineId, MachineId)> {
         let all = || (0..machines).map(MachineId);
         let mut pairs: Vec<_> = match self {
@@ -67,8 +68,8 @@ impl Links {
         pairs
     }
 
-    /// The machines that they name.
-    pub(crate) fn named(&self) -> Vec<MachineId> {
+    /// Returns the machines that the set names explicitly.
+    pub(crate) fn named_machines(&self) -> Vec<MachineId> {
         match self {
             Links::All => Vec::new(),
             Links::From(one) | Links::To(one) | Links::Of(one) => Vec::from([*one]),
@@ -77,53 +78,54 @@ impl Links {
     }
 }
 
-/// What links do to packets beside what all links of the world do
-/// ([`NetworkSpec`](crate::net::NetworkSpec)). The default is calm: nothing.
+/// Degradation of links, in addition to the [`NetworkSpec`](crate::net::NetworkSpec) of the world.
+/// The default has no effect.
 ///
-/// A packet is a datagram, or a message of a connection with its retransmissions. It meets the
-/// weather of the instant at which it leaves its process, each retransmission that of its own
-/// instant. What several weathers do to a packet adds up; odds are in millionths, and a million is
-/// always.
+/// A packet is a datagram, or a message of a connection with its retransmissions. Each transmission
+/// is subject to the impairments that are active when it is sent. Overlapping impairments add up.
+/// Probabilities are in parts per million.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Weather {
-    /// Every packet takes so much longer: a slow link that is not down.
-    pub extra: Span,
-    /// Packets that take longer by a draw from `tail`.
+pub struct Impairment {
+    /// Latency added to every packet.
+    pub extra_latency: Span,
+    /// Probability that a packet is further delayed by a sample of `tail`.
     pub tail_ppm: u32,
-    /// How much longer those take.
+    /// Distribution of the additional tail latency.
     pub tail: Latency,
-    /// Datagrams that are lost; transmissions of a connection's messages that must be repeated.
+    /// Probability that a datagram is lost, or that a message of a connection must be
+    /// retransmitted.
     pub loss_ppm: u32,
-    /// Packets in a row, by number, that share their fate before `loss_ppm`: losses come in bursts
-    /// of so many. Zero and one: each has its own.
-    pub loss_run: u32,
-    /// Datagrams that arrive twice, the copy with a latency of its own. Connections drop copies.
+    /// Number of consecutive packets that are lost together. Zero and one mean independent losses.
+    pub loss_burst: u32,
+    /// Probability that a datagram arrives twice, the copy with its own latency. Connections drop
+    /// copies.
     pub duplicate_ppm: u32,
-    /// By how much the copy comes later still, at most.
-    pub duplicate_late: Span,
-    /// Datagrams that are held back and so overtaken. Connections keep their order.
+    /// Maximum additional delay of a copy.
+    pub duplicate_delay: Span,
+    /// Probability that a datagram is held back, so that others overtake it. Connections keep their
+    /// order.
     pub reorder_ppm: u32,
-    /// The longest time for which those are held back.
+    /// Maximum time for which a datagram is held back.
     pub reorder_extra: Span,
-    /// Packets of which a bit flips. Checksums find that out: the datagram is lost, the message of
-    /// a connection is sent again. Without them (`NetworkSpec::checksums`) it arrives as
-    /// [`Message::corrupt`](crate::node::Message::corrupt) leaves it.
+    /// Probability that a bit of a packet flips. With checksums, a datagram is then dropped and a
+    /// message of a connection is retransmitted. Without them (`NetworkSpec::checksums`), the
+    /// receiver gets the result of [`Message::corrupt`](crate::node::Message::corrupt).
     pub corrupt_ppm: u32,
-    /// What each link carries, in bytes per second; packets queue. Zero: they all wait, in order,
-    /// for the end of the weather, which is a clog. None is unlimited.
+    /// Bandwidth of each link in bytes per second; `None` is unlimited. Zero clogs the link:
+    /// packets queue in order until the impairment ends.
     pub speed: Option<u64>,
 }
 
-impl Default for Weather {
+impl Default for Impairment {
     fn default() -> Self {
-        Weather {
-            extra: Span::ZERO,
+        Impairment {
+            extra_latency: Span::ZERO,
             tail_ppm: 0,
             tail: Latency::Uniform { min: Span::ZERO, max: Span::ZERO },
             loss_ppm: 0,
-            loss_run: 1,
+            loss_burst: 1,
             duplicate_ppm: 0,
-            duplicate_late: Span::ZERO,
+            duplicate_delay: Span::ZERO,
             reorder_ppm: 0,
             reorder_extra: Span::ZERO,
             corrupt_ppm: 0,
@@ -132,31 +134,31 @@ impl Default for Weather {
     }
 }
 
-impl Weather {
-    /// Every packet takes longer.
-    pub fn slow(extra: Span) -> Weather {
-        Weather { extra, ..Weather::default() }
+impl Impairment {
+    /// Adds a fixed latency to every packet.
+    pub fn slow(extra: Span) -> Impairment {
+        Impairment { extra_latency: extra, ..Impairment::default() }
     }
 
-    /// Nothing passes until the end; then everything does, in order.
-    pub fn clog() -> Weather {
-        Weather { speed: Some(0), ..Weather::default() }
+    /// Holds all packets until the impairment ends, and then delivers them in order.
+    pub fn clog() -> Impairment {
+        Impairment { speed: Some(0), ..Impairment::default() }
     }
 
-    /// Whether it does nothing to anything.
-    pub fn is_calm(&self) -> bool {
-        let odds = [
+    /// Whether the impairment has no effect on any packet.
+    pub fn is_noop(&self) -> bool {
+        let probabilities = [
             self.tail_ppm,
             self.loss_ppm,
             self.duplicate_ppm,
             if self.reorder_extra.is_zero() { 0 } else { self.reorder_ppm },
             self.corrupt_ppm,
         ];
-        self.extra.is_zero() && odds == [0; 5] && self.speed.is_none()
+        self.extra_latency.is_zero() && probabilities == [0; 5] && self.speed.is_none()
     }
 }
 
-/// One side of connections.
+/// The processes on one side of a set of connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Party {
     /// All processes of a machine.
@@ -166,8 +168,7 @@ pub enum Party {
 }
 
 impl Party {
-    /// Whether a process belongs to it.
-    pub fn has(self, node: NodeId) -> bool {
+    pub fn contains(self, node: NodeId) -> bool {
         match self {
             Party::Machine(machine) => node.machine == machine,
             Party::Node(one) => node == one,
@@ -176,14 +177,14 @@ impl Party {
 }
 
 crate::names! {
-    /// How connections break although nobody died.
+    /// The way in which connections break while both processes stay alive.
     Break, "a way to break", "ways to break":
     /// Both ends see a reset, after a link's shortest time; what was under way is lost.
     Reset = "reset",
     /// The end of the first party sees a reset at once and knows nothing of the connection any
     /// more; the other learns that when it writes. What the first had sent before still arrives.
     HalfOpen = "half-open",
-    /// Nothing travels any more in either direction, and nobody is told: an end with
-    /// unacknowledged data gives up after the network's patience, one without never does.
+    /// Both directions drop everything without notice. An end with unacknowledged data times out;
+    /// an idle end does so only if keep-alives are on.
     Silent = "silent",
 }

@@ -1,7 +1,7 @@
-//! Shapes of partitions, as links to cut: pure functions over lists of machines.
+//! Common shapes of network partitions, as sets of links to cut.
 //!
-//! Where only some members are on one side, the order of the list decides which: whoever wants
-//! others shuffles it first.
+//! The order of the list decides which machines end up on which side. Shuffle the list for a random
+//! partition.
 
 use alloc::vec::Vec;
 
@@ -13,55 +13,55 @@ mod tests;
 
 type Pairs = Vec<(MachineId, MachineId)>;
 
-fn across(from: &[MachineId], to: &[MachineId]) -> Pairs {
+fn cross_pairs(from: &[MachineId], to: &[MachineId]) -> Pairs {
     let mut pairs: Pairs =
         from.iter().flat_map(|one| to.iter().map(move |other| (*one, *other))).collect();
     pairs.retain(|(one, other)| one != other);
     pairs
 }
 
-/// Nothing passes from any of `from` to any of `to`; the way back is open.
+/// Cuts all links from `from` to `to`, but not the reverse links.
 pub fn one_way(from: &[MachineId], to: &[MachineId]) -> Links {
-    Links::Pairs(across(from, to))
+    Links::Pairs(cross_pairs(from, to))
 }
 
-/// Nothing passes between the two sides; within each, everything does.
+/// Cuts all links between two groups, in both directions.
 pub fn symmetric(one: &[MachineId], other: &[MachineId]) -> Links {
-    let mut pairs = across(one, other);
-    pairs.extend(across(other, one));
+    let mut pairs = cross_pairs(one, other);
+    pairs.extend(cross_pairs(other, one));
     Links::Pairs(pairs)
 }
 
-/// One machine and all others do not see each other.
+/// Cuts one machine off from all others, in both directions.
 pub fn isolate(machine: MachineId, all: &[MachineId]) -> Links {
     symmetric(&[machine], all)
 }
 
-/// The first of the list, the largest minority that there is, against the rest.
+/// Separates the largest possible minority, taken from the front of the list, from the rest.
 pub fn minority(all: &[MachineId]) -> Links {
-    let (few, many) = all.split_at(all.len().saturating_sub(1) / 2);
-    symmetric(few, many)
+    let (minority, majority) = all.split_at(all.len().saturating_sub(1) / 2);
+    symmetric(minority, majority)
 }
 
-/// Two halves that see each other only through `bridge`, which sees both: a partial partition.
-/// The bridge itself may be named in either half.
+/// Builds a partial partition: two groups that cannot reach each other, but can both reach
+/// `bridge`. The bridge may be listed in either group.
 pub fn bridge(one: &[MachineId], bridge: MachineId, other: &[MachineId]) -> Links {
     let Links::Pairs(mut pairs) = symmetric(one, other) else { unreachable!("it lists pairs") };
     pairs.retain(|(from, to)| *from != bridge && *to != bridge);
     Links::Pairs(pairs)
 }
 
-/// Each machine hears a majority (itself included), and no two the same: its neighbours on the
-/// ring that the list is. For an odd majority sight is mutual; for an even one each also hears one
-/// more successor. Fewer than three machines have no such partition, and nothing is cut.
+/// Lets each machine receive from a different majority: itself and its neighbours, with the list
+/// taken as a ring. If the majority is odd, connectivity is symmetric; if it is even, each machine
+/// also receives from one more successor. Cuts nothing for fewer than three machines.
 pub fn majorities_ring(all: &[MachineId]) -> Links {
     let (count, majority) = (all.len(), all.len() / 2 + 1);
     let mut pairs = Pairs::new();
-    for (at, to) in all.iter().enumerate() {
-        for (place, from) in all.iter().enumerate() {
-            let ahead = (place + count - at) % count;
-            let heard = ahead <= majority / 2 || count - ahead <= (majority - 1) / 2;
-            if !heard {
+    for (receiver, to) in all.iter().enumerate() {
+        for (sender, from) in all.iter().enumerate() {
+            let distance = (sender + count - receiver) % count;
+            let is_reachable = distance <= majority / 2 || count - distance <= (majority - 1) / 2;
+            if !is_reachable {
                 pairs.push((*from, *to));
             }
         }

@@ -6,9 +6,9 @@ use super::*;
 #[test]
 fn golden_vectors_are_pinned() {
     let bytes: Vec<u8> = (0..=255).collect();
-    let prints: Vec<u64> = [0, 1, 8, 63, 64, 100, 256].map(|n| fingerprint(&bytes[..n])).to_vec();
+    let fingerprints: Vec<u64> = [0, 1, 8, 63, 64, 100, 256].map(|n| fingerprint(&bytes[..n])).to_vec();
     assert_eq!(
-        prints,
+        fingerprints,
         [
             10735268278452430596,
             8903210404800645376,
@@ -51,14 +51,14 @@ fn quick(bytes: &[u8]) -> u64 {
 
 #[test]
 fn every_bit_of_every_length_counts() {
-    for print in [fingerprint, checksum, quick] {
+    for hash in [fingerprint, checksum, quick] {
         let mut seen = BTreeSet::new();
         for len in [0usize, 1, 2, 3, 4, 7, 8, 9, 31, 63, 64, 65, 96, 100, 128, 200] {
             let mut bytes = alloc::vec![0u8; len];
-            assert!(seen.insert(print(&bytes)));
+            assert!(seen.insert(hash(&bytes)));
             for bit in 0..len * 8 {
                 bytes[bit / 8] ^= 1 << (bit % 8);
-                assert!(seen.insert(print(&bytes)), "bit {bit} of {len} bytes");
+                assert!(seen.insert(hash(&bytes)), "bit {bit} of {len} bytes");
                 bytes[bit / 8] ^= 1 << (bit % 8);
             }
         }
@@ -67,16 +67,16 @@ fn every_bit_of_every_length_counts() {
 
 #[test]
 fn order_counts_across_the_lanes_of_a_long_string() {
-    for print in [fingerprint, checksum, quick] {
+    for hash in [fingerprint, checksum, quick] {
         let mut seen = BTreeSet::new();
         for word in 0..16usize {
             let mut bytes = [0u8; 128];
             bytes[word * 8] = 1;
-            assert!(seen.insert(print(&bytes)));
+            assert!(seen.insert(hash(&bytes)));
             for other in word + 1..16 {
                 let mut both = bytes;
                 both[other * 8] = 1;
-                assert!(seen.insert(print(&both)), "{word} {other}");
+                assert!(seen.insert(hash(&both)), "{word} {other}");
             }
         }
     }

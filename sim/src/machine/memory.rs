@@ -1,4 +1,4 @@
-//! The memory of a process: what it holds where, what it may hold, and what it will be refused.
+//! Memory accounting of a process: reservations, limits and injected allocation failures.
 
 use alloc::vec::Vec;
 
@@ -9,100 +9,99 @@ use crate::time::Instant;
 #[cfg(test)]
 mod tests;
 
-/// The books of one address. What is held is forgotten with each life; limits and refusals outlive
-/// it.
+/// Memory accounts of one address. Reservations end with each incarnation; limits and refusals
+/// persist.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Memory {
-    /// Bytes that are held, by site and part. Invariant: none is zero.
-    held: SortedMap<(u16, u32), u64>,
-    /// Their sum.
+    /// Reserved bytes by site and part. Invariant: no entry is zero.
+    reserved: SortedMap<(u16, u32), u64>,
+    /// Sum of all reservations.
     total: u64,
     limits: Vec<Limit>,
     refusals: Vec<Refusal>,
 }
 
-/// Who holds more dies.
+/// A memory limit. A process that exceeds it dies.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limit {
     pub(crate) bytes: u64,
-    /// Until then, exclusively.
+    /// End time, exclusive.
     pub(crate) until: Instant,
     pub(crate) id: ArmedId,
 }
 
-/// So many requests at a site will be refused.
+/// An armed fault that refuses the next `remaining` requests at a site.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Refusal {
     pub(crate) site: u16,
-    pub(crate) left: u32,
+    pub(crate) remaining: u32,
     pub(crate) id: ArmedId,
 }
 
-/// What comes of a request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Answer {
+pub(crate) enum ReserveResult {
     Granted,
-    /// Nothing has changed.
+    /// The reservation is unchanged.
     Refused(ArmedId),
-    /// It is granted, and it is too much: the process dies of it.
+    /// The reservation is granted but exceeds a limit, so the process must die.
     Fatal(ArmedId),
 }
 
 impl Memory {
-    /// Bytes that the present life holds.
+    /// Bytes that the current incarnation has reserved.
     pub(crate) fn total(&self) -> u64 {
         self.total
     }
 
-    /// From now on a part of the process needs so many bytes at a site.
-    pub(crate) fn reserve(&mut self, now: Instant, site: u16, part: u32, bytes: u64) -> Answer {
-        let held = self.held.get(&(site, part)).copied().unwrap_or(0);
-        if bytes == held {
-            return Answer::Granted;
+    /// Sets the reservation of `part` at `site` to `bytes`.
+    pub(crate) fn reserve(&mut self, now: Instant, site: u16, part: u32, bytes: u64) -> ReserveResult {
+        let previous = self.reserved.get(&(site, part)).copied().unwrap_or(0);
+        if bytes == previous {
+            return ReserveResult::Granted;
         }
-        if bytes > held
+        if bytes > previous
             && let Some(at) = self.refusals.iter().position(|refusal| refusal.site == site)
         {
-            let Refusal { left, id, .. } = &mut self.refusals[at];
+            let Refusal { remaining: left, id, .. } = &mut self.refusals[at];
             let id = *id;
             *left -= 1;
             if *left == 0 {
                 self.refusals.remove(at);
             }
-            return Answer::Refused(id);
+            return ReserveResult::Refused(id);
         }
         match bytes {
-            0 => self.held.remove(&(site, part)),
-            _ => self.held.insert((site, part), bytes),
+            0 => self.reserved.remove(&(site, part)),
+            _ => self.reserved.insert((site, part), bytes),
         };
-        self.total = self.total - held + bytes;
-        match self.exceeded(now).filter(|_| bytes > held) {
-            Some(id) => Answer::Fatal(id),
-            None => Answer::Granted,
+        self.total = self.total - previous + bytes;
+        match self.exceeded(now).filter(|_| bytes > previous) {
+            Some(id) => ReserveResult::Fatal(id),
+            None => ReserveResult::Granted,
         }
     }
 
-    /// The tightest limit that holds now, if it is exceeded.
+    /// Returns the lowest active limit if it is exceeded.
     pub(crate) fn exceeded(&self, now: Instant) -> Option<ArmedId> {
-        let holds = self.limits.iter().filter(|limit| limit.until > now);
-        let tightest = holds.min_by_key(|limit| (limit.bytes, limit.id))?;
+        let active = self.limits.iter().filter(|limit| limit.until > now);
+        let tightest = active.min_by_key(|limit| (limit.bytes, limit.id))?;
         (self.total > tightest.bytes).then_some(tightest.id)
     }
 
-    /// A limit comes into force; those that are over are forgotten.
-    pub(crate) fn limit(&mut self, now: Instant, limit: Limit) {
+    /// Adds a limit and removes expired ones.
+    pub(crate) fn add_limit(&mut self, now: Instant, limit: Limit) {
         self.limits.retain(|limit| limit.until > now);
         self.limits.push(limit);
     }
 
-    /// A refusal waits for its requests, behind those that wait already.
-    pub(crate) fn refuse(&mut self, refusal: Refusal) {
+    /// Queues a refusal behind the existing ones.
+    pub(crate) fn add_refusal(&mut self, refusal: Refusal) {
         self.refusals.push(refusal);
     }
 
-    /// A life is over, and holds nothing any more.
-    pub(crate) fn life_ended(&mut self) {
-        self.held.clear();
+    /// Releases all reservations at the end of an incarnation.
+    pub(crate) fn release_all(&mut self) {
+        self.reserved.clear();
         self.total = 0;
     }
 }

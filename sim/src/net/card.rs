@@ -1,14 +1,14 @@
-//! What carries bytes one after another: network cards, and links whose speed is limited.
+//! Bandwidth limits: network cards, and the transfer time calculation that links share with them.
 
 use alloc::vec::Vec;
 
 use crate::fault::ArmedId;
 use crate::time::{Instant, Span};
 
-/// Bytes of a packet (of Ethernet): while a card sends the next one, the receiver's takes this one.
-const PACKET: u64 = 1_500;
+/// Ethernet MTU in bytes. The receiver takes in one packet while the sender transmits the next.
+const MTU: u64 = 1_500;
 
-/// A speed that holds until an instant.
+/// A temporary bandwidth limit.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Throttle {
     pub(crate) until: Instant,
@@ -17,56 +17,57 @@ pub(crate) struct Throttle {
     pub(crate) id: ArmedId,
 }
 
-/// When so many bytes are through that begin at `start`. `speed_at` tells the speed at an instant,
-/// none if it is unlimited, and until when it holds.
-pub(super) fn through(
+/// Returns the end time of a transfer of `bytes` that begins at `start`. `speed_at` returns the
+/// speed at a given time (`None` if unlimited) and the time until which that speed applies.
+pub(super) fn transfer_end(
     start: Instant,
     bytes: u64,
     speed_at: impl Fn(Instant) -> (Option<u64>, Instant),
 ) -> Instant {
-    let (mut at, mut left) = (start, bytes);
+    let (mut at, mut remaining) = (start, bytes);
     loop {
         let (speed, until) = speed_at(at);
         let Some(speed) = speed else { return at };
         if speed > 0 {
-            let needs = u128::from(left) * 1_000_000_000 / u128::from(speed);
-            if needs <= u128::from(until.since(at).0) {
-                return at + Span(needs as u64);
+            let nanos = u128::from(remaining) * 1_000_000_000 / u128::from(speed);
+            if nanos <= u128::from(until.since(at).0) {
+                return at + Span(nanos as u64);
             }
             let sent = u128::from(until.since(at).0) * u128::from(speed) / 1_000_000_000;
-            left -= (sent as u64).min(left);
+            remaining -= (sent as u64).min(remaining);
         }
         at = until;
     }
 }
 
-/// One direction of a card: when it carries something, or will. Messages are entered when they are
-/// sent, but one may arrive long after those that are sent later: they pass before it.
+/// Busy periods of one direction of a card. Messages are entered in send order, but a message that
+/// is sent later may arrive earlier and then passes first.
 #[derive(Clone, Debug, Default)]
 struct Direction {
-    /// From when until when. Invariant: ascending, with time in between.
+    /// Start and end times. Invariant: ascending, with gaps in between.
     busy: Vec<(Instant, Instant)>,
 }
 
 impl Direction {
-    /// The stretch that an instant is in, if it is carrying something then.
-    fn stretch(&self, at: Instant) -> Option<(Instant, Instant)> {
+    /// Returns the busy period that contains `at`.
+    fn busy_period(&self, at: Instant) -> Option<(Instant, Instant)> {
         self.busy.iter().find(|(from, until)| *from <= at && at < *until).copied()
     }
 
-    /// The first instant from this one on at which it is free.
-    fn free(&self, at: Instant) -> Instant {
-        self.stretch(at).map_or(at, |(_, until)| until)
+    /// Returns the first free time at or after `at`.
+    fn next_free(&self, at: Instant) -> Instant {
+        self.busy_period(at).map_or(at, |(_, until)| until)
     }
 
-    /// It carries something in all this time.
+    /// Marks a period as busy, merging it with the periods that it touches. Drops periods that have
+    /// ended.
     fn occupy(&mut self, now: Instant, mut from: Instant, mut until: Instant) {
         self.busy.retain(|(start, end)| {
-            let apart = *end < from || until < *start;
-            if !apart {
+            let is_disjoint = *end < from || until < *start;
+            if !is_disjoint {
                 (from, until) = (from.min(*start), until.max(*end));
             }
-            apart && *end > now
+            is_disjoint && *end > now
         });
         if until > from {
             let at = self.busy.partition_point(|(start, _)| *start < from);
@@ -75,94 +76,95 @@ impl Direction {
     }
 }
 
-/// A machine's network card: each direction takes messages one by one.
+/// A machine's network card. Each direction transfers one message at a time.
 #[derive(Clone, Debug)]
 pub(crate) struct Card {
-    /// Bytes per second; none is unlimited.
-    usual: Option<u64>,
+    /// Bytes per second without throttles; `None` is unlimited.
+    base_speed: Option<u64>,
     throttles: Vec<Throttle>,
-    /// It has, or had, a limit: a shortcut for the others.
+    /// Whether the card has ever had a limit. Cards without one take a fast path.
     pub(crate) limited: bool,
-    out: Direction,
-    into: Direction,
+    outbound: Direction,
+    inbound: Direction,
 }
 
 impl Card {
-    pub(crate) fn new(usual: Option<u64>) -> Self {
-        assert!(usual != Some(0), "a network card has some speed");
-        let [out, into] = [Direction::default(), Direction::default()];
-        Card { usual, throttles: Vec::new(), limited: usual.is_some(), out, into }
+    pub(crate) fn new(base_speed: Option<u64>) -> Self {
+        assert!(base_speed != Some(0), "a network card has some speed");
+        let [outbound, inbound] = [Direction::default(), Direction::default()];
+        Card { base_speed, throttles: Vec::new(), limited: base_speed.is_some(), outbound, inbound }
     }
 
-    /// Whether it has something to carry, and no fault makes it slower.
+    /// Whether the card is transferring data and is not throttled.
     pub(crate) fn is_busy(&self, now: Instant) -> bool {
-        let carries = [&self.out, &self.into].iter().any(|way| way.stretch(now).is_some());
-        carries && self.throttles.iter().all(|t| t.until <= now)
+        let is_transferring = [&self.outbound, &self.inbound].iter().any(|way| way.busy_period(now).is_some());
+        is_transferring && self.throttles.iter().all(|t| t.until <= now)
     }
 
-    /// Nothing waits in it.
+    /// Drops all queued transfers.
     pub(crate) fn clear(&mut self) {
-        self.out = Direction::default();
-        self.into = Direction::default();
+        self.outbound = Direction::default();
+        self.inbound = Direction::default();
     }
 
-    /// Makes it slower for a while; false if it is as slow anyway.
+    /// Adds a throttle. Returns whether it is below the card's base speed.
     pub(crate) fn slow_down(&mut self, now: Instant, throttle: Throttle) -> bool {
         self.throttles.retain(|t| t.until > now);
         self.throttles.push(throttle);
         self.limited = true;
-        throttle.until > now && self.usual.is_none_or(|usual| throttle.speed < usual)
+        throttle.until > now && self.base_speed.is_none_or(|usual| throttle.speed < usual)
     }
 
-    /// When a message has left, and how long after its first packet its last one did.
+    /// Transmits a message. Returns the departure time of its last packet, and the time between its
+    /// first and last packets.
     pub(crate) fn send(
         &mut self,
         now: Instant,
         departs: Instant,
         bytes: u64,
-        armed: &mut [u64],
+        hits: &mut [u64],
     ) -> (Instant, Span) {
-        let (began, done) = self.pass(&self.out, departs, bytes, armed);
-        self.out.occupy(now, departs, done);
-        let more = bytes.saturating_sub(PACKET);
-        (done, if more == 0 { Span::ZERO } else { done.since(began).scale(more, bytes) })
+        let (began, done) = self.schedule_transfer(&self.outbound, departs, bytes, hits);
+        self.outbound.occupy(now, departs, done);
+        let rest = bytes.saturating_sub(MTU);
+        (done, if rest == 0 { Span::ZERO } else { done.since(began).scale(rest, bytes) })
     }
 
-    /// When a message has been received. Its last packet arrives at `arrives`; `after` is the time
-    /// since its first one.
-    pub(crate) fn take_in(
+    /// Receives a message and returns the completion time. The last packet arrives at `arrives`,
+    /// `spread` later than the first.
+    pub(crate) fn receive(
         &mut self,
         now: Instant,
-        (arrives, after): (Instant, Span),
+        (arrives, spread): (Instant, Span),
         bytes: u64,
-        armed: &mut [u64],
+        hits: &mut [u64],
     ) -> Instant {
-        let first = Instant(arrives.nanos().saturating_sub(after.as_nanos()));
-        let (_, done) = self.pass(&self.into, first, bytes, armed);
-        self.into.occupy(now, first, done);
+        let first = Instant(arrives.nanos().saturating_sub(spread.as_nanos()));
+        let (_, done) = self.schedule_transfer(&self.inbound, first, bytes, hits);
+        self.inbound.occupy(now, first, done);
         done.max(arrives)
     }
 
-    /// When a message that comes at an instant begins to pass, and when it is through. It uses all
-    /// the time in which nothing else does.
-    fn pass(
+    /// Returns the start and end times of a transfer that is ready at `at`. The transfer uses all
+    /// gaps between busy periods.
+    fn schedule_transfer(
         &self,
-        way: &Direction,
+        direction: &Direction,
         at: Instant,
         bytes: u64,
-        armed: &mut [u64],
+        hits: &mut [u64],
     ) -> (Instant, Instant) {
-        let start = way.free(at);
+        let start = direction.next_free(at);
         for throttle in self.throttles.iter().filter(|t| t.until > start) {
-            armed[throttle.id.0 as usize] += 1;
+            hits[throttle.id.0 as usize] += 1;
         }
-        let done = through(start, bytes, |at| {
-            if let Some((_, until)) = way.stretch(at) {
+        let done = transfer_end(start, bytes, |at| {
+            if let Some((_, until)) = direction.busy_period(at) {
                 return (Some(0), until);
             }
-            let next = way.busy.iter().map(|(from, _)| *from).find(|from| *from > at);
+            let next = direction.busy.iter().map(|(from, _)| *from).find(|from| *from > at);
             let active = self.throttles.iter().filter(|t| t.until > at);
-            active.fold((self.usual, next.unwrap_or(Instant::FAR)), |(speed, until), t| {
+            active.fold((self.base_speed, next.unwrap_or(Instant::FAR)), |(speed, until), t| {
                 (Some(speed.map_or(t.speed, |s| s.min(t.speed))), until.min(t.until))
             })
         });

@@ -1,4 +1,4 @@
-//! How one-way times are distributed.
+//! Latency distributions.
 
 use crate::chance::Draws;
 use crate::time::Span;
@@ -6,40 +6,36 @@ use crate::time::Span;
 #[cfg(test)]
 mod tests;
 
-/// How one-way times are distributed.
+/// Distribution of one-way latencies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Latency {
-    /// Every nanosecond of the closed range is as likely as any other.
+    /// Uniform over `min..=max`.
     Uniform {
-        /// The shortest time.
         min: Span,
-        /// The longest time.
         max: Span,
     },
-    /// A shortest time and an exponential draw: queues along the way.
+    /// A minimum plus an exponentially distributed delay, which models queueing.
     Exponential {
-        /// The shortest time.
         min: Span,
-        /// The mean of what is added to it.
+        /// Mean of the delay that is added to `min`.
         mean: Span,
-        /// The longest time: what is drawn beyond takes as long.
+        /// Larger samples are clamped to this value.
         max: Span,
     },
-    /// A heavy tail (Pareto): `t` times the shortest time is exceeded with probability `t` to the
-    /// power of minus `shape`.
+    /// A heavy tail: the latency exceeds `t * min` with probability `t^(-shape / 100)`.
     Pareto {
-        /// The shortest time, and the most likely one; not zero.
+        /// Minimum and most likely latency; not zero.
         min: Span,
-        /// The shape in hundredths, not zero: 100 has no mean, 200 no variance; the smaller, the
-        /// heavier.
+        /// Shape parameter in hundredths; not zero. Smaller is heavier: at 100 the mean is
+        /// infinite, at 200 the variance.
         shape: u32,
-        /// The longest time: what is drawn beyond takes as long.
+        /// Larger samples are clamped to this value.
         max: Span,
     },
 }
 
 impl Latency {
-    /// The shortest possible time.
+    /// Returns the minimum latency.
     pub const fn shortest(self) -> Span {
         match self {
             Latency::Uniform { min, .. }
@@ -48,8 +44,8 @@ impl Latency {
         }
     }
 
-    /// Whether its range has a member, and its law a meaning.
-    pub fn is_sound(self) -> bool {
+    /// Whether `min <= max` and, for Pareto, `min` and `shape` are positive.
+    pub fn is_valid(self) -> bool {
         match self {
             Latency::Uniform { min, max } | Latency::Exponential { min, max, .. } => min <= max,
             Latency::Pareto { min, shape, max } => min <= max && !min.is_zero() && shape > 0,
@@ -62,21 +58,22 @@ impl Latency {
             Latency::Uniform { min, max } => {
                 Span(min.0 + draws.below(number, aspect, max.0 - min.0 + 1))
             }
-            _ => self.tail(draws.word(number, aspect)),
+            _ => self.sample_tail(draws.word(number, aspect)),
         }
     }
 
-    /// A draw that needs a logarithm, from a uniform word. `libm` computes the same bits anywhere.
+    /// Converts a uniform word to an exponential or Pareto sample. `libm` gives identical results
+    /// on every platform.
     #[cold]
-    fn tail(self, word: u64) -> Span {
-        let share = ((word >> 11) + 1) as f64 / (1u64 << 53) as f64; // in (0, 1]
+    fn sample_tail(self, word: u64) -> Span {
+        let uniform = ((word >> 11) + 1) as f64 / (1u64 << 53) as f64; // in (0, 1]
         let (time, max) = match self {
             Latency::Uniform { .. } => unreachable!("it needs none"),
             Latency::Exponential { min, mean, max } => {
-                (min.0 as f64 - mean.0 as f64 * libm::log(share), max)
+                (min.0 as f64 - mean.0 as f64 * libm::log(uniform), max)
             }
             Latency::Pareto { min, shape, max } => {
-                (min.0 as f64 * libm::pow(share, -100.0 / f64::from(shape)), max)
+                (min.0 as f64 * libm::pow(uniform, -100.0 / f64::from(shape)), max)
             }
         };
         Span((time as u64).clamp(self.shortest().0, max.0))

@@ -1,36 +1,36 @@
-//! Weathers of links: an overlay on what the network does anyway.
+//! Link impairments, applied on top of the base network model.
 //!
-//! Nothing here is asked while no weather is under way. Draws are those of the packet, by aspects
-//! of their own: a weather neither uses up draws nor moves those of any other packet, and of two
-//! weathers on one link neither changes what the other does.
+//! This code runs only while packets may be impaired or corrupted. An impairment uses the packet's
+//! own random draws, so it never shifts the draws of another packet, and two impairments of one
+//! link do not change each other's choices.
 
-use super::card::through;
+use super::card::transfer_end;
 use crate::chance::Draws;
-use crate::fault::{ArmedId, Links, Weather};
+use crate::fault::{ArmedId, Links, Impairment};
 use crate::net::{
-    COPY_LATE, COPY_LATENCY, CORRUPT, CORRUPT_BIT, DUPLICATE, Flight, HELD_BACK, LATENCY, LOSS,
-    Link, Net, REORDER, RUN_LOSS, STREAM_LOSS, TAIL, TAIL_LENGTH,
+    COPY_DELAY, COPY_LATENCY, CORRUPT, CORRUPT_BIT, DUPLICATE, Arrivals, REORDER_DELAY, LATENCY, LOSS,
+    Link, Net, REORDER, BURST_LOSS, STREAM_LOSS, TAIL, TAIL_LENGTH,
 };
 use crate::node::MachineId;
 use crate::time::{Instant, Span};
 
 const MILLION: u32 = 1_000_000;
 
-/// Transmissions of a connection's message at most; the last one arrives.
-pub(super) const ATTEMPTS: u64 = 8;
+/// Maximum number of lost transmissions of a connection's message. The next one always arrives.
+pub(super) const MAX_ATTEMPTS: u64 = 8;
 
-/// A weather that is, or was, under way.
+/// An injected impairment with its links and end time.
 #[derive(Clone, Debug)]
-pub(crate) struct Storm {
+pub(crate) struct ActiveImpairment {
     /// Invariant: pairs are sorted.
     pub(crate) links: Links,
-    pub(crate) weather: Weather,
+    pub(crate) spec: Impairment,
     pub(crate) until: Instant,
     pub(crate) id: ArmedId,
 }
 
-impl Storm {
-    fn meets(&self, link: &Link, at: Instant) -> bool {
+impl ActiveImpairment {
+    fn applies_to(&self, link: &Link, at: Instant) -> bool {
         let (from, to) = (link.from, link.to);
         self.until > at
             && match &self.links {
@@ -39,35 +39,36 @@ impl Storm {
             }
     }
 
-    /// How much longer a packet takes, order apart.
+    /// Returns the added latency of a packet, excluding reordering.
     fn delay(&self, draws: Draws, number: u64) -> Span {
-        let weather = &self.weather;
-        let tail = draws.ppm(number, TAIL, weather.tail_ppm);
-        let longer = if tail { weather.tail.draw(draws, number, TAIL_LENGTH) } else { Span::ZERO };
-        weather.extra + longer
+        let spec = &self.spec;
+        let tail = draws.ppm(number, TAIL, spec.tail_ppm);
+        let tail_delay = if tail { spec.tail.draw(draws, number, TAIL_LENGTH) } else { Span::ZERO };
+        spec.extra_latency + tail_delay
     }
 
-    /// Whether a whole run of packets is lost at one attempt.
-    fn loses_run(&self, draws: Draws, number: u64, attempt: u64) -> bool {
-        let run = u64::from(self.weather.loss_run);
-        run > 1 && draws.ppm(number / run, RUN_LOSS + attempt, self.weather.loss_ppm)
+    /// Whether the burst that contains packet `number` is lost at this attempt.
+    fn loses_burst(&self, draws: Draws, number: u64, attempt: u64) -> bool {
+        let burst = u64::from(self.spec.loss_burst);
+        burst > 1 && draws.ppm(number / burst, BURST_LOSS + attempt, self.spec.loss_ppm)
     }
 
-    /// The odds that a packet is lost by itself.
+    /// Returns the probability of an independent loss; zero if losses come in bursts.
     fn loss_ppm(&self) -> u32 {
-        if self.weather.loss_run > 1 { 0 } else { self.weather.loss_ppm }
+        if self.spec.loss_burst > 1 { 0 } else { self.spec.loss_ppm }
     }
 }
 
-/// One draw among odds that are laid end to end, so that they add up and each is hit by itself.
-struct Wheel {
+/// Roulette-wheel selection: one draw is tested against consecutive probability ranges, so that the
+/// probabilities add up and at most one range is hit.
+struct Roulette {
     drawn: u32,
     end: u32,
 }
 
-impl Wheel {
+impl Roulette {
     fn new(draws: Draws, number: u64, aspect: u64) -> Self {
-        Wheel { drawn: draws.below(number, aspect, u64::from(MILLION)) as u32, end: 0 }
+        Roulette { drawn: draws.below(number, aspect, u64::from(MILLION)) as u32, end: 0 }
     }
 
     fn hits(&mut self, ppm: u32) -> bool {
@@ -78,169 +79,170 @@ impl Wheel {
 }
 
 impl Net {
-    /// Begins a weather.
-    pub(crate) fn begin(&mut self, now: Instant, storm: Storm) {
-        self.storms.retain(|s| s.until > now);
-        self.queues.retain(|_, free| *free > now);
-        self.rough_until = self.rough_until.max(storm.until);
-        self.storms.push(storm);
+    /// Adds an impairment and removes expired ones.
+    pub(crate) fn add_impairment(&mut self, now: Instant, impairment: ActiveImpairment) {
+        self.impairments.retain(|s| s.until > now);
+        self.queue_ends.retain(|_, free| *free > now);
+        self.impaired_until = self.impaired_until.max(impairment.until);
+        self.impairments.push(impairment);
     }
 
-    /// What weathers do to the datagram that a link took last, beside the flight that it has
-    /// without them; gives back the bit that flips unnoticed, if one does.
+    /// Applies the active impairments to `arrivals` of the link's last datagram. Returns the index
+    /// of a bit that flips undetected, if any.
     #[cold]
-    pub(crate) fn datagram_in_storm(
+    pub(crate) fn impair_datagram(
         &mut self,
         link: u32,
         departs: Instant,
-        flight: &mut Flight,
-        armed: &mut [u64],
+        arrivals: &mut Arrivals,
+        hits: &mut [u64],
     ) -> Option<u64> {
         let (spec, link) = (&self.spec, &self.links[link as usize]);
         let (draws, number) = (link.draws, link.sent - 1);
-        let wheel = |aspect| Wheel::new(draws, number, aspect);
-        let [mut loss, mut double, mut flip] = [LOSS, DUPLICATE, CORRUPT].map(wheel);
+        let wheel = |aspect| Roulette::new(draws, number, aspect);
+        let [mut loss, mut duplicate, mut flip] = [LOSS, DUPLICATE, CORRUPT].map(wheel);
         loss.hits(spec.loss_ppm);
-        double.hits(spec.duplicate_ppm);
+        duplicate.hits(spec.duplicate_ppm);
         let mut flips = flip.hits(spec.corrupt_ppm);
-        let (mut lost, mut late) = (false, Span::ZERO);
-        for storm in self.storms.iter().filter(|s| s.meets(link, departs)) {
-            let weather = &storm.weather;
-            let mut hit = weather.speed.is_some();
-            let mut delay = storm.delay(draws, number);
-            late += weather.extra;
-            if draws.ppm(number, REORDER, weather.reorder_ppm) {
-                delay += below(draws, number, HELD_BACK, weather.reorder_extra);
+        let (mut lost, mut copy_delay) = (false, Span::ZERO);
+        for active in self.impairments.iter().filter(|s| s.applies_to(link, departs)) {
+            let impairment = &active.spec;
+            let mut hit = impairment.speed.is_some();
+            let mut delay = active.delay(draws, number);
+            copy_delay += impairment.extra_latency;
+            if draws.ppm(number, REORDER, impairment.reorder_ppm) {
+                delay += random_delay(draws, number, REORDER_DELAY, impairment.reorder_extra);
             }
-            if double.hits(weather.duplicate_ppm) {
-                let latency = spec.latency.draw(draws, number, COPY_LATENCY) + link.far;
-                let copy = latency + below(draws, number, COPY_LATE, weather.duplicate_late);
-                flight.copy.get_or_insert(copy);
+            if duplicate.hits(impairment.duplicate_ppm) {
+                let latency = spec.latency.draw(draws, number, COPY_LATENCY) + link.zone_latency;
+                let copy = latency + random_delay(draws, number, COPY_DELAY, impairment.duplicate_delay);
+                arrivals.copy.get_or_insert(copy);
                 hit = true;
             }
-            if loss.hits(storm.loss_ppm()) || storm.loses_run(draws, number, 0) {
+            if loss.hits(active.loss_ppm()) || active.loses_burst(draws, number, 0) {
                 lost = true;
-                hit |= flight.first.is_some();
+                hit |= arrivals.first.is_some();
             }
-            if flip.hits(weather.corrupt_ppm) {
+            if flip.hits(impairment.corrupt_ppm) {
                 flips = true;
-                hit |= flight.first.is_some();
+                hit |= arrivals.first.is_some();
             }
-            flight.first = flight.first.map(|time| time + delay);
+            arrivals.first = arrivals.first.map(|time| time + delay);
             hit |= !delay.is_zero();
-            armed[storm.id.0 as usize] += u64::from(hit);
+            hits[active.id.0 as usize] += u64::from(hit);
         }
-        flight.copy = flight.copy.map(|time| time + late);
-        flight.first = flight.first.filter(|_| !lost);
-        if !flips || flight.first.is_none() {
+        arrivals.copy = arrivals.copy.map(|time| time + copy_delay);
+        arrivals.first = arrivals.first.filter(|_| !lost);
+        if !flips || arrivals.first.is_none() {
             return None;
         }
         if self.spec.checksums {
-            self.corrupted.noticed += 1;
-            flight.first = None;
+            self.corrupted.detected += 1;
+            arrivals.first = None;
             return None;
         }
         Some(draws.word(number, CORRUPT_BIT))
     }
 
-    /// How long the message of a connection that a link took last takes in its weathers, with its
-    /// retransmissions; and the bit that flips unnoticed, if one does.
+    /// Returns the latency of the link's last connection message under the active impairments,
+    /// including retransmissions. Also returns the index of a bit that flips undetected, if any.
     #[cold]
-    pub(crate) fn segment_in_storm(
+    pub(crate) fn impair_segment(
         &mut self,
         link: u32,
         departs: Instant,
-        armed: &mut [u64],
+        hits: &mut [u64],
     ) -> (Span, Option<u64>) {
         let (spec, link) = (&self.spec, &self.links[link as usize]);
         let (draws, number) = (link.draws, link.sent - 1);
-        let mut time = spec.latency.draw(draws, number, LATENCY) + link.far;
-        for storm in self.storms.iter().filter(|s| s.meets(link, departs)) {
-            let delay = storm.delay(draws, number);
+        let mut time = spec.latency.draw(draws, number, LATENCY) + link.zone_latency;
+        for active in self.impairments.iter().filter(|s| s.applies_to(link, departs)) {
+            let delay = active.delay(draws, number);
             time += delay;
-            let hit = !delay.is_zero() || storm.weather.speed.is_some();
-            armed[storm.id.0 as usize] += u64::from(hit);
+            let hit = !delay.is_zero() || active.spec.speed.is_some();
+            hits[active.id.0 as usize] += u64::from(hit);
         }
-        let (mut sent, mut timeout, mut bit) = (departs, spec.retransmit, None);
-        for attempt in 0..ATTEMPTS {
-            let mut wheel = Wheel::new(draws, number, STREAM_LOSS + attempt);
-            let mut flip = Wheel::new(draws, number, CORRUPT + (attempt << 8));
-            let mut again = wheel.hits(spec.loss_ppm);
+        let (mut sent_at, mut timeout, mut bit) = (departs, spec.retransmit, None);
+        for attempt in 0..MAX_ATTEMPTS {
+            let mut loss = Roulette::new(draws, number, STREAM_LOSS + attempt);
+            let mut flip = Roulette::new(draws, number, CORRUPT + (attempt << 8));
+            let mut retransmit = loss.hits(spec.loss_ppm);
             let mut flips = flip.hits(spec.corrupt_ppm);
-            for storm in self.storms.iter().filter(|s| s.meets(link, sent)) {
-                let lost = wheel.hits(storm.loss_ppm()) || storm.loses_run(draws, number, attempt);
-                let flipped = flip.hits(storm.weather.corrupt_ppm);
-                (again, flips) = (again | lost, flips | flipped);
-                armed[storm.id.0 as usize] += u64::from(lost | flipped);
+            for active in self.impairments.iter().filter(|s| s.applies_to(link, sent_at)) {
+                let lost = loss.hits(active.loss_ppm()) || active.loses_burst(draws, number, attempt);
+                let flipped = flip.hits(active.spec.corrupt_ppm);
+                (retransmit, flips) = (retransmit | lost, flips | flipped);
+                hits[active.id.0 as usize] += u64::from(lost | flipped);
             }
-            if !again && flips {
-                self.corrupted.noticed += u64::from(spec.checksums);
-                again = spec.checksums;
+            if !retransmit && flips {
+                self.corrupted.detected += u64::from(spec.checksums);
+                retransmit = spec.checksums;
                 bit = (!spec.checksums).then(|| draws.word(number, CORRUPT_BIT));
             }
-            if !again {
+            if !retransmit {
                 break;
             }
             time += timeout;
-            sent += timeout;
+            sent_at += timeout;
             timeout = timeout + timeout;
         }
         (time, bit)
     }
 
-    /// How much longer the weathers of a link make the copy of a datagram take.
-    pub(super) fn extra(&self, link: &Link, departs: Instant) -> Span {
-        let storms = self.storms.iter().filter(|s| s.meets(link, departs));
-        storms.fold(Span::ZERO, |all, s| all + s.weather.extra)
+    /// Returns the fixed latency that the active impairments add to a link.
+    pub(super) fn extra_latency(&self, link: &Link, departs: Instant) -> Span {
+        let active = self.impairments.iter().filter(|s| s.applies_to(link, departs));
+        active.fold(Span::ZERO, |all, s| all + s.spec.extra_latency)
     }
 
-    /// How long so many bytes queue for a link in its weathers.
+    /// Queues `bytes` on a link under its bandwidth limits, and returns the resulting delay.
     #[cold]
-    pub(crate) fn queue(&mut self, link: u32, departs: Instant, bytes: u64) -> Span {
-        let free = self.queues.get(&link).copied().unwrap_or_default();
-        let (storms, start) = (&self.storms, departs.max(free));
+    pub(crate) fn queue_delay(&mut self, link: u32, departs: Instant, bytes: u64) -> Span {
+        let free = self.queue_ends.get(&link).copied().unwrap_or_default();
+        let (impairments, start) = (&self.impairments, departs.max(free));
         let (id, link) = (link, &self.links[link as usize]);
-        let end = through(start, bytes, |at| {
-            let active = storms.iter().filter(|s| s.meets(link, at));
-            let limits = active.filter_map(|s| Some((s.weather.speed?, s.until)));
+        let end = transfer_end(start, bytes, |at| {
+            let active = impairments.iter().filter(|s| s.applies_to(link, at));
+            let limits = active.filter_map(|s| Some((s.spec.speed?, s.until)));
             limits.fold((None, Instant::FAR), |(speed, until): (Option<u64>, _), limit| {
                 (Some(speed.map_or(limit.0, |s| s.min(limit.0))), until.min(limit.1))
             })
         });
         if end > departs {
-            self.queues.insert(id, end);
+            self.queue_ends.insert(id, end);
         }
         end.since(departs)
     }
 
-    /// Weathers of a sorted list of links end, out of so many machines; true if there were any.
-    pub(crate) fn calm_down(
+    /// Ends the impairments of `links`, which must be sorted. `machines` is the number of machines
+    /// in the world. Returns true if there were any.
+    pub(crate) fn clear_impairments(
         &mut self,
         now: Instant,
         links: &[(MachineId, MachineId)],
         machines: u16,
     ) -> bool {
         let mut any = false;
-        for storm in self.storms.iter_mut().filter(|s| s.until > now) {
-            let mut left = storm.links.pairs(machines);
-            let before = left.len();
-            left.retain(|pair| links.binary_search(pair).is_err());
-            if left.len() < before {
-                storm.links = Links::Pairs(left);
+        for active in self.impairments.iter_mut().filter(|s| s.until > now) {
+            let mut remaining = active.links.pairs(machines);
+            let before = remaining.len();
+            remaining.retain(|pair| links.binary_search(pair).is_err());
+            if remaining.len() < before {
+                active.links = Links::Pairs(remaining);
                 any = true;
             }
         }
-        // What comes now does not queue behind what is delayed.
+        // New packets do not queue behind those that are already delayed.
         let all = &self.links;
-        self.queues.retain(|id, _| {
+        self.queue_ends.retain(|id, _| {
             let link = &all[*id as usize];
             links.binary_search(&(link.from, link.to)).is_err()
         });
-        self.storms.retain(|s| s.until > now && s.links != Links::Pairs(alloc::vec![]));
+        self.impairments.retain(|s| s.until > now && s.links != Links::Pairs(alloc::vec![]));
         any
     }
 }
 
-fn below(draws: Draws, number: u64, aspect: u64, most: Span) -> Span {
-    Span(draws.below(number, aspect, most.0 + 1))
+fn random_delay(draws: Draws, number: u64, aspect: u64, max: Span) -> Span {
+    Span(draws.below(number, aspect, max.0 + 1))
 }

@@ -11,7 +11,7 @@ enum Act {
     PopUntil(u64),
     Cancel(usize),
     Take(usize),
-    Retime(usize, u64),
+    Reschedule(usize, u64),
 }
 
 fn distance() -> impl Strategy<Value = u64> {
@@ -34,7 +34,7 @@ fn act() -> impl Strategy<Value = Act> {
         2 => distance().prop_map(Act::PopUntil),
         2 => any::<usize>().prop_map(Act::Cancel),
         1 => any::<usize>().prop_map(Act::Take),
-        2 => (any::<usize>(), distance()).prop_map(|(pick, after)| Act::Retime(pick, after)),
+        2 => (any::<usize>(), distance()).prop_map(|(pick, after)| Act::Reschedule(pick, after)),
     ]
 }
 
@@ -43,7 +43,7 @@ proptest! {
         ..ProptestConfig::default() })]
     #[test]
     fn the_queue_agrees_with_a_sorted_map(
-        crowd in prop_oneof![Just(0), Just(SPARSE), Just(MANY), 0..2 * MANY],
+        preloaded in prop_oneof![Just(0), Just(SPARSE), Just(MAX_OPEN), 0..2 * MAX_OPEN],
         acts in prop::collection::vec(act(), 1..400),
     ) {
         let mut queue = Queue::new();
@@ -51,7 +51,7 @@ proptest! {
         let mut parked = Vec::new();
         let mut handles = Vec::new();
         let (mut now, mut sequence) = (0u64, 0u64);
-        let crowd = (0..crowd as u64).map(|n| Act::Push(n * n * 1_000_000));
+        let crowd = (0..preloaded as u64).map(|n| Act::Push(n * n * 1_000_000));
         for act in crowd.chain(acts) {
             match act {
                 Act::Push(after) => {
@@ -88,22 +88,22 @@ proptest! {
                 }
                 Act::Take(pick) if !parked.is_empty() => {
                     let (handle, id) = parked.remove(pick % parked.len());
-                    prop_assert_eq!(queue.recall(handle), None);
+                    prop_assert_eq!(queue.remove_queued(handle), None);
                     prop_assert_eq!(queue.take(handle), Some(id));
                     prop_assert_eq!(queue.take(handle), None);
                 }
-                Act::Retime(pick, after) if !handles.is_empty() => {
+                Act::Reschedule(pick, after) if !handles.is_empty() => {
                     let at = pick % handles.len();
                     let (time, id, handle) = handles[at];
                     let later = now.saturating_add(after);
                     let queued = model.remove(&(time, id)).is_some();
-                    prop_assert_eq!(queue.retime(handle, Instant(later)), queued);
+                    prop_assert_eq!(queue.reschedule(handle, Instant(later)), queued);
                     if queued {
                         model.insert((later, id), handle);
                         handles[at].0 = later;
                     }
                 }
-                Act::Cancel(_) | Act::Take(_) | Act::Retime(..) => {}
+                Act::Cancel(_) | Act::Take(_) | Act::Reschedule(..) => {}
             }
             prop_assert_eq!(queue.len(), model.len());
             prop_assert_eq!(queue.items().count(), model.len() + parked.len());
@@ -129,7 +129,7 @@ fn memory_follows_what_is_alive() {
         }
     }
     assert_eq!(queue.cell_count(), 3);
-    assert!(queue.key_room() < 4 * 5_400, "{}", queue.key_room());
+    assert!(queue.key_capacity() < 4 * 5_400, "{}", queue.key_capacity());
 }
 
 #[test]
@@ -143,7 +143,7 @@ fn a_burst_gives_its_memory_back() {
             assert!(queue.take(handle).is_some());
         }
     }
-    assert!(queue.key_room() < 50_000, "{}", queue.key_room());
+    assert!(queue.key_capacity() < 50_000, "{}", queue.key_capacity());
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! The macros that declare settings.
 
-/// The key of a field: its name with hyphens in the place of underscores.
+/// Converts a field name to its key by replacing underscores with hyphens.
 #[doc(hidden)]
 pub const fn kebab<const N: usize>(name: &str) -> [u8; N] {
     let (name, mut key, mut at) = (name.as_bytes(), [b'-'; N], 0);
@@ -13,7 +13,7 @@ pub const fn kebab<const N: usize>(name: &str) -> [u8; N] {
     key
 }
 
-/// What the macros need of other crates, and small steps of theirs.
+/// Re-exports from `alloc` for use in macro expansions.
 #[doc(hidden)]
 pub mod parts {
     pub use alloc::format;
@@ -21,7 +21,7 @@ pub mod parts {
     pub use alloc::vec::Vec;
 }
 
-/// The key of a field, unless it has one of its own.
+/// Expands to the explicit key of a field, or else to its name in kebab-case.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! settings_key {
@@ -39,7 +39,7 @@ macro_rules! settings_key {
     };
 }
 
-/// A default, or a value to read into.
+/// Expands to the default of a field, or else to the blank value of its type.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! settings_default {
@@ -51,7 +51,7 @@ macro_rules! settings_default {
     };
 }
 
-/// Whether a field without this default must be there.
+/// Expands to whether a field is required, which it is if it has no default.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! settings_required {
@@ -65,9 +65,9 @@ macro_rules! settings_required {
 
 /// Declares a struct of settings: each field with its documentation, its type and its default.
 ///
-/// A field without a default must be given. If all fields have one, the struct has `Default`. The
-/// key of a field is its name in kebab-case, unless another is written after it:
-/// `pub lasting "for": Span`.
+/// A field without a default is required. If all fields have one, the struct implements `Default`.
+/// The key of a field is its name in kebab-case, unless another is written after it: `pub lasting
+/// "for": Span`.
 #[macro_export]
 macro_rules! settings {
     (
@@ -126,7 +126,7 @@ macro_rules! settings {
             )*
         }
         impl $name {
-            /// Its fields, in order.
+            /// Returns the fields in declaration order.
             $vis fn fields(&mut self) -> $crate::settings::parts::Vec<$crate::settings::Field<'_>> {
                 $crate::settings::parts::Vec::from([
                     $($crate::settings::Field {
@@ -145,7 +145,7 @@ macro_rules! settings {
             fn read(
                 &mut self,
                 from: &$crate::settings::TreeNode,
-            ) -> Result<(), $crate::settings::Mistake> {
+            ) -> Result<(), $crate::settings::SettingsError> {
                 $crate::settings::read_table(&mut self.fields(), from)
             }
             fn write(&self) -> $crate::settings::TreeNode {
@@ -193,15 +193,15 @@ macro_rules! choices {
             )+
         }
         impl $name {
-            /// Every name, as people write it.
+            /// Keys of all variants.
             $vis const NAMES: &'static [&'static str] = &[$($text),+];
-            /// Its name, as people write it.
+            /// Returns the key of this variant.
             $vis const fn name(&self) -> &'static str {
                 match self {
                     $($name::$variant { .. } => $text,)+
                 }
             }
-            /// The one of a name, with its defaults.
+            /// Returns the variant with this key, filled with its defaults.
             $vis fn blank_of(name: &str) -> Option<Self> {
                 match name {
                     $($text => Some($name::$variant {
@@ -210,7 +210,7 @@ macro_rules! choices {
                     _ => None,
                 }
             }
-            /// Its fields, in order.
+            /// Returns the fields in declaration order.
             $vis fn fields(&mut self) -> $crate::settings::parts::Vec<$crate::settings::Field<'_>> {
                 match self {
                     $($name::$variant { $($field),* } => $crate::settings::parts::Vec::from([
@@ -223,22 +223,22 @@ macro_rules! choices {
                     ]),)+
                 }
             }
-            /// The keys under which each one is written.
-            $vis fn known() -> $crate::settings::parts::Vec<$crate::settings::Known> {
+            /// Returns the key and schema of each variant.
+            $vis fn known() -> $crate::settings::parts::Vec<$crate::settings::KeySchema> {
                 let docs = [$(concat!($($variant_doc),+).trim_ascii()),+];
                 let known = Self::NAMES.iter().zip(docs).filter_map(|(name, doc)| {
                     let schema = $crate::settings::describe(doc, Self::blank_of(name)?.fields());
-                    Some($crate::settings::Known::table(name, doc, schema))
+                    Some($crate::settings::KeySchema::table(name, doc, schema))
                 });
                 known.collect()
             }
-            /// Reads the one that is written under this key.
+            /// Reads the variant that the entry's key names.
             ///
             /// # Errors
-            /// If the key is none of the names, or the first mistake in the table.
+            /// If the key names no variant, or the table is invalid.
             $vis fn under(
                 entry: &$crate::settings::TreeEntry,
-            ) -> Result<Self, $crate::settings::Mistake> {
+            ) -> Result<Self, $crate::settings::SettingsError> {
                 let mut value =
                     Self::blank_of(&entry.key).ok_or_else(|| entry.unknown(Self::NAMES))?;
                 $crate::settings::read_table(&mut value.fields(), &entry.value)?;
@@ -252,7 +252,7 @@ macro_rules! choices {
             fn read(
                 &mut self,
                 from: &$crate::settings::TreeNode,
-            ) -> Result<(), $crate::settings::Mistake> {
+            ) -> Result<(), $crate::settings::SettingsError> {
                 *self = Self::under($crate::settings::only(from, Self::NAMES)?)?;
                 Ok(())
             }

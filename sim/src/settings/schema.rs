@@ -1,4 +1,4 @@
-//! What a text may hold, for schemas and references.
+//! Schemas of settings, from which JSON schemas and reference pages are generated.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -6,61 +6,57 @@ use alloc::vec::Vec;
 use super::{Field, SettingsTree, Slot, TreeNode};
 use crate::units::Text;
 
-/// What a text may hold in the place of a value.
+/// The values that a setting accepts.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Schema {
-    /// Anything.
     Any,
     /// `true` or `false`.
     Flag,
     /// A number.
     Real,
-    /// A whole number from 0 to this one.
+    /// An integer from 0 to this maximum.
     Whole(u64),
-    /// A text: a regular expression that it matches, and an example; each may be empty.
+    /// A string, with a regular expression that it matches and an example. Either may be empty.
     Text(&'static str, &'static str),
     /// One of these names.
     Names(&'static [&'static str]),
-    /// One of several.
+    /// A value that matches any of these schemas.
     Either(Vec<Schema>),
-    /// A list.
+    /// A list with this element schema.
     List(Box<Schema>),
-    /// A table with any keys, or with these if there are any.
+    /// A map with the allowed keys (any key if the list is empty) and the schema of its values.
     Map(&'static [&'static str], Box<Schema>),
     /// A table with a description and these keys.
-    Table(&'static str, Vec<Known>),
-    /// The table that it is part of.
-    Again,
+    Table(&'static str, Vec<KeySchema>),
+    /// A recursive reference to the enclosing table.
+    Recursive,
 }
 
-/// A key that a table knows.
+/// Schema of one key of a table.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Known {
-    /// The key.
+pub struct KeySchema {
     pub key: &'static str,
-    /// What it means; if empty, the description of its shape says so.
+    /// Description of the key. If empty, the description of its schema applies.
     pub doc: &'static str,
-    /// Whether it must be there.
     pub required: bool,
-    /// The value that it has if it is not there, unless that is a table or nothing.
+    /// Default value; `None` if there is none or it is a table.
     pub default: Option<TreeNode>,
-    /// What it may hold.
     pub schema: Schema,
 }
 
-impl Known {
-    /// The key of a table that may be left out.
-    pub fn table(key: &'static str, doc: &'static str, schema: Schema) -> Known {
-        Known { key, doc, required: false, default: None, schema }
+impl KeySchema {
+    /// Creates an optional key without a default, for a nested table.
+    pub fn table(key: &'static str, doc: &'static str, schema: Schema) -> KeySchema {
+        KeySchema { key, doc, required: false, default: None, schema }
     }
 }
 
 impl Schema {
-    /// A table with more keys.
+    /// Adds keys to a table schema. Other schemas are returned unchanged.
     #[must_use]
-    pub fn and(mut self, more: Vec<Known>) -> Schema {
-        if let Schema::Table(_, known) = &mut self {
-            known.extend(more);
+    pub fn with_keys(mut self, more: Vec<KeySchema>) -> Schema {
+        if let Schema::Table(_, keys) = &mut self {
+            keys.extend(more);
         }
         self
     }
@@ -68,16 +64,16 @@ impl Schema {
         let text = Schema::Text(T::PATTERN, T::EXAMPLE);
         match T::WHOLE {
             _ if !T::NAMES.is_empty() => Schema::Names(T::NAMES),
-            Some(most) if T::PATTERN.is_empty() => Schema::Whole(most),
-            Some(most) => Schema::Either(Vec::from([Schema::Whole(most), text])),
+            Some(max) if T::PATTERN.is_empty() => Schema::Whole(max),
+            Some(max) => Schema::Either(Vec::from([Schema::Whole(max), text])),
             None => text,
         }
     }
 }
 
-/// The shape of a table with these fields, whose values are their defaults.
+/// Returns the schema of a table with these fields, taking their current values as the defaults.
 pub fn describe(doc: &'static str, fields: Vec<Field<'_>>) -> Schema {
-    let mut known = Vec::new();
+    let mut keys = Vec::new();
     for Field { key, doc, required, slot } in fields {
         let (schema, default) = match slot {
             Slot::Value(value) if required || value.is_absent() => (value.schema(), None),
@@ -88,7 +84,7 @@ pub fn describe(doc: &'static str, fields: Vec<Field<'_>>) -> Schema {
             return schema;
         }
         let default = default.filter(|node| !matches!(node.tree, SettingsTree::Table(_)));
-        known.push(Known { key, doc, required, default, schema });
+        keys.push(KeySchema { key, doc, required, default, schema });
     }
-    Schema::Table(doc, known)
+    Schema::Table(doc, keys)
 }

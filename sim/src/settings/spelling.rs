@@ -1,22 +1,22 @@
-//! Names that a person may have meant.
+//! Suggestions for misspelled names.
 
 use alloc::string::String;
 use alloc::vec::Vec;
 use alloc::{format, vec};
 
-/// The candidate that a mistyped name most likely meant; none if nothing is near.
+/// Returns the candidate that is closest to a misspelled name, or `None` if none is close.
 pub fn nearest<'a>(name: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-    let plain = |name: &str| name.to_lowercase().replace(['_', ' '], "-");
-    let wanted = plain(name);
+    let normalize = |name: &str| name.to_lowercase().replace(['_', ' '], "-");
+    let wanted = normalize(name);
     let limit = (wanted.chars().count() / 3).max(1);
-    let near =
-        candidates.into_iter().map(|candidate| (distance(&wanted, &plain(candidate)), candidate));
-    near.filter(|(far, _)| *far <= limit)
-        .min_by_key(|(far, _)| *far)
+    let scored =
+        candidates.into_iter().map(|candidate| (distance(&wanted, &normalize(candidate)), candidate));
+    scored.filter(|(distance, _)| *distance <= limit)
+        .min_by_key(|(distance, _)| *distance)
         .map(|(_, candidate)| candidate)
 }
 
-/// Help for a mistyped name: the nearest candidate, or all of them.
+/// Returns a help text for a misspelled name: the nearest candidate, or a list of all.
 pub fn suggest<'a>(
     name: &str,
     candidates: impl IntoIterator<Item = &'a str> + Clone,
@@ -32,23 +32,24 @@ pub fn suggest<'a>(
     }
 }
 
-/// Edit distance: insertions, deletions, replacements and swaps of neighbours count one each.
+/// Returns the edit distance. Insertions, deletions, substitutions and adjacent transpositions cost
+/// one each.
 fn distance(a: &str, b: &str) -> usize {
     let (a, b): (Vec<char>, Vec<char>) = (a.chars().collect(), b.chars().collect());
-    let mut older = vec![0; b.len() + 1];
-    let mut old: Vec<usize> = (0..=b.len()).collect();
+    let mut second_last_row = vec![0; b.len() + 1];
+    let mut last_row: Vec<usize> = (0..=b.len()).collect();
     for i in 1..=a.len() {
         let mut row = vec![i; b.len() + 1];
         for j in 1..=b.len() {
-            let replaced = old[j - 1] + usize::from(a[i - 1] != b[j - 1]);
-            row[j] = replaced.min(old[j] + 1).min(row[j - 1] + 1);
+            let replaced = last_row[j - 1] + usize::from(a[i - 1] != b[j - 1]);
+            row[j] = replaced.min(last_row[j] + 1).min(row[j - 1] + 1);
             if i > 1 && j > 1 && a[i - 1] == b[j - 2] && a[i - 2] == b[j - 1] {
-                row[j] = row[j].min(older[j - 2] + 1);
+                row[j] = row[j].min(second_last_row[j - 2] + 1);
             }
         }
-        older = core::mem::replace(&mut old, row);
+        second_last_row = core::mem::replace(&mut last_row, row);
     }
-    old[b.len()]
+    last_row[b.len()]
 }
 
 #[test]

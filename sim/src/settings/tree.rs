@@ -1,4 +1,4 @@
-//! What a text says, as a tree of keys and values that know their places.
+//! Parsed settings: a tree of keys and values with their source positions.
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -8,27 +8,25 @@ use core::ops::Range;
 
 use super::suggest;
 
-/// A value, and the bytes of the text at which it stands.
+/// A value with its position in the source text.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TreeNode {
-    /// The value.
     pub tree: SettingsTree,
-    /// Its place; `0..0` if it was not read from a text.
-    pub place: Range<usize>,
+    /// Byte range in the source text; `0..0` if the value was not parsed.
+    pub span: Range<usize>,
 }
 
-/// A value as a text holds it.
+/// An untyped value of a settings file.
 #[derive(Clone, Debug, PartialEq)]
 pub enum SettingsTree {
-    /// A text in quotes.
+    /// A quoted string.
     Text(String),
-    /// A whole number.
+    /// An integer.
     Whole(i128),
-    /// A number with decimals.
+    /// A floating-point number.
     Real(f64),
     /// `true` or `false`.
     Flag(bool),
-    /// A list.
     List(Vec<TreeNode>),
     /// A table. Keys are unique.
     Table(Vec<TreeEntry>),
@@ -37,30 +35,28 @@ pub enum SettingsTree {
 /// A key with its value.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TreeEntry {
-    /// The key.
     pub key: String,
-    /// The place of the key.
-    pub at: Range<usize>,
-    /// The value.
+    /// Byte range of the key in the source text.
+    pub key_span: Range<usize>,
     pub value: TreeNode,
 }
 
-/// Why a value cannot be read.
+/// An error in reading a setting.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Mistake {
-    /// The place of the key or value.
-    pub place: Range<usize>,
-    /// What is wrong.
+pub struct SettingsError {
+    /// Byte range of the key or value in the source text.
+    pub span: Range<usize>,
     pub message: String,
-    /// What would be right; may be empty.
+    /// Suggested fix; may be empty.
     pub help: String,
-    /// A key that would take the value, as a path from the table that was read.
-    pub meant: String,
+    /// Path of a key that would accept the value, relative to the table that was read; may be
+    /// empty.
+    pub suggested_key: String,
 }
 
 impl From<SettingsTree> for TreeNode {
     fn from(tree: SettingsTree) -> TreeNode {
-        TreeNode { tree, place: 0..0 }
+        TreeNode { tree, span: 0..0 }
     }
 }
 impl From<&str> for TreeNode {
@@ -80,62 +76,61 @@ impl From<u64> for TreeNode {
 }
 
 impl TreeEntry {
-    /// A key and value that were not read from a text.
+    /// Creates an entry without a source position.
     pub fn new(key: &str, value: impl Into<TreeNode>) -> TreeEntry {
-        TreeEntry { key: key.to_string(), at: 0..0, value: value.into() }
+        TreeEntry { key: key.to_string(), key_span: 0..0, value: value.into() }
     }
-    /// The mistake that its key is none of these.
-    pub fn unknown(&self, keys: &[&str]) -> Mistake {
+    /// Builds the error for a key that is not among `keys`.
+    pub fn unknown(&self, keys: &[&str]) -> SettingsError {
         let help = suggest(&self.key, keys.iter().copied(), "keys");
-        Mistake::new(self.at.clone(), format!("unknown key `{}`", self.key), help)
+        SettingsError::new(self.key_span.clone(), format!("unknown key `{}`", self.key), help)
     }
 }
 
 impl TreeNode {
-    /// A table of these entries.
     pub fn table(entries: Vec<TreeEntry>) -> TreeNode {
         SettingsTree::Table(entries).into()
     }
-    /// The entries, if it is a table.
+    /// Returns the entries of a table, or an empty slice for any other value.
     pub fn entries(&self) -> &[TreeEntry] {
         match &self.tree {
             SettingsTree::Table(entries) => entries,
             _ => &[],
         }
     }
-    /// The entry of a key, if it is a table that has it.
+    /// Returns the entry for `key` if this is a table that contains it.
     pub fn get(&self, key: &str) -> Option<&TreeEntry> {
         self.entries().iter().find(|entry| entry.key == key)
     }
-    /// The value at a path of keys; elements of lists are numbered from 1: `fault.2.at`.
+    /// Returns the value at a dotted path, such as `fault.2.at`. List elements are numbered from 1.
     pub fn find(&self, path: &str) -> Option<&TreeNode> {
         path.split('.').try_fold(self, |node, key| match &node.tree {
             SettingsTree::List(list) => list.get(key.parse::<usize>().ok()?.checked_sub(1)?),
             _ => node.get(key).map(|entry| &entry.value),
         })
     }
-    /// The text, if it is one.
+    /// Returns the value if it is a string.
     pub fn as_text(&self) -> Option<&str> {
         match &self.tree {
             SettingsTree::Text(text) => Some(text),
             _ => None,
         }
     }
-    /// A table with the entries of another one after its own.
+    /// Concatenates the entries of two tables.
     #[must_use]
-    pub fn and(self, other: TreeNode) -> TreeNode {
+    pub fn concat(self, other: TreeNode) -> TreeNode {
         let entries = [self, other].map(|node| match node.tree {
             SettingsTree::Table(entries) => entries,
             _ => Vec::new(),
         });
         TreeNode::table(entries.concat())
     }
-    /// A mistake at its place.
-    pub fn mistake(&self, message: impl Into<String>, help: impl Into<String>) -> Mistake {
-        Mistake::new(self.place.clone(), message, help)
+    /// Builds an error at this node's position.
+    pub fn error(&self, message: impl Into<String>, help: impl Into<String>) -> SettingsError {
+        SettingsError::new(self.span.clone(), message, help)
     }
-    /// What it is, for messages: `the text "5s"`.
-    pub fn words(&self) -> String {
+    /// Describes the value for an error message, as in `the text "5s"`.
+    pub fn describe(&self) -> String {
         match &self.tree {
             SettingsTree::Text(_) => format!("the text {self}"),
             SettingsTree::Whole(_) | SettingsTree::Real(_) => format!("the number {self}"),
@@ -146,21 +141,20 @@ impl TreeNode {
     }
 }
 
-impl Mistake {
-    /// A mistake and its remedy.
-    pub fn new(place: Range<usize>, message: impl Into<String>, help: impl Into<String>) -> Self {
-        Mistake { place, message: message.into(), help: help.into(), meant: String::new() }
+impl SettingsError {
+    pub fn new(span: Range<usize>, message: impl Into<String>, help: impl Into<String>) -> Self {
+        SettingsError { span, message: message.into(), help: help.into(), suggested_key: String::new() }
     }
-    /// The same mistake, seen from the table above that has `key`.
-    pub(super) fn below(mut self, key: &str) -> Mistake {
-        if !self.meant.is_empty() {
-            self.meant = format!("{key}.{}", self.meant);
+    /// Prepends `key` to the suggested key, for passing the error up to the parent table.
+    pub(super) fn prefix_key(mut self, key: &str) -> SettingsError {
+        if !self.suggested_key.is_empty() {
+            self.suggested_key = format!("{key}.{}", self.suggested_key);
         }
         self
     }
 }
 
-/// As TOML in one line.
+/// Formats the value as single-line TOML.
 impl fmt::Display for TreeNode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.tree {
@@ -187,7 +181,7 @@ impl fmt::Display for TreeNode {
     }
 }
 
-/// A key as TOML writes it: in quotes where they are needed.
+/// Formats a TOML key, with quotes where they are needed.
 #[derive(Clone, Copy, Debug)]
 pub struct TreeKey<'a>(pub &'a str);
 

@@ -5,13 +5,13 @@ use proptest::prelude::*;
 
 use super::{SortedMap, SortedSet};
 
-/// What is done to both maps with a key.
+/// An operation that is applied to both the collection and its model.
 #[derive(Clone, Copy, Debug)]
 enum Act {
     Insert(u32),
     Add(u32),
     Remove,
-    /// Values that this divides stay.
+    /// Keeps the values that are multiples of this number.
     Retain(u32),
 }
 

@@ -1,4 +1,4 @@
-//! Quantities with a sign: how much faster a clock runs, and how far it jumps.
+//! Signed quantities: clock drift and clock steps.
 
 use alloc::format;
 use alloc::string::String;
@@ -6,16 +6,16 @@ use alloc::string::String;
 use super::{Share, Text, UnitError};
 use crate::time::Span;
 
-/// How much faster than true time a clock runs, in millionths; below zero is slower.
+/// Rate of a clock relative to true time, in parts per million; negative is slower.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Drift(pub i32);
 
-/// How far a clock jumps ahead, in nanoseconds; below zero is back.
+/// Step of a clock in nanoseconds; negative is backward.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct SignedSpan(pub i64);
 
-/// A text without its sign, and whether that was a minus.
-fn split(text: &str) -> (bool, &str) {
+/// Returns whether the text has a minus sign, and the text without its sign.
+fn split_sign(text: &str) -> (bool, &str) {
     let text = text.trim();
     match text.strip_prefix('-') {
         Some(rest) => (true, rest),
@@ -23,10 +23,10 @@ fn split(text: &str) -> (bool, &str) {
     }
 }
 
-/// The mistake in a magnitude, told of the whole text and with a sign in the example.
-fn of<T: Text>(error: UnitError, text: &str, example: &str) -> UnitError {
+/// Rewrites an error about the magnitude so that it quotes the whole text and a signed example.
+fn signed_error<T: Text>(error: UnitError, text: &str, example: &str) -> UnitError {
     let help = error.help.replace(&format!("\"{example}\""), &format!("\"{}\"", T::EXAMPLE));
-    let message = error.message.replace(&format!("`{}`", split(text).1), &format!("`{text}`"));
+    let message = error.message.replace(&format!("`{}`", split_sign(text).1), &format!("`{text}`"));
     UnitError { message, help }
 }
 
@@ -36,11 +36,11 @@ impl Text for Drift {
     const PATTERN: &'static str = r"^[+-]?[0-9]+(\.[0-9]+)? *(%|ppm)$";
 
     fn parse(text: &str) -> Result<Self, UnitError> {
-        let (below, magnitude) = split(text);
+        let (is_negative, magnitude) = split_sign(text);
         let Share(ppm) =
-            Share::parse(magnitude).map_err(|error| of::<Self>(error, text, Share::EXAMPLE))?;
+            Share::parse(magnitude).map_err(|error| signed_error::<Self>(error, text, Share::EXAMPLE))?;
         let ppm = ppm as i32;
-        Ok(Drift(if below { -ppm } else { ppm }))
+        Ok(Drift(if is_negative { -ppm } else { ppm }))
     }
     fn print(&self) -> String {
         let sign = if self.0 < 0 { "-" } else { "" };
@@ -54,14 +54,14 @@ impl Text for SignedSpan {
     const PATTERN: &'static str = r"^[+-]?[0-9]+(\.[0-9]+)? *(ns|us|ms|s|m|min|h|d)$";
 
     fn parse(text: &str) -> Result<Self, UnitError> {
-        let (below, magnitude) = split(text);
+        let (is_negative, magnitude) = split_sign(text);
         let span =
-            Span::parse(magnitude).map_err(|error| of::<Self>(error, text, Span::EXAMPLE))?;
+            Span::parse(magnitude).map_err(|error| signed_error::<Self>(error, text, Span::EXAMPLE))?;
         let Ok(nanos) = i64::try_from(span.as_nanos()) else {
             let message = format!("`{text}` is too large");
             return Err(UnitError::new(message, "write less than 292 years"));
         };
-        Ok(SignedSpan(if below { -nanos } else { nanos }))
+        Ok(SignedSpan(if is_negative { -nanos } else { nanos }))
     }
     fn print(&self) -> String {
         let sign = if self.0 < 0 { "-" } else { "" };

@@ -1,11 +1,11 @@
-//! What a process sees of the world while it handles an event.
+//! The world's implementation of [`Context`] and [`BlockingDisk`].
 
 use alloc::sync::Arc;
 
-use crate::disk::Owner;
+use crate::disk::ProcessId;
 use crate::disk::files::Action;
 use crate::fault::ArmedId;
-use crate::machine::memory::Answer;
+use crate::machine::memory::ReserveResult;
 use crate::node::{
     BlockingDisk, BugOf, ConnId, Context, DiskError, DiskOp, DiskTicket, Event, Lane, MessageOf,
     Name, NodeId, Observation, ObservationOf, ProbeOf, Process, Protocol, RareEventOf, SiteOf,
@@ -18,66 +18,66 @@ use crate::world::kernel::{Envelope, Kernel};
 
 /// The context of one handler.
 ///
-/// Effects are scheduled at once, each with its instant of departure; after a watcher said stop
-/// nothing has an effect any more.
-pub(crate) struct Handler<'w, P: Process, W> {
+/// Effects are scheduled immediately, each with its departure time. Once the handler is stopped,
+/// calls have no effect.
+pub(crate) struct HandlerContext<'w, P: Process, W> {
     pub(crate) kernel: &'w mut Kernel<P>,
     pub(crate) watcher: &'w mut W,
     pub(crate) me: NodeId,
-    pub(crate) owner: Owner,
-    /// What the monotonic clock of the machine shows.
-    pub(crate) shown: Instant,
-    /// When what follows leaves. Invariant: not before now.
-    pub(crate) at: Instant,
+    pub(crate) owner: ProcessId,
+    /// Reading of the machine's monotonic clock, counted from its last boot.
+    pub(crate) local_now: Instant,
+    /// Departure time of the next effect. Invariant: not before the current time.
+    pub(crate) effect_time: Instant,
     pub(crate) stopped: bool,
     pub(crate) yielded: bool,
-    /// It was stopped because it holds more memory than it may.
+    /// Whether the handler was stopped for exceeding a memory limit.
     pub(crate) out_of_memory: bool,
-    /// When the process ends, if it asked for it.
-    pub(crate) exits: Option<Instant>,
+    /// Time at which the process ends, if it called `exit`.
+    pub(crate) exit_at: Option<Instant>,
     /// The lane that blocking disk operations keep busy.
-    pub(crate) blocked: Lane,
+    pub(crate) blocking_lane: Lane,
 }
 
-/// What a stopped handler gets for an id: no such thing exists.
-const NOTHING: u64 = u64::MAX;
+/// Placeholder id that is returned to a stopped handler.
+const INVALID_ID: u64 = u64::MAX;
 
-impl<P: Process, W> Handler<'_, P, W> {
-    /// Notes that something leaves later than now.
+impl<P: Process, W> HandlerContext<'_, P, W> {
+    /// Updates the process's latest departure time if the next effect is delayed.
     #[inline]
-    fn leaves(&mut self) {
-        if self.at > self.kernel.now {
+    fn record_departure(&mut self) {
+        if self.effect_time > self.kernel.now {
             let node = &mut self.kernel.nodes[self.owner.slot as usize];
-            node.departs = node.departs.max(self.at);
+            node.last_departure = node.last_departure.max(self.effect_time);
         }
     }
 
     /// Keeps a lane busy until an instant.
     fn occupy(&mut self, lane: Lane, until: Instant) {
         let node = &mut self.kernel.nodes[self.owner.slot as usize];
-        let at = usize::from(lane.0);
-        if at >= node.lanes.len() {
-            node.make_lanes(at);
+        let index = usize::from(lane.0);
+        if index >= node.lanes.len() {
+            node.make_lanes(index);
         }
-        let state = &mut node.lanes[at];
+        let state = &mut node.lanes[index];
         state.busy_until = state.busy_until.max(until);
-        self.at = self.at.max(until);
+        self.effect_time = self.effect_time.max(until);
     }
 
-    fn blocking(&mut self, action: Action) -> Result<(), DiskError> {
+    fn perform_blocking(&mut self, action: Action) -> Result<(), DiskError> {
         if self.stopped {
             return Ok(());
         }
-        self.leaves();
-        let (now, at, owner) = (self.kernel.now, self.at, self.owner);
+        self.record_departure();
+        let (now, at, owner) = (self.kernel.now, self.effect_time, self.owner);
         let disk = &mut self.kernel.machine(self.me.machine).disk;
-        let (outcome, completes) = disk.block(now, at, owner, action);
-        self.blocked_until(completes);
+        let (outcome, completes) = disk.perform_blocking(now, at, owner, action);
+        self.block_until(completes);
         outcome.map(|_| ())
     }
 
-    fn blocked_until(&mut self, completes: Instant) {
-        self.occupy(self.blocked, completes);
+    fn block_until(&mut self, completes: Instant) {
+        self.occupy(self.blocking_lane, completes);
     }
 
     fn digest(&mut self, observation: &ObservationOf<P>) {
@@ -94,9 +94,8 @@ impl<P: Process, W> Handler<'_, P, W> {
         }
     }
 
-    /// Does what the watcher answered.
-    fn watched(&mut self, answer: Watch) {
-        match answer {
+    fn apply_response(&mut self, response: Watch) {
+        match response {
             Watch::Continue => {}
             Watch::Yield => self.yielded = true,
             Watch::Stop => self.stopped = true,
@@ -104,7 +103,7 @@ impl<P: Process, W> Handler<'_, P, W> {
     }
 }
 
-impl<P: Process, W: Watcher<P>> Context<P::Protocol> for Handler<'_, P, W> {
+impl<P: Process, W: Watcher<P>> Context<P::Protocol> for HandlerContext<'_, P, W> {
     fn me(&self) -> NodeId {
         self.me
     }
@@ -112,7 +111,7 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for Handler<'_, P, W> {
         self.owner.incarnation
     }
     fn now(&self) -> Instant {
-        self.shown
+        self.local_now
     }
     fn elapsed(&self) -> Instant {
         self.kernel.machines[usize::from(self.me.machine.0)].clock.monotonic(self.kernel.now)
@@ -125,16 +124,16 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for Handler<'_, P, W> {
         if self.stopped {
             return;
         }
-        self.leaves();
-        self.kernel.send(self.me, self.owner.incarnation, self.at, to, message);
+        self.record_departure();
+        self.kernel.send(self.me, self.owner.incarnation, self.effect_time, to, message);
     }
 
     fn connect(&mut self, to: NodeId) -> ConnId {
         if self.stopped {
-            return ConnId(NOTHING);
+            return ConnId(INVALID_ID);
         }
-        self.leaves();
-        self.kernel.connect(self.me, self.owner, self.at, to)
+        self.record_departure();
+        self.kernel.connect(self.me, self.owner, self.effect_time, to)
     }
 
     fn write(
@@ -145,14 +144,14 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for Handler<'_, P, W> {
         if self.stopped {
             return Ok(());
         }
-        self.leaves();
-        self.kernel.write(self.me, self.owner.incarnation, self.at, conn, message)
+        self.record_departure();
+        self.kernel.write(self.me, self.owner.incarnation, self.effect_time, conn, message)
     }
 
     fn close(&mut self, conn: ConnId) {
         if !self.stopped {
-            self.leaves();
-            self.kernel.close(self.me, self.owner.incarnation, self.at, conn);
+            self.record_departure();
+            self.kernel.close(self.me, self.owner.incarnation, self.effect_time, conn);
         }
     }
 
@@ -160,15 +159,15 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for Handler<'_, P, W> {
         if !self.stopped {
             let event = Event::Posted { message };
             let envelope = Envelope::Event { owner: self.owner, lane, event };
-            self.kernel.queue.push_in_order(self.at, envelope);
+            self.kernel.queue.push_in_order(self.effect_time, envelope);
         }
     }
 
     fn set_timer(&mut self, lane: Lane, after: Span, token: u64) -> TimerId {
         if self.stopped {
-            return TimerId(NOTHING);
+            return TimerId(INVALID_ID);
         }
-        let at = self.kernel.machine(self.me.machine).clock.when(self.at, after);
+        let at = self.kernel.machine(self.me.machine).clock.deadline(self.effect_time, after);
         TimerId(self.kernel.queue.push(at, Envelope::Timer { owner: self.owner, lane, token }).0)
     }
 
@@ -184,12 +183,12 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for Handler<'_, P, W> {
 
     fn disk(&mut self, lane: Lane, op: DiskOp) -> DiskTicket {
         if self.stopped {
-            return DiskTicket(NOTHING);
+            return DiskTicket(INVALID_ID);
         }
-        self.leaves();
-        self.kernel.tickets += 1;
-        let (now, at, owner) = (self.kernel.now, self.at, self.owner);
-        let (machine, ticket) = (self.me.machine, self.kernel.tickets);
+        self.record_departure();
+        self.kernel.last_ticket += 1;
+        let (now, at, owner) = (self.kernel.now, self.effect_time, self.owner);
+        let (machine, ticket) = (self.me.machine, self.kernel.last_ticket);
         let disk = &mut self.kernel.machine(machine).disk;
         let completes = disk.submit(now, at, owner, ticket, op);
         let envelope = Envelope::Disk { machine, ticket, owner, lane };
@@ -198,14 +197,14 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for Handler<'_, P, W> {
     }
 
     fn blocking_disk(&mut self, lane: Lane) -> &mut dyn BlockingDisk {
-        self.blocked = lane;
+        self.blocking_lane = lane;
         self
     }
 
     fn random(&mut self) -> u64 {
         let node = &mut self.kernel.nodes[self.owner.slot as usize];
-        node.drawn += 1;
-        node.draws.word(node.drawn, 0)
+        node.draw_count += 1;
+        node.draws.word(node.draw_count, 0)
     }
 
     fn spend(&mut self, lane: Lane, duration: Span) {
@@ -214,8 +213,8 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for Handler<'_, P, W> {
         }
         let node = &self.kernel.nodes[self.owner.slot as usize];
         let busy = node.lanes.get(usize::from(lane.0)).map_or(Instant::ZERO, |l| l.busy_until);
-        let from = self.at.max(busy);
-        let end = self.kernel.machine(self.me.machine).work(from.since(busy), from, duration);
+        let from = self.effect_time.max(busy);
+        let end = self.kernel.machine(self.me.machine).schedule_work(from.since(busy), from, duration);
         self.occupy(lane, end);
     }
 
@@ -226,16 +225,16 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for Handler<'_, P, W> {
         let now = self.kernel.now;
         let memory = &mut self.kernel.nodes[self.owner.slot as usize].memory;
         let before = memory.total();
-        let answer = memory.reserve(now, site.index() as u16, part, bytes);
+        let result = memory.reserve(now, site.index() as u16, part, bytes);
         self.kernel.memory = self.kernel.memory - before + memory.total();
-        if let Answer::Refused(ArmedId(id)) | Answer::Fatal(ArmedId(id)) = answer {
-            self.kernel.armed[id as usize] += 1;
+        if let ReserveResult::Refused(ArmedId(id)) | ReserveResult::Fatal(ArmedId(id)) = result {
+            self.kernel.armed_hits[id as usize] += 1;
         }
-        if let Answer::Fatal(_) = answer {
+        if let ReserveResult::Fatal(_) = result {
             self.stopped = true;
             self.out_of_memory = true;
         }
-        !matches!(answer, Answer::Refused(_))
+        !matches!(result, ReserveResult::Refused(_))
     }
 
     fn charge(&mut self, part: u32, work: Work) {
@@ -249,26 +248,26 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for Handler<'_, P, W> {
             return false;
         }
         node.launching = true;
-        self.leaves();
+        self.record_departure();
         let (parent, image) = (self.owner, Arc::new(image.into()));
         let envelope = Envelope::Launch { parent, slot, image };
-        self.kernel.queue.push_in_order(self.at, envelope);
+        self.kernel.queue.push_in_order(self.effect_time, envelope);
         true
     }
 
     fn kill(&mut self, port: u16) {
         let slot = self.kernel.slot(NodeId { machine: self.me.machine, port });
         if let Some(slot) = slot.filter(|_| !self.stopped) {
-            self.leaves();
+            self.record_departure();
             let envelope = Envelope::Kill { by: self.owner, slot };
-            self.kernel.queue.push_in_order(self.at, envelope);
+            self.kernel.queue.push_in_order(self.effect_time, envelope);
         }
     }
 
     fn exit(&mut self) {
         if !self.stopped {
-            self.leaves();
-            self.exits = Some(self.at);
+            self.record_departure();
+            self.exit_at = Some(self.effect_time);
         }
     }
 
@@ -277,8 +276,8 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for Handler<'_, P, W> {
             if !observation.is_implied() {
                 self.digest(&observation);
             }
-            let answer = self.watcher.observed(self.stamp(), &observation);
-            self.watched(answer);
+            let response = self.watcher.on_observation(self.stamp(), &observation);
+            self.apply_response(response);
         }
     }
 
@@ -287,13 +286,13 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for Handler<'_, P, W> {
         if !first.is_implied() {
             observations.iter().for_each(|one| self.digest(one));
         }
-        let answer = self.watcher.observed_all(self.stamp(), observations);
-        self.watched(answer);
+        let response = self.watcher.on_observations(self.stamp(), observations);
+        self.apply_response(response);
     }
 
     fn show(&mut self, message: &MessageOf<P>) {
         if !self.stopped {
-            self.watcher.shown(self.stamp(), message);
+            self.watcher.on_message(self.stamp(), message);
         }
     }
 
@@ -310,18 +309,18 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for Handler<'_, P, W> {
     }
 
     fn rare(&mut self, event: RareEventOf<P>) -> bool {
-        !self.stopped && self.kernel.rare.ask(event, self.me)
+        !self.stopped && self.kernel.rare.on_occasion(event, self.me)
     }
 
     fn bug(&mut self, bug: BugOf<P>) -> bool {
         if self.stopped {
-            return self.kernel.bugs.get(bug).on;
+            return self.kernel.bugs.get(bug).enabled;
         }
-        self.kernel.bugs.ask(bug)
+        self.kernel.bugs.on_occasion(bug)
     }
 
     fn bug_is_on(&self, bug: BugOf<P>) -> bool {
-        self.kernel.bugs.get(bug).on
+        self.kernel.bugs.get(bug).enabled
     }
 
     fn bugs_are_watched(&self) -> bool {
@@ -329,37 +328,37 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for Handler<'_, P, W> {
     }
 }
 
-impl<P: Process, W> BlockingDisk for Handler<'_, P, W> {
+impl<P: Process, W> BlockingDisk for HandlerContext<'_, P, W> {
     fn len(&mut self, file: &str) -> Result<u64, DiskError> {
-        let (now, at, owner) = (self.kernel.now, self.at, self.owner);
+        let (now, at, owner) = (self.kernel.now, self.effect_time, self.owner);
         let disk = &mut self.kernel.machine(self.me.machine).disk;
-        let (found, completes) = disk.len(now, at, owner, file);
-        self.blocked_until(completes);
-        found
+        let (result, completes) = disk.len(now, at, owner, file);
+        self.block_until(completes);
+        result
     }
     fn read_at(&mut self, file: &str, offset: u64, out: &mut [u8]) -> Result<(), DiskError> {
-        let (now, at, owner) = (self.kernel.now, self.at, self.owner);
+        let (now, at, owner) = (self.kernel.now, self.effect_time, self.owner);
         let disk = &mut self.kernel.machine(self.me.machine).disk;
-        let (found, completes) = disk.read_at(now, at, owner, (file, offset), out);
-        self.blocked_until(completes);
-        found
+        let (result, completes) = disk.read_at(now, at, owner, (file, offset), out);
+        self.block_until(completes);
+        result
     }
     fn write_at(&mut self, file: &str, offset: u64, data: &[u8]) -> Result<(), DiskError> {
-        self.blocking(Action::WriteAt { file: file.into(), offset, data: Payload::new(data) })
+        self.perform_blocking(Action::WriteAt { file: file.into(), offset, data: Payload::new(data) })
     }
     fn set_len(&mut self, file: &str, len: u64) -> Result<(), DiskError> {
-        self.blocking(Action::SetLen { file: file.into(), len })
+        self.perform_blocking(Action::SetLen { file: file.into(), len })
     }
     fn sync(&mut self, file: &str) -> Result<(), DiskError> {
-        self.blocking(Action::Op(DiskOp::Sync { file: file.into() }))
+        self.perform_blocking(Action::Op(DiskOp::Sync { file: file.into() }))
     }
     fn rename(&mut self, from: &str, to: &str) -> Result<(), DiskError> {
-        self.blocking(Action::Op(DiskOp::Rename { from: from.into(), to: to.into() }))
+        self.perform_blocking(Action::Op(DiskOp::Rename { from: from.into(), to: to.into() }))
     }
     fn remove(&mut self, file: &str) -> Result<(), DiskError> {
-        self.blocking(Action::Op(DiskOp::Remove { file: file.into() }))
+        self.perform_blocking(Action::Op(DiskOp::Remove { file: file.into() }))
     }
     fn sync_dir(&mut self) -> Result<(), DiskError> {
-        self.blocking(Action::Op(DiskOp::SyncDir))
+        self.perform_blocking(Action::Op(DiskOp::SyncDir))
     }
 }

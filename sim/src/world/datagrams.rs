@@ -1,4 +1,4 @@
-//! How datagrams travel, and what armed faults do to single messages.
+//! Transmission of datagrams, and faults that target single messages.
 
 use crate::fault::{ArmedId, MessageAction};
 use crate::net::LOOPBACK;
@@ -7,56 +7,55 @@ use crate::queue::Handle;
 use crate::time::{Instant, Span};
 use crate::world::kernel::{Envelope, Kernel};
 
-/// A message fault that waits for its message.
+/// A fault that waits for one message between two processes.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Tamper {
+pub(crate) struct MessageFault {
     pub(crate) from: NodeId,
     pub(crate) to: NodeId,
-    /// Messages to let pass first.
+    /// Number of messages to let pass first.
     pub(crate) skip: u64,
     pub(crate) action: MessageAction,
-    /// None for the second half of a lost reply.
+    /// `None` for the entry that drops the reply of a [`MessageAction::LoseReply`].
     pub(crate) id: Option<ArmedId>,
 }
 
-/// What armed faults do to one datagram.
+/// Changes that a message fault makes to one datagram.
 #[derive(Clone, Copy, Debug, Default)]
-struct Tampered {
-    extra: Span,
-    doubled: bool,
-    /// So much later, a copy sets out again.
-    again: Option<Span>,
-    /// This bit flips.
-    bit: Option<u64>,
+struct DatagramChanges {
+    extra_latency: Span,
+    duplicate: bool,
+    /// Delay after which a copy is sent.
+    replay_after: Option<Span>,
+    flip_bit: Option<u64>,
 }
 
 impl<P: Process> Kernel<P> {
-    /// Whether a datagram was lost with its sender before it left.
-    fn never_left(&self, from: NodeId, born: u32, departs: Instant) -> bool {
+    /// Whether the sender died before the datagram's departure time.
+    fn died_before_send(&self, from: NodeId, incarnation: u32, departs: Instant) -> bool {
         let Some(slot) = self.slot(from) else { return false };
         let node = &self.nodes[slot as usize];
-        let end = node.cut_short.iter().find(|(life, _)| *life == born);
+        let end = node.interrupted.iter().find(|(ended, _)| *ended == incarnation);
         end.is_some_and(|(_, end)| *end < departs)
     }
 
-    /// Where a datagram that arrives now goes, if it does.
+    /// Returns the slot and lane for a datagram that arrives now, or `None` if it is lost.
     #[inline]
-    pub(crate) fn datagram_arrives(&mut self, handle: Handle) -> Option<(u32, Lane)> {
+    pub(crate) fn route_datagram(&mut self, handle: Handle) -> Option<(u32, Lane)> {
         let Some(Envelope::Datagram {
             to,
             link,
-            born,
+            delayed_sender: born,
             departs,
             event: Event::Datagram { from, message },
         }) = self.queue.get(handle)
         else {
             unreachable!("only datagrams are asked about")
         };
-        if *link != LOOPBACK && self.net.met_cut(*link, *departs) {
-            self.net.blocks(*link, &mut self.armed);
+        if *link != LOOPBACK && self.net.was_cut_since(*link, *departs) {
+            self.net.count_blocked(*link, &mut self.armed_hits);
             return None;
         }
-        if *born != 0 && self.never_left(*from, *born, *departs) {
+        if *born != 0 && self.died_before_send(*from, *born, *departs) {
             return None;
         }
         let slot = self.slot(*to)?;
@@ -73,17 +72,17 @@ impl<P: Process> Kernel<P> {
         to: NodeId,
         message: MessageOf<P>,
     ) {
-        if self.tampers.is_empty() && !self.net.is_rough(departs) {
-            let untouched = Tampered::default();
-            self.send_off(from, incarnation, departs, to, message, untouched, false);
+        if self.message_faults.is_empty() && !self.net.may_be_impaired(departs) {
+            let unchanged = DatagramChanges::default();
+            self.transmit_datagram(from, incarnation, departs, to, message, unchanged, false);
         } else {
-            self.send_into_trouble(from, incarnation, departs, to, message);
+            self.send_with_faults(from, incarnation, departs, to, message);
         }
     }
 
     #[cold]
     #[inline(never)]
-    fn send_into_trouble(
+    fn send_with_faults(
         &mut self,
         from: NodeId,
         incarnation: u32,
@@ -91,78 +90,79 @@ impl<P: Process> Kernel<P> {
         to: NodeId,
         message: MessageOf<P>,
     ) {
-        if let Some(tampered) = self.tamper_datagram(from, to) {
-            let rough = self.net.is_rough(departs);
-            self.send_off(from, incarnation, departs, to, message, tampered, rough);
+        if let Some(changes) = self.datagram_changes(from, to) {
+            let impaired = self.net.may_be_impaired(departs);
+            self.transmit_datagram(from, incarnation, departs, to, message, changes, impaired);
         }
     }
 
-    /// Sends a datagram. Inlined twice: what nothing can happen to costs nothing extra.
+    /// Schedules the arrival of a datagram and its copies. Inlined into both callers, so that the
+    /// fault-free path has no extra cost.
     #[inline(always)]
     #[expect(clippy::too_many_arguments, reason = "one function, with and without trouble")]
-    fn send_off(
+    fn transmit_datagram(
         &mut self,
         from: NodeId,
         incarnation: u32,
         departs: Instant,
         to: NodeId,
         mut message: MessageOf<P>,
-        tampered: Tampered,
-        rough: bool,
+        changes: DatagramChanges,
+        impaired: bool,
     ) {
-        let born = if departs > self.now { incarnation } else { 0 };
+        let delayed_sender = if departs > self.now { incarnation } else { 0 };
         let (mut link, mut departs, mut arrives) = (LOOPBACK, departs, Instant::ZERO);
         let mut copy = None;
-        let Tampered { mut extra, mut bit, .. } = tampered;
+        let DatagramChanges { extra_latency: mut extra, flip_bit: mut bit, .. } = changes;
         if from.machine == to.machine {
             arrives = departs + self.net.spec.loopback + extra;
-            copy = tampered.doubled.then_some(arrives);
+            copy = changes.duplicate.then_some(arrives);
         } else {
-            link = self.net.link(from.machine, to.machine, &self.chance);
-            let mut flight = self.net.datagram(link);
-            if rough {
-                let armed = &mut self.armed;
-                bit = self.net.datagram_in_storm(link, departs, &mut flight, armed).or(bit);
+            link = self.net.link(from.machine, to.machine, &self.rng);
+            let mut arrivals = self.net.sample_datagram(link);
+            if impaired {
+                let armed = &mut self.armed_hits;
+                bit = self.net.impair_datagram(link, departs, &mut arrivals, armed).or(bit);
             }
-            let after;
-            (departs, after) = self.card_out(from.machine, departs, message.wire_size());
-            if born == 0 && self.net.is_cut(link) {
-                self.net.blocks(link, &mut self.armed);
+            let spread;
+            (departs, spread) = self.card_send(from.machine, departs, message.wire_size());
+            if delayed_sender == 0 && self.net.is_cut(link) {
+                self.net.count_blocked(link, &mut self.armed_hits);
                 return;
             }
-            if rough {
-                extra += self.net.queue(link, departs, message.wire_size());
+            if impaired {
+                extra += self.net.queue_delay(link, departs, message.wire_size());
             }
-            if flight.copy.is_some() || tampered.doubled {
-                let latency = flight.copy.unwrap_or_else(|| self.net.copy_latency(link, departs));
+            if arrivals.copy.is_some() || changes.duplicate {
+                let latency = arrivals.copy.unwrap_or_else(|| self.net.copy_latency(link, departs));
                 let arrives = departs + latency + extra;
-                copy = Some(self.card_in(to.machine, (arrives, after), &message));
+                copy = Some(self.card_receive(to.machine, (arrives, spread), &message));
             }
-            if let Some(latency) = flight.first {
+            if let Some(latency) = arrivals.first {
                 arrives = departs + latency + extra;
-                arrives = self.card_in(to.machine, (arrives, after), &message);
+                arrives = self.card_receive(to.machine, (arrives, spread), &message);
             }
         }
-        if let Some(after) = tampered.again {
+        if let Some(after) = changes.replay_after {
             self.replay(link, departs + after, from, to, &message);
         }
         if let Some(at) = copy {
             let event = Event::Datagram { from, message: message.clone() };
-            self.queue.push(at, Envelope::Datagram { to, link, born, departs, event });
+            self.queue.push(at, Envelope::Datagram { to, link, delayed_sender, departs, event });
         }
         if arrives > Instant::ZERO {
             if let Some(bit) = bit {
-                match self.flip(&message, bit) {
+                match self.corrupt_message(&message, bit) {
                     Some(flipped) => message = flipped,
                     None => return,
                 }
             }
             let event = Event::Datagram { from, message };
-            self.queue.push(arrives, Envelope::Datagram { to, link, born, departs, event });
+            self.queue.push(arrives, Envelope::Datagram { to, link, delayed_sender, departs, event });
         }
     }
 
-    /// A copy of an old datagram sets out again, with nobody behind it.
+    /// Schedules a replayed copy of a datagram, which arrives even if the sender dies.
     #[cold]
     fn replay(
         &mut self,
@@ -177,29 +177,30 @@ impl<P: Process> Kernel<P> {
         let time = if local { net.spec.loopback } else { net.copy_latency(link, departs) };
         let at = departs + time;
         let event = Event::Datagram { from, message: message.clone() };
-        self.queue.push(at, Envelope::Datagram { to, link, born: 0, departs, event });
+        self.queue.push(at, Envelope::Datagram { to, link, delayed_sender: 0, departs, event });
     }
 
-    /// A message of which a bit flips on the wire; none if the receiver finds that out.
+    /// Flips a bit of a message in transit. Returns `None` if the corruption is detected.
     #[cold]
-    pub(crate) fn flip(&mut self, message: &MessageOf<P>, bit: u64) -> Option<MessageOf<P>> {
+    pub(crate) fn corrupt_message(&mut self, message: &MessageOf<P>, bit: u64) -> Option<MessageOf<P>> {
         let flipped = message.corrupt(bit).filter(|_| !self.net.spec.checksums);
         let count = &mut self.net.corrupted;
-        let count = if flipped.is_some() { &mut count.delivered } else { &mut count.noticed };
+        let count = if flipped.is_some() { &mut count.delivered } else { &mut count.detected };
         *count += 1;
         flipped
     }
 
-    /// What armed faults do to the next datagram between two processes; none if it is lost.
-    fn tamper_datagram(&mut self, from: NodeId, to: NodeId) -> Option<Tampered> {
-        let mut tampered = Tampered::default();
-        match self.tampered(from, to, true) {
+    /// Returns the changes to the next datagram between two processes, or `None` if a fault drops
+    /// it.
+    fn datagram_changes(&mut self, from: NodeId, to: NodeId) -> Option<DatagramChanges> {
+        let mut changes = DatagramChanges::default();
+        match self.take_message_fault(from, to, true) {
             Some(MessageAction::Drop) => return None,
-            Some(MessageAction::Delay(span)) => tampered.extra = span,
-            Some(MessageAction::Duplicate) => tampered.doubled = true,
-            Some(MessageAction::Replay(after)) => tampered.again = Some(after),
-            Some(MessageAction::Corrupt(bit)) => tampered.bit = Some(bit),
-            Some(MessageAction::LoseReply) => self.tampers.push(Tamper {
+            Some(MessageAction::Delay(span)) => changes.extra_latency = span,
+            Some(MessageAction::Duplicate) => changes.duplicate = true,
+            Some(MessageAction::Replay(after)) => changes.replay_after = Some(after),
+            Some(MessageAction::Corrupt(bit)) => changes.flip_bit = Some(bit),
+            Some(MessageAction::LoseReply) => self.message_faults.push(MessageFault {
                 from: to,
                 to: from,
                 skip: 0,
@@ -208,64 +209,65 @@ impl<P: Process> Kernel<P> {
             }),
             Some(MessageAction::Tamper { .. }) | None => {}
         }
-        Some(tampered)
+        Some(changes)
     }
 
-    /// What armed faults do to the next message between two processes.
-    pub(crate) fn tampered(
+    /// Counts a message between two processes, and returns the action of the armed fault that it
+    /// triggers, if any.
+    pub(crate) fn take_message_fault(
         &mut self,
         from: NodeId,
         to: NodeId,
-        datagram: bool,
+        is_datagram: bool,
     ) -> Option<MessageAction> {
         let mut hit = None;
-        for (at, tamper) in self.tampers.iter_mut().enumerate() {
-            let second_half = tamper.id.is_none();
-            if tamper.from != from || tamper.to != to || (second_half && !datagram) {
+        for (at, fault) in self.message_faults.iter_mut().enumerate() {
+            let drops_reply = fault.id.is_none();
+            if fault.from != from || fault.to != to || (drops_reply && !is_datagram) {
                 continue;
             }
-            if tamper.skip > 0 {
-                tamper.skip -= 1;
+            if fault.skip > 0 {
+                fault.skip -= 1;
             } else if hit.is_none() {
                 hit = Some(at);
             }
         }
-        let tamper = self.tampers.remove(hit?);
-        if let Some(ArmedId(id)) = tamper.id {
-            self.armed[id as usize] += 1;
+        let fault = self.message_faults.remove(hit?);
+        if let Some(ArmedId(id)) = fault.id {
+            self.armed_hits[id as usize] += 1;
         }
-        Some(tamper.action)
+        Some(fault.action)
     }
 
-    /// When a message has left its machine's network card, and how long after its first packet its
-    /// last one did.
+    /// Passes a message through the sender's network card. Returns the departure time of its last
+    /// packet, and the time between its first and last packets.
     #[inline]
-    pub(crate) fn card_out(
+    pub(crate) fn card_send(
         &mut self,
         machine: MachineId,
         departs: Instant,
         bytes: u64,
     ) -> (Instant, Span) {
         let machine = &mut self.machines[usize::from(machine.0)];
-        machine.sent += bytes;
+        machine.bytes_sent += bytes;
         if !machine.card.limited {
             return (departs, Span::ZERO);
         }
-        machine.card.send(self.now, departs, bytes, &mut self.armed)
+        machine.card.send(self.now, departs, bytes, &mut self.armed_hits)
     }
 
-    /// When a message has come through its receiver's network card.
+    /// Passes a message through the receiver's network card, and returns the completion time.
     #[inline]
-    pub(crate) fn card_in(
+    pub(crate) fn card_receive(
         &mut self,
         machine: MachineId,
-        (arrives, after): (Instant, Span),
+        (arrives, spread): (Instant, Span),
         message: &MessageOf<P>,
     ) -> Instant {
         let Some(machine) = self.machines.get_mut(usize::from(machine.0)) else { return arrives };
         if !machine.card.limited {
             return arrives;
         }
-        machine.card.take_in(self.now, (arrives, after), message.wire_size(), &mut self.armed)
+        machine.card.receive(self.now, (arrives, spread), message.wire_size(), &mut self.armed_hits)
     }
 }

@@ -1,8 +1,8 @@
-//! The mechanism of faults.
+//! Fault injection.
 
 use alloc::vec::Vec;
 
-use crate::disk::Owner;
+use crate::disk::ProcessId;
 use crate::fault::{ArmedId, Damage, Effect, Fault, FaultError};
 use crate::machine::Slowdown;
 use crate::node::{Event, MachineId, Message, MessageOf, NodeId, Process};
@@ -15,58 +15,58 @@ mod machine;
 mod network;
 
 impl<P: Process, W> World<P, W> {
-    /// Does a fault to the world, at this instant. Not from within a handler: a watcher answers
-    /// *yield* or *stop* instead.
+    /// Injects a fault at the current time. This is not possible within a handler: a watcher
+    /// returns *yield* or *stop* instead.
     ///
     /// # Errors
-    /// If the fault aims at a machine or process that never existed, or asks for the impossible;
-    /// then nothing has changed.
+    /// If the fault targets a machine or process that never existed, or has invalid parameters. The
+    /// world is then unchanged.
     pub fn inject(&mut self, fault: &Fault) -> Result<Effect, FaultError> {
         self.kernel.inject(fault)
     }
 
-    /// Somebody outside of the world tells a process something, at the console of its machine: it
-    /// comes at this instant, as if the process had posted it to itself. False if it is not up.
-    pub fn tell(&mut self, to: NodeId, message: MessageOf<P>) -> bool {
+    /// Delivers console input to a process now, as if the process had posted the message to itself.
+    /// Returns false if the process is down.
+    pub fn post(&mut self, to: NodeId, message: MessageOf<P>) -> bool {
         let kernel = &mut self.kernel;
         let Some(slot) = kernel.slot(to).filter(|slot| kernel.nodes[*slot as usize].alive) else {
             return false;
         };
         let incarnation = kernel.nodes[slot as usize].incarnation;
-        let (owner, lane) = (Owner { slot, incarnation }, message.lane());
+        let (owner, lane) = (ProcessId { slot, incarnation }, message.lane());
         let event = Event::Posted { message };
         kernel.queue.push_in_order(kernel.now, Envelope::Event { owner, lane, event });
         true
     }
 
-    /// How often an armed fault has hit.
+    /// Number of times that an armed fault has hit.
     pub fn armed_hits(&self, id: ArmedId) -> u64 {
-        let messages = self.kernel.armed.get(id.0 as usize).copied().unwrap_or(0);
+        let messages = self.kernel.armed_hits.get(id.0 as usize).copied().unwrap_or(0);
         let now = self.kernel.now;
         self.kernel.machines.iter().fold(messages, |sum, m| sum + m.disk.hits_at(now, id))
     }
 
-    /// What faults have destroyed on a machine's disk of what was durable there, or had been
-    /// acknowledged to be, in the order of the instants; the first 4,096 files if they are more. A
-    /// file that is not among them, and was synced under a synced name, is still there.
+    /// Returns the damage that faults did to durable, or supposedly durable, data on a machine's
+    /// disk, ordered by time. Only the first 4,096 records are stored. Below that limit, an
+    /// unlisted file whose contents and name were synced is intact.
     pub fn damage(&self, machine: MachineId) -> Vec<Damage> {
         let machine = self.kernel.machines.get(usize::from(machine.0));
         machine.map_or(Vec::new(), |m| m.disk.files_at(self.kernel.now).damage())
     }
 }
 
-fn hit(took_effect: bool) -> Effect {
+fn effect_if(took_effect: bool) -> Effect {
     Effect { took_effect, ..Effect::default() }
 }
 
 impl<P: Process> Kernel<P> {
-    fn known(&self, machine: MachineId) -> Result<(), FaultError> {
-        let known = usize::from(machine.0) < self.machines.len();
-        if known { Ok(()) } else { Err(FaultError::UnknownMachine(machine)) }
+    fn check_machine(&self, machine: MachineId) -> Result<(), FaultError> {
+        let exists = usize::from(machine.0) < self.machines.len();
+        if exists { Ok(()) } else { Err(FaultError::UnknownMachine(machine)) }
     }
 
-    fn known_node(&self, node: NodeId) -> Result<u32, FaultError> {
-        self.known(node.machine)?;
+    fn check_node(&self, node: NodeId) -> Result<u32, FaultError> {
+        self.check_machine(node.machine)?;
         self.slot(node).ok_or(FaultError::UnknownNode(node))
     }
 
@@ -89,7 +89,7 @@ impl<P: Process> Kernel<P> {
             | Fault::StrobeClock { .. } => self.inject_clock(fault),
             Fault::RefuseMemory { .. } | Fault::LimitMemory { .. } => self.inject_memory(fault),
             Fault::Cut { .. }
-            | Fault::Weather { .. }
+            | Fault::Impair { .. }
             | Fault::Heal { .. }
             | Fault::SlowCard { .. }
             | Fault::Break { .. }
@@ -107,12 +107,13 @@ impl<P: Process> Kernel<P> {
         Ok(effect)
     }
 
+    /// Allocates the hit counter of an armed fault. Fails if `count` is zero.
     fn arm(&mut self, count: u64) -> Result<ArmedId, FaultError> {
         if count == 0 {
             return Err(FaultError::Zero);
         }
-        self.armed.push(0);
-        Ok(ArmedId(self.armed.len() as u32 - 1))
+        self.armed_hits.push(0);
+        Ok(ArmedId(self.armed_hits.len() as u32 - 1))
     }
 
     fn slowdown(
@@ -121,22 +122,22 @@ impl<P: Process> Kernel<P> {
         duration: Span,
         percent: u64,
     ) -> Result<Slowdown, FaultError> {
-        self.known(machine)?;
+        self.check_machine(machine)?;
         if percent == 0 {
             return Err(FaultError::Zero);
         }
         Ok(Slowdown { until: self.now + duration, percent })
     }
 
-    /// Datagrams under way that `meets` by the machines that they go from and to.
-    fn in_the_air(&self, meets: impl Fn(MachineId, MachineId) -> bool) -> u64 {
+    /// Counts the datagrams in flight whose source and destination machines match `filter`.
+    fn datagrams_in_flight(&self, filter: impl Fn(MachineId, MachineId) -> bool) -> u64 {
         let now = self.now;
-        let hit = |e: &&Envelope<P>| match e {
+        let matches = |e: &&Envelope<P>| match e {
             Envelope::Datagram { to, event: Event::Datagram { from, .. }, departs, .. } => {
-                to.machine != from.machine && *departs <= now && meets(from.machine, to.machine)
+                to.machine != from.machine && *departs <= now && filter(from.machine, to.machine)
             }
             _ => false,
         };
-        self.queue.items().filter(hit).count() as u64
+        self.queue.items().filter(matches).count() as u64
     }
 }

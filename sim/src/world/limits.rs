@@ -6,9 +6,9 @@ use crate::node::{Process, Work};
 
 /// The limit that a world has exceeded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Exceeded {
+pub struct ExceededLimit {
     /// True for the limit on bytes, false for the one on events.
-    pub bytes: bool,
+    pub is_memory: bool,
     /// The `part` of the last [`Context::charge`](crate::node::Context::charge), if that call
     /// exceeded the limit.
     pub part: Option<u32>,
@@ -19,7 +19,7 @@ pub struct Exceeded {
 pub(crate) struct WorkMeter {
     charged: Work,
     limit: Work,
-    exceeded: Option<Exceeded>,
+    exceeded: Option<ExceededLimit>,
 }
 
 impl WorkMeter {
@@ -42,13 +42,13 @@ impl<P: Process> Kernel<P> {
     }
 
     /// # Panics
-    /// If a limit is exceeded. Only unwinding ends a handler that would never return.
+    /// If a limit is exceeded. Unwinding is the only way to end a handler that would never return.
     pub(crate) fn enforce_limits(&mut self, part: Option<u32>) {
         let (work, limit) = (self.work(), self.meter.limit);
-        let bytes = work.bytes > limit.bytes;
-        if bytes || work.events > limit.events {
-            self.meter.exceeded = Some(Exceeded { bytes, part });
-            panic!("the run has reached its limit on {}", if bytes { "memory" } else { "events" });
+        let is_memory = work.bytes > limit.bytes;
+        if is_memory || work.events > limit.events {
+            self.meter.exceeded = Some(ExceededLimit { is_memory, part });
+            panic!("the run has reached its limit on {}", if is_memory { "memory" } else { "events" });
         }
     }
 }
@@ -59,9 +59,9 @@ impl<P: Process, W> World<P, W> {
         self.kernel.work()
     }
 
-    /// Sets the maximum of [`World::work`]. A step beyond it panics, at once if a handler charges
-    /// the work and otherwise at the next of [`World::marks`]. The world must not continue then;
-    /// [`World::exceeded`] tells this panic from others.
+    /// Sets the maximum of [`World::work`]. A step beyond it panics: at once if a handler charges
+    /// the work, and otherwise at the next of [`World::marks`]. The world must not be used to
+    /// continue the run afterwards. [`World::exceeded`] distinguishes this panic from others.
     ///
     /// # Panics
     /// If the work so far exceeds the limit.
@@ -71,7 +71,7 @@ impl<P: Process, W> World<P, W> {
     }
 
     /// The limit that has ended the run, if one has.
-    pub fn exceeded(&self) -> Option<Exceeded> {
+    pub fn exceeded(&self) -> Option<ExceededLimit> {
         self.kernel.meter.exceeded
     }
 }

@@ -1,82 +1,81 @@
-//! Which planted bugs and rare events are switched on, how often each was asked for, and how often
-//! it happened.
+//! Switches and counters of planted bugs and rare events.
 
 use alloc::vec;
 use alloc::vec::Vec;
 
-use crate::chance::{Chance, Draws, Purpose};
+use crate::chance::{RngRoot, Draws, Purpose};
 use crate::hash::fingerprint;
 use crate::node::{Name, NodeId};
 
 /// The planted bugs of a world, by their index.
 #[derive(Clone, Debug)]
 pub(crate) struct PlantedBugs {
-    all: Vec<PlantedBug>,
-    /// Whether parts that know no context are to report their occasions, too.
+    all: Vec<BugState>,
+    /// Whether components without a context should also report occasions of disabled bugs.
     pub(crate) watched: bool,
 }
 
-/// A planted bug happens whenever it is asked for, if it is on.
+/// State of one planted bug. An enabled bug acts on every occasion.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct PlantedBug {
-    pub(crate) on: bool,
-    /// How often it was asked for, on or off.
+pub(crate) struct BugState {
+    pub(crate) enabled: bool,
+    /// Number of times that the bug's site was reached, enabled or not.
     pub(crate) occasions: u64,
 }
 
 impl PlantedBugs {
-    /// All of them off.
+    /// Creates the set with all bugs disabled.
     pub(crate) fn new<T: Name>() -> Self {
-        PlantedBugs { all: vec![PlantedBug::default(); T::ALL.len()], watched: false }
+        PlantedBugs { all: vec![BugState::default(); T::ALL.len()], watched: false }
     }
 
-    pub(crate) fn get(&self, bug: impl Name) -> PlantedBug {
+    pub(crate) fn get(&self, bug: impl Name) -> BugState {
         self.all[bug.index()]
     }
 
     pub(crate) fn enable(&mut self, bug: impl Name) {
-        self.all[bug.index()].on = true;
+        self.all[bug.index()].enabled = true;
     }
 
-    /// Whether a bug happens to a process that asks for it.
+    /// Counts an occasion and returns whether the bug is enabled.
     #[inline]
-    pub(crate) fn ask(&mut self, bug: impl Name) -> bool {
+    pub(crate) fn on_occasion(&mut self, bug: impl Name) -> bool {
         let bug = &mut self.all[bug.index()];
         bug.occasions += 1;
-        bug.on
+        bug.enabled
     }
 }
 
 /// The rare events of a world, by their index.
 #[derive(Clone, Debug)]
-pub(crate) struct RareEvents(Vec<RareEvent>);
+pub(crate) struct RareEvents(Vec<RareEventState>);
 
 #[derive(Clone, Debug)]
-struct RareEvent {
-    /// How often it happens when it is asked for, in millionths; never if it is off.
+struct RareEventState {
+    /// Probability per occasion in parts per million; zero if disabled.
     ppm: u32,
-    /// How often it happened.
+    /// Number of times that the event happened.
     fired: u64,
-    /// How often each process asked while it was on: (process, times).
-    asked: Vec<(NodeId, u64)>,
+    /// Number of occasions per process while the event was enabled, sorted by process.
+    occasions: Vec<(NodeId, u64)>,
     draws: Draws,
 }
 
 impl RareEvents {
-    /// All of them off.
-    pub(crate) fn new<T: Name>(chance: &Chance) -> Self {
-        let event = |name: &T| RareEvent {
+    /// Creates the set with all events disabled.
+    pub(crate) fn new<T: Name>(rng: &RngRoot) -> Self {
+        let event = |name: &T| RareEventState {
             ppm: 0,
             fired: 0,
-            asked: Vec::new(),
-            draws: chance.draws(Purpose::RareEvent, fingerprint(name.name().as_bytes())),
+            occasions: Vec::new(),
+            draws: rng.draws(Purpose::RareEvent, fingerprint(name.name().as_bytes())),
         };
         RareEvents(T::ALL.iter().map(event).collect())
     }
 
-    /// Gives every event new draws.
-    pub(crate) fn reseed<T: Name>(&mut self, chance: &Chance) {
-        let fresh = RareEvents::new::<T>(chance);
+    /// Derives a new random stream for every event.
+    pub(crate) fn reseed<T: Name>(&mut self, rng: &RngRoot) {
+        let fresh = RareEvents::new::<T>(rng);
         for (event, fresh) in self.0.iter_mut().zip(fresh.0) {
             event.draws = fresh.draws;
         }
@@ -90,9 +89,9 @@ impl RareEvents {
         self.0[event.index()].fired
     }
 
-    /// Whether an event happens to a process that asks for it.
+    /// Decides whether the event happens to `node` on this occasion.
     #[inline]
-    pub(crate) fn ask(&mut self, event: impl Name, node: NodeId) -> bool {
+    pub(crate) fn on_occasion(&mut self, event: impl Name, node: NodeId) -> bool {
         let event = &mut self.0[event.index()];
         let fires = event.ppm > 0 && event.draw(node);
         event.fired += u64::from(fires);
@@ -100,19 +99,20 @@ impl RareEvents {
     }
 }
 
-impl RareEvent {
-    /// Each process has draws of its own, so that one that asks more often changes no other's.
+impl RareEventState {
+    /// Draws for the next occasion of `node`. Draws are keyed by process, so additional occasions
+    /// in one process do not affect another.
     #[cold]
     fn draw(&mut self, node: NodeId) -> bool {
-        let at = match self.asked.binary_search_by_key(&node, |asked| asked.0) {
+        let at = match self.occasions.binary_search_by_key(&node, |asked| asked.0) {
             Ok(at) => at,
             Err(at) => {
-                self.asked.insert(at, (node, 0));
+                self.occasions.insert(at, (node, 0));
                 at
             }
         };
-        let number = self.asked[at].1;
-        self.asked[at].1 += 1;
+        let number = self.occasions[at].1;
+        self.occasions[at].1 += 1;
         self.draws.ppm(number, node.word(), self.ppm)
     }
 }

@@ -1,4 +1,5 @@
-//! A world of scripted actors: each observes every event that it sees and then runs its script.
+//! Test harness: scripted actors that report every event as an observation and then run their
+//! script.
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -27,24 +28,24 @@ mod past;
 mod runs;
 mod weather;
 
-/// A message that is a number, of some size, for some lane.
+/// A numbered message with a given wire size and lane.
 #[derive(Clone, PartialEq, Eq)]
-struct Say {
+struct Numbered {
     number: u64,
     size: u64,
     lane: u16,
 }
 
-fn say(number: u64) -> Say {
-    Say { number, size: 100, lane: 0 }
+fn numbered(number: u64) -> Numbered {
+    Numbered { number, size: 100, lane: 0 }
 }
 
-impl fmt::Debug for Say {
+impl fmt::Debug for Numbered {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.number)
     }
 }
-impl Message for Say {
+impl Message for Numbered {
     fn wire_size(&self) -> u64 {
         self.size
     }
@@ -54,13 +55,13 @@ impl Message for Say {
     fn lane(&self) -> Lane {
         Lane(self.lane)
     }
-    /// The lower half of its bits is the number; without the others it makes no sense.
-    fn corrupt(&self, bit: u64) -> Option<Say> {
+    /// Flips one of 128 bits. The lower 64 are the number; any other makes the message undecodable.
+    fn corrupt(&self, bit: u64) -> Option<Numbered> {
         let bit = bit % 128;
-        (bit < 64).then(|| Say { number: self.number ^ (1 << bit), ..self.clone() })
+        (bit < 64).then(|| Numbered { number: self.number ^ (1 << bit), ..self.clone() })
     }
-    fn truncate(&self, by: u64) -> Option<Say> {
-        Some(Say { number: 1_000 + by, ..self.clone() })
+    fn truncate(&self, by: u64) -> Option<Numbered> {
+        Some(Numbered { number: 1_000 + by, ..self.clone() })
     }
 }
 
@@ -73,27 +74,27 @@ impl Observation for Note {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Quirk {
+enum TestName {
     Odd,
     Even,
 }
-impl Name for Quirk {
-    const ALL: &'static [Self] = &[Quirk::Odd, Quirk::Even];
+impl Name for TestName {
+    const ALL: &'static [Self] = &[TestName::Odd, TestName::Even];
     fn index(self) -> usize {
         self as usize
     }
     fn name(self) -> &'static str {
-        if self == Quirk::Odd { "odd" } else { "even" }
+        if self == TestName::Odd { "odd" } else { "even" }
     }
 }
 
 type Cx<'a> = &'a mut dyn Context<Actor>;
-type Script = fn(&mut Actor, Lane, Event<Say>, Cx<'_>);
+type Script = fn(&mut Actor, Lane, Event<Numbered>, Cx<'_>);
 
 #[derive(Clone, Debug)]
 struct Actor {
     script: Script,
-    /// Whatever the script wants to remember.
+    /// Scratch space for the script.
     memory: Vec<u64>,
 }
 
@@ -101,33 +102,34 @@ fn actor(script: Script) -> Actor {
     Actor { script, memory: Vec::new() }
 }
 
-/// Observes and does nothing else.
-fn quiet(_: &mut Actor, _: Lane, _: Event<Say>, _: Cx<'_>) {}
+/// A script that does nothing.
+fn quiet(_: &mut Actor, _: Lane, _: Event<Numbered>, _: Cx<'_>) {}
 
 fn note(cx: Cx<'_>, text: impl fmt::Debug) {
     cx.observe(Note(format!("{text:?}")));
 }
 
 impl Protocol for Actor {
-    type Message = Say;
+    type Message = Numbered;
     type Observation = Note;
-    type Probe = Quirk;
-    type PlantedBug = Quirk;
-    type RareEvent = Quirk;
-    type Site = Quirk;
+    type Probe = TestName;
+    type PlantedBug = TestName;
+    type RareEvent = TestName;
+    type Site = TestName;
     type Image = Self;
 }
 
 impl Process for Actor {
     type Protocol = Self;
-    fn on_event(&mut self, lane: Lane, event: Event<Say>, cx: Cx<'_>) {
+    fn on_event(&mut self, lane: Lane, event: Event<Numbered>, cx: Cx<'_>) {
         note(cx, &event);
         let script = self.script;
         script(self, lane, event, cx);
     }
 }
 
-/// Remembers all observations; stops or yields at the first that starts with a text.
+/// Records all observations. Stops at the first that starts with `stop`, and yields at each that
+/// starts with `pause`.
 #[derive(Clone, Debug, Default)]
 struct Log {
     lines: Vec<(Stamp, String)>,
@@ -135,7 +137,7 @@ struct Log {
     pause: Option<&'static str>,
 }
 impl Watcher<Actor> for Log {
-    fn observed(&mut self, at: Stamp, note: &Note) -> Watch {
+    fn on_observation(&mut self, at: Stamp, note: &Note) -> Watch {
         self.lines.push((at, note.0.clone()));
         if self.stop.is_some_and(|text| note.0.starts_with(text)) {
             self.stop = None;
@@ -148,7 +150,7 @@ impl Watcher<Actor> for Log {
     }
 }
 
-type Lab = World<Actor, Log>;
+type TestWorld = World<Actor, Log>;
 
 const A: NodeId = NodeId::new(0, 0);
 const B: NodeId = NodeId::new(1, 0);
@@ -160,13 +162,13 @@ fn ms(n: u64) -> Instant {
     Instant(n * 1_000_000)
 }
 
-/// One millisecond from anywhere to anywhere.
-fn calm() -> NetworkSpec {
+/// A network with a fixed latency of 1 ms and no faults.
+fn reliable_network() -> NetworkSpec {
     NetworkSpec::uniform(Span::millis(1), Span::millis(1))
 }
 
-/// Three machines; an actor on the first and one on the second.
-fn lab_with(network: NetworkSpec, a: Script, b: Script) -> Lab {
+/// Creates a world of three machines, with actor A on the first and actor B on the second.
+fn lab_with(network: NetworkSpec, a: Script, b: Script) -> TestWorld {
     let mut lab = World::new(1, network, Log::default());
     for _ in 0..3 {
         lab.add_machine(MachineSpec::default());
@@ -176,26 +178,26 @@ fn lab_with(network: NetworkSpec, a: Script, b: Script) -> Lab {
     lab
 }
 
-fn lab(a: Script, b: Script) -> Lab {
-    lab_with(calm(), a, b)
+fn lab(a: Script, b: Script) -> TestWorld {
+    lab_with(reliable_network(), a, b)
 }
 
-impl Lab {
-    /// What a process saw since the beginning, without times.
+impl TestWorld {
+    /// Returns all observations of a process, without their times.
     fn seen(&self, node: NodeId) -> Vec<&str> {
         let lines = self.watcher.lines.iter().filter(|(at, _)| at.node == node);
         lines.map(|(_, text)| text.as_str()).collect()
     }
 
-    /// When a process first saw something that starts with `text`.
-    fn when(&self, node: NodeId, text: &str) -> Instant {
+    /// Returns the time of a process's first observation that starts with `text`.
+    fn time_of(&self, node: NodeId, text: &str) -> Instant {
         let mut lines = self.watcher.lines.iter();
         let line = lines.find(|(at, line)| at.node == node && line.starts_with(text));
         line.unwrap_or_else(|| panic!("{node} never saw {text}: {:?}", self.seen(node))).0.time
     }
 
     /// Numbers of the messages that a process received, in order.
-    fn heard(&self, node: NodeId) -> Vec<u64> {
+    fn received(&self, node: NodeId) -> Vec<u64> {
         let numbers = self
             .seen(node)
             .into_iter()
@@ -203,13 +205,13 @@ impl Lab {
         numbers.collect()
     }
 
-    fn hurt(&mut self, fault: Fault) -> Effect {
+    fn apply_fault(&mut self, fault: Fault) -> Effect {
         self.inject(&fault).expect("the fault fits the world")
     }
 
     fn cut(&mut self, from: MachineId, to: MachineId, symmetric: bool, span: Span) -> Effect {
         let shape = if symmetric { partition::symmetric } else { partition::one_way };
-        self.hurt(Fault::Cut { links: shape(&[from], &[to]), duration: span })
+        self.apply_fault(Fault::Cut { links: shape(&[from], &[to]), duration: span })
     }
 }
 
@@ -218,16 +220,16 @@ fn a_datagram_takes_the_latency_of_its_link() {
     let mut lab = lab(
         |_, _, event, cx| {
             if let Event::Start = event {
-                cx.send(B, say(7));
-                cx.send(NodeId::new(0, 9), say(8));
-                cx.send(NodeId::new(77, 0), say(9));
+                cx.send(B, numbered(7));
+                cx.send(NodeId::new(0, 9), numbered(8));
+                cx.send(NodeId::new(77, 0), numbered(9));
             }
         },
         quiet,
     );
     assert_eq!(lab.run_until(ms(5)), crate::world::Ended::Idle);
     assert_eq!(lab.seen(B), ["Start", "Datagram { from: m0:0, message: 7 }"]);
-    assert_eq!(lab.when(B, "Datagram"), ms(1));
+    assert_eq!(lab.time_of(B, "Datagram"), ms(1));
     assert_eq!(lab.now(), ms(5));
     assert_eq!(lab.seen(A).first().map(ToString::to_string), Some("Start".to_string()));
 }

@@ -1,9 +1,8 @@
-//! Faults of processes, machines, failure domains, clocks and memory, each against a small protocol
-//! that has a protection against it. Left out, the outcome is wrong under the fault, and right
-//! without it; with it the outcome is right under the fault, or there is none: it stops and does
-//! not lie.
+//! Tests of process, machine, failure-domain, clock and memory faults, each against a small
+//! protocol with an optional protection. Without the protection, the outcome is wrong under the
+//! fault and correct without it. With the protection, the outcome is correct or the protocol stops.
 //!
-//! One row a mechanism; every row is run over the same seeds.
+//! Each fault mechanism has one row, and every row runs over the same seeds.
 
 use std::collections::BTreeSet;
 
@@ -27,41 +26,41 @@ mod total;
 const SEEDS: u64 = 20;
 const MAIN: Lane = Lane(0);
 
-/// What the processes of all protocols say.
+/// Message shared by all test protocols.
 #[derive(Clone, Copy, Debug)]
-enum Say {
-    /// A request, with whatever tells it from others.
+enum TestMessage {
+    /// Request, with a tag that identifies it.
     Ask(u64),
-    /// Its answer: what was asked for, and the request.
+    /// Reply: the value and the request's tag.
     Answer(u64, u64),
-    /// Do this: a number, and who or which life says so.
+    /// Command: a number and the sender's incarnation, if relevant.
     Do(u64, u64),
-    /// It is done.
+    /// Acknowledgement of the command with this number.
     Done(u64),
 }
 
-impl Message for Say {
+impl Message for TestMessage {
     fn wire_size(&self) -> u64 {
         100
     }
     fn digest(&self, into: &mut Mixer) {
-        let (Say::Ask(a) | Say::Answer(a, _) | Say::Do(a, _) | Say::Done(a)) = self;
+        let (TestMessage::Ask(a) | TestMessage::Answer(a, _) | TestMessage::Do(a, _) | TestMessage::Done(a)) = self;
         into.word(*a);
     }
 }
 
-/// What they tell: a number under a name.
+/// Observation of a named number.
 #[derive(Clone, Copy, Debug)]
-struct Told(&'static str, u64);
+struct NamedValue(&'static str, u64);
 
-impl Observation for Told {
+impl Observation for NamedValue {
     fn digest(&self, into: &mut Mixer) {
         into.bytes(self.0.as_bytes());
         into.word(self.1);
     }
 }
 
-/// Where they ask for memory.
+/// Allocation site.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Site {
     Buffer,
@@ -90,8 +89,8 @@ enum Actor {
 type Cx<'a> = dyn Context<Actor> + 'a;
 
 impl Protocol for Actor {
-    type Message = Say;
-    type Observation = Told;
+    type Message = TestMessage;
+    type Observation = NamedValue;
     type Probe = NoName;
     type PlantedBug = NoName;
     type RareEvent = NoName;
@@ -102,7 +101,7 @@ impl Protocol for Actor {
 impl Process for Actor {
     type Protocol = Self;
 
-    fn on_event(&mut self, _: Lane, event: Event<Say>, cx: &mut Cx<'_>) {
+    fn on_event(&mut self, _: Lane, event: Event<TestMessage>, cx: &mut Cx<'_>) {
         match self {
             Actor::Detector(of) => of.on_event(event, cx),
             Actor::Lease(of) => of.on_event(event, cx),
@@ -113,13 +112,13 @@ impl Process for Actor {
     }
 }
 
-/// All that was told, in order.
+/// All observations, in order.
 #[derive(Clone, Debug, Default)]
-struct Log(Vec<(Instant, Told)>);
+struct Log(Vec<(Instant, NamedValue)>);
 
 impl Watcher<Actor> for Log {
-    fn observed(&mut self, at: Stamp, told: &Told) -> Watch {
-        self.0.push((at.time, *told));
+    fn on_observation(&mut self, at: Stamp, value: &NamedValue) -> Watch {
+        self.0.push((at.time, *value));
         Watch::Continue
     }
 }
@@ -134,34 +133,34 @@ impl Log {
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Verdict {
     Right,
-    /// Something is missing, but nothing that was said is untrue.
+    /// Some output is missing, but none is wrong.
     Stopped,
     Wrong(String),
 }
 
-/// Faults, and when they strike, in microseconds.
+/// Faults with their injection times in microseconds.
 type Plan = Vec<(u64, Fault)>;
 
-/// A mechanism, and a protocol with a protection against it.
+/// Test case: a fault mechanism and a protocol with a protection against it.
 struct Row {
     name: &'static str,
-    /// The protocol at time zero, with or without the protection.
+    /// Builds the initial world from a seed, with or without the protection.
     world: fn(u64, bool) -> World<Actor, Log>,
-    /// What happens in any case.
-    given: fn(u64) -> Plan,
-    /// The fault.
+    /// Faults injected in every run, including the control run.
+    base_plan: fn(u64) -> Plan,
+    /// Faults under test.
     plan: fn(u64) -> Plan,
     verdict: fn(&Log) -> Verdict,
-    /// In so many seeds at least the fault bites where there is no protection.
-    bites: u64,
-    /// Whether a protected run may stop instead.
+    /// Minimum number of seeds in which the unprotected protocol must go wrong.
+    min_failures: u64,
+    /// Whether a protected run may stop without a result.
     may_stop: bool,
 }
 
 impl Row {
     fn run(&self, seed: u64, protected: bool, disturbed: bool) -> Verdict {
         let mut world = (self.world)(seed, protected);
-        let mut plan = (self.given)(seed);
+        let mut plan = (self.base_plan)(seed);
         if disturbed {
             plan.extend((self.plan)(seed));
         }
@@ -175,17 +174,17 @@ impl Row {
     }
 
     fn check(&self) {
-        let mut bitten = 0;
+        let mut failures = 0;
         for seed in 0..SEEDS {
-            let calm = self.run(seed, false, false);
-            assert_eq!(calm, Verdict::Right, "{}: undisturbed, seed {seed}", self.name);
-            bitten += u64::from(matches!(self.run(seed, false, true), Verdict::Wrong(_)));
+            let control = self.run(seed, false, false);
+            assert_eq!(control, Verdict::Right, "{}: undisturbed, seed {seed}", self.name);
+            failures += u64::from(matches!(self.run(seed, false, true), Verdict::Wrong(_)));
             let protected = self.run(seed, true, true);
-            let well = protected == Verdict::Right;
+            let correct = protected == Verdict::Right;
             let stops = protected == Verdict::Stopped && self.may_stop;
-            assert!(well || stops, "{}: protected, seed {seed}: {protected:?}", self.name);
+            assert!(correct || stops, "{}: protected, seed {seed}: {protected:?}", self.name);
         }
-        assert!(bitten >= self.bites, "{}: wrong in {bitten} seeds only", self.name);
+        assert!(failures >= self.min_failures, "{}: wrong in {failures} seeds only", self.name);
     }
 }
 
@@ -193,16 +192,16 @@ fn us(n: u64) -> Instant {
     Instant(n * 1_000)
 }
 
-/// Up to 20 ms that differ from seed to seed, in microseconds.
+/// Returns a seed-dependent offset below 20 ms, in microseconds.
 fn jitter(seed: u64) -> u64 {
     seed * 7_919 % 20_000
 }
 
-fn nothing(_: u64) -> Plan {
+fn no_faults(_: u64) -> Plan {
     Plan::new()
 }
 
-/// So many machines on a quick network, their wall clocks well after their origin.
+/// Builds `count` machines on a fast network, with wall clocks that start at `EPOCH`.
 fn machines(seed: u64, count: u16, spec: impl Fn(u16) -> MachineSpec) -> World<Actor, Log> {
     let network = NetworkSpec::uniform(Span::micros(500), Span::micros(800));
     let mut world = World::new(seed, network, Log::default());
@@ -214,12 +213,12 @@ fn machines(seed: u64, count: u16, spec: impl Fn(u16) -> MachineSpec) -> World<A
 
 const EPOCH: Span = Span::secs(1_000);
 
-fn plain(_: u16) -> MachineSpec {
+fn default_spec(_: u16) -> MachineSpec {
     MachineSpec::default()
 }
 
-/// The first process of a machine.
-const fn on(machine: u16) -> NodeId {
+/// Returns the address of a machine's first process.
+const fn node_on(machine: u16) -> NodeId {
     NodeId::new(machine, 0)
 }
 
@@ -253,10 +252,10 @@ fn every_mechanism_has_a_row() {
         let text = format!("{fault:?}");
         text.split(' ').next().unwrap_or_default().to_string()
     };
-    let shown: BTreeSet<String> =
+    let covered: BTreeSet<String> =
         rows().iter().flat_map(|row| (row.plan)(0)).map(|(_, fault)| kind(&fault)).collect();
     let all = "Crash CrashDomain CrashLoop CrashMachine DriftClock FreezeClock LimitMemory Pause \
                RefuseMemory SetClock SlowCpu SmearClock Start StartDomain StartMachine StepClock \
                StrobeClock WipeDisk";
-    assert_eq!(shown, all.split(' ').map(str::to_string).collect());
+    assert_eq!(covered, all.split(' ').map(str::to_string).collect());
 }

@@ -1,5 +1,5 @@
-//! The simulator as its users see it: small protocols on simulated machines, under every fault.
-//! One program, because each one takes seconds to link.
+//! Integration tests of the simulator: small protocols on simulated machines, under every fault.
+//! They form one binary, because each binary takes seconds to link.
 
 mod disk;
 mod machine;

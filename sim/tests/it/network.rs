@@ -1,12 +1,12 @@
-//! Every mechanism of the network changes the outcome of a system that has left out the protection
-//! against it, and does not hurt one that has it.
+//! Tests that each network fault breaks a protocol that lacks the matching protection, and does not
+//! break one that has it.
 //!
-//! Three small protocols have protections that can be left out one by one: a courier over datagrams
-//! (`courier`), a feed over connections (`feed`), a lease among five (`lease`). Each row of the
-//! table names a fault and the protection that is against it; each runs over twenty seeds.
+//! Three small protocols have protections that can be disabled one by one: item transfer over
+//! datagrams (`courier`), a feed over connections (`feed`), and a lease among five members
+//! (`lease`). Each row names a fault and its protection, and runs over twenty seeds.
 
 use stormglass_sim::fault::{
-    Break, Effect, Fault, Links, MessageAction, Party, Weather, partition,
+    Break, Effect, Fault, Links, MessageAction, Party, Impairment, partition,
 };
 use stormglass_sim::net::{Latency, NetworkSpec};
 use stormglass_sim::node::{MachineId, NodeId, Process};
@@ -20,28 +20,28 @@ mod lease;
 
 const SEEDS: u64 = 20;
 
-/// A fault, and when it strikes.
-type Strike = (Instant, Fault);
+/// Fault with its injection time.
+type TimedFault = (Instant, Fault);
 
-/// What came of a run.
+/// Result of a run.
 struct Verdict {
-    /// Or what is wrong.
-    right: Result<(), String>,
-    /// Whether every fault took effect, or hit at least once if it waits for its occasions.
-    hit: bool,
+    /// `Ok` if the outcome is correct, otherwise a description of the error.
+    outcome: Result<(), String>,
+    /// Whether every fault took effect or, if armed, hit at least once.
+    all_hit: bool,
 }
 
-/// A protocol with a protection left out, or with all of them.
-type Protocol<L> = fn(u64, Option<L>, &[Strike]) -> Verdict;
+/// Runs a protocol with a seed, an optional disabled protection, and faults.
+type Protocol<L> = fn(u64, Option<L>, &[TimedFault]) -> Verdict;
 
-/// Runs a world until an instant, with faults on the way; true if all of them hit.
-fn weathered<P: Process, W: Watcher<P>>(
+/// Runs a world until `until`, injecting the faults on time. Returns whether all of them hit.
+fn run_with_faults<P: Process, W: Watcher<P>>(
     world: &mut World<P, W>,
-    strikes: &[Strike],
+    faults: &[TimedFault],
     until: Instant,
 ) -> bool {
     let mut effects: Vec<Effect> = Vec::new();
-    for (at, fault) in strikes {
+    for (at, fault) in faults {
         world.run_until(*at);
         effects.push(world.inject(fault).expect("the fault fits the world"));
     }
@@ -52,115 +52,116 @@ fn weathered<P: Process, W: Watcher<P>>(
     })
 }
 
-/// The fault hurts whoever lacks the protection, in most seeds at least, and nobody else.
-fn check<L: Copy + std::fmt::Debug>(name: &str, run: Protocol<L>, lacks: L, strikes: &[Strike]) {
-    let (mut hurt, mut hit) = (0, 0);
+/// Asserts that the faults break the unprotected protocol in most seeds, and never break the
+/// protected one.
+fn check<L: Copy + std::fmt::Debug>(name: &str, run: Protocol<L>, lacks: L, faults: &[TimedFault]) {
+    let (mut broken, mut hit) = (0, 0);
     for seed in 0..SEEDS {
-        let calm = run(seed, Some(lacks), &[]);
-        assert_eq!(calm.right, Ok(()), "{name}: seed {seed} without {lacks:?}, and no fault");
-        let protected = run(seed, None, strikes);
-        assert_eq!(protected.right, Ok(()), "{name}: seed {seed}, protected");
-        // A protected pair may send no message that the fault waits for.
-        hit += u64::from(protected.hit);
-        let bare = run(seed, Some(lacks), strikes);
-        assert!(bare.hit, "{name}: seed {seed}: the fault hit nothing without {lacks:?}");
-        hurt += u64::from(bare.right.is_err());
+        let control = run(seed, Some(lacks), &[]);
+        assert_eq!(control.outcome, Ok(()), "{name}: seed {seed} without {lacks:?}, and no fault");
+        let protected = run(seed, None, faults);
+        assert_eq!(protected.outcome, Ok(()), "{name}: seed {seed}, protected");
+        // The protected protocol may never send the message that the fault waits for.
+        hit += u64::from(protected.all_hit);
+        let unprotected = run(seed, Some(lacks), faults);
+        assert!(unprotected.all_hit, "{name}: seed {seed}: the fault hit nothing without {lacks:?}");
+        broken += u64::from(unprotected.outcome.is_err());
     }
     assert!(hit * 4 >= SEEDS * 3, "{name}: the fault hit only {hit} of {SEEDS}");
-    assert!(hurt * 4 >= SEEDS * 3, "{name}: only {hurt} of {SEEDS} are hurt without {lacks:?}");
+    assert!(broken * 4 >= SEEDS * 3, "{name}: only {broken} of {SEEDS} are hurt without {lacks:?}");
 }
 
 fn ms(n: u64) -> Instant {
     Instant(n * 1_000_000)
 }
 
-fn weather(links: Links, weather: Weather, duration: Span) -> Vec<Strike> {
-    Vec::from([(ms(20), Fault::Weather { links, weather, duration })])
+fn impair(links: Links, weather: Impairment, duration: Span) -> Vec<TimedFault> {
+    Vec::from([(ms(20), Fault::Impair { links, impairment: weather, duration })])
 }
 
 #[test]
-fn weathers_hurt_a_courier_without_numbers_or_repetition() {
-    use courier::Lacks::{Checksum, Numbers, Repetition, Session};
-    let there = || Links::one(courier::CLIENT.machine, courier::SERVER.machine);
-    let (calm, while_long) = (Weather::default(), Span::millis(400));
+fn impairments_break_a_courier_without_sequencing_or_retransmission() {
+    use courier::Lacks::{Checksum, Sequencing, Retransmission, Session};
+    let forward = || Links::one(courier::CLIENT.machine, courier::SERVER.machine);
+    let (none, duration) = (Impairment::default(), Span::millis(400));
     let third = 300_000;
     let tail = Latency::Pareto { min: Span::millis(1), shape: 80, max: Span::millis(150) };
-    let soft =
+    let exponential =
         Latency::Exponential { min: Span::ZERO, mean: Span::millis(30), max: Span::millis(150) };
     let rows = [
-        ("loss", Repetition, Weather { loss_ppm: third, ..calm }),
-        ("loss in bursts", Repetition, Weather { loss_ppm: 600_000, loss_run: 5, ..calm }),
-        ("duplication", Numbers, Weather { duplicate_ppm: third, ..calm }),
+        ("loss", Retransmission, Impairment { loss_ppm: third, ..none }),
+        ("loss in bursts", Retransmission, Impairment { loss_ppm: 600_000, loss_burst: 5, ..none }),
+        ("duplication", Sequencing, Impairment { duplicate_ppm: third, ..none }),
         (
             "reordering",
-            Numbers,
-            Weather { reorder_ppm: third, reorder_extra: Span::millis(15), ..calm },
+            Sequencing,
+            Impairment { reorder_ppm: third, reorder_extra: Span::millis(15), ..none },
         ),
-        ("a heavy tail", Numbers, Weather { tail_ppm: 1_000_000, tail, ..calm }),
-        ("an exponential tail", Numbers, Weather { tail_ppm: 1_000_000, tail: soft, ..calm }),
-        ("a slow link that is not down", Numbers, Weather::slow(Span::millis(80))),
-        ("a clog", Numbers, Weather::clog()),
-        ("a bandwidth collapse", Numbers, Weather { speed: Some(3_000), ..calm }),
-        ("corruption", Checksum, Weather { corrupt_ppm: third, ..calm }),
+        ("a heavy tail", Sequencing, Impairment { tail_ppm: 1_000_000, tail, ..none }),
+        ("an exponential tail", Sequencing, Impairment { tail_ppm: 1_000_000, tail: exponential, ..none }),
+        ("a slow link that is not down", Sequencing, Impairment::slow(Span::millis(80))),
+        ("a clog", Sequencing, Impairment::clog()),
+        ("a bandwidth collapse", Sequencing, Impairment { speed: Some(3_000), ..none }),
+        ("corruption", Checksum, Impairment { corrupt_ppm: third, ..none }),
         (
             "old copies",
             Session,
-            Weather { duplicate_ppm: 1_000_000, duplicate_late: Span::millis(60), ..calm },
+            Impairment { duplicate_ppm: 1_000_000, duplicate_delay: Span::millis(60), ..none },
         ),
     ];
-    for (name, lacks, what) in rows {
-        check(name, courier::run, lacks, &weather(there(), what, while_long));
+    for (name, lacks, impairment) in rows {
+        check(name, courier::run, lacks, &impair(forward(), impairment, duration));
     }
-    // the same from the other ends of the same links, and back
-    let (machine, back) = (courier::SERVER.machine, courier::CLIENT.machine);
-    let lossy = Weather { loss_ppm: third, ..calm };
-    for links in [Links::All, Links::Of(machine), Links::To(machine), Links::From(back)] {
-        check("loss", courier::run, Repetition, &weather(links, lossy, while_long));
+    // Other selectors of the same link, and then the reverse link.
+    let (machine, client) = (courier::SERVER.machine, courier::CLIENT.machine);
+    let lossy = Impairment { loss_ppm: third, ..none };
+    for links in [Links::All, Links::Of(machine), Links::To(machine), Links::From(client)] {
+        check("loss", courier::run, Retransmission, &impair(links, lossy, duration));
     }
-    let slow = Weather::slow(Span::millis(80));
-    let acknowledgements = Links::one(machine, back);
-    check("slow back", courier::run, Numbers, &weather(acknowledgements, slow, while_long));
+    let slow = Impairment::slow(Span::millis(80));
+    let acknowledgements = Links::one(machine, client);
+    check("slow back", courier::run, Sequencing, &impair(acknowledgements, slow, duration));
 }
 
 #[test]
 fn a_network_with_checksums_needs_none_above() {
     let lacks = Some(courier::Lacks::Checksum);
-    let foul = Weather { corrupt_ppm: 300_000, ..Weather::default() };
-    let strikes = weather(Links::All, foul, Span::millis(400));
+    let corrupting = Impairment { corrupt_ppm: 300_000, ..Impairment::default() };
+    let faults = impair(Links::All, corrupting, Span::millis(400));
     for seed in 0..SEEDS {
-        let verdict = courier::run_over(NetworkSpec::default(), seed, lacks, &strikes);
-        assert_eq!((verdict.right, verdict.hit), (Ok(()), true), "seed {seed}");
+        let verdict = courier::run_over(NetworkSpec::default(), seed, lacks, &faults);
+        assert_eq!((verdict.outcome, verdict.all_hit), (Ok(()), true), "seed {seed}");
     }
 }
 
 #[test]
 fn narrow_cards_and_cuts_hurt_a_courier() {
-    use courier::Lacks::{Numbers, Repetition};
+    use courier::Lacks::{Sequencing, Retransmission};
     let (client, server) = (courier::CLIENT.machine, courier::SERVER.machine);
     for machine in [client, server] {
         let slow = Fault::SlowCard { machine, speed: 3_000, duration: Span::millis(400) };
-        check("a narrow card", courier::run, Numbers, &[(ms(20), slow)]);
+        check("a narrow card", courier::run, Sequencing, &[(ms(20), slow)]);
     }
     let duration = Span::millis(60);
     for links in [partition::one_way(&[client], &[server]), Links::Of(server)] {
-        check("a cut", courier::run, Repetition, &[(ms(20), Fault::Cut { links, duration })]);
+        check("a cut", courier::run, Retransmission, &[(ms(20), Fault::Cut { links, duration })]);
     }
-    // healed before its time: otherwise nobody would come to an end
+    // Without the early heal, even the protected courier would not finish.
     let links = || Links::Of(server);
     let cut = Fault::Cut { links: links(), duration: Span::secs(3_600) };
     let healed = [(ms(20), cut), (ms(80), Fault::Heal { links: links() })];
-    check("a cut that is healed", courier::run, Repetition, &healed);
+    check("a cut that is healed", courier::run, Retransmission, &healed);
 }
 
 #[test]
 fn one_message_is_enough() {
-    use courier::Lacks::{Checksum, Numbers, Repetition, Session};
+    use courier::Lacks::{Checksum, Sequencing, Retransmission, Session};
     let (from, to) = (courier::CLIENT, courier::SERVER);
     let rows = [
-        ("one lost", Repetition, 7, MessageAction::Drop),
-        ("one doubled", Numbers, 7, MessageAction::Duplicate),
-        ("one late", Numbers, 7, MessageAction::Delay(Span::millis(30))),
-        ("one answer lost", Numbers, 7, MessageAction::LoseReply),
+        ("one lost", Retransmission, 7, MessageAction::Drop),
+        ("one doubled", Sequencing, 7, MessageAction::Duplicate),
+        ("one late", Sequencing, 7, MessageAction::Delay(Span::millis(30))),
+        ("one answer lost", Sequencing, 7, MessageAction::LoseReply),
         ("one corrupted", Checksum, 7, MessageAction::Corrupt(5)),
         ("one replayed", Session, 18, MessageAction::Replay(Span::millis(35))),
     ];
@@ -209,12 +210,12 @@ fn partitions_of_every_shape_split_a_lease_without_majority() {
         let cut = Fault::Cut { links, duration: Span::secs(1) };
         check(name, lease::run, lease::Lacks::Majority, &[(ms(1_000), cut)]);
     }
-    // swizzled clogging: nodes are clogged one after another and freed in another order
+    // Swizzled clogging: nodes are clogged one after another and released in a different order.
     let clog = |machine: u16, at: u64, duration| {
         let links = Links::Of(MachineId(machine));
         (
             ms(at),
-            Fault::Weather { links, weather: Weather::clog(), duration: Span::millis(duration) },
+            Fault::Impair { links, impairment: Impairment::clog(), duration: Span::millis(duration) },
         )
     };
     let swizzle =

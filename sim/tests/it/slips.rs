@@ -1,5 +1,5 @@
-//! What people who simulate their first protocol run into: full disks, timers of no length, faults
-//! at one instant, reboots, large messages, links on which nothing is sent, and times without end.
+//! Tests of pitfalls for first-time users: full disks, zero-length timers, simultaneous faults,
+//! reboots, large messages, idle links and infinite durations.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -33,7 +33,7 @@ impl Observation for Bytes {
     }
 }
 
-/// What a process does with an event; what it wants to keep it writes down.
+/// Event handler of a test process. The vector collects values for the test to check.
 type Script = fn(Event<Bytes>, &mut dyn Context<Actor>, &mut Vec<u64>);
 
 #[derive(Clone, Debug)]
@@ -190,7 +190,7 @@ fn a_cut_hits_when_it_meets_a_packet() {
 }
 
 #[test]
-fn what_lasts_for_ever_lasts_to_the_end_of_the_run() {
+fn an_infinite_duration_lasts_to_the_end_of_the_run() {
     let ticks: Script = |event, cx, notes| {
         if let Event::Timer { .. } = event {
             notes.push(1);

@@ -1,5 +1,4 @@
-//! The spout and the bolts of generated topologies that the engine does not ship. All emit
-//! [`FIELDS`].
+//! Custom spout and bolts of generated topologies. All emit [`FIELDS`].
 
 use stormglass_engine::api::cell::Ttl;
 use stormglass_engine::api::component::{
@@ -18,10 +17,10 @@ use super::records;
 
 /// The fields of an event, all of them integers.
 pub(super) const FIELDS: [&str; 3] = ["key", "value", "time"];
-/// The second stream of [`OwnBolt::Split`].
+/// The second stream of [`CustomBolt::Split`].
 pub(super) const ODD: &str = "odd";
 
-/// Key, value and time of an event.
+/// Returns the key, value and time of an event.
 pub(super) fn event(tuple: &Tuple<'_>) -> [i64; 3] {
     FIELDS.map(|field| tuple.get(field).and_then(Value::as_int).unwrap_or(0))
 }
@@ -47,20 +46,20 @@ const BEST: ListState = ListState::new(0, "best");
 const BUFFER: OperatorListState = OperatorListState::new(0, "buffer");
 const LAST: ValueState = ValueState::new(0, "last");
 
-/// A bolt as users write them.
+/// Bolt written against the user API.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum OwnBolt {
+pub(super) enum CustomBolt {
     /// Emits odd values on a second stream.
     Split,
     /// Emits each event directly to task 1 or 2.
     Route,
-    /// Keeps two of three events, by chance.
+    /// Keeps a random two thirds of the events.
     Sample,
     /// Emits the sum of every three events of a task.
     Buffer,
-    /// Emits the first event of a key with each value.
+    /// Emits the first event of each combination of key and value.
     Deduplicate,
-    /// Emits an event unless its key has had one of late, by state that expires.
+    /// Emits an event unless its key emitted one recently, using state with a TTL.
     Throttle,
     /// Emits the three highest values of a key when they change.
     Rank,
@@ -70,18 +69,18 @@ pub(super) enum OwnBolt {
     Reminder,
 }
 
-impl Bolt for OwnBolt {
+impl Bolt for CustomBolt {
     fn declare(&self, declarer: &mut Declarer) {
         match self {
-            OwnBolt::Route => declarer.direct_stream(DEFAULT_STREAM, &FIELDS),
-            OwnBolt::Split => declarer.stream(&FIELDS).named_stream(ODD, &FIELDS),
-            OwnBolt::Sample => declarer.stream(&FIELDS),
-            OwnBolt::Buffer => declarer.stream(&FIELDS).state(BUFFER),
-            OwnBolt::Deduplicate => declarer.stream(&FIELDS).state(SEEN),
-            OwnBolt::Throttle => declarer.stream(&FIELDS).state(RECENT),
-            OwnBolt::Rank => declarer.stream(&FIELDS).state(BEST),
-            OwnBolt::Silence => declarer.stream(&FIELDS).state(LAST).timers(),
-            OwnBolt::Reminder => declarer.stream(&FIELDS).state(LAST).processing_timers(),
+            CustomBolt::Route => declarer.direct_stream(DEFAULT_STREAM, &FIELDS),
+            CustomBolt::Split => declarer.stream(&FIELDS).named_stream(ODD, &FIELDS),
+            CustomBolt::Sample => declarer.stream(&FIELDS),
+            CustomBolt::Buffer => declarer.stream(&FIELDS).state(BUFFER),
+            CustomBolt::Deduplicate => declarer.stream(&FIELDS).state(SEEN),
+            CustomBolt::Throttle => declarer.stream(&FIELDS).state(RECENT),
+            CustomBolt::Rank => declarer.stream(&FIELDS).state(BEST),
+            CustomBolt::Silence => declarer.stream(&FIELDS).state(LAST).timers(),
+            CustomBolt::Reminder => declarer.stream(&FIELDS).state(LAST).processing_timers(),
         };
     }
 
@@ -89,17 +88,17 @@ impl Bolt for OwnBolt {
         let [key, value, time] = event(tuple);
         let with = |value: i64| [key, value, time].map(Value::Int);
         match self {
-            OwnBolt::Split if value % 2 == 0 => cx.emit(&with(value)),
-            OwnBolt::Split => cx.emit_to(ODD, &with(value)),
-            OwnBolt::Route => {
+            CustomBolt::Split if value % 2 == 0 => cx.emit(&with(value)),
+            CustomBolt::Split => cx.emit_to(ODD, &with(value)),
+            CustomBolt::Route => {
                 cx.emit_direct(TaskId(1 + (value & 1) as u16), DEFAULT_STREAM, &with(value));
             }
-            OwnBolt::Sample => {
+            CustomBolt::Sample => {
                 if !cx.random().is_multiple_of(3) {
                     cx.emit(&with(value));
                 }
             }
-            OwnBolt::Buffer => {
+            CustomBolt::Buffer => {
                 BUFFER.add(cx, value.into());
                 if BUFFER.get(cx).len() >= 3 {
                     let sum: i64 = BUFFER.get(cx).filter_map(Value::as_int).sum();
@@ -107,19 +106,19 @@ impl Bolt for OwnBolt {
                     cx.emit(&with(sum % 10));
                 }
             }
-            OwnBolt::Deduplicate => {
+            CustomBolt::Deduplicate => {
                 if SEEN.get(cx, &value.into()).is_none() {
                     SEEN.put(cx, value.into(), Value::Bool(true));
                     cx.emit(&with(value));
                 }
             }
-            OwnBolt::Throttle => {
+            CustomBolt::Throttle => {
                 if RECENT.get(cx).is_none() {
                     RECENT.put(cx, Value::Bool(true));
                     cx.emit(&with(value));
                 }
             }
-            OwnBolt::Rank => {
+            CustomBolt::Rank => {
                 let before: Vec<i64> = BEST.get(cx).filter_map(Value::as_int).collect();
                 let mut best = [&before[..], &[value]].concat();
                 best.sort_unstable_by(|a, b| b.cmp(a));
@@ -129,7 +128,7 @@ impl Bolt for OwnBolt {
                     best.into_iter().for_each(|value| cx.emit(&with(value)));
                 }
             }
-            OwnBolt::Silence => {
+            CustomBolt::Silence => {
                 if let Some(due) = cx.get(LAST).and_then(Value::as_int) {
                     cx.delete_timer(due / 100);
                 }
@@ -137,7 +136,7 @@ impl Bolt for OwnBolt {
                 cx.put(LAST, Value::Int(due * 100 + value.rem_euclid(100)));
                 cx.set_timer(due);
             }
-            OwnBolt::Reminder => {
+            CustomBolt::Reminder => {
                 cx.put(LAST, value.into());
                 let now = cx.stamp() / 1_000_000;
                 cx.set_processing_timer(now + 400);
@@ -153,7 +152,8 @@ impl Bolt for OwnBolt {
     }
 }
 
-/// Sends an event to the task of its key, and a small value to the next task, too.
+/// Grouping that sends an event to the task of its key, and also to the next task if its value is
+/// small.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Neighbours(Vec<TaskId>);
 

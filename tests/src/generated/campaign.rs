@@ -10,21 +10,21 @@ use std::sync::{Arc, Mutex};
 use stormglass::words::{Names, instant};
 use stormglass_scenarios::outcome::Verdict;
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::run::placement::Places;
+use stormglass_scenarios::run::placement::ClusterLayout;
 
 use super::{Feature, GeneratedJob};
 
-/// The variable of the environment that has the seeds, such as `5000` or `17..18`.
+/// Environment variable that selects the seeds, such as `5000` or `17..18`.
 pub const SEEDS: &str = "GENERATED_JOBS";
 
-/// The result of a run that does not hold, in words.
+/// Verdict and description of a run that does not hold.
 #[derive(Clone, Debug)]
-pub enum Unheld {
+pub enum JobFailure {
     /// An invariant is broken.
     Broken(String),
     /// The run is not judged.
     NotJudged(String),
-    /// Stormglass panicked outside of the run, or refused what it had accepted.
+    /// Stormglass panicked outside the run, or refused a scenario that it had accepted before.
     Internal(String),
 }
 
@@ -33,32 +33,32 @@ pub enum Unheld {
 pub struct JobCounts {
     /// Number of jobs that ran.
     pub jobs: u64,
-    /// Number of jobs that hold and published something.
+    /// Number of jobs that hold and published output.
     pub published: u64,
-    /// Number of draws that were refused. They are no jobs.
+    /// Number of refused draws, which do not count as jobs.
     pub refused: u64,
-    /// The jobs that do not hold, by seed.
-    pub unheld: BTreeMap<u64, Unheld>,
+    /// Jobs that do not hold, by seed.
+    pub failures: BTreeMap<u64, JobFailure>,
     offered: BTreeSet<Feature>,
     /// Features of the jobs that were judged.
     judged: BTreeSet<Feature>,
 }
 
 impl JobCounts {
-    /// Number of jobs that are broken, not judged, and internal errors.
+    /// Returns the numbers of broken jobs, jobs not judged, and internal errors.
     pub fn verdicts(&self) -> [u64; 3] {
         let mut counts = [0; 3];
-        for unheld in self.unheld.values() {
-            counts[match unheld {
-                Unheld::Broken(_) => 0,
-                Unheld::NotJudged(_) => 1,
-                Unheld::Internal(_) => 2,
+        for failure in self.failures.values() {
+            counts[match failure {
+                JobFailure::Broken(_) => 0,
+                JobFailure::NotJudged(_) => 1,
+                JobFailure::Internal(_) => 2,
             }] += 1;
         }
         counts
     }
 
-    /// The alternatives that no job had which was judged.
+    /// Returns the offered alternatives that appeared in no judged job.
     pub fn never_judged(&self) -> Vec<Feature> {
         self.offered.difference(&self.judged).copied().collect()
     }
@@ -72,7 +72,7 @@ impl fmt::Display for JobCounts {
             f,
             "jobs={jobs} holds={} broken={broken} not-judged={not_judged} internal={internal} \
              with-output={published} refused-draws={refused} alternatives={}/{}",
-            jobs - self.unheld.len() as u64,
+            jobs - self.failures.len() as u64,
             self.judged.len(),
             self.offered.len(),
         )
@@ -82,23 +82,23 @@ impl fmt::Display for JobCounts {
 /// Runs a setup, and returns the number of outputs if it holds.
 ///
 /// # Errors
-/// If it does not hold.
-pub fn judge(setup: Setup) -> Result<u64, Unheld> {
-    let (places, topology) = (Places::new(&setup.scenario), Arc::clone(&setup.topology));
+/// If the run does not hold.
+pub fn run_and_check(setup: Setup) -> Result<u64, JobFailure> {
+    let (places, topology) = (ClusterLayout::new(&setup.scenario), Arc::clone(&setup.topology));
     let (names, outcome) = (Names { places, topology: &topology }, setup.run());
     match &outcome.verdict {
         Verdict::Holds => Ok(outcome.published.values().sum()),
-        Verdict::CouldNotJudge(unjudged) => Err(Unheld::NotJudged(names.why(&unjudged.why))),
+        Verdict::CouldNotJudge(unjudged) => Err(JobFailure::NotJudged(names.unjudged_reason(&unjudged.why))),
         Verdict::Broken { violations } => {
             let first = &violations[0];
             let (name, at) = (first.finding.name(), instant(first.at));
-            Err(Unheld::Broken(format!("{name} at {at}: {}", names.finding(&first.finding))))
+            Err(JobFailure::Broken(format!("{name} at {at}: {}", names.finding(&first.finding))))
         }
     }
 }
 
-/// Runs the jobs of these seeds. Writes progress and each job that does not hold to standard error,
-/// past the capture of the test harness.
+/// Runs the jobs of these seeds. Writes progress and failures directly to standard error, so that
+/// the test harness does not capture them.
 pub fn run(seeds: Range<u64>) -> JobCounts {
     let all = seeds.end.saturating_sub(seeds.start);
     let (seeds, counts) = (Mutex::new(seeds), Mutex::new(JobCounts::default()));
@@ -118,36 +118,36 @@ pub fn run(seeds: Range<u64>) -> JobCounts {
     counts.into_inner().expect("no panic holds it")
 }
 
-fn run_one(seed: u64) -> (Option<GeneratedJob>, Result<u64, Unheld>) {
+fn run_one(seed: u64) -> (Option<GeneratedJob>, Result<u64, JobFailure>) {
     let mut drawn = None;
     let verdict = catch_unwind(AssertUnwindSafe(|| {
         let setup = drawn.insert(GeneratedJob::draw(seed)).setup(&[]);
-        judge(setup.map_err(|problem| Unheld::Internal(problem.to_string()))?)
+        run_and_check(setup.map_err(|problem| JobFailure::Internal(problem.to_string()))?)
     }));
     let verdict = verdict.unwrap_or_else(|panic| {
         let text = panic.downcast_ref::<String>().map(String::as_str);
         let text = text.or(panic.downcast_ref::<&str>().copied()).unwrap_or_default();
-        Err(Unheld::Internal(format!("panic: {text}")))
+        Err(JobFailure::Internal(format!("panic: {text}")))
     });
     (drawn, verdict)
 }
 
 impl JobCounts {
-    fn add(&mut self, seed: u64, job: Option<&GeneratedJob>, verdict: Result<u64, Unheld>) {
+    fn add(&mut self, seed: u64, job: Option<&GeneratedJob>, verdict: Result<u64, JobFailure>) {
         self.jobs += 1;
         self.published += u64::from(verdict.as_ref().is_ok_and(|outputs| *outputs > 0));
         if let Some(job) = job {
             self.refused += u64::from(job.refused);
             self.offered.extend(&job.offered);
-            if matches!(verdict, Ok(_) | Err(Unheld::Broken(_))) {
+            if matches!(verdict, Ok(_) | Err(JobFailure::Broken(_))) {
                 self.judged.extend(&job.features);
             }
         }
-        let Err(unheld) = verdict else { return };
-        let (verdict, text) = match &unheld {
-            Unheld::Broken(text) => ("broken", text),
-            Unheld::NotJudged(text) => ("not judged", text),
-            Unheld::Internal(text) => ("internal error", text),
+        let Err(failure) = verdict else { return };
+        let (verdict, text) = match &failure {
+            JobFailure::Broken(text) => ("broken", text),
+            JobFailure::NotJudged(text) => ("not judged", text),
+            JobFailure::Internal(text) => ("internal error", text),
         };
         _ = writeln!(
             std::io::stderr(),
@@ -157,6 +157,6 @@ impl JobCounts {
             job.map(GeneratedJob::text).unwrap_or_default(),
             seed + 1,
         );
-        self.unheld.insert(seed, unheld);
+        self.failures.insert(seed, failure);
     }
 }

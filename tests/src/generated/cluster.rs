@@ -1,11 +1,12 @@
-//! The dimensions of the cluster that every job is crossed with.
+//! Cluster dimensions that every generated job is combined with.
 
 use stormglass_engine::api::topology::{Component, ComponentKind};
-use stormglass_format::problem::Problem;
+use stormglass_format::problem::Diagnostic;
 
 use super::{Alternative, Draft};
 
-/// Alternatives that consist of settings, or of a function that makes them.
+/// Builds a list of alternatives, each given as a list of settings or as a function that applies
+/// them.
 macro_rules! alternatives {
     (@apply [$($setting:expr),*]) => { |draft| draft.set_all(&[$($setting),*]) };
     (@apply ($apply:expr)) => { $apply };
@@ -14,7 +15,7 @@ macro_rules! alternatives {
     };
 }
 
-/// The dimensions, in the order in which they are drawn. Later ones give way to earlier ones.
+/// Dimensions in the order in which they are drawn. On a conflict, the earlier choice stays.
 const DIMENSIONS: &[(&str, &[Alternative])] = &[
     ("recovery", RECOVERY),
     ("medium", MEDIUM),
@@ -28,15 +29,15 @@ const DIMENSIONS: &[(&str, &[Alternative])] = &[
     ("fault", FAULT),
 ];
 
-pub(super) fn draw(draft: &mut Draft<'_>) -> Result<(), Problem> {
-    let (workers, interval) = (draft.between(2, 4), *draft.any(&["'300ms'", "'1s'"]));
+pub(super) fn draw(draft: &mut Draft<'_>) -> Result<(), Diagnostic> {
+    let (workers, interval) = (draft.between(2, 4), *draft.pick(&["'300ms'", "'1s'"]));
     draft.set("cluster.workers", workers);
     draft.set("checkpoint.interval", interval);
     let coordinators = draft.weighted("coordinators", &[("one", 2, 1), ("three", 1, 3)]);
     draft.set("cluster.coordinators", coordinators);
-    DIMENSIONS.iter().try_for_each(|(dimension, all)| draft.cross(dimension, all))?;
+    DIMENSIONS.iter().try_for_each(|(dimension, all)| draft.apply_accepted(dimension, all))?;
     match draft.has(("changes", "database")) {
-        true => draft.cross("copy of a database", COPY),
+        true => draft.apply_accepted("copy of a database", COPY),
         false => Ok(()),
     }
 }
@@ -110,7 +111,7 @@ const SINK: &[Alternative] = alternatives! {
     "queue", 2: ["sink.queue = {}"],
 };
 
-/// Gives all sinks a kind, and claims what that can guarantee.
+/// Sets the kind of all sinks, and lowers the guarantee if that kind is not exactly-once.
 fn sinks(draft: &mut Draft<'_>, kind: &str) {
     for sink in components(draft, |of| matches!(of.kind, ComponentKind::Sink(_))) {
         draft.set(&format!("topology.sinks.{sink}"), format!("'{kind}'"));
@@ -125,7 +126,7 @@ fn sinks(draft: &mut Draft<'_>, kind: &str) {
     }
 }
 
-/// Names of the components for which `test` holds.
+/// Returns the names of the components for which `test` holds.
 fn components(draft: &Draft<'_>, test: fn(&Component) -> bool) -> Vec<String> {
     let all = draft.topology.iter().flat_map(|topology| topology.components());
     all.filter(|of| test(of)).map(|of| of.name.to_string()).collect()
@@ -152,7 +153,7 @@ const FLOW: &[Alternative] = alternatives! {
     "as it is", 4: [],
     "backpressure", 2: (|draft| {
         let bolts = components(draft, |of| !of.inputs.is_empty());
-        let slow = draft.any(&bolts).clone();
+        let slow = draft.pick(&bolts).clone();
         draft.set(&format!("topology.cpu.{slow}"), "'5ms'");
         draft.set_all(&["flow.batch = 2", "flow.credits = 4"]);
     }),
@@ -173,7 +174,7 @@ const OPERATION: &[Alternative] = alternatives! {
     "rebalance", 1: ["operation = [{ at = '20%..70%', rebalance = { workers = 1 } }]"],
     "one executor", 1: (|draft| {
         let all = components(draft, |_| true);
-        let component = draft.any(&all);
+        let component = draft.pick(&all);
         let rebalance = format!("rebalance.executors = {{ {component} = 1 }}");
         draft.set("operation", format!("[{{ at = '20%..70%', {rebalance} }}]"));
     }),
@@ -199,7 +200,7 @@ const FAULT: &[Alternative] = alternatives! {
     "worker is isolated", 1:
         ["fault = [{ at = '20%..70%', isolate = { who = 'worker-1', for = '1s..15s' } }]"],
     "crash in a checkpoint", 2: (|draft| {
-        let phase = draft.any(&["pre-committed", "committing"]);
+        let phase = draft.pick(&["pre-committed", "committing"]);
         let aimed = format!("on = {{ phase = '{phase}', since = '20%' }}");
         let crash = |when: &str| format!("    {{ {when}, crash = {{ who = 'worker-1' }} }},\n");
         draft.set("fault", format!("[\n{}{}]", crash(&aimed), crash("at = '70%..80%'")));
@@ -208,14 +209,14 @@ const FAULT: &[Alternative] = alternatives! {
         "fault = [{ at = '20%..80%', crash = { who = 'worker-1' } }]",
         "chaos = [{ swarm = { kinds = '5%..15%', each = '1..2', triggered = '30%' } }]"
     ],
-    "leader crashes", 1: (|draft| with_a_worker(draft, "leader")),
-    "broker crashes", 1: (|draft| with_a_worker(draft, "broker")),
-    "store crashes", 1: (|draft| with_a_worker(draft, "store")),
-    "receiver crashes", 1: (|draft| with_a_worker(draft, "receiver")),
+    "leader crashes", 1: (|draft| crash_with_worker(draft, "leader")),
+    "broker crashes", 1: (|draft| crash_with_worker(draft, "broker")),
+    "store crashes", 1: (|draft| crash_with_worker(draft, "store")),
+    "receiver crashes", 1: (|draft| crash_with_worker(draft, "receiver")),
 };
 
-/// A service crashes, and a worker before or after it.
-fn with_a_worker(draft: &mut Draft<'_>, service: &str) {
+/// Crashes a service and, before or after it, a worker.
+fn crash_with_worker(draft: &mut Draft<'_>, service: &str) {
     let first =
         format!("{{ at = '20%..80%', crash = {{ who = '{service}', down = '200ms..2s' }} }}");
     let second = "{ at = '20%..80%', crash = { who = 'worker-1' } }";

@@ -3,8 +3,8 @@
 use super::Draft;
 use super::records::{self, DISORDER};
 
-/// Operators on rows `(k, v, ts)` that are only inserted, and whose `ts` is event time. `{x}` is
-/// the input, `{y}` a second one.
+/// Operators on insert-only rows `(k, v, ts)`, where `ts` is event time. `{x}` is the input, and
+/// `{y}` a second input.
 const TIMED: &[(&str, &str)] = &[
     ("filter", "SELECT k, v, ts FROM {x} WHERE v % 3 <> 0"),
     ("projection", "SELECT MOD(k + v, 5) AS k, v, ts FROM {x}"),
@@ -39,8 +39,8 @@ const TIMED: &[(&str, &str)] = &[
     ),
 ];
 
-/// Operators that take such rows, and give rows `(k, v)`.
-const LEAVING_TIME: &[(&str, &str)] = &[
+/// Operators from rows `(k, v, ts)` to rows `(k, v)` without event time.
+const DROPPING_TIME: &[(&str, &str)] = &[
     ("none", "SELECT k, v FROM {x}"),
     (
         "session window",
@@ -117,7 +117,7 @@ const UPDATING: &[(&str, &str)] = &[
     ),
 ];
 
-/// A script that is being drawn: views over views.
+/// SQL script under construction: a chain of views.
 #[derive(Default)]
 struct Script {
     statements: Vec<String>,
@@ -134,12 +134,12 @@ impl Script {
         name
     }
 
-    /// Applies an operator. Its second input is a table that is not read yet, or else anything in
-    /// event time, which makes a diamond.
+    /// Applies an operator to `x` and returns the new view. The second input is an unread table if
+    /// there is one, and otherwise any table or view in event time, which forms a diamond.
     fn apply(&mut self, draft: &mut Draft<'_>, operator: &str, x: &str) -> String {
         let mut query = operator.replace("{x}", x);
         if query.contains("{y}") || query.contains("{versions}") {
-            let y = self.unread.pop().unwrap_or_else(|| draft.any(&self.timed).clone());
+            let y = self.unread.pop().unwrap_or_else(|| draft.pick(&self.timed).clone());
             if query.contains("{versions}") {
                 query = query.replace("{versions}", &self.view(&VERSIONS.replace("{y}", &y)));
             }
@@ -171,7 +171,7 @@ pub(super) fn draw(draft: &mut Draft<'_>) {
         last = script.apply(draft, operator, &last);
         script.timed.push(last.clone());
     }
-    for all in [LEAVING_TIME, UPDATING, UPDATING].iter().take(draft.between(1, 3) as usize) {
+    for all in [DROPPING_TIME, UPDATING, UPDATING].iter().take(draft.between(1, 3) as usize) {
         let operator = operator(draft, all);
         last = script.apply(draft, operator, &last);
     }

@@ -25,7 +25,8 @@ pub(super) fn register(registry: Registry) -> Registry {
         })
 }
 
-/// `key,value,time`. Every fourth record is delayed by less than `delay` milliseconds.
+/// Returns a record `key,value,time`. A quarter of the records are delayed by less than `delay`
+/// milliseconds.
 fn event(seed: u64, at: Root, delay: u64) -> String {
     let mut random = RandomStream::new(seed, &[fingerprint(b"event"), at.0, delay]);
     let delayed = if random.below(4) == 0 { random.below(delay.max(1)) } else { 0 };
@@ -35,7 +36,7 @@ fn event(seed: u64, at: Root, delay: u64) -> String {
     format!("{key},{value},1970-01-01 00:{minute:02}:{second:02}.{:03}", ms % 1_000)
 }
 
-/// Key, value and time in milliseconds of a record.
+/// Parses the key, value and time in milliseconds of a record.
 pub(super) fn parse(text: &str) -> Option<[i64; 3]> {
     let mut numbers = text.rsplit([',', ' ', ':', '.']).map(|part| part.parse::<i64>().ok());
     let (milli, second, minute) = (numbers.next()??, numbers.next()??, numbers.next()??);

@@ -19,15 +19,15 @@ const VIEWS: &[&str] = &[
     "input.topic.settings = ['topology.settings.window=1s', 'fault=[]', 'chaos=[]', \
      'input.words.count=180', 'input.rate=30/s']",
 ];
-const SHORT: &[&str] = &["topology.settings.window = '1s'", "topology.settings.delay = '500ms'"];
-const FEW: &[&str] = &["topology.settings.customers = 4"];
+const SHORT_WINDOW: &[&str] = &["topology.settings.window = '1s'", "topology.settings.delay = '500ms'"];
+const FEW_CUSTOMERS: &[&str] = &["topology.settings.customers = 4"];
 
 /// Each topology with its settings, and whether a replay writes the same keys to its sinks.
 pub(super) const TOPOLOGIES: &[(&str, &[&[&str]], bool)] = &[
     ("accounts", &[WORDS], false),
-    ("ad-clicks", &[WORDS, SHORT, FEW], false),
+    ("ad-clicks", &[WORDS, SHORT_WINDOW, FEW_CUSTOMERS], false),
     ("balances", &[BALANCES], false),
-    ("card-fraud", &[WORDS, SHORT, FEW], false),
+    ("card-fraud", &[WORDS, SHORT_WINDOW, FEW_CUSTOMERS], false),
     ("checked-words", &[WORDS, &["input.poison = '5%'"]], true),
     ("documents", &[WORDS, &["state.bytes-per-key = '10kB'"]], true),
     ("editor-views", &[WORDS], false),
@@ -38,9 +38,9 @@ pub(super) const TOPOLOGIES: &[(&str, &[&[&str]], bool)] = &[
     ("machine-load", &[WORDS, &["topology.settings.window = '1s'"]], false),
     ("order-view", &[GENERATOR, &["input.generator.name = 'orders'"]], false),
     ("page-totals", &[VIEWS], false),
-    ("page-views", &[WORDS, SHORT], false),
+    ("page-views", &[WORDS, SHORT_WINDOW], false),
     ("strict-words", &[WORDS], true),
-    ("visitors", &[WORDS, SHORT], false),
+    ("visitors", &[WORDS, SHORT_WINDOW], false),
     ("word-count", &[WORDS], true),
     ("word-initials", &[WORDS], false),
     ("word-lookup", &[WORDS], true),

@@ -1,5 +1,5 @@
-//! Random topologies in Rust. The scenario lists their components under `topology.settings`, so
-//! that a failure can be read, made smaller by hand, and kept as a test.
+//! Random topologies built with the Rust API. The scenario lists their components under
+//! `topology.settings`, so that a failure can be read, reduced by hand, and kept as a test.
 
 use stormglass_engine::api::builder::{ComponentBuilder, TopologyBuilder};
 use stormglass_engine::api::stream::DEFAULT_STREAM;
@@ -13,7 +13,7 @@ use stormglass_engine::operators::window::{COUNT, LATE, SUM, SessionGap, Window}
 use stormglass_sim::time::Span;
 
 use super::Draft;
-use super::bolts::{Events, FIELDS, Neighbours, ODD, OwnBolt, event};
+use super::bolts::{Events, FIELDS, Neighbours, ODD, CustomBolt, event};
 use super::records::{self, DISORDER};
 
 stormglass_sim::settings! {
@@ -29,15 +29,16 @@ stormglass_sim::settings! {
 stormglass_sim::settings! {
     /// A component of a generated topology.
     pub(super) struct Vertex {
-        /// Its name.
+        /// Name of the component.
         name: String,
         /// "spout", "sink", or the name of an operator.
         kind: String,
         /// Number of tasks.
         tasks: u16 = 2,
-        /// The topic of a spout; else the emitters, each as `component` or `component:stream`.
+        /// Topic of a spout. For other components the inputs, each as `component` or
+        /// `component:stream`.
         from: Vec<String>,
-        /// The watermarks of a spout; else the grouping.
+        /// Watermark strategy of a spout. For other components the grouping.
         by: String = "fields".to_string(),
     }
 }
@@ -46,29 +47,29 @@ stormglass_sim::settings! {
 struct Operator {
     name: &'static str,
     inputs: Inputs,
-    /// Properties: a union of the constants below.
+    /// Bitwise OR of the property constants below.
     is: u8,
     add: for<'b> fn(&'b mut TopologyBuilder, &str, u16) -> &'b mut ComponentBuilder,
 }
 
-/// The inputs that an operator takes.
+/// Number and grouping of an operator's inputs.
 #[derive(Clone, Copy, PartialEq)]
 enum Inputs {
     /// One or two, with any grouping.
     Any,
     /// One or two, by key.
     Keyed,
-    /// Two different emitters, by key.
+    /// Two different upstream components, by key.
     Pair,
     /// One with any grouping, and a broadcast.
     Broadcast,
 }
 
-/// Outputs depend on each tuple alone.
+/// Each output depends on one input tuple only.
 const PURE: u8 = 1 | ORDER_FREE;
 /// Outputs do not depend on the order of tuples.
 const ORDER_FREE: u8 = 2;
-/// The bolt emits other fields than [`FIELDS`].
+/// The bolt emits fields other than [`FIELDS`].
 const WIDE: u8 = 4;
 /// The bolt has the stream [`LATE`].
 const HAS_LATE: u8 = 8;
@@ -94,17 +95,17 @@ const OPERATORS: &[Operator] = operators! {
     "flat-map", Any, PURE, Transform::flat_map(&FIELDS, |tuple| {
         (0..event(tuple)[1] % 3).map(|by| rekeyed(tuple, by)).collect()
     });
-    "split", Any, PURE, OwnBolt::Split;
-    "route", Any, PURE, OwnBolt::Route;
-    "sample", Any, 0, OwnBolt::Sample;
-    "buffer", Any, 0, OwnBolt::Buffer;
+    "split", Any, PURE, CustomBolt::Split;
+    "route", Any, PURE, CustomBolt::Route;
+    "sample", Any, 0, CustomBolt::Sample;
+    "buffer", Any, 0, CustomBolt::Buffer;
     "enrich", Broadcast, WIDE, Enrich::new(&["key", "time"], "key", &["value"]);
     "sum", Keyed, WIDE, RunningAggregate::new(KEY, ("value", SUM));
-    "deduplicate", Keyed, 0, OwnBolt::Deduplicate;
-    "throttle", Keyed, 0, OwnBolt::Throttle;
-    "rank", Keyed, 0, OwnBolt::Rank;
-    "event-timer", Keyed, 0, OwnBolt::Silence;
-    "processing-timer", Keyed, 0, OwnBolt::Reminder;
+    "deduplicate", Keyed, 0, CustomBolt::Deduplicate;
+    "throttle", Keyed, 0, CustomBolt::Throttle;
+    "rank", Keyed, 0, CustomBolt::Rank;
+    "event-timer", Keyed, 0, CustomBolt::Silence;
+    "processing-timer", Keyed, 0, CustomBolt::Reminder;
     "tumbling", Keyed, WINDOW | ORDER_FREE, sum(Window::tumbling(SECOND));
     "sliding", Keyed, WINDOW | ORDER_FREE, sum(Window::sliding(SECOND * 2, SECOND));
     "session", Keyed, WINDOW, sum(Window::session(SessionGap::Fixed(Span::millis(400))));
@@ -158,7 +159,7 @@ fn join(kind: JoinKind) -> Join {
     Join::new(input.clone(), input).kind(kind)
 }
 
-/// Makes an event of the output of any operator.
+/// Converts the output of any operator to an event with [`FIELDS`].
 fn narrow(tuple: &Tuple<'_>) -> Vec<Value> {
     let time = ["time", "window_time", "match_time"].into_iter().find_map(|name| tuple.get(name));
     let value = (fingerprint(tuple.values) % 10) as i64;
@@ -223,9 +224,9 @@ fn subscribe(component: &mut ComponentBuilder, emitter: &str, by: &str, tasks: u
     };
 }
 
-/// A topology that is being drawn.
+/// Topology under construction.
 #[derive(Default)]
-struct Growing {
+struct GraphDraft {
     /// The components in TOML.
     components: Vec<String>,
     /// The streams of operators and spouts.
@@ -235,30 +236,30 @@ struct Growing {
 struct Stream {
     /// `component` or `component:stream`.
     name: String,
-    /// Whether it has other fields than [`FIELDS`].
+    /// Whether the stream has fields other than [`FIELDS`].
     wide: bool,
-    /// Whether anything subscribes to it.
-    read: bool,
+    /// Whether the stream has a subscriber.
+    is_read: bool,
 }
 
-impl Growing {
+impl GraphDraft {
     fn add(&mut self, name: &str, kind: &str, tasks: u64, from: &[String], by: &str) {
         let from = from.join("', '");
         let rest = format!("tasks = {tasks}, from = ['{from}'], by = '{by}'");
         self.components.push(format!("    {{ name = '{name}', kind = '{kind}', {rest} }},\n"));
     }
 
-    fn emits(&mut self, name: String, wide: bool) {
-        self.streams.push(Stream { name, wide, read: false });
+    fn add_stream(&mut self, name: String, wide: bool) {
+        self.streams.push(Stream { name, wide, is_read: false });
     }
 
     /// Chooses a stream of events, most often one that has no subscriber yet.
     fn input(&mut self, draft: &mut Draft<'_>) -> String {
         let all = 0..self.streams.len();
-        let unread: Vec<usize> = all.clone().filter(|at| !self.streams[*at].read).collect();
+        let unread: Vec<usize> = all.clone().filter(|at| !self.streams[*at].is_read).collect();
         let at = match unread.is_empty() || draft.between(0, 3) == 0 {
-            true => *draft.any(&all.collect::<Vec<_>>()),
-            false => *draft.any(&unread),
+            true => *draft.pick(&all.collect::<Vec<_>>()),
+            false => *draft.pick(&unread),
         };
         let Stream { name, wide, .. } = &self.streams[at];
         let mut name = name.clone();
@@ -267,12 +268,12 @@ impl Growing {
             self.add(&narrow, "narrow", draft.between(1, 2), &[name], "shuffle");
             name = narrow;
         }
-        self.streams[at] = Stream { name: name.clone(), wide: false, read: true };
+        self.streams[at] = Stream { name: name.clone(), wide: false, is_read: true };
         name
     }
 
-    /// Adds an operator behind streams that exist.
-    fn grow(&mut self, draft: &mut Draft<'_>, number: u64, operator: &Operator) {
+    /// Adds an operator that reads existing streams.
+    fn add_operator(&mut self, draft: &mut Draft<'_>, number: u64, operator: &Operator) {
         let name = format!("b{number}");
         let mut from = vec![self.input(draft)];
         let needs_two = matches!(operator.inputs, Inputs::Pair | Inputs::Broadcast);
@@ -295,54 +296,54 @@ impl Growing {
             // Tasks are numbered in the order of names, so this component has tasks 1 and 2.
             "route" => {
                 self.add("a-target", "map", 2, &[name], "direct");
-                return self.emits("a-target".to_string(), false);
+                return self.add_stream("a-target".to_string(), false);
             }
-            "split" => self.emits(format!("{name}:{ODD}"), false),
+            "split" => self.add_stream(format!("{name}:{ODD}"), false),
             _ => {}
         }
         if operator.is & HAS_LATE != 0 && draft.choose("late", &["dropped", "sink"]) == "sink" {
             self.add(&format!("late-{number}"), "sink", 1, &[format!("{name}:{LATE}")], "shuffle");
         }
-        self.emits(name, operator.is & WIDE != 0);
+        self.add_stream(name, operator.is & WIDE != 0);
     }
 }
 
 /// Draws a topology with one to five operators.
 pub(super) fn draw(draft: &mut Draft<'_>) {
-    let mut graph = Growing::default();
+    let mut graph = GraphDraft::default();
     for (number, topic) in (1..).zip(records::draw(draft)) {
         let name = format!("s{number}");
         let strategies =
             [("bounded", 4, "bounded"), ("idle", 1, "idle"), ("aligned", 1, "aligned")];
         let watermarks = draft.weighted("watermarks", &strategies);
         graph.add(&name, "spout", draft.between(1, 2), &[topic.to_string()], watermarks);
-        graph.emits(name, false);
+        graph.add_stream(name, false);
     }
     let wanted = draft.weighted("operators", &[("any", 3, 0), ("order-free", 1, ORDER_FREE)]);
-    let mut all = u8::MAX;
+    let mut common = u8::MAX;
     for number in 1..=draft.between(1, 5) {
-        let is_left = |of: &&Operator| of.name != "route" || !draft.has(("operator", "route"));
-        let left: Vec<_> = OPERATORS
+        let is_available = |of: &&Operator| of.name != "route" || !draft.has(("operator", "route"));
+        let available: Vec<_> = OPERATORS
             .iter()
             .filter(|of| of.is & wanted == wanted)
-            .filter(is_left)
+            .filter(is_available)
             .map(|of| (of.name, 1, of))
             .collect();
-        let operator = draft.weighted("operator", &left);
-        graph.grow(draft, number, operator);
-        all &= operator.is;
+        let operator = draft.weighted("operator", &available);
+        graph.add_operator(draft, number, operator);
+        common &= operator.is;
     }
-    let unread = graph.streams.iter().filter(|stream| !stream.read);
+    let unread = graph.streams.iter().filter(|stream| !stream.is_read);
     let unread: Vec<String> = unread.map(|stream| stream.name.clone()).collect();
     let at_once = draft.weighted("sinks", &[("one", 1, unread.len()), ("one a stream", 1, 1)]);
     for (number, from) in (1..).zip(unread.chunks(at_once)) {
         let by = draft.choose("grouping of a sink", &["shuffle", "fields", "global", "all"]);
         graph.add(&format!("publish-{number}"), "sink", draft.between(1, 2), from, by);
     }
-    draft.repeats_keys = all & PURE == PURE;
+    draft.repeats_keys = common & PURE == PURE;
     draft.set("topology.name", "'generated'");
     draft.set("topology.settings.components", format!("[\n{}]", graph.components.concat()));
-    if all & ORDER_FREE != 0 {
+    if common & ORDER_FREE != 0 {
         draft.set("topology.settings.commutative-outputs", true);
     }
 }

@@ -1,7 +1,7 @@
-//! Traces of RabbitMQ: publishers and consumers of one queue, and its dead letters.
+//! Replays traces of RabbitMQ: publishers and consumers of one queue, and its dead letters.
 //!
-//! Each consumer has a channel of its own. What a channel does is here: it knows which message was
-//! delivered under which tag, and keeps what is settled in a transaction until that is committed.
+//! Each consumer has its own channel. This file models the channels: they map delivered messages to
+//! delivery tags, and buffer settlements until their transaction commits.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ use stormglass_sim::units::{Size, Text};
 use crate::{Outcome, first_difference};
 
 /// Whether a case was recorded from RabbitMQ.
-pub(crate) fn is_meant(folder: &str, system: &str) -> bool {
+pub(crate) fn handles_case(folder: &str, system: &str) -> bool {
     folder == "brokers" || system.starts_with("RabbitMQ")
 }
 
@@ -29,13 +29,13 @@ pub(crate) fn run(case: &Value) -> Outcome {
     let steps = case["steps"].as_array().map_or(&[][..], Vec::as_slice);
     let seen = case["seen"].as_array().into_iter().flatten().enumerate();
     let recorded: Vec<Value> = seen.flat_map(|(after, rows)| numbered(after, rows)).collect();
-    let mut play = match Play::new(&case["queue"]) {
+    let mut replay = match QueueReplay::new(&case["queue"]) {
         Ok(play) => play,
         Err(unknown) => return Outcome::Differs(format!("  {unknown}")),
     };
     let mut rows = Vec::new();
     for (after, step) in steps.iter().enumerate() {
-        match play.step(step) {
+        match replay.step(step) {
             Ok(new) => rows.extend(numbered(after, &Value::from(new))),
             Err(unknown) => return Outcome::Differs(format!("  {unknown} in {step}")),
         }
@@ -43,7 +43,7 @@ pub(crate) fn run(case: &Value) -> Outcome {
     first_difference(steps, &recorded, &rows).map_or(Outcome::Equal, Outcome::Differs)
 }
 
-/// The rows of a step, with its number.
+/// Returns the rows of a step, each tagged with the step's number.
 fn numbered(after: usize, rows: &Value) -> Vec<Value> {
     let rows = rows.as_array().into_iter().flatten().cloned();
     rows.map(|mut row| {
@@ -53,36 +53,36 @@ fn numbered(after: usize, rows: &Value) -> Vec<Value> {
     .collect()
 }
 
-/// A message, and why another queue gave it up.
+/// Message body and, for a dead letter, the reason it was dead-lettered.
 type Content = (String, Option<DeathReason>);
 
-/// How a consumer settles a message.
+/// Settlement of a delivered message.
 #[derive(Clone, Copy)]
-enum Settling {
+enum SettleAction {
     Acknowledge,
-    GiveBack,
+    Requeue,
     Reject,
 }
 
 /// A consumer's channel.
 struct Channel {
     name: String,
-    /// The delivery of each message that it holds.
-    held: BTreeMap<String, DeliveryTag>,
-    /// What it settles when its transaction is committed.
-    transaction: Option<Vec<(Settling, DeliveryTag)>>,
+    /// Delivery tag of each unsettled message.
+    unacked: BTreeMap<String, DeliveryTag>,
+    /// Settlements that wait for the commit, if the channel is transactional.
+    transaction: Option<Vec<(SettleAction, DeliveryTag)>>,
 }
 
-struct Play {
+struct QueueReplay {
     queue: Queue<Content>,
     is_quorum: bool,
-    /// Where dead letters go, if the queue has such a place.
+    /// Dead-letter queue, if one is configured.
     dead: Option<Queue<Content>>,
     channels: Vec<Channel>,
     now: Instant,
 }
 
-impl Play {
+impl QueueReplay {
     fn new(arguments: &Value) -> Result<Self, String> {
         let mut settings = QueueSettings::default();
         let (mut max_priority, mut dead) = (0, None);
@@ -105,7 +105,7 @@ impl Play {
                 _ => return Err(format!("the queue has {key} = {value}")),
             }
         }
-        Ok(Play {
+        Ok(QueueReplay {
             queue: Queue::new(settings).with_priorities(max_priority),
             is_quorum: settings.kind == QueueKind::Quorum,
             dead,
@@ -114,7 +114,7 @@ impl Play {
         })
     }
 
-    /// Does a step, and returns the rows that it causes, by consumer.
+    /// Executes a step and returns the rows that it causes, ordered by consumer.
     fn step(&mut self, step: &Value) -> Result<Vec<Value>, String> {
         let mut rows = Vec::new();
         let now = self.now;
@@ -128,25 +128,25 @@ impl Play {
             }
             "cancel" => self.queue.cancel(self.channel(step)?, now),
             "die" => {
-                // It may have cancelled a subscription and made another one.
+                // The consumer may have several channels, if it cancelled and subscribed again.
                 while let Ok(id) = self.channel(step) {
-                    self.channels[id.0 as usize].held.clear();
+                    self.channels[id.0 as usize].unacked.clear();
                     self.channels[id.0 as usize].name.clear();
                     self.queue.leave(id, now);
                 }
             }
-            // It holds for consumers that come later.
+            // Prefetch applies only to later consumers.
             "prefetch" => {}
-            "ack" => self.settle(step, Settling::Acknowledge)?,
+            "ack" => self.settle(step, SettleAction::Acknowledge)?,
             "nack" | "reject" if step["requeue"] == true => {
-                self.settle(step, Settling::GiveBack)?
+                self.settle(step, SettleAction::Requeue)?
             }
-            "nack" | "reject" => self.settle(step, Settling::Reject)?,
+            "nack" | "reject" => self.settle(step, SettleAction::Reject)?,
             "recover" => {
                 let id = self.channel(step)?;
-                let held = std::mem::take(&mut self.channels[id.0 as usize].held);
+                let held = std::mem::take(&mut self.channels[id.0 as usize].unacked);
                 let held: Vec<DeliveryTag> = held.into_values().collect();
-                self.queue.give_back(id, &held, now);
+                self.queue.requeue(id, &held, now);
             }
             "tx-select" => {
                 let id = self.channel(step)?;
@@ -154,8 +154,8 @@ impl Play {
             }
             "tx-commit" => {
                 let id = self.channel(step)?;
-                let of = &mut self.channels[id.0 as usize].transaction;
-                for (how, tag) in of.replace(Vec::new()).unwrap_or_default() {
+                let pending = &mut self.channels[id.0 as usize].transaction;
+                for (how, tag) in pending.replace(Vec::new()).unwrap_or_default() {
                     self.settle_now(id, how, tag);
                 }
             }
@@ -165,7 +165,7 @@ impl Play {
             }
             "wait" => self.now = now + Span::millis(step["ms"].as_u64().unwrap_or_default()),
             "get-all" => {
-                while let Some(QueueDelivery { message, returns }) = self.get(step) {
+                while let Some(QueueDelivery { message, requeues: returns }) = self.get(step) {
                     let mut row = json!({"message": message.0, "redelivered": returns > 0});
                     if let Some(reason) = message.1 {
                         row["died-of"] = json!(name(reason));
@@ -184,7 +184,7 @@ impl Play {
         Ok(rows)
     }
 
-    /// Publishes messages one by one. Returns a row with those that are refused.
+    /// Publishes messages one by one. Returns a row with the refused messages, if any.
     fn publish(&mut self, step: &Value) -> Option<Value> {
         let mut refused = Vec::new();
         for (at, message) in step["messages"].as_array().into_iter().flatten().enumerate() {
@@ -193,7 +193,7 @@ impl Play {
                 priority: step["priorities"][at].as_u64().unwrap_or_default() as u8,
                 ttl: step["expires-ms"][at].as_u64().map(Span::millis),
                 size: message.len() as u64,
-                returns: 0,
+                requeues: 0,
             };
             if !self.queue.publish((message.clone(), None), properties, self.now) {
                 refused.push(message);
@@ -213,7 +213,7 @@ impl Play {
         }
     }
 
-    /// Tells channels of what they receive, and moves dead letters. Returns the rows of consumers.
+    /// Passes deliveries to their channels and moves dead letters. Returns one row per delivery.
     fn take_events(&mut self) -> Vec<(ConsumerId, Value)> {
         let mut rows = Vec::new();
         for event in self.queue.take_events() {
@@ -221,7 +221,7 @@ impl Play {
                 QueueEvent::Delivered(
                     id,
                     tag,
-                    QueueDelivery { message: (message, _), returns },
+                    QueueDelivery { message: (message, _), requeues: returns },
                 ) => {
                     let channel = &mut self.channels[id.0 as usize];
                     let name = &channel.name;
@@ -230,10 +230,10 @@ impl Play {
                     if self.is_quorum && returns > 0 {
                         row["delivery-count"] = json!(returns);
                     }
-                    channel.held.insert(message, tag);
+                    channel.unacked.insert(message, tag);
                     rows.push((id, row));
                 }
-                QueueEvent::Died((message, before), reason) => {
+                QueueEvent::DeadLettered((message, before), reason) => {
                     if let Some(dead) = &mut self.dead {
                         let reason = before.unwrap_or(reason);
                         let properties = MessageProperties::default();
@@ -247,26 +247,26 @@ impl Play {
 
     fn open(&mut self, step: &Value) -> ConsumerId {
         let name = step["consumer"].as_str().unwrap_or_default().to_string();
-        self.channels.push(Channel { name, held: BTreeMap::new(), transaction: None });
+        self.channels.push(Channel { name, unacked: BTreeMap::new(), transaction: None });
         ConsumerId(self.channels.len() as u32 - 1)
     }
 
-    /// The channel of the consumer that a step names: the one that holds its message, if any does.
+    /// Returns the channel of the step's consumer, preferring one that holds the step's message.
     fn channel(&self, step: &Value) -> Result<ConsumerId, String> {
         let name = step["consumer"].as_str().unwrap_or_default();
         let message = step["message"].as_str().unwrap_or_default();
-        let mine = self.channels.iter().enumerate().filter(|(_, channel)| channel.name == name);
-        let best = mine.max_by_key(|(at, channel)| (channel.held.contains_key(message), *at));
+        let candidates = self.channels.iter().enumerate().filter(|(_, channel)| channel.name == name);
+        let best = candidates.max_by_key(|(at, channel)| (channel.unacked.contains_key(message), *at));
         let id = best.map(|(at, _)| ConsumerId(at as u32));
         id.ok_or_else(|| "there is no such consumer".into())
     }
 
-    /// A consumer settles a message, now or when it commits.
-    fn settle(&mut self, step: &Value, how: Settling) -> Result<(), String> {
+    /// Settles a message, at once or at the commit of the channel's transaction.
+    fn settle(&mut self, step: &Value, how: SettleAction) -> Result<(), String> {
         let id = self.channel(step)?;
         let channel = &mut self.channels[id.0 as usize];
         let message = step["message"].as_str().unwrap_or_default();
-        let tag = *channel.held.get(message).ok_or("the consumer does not hold that message")?;
+        let tag = *channel.unacked.get(message).ok_or("the consumer does not hold that message")?;
         match &mut channel.transaction {
             Some(transaction) => transaction.push((how, tag)),
             None => self.settle_now(id, how, tag),
@@ -274,17 +274,17 @@ impl Play {
         Ok(())
     }
 
-    fn settle_now(&mut self, id: ConsumerId, how: Settling, tag: DeliveryTag) {
-        self.channels[id.0 as usize].held.retain(|_, held| *held != tag);
+    fn settle_now(&mut self, id: ConsumerId, how: SettleAction, tag: DeliveryTag) {
+        self.channels[id.0 as usize].unacked.retain(|_, held| *held != tag);
         match how {
-            Settling::Acknowledge => self.queue.acknowledge(id, &[tag], self.now),
-            Settling::GiveBack => self.queue.give_back(id, &[tag], self.now),
-            Settling::Reject => self.queue.reject(id, &[tag], self.now),
+            SettleAction::Acknowledge => self.queue.acknowledge(id, &[tag], self.now),
+            SettleAction::Requeue => self.queue.requeue(id, &[tag], self.now),
+            SettleAction::Reject => self.queue.reject(id, &[tag], self.now),
         }
     }
 }
 
-/// A reason as the header of a dead letter names it.
+/// Returns the reason as spelled in a dead letter's header.
 fn name(reason: DeathReason) -> &'static str {
     match reason {
         DeathReason::Rejected => "rejected",

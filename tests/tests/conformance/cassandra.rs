@@ -1,8 +1,8 @@
-//! Traces of Apache Cassandra: statements of one table, one after the other.
+//! Replays traces of Apache Cassandra: a sequence of statements on one table.
 //!
-//! The table is the engine's. The language is here: [`syntax`] reads a statement, [`schema`] knows
-//! the columns, [`types`] turns values into bytes and back, [`writes`] and [`reads`] do the rest. A
-//! refused statement is equal whatever its text.
+//! The table is the engine's. CQL is implemented here: [`syntax`] parses statements, [`schema`]
+//! defines the columns, [`types`] encodes and decodes values, and [`writes`] and [`reads`] execute
+//! statements. Error messages are not compared.
 
 use serde_json::{Value, json};
 use stormglass_engine::connectors::cassandra::model::replica::TableReplica;
@@ -19,7 +19,7 @@ use schema::{PartitionKey, RowKey, Schema};
 use syntax::{Parser, Statement};
 
 /// Whether a case was recorded from Cassandra.
-pub(crate) fn is_meant(folder: &str, system: &str) -> bool {
+pub(crate) fn handles_case(folder: &str, system: &str) -> bool {
     folder == "cassandra" || system.starts_with("Apache Cassandra")
 }
 
@@ -59,33 +59,32 @@ pub(crate) fn run(case: &Value) -> Outcome {
     }
 }
 
-/// A statement is not executed; with the reason.
+/// Rejection of a statement, with the reason.
 #[derive(Debug)]
 struct Refused(String);
 
-/// Refuses a statement.
 fn refuse<T>(why: impl Into<String>) -> Result<T, Refused> {
     Err(Refused(why.into()))
 }
 
-/// Rows of an answer.
+/// Result rows of a statement.
 type Answer = Vec<Value>;
 
-/// The time at which a case begins, in microseconds.
+/// Start time of a case, in microseconds.
 const START: i64 = 1_800_000_000_000_000;
 
 /// A node that executes statements.
 struct Node {
     schema: Schema,
     table: TableReplica<PartitionKey, RowKey>,
-    /// Its clock, in microseconds. Each statement has a later time.
+    /// Clock in microseconds. Advances with every statement.
     now: i64,
-    /// Number of list elements that were ever written: each has a place of its own.
+    /// Number of list elements ever written, used to give each a unique position.
     elements: i64,
 }
 
 impl Node {
-    /// The second of its clock.
+    /// Returns the clock in whole seconds.
     const fn second(&self) -> i64 {
         self.now.div_euclid(1_000_000)
     }
@@ -101,12 +100,12 @@ impl Node {
                 self.table.truncate();
                 Ok(None)
             }
-            Statement::Drop(column) => {
+            Statement::DropColumn(column) => {
                 let id = self.schema.drop(&column)?;
                 self.table.drop_column(id, self.now);
                 Ok(None)
             }
-            Statement::Add(name, kind) => self.schema.add(&name, kind).map(|()| None),
+            Statement::AddColumn(name, kind) => self.schema.add(&name, kind).map(|()| None),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Windows, timers, watermarks, joins, patterns and SQL against those of Apache Flink.
+//! Compares windows, timers, watermarks, joins, patterns and SQL with traces of Apache Flink.
 
 use std::collections::BTreeMap;
 
@@ -23,18 +23,18 @@ mod sql;
 
 const FIELDS: [&str; 3] = ["key", "time", "value"];
 
-/// Sets the timers that its input names, and says when they are called.
+/// Bolt that sets the timers named in its input and emits a tuple when one fires.
 #[derive(Clone, Debug)]
-struct Timers {
-    /// A timer below 100 sets another one this much later.
-    next: Option<i64>,
-    /// Each event sets one at its own time.
-    of_event: bool,
+struct TimerBolt {
+    /// Delay of the follow-up timer that each timer below 100 sets when it fires.
+    repeat_after: Option<i64>,
+    /// Whether each event sets a timer at its own timestamp.
+    at_event_time: bool,
 }
 
 const SEEN: ValueState = ValueState::new(0, "seen");
 
-impl Bolt for Timers {
+impl Bolt for TimerBolt {
     fn declare(&self, declarer: &mut Declarer) {
         declarer.stream(&["key", "timer", "watermark"]).state(SEEN).timers();
     }
@@ -45,26 +45,26 @@ impl Bolt for Timers {
                     if time < 0 { cx.delete_timer(-time) } else { cx.set_timer(time) }
                 }
             }
-            Value::Int(at) if !self.of_event => cx.set_timer(*at),
+            Value::Int(at) if !self.at_event_time => cx.set_timer(*at),
             _ => cx.set_timer(tuple.values[1].as_int().unwrap_or(0)),
         }
         Ok(())
     }
     fn timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
         cx.emit(&[timer.key[0].clone(), timer.at.into(), cx.watermark().into()]);
-        if let Some(next) = self.next.filter(|_| timer.at < 100) {
+        if let Some(next) = self.repeat_after.filter(|_| timer.at < 100) {
             cx.set_timer(timer.at + next);
         }
         Ok(())
     }
 }
 
-/// A number in brackets behind a name.
+/// Parses the number in `name(number)`.
 fn argument(text: &str, name: &str) -> Option<i64> {
     text.strip_prefix(name)?.strip_prefix('(')?.strip_suffix(')')?.parse().ok()
 }
 
-/// What the parameters of a case say.
+/// Parameters of a case. Reading one removes it, so that unknown parameters are left over.
 struct Parameters(BTreeMap<String, Json>);
 
 impl Parameters {
@@ -124,21 +124,22 @@ impl Parameters {
     }
 }
 
-/// A task of an operator, and the channels of each of its inputs.
-fn one(bolt: impl Bolt + 'static, inputs: &[u16]) -> BoltHarness {
+/// Creates a harness for one task of a bolt. `inputs` has the number of channels of each input.
+fn harness(bolt: impl Bolt + 'static, inputs: &[u16]) -> BoltHarness {
     BoltHarness::with_inputs(bolt, &FIELDS, &["key"], inputs)
 }
 
-/// The operators of a case, one behind the other, and the channels of each input of the first.
+/// Builds the chain of operators of a case. Returns `None` if the parameters name an unknown
+/// operator.
 fn operators(parameters: &mut Parameters, partitions: u16) -> Option<Vec<BoltHarness>> {
     let windows = |window: Window| window.aggregate(&["key"], "time", ("value", COLLECT));
     if let Some(pattern) = parameters.text("pattern") {
         let skip = parameters.text("skip");
-        return Some(vec![one(patterns::bolt(&pattern, skip.as_deref())?, &[partitions])]);
+        return Some(vec![harness(patterns::bolt(&pattern, skip.as_deref())?, &[partitions])]);
     }
     if let Some(join) = parameters.text("join") {
         let input = JoinInput::new(&["key"], "time", &["value"]);
-        let both = Join::new(input.clone(), input);
+        let builder = Join::new(input.clone(), input);
         if join == "interval" {
             let mut bound = |name: &str| {
                 let exclusive = parameters.0.remove(&format!("{name}_exclusive"));
@@ -146,67 +147,67 @@ fn operators(parameters: &mut Parameters, partitions: u16) -> Option<Vec<BoltHar
                 Some((bound, i64::from(exclusive == Some(json!(true)))))
             };
             let ((from, after), (to, before)) = (bound("lower")?, bound("upper")?);
-            return Some(vec![one(both.between(from + after, to - before), &[1, 1])]);
+            return Some(vec![harness(builder.between(from + after, to - before), &[1, 1])]);
         }
         let kind = parameters.text("window")?;
         let window = parameters.window(&kind)?;
         return Some(vec![match join.as_str() {
-            "window" => one(both.in_window(window), &[1, 1]),
-            "co-group" => one(both.co_group(window), &[1, 1]),
+            "window" => harness(builder.in_window(window), &[1, 1]),
+            "co-group" => harness(builder.co_group(window), &[1, 1]),
             _ => return None,
         }]);
     }
     if let Some(operator) = parameters.text("operator") {
-        let next = parameters.number("each_timer_below_100_sets_another_after");
-        let (inputs, of_event): (&[u16], bool) = match operator.as_str() {
+        let repeat_after = parameters.number("each_timer_below_100_sets_another_after");
+        let (inputs, at_event_time): (&[u16], bool) = match operator.as_str() {
             "connect" => (&[1, 1], true),
             "timers" => (&[1], false),
             _ => return None,
         };
-        let timers = Timers { next, of_event };
-        return Some(vec![one(timers, inputs)]);
+        let timers = TimerBolt { repeat_after, at_event_time };
+        return Some(vec![harness(timers, inputs)]);
     }
     let kind = parameters.text("window")?;
     if kind == "count then tumbling" {
         let first = Window::count(parameters.number("size")?);
         let second = parameters.window("tumbling")?;
-        return Some(vec![one(windows(first), &[partitions]), one(windows(second), &[1])]);
+        return Some(vec![harness(windows(first), &[partitions]), harness(windows(second), &[1])]);
     }
-    Some(vec![one(windows(parameters.window(&kind)?), &[partitions])])
+    Some(vec![harness(windows(parameters.window(&kind)?), &[partitions])])
 }
 
-fn value(json: &Json) -> Value {
+fn from_json(json: &Json) -> Value {
     match json {
         Json::String(text) => Value::from(text.as_str()),
         other => Value::Int(other.as_i64().unwrap_or_default()),
     }
 }
 
-fn plain(value: &Value) -> Json {
+fn to_json(value: &Value) -> Json {
     match value {
         Value::Int(n) => json!(n),
         Value::Str(text) => json!(text.as_str()),
-        Value::List(all) => all.iter().map(plain).collect(),
+        Value::List(all) => all.iter().map(to_json).collect(),
         _ => Json::Null,
     }
 }
 
-/// A row in the form of the recording.
+/// Converts an emitted tuple to the format of the recording.
 fn row(after: usize, emitted: &Emitted, fields: &Fields) -> Json {
-    let of = |name: &str| fields.index_of(name).map(|at| plain(&emitted.values[at]));
-    let (key, time) = (of("key"), of("time"));
+    let field = |name: &str| fields.index_of(name).map(|at| to_json(&emitted.values[at]));
+    let (key, time) = (field("key"), field("time"));
     if emitted.stream == LATE {
-        if let Some(right) = of("right_value") {
+        if let Some(right) = field("right_value") {
             let is_left = right.is_null();
             let (side, value) =
-                if is_left { ("left", of("value")) } else { ("right", Some(right)) };
+                if is_left { ("left", field("value")) } else { ("right", Some(right)) };
             return json!({
                 "after": after, "timestamp": time, "side": side, "key": key, "value": value
             });
         }
-        return json!({"after": after, "key": key, "timestamp": time, "value": of("value")});
+        return json!({"after": after, "key": key, "timestamp": time, "value": field("value")});
     }
-    if let (Some(at), Some(watermark)) = (of("timer"), of("watermark")) {
+    if let (Some(at), Some(watermark)) = (field("timer"), field("watermark")) {
         let watermark = if watermark == json!(END) { json!("end") } else { watermark };
         return json!({
             "after": after, "key": key, "timestamp": at, "timer": at, "watermark": watermark
@@ -215,22 +216,22 @@ fn row(after: usize, emitted: &Emitted, fields: &Fields) -> Json {
     if fields.index_of("match_time").is_some() {
         return patterns::row(after, emitted, fields);
     }
-    let time = of("window_time").or(time);
-    if let Some(right) = of("right").or_else(|| of("right_value")) {
-        let left = of("left").or_else(|| of("value"));
+    let time = field("window_time").or(time);
+    if let Some(right) = field("right").or_else(|| field("right_value")) {
+        let left = field("left").or_else(|| field("value"));
         return json!({
             "after": after, "timestamp": time, "key": key, "left": left, "right": right
         });
     }
-    let (start, end) = (of("window_start"), of("window_end"));
+    let (start, end) = (field("window_start"), field("window_end"));
     let window = if end == Some(json!(END)) { json!("global") } else { json!([start, end]) };
     json!({
-        "after": after, "key": key, "timestamp": time, "window": window, "values": of("value")
+        "after": after, "key": key, "timestamp": time, "window": window, "values": field("value")
     })
 }
 
-/// Rows by key: timers of one time are called in the order of their keys, in Flink in the order of
-/// a heap. The key of a match is that of its first event.
+/// Groups rows by key, because timers with equal times fire in key order here and in heap order in
+/// Flink. The key of a match is the key of its first event.
 fn by_key<'a>(rows: &'a [Json], input: &[Json]) -> BTreeMap<String, Vec<&'a Json>> {
     let key = |row: &Json| {
         let stages = row["match"].as_object().or(row["timed_out"].as_object());
@@ -240,17 +241,16 @@ fn by_key<'a>(rows: &'a [Json], input: &[Json]) -> BTreeMap<String, Vec<&'a Json
         let event = input.iter().find(|step| step["value"] == event[0]);
         event.map_or(Json::Null, |event| event["key"].clone())
     };
-    let mut all: BTreeMap<String, Vec<&Json>> = BTreeMap::new();
-    rows.iter().for_each(|row| all.entry(format!("{}", key(row))).or_default().push(row));
-    all
+    let mut groups: BTreeMap<String, Vec<&Json>> = BTreeMap::new();
+    rows.iter().for_each(|row| groups.entry(format!("{}", key(row))).or_default().push(row));
+    groups
 }
 
 /// Whether a case was recorded from Flink's DataStream API or its SQL.
-pub(crate) fn is_meant(folder: &str, _: &str) -> bool {
+pub(crate) fn handles_case(folder: &str, _: &str) -> bool {
     matches!(folder, "flink" | "flink-datastream" | "flink-sql")
 }
 
-/// Runs one case.
 pub(crate) fn run(case: &Json) -> Compared {
     if case["query"].is_string() {
         return sql::run(case);
@@ -259,7 +259,7 @@ pub(crate) fn run(case: &Json) -> Compared {
     let mut parameters =
         Parameters(parameters.map(|(name, value)| (name.clone(), value.clone())).collect());
     if let Some(Json::String(pattern)) = parameters.0.get_mut("pattern") {
-        *pattern = patterns::completed(pattern, &case["output"]);
+        *pattern = patterns::add_missing_stages(pattern, &case["output"]);
     }
     if parameters.number("parallelism").is_some_and(|tasks| tasks != 1) {
         return Compared::Differs("  it runs with several tasks".into());
@@ -273,14 +273,14 @@ pub(crate) fn run(case: &Json) -> Compared {
     if let Some((name, _)) = parameters.0.first_key_value() {
         return Compared::Differs(format!("  unknown parameter `{name}`"));
     }
-    let of = &case["parameters"];
-    let connects = of["operator"] == "connect" || of["join"].is_string();
-    let channel = |at: u16| if connects { (usize::from(at), 0) } else { (0, at) };
+    let config = &case["parameters"];
+    let has_two_inputs = config["operator"] == "connect" || config["join"].is_string();
+    let channel = |at: u16| if has_two_inputs { (usize::from(at), 0) } else { (0, at) };
     let (mut output, mut late) = (Vec::new(), Vec::new());
     let mut idle = vec![false; partitions.into()];
     for (after, step) in input.iter().enumerate() {
         let at = partition(step);
-        let told = (|| {
+        let step_result = (|| {
             if step["idle"] == true {
                 idle[usize::from(at)] = true;
                 return operators[0].idle(channel(at), true);
@@ -294,14 +294,14 @@ pub(crate) fn run(case: &Json) -> Compared {
                 match watermark {
                     Some(time) => operators[0].watermark(channel(at), time)?,
                     None => {
-                        let values = ["key", "timestamp", "value"].map(|name| value(&step[name]));
+                        let values = ["key", "timestamp", "value"].map(|name| from_json(&step[name]));
                         operators[0].execute(channel(at).0, &values)?;
                     }
                 }
             }
             Ok(())
         })();
-        if let Err(error) = told {
+        if let Err(error) = step_result {
             return Compared::Differs(format!("  step {after}: {error}"));
         }
         let mut emitted = operators[0].take_emitted();
@@ -315,18 +315,18 @@ pub(crate) fn run(case: &Json) -> Compared {
             if let Some(time) = watermark {
                 second.watermark((0, 0), time).expect("windows do not fail");
             }
-            // Flink's window behind has no side output.
+            // Flink's second window has no side output.
             emitted = second.take_emitted();
         }
         let last = operators.last().expect("there is one");
-        for one in &emitted {
-            let to = if one.stream == LATE { &mut late } else { &mut output };
-            to.push(row(after, one, last.fields(&one.stream)));
+        for tuple in &emitted {
+            let rows = if tuple.stream == LATE { &mut late } else { &mut output };
+            rows.push(row(after, tuple, last.fields(&tuple.stream)));
         }
     }
     for (name, ours) in [("output", output), ("late", late)] {
         let mut theirs = case[name].as_array().cloned().unwrap_or_default();
-        // Not all recordings show the watermark at which a timer is called.
+        // Not all recordings include the watermark at which a timer fired.
         let mut ours = ours;
         if theirs.iter().all(|row| row["watermark"].is_null()) {
             ours.iter_mut()
@@ -337,22 +337,22 @@ pub(crate) fn run(case: &Json) -> Compared {
                 .filter_map(Json::as_object_mut)
                 .for_each(|row| _ = row.remove("watermark"));
         }
-        if of["join"] == "interval" {
-            // The partners of a tuple come by time, in Flink in the order of a hash map.
-            let place = |row: &Json| (row["after"].as_u64(), row.to_string());
-            ours.sort_by_key(place);
-            theirs.sort_by_key(place);
+        if config["join"] == "interval" {
+            // Join partners are emitted in time order here and in hash map order in Flink.
+            let sort_key = |row: &Json| (row["after"].as_u64(), row.to_string());
+            ours.sort_by_key(sort_key);
+            theirs.sort_by_key(sort_key);
         }
         let (ours, theirs) = (by_key(&ours, &input), by_key(&theirs, &input));
         let keys = ours.keys().chain(theirs.keys());
         if let Some(key) = keys.into_iter().find(|key| ours.get(*key) != theirs.get(*key)) {
-            let all = |rows: &BTreeMap<String, Vec<&Json>>| {
+            let render = |rows: &BTreeMap<String, Vec<&Json>>| {
                 format!("{}", json!(rows.get(key).cloned().unwrap_or_default()))
             };
             return Compared::Differs(format!(
                 "  {name} of key {key}\n    recorded {}\n    got      {}",
-                all(&theirs),
-                all(&ours)
+                render(&theirs),
+                render(&ours)
             ));
         }
     }

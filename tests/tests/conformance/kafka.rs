@@ -1,4 +1,4 @@
-//! Traces of Apache Kafka: steps of producers, consumers and an administrator.
+//! Replays traces of Apache Kafka, which consist of producer, consumer and admin operations.
 
 use std::collections::BTreeSet;
 
@@ -10,10 +10,10 @@ mod clients;
 mod play;
 mod step;
 
-use play::Play;
+use play::Replayer;
 
 /// Whether a case was recorded from Kafka's broker, and not from Kafka Streams.
-pub(crate) fn is_meant(folder: &str, system: &str) -> bool {
+pub(crate) fn handles_case(folder: &str, system: &str) -> bool {
     let version = system.strip_prefix("Apache Kafka ").unwrap_or_default();
     folder == "kafka" || version.starts_with(|letter: char| letter.is_ascii_digit())
 }
@@ -24,7 +24,7 @@ pub(crate) fn run(case: &Value) -> Outcome {
         return Outcome::NotRun(reason);
     }
     let recorded = case["output"].as_array().map_or(&[][..], Vec::as_slice);
-    let rows = Play::new(case).and_then(|play| play.all(steps));
+    let rows = Replayer::new(case).and_then(|play| play.run_all(steps));
     match rows.map(|rows| first_difference(steps, recorded, &rows)) {
         Ok(None) => Outcome::Equal,
         Ok(Some(difference)) => Outcome::Differs(difference),
@@ -32,17 +32,17 @@ pub(crate) fn run(case: &Value) -> Outcome {
     }
 }
 
-/// Why a case is not run: share groups do not exist here, and how the members of a group share out
-/// partitions is only modelled as far as offsets need it.
+/// Returns the reason to skip a case, if any. Share groups are not modelled, and partition
+/// assignment within a group only as far as offset commits need it.
 fn out_of_scope(case: &Value, steps: &[Value]) -> Option<&'static str> {
     const GROUPS: &str = "how members of a group share out partitions";
     let mut members = BTreeSet::new();
-    let (mut several, mut offsets) = (false, false);
+    let (mut has_several, mut uses_offsets) = (false, false);
     for step in steps {
-        let what = step["do"].as_str().unwrap_or_default();
-        match what {
+        let action = step["do"].as_str().unwrap_or_default();
+        match action {
             "acknowledge" => return Some("share groups"),
-            _ if what.starts_with("share_") => return Some("share groups"),
+            _ if action.starts_with("share_") => return Some("share groups"),
             "die" | "vanish" | "stall" | "go_on" | "settle" => return Some(GROUPS),
             "join" => {
                 let special = ["instance", "assignor", "session", "max_poll_interval"];
@@ -50,15 +50,15 @@ fn out_of_scope(case: &Value, steps: &[Value]) -> Option<&'static str> {
                     return Some(GROUPS);
                 }
                 members.insert(step["member"].as_str());
-                several |= members.len() > 1;
+                has_several |= members.len() > 1;
             }
             "leave" => {
                 members.remove(&step["member"].as_str());
             }
-            "committed" | "send_offsets" => offsets = true,
+            "committed" | "send_offsets" => uses_offsets = true,
             _ => {}
         }
     }
     let events = case["parameters"]["events"] == true;
-    (events || several && !offsets).then_some(GROUPS)
+    (events || has_several && !uses_offsets).then_some(GROUPS)
 }

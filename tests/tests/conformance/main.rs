@@ -1,8 +1,8 @@
 //! Runs recorded traces of real systems against Stormglass and compares the results.
 //!
-//! The cases lie in `tests/golden`, a folder per system. `STORMGLASS_GOLDEN=DIR` runs those in
-//! `DIR` instead. A file holds one case or a list of cases; a case has a name (`case`), what was
-//! done (`input`) and what was seen (`output`).
+//! The cases are stored in `tests/golden`, one folder per system. `STORMGLASS_GOLDEN=DIR` runs the
+//! cases in `DIR` instead. A file holds one case or a list of cases. A case has a name (`case`),
+//! the steps performed (`input`) and the observed results (`output`).
 
 use std::collections::BTreeMap;
 use std::panic::catch_unwind;
@@ -22,62 +22,61 @@ mod streams;
 mod thrift;
 mod trident;
 
-/// What became of a case.
+/// Result of comparing a case with its recording.
 pub(crate) enum Outcome {
-    /// The same output as recorded.
     Equal,
-    /// Another output; with the first difference.
+    /// The output differs. Holds the first difference.
     Differs(String),
-    /// Another output, which one of our rules predicts; with the rule.
-    OnPurpose(&'static str),
-    /// It is about something that Stormglass does not have; with what that is.
+    /// The output differs by design. Holds the rule that explains the difference.
+    DiffersByDesign(&'static str),
+    /// The case needs a feature that Stormglass lacks. Holds the name of the feature.
     NotRun(&'static str),
 }
 
 /// A system whose traces can be run.
 struct System {
     name: &'static str,
-    /// Whether a case is from this system, by its folder and its field `system`.
-    is_meant: fn(&str, &str) -> bool,
+    /// Whether a case belongs to this system, given its folder and its `system` field.
+    handles_case: fn(&str, &str) -> bool,
     run: fn(&Value) -> Outcome,
-    /// Numbers of its cases in `tests/golden` that are equal, differ on purpose, and are not run.
-    pinned: [u32; 3],
+    /// Expected numbers of cases in `tests/golden`: equal, different by design, and not run.
+    expected: [u32; 3],
 }
 
 const SYSTEMS: &[System] = &[
-    System { name: "flink", is_meant: flink::is_meant, run: flink::run, pinned: [239, 2, 0] },
-    System { name: "kafka", is_meant: kafka::is_meant, run: kafka::run, pinned: [62, 0, 0] },
-    System { name: "storm", is_meant: storm::is_meant, run: storm::run, pinned: [11, 3, 0] },
+    System { name: "flink", handles_case: flink::handles_case, run: flink::run, expected: [239, 2, 0] },
+    System { name: "kafka", handles_case: kafka::handles_case, run: kafka::run, expected: [62, 0, 0] },
+    System { name: "storm", handles_case: storm::handles_case, run: storm::run, expected: [11, 3, 0] },
     System {
         name: "kafka-streams",
-        is_meant: streams::is_meant,
+        handles_case: streams::handles_case,
         run: streams::run,
-        pinned: [9, 1, 0],
+        expected: [9, 1, 0],
     },
-    System { name: "trident", is_meant: trident::is_meant, run: trident::run, pinned: [14, 1, 0] },
-    System { name: "rabbitmq", is_meant: brokers::is_meant, run: brokers::run, pinned: [8, 0, 0] },
+    System { name: "trident", handles_case: trident::handles_case, run: trident::run, expected: [14, 1, 0] },
+    System { name: "rabbitmq", handles_case: brokers::handles_case, run: brokers::run, expected: [8, 0, 0] },
     System {
         name: "cassandra",
-        is_meant: cassandra::is_meant,
+        handles_case: cassandra::handles_case,
         run: cassandra::run,
-        pinned: [10, 0, 0],
+        expected: [10, 0, 0],
     },
     System {
         name: "postgres",
-        is_meant: postgres::is_meant,
+        handles_case: postgres::handles_case,
         run: postgres::run,
-        pinned: [11, 0, 0],
+        expected: [11, 0, 0],
     },
-    System { name: "thrift", is_meant: thrift::is_meant, run: thrift::run, pinned: [8, 0, 0] },
+    System { name: "thrift", handles_case: thrift::handles_case, run: thrift::run, expected: [8, 0, 0] },
 ];
 
-/// The variable that names another folder of cases.
-const ELSEWHERE: &str = "STORMGLASS_GOLDEN";
+/// Environment variable that overrides the folder of cases.
+const GOLDEN_DIR_VAR: &str = "STORMGLASS_GOLDEN";
 
-/// The folder with a folder for each system.
+/// Returns the folder that contains one folder of cases per system.
 pub(crate) fn root() -> PathBuf {
-    let own = Path::new(env!("CARGO_MANIFEST_DIR")).join("golden");
-    env::var_os(ELSEWHERE).map_or(own, PathBuf::from)
+    let default = Path::new(env!("CARGO_MANIFEST_DIR")).join("golden");
+    env::var_os(GOLDEN_DIR_VAR).map_or(default, PathBuf::from)
 }
 
 /// Numbers of cases by their outcome.
@@ -94,14 +93,14 @@ impl Counts {
         match outcome {
             Outcome::Equal => self.equal += 1,
             Outcome::Differs(_) => self.differ += 1,
-            Outcome::OnPurpose(_) => self.on_purpose += 1,
+            Outcome::DiffersByDesign(_) => self.on_purpose += 1,
             Outcome::NotRun(_) => self.not_run += 1,
         }
     }
 }
 
-/// Runs a case. A panic is a difference, and does not end the other cases.
-fn outcome_of(system: &System, case: &Value) -> Outcome {
+/// Runs a case. A panic counts as a difference and does not stop the other cases.
+fn run_case(system: &System, case: &Value) -> Outcome {
     catch_unwind(|| (system.run)(case)).unwrap_or_else(|payload| {
         let text = payload.downcast_ref::<String>().map(String::as_str);
         let text = text.or_else(|| payload.downcast_ref::<&str>().copied());
@@ -112,25 +111,25 @@ fn outcome_of(system: &System, case: &Value) -> Outcome {
 #[test]
 fn recorded_traces_are_reproduced() {
     let root = root();
-    let (mut all, mut by_system) = (Counts::default(), BTreeMap::<&str, Counts>::new());
+    let (mut total, mut by_system) = (Counts::default(), BTreeMap::<&str, Counts>::new());
     let mut unknown = BTreeMap::<String, u32>::new();
     for folder in entries(&root).into_iter().filter(|path| path.is_dir()) {
         let name = folder.file_name().unwrap_or_default().to_string_lossy();
         for case in entries(&folder).iter().flat_map(|path| cases(path)) {
             let version = case["system"].as_str().unwrap_or_default();
-            let system = SYSTEMS.iter().find(|system| (system.is_meant)(&name, version));
+            let system = SYSTEMS.iter().find(|system| (system.handles_case)(&name, version));
             let Some(system) = system else {
                 *unknown.entry(name.to_string()).or_default() += 1;
                 continue;
             };
             let name = format!("{}/{}", system.name, case["case"].as_str().unwrap_or("?"));
-            let outcome = outcome_of(system, &case);
-            all.add(&outcome);
+            let outcome = run_case(system, &case);
+            total.add(&outcome);
             by_system.entry(system.name).or_default().add(&outcome);
             match outcome {
                 Outcome::Equal => {}
                 Outcome::Differs(first) => println!("{name} differs\n{first}"),
-                Outcome::OnPurpose(rule) => println!("{name} differs on purpose: {rule}"),
+                Outcome::DiffersByDesign(rule) => println!("{name} differs on purpose: {rule}"),
                 Outcome::NotRun(what) => println!("{name} is not run here: {what}"),
             }
         }
@@ -143,17 +142,17 @@ fn recorded_traces_are_reproduced() {
             "{name}: equal {equal}, differ {differ}, on purpose {on_purpose}, not run {not_run}"
         );
     }
-    let Counts { equal, differ, on_purpose, not_run } = all;
+    let Counts { equal, differ, on_purpose, not_run } = total;
     println!("{not_run} not run");
     println!("{equal} equal, {differ} differ, {on_purpose} differ on purpose");
     assert!(differ == 0, "{differ} recorded cases differ");
     assert!(equal + on_purpose > 0, "no case in the folders of {} was run", root.display());
-    if env::var_os(ELSEWHERE).is_none() {
+    if env::var_os(GOLDEN_DIR_VAR).is_none() {
         assert!(unknown.is_empty(), "cases of unknown systems: {unknown:?}");
         for system in SYSTEMS {
             let counts = by_system.get(system.name).copied().unwrap_or_default();
             let counts = [counts.equal, counts.on_purpose, counts.not_run];
-            assert_eq!(counts, system.pinned, "{}: equal, on purpose, not run", system.name);
+            assert_eq!(counts, system.expected, "{}: equal, on purpose, not run", system.name);
         }
     }
 }
@@ -165,7 +164,7 @@ pub(crate) fn entries(folder: &Path) -> Vec<PathBuf> {
     all
 }
 
-/// The cases in a file; none if it is no JSON file or holds something else.
+/// Reads the cases in a file. Returns none if the file is not JSON or holds something else.
 fn cases(path: &Path) -> Vec<Value> {
     if path.extension().is_none_or(|extension| extension != "json") {
         return Vec::new();
@@ -177,8 +176,8 @@ fn cases(path: &Path) -> Vec<Value> {
     cases.into_iter().filter(|case| case["case"].is_string()).collect()
 }
 
-/// The first difference between two lists of rows, for people. The field `after` of a row is the
-/// number of the step that caused it.
+/// Describes the first difference between two lists of rows. A row's `after` field is the index of
+/// the step that caused it.
 pub(crate) fn first_difference(
     input: &[Value],
     recorded: &[Value],

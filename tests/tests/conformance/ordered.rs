@@ -1,4 +1,4 @@
-//! JSON in which the order of some keys counts.
+//! JSON reader that preserves the key order of selected objects.
 
 use std::path::Path;
 use std::{fmt, fs};
@@ -6,29 +6,28 @@ use std::{fmt, fs};
 use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Value, json};
 
-/// Objects under these keys become lists of pairs: tables end in their order, and the values of a
-/// row are in that of its columns.
-const LISTED: [&str; 2] = ["tables", "schema"];
+/// Keys whose objects become lists of pairs, because order matters: tables end in the order listed,
+/// and row values follow the column order.
+const ORDERED_KEYS: [&str; 2] = ["tables", "schema"];
 
-/// A value; if it is an object, with its keys in order.
+/// A value and, if it is an object, its keys in source order.
 struct Ordered(Value, Vec<String>);
 
-/// Reads a file.
 pub(crate) fn read(path: &Path) -> Value {
     let text = fs::read_to_string(path).expect("the file can be read");
     let read = serde_json::from_str::<Ordered>(&text);
     read.unwrap_or_else(|error| panic!("{}: {error}", path.display())).0
 }
 
-struct Reader;
+struct OrderedVisitor;
 
 impl<'de> Deserialize<'de> for Ordered {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        from.deserialize_any(Reader)
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(OrderedVisitor)
     }
 }
 
-impl<'de> Visitor<'de> for Reader {
+impl<'de> Visitor<'de> for OrderedVisitor {
     type Value = Ordered;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -53,22 +52,22 @@ impl<'de> Visitor<'de> for Reader {
         Ok(Ordered(value.into(), Vec::new()))
     }
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Ordered, A::Error> {
-        let mut all = Vec::new();
+        let mut items = Vec::new();
         while let Some(Ordered(value, _)) = list.next_element()? {
-            all.push(value);
+            items.push(value);
         }
-        Ok(Ordered(all.into(), Vec::new()))
+        Ok(Ordered(items.into(), Vec::new()))
     }
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Ordered, A::Error> {
-        let (mut all, mut order) = (Map::new(), Vec::new());
+        let (mut object, mut order) = (Map::new(), Vec::new());
         while let Some((key, Ordered(value, keys))) = map.next_entry::<String, Ordered>()? {
-            let value = match LISTED.contains(&key.as_str()) && value.is_object() {
+            let value = match ORDERED_KEYS.contains(&key.as_str()) && value.is_object() {
                 true => keys.iter().map(|name| json!([name, value[name]])).collect(),
                 false => value,
             };
             order.push(key.clone());
-            all.insert(key, value);
+            object.insert(key, value);
         }
-        Ok(Ordered(all.into(), order))
+        Ok(Ordered(object.into(), order))
     }
 }

@@ -1,8 +1,10 @@
-//! Traces of PostgreSQL: statements on several connections, and what a subscriber reads.
+//! Replays traces of PostgreSQL: statements on several connections, and the changes that a logical
+//! replication subscriber reads.
 //!
-//! The tables and the stream of changes are the engine's. The language is here: [`syntax`] reads
-//! expressions, [`definitions`] knows tables and publications, [`rows`] changes rows, [`session`]
-//! has the connections. Messages are compared without those that describe tables and types.
+//! The engine provides the tables and the change stream. This module provides the SQL front end:
+//! [`syntax`] parses expressions, [`definitions`] handles tables and publications, [`rows`]
+//! modifies rows, and [`session`] manages connections. Messages that describe tables and types are
+//! not compared.
 
 use serde_json::Value;
 use stormglass_engine::api::value;
@@ -22,16 +24,16 @@ use session::Server;
 use syntax::Token;
 
 /// Whether a case was recorded from PostgreSQL.
-pub(crate) fn is_meant(folder: &str, system: &str) -> bool {
+pub(crate) fn handles_case(folder: &str, system: &str) -> bool {
     folder == "cdc" || system.starts_with("PostgreSQL")
 }
 
-/// Why a statement has no effect.
+/// Reason why a statement failed.
 #[derive(Debug)]
 enum Failure {
-    /// The translation here does not know something.
+    /// This front end does not support the statement.
     Unknown(String),
-    /// A database refuses it, too.
+    /// PostgreSQL rejects the statement as well.
     Refused(String),
 }
 
@@ -51,9 +53,9 @@ fn refused<T>(why: impl Into<String>) -> Result<T, Failure> {
 
 pub(crate) fn run(case: &Value) -> Outcome {
     let is_streamed = case["seen"].to_string().contains("\"STREAM ");
-    match play(case) {
+    match replay(case) {
         Ok(Some(_)) if is_streamed => {
-            Outcome::OnPurpose("a transaction is read when it ends, however large it is")
+            Outcome::DiffersByDesign("a transaction is read when it ends, however large it is")
         }
         Ok(None) => Outcome::Equal,
         Ok(Some(difference)) => Outcome::Differs(difference),
@@ -62,8 +64,8 @@ pub(crate) fn run(case: &Value) -> Outcome {
     }
 }
 
-/// Does what a case did. Returns the first difference, if there is one.
-fn play(case: &Value) -> Result<Option<String>, Failure> {
+/// Replays a case and returns the first difference, if any.
+fn replay(case: &Value) -> Result<Option<String>, Failure> {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_string();
     let mut server = Server::default();
     for statement in case["setup"].as_array().into_iter().flatten() {
@@ -90,7 +92,7 @@ fn play(case: &Value) -> Result<Option<String>, Failure> {
     Ok(None)
 }
 
-/// What a subscriber asks for.
+/// Options of the replication subscriber.
 struct Options {
     publications: Vec<smol_str::SmolStr>,
     is_two_phase: bool,
@@ -98,7 +100,7 @@ struct Options {
 
 impl Options {
     fn read(text: &str) -> Result<Options, Failure> {
-        let tokens = syntax::tokens(text)?;
+        let tokens = syntax::tokenize(text)?;
         let texts = tokens.into_iter().filter_map(|token| match token {
             Token::Text(text) => Some(text),
             _ => None,
@@ -111,27 +113,27 @@ impl Options {
         let names = option("publication_names").split(',');
         Ok(Options {
             publications: names.map(|name| name.trim().trim_matches('"').into()).collect(),
-            // Older versions of the protocol have no messages for it.
+            // Protocol versions before 3 have no two-phase commit messages.
             is_two_phase: option("proto_version").parse().unwrap_or(1) >= 3,
         })
     }
 }
 
-/// Whether a message describes a table or a type.
+/// Whether a message describes a table, a type or a replication origin.
 fn is_description(line: &str) -> bool {
     ["RELATION ", "TYPE ", "ORIGIN "].iter().any(|kind| line.starts_with(kind))
 }
 
-/// The first difference between recorded messages and ours.
+/// Returns the first difference between the recorded messages and our events.
 fn compare(recorded: &[String], events: &[ChangeEvent]) -> Option<String> {
     let mut ours = events.iter();
     for line in recorded {
-        // `x272` at the end stands for so many equal messages.
-        let several = line.rsplit_once(" x").and_then(|(line, n)| Some((line, n.parse().ok()?)));
-        let (line, count): (&str, u32) = several.unwrap_or((line, 1));
+        // The suffix `x272` stands for 272 equal messages.
+        let repeated = line.rsplit_once(" x").and_then(|(line, n)| Some((line, n.parse().ok()?)));
+        let (line, count): (&str, u32) = repeated.unwrap_or((line, 1));
         for _ in 0..count {
             let event = ours.next();
-            if !event.is_some_and(|event| says(line, event)) {
+            if !event.is_some_and(|event| matches_event(line, event)) {
                 let event = event.map_or("nothing more".into(), |event| format!("{event:?}"));
                 return Some(format!("    recorded {line}\n    got      {event}"));
             }
@@ -140,16 +142,16 @@ fn compare(recorded: &[String], events: &[ChangeEvent]) -> Option<String> {
     ours.next().map(|event| format!("    recorded nothing more\n    got      {event:?}"))
 }
 
-/// Whether a line stands for an event.
-fn says(line: &str, event: &ChangeEvent) -> bool {
+/// Whether a recorded line matches an event.
+fn matches_event(line: &str, event: &ChangeEvent) -> bool {
     let row = match event {
         ChangeEvent::Begin => return line == "BEGIN",
         ChangeEvent::Commit => return line == "COMMIT",
         ChangeEvent::BeginPrepare(name) => return line == format!("BEGIN PREPARE {name}"),
         ChangeEvent::Prepare(name) => return line == format!("PREPARE {name}"),
         ChangeEvent::CommitPrepared(name) => return line == format!("COMMIT PREPARED {name}"),
-        ChangeEvent::UndoPrepared(name) => return line == format!("ROLLBACK PREPARED {name}"),
-        ChangeEvent::Truncate { tables, cascade, restart } => {
+        ChangeEvent::RollbackPrepared(name) => return line == format!("ROLLBACK PREPARED {name}"),
+        ChangeEvent::Truncate { tables, cascade, restart_identity: restart } => {
             let flags = u8::from(*cascade) + 2 * u8::from(*restart);
             return line == format!("TRUNCATE {} flags {flags}", tables.join(","));
         }
@@ -169,17 +171,18 @@ fn says(line: &str, event: &ChangeEvent) -> bool {
     if let Some(OldRow::Key(values) | OldRow::Whole(values)) = &row.old {
         let word = if matches!(row.old, Some(OldRow::Key(_))) { " key " } else { " old " };
         let values: Vec<_> = values.iter().cloned().map(Some).collect();
-        rest = rest.and_then(|rest| after_row(rest.strip_prefix(word)?, &values));
+        rest = rest.and_then(|rest| strip_row(rest.strip_prefix(word)?, &values));
     }
     if row.kind != ChangeKind::Delete {
         let word = if row.kind == ChangeKind::Update { " new " } else { " " };
-        rest = rest.and_then(|rest| after_row(rest.strip_prefix(word)?, &row.new));
+        rest = rest.and_then(|rest| strip_row(rest.strip_prefix(word)?, &row.new));
     }
     rest == Some("")
 }
 
-/// What stands behind a row with these values, if it stands there. Large values are shortened.
-fn after_row<'a>(line: &'a str, values: &[Option<value::Value>]) -> Option<&'a str> {
+/// Strips a row with these values from the start of `line`, or returns `None` if it does not match.
+/// The recording abbreviates large values.
+fn strip_row<'a>(line: &'a str, values: &[Option<value::Value>]) -> Option<&'a str> {
     let mut rest = line.strip_prefix('(')?;
     for (at, value) in values.iter().enumerate() {
         if at > 0 {

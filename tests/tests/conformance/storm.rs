@@ -1,7 +1,8 @@
-//! Trees of tuples against Apache Storm's: what a spout hears of its records, and when.
+//! Compares tuple trees with Apache Storm's: which acks and fails a spout receives, and when.
 //!
-//! The books of a source task and its acker are the engine's. The bolts here do what a case says:
-//! they can also hold a tuple back, or ack it twice, which the engine's never do.
+//! The engine provides the acker and the source task's tracking of pending records. The bolts are
+//! scripted by the case. Unlike the engine's bolts, they can also hold a tuple back or ack it
+//! twice.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +16,7 @@ use crate::{Outcome, first_difference};
 mod stateful;
 
 /// Whether a case was recorded from Storm, and not from Trident.
-pub(crate) fn is_meant(folder: &str, system: &str) -> bool {
+pub(crate) fn handles_case(folder: &str, system: &str) -> bool {
     folder == "storm" || folder != "trident" && system.starts_with("Apache Storm ")
 }
 
@@ -27,24 +28,24 @@ pub(crate) fn run(case: &Json) -> Outcome {
     }
     let steps = case["input"].as_array().map_or(&[][..], Vec::as_slice);
     let recorded = case["output"].as_array().map_or(&[][..], Vec::as_slice);
-    let mut play = match Play::new(case) {
+    let mut play = match Replayer::new(case) {
         Ok(play) => play,
         Err(unknown) => return Outcome::Differs(format!("  {unknown}")),
     };
     let end = recorded.iter().filter_map(|row| row["at"].as_u64()).max().unwrap_or_default();
-    let rows = match play.all(steps, end) {
+    let rows = match play.run_all(steps, end) {
         Ok(()) => sorted(&play.rows),
         Err(unknown) => return Outcome::Differs(format!("  {unknown}")),
     };
     match first_difference(steps, &sorted(recorded), &rows) {
         None => Outcome::Equal,
-        // Without the reset the case would have come out like this.
-        Some(_) if play.resets => Outcome::OnPurpose("no bolt can reset a message timeout"),
+        // The case resets a message timeout, which the replay ignores.
+        Some(_) if play.has_timeout_reset => Outcome::DiffersByDesign("no bolt can reset a message timeout"),
         Some(difference) => Outcome::Differs(difference),
     }
 }
 
-/// What fails in the same second does so in any order.
+/// Sorts rows for comparison, because failures within the same second occur in any order.
 fn sorted(rows: &[Json]) -> Vec<Json> {
     let mut rows = rows.to_vec();
     rows.sort_by_key(|row| {
@@ -54,42 +55,43 @@ fn sorted(rows: &[Json]) -> Vec<Json> {
     rows
 }
 
-/// A tuple at a bolt: the trees that it belongs to, each with its edge and what was emitted for it.
+/// A tuple at a bolt. For each tree that it belongs to, `edges` holds its edge id XORed with those
+/// of its children.
 #[derive(Clone, Debug)]
 struct Tuple {
     value: String,
     edges: BTreeMap<(Root, u16), u64>,
 }
 
-/// A spout, two bolts at most, and an acker.
-struct Play {
-    /// The bolts behind each one, and behind the spout (the first entry).
-    behind: BTreeMap<String, Vec<String>>,
-    /// What bolts do, by name, or by name and value.
-    acts: BTreeMap<String, String>,
+/// Replays a case on a spout, scripted bolts and an acker.
+struct Replayer {
+    /// Downstream bolts of the spout and of each bolt.
+    downstream: BTreeMap<String, Vec<String>>,
+    /// Scripted actions of the bolts, keyed by `bolt` or `bolt/value`.
+    scripts: BTreeMap<String, String>,
     timeout: u64,
-    most: usize,
-    acks: bool,
-    again: bool,
+    max_pending: usize,
+    has_acker: bool,
+    replays_failed: bool,
     pending: PendingRecords,
     acker: Acker,
-    /// The value of each record, and the input step that brought it.
+    /// Value of each record, and the input step that it came from.
     records: Vec<(String, u64)>,
     held: BTreeMap<String, Vec<Tuple>>,
-    /// Values that the spout has not been asked for yet.
+    /// Input not yet emitted by the spout: values, input step, and whether they have message ids.
     waiting: Vec<(Vec<String>, u64, bool)>,
-    edge: u64,
+    last_edge: u64,
     now: u64,
     /// The last input step that was emitted.
     after: i64,
-    resets: bool,
+    has_timeout_reset: bool,
     rows: Vec<Json>,
 }
 
-impl Play {
-    fn new(case: &Json) -> Result<Play, String> {
-        let (mut behind, mut acts) = (BTreeMap::new(), BTreeMap::new());
-        let (mut timeout, mut most, mut acks, mut again) = (30, usize::MAX, true, false);
+impl Replayer {
+    fn new(case: &Json) -> Result<Replayer, String> {
+        let (mut downstream, mut scripts) = (BTreeMap::new(), BTreeMap::new());
+        let (mut timeout, mut max_pending, mut has_acker, mut replays_failed) = (30, usize::MAX, true, false);
         for (name, value) in case["parameters"].as_object().into_iter().flatten() {
             match (name.as_str(), value) {
                 ("topology", Json::String(chain)) => {
@@ -98,83 +100,84 @@ impl Play {
                     for pair in stages.windows(2) {
                         for from in &pair[0] {
                             let to = pair[1].iter().map(|to| (*to).to_string()).collect();
-                            behind.insert((*from).to_string(), to);
+                            downstream.insert((*from).to_string(), to);
                         }
                     }
                 }
                 ("bolts", Json::Object(all)) => {
                     let act = |act: &Json| act.as_str().unwrap_or_default().to_string();
-                    acts.extend(all.iter().map(|(bolt, does)| (bolt.clone(), act(does))));
+                    scripts.extend(all.iter().map(|(bolt, does)| (bolt.clone(), act(does))));
                 }
                 ("messageTimeoutSeconds", of) => timeout = of.as_u64().unwrap_or(timeout),
-                ("topology.max.spout.pending", of) => most = of.as_u64().unwrap_or(1) as usize,
-                ("topology.acker.executors", of) => acks = of.as_u64() != Some(0),
-                ("spoutEmitsFailedTuplesAgain", of) => again = of == &json!(true),
+                ("topology.max.spout.pending", of) => max_pending = of.as_u64().unwrap_or(1) as usize,
+                ("topology.acker.executors", of) => has_acker = of.as_u64() != Some(0),
+                ("spoutEmitsFailedTuplesAgain", of) => replays_failed = of == &json!(true),
                 (other, _) => return Err(format!("unknown parameter {other}")),
             }
         }
-        Ok(Play {
-            behind,
-            acts,
+        Ok(Replayer {
+            downstream,
+            scripts,
             timeout,
-            most,
-            acks,
-            again,
+            max_pending,
+            has_acker,
+            replays_failed,
             pending: PendingRecords::new(&[Root::new(Partition(0), 0)]),
             acker: Acker::new(),
             records: Vec::new(),
             held: BTreeMap::new(),
             waiting: Vec::new(),
-            edge: 0,
+            last_edge: 0,
             now: 0,
             after: -1,
-            resets: false,
+            has_timeout_reset: false,
             rows: Vec::new(),
         })
     }
 
-    /// All steps, and what time brings until the last recorded second.
-    fn all(&mut self, steps: &[Json], end: u64) -> Result<(), String> {
+    /// Runs all steps and message timeouts up to second `end`.
+    fn run_all(&mut self, steps: &[Json], end: u64) -> Result<(), String> {
         let mut steps = (0..).zip(steps).peekable();
         for now in 0..=end {
             self.now = now;
             if now > 0 && now.is_multiple_of(self.timeout) {
                 self.acker.rotate();
                 for root in self.pending.rotate() {
-                    self.tell("spoutFail", root);
+                    self.notify_spout("spoutFail", root);
                     self.emit_again(root)?;
                 }
-                self.ask()?;
+                self.poll_spout()?;
             }
-            while let Some((step, what)) = steps.next_if(|(_, what)| what["at"] == json!(now)) {
-                let values = match &what["emit"] {
+            while let Some((step, input)) = steps.next_if(|(_, what)| what["at"] == json!(now)) {
+                let values = match &input["emit"] {
                     Json::Array(all) => all.clone(),
                     one => vec![one.clone()],
                 };
                 let text = |value: &Json| value.as_str().unwrap_or_default().to_string();
                 let values = values.iter().map(text).collect();
-                self.waiting.push((values, step, what["messageId"] == json!(true)));
-                self.ask()?;
+                self.waiting.push((values, step, input["messageId"] == json!(true)));
+                self.poll_spout()?;
             }
         }
         Ok(())
     }
 
-    /// Asks the spout for tuples, as long as few enough are pending. One call may emit several.
-    fn ask(&mut self) -> Result<(), String> {
-        while !self.waiting.is_empty() && self.pending.under_way() < self.most {
-            let (values, step, followed) = self.waiting.remove(0);
+    /// Polls the spout while fewer than `max_pending` records are pending. One poll may emit
+    /// several tuples.
+    fn poll_spout(&mut self) -> Result<(), String> {
+        while !self.waiting.is_empty() && self.pending.in_flight_count() < self.max_pending {
+            let (values, step, is_tracked) = self.waiting.remove(0);
             self.after = step as i64;
             for value in values {
                 let root = Root::new(Partition(0), self.records.len() as u64);
                 self.records.push((value.clone(), step));
                 self.rows.push(json!({ "after": step, "at": self.now, "emit": value }));
-                if followed && self.acks {
+                if is_tracked && self.has_acker {
                     self.emit(root)?;
                     continue;
                 }
-                if followed {
-                    self.tell("spoutAck", root);
+                if is_tracked {
+                    self.notify_spout("spoutAck", root);
                 }
                 self.deliver("spout", &Tuple { value, edges: BTreeMap::new() })?;
             }
@@ -183,7 +186,7 @@ impl Play {
     }
 
     fn emit_again(&mut self, root: Root) -> Result<(), String> {
-        if !self.again {
+        if !self.replays_failed {
             return Ok(());
         }
         let value = &self.records[root.offset() as usize].0;
@@ -192,13 +195,13 @@ impl Play {
         self.emit(root)
     }
 
-    /// Emits a record whose tree is followed: one edge to each bolt.
+    /// Emits a tracked record, with one edge to each downstream bolt.
     fn emit(&mut self, root: Root) -> Result<(), String> {
-        let tree = (root, self.pending.emitted(root));
-        let bolts = self.behind.get("spout").cloned().unwrap_or_default();
+        let tree = (root, self.pending.on_emitted(root));
+        let bolts = self.downstream.get("spout").cloned().unwrap_or_default();
         let edges: Vec<u64> = bolts.iter().map(|_| self.new_edge()).collect();
         let verdict = self.acker.init(root, tree.1, edges.iter().fold(0, |all, edge| all ^ edge));
-        self.judge(tree, verdict);
+        self.on_verdict(tree, verdict);
         for (bolt, edge) in bolts.iter().zip(edges) {
             let value = self.records[root.offset() as usize].0.clone();
             self.execute(bolt, Tuple { value, edges: [(tree, edge)].into() })?;
@@ -207,21 +210,21 @@ impl Play {
     }
 
     fn new_edge(&mut self) -> u64 {
-        // Any numbers that no exclusive or of few others gives.
-        self.edge = self.edge.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(0x9e37_79b9);
-        self.edge
+        // Pseudo-random ids, so that no small set of them XORs to zero.
+        self.last_edge = self.last_edge.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(0x9e37_79b9);
+        self.last_edge
     }
 
     fn deliver(&mut self, from: &str, tuple: &Tuple) -> Result<(), String> {
-        let bolts = self.behind.get(from).cloned().unwrap_or_default();
+        let bolts = self.downstream.get(from).cloned().unwrap_or_default();
         bolts.iter().try_for_each(|bolt| self.execute(bolt, tuple.clone()))
     }
 
-    /// A bolt does what the case says of it, or of it and this value.
+    /// Runs a bolt's script for this tuple's value, or else the bolt's default script.
     fn execute(&mut self, bolt: &str, mut tuple: Tuple) -> Result<(), String> {
-        let of_value = self.acts.get(&format!("{bolt}/{}", tuple.value));
-        let does = of_value.or_else(|| self.acts.get(bolt)).cloned().unwrap_or_default();
-        for act in does.split(',').filter(|act| !act.is_empty()) {
+        let value_script = self.scripts.get(&format!("{bolt}/{}", tuple.value));
+        let script = value_script.or_else(|| self.scripts.get(bolt)).cloned().unwrap_or_default();
+        for act in script.split(',').filter(|act| !act.is_empty()) {
             let (act, value) = act.split_once(':').unwrap_or((act, ""));
             let value = value.to_string();
             match act {
@@ -246,14 +249,14 @@ impl Play {
                     let released = at.map(|at| held.remove(at));
                     released.iter().for_each(|tuple| self.ack(tuple));
                 }
-                "resetHeld" => self.resets = true,
+                "resetHeld" => self.has_timeout_reset = true,
                 other => return Err(format!("unknown act {other}")),
             }
         }
         Ok(())
     }
 
-    /// A new tuple in the trees of others: one edge in each.
+    /// Creates a tuple anchored to `anchors`, with a new edge in each of their trees.
     fn anchored(&mut self, value: String, anchors: &mut [&mut Tuple]) -> Tuple {
         let mut edges = BTreeMap::new();
         for anchor in anchors {
@@ -269,31 +272,31 @@ impl Play {
     fn ack(&mut self, tuple: &Tuple) {
         for (&tree, &edges) in &tuple.edges {
             let verdict = self.acker.ack(tree.0, tree.1, edges);
-            self.judge(tree, verdict);
+            self.on_verdict(tree, verdict);
         }
     }
 
     fn fail(&mut self, tuple: &Tuple) {
         for &tree in tuple.edges.keys() {
             let verdict = self.acker.fail(tree.0, tree.1);
-            self.judge(tree, verdict);
+            self.on_verdict(tree, verdict);
         }
     }
 
-    fn judge(&mut self, (root, number): (Root, u16), verdict: Option<TreeVerdict>) {
+    fn on_verdict(&mut self, (root, attempt): (Root, u16), verdict: Option<TreeVerdict>) {
         match verdict {
-            Some(TreeVerdict::Acked) if self.pending.acked(root, number) => {
-                self.tell("spoutAck", root)
+            Some(TreeVerdict::Acked) if self.pending.on_acked(root, attempt) => {
+                self.notify_spout("spoutAck", root)
             }
-            Some(TreeVerdict::Failed) if self.pending.failed(root, number) => {
-                self.tell("spoutFail", root);
+            Some(TreeVerdict::Failed) if self.pending.on_failed(root, attempt) => {
+                self.notify_spout("spoutFail", root);
             }
             _ => {}
         }
     }
 
-    fn tell(&mut self, what: &str, root: Root) {
+    fn notify_spout(&mut self, event: &str, root: Root) {
         let value = &self.records[root.offset() as usize].0;
-        self.rows.push(json!({ "after": self.after, "at": self.now, what: value }));
+        self.rows.push(json!({ "after": self.after, "at": self.now, event: value }));
     }
 }

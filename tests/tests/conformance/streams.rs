@@ -1,9 +1,9 @@
-//! Windows, tables and restarts against Kafka Streams: results, and which records are dropped.
+//! Compares windows, tables and restarts with Kafka Streams: the results and the dropped records.
 //!
-//! Windows, keyed state, timers and event time are the engine's; results and the states behind them
-//! go through its topics, so that these decide what a failure leaves. Changelogs are not compared:
-//! ours hold whole tasks. Event time begins anew with a window operator that is restarted, as in
-//! Kafka Streams; by default it does not here.
+//! The engine provides windows, keyed state, timers and event time. Results and state are written
+//! to the engine's topics, so the topics determine what survives a failure. Changelogs are not
+//! compared, because ours hold snapshots of whole tasks. A restarted window operator resets its
+//! event time, as in Kafka Streams; this is not the engine's default.
 
 use std::collections::VecDeque;
 
@@ -29,26 +29,26 @@ use operators::{Operator, operators};
 /// Kafka Streams keeps closed windows in segments of at least a minute.
 const RETENTION: Span = Span::secs(60);
 
-/// What Kafka Streams does and Stormglass does not.
+/// A behaviour of Kafka Streams that Stormglass deliberately lacks.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Quirk {
     None,
-    /// A changelog is read from where it can still hold open windows.
+    /// Only the part of the changelog that can hold open windows is restored.
     RestoresOpenWindows,
-    /// Calls at certain times are scheduled anew after a restart, and the first comes at once.
-    CallsAgain,
+    /// Punctuations are rescheduled after a restart, and the first fires immediately.
+    RepeatsPunctuation,
     /// No window begins before 1970.
     BeginsAtZero,
 }
 
-const RULES: [(Quirk, &str); 3] = [
+const DEVIATIONS: [(Quirk, &str); 3] = [
     (Quirk::RestoresOpenWindows, "a restored state has all that it had, also of closed windows"),
-    (Quirk::CallsAgain, "a timer that has fired does not fire again after a restart"),
+    (Quirk::RepeatsPunctuation, "a timer that has fired does not fire again after a restart"),
     (Quirk::BeginsAtZero, "windows begin at all multiples of their advance, also before 1970"),
 ];
 
 /// Whether a case was recorded from Kafka Streams.
-pub(crate) fn is_meant(folder: &str, system: &str) -> bool {
+pub(crate) fn handles_case(folder: &str, system: &str) -> bool {
     folder == "kafka-streams" || system.starts_with("Apache Kafka Streams ")
 }
 
@@ -56,8 +56,8 @@ pub(crate) fn run(case: &Json) -> Outcome {
     let play = |quirk| {
         let open = quirk == Quirk::RestoresOpenWindows;
         let retention = if open { Span::ZERO } else { RETENTION };
-        let mut play = Play::new(case, operators(&case["parameters"], retention)?, quirk);
-        Some(play.all().map_or_else(
+        let mut play = Replayer::new(case, operators(&case["parameters"], retention)?, quirk);
+        Some(play.run_all().map_or_else(
             |error| Some(format!("  {error}")),
             |()| difference(case, &play.rows, &play.dropped),
         ))
@@ -67,12 +67,12 @@ pub(crate) fn run(case: &Json) -> Outcome {
         Some(None) => return Outcome::Equal,
         Some(Some(difference)) => difference,
     };
-    let rule = RULES.iter().find(|(quirk, _)| play(*quirk) == Some(None));
-    rule.map_or(Outcome::Differs(difference), |(_, rule)| Outcome::OnPurpose(rule))
+    let rule = DEVIATIONS.iter().find(|(quirk, _)| play(*quirk) == Some(None));
+    rule.map_or(Outcome::Differs(difference), |(_, rule)| Outcome::DiffersByDesign(rule))
 }
 
 fn difference(case: &Json, rows: &[Json], dropped: &[usize]) -> Option<String> {
-    // Windows that close together come by key in Kafka Streams, and by its hash here.
+    // Windows that close together are ordered by key in Kafka Streams and by key hash here.
     let sorted = |rows: &[Json]| {
         let mut rows = rows.to_vec();
         if case["parameters"].get("window").is_some() {
@@ -85,26 +85,26 @@ fn difference(case: &Json, rows: &[Json], dropped: &[usize]) -> Option<String> {
     let list = |name: &str| case[name].as_array().map_or(&[][..], Vec::as_slice);
     let different = first_difference(list("input"), &sorted(list("output")), &sorted(rows));
     // Kafka Streams also counts records that are late for some of their windows only.
-    let counts = |step: &&Json| list("output").iter().any(|row| row["after"] == **step);
-    let recorded: Json = list("dropped").iter().filter(|step| !counts(step)).cloned().collect();
-    let lost = || format!("  dropped\n    recorded {recorded}\n    got      {dropped:?}");
-    different.or_else(|| (recorded != json!(dropped)).then(lost))
+    let has_output = |step: &&Json| list("output").iter().any(|row| row["after"] == **step);
+    let recorded: Json = list("dropped").iter().filter(|step| !has_output(step)).cloned().collect();
+    let describe_drops = || format!("  dropped\n    recorded {recorded}\n    got      {dropped:?}");
+    different.or_else(|| (recorded != json!(dropped)).then(describe_drops))
 }
 
-/// An application with one task and a broker.
-struct Play<'a> {
+/// Replays a case on an application with one task and a broker.
+struct Replayer<'a> {
     steps: &'a [Json],
     quirk: Quirk,
     operators: VecDeque<Operator>,
     topics: Topics,
     producer: TopicProducer,
     transactional: bool,
-    /// All states that the changelog names.
+    /// State snapshots. A changelog record holds an index into this list.
     states: Vec<Vec<HarnessSnapshot>>,
-    /// The first step that is not committed.
+    /// Index of the first uncommitted step.
     committed: usize,
-    /// How far the output was read.
-    read: u64,
+    /// Next offset to read from the output topic.
+    output_offset: u64,
     rows: Vec<Json>,
     dropped: Vec<usize>,
 }
@@ -112,7 +112,7 @@ struct Play<'a> {
 const OUTPUT: SmolStr = SmolStr::new_static("output");
 const CHANGELOG: SmolStr = SmolStr::new_static("changelog");
 
-impl<'a> Play<'a> {
+impl<'a> Replayer<'a> {
     fn new(case: &'a Json, operators: VecDeque<Operator>, quirk: Quirk) -> Self {
         let transactional = case["parameters"]["processing_guarantee"] == "exactly_once_v2";
         let mut topics = Topics::new(BrokerSettings::default());
@@ -122,7 +122,7 @@ impl<'a> Play<'a> {
         let id = if transactional { "application" } else { "" };
         let settings = ProducerSettings { transactional_id: id.into(), ..Default::default() };
         let states = vec![operators.iter().map(|of| of.task.snapshot()).collect()];
-        Play {
+        Replayer {
             steps: case["input"].as_array().map_or(&[][..], Vec::as_slice),
             quirk,
             operators,
@@ -131,23 +131,23 @@ impl<'a> Play<'a> {
             transactional,
             states,
             committed: 0,
-            read: 0,
+            output_offset: 0,
             rows: Vec::new(),
             dropped: Vec::new(),
         }
     }
 
-    fn all(&mut self) -> Result<(), String> {
+    fn run_all(&mut self) -> Result<(), String> {
         self.begin(true)?;
         let events = || self.steps.iter().filter_map(|step| step["event"].as_str());
         let commits = events().any(|event| event == "commit");
         // Until the application starts, records wait in their topic.
-        let mut runs = events().find(|event| ["start", "stop"].contains(event)) != Some("start");
+        let mut is_running = events().find(|event| ["start", "stop"].contains(event)) != Some("start");
         let mut failed = Vec::new();
         for (number, step) in self.steps.iter().enumerate() {
             match step["event"].as_str() {
-                // No operator here goes by the wall clock.
-                None if !runs || step.get("advance_wall_clock_ms").is_some() => {}
+                // None of these operators uses the wall clock.
+                None if !is_running || step.get("advance_wall_clock_ms").is_some() => {}
                 None => {
                     self.process(number)?;
                     let fails = step["value"].as_str().filter(|value| value.starts_with("fail"));
@@ -163,17 +163,17 @@ impl<'a> Play<'a> {
                 Some("commit") => self.commit(number + 1)?,
                 Some("stop") => {
                     self.commit(number + 1)?;
-                    runs = false;
+                    is_running = false;
                 }
                 Some("start") => {
                     self.resume(number)?;
                     self.commit(number + 1)?;
-                    runs = true;
+                    is_running = true;
                 }
                 Some(event) if event.starts_with("restart") => {
                     self.commit(number + 1)?;
                     self.restore()?;
-                    if self.quirk == Quirk::CallsAgain {
+                    if self.quirk == Quirk::RepeatsPunctuation {
                         let times = self.steps[..number].iter().map(|of| of["timestamp"].as_i64());
                         let now = Value::Int(times.max().flatten().unwrap_or_default());
                         let call = (Value::Null, now.as_int().unwrap_or_default(), now);
@@ -182,7 +182,7 @@ impl<'a> Play<'a> {
                 }
                 Some(event) => return Err(format!("unknown event `{event}`")),
             }
-            self.show(number)?;
+            self.collect_output(number)?;
         }
         Ok(())
     }
@@ -204,7 +204,7 @@ impl<'a> Play<'a> {
         self.begin(false)
     }
 
-    /// The task has failed at a step, and another one takes its place.
+    /// Aborts the transaction of a task that failed at step `number`, and resumes with a new task.
     fn fail(&mut self, number: usize) -> Result<(), String> {
         if self.transactional {
             self.producer.abort(&mut self.topics).map_err(|error| error.to_string())?;
@@ -213,12 +213,11 @@ impl<'a> Play<'a> {
         self.resume(number)
     }
 
-    /// A task begins with what the changelog has, and processes all records up to a step that are
-    /// not committed.
+    /// Restores from the changelog and reprocesses the uncommitted records up to step `number`.
     fn resume(&mut self, number: usize) -> Result<(), String> {
         self.restore()?;
-        let again = self.committed..=number;
-        again.filter(|at| self.steps[*at]["event"].is_null()).try_for_each(|at| self.process(at))
+        let uncommitted = self.committed..=number;
+        uncommitted.filter(|at| self.steps[*at]["event"].is_null()).try_for_each(|at| self.process(at))
     }
 
     fn send(&mut self, topic: SmolStr, value: &str) -> Result<(), String> {
@@ -229,7 +228,7 @@ impl<'a> Play<'a> {
         sent.map(|_| ()).map_err(|error| error.to_string())
     }
 
-    /// The values in a topic from an offset on, and where to continue.
+    /// Returns the committed values of a topic from offset `from`, and the next offset.
     fn fetch(&self, topic: SmolStr, from: u64) -> Result<(Vec<String>, u64), String> {
         let log = self.topics.log(&TopicPartition { topic, partition: 0 });
         let fetched = log.and_then(|log| log.fetch(from, Isolation::ReadCommitted, u64::MAX));
@@ -239,7 +238,7 @@ impl<'a> Play<'a> {
         Ok((values.collect(), next))
     }
 
-    /// The operators start anew with the last state in the changelog.
+    /// Restores the operators from the last state in the changelog.
     fn restore(&mut self) -> Result<(), String> {
         let (values, _) = self.fetch(CHANGELOG, 0)?;
         let last = values.last().and_then(|number| number.parse::<usize>().ok()).unwrap_or(0);
@@ -249,10 +248,10 @@ impl<'a> Play<'a> {
         Ok(())
     }
 
-    /// Reads what is new in the output.
-    fn show(&mut self, number: usize) -> Result<(), String> {
-        let (values, next) = self.fetch(OUTPUT, self.read)?;
-        self.read = next;
+    /// Collects the new records of the output topic.
+    fn collect_output(&mut self, number: usize) -> Result<(), String> {
+        let (values, next) = self.fetch(OUTPUT, self.output_offset)?;
+        self.output_offset = next;
         for value in values {
             let mut row: Json = serde_json::from_str(&value).map_err(|error| error.to_string())?;
             row["after"] = json!(number);
@@ -264,7 +263,7 @@ impl<'a> Play<'a> {
         Ok(())
     }
 
-    /// A record goes through all operators.
+    /// Passes the record of a step through all operators.
     fn process(&mut self, number: usize) -> Result<(), String> {
         let step = &self.steps[number];
         let time = step["timestamp"].as_i64().ok_or_else(|| format!("unknown step {step}"))?;

@@ -1,6 +1,7 @@
-//! Bytes of Apache Thrift: values in words, and what its protocols make of them.
+//! Compares encodings with Apache Thrift's. A case describes a value in text and records its bytes
+//! in each protocol.
 //!
-//! Libraries differ in the order of sets and maps; ours is that of the Rust library, which sorts.
+//! Thrift libraries order sets and maps differently. We follow the Rust library, which sorts them.
 
 use std::fmt::Write;
 
@@ -15,11 +16,11 @@ mod library;
 mod text;
 mod tree;
 
-use text::Text;
-use tree::{read_again, write_struct};
+use text::ValueParser;
+use tree::{assert_round_trip, write_struct};
 
 /// Whether a case is from Thrift.
-pub(crate) fn is_meant(folder: &str, system: &str) -> bool {
+pub(crate) fn handles_case(folder: &str, system: &str) -> bool {
     folder == "thrift" || system.starts_with("Apache Thrift")
 }
 
@@ -28,14 +29,14 @@ pub(crate) fn run(case: &Json) -> Outcome {
     for (at, step) in steps.iter().enumerate() {
         let (step, seen) = (step.as_str().unwrap_or_default(), &case["seen"][at]);
         let recorded = seen["rust"].as_str().or(seen.as_str()).unwrap_or_default();
-        let what = case["what"].as_str().unwrap_or_default();
+        let description = case["what"].as_str().unwrap_or_default();
         let bytes = match step {
             _ if !step.starts_with("write ") => return Outcome::NotRun("reading"),
-            _ if step.contains("compact") => written::<CompactProtocol>(what),
-            _ if what.starts_with("message") && !step.contains("(strict)") => {
+            _ if step.contains("compact") => encode::<CompactProtocol>(description),
+            _ if description.starts_with("message") && !step.contains("(strict)") => {
                 return Outcome::NotRun("messages without a version");
             }
-            _ => written::<BinaryProtocol>(what),
+            _ => encode::<BinaryProtocol>(description),
         };
         let got = match bytes {
             Ok(bytes) => hexadecimal(&bytes),
@@ -55,12 +56,12 @@ fn hexadecimal(bytes: &[u8]) -> String {
     })
 }
 
-/// What a protocol writes for a struct or a message; reading it back gives the same.
-fn written<P: ThriftProtocol>(what: &str) -> Result<Vec<u8>, String> {
+/// Encodes the described struct or message, and checks that it survives a round trip.
+fn encode<P: ThriftProtocol>(description: &str) -> Result<Vec<u8>, String> {
     let mut bytes = Vec::new();
-    if let Some(message) = what.strip_prefix("message:") {
-        let (kind, name, number) = message_of(message).ok_or(format!("what is {what}"))?;
-        let message = ThriftMessage { kind, name: &name, number };
+    if let Some(message) = description.strip_prefix("message:") {
+        let (kind, name, number) = parse_message(message).ok_or(format!("what is {description}"))?;
+        let message = ThriftMessage { kind, name: &name, sequence_id: number };
         P::write_message(&message, &mut bytes);
         let mut rest = &bytes[..];
         assert_eq!(P::read_message(&mut rest), Some(message));
@@ -68,14 +69,14 @@ fn written<P: ThriftProtocol>(what: &str) -> Result<Vec<u8>, String> {
         write_struct::<P>(&[], &mut bytes);
         return Ok(bytes);
     }
-    let fields = Text::new(what).structure()?;
+    let fields = ValueParser::new(description).structure()?;
     write_struct::<P>(&fields, &mut bytes);
-    read_again::<P>(&bytes);
+    assert_round_trip::<P>(&bytes);
     Ok(bytes)
 }
 
-/// `call "ping", sequence number 1, arguments an empty struct`
-fn message_of(text: &str) -> Option<(ThriftMessageKind, String, i32)> {
+/// Parses `call "ping", sequence number 1, arguments an empty struct`.
+fn parse_message(text: &str) -> Option<(ThriftMessageKind, String, i32)> {
     let (kind, rest) = text.trim().split_once(' ')?;
     let kind = match kind {
         "call" => ThriftMessageKind::Call,

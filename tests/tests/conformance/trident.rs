@@ -1,7 +1,7 @@
-//! Micro-batches against Trident's: what each attempt of a batch reads, stores and gives out.
+//! Compares micro-batches with Trident's: the rows that each batch attempt reads, stores and emits.
 //!
-//! Batches, spouts, tables and aggregates are the engine's. A case does not say which topology it
-//! is from: the names in its output do, and how many values they have.
+//! The engine provides batches, spouts, tables and aggregates. A case does not name its topology,
+//! so that is inferred from the field names in the output and their numbers of values.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,56 +15,57 @@ mod batches;
 mod columns;
 mod records;
 
-/// Where Stormglass differs: see [`BatchTable::take_back`].
-const TAKES_BACK: &str = "a new attempt of a batch first takes back what the one before has stored";
+/// Intended deviation from Trident: see [`BatchTable::take_back`].
+const UNDO_RULE: &str = "a new attempt of a batch first takes back what the one before has stored";
 
-/// What the rows of a case can tell of.
+/// Supported field names in the output rows of a case.
 #[rustfmt::skip]
-const KNOWN: [&str; 23] = [
+const KNOWN_FIELDS: [&str; 23] = [
     "after", "aggregates", "attempt", "batch", "count", "emits", "error", "fails", "max", "min",
     "new", "newValues", "partition", "query", "returns", "spoutAck", "spoutEmits", "spoutFail",
     "stored", "stores", "sum", "update", "value",
 ];
 
 /// Whether a case was recorded from Trident.
-pub(crate) fn is_meant(folder: &str, _: &str) -> bool {
+pub(crate) fn handles_case(folder: &str, _: &str) -> bool {
     folder == "trident"
 }
 
 pub(crate) fn run(case: &Json) -> Outcome {
-    let columns = names(case);
-    if !columns.iter().all(|name| KNOWN.contains(name)) {
+    let columns = output_fields(case);
+    if !columns.iter().all(|name| KNOWN_FIELDS.contains(name)) {
         return Outcome::NotRun("windows, joins and further operators of Trident");
     }
-    let play = |takes_back| {
+    let play = |undoes_attempts| {
         let output = match &case["parameters"]["spout"] {
-            _ if case["input"][0].get("batch").is_some() => states(case),
-            Json::String(spout) if spout.starts_with("ordinary") => records::play(case),
-            _ if case["parameters"].get("maxSpoutPending").is_some() => batches::several(case),
-            _ => batches::play(case, takes_back),
+            _ if case["input"][0].get("batch").is_some() => replay_table_calls(case),
+            Json::String(spout) if spout.starts_with("ordinary") => records::replay(case),
+            _ if case["parameters"].get("maxSpoutPending").is_some() => batches::replay_pipelined(case),
+            _ => batches::replay(case, undoes_attempts),
         };
         output.map_or_else(|unknown| Some(format!("  {unknown}")), |rows| difference(case, &rows))
     };
     match play(true) {
         None => Outcome::Equal,
-        Some(_) if play(false).is_none() => Outcome::OnPurpose(TAKES_BACK),
+        Some(_) if play(false).is_none() => Outcome::DiffersByDesign(UNDO_RULE),
         Some(difference) => Outcome::Differs(difference),
     }
 }
 
-/// What the rows of a case's output tell of.
-fn names(case: &Json) -> BTreeSet<&str> {
+/// Returns the field names that occur in a case's output rows.
+fn output_fields(case: &Json) -> BTreeSet<&str> {
     let rows = case["output"].as_array().into_iter().flatten().filter_map(Json::as_object);
     rows.flat_map(|row| row.keys().map(String::as_str)).collect()
 }
 
-/// The first difference, also in the lists that stand beside the output.
+/// Returns the first difference in the output or in the lists `emitted`, `processed` and
+/// `committed`.
 fn difference(case: &Json, rows: &[Json]) -> Option<String> {
     let input = case["input"].as_array().map_or(&[][..], Vec::as_slice);
     let lists = ["emitted", "processed", "committed"].map(|name| case[name].as_array());
     let recorded = case["output"].as_array().into_iter().chain(lists.into_iter().flatten());
     let recorded: Vec<Json> = recorded.flatten().cloned().collect();
-    // Several tasks or sources make the rows of a batch side by side.
+    // Several tasks or sources produce the rows of a batch concurrently, in any order.
     if case["note"].as_str().is_some_and(|note| note.contains("sorted")) {
         let sorted = |rows: &[Json]| {
             let mut rows = rows.to_vec();
@@ -87,7 +88,7 @@ fn kind(case: &Json) -> TableKind {
     }
 }
 
-/// A row as the table keeps it.
+/// Converts a stored row to the format of the recording.
 fn stored(kind: TableKind, row: &BatchRow<i64>) -> Json {
     let (txid, value) = (row.txid.0, row.value);
     match kind {
@@ -97,8 +98,8 @@ fn stored(kind: TableKind, row: &BatchRow<i64>) -> Json {
     }
 }
 
-/// Calls of a table alone.
-fn states(case: &Json) -> Result<Vec<Json>, String> {
+/// Replays a case that calls a table directly, without a topology.
+fn replay_table_calls(case: &Json) -> Result<Vec<Json>, String> {
     let (kind, mut rows) = (kind(case), Vec::new());
     let mut table: BatchTable<&str, i64> = BatchTable::new(kind);
     for (after, step) in case["input"].as_array().into_iter().flatten().enumerate() {

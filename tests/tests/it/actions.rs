@@ -1,4 +1,5 @@
-//! Every action of the table: as a person writes it, as a plan keeps it, and as a run feels it.
+//! Tests every fault action: parsing from TOML, the round trip through a plan, and its effect on a
+//! run.
 
 use std::sync::Arc;
 
@@ -8,8 +9,8 @@ use stormglass_scenarios::outcome::Verdict;
 use stormglass_scenarios::run::Setup;
 use stormglass_topologies::Registry;
 
-/// Ways to write an action. A new one asks for its own here.
-fn written(kind: ActionKind) -> &'static [&'static str] {
+/// Returns TOML examples of an action. The exhaustive match forces an entry for each new action.
+fn examples(kind: ActionKind) -> &'static [&'static str] {
     match kind {
         ActionKind::Crash => &[
             "{ who = 'worker-of:count' }",
@@ -131,8 +132,8 @@ fn written(kind: ActionKind) -> &'static [&'static str] {
     }
 }
 
-/// A small cluster with three of what there may be three of, and one fault. Stores are read when a
-/// worker starts again: so one does.
+/// Builds a small cluster with three coordinators, racks and stores, and one fault. Stores are read
+/// only when a worker restarts, so read faults also crash workers.
 fn scenario(kind: ActionKind, action: &str) -> Arc<Scenario> {
     let wire = if kind == ActionKind::Tamper { "wire.thrift = 'compact'\n" } else { "" };
     let text = format!(
@@ -157,7 +158,7 @@ fn setup(scenario: &Arc<Scenario>, seed: u64) -> Setup {
 #[test]
 fn every_action_goes_from_text_to_plan_and_back() {
     for &kind in ActionKind::ALL {
-        for action in written(kind) {
+        for action in examples(kind) {
             let scenario = scenario(kind, action);
             assert_eq!(scenario.faults[0].action.kind(), kind);
             for seed in 0..2 {
@@ -173,8 +174,8 @@ fn every_action_goes_from_text_to_plan_and_back() {
     }
 }
 
-/// Runs one fault and sees that it hit.
-fn struck(kind: ActionKind, action: &str) -> Result<(), String> {
+/// Runs one fault and checks that it took effect and that all invariants hold.
+fn check_action(kind: ActionKind, action: &str) -> Result<(), String> {
     let outcome = setup(&scenario(kind, action), 1).run();
     let fault = &outcome.faults[0];
     match &outcome.verdict {
@@ -186,7 +187,7 @@ fn struck(kind: ActionKind, action: &str) -> Result<(), String> {
 
 #[test]
 fn a_cluster_survives_every_action_and_feels_it() {
-    let runs = ActionKind::ALL.iter().flat_map(|kind| written(*kind).iter().map(|a| (*kind, a)));
-    let failed: Vec<String> = runs.filter_map(|(kind, a)| struck(kind, a).err()).collect();
+    let runs = ActionKind::ALL.iter().flat_map(|kind| examples(*kind).iter().map(|a| (*kind, a)));
+    let failed: Vec<String> = runs.filter_map(|(kind, a)| check_action(kind, a).err()).collect();
     assert!(failed.is_empty(), "{}", failed.join("\n"));
 }

@@ -14,8 +14,8 @@ use stormglass_tests::runs::{assert_holds, setup_with};
 use stormglass_topologies::Registry;
 use stormglass_topologies::words::{COUNT, Count, Words};
 
-/// Emits each word with the partition that it came from, until it has come three times. The rest
-/// depends on which partition is read first.
+/// Emits the first three occurrences of each word with their partitions, so its output depends on
+/// which partition is read first.
 #[derive(Clone, Debug)]
 struct FirstThree;
 
@@ -34,7 +34,7 @@ impl Bolt for FirstThree {
     }
 }
 
-fn declared(bolt: impl Bolt + 'static) -> TopologyBuilder {
+fn commutative_topology(bolt: impl Bolt + 'static) -> TopologyBuilder {
     let mut builder = TopologyBuilder::new("any-order");
     builder.spout("words", Words, 2);
     builder.bolt("by-word", bolt, 2).fields("words", &["word"]);
@@ -57,13 +57,13 @@ fn run(topology: fn() -> TopologyBuilder, sink: &str) -> RunOutcome {
 #[test]
 fn results_of_any_order_hold() {
     for sink in ["transactional", "idempotent"] {
-        assert_holds(&run(|| declared(Count), sink));
+        assert_holds(&run(|| commutative_topology(Count), sink));
     }
 }
 
 #[test]
 fn results_that_depend_on_the_order_are_found() {
-    let outcome = run(|| declared(FirstThree), "transactional");
+    let outcome = run(|| commutative_topology(FirstThree), "transactional");
     let [violation] = outcome.violations() else { panic!("{:#?}", outcome.verdict) };
     assert_eq!(violation.subject.to_string(), "publish");
     let Finding::OutputsDependOnOrder { outputs, example, .. } = &violation.finding else {

@@ -1,11 +1,12 @@
-//! Checkpoints that block no channel: less is claimed, and the run shows how much less.
+//! At-least-once checkpoints, which block no channel. Runs report the duplicates that this weaker
+//! guarantee allows.
 
 use stormglass_engine::planted::PlantedBug;
 use stormglass_format::catalog;
 use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 
-/// Barriers that arrive far apart, so that tuples pass between them.
+/// Settings under which barriers arrive far apart, so that tuples pass between them.
 const SETTINGS: [&str; 7] = [
     "guarantee=at-least-once",
     "checkpoint.mode=at-least-once",
@@ -19,20 +20,20 @@ const SETTINGS: [&str; 7] = [
 #[test]
 fn crashes_show_duplicates_and_never_a_loss() {
     let scenario = scenario("word-count", &SETTINGS);
-    let mut twice = 0;
+    let mut with_duplicates = 0;
     for seed in 0..8 {
         let outcome = setup(&scenario, seed).run();
         assert_holds(&outcome);
         assert!(outcome.effective_faults() > 0 && !outcome.restarts.is_empty());
-        twice += u32::from(outcome.duplicates.updates > 0 && outcome.duplicates.outputs > 0);
+        with_duplicates += u32::from(outcome.duplicates.updates > 0 && outcome.duplicates.outputs > 0);
     }
-    assert!(twice >= 2, "{twice} of 8 seeds showed what the mode cannot keep");
+    assert!(with_duplicates >= 2, "{with_duplicates} of 8 seeds showed what the mode cannot keep");
 }
 
 #[test]
 fn without_barriers_between_them_tuples_count_once() {
-    let exactly = SETTINGS.iter().filter(|setting| !setting.starts_with("checkpoint.mode"));
-    let scenario = scenario("word-count", &exactly.copied().collect::<Vec<_>>());
+    let exactly_once = SETTINGS.iter().filter(|setting| !setting.starts_with("checkpoint.mode"));
+    let scenario = scenario("word-count", &exactly_once.copied().collect::<Vec<_>>());
     let outcome = setup(&scenario, 0).run();
     assert_holds(&outcome);
     assert_eq!(outcome.duplicates, Default::default(), "the claim is less than what is kept");
@@ -51,17 +52,17 @@ fn a_loss_is_noticed_though_nobody_expects_values() {
 
 #[test]
 fn the_mode_does_not_go_with_the_claim_of_exactly_once() {
-    let mistake = |settings: &[&str]| {
+    let error_text = |settings: &[&str]| {
         catalog::load("word-count", settings).expect_err("it makes no sense").to_string()
     };
-    let text = mistake(&["checkpoint.mode=at-least-once"]);
+    let text = error_text(&["checkpoint.mode=at-least-once"]);
     assert!(text.contains("set guarantee = \"at-least-once\""), "{text}");
-    let text = mistake(&[
+    let text = error_text(&[
         "guarantee=at-least-once",
         "checkpoint.mode=at-least-once",
         "checkpoint.alignment=unaligned",
     ]);
     assert!(text.contains("set checkpoint.mode = \"exactly-once\""), "{text}");
-    let text = mistake(&["checkpoint.aligned-timeout=1s"]);
+    let text = error_text(&["checkpoint.aligned-timeout=1s"]);
     assert!(text.contains("set checkpoint.alignment = \"unaligned\""), "{text}");
 }

@@ -1,12 +1,12 @@
-//! State backends: whatever keeps the state, every law holds, and a task takes from its machine's
-//! disk only what the checkpoint holds.
+//! State backends: all invariants hold with every backend, and a task restores from its local disk
+//! only the state that the checkpoint contains.
 
 use std::collections::BTreeMap;
 
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_tests::runs::{assert_clones_share_its_future, assert_holds, scenario, setup};
 
-/// Many short checkpoints, and machines that lose their power in the middle of them.
+/// Returns settings for frequent checkpoints with the given backend.
 fn settings(backend: &str, incremental: bool) -> Vec<String> {
     let more = [format!("state.backend={backend}"), format!("state.incremental={incremental}")];
     let settings = ["input.words.count=12000", "checkpoint.interval=500ms"];
@@ -27,7 +27,7 @@ fn every_backend_holds() {
             for seed in 0..2 {
                 let outcome = run(backend, incremental, seed);
                 assert_holds(&outcome);
-                add(&mut reached, &outcome);
+                add_probe_hits(&mut reached, &outcome);
             }
             let local = matches!(backend, "log" | "embedded");
             assert_eq!(reached["local-state-taken"] > 0, local, "{backend}");
@@ -36,13 +36,14 @@ fn every_backend_holds() {
     }
 }
 
-fn add(reached: &mut BTreeMap<&'static str, u64>, outcome: &RunOutcome) {
+fn add_probe_hits(reached: &mut BTreeMap<&'static str, u64>, outcome: &RunOutcome) {
     for (name, hits) in &outcome.probes {
         *reached.entry(name).or_default() += hits;
     }
 }
 
-/// What is found after a power cut is of the very cut to restore, or it is not taken.
+/// After a power loss, local state is used only if it belongs to exactly the checkpoint being
+/// restored.
 #[test]
 fn local_stores_survive_power_cuts_or_are_refused() {
     for backend in ["log", "embedded"] {
@@ -51,11 +52,11 @@ fn local_stores_survive_power_cuts_or_are_refused() {
         for seed in 0..5 {
             let outcome = setup(&scenario, seed).run();
             assert_holds(&outcome);
-            add(&mut reached, &outcome);
+            add_probe_hits(&mut reached, &outcome);
         }
         assert!(reached["local-state-taken"] > 0, "{backend}: {reached:?}");
-        // A log gives back any cut that it holds; an embedded store is at the last one, which may
-        // be of a checkpoint that never was complete.
+        // The log backend can restore any checkpoint that it holds. The embedded store has only its
+        // latest snapshot, whose checkpoint may never have completed.
         let refused = reached["local-state-refused"] > 0;
         assert_eq!(refused, backend == "embedded", "{backend}: {reached:?}");
     }

@@ -1,8 +1,8 @@
-//! What an application may hand in and a run must survive: rows that are no rows, files that are
-//! none, scenarios built in Rust that make no sense, faults that find nobody. Each gets a counted
-//! dead letter, one clear error or an honest verdict; never a panic, never silence.
+//! Bad input that a run must survive: malformed rows, empty files, invalid scenarios built in Rust,
+//! and faults without a target. Each must produce a counted dead letter, one clear error or a
+//! truthful verdict, and never a panic or silence.
 //!
-//! What a scenario's text may get wrong is tested beside its parser, plans and cases beside theirs.
+//! Errors in scenario text, plans and cases are tested next to their parsers.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::tuple::Tuple;
 use stormglass_format::catalog;
 use stormglass_format::scenario::{
-    ActionSpec, EventKind, FaultSpec, On, Scenario, Target, Time, TriggerEvent,
+    ActionSpec, EventKind, FaultSpec, EventTrigger, Scenario, Target, Time, TriggerEvent,
 };
 use stormglass_format::units::{Bandwidth, Between, Share};
 use stormglass_scenarios::checkers::finding::{Finding, Name, Subject};
@@ -24,7 +24,7 @@ use stormglass_tests::runs::{assert_holds, scenario, setup, setup_with, short};
 use stormglass_topologies::Registry;
 use stormglass_topologies::words::Words;
 
-/// Runs the flights through the catalog's storm with a file of one's own in their place.
+/// Runs the `flight-delays` scenario, including its faults, with `text` as the CSV file.
 fn run_file(text: &str) -> Result<RunOutcome, String> {
     let rows = text.lines().count().max(2) - 1;
     let limit = format!("input.csv.limit={rows}");
@@ -35,22 +35,22 @@ fn run_file(text: &str) -> Result<RunOutcome, String> {
 }
 
 #[test]
-fn rows_that_are_none_become_dead_letters_through_all_faults() {
+fn malformed_rows_become_dead_letters_despite_faults() {
     let file = catalog::file("flights.csv").unwrap();
     let bad = ["", ",,,,", "2001-01-31T16:40,FLL,ISP,late,1093", "\u{1F327}", "a,b,c,d,e,f,g"];
     let mut text = String::new();
-    let mut dead = 0;
+    let mut malformed = 0;
     for (n, line) in file.lines().take(4_001).enumerate() {
         let row = if n > 0 && n % 7 == 0 { bad[n / 7 % bad.len()] } else { line };
-        dead += u64::from(row != line);
+        malformed += u64::from(row != line);
         text += row;
         text += "\n";
     }
     let outcome = run_file(&text).unwrap();
     assert_holds(&outcome);
-    assert_eq!(dead, 571);
-    assert_eq!(outcome.published["dead-letters"], dead, "each is counted once, replayed or not");
-    assert_eq!(outcome.published["publish"], 2 * (4_000 - dead));
+    assert_eq!(malformed, 571);
+    assert_eq!(outcome.published["dead-letters"], malformed, "each is counted once, replayed or not");
+    assert_eq!(outcome.published["publish"], 2 * (4_000 - malformed));
     assert!(!outcome.restarts.is_empty() && outcome.flow.replayed > 0);
 }
 
@@ -72,7 +72,7 @@ fn a_file_without_a_row_is_refused() {
 }
 
 #[test]
-fn a_very_long_row_and_a_single_row_are_rows() {
+fn a_very_long_row_and_a_single_row_are_accepted() {
     let long = format!("header\n{}\n", "x".repeat(1 << 20));
     for text in ["header\nSAN\n", long.as_str()] {
         let calm = Scenario { faults: vec![], ..(*scenario("flight-delays", &[])).clone() };
@@ -84,12 +84,12 @@ fn a_very_long_row_and_a_single_row_are_rows() {
     }
 }
 
-/// What the answer must say, and the mistake.
-type Mistake = (&'static str, fn(&mut Scenario));
+/// Expected text of the error, and the change that makes the scenario invalid.
+type InvalidEdit = (&'static str, fn(&mut Scenario));
 
 #[test]
 fn a_scenario_built_in_rust_is_checked() {
-    let mistakes: &[Mistake] = &[
+    let edits: &[InvalidEdit] = &[
         ("at least 1 worker", |s| s.cluster.workers = 0),
         ("at least 1 slot", |s| s.cluster.slots = 0),
         ("at least 1 core", |s| s.cluster.cores = 0),
@@ -113,46 +113,46 @@ fn a_scenario_built_in_rust_is_checked() {
             s.topology.parallelism.insert("count".to_string(), 0);
         }),
     ];
-    let sound = scenario("word-count", short("word-count"));
-    for (says, make) in mistakes {
-        let mut wrong = (*sound).clone();
-        make(&mut wrong);
-        let checked = wrong.check().and_then(|()| wrong.topology(&Registry::default()));
-        let problem = checked.map(|_| ()).expect_err(says).to_string();
-        assert!(problem.contains(says), "{says:?} is not in: {problem}");
+    let valid = scenario("word-count", short("word-count"));
+    for (expected, edit) in edits {
+        let mut invalid = (*valid).clone();
+        edit(&mut invalid);
+        let checked = invalid.check().and_then(|()| invalid.topology(&Registry::default()));
+        let problem = checked.map(|_| ()).expect_err(expected).to_string();
+        assert!(problem.contains(expected), "{expected:?} is not in: {problem}");
     }
 }
 
 #[test]
-fn a_fault_that_finds_nobody_is_told_and_disturbs_nothing() {
+fn faults_without_a_trigger_or_target_are_reported() {
     let calm =
         Scenario { faults: vec![], ..(*scenario("word-count", short("word-count"))).clone() };
-    let mut never = calm.clone();
+    let mut never_fires = calm.clone();
     let crash = ActionSpec::Crash { down: None };
-    never.faults.push(FaultSpec::once(
-        On::new(TriggerEvent::Seen(EventKind::CheckpointAborted), Between::just(1_000)),
+    never_fires.faults.push(FaultSpec::once(
+        EventTrigger::new(TriggerEvent::Observed(EventKind::CheckpointAborted), Between::just(1_000)),
         crash.clone(),
         Target::WorkerOf("count".to_string()),
     ));
-    let outcome = setup(&never.into(), 1).run();
+    let outcome = setup(&never_fires.into(), 1).run();
     let unjudged = outcome.unjudged().unwrap_or_else(|| panic!("{:?}", outcome.verdict));
     assert_eq!(*unjudged, Unjudged::vacuous());
     assert_eq!(outcome.faults[0].at, None);
     assert!(outcome.is_vacuous());
 
-    let mut nobody = calm;
+    let mut no_target = calm;
     let target = Target::WorkerOf("no-such-component".to_string());
-    nobody.faults.push(FaultSpec::once(Time::Storm, crash, target));
-    let nobody = Setup::new(&nobody.into(), &Registry::default(), &catalog::file, 1);
-    let problem = nobody.map(|_| ()).expect_err("there is no such component").to_string();
+    no_target.faults.push(FaultSpec::once(Time::Storm, crash, target));
+    let result = Setup::new(&no_target.into(), &Registry::default(), &catalog::file, 1);
+    let problem = result.map(|_| ()).expect_err("there is no such component").to_string();
     assert!(problem.contains("no-such-component"), "{problem}");
 }
 
 /// Emits on a stream that it has not declared.
 #[derive(Clone, Debug)]
-struct Careless;
+struct UndeclaredEmitter;
 
-impl Bolt for Careless {
+impl Bolt for UndeclaredEmitter {
     fn declare(&self, declarer: &mut Declarer) {
         declarer.stream(&["word"]);
     }
@@ -162,10 +162,10 @@ impl Bolt for Careless {
     }
 }
 
-fn careless() -> TopologyBuilder {
+fn undeclared_stream_topology() -> TopologyBuilder {
     let mut builder = TopologyBuilder::new("careless");
     builder.spout("words", Words, 1);
-    builder.bolt("careless", Careless, 1).shuffle("words");
+    builder.bolt("careless", UndeclaredEmitter, 1).shuffle("words");
     builder.sink("publish", 1).shuffle("careless");
     builder
 }
@@ -176,7 +176,7 @@ fn a_bolt_that_emits_on_a_stream_it_has_not_declared_is_named() {
     calm.faults.clear();
     calm.topology.name = "careless".to_string();
     calm.topology.parallelism.clear();
-    let registry = Registry::default().with("careless", careless);
+    let registry = Registry::default().with("careless", undeclared_stream_topology);
     let outcome = setup_with(&calm.into(), &registry, 1).run();
     let [violation, ..] = outcome.violations() else { panic!("{:?}", outcome.verdict) };
     assert_eq!(violation.subject, Subject::Component(Name("careless".to_string())));

@@ -1,5 +1,5 @@
-//! What differs between machines or runs is out of reach of the simulated crates: the fences are
-//! where they should be, and they hold.
+//! Checks that the simulated crates cannot use nondeterministic APIs: the `no_std` attributes and
+//! clippy bans are in place and effective.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -19,7 +19,7 @@ fn read(path: impl AsRef<Path>) -> String {
 #[test]
 fn the_simulated_crates_have_one_list() {
     let [sim, engine, scenarios] =
-        SIMULATED.map(|room| read(root().join(room).join("clippy.toml")));
+        SIMULATED.map(|krate| read(root().join(krate).join("clippy.toml")));
     assert_eq!(sim, engine, "the lists of sim and engine differ");
     assert_eq!(sim, scenarios, "the lists of sim and scenarios differ");
 }
@@ -41,8 +41,8 @@ fn the_lists_are_denied_and_not_only_warned_of() {
     }
 }
 
-/// Whether a crate has no standard library outside of its tests.
-fn is_fenced(lib: &str) -> bool {
+/// Whether a crate is `no_std` outside of its tests.
+fn is_no_std(lib: &str) -> bool {
     let code = code(lib);
     let lines: Vec<&str> = code.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
     let std = lines.iter().position(|line| line.contains("extern crate std"));
@@ -52,21 +52,22 @@ fn is_fenced(lib: &str) -> bool {
 
 #[test]
 fn sim_and_engine_have_no_standard_library() {
-    for room in ["sim", "engine"] {
-        assert!(is_fenced(&read(root().join(room).join("src/lib.rs"))), "{room} is not no_std");
+    for krate in ["sim", "engine"] {
+        assert!(is_no_std(&read(root().join(krate).join("src/lib.rs"))), "{krate} is not no_std");
     }
-    for open in [
+    for source in [
         "//! #![no_std]\nextern crate alloc;",
         "#![no_std]\nextern crate std;",
         "#![no_std]\n#[cfg(feature = \"std\")]\nextern crate std;",
         "#![cfg_attr(not(test), no_std)]",
     ] {
-        assert!(!is_fenced(open), "{open} passes for a fence");
+        assert!(!is_no_std(source), "{source} passes for a fence");
     }
 }
 
-/// The entries of the list, but for those of crates that may not be there.
-fn entries() -> BTreeSet<String> {
+/// Returns the banned paths in `clippy.toml`, except those of `rand`, which may not be a
+/// dependency.
+fn banned_paths() -> BTreeSet<String> {
     let list = read(root().join("sim/clippy.toml"));
     let paths = list.lines().filter_map(|line| line.split_once("path = \"")?.1.split('"').next());
     paths.filter(|path| !path.starts_with("rand::")).map(str::to_string).collect()
@@ -76,20 +77,20 @@ fn entries() -> BTreeSet<String> {
 fn every_entry_has_a_line_that_must_be_refused() {
     let fixture = read(Path::new(FIXTURE).join("src/lib.rs"));
     let planted = fixture.lines().filter_map(|line| Some(line.split_once("// banned: ")?.1));
-    assert_eq!(planted.map(str::to_string).collect::<BTreeSet<_>>(), entries());
+    assert_eq!(planted.map(str::to_string).collect::<BTreeSet<_>>(), banned_paths());
 }
 
-/// The fixture beside the list, where clippy finds both and can leave what it builds.
-fn planted_crate() -> PathBuf {
-    let place = Path::new(env!("CARGO_TARGET_TMPDIR")).join("banned");
-    fs::create_dir_all(place.join("src")).unwrap();
+/// Copies the fixture crate and the ban list into a scratch folder in which clippy can build.
+fn prepare_fixture() -> PathBuf {
+    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("banned");
+    fs::create_dir_all(dir.join("src")).unwrap();
     for file in ["Cargo.toml", "src/lib.rs"] {
-        fs::write(place.join(file), read(Path::new(FIXTURE).join(file))).unwrap();
+        fs::write(dir.join(file), read(Path::new(FIXTURE).join(file))).unwrap();
     }
-    // A file that is older than the last build would not be looked at again.
-    let _ = fs::remove_dir_all(place.join("target"));
-    fs::write(place.join("clippy.toml"), read(root().join("sim/clippy.toml"))).unwrap();
-    place
+    // Force a rebuild: cargo skips files that are older than the last build.
+    let _ = fs::remove_dir_all(dir.join("target"));
+    fs::write(dir.join("clippy.toml"), read(root().join("sim/clippy.toml"))).unwrap();
+    dir
 }
 
 #[test]
@@ -100,16 +101,16 @@ fn clippy_refuses_every_entry_and_nothing_else() {
         println!("clippy is not installed: whether it refuses what it should is not tested");
         return;
     }
-    let place = planted_crate();
+    let dir = prepare_fixture();
     let output = cargo()
-        .current_dir(&place)
+        .current_dir(&dir)
         .args(["clippy", "--offline", "--quiet", "--message-format=short"])
-        .env("CARGO_TARGET_DIR", place.join("target"))
+        .env("CARGO_TARGET_DIR", dir.join("target"))
         .env_remove("RUSTFLAGS")
         .output()
         .unwrap();
-    let said = String::from_utf8(output.stderr).unwrap();
-    let refused = said.lines().filter(|line| line.contains("disallowed")).filter_map(|line| {
+    let stderr = String::from_utf8(output.stderr).unwrap();
+    let refused = stderr.lines().filter(|line| line.contains("disallowed")).filter_map(|line| {
         let number = line.strip_prefix("src/lib.rs:")?.split(':').next()?;
         number.parse::<usize>().ok()
     });
@@ -120,7 +121,7 @@ fn clippy_refuses_every_entry_and_nothing_else() {
         assert_eq!(
             refused.contains(&number),
             banned,
-            "clippy and line {number} do not agree: {line}\n{said}"
+            "clippy and line {number} do not agree: {line}\n{stderr}"
         );
     }
 }

@@ -1,17 +1,16 @@
-//! Changelogs and copies of tasks: after the loss of a machine, only what it had is restored, and
-//! that takes as long as the mechanism says.
+//! Changelogs and task replicas: after the loss of a machine only its tasks are restored, in the
+//! time that is expected of each mechanism.
 
 use stormglass_engine::planted::PlantedBug;
 use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_sim::time::Span;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 
-/// The heartbeat timeout.
-const SILENCE: Span = Span::secs(3);
+const HEARTBEAT_TIMEOUT: Span = Span::secs(3);
 
-/// A machine with a quarter of 1 GB of state is lost, on a network of 1 Gbit/s: for how long
-/// outputs were late.
-fn late(settings: &[&str]) -> Span {
+/// Returns the recovery time after the loss of a machine that holds a quarter of 1 GB of state, on
+/// a 1 Gbit/s network.
+fn recovery_time(settings: &[&str]) -> Span {
     let common = [
         "fault=[{ at = \"50%\", crash-machine = { who = \"worker-of:count\", down = \"1min\" } }]",
         "input.words={ count = 8_000, vocabulary = 1_000 }",
@@ -30,12 +29,12 @@ fn late(settings: &[&str]) -> Span {
 
 #[test]
 fn copies_are_faster_than_standby_replicas_and_these_than_a_restore() {
-    let restored = late(&["recovery=changelog"]);
-    let standby = late(&["recovery=changelog", "changelog.standby-replicas=1"]);
-    let active = late(&["recovery=active-replication"]);
-    // A quarter of the state takes two seconds.
-    assert!(restored > SILENCE + Span::secs(2), "{restored}");
-    assert!(standby > SILENCE && standby < SILENCE + Span::secs(1), "{standby}");
+    let restored = recovery_time(&["recovery=changelog"]);
+    let standby = recovery_time(&["recovery=changelog", "changelog.standby-replicas=1"]);
+    let active = recovery_time(&["recovery=active-replication"]);
+    // Transferring a quarter of the state takes two seconds.
+    assert!(restored > HEARTBEAT_TIMEOUT + Span::secs(2), "{restored}");
+    assert!(standby > HEARTBEAT_TIMEOUT && standby < HEARTBEAT_TIMEOUT + Span::secs(1), "{standby}");
     assert!(active < Span::secs(1), "{active}");
 }
 
@@ -48,7 +47,8 @@ fn a_position_that_lags_behind_the_state_is_noticed() {
     assert!(found.contains(&Invariant::NoDuplicate), "{found:?}");
 }
 
-/// A process starts again on its machine, whose disk has the state: only the rest is sent.
+/// A process restarts on the machine whose disk has its state, so only the missing part is
+/// transferred.
 #[test]
 fn a_restarted_worker_has_its_state_from_the_disk() {
     let sent = |backend: &str| {
@@ -64,9 +64,9 @@ fn a_restarted_worker_has_its_state_from_the_disk() {
         let taken = outcome.probes.iter().find(|(probe, _)| *probe == "local-state-taken");
         (outcome.resources.network_bytes, taken.expect("it is known").1)
     };
-    let (whole, none) = sent("state.backend=file");
-    let (rest, taken) = sent("state.backend=log");
-    assert!(none == 0 && taken > 0, "{none} {taken}");
-    // A worker has a part of 100 MB.
-    assert!(rest + 10_000_000 < whole, "{rest} {whole}");
+    let (full_bytes, file_restores) = sent("state.backend=file");
+    let (delta_bytes, log_restores) = sent("state.backend=log");
+    assert!(file_restores == 0 && log_restores > 0, "{file_restores} {log_restores}");
+    // Each worker holds a share of the 100 MB of state.
+    assert!(delta_bytes + 10_000_000 < full_bytes, "{delta_bytes} {full_bytes}");
 }

@@ -1,5 +1,5 @@
-//! Crashes at every phase of a checkpoint, for each backend and mode. The campaign of 500 seeds is
-//! `stormglass campaign checkpoint-storm --seeds 0..500`; here are as many as a test has time for.
+//! Crashes in every phase of a checkpoint, for each backend and mode. The test runs a few seeds;
+//! the full campaign is `stormglass campaign checkpoint-storm --seeds 0..500`.
 
 use std::collections::BTreeMap;
 
@@ -8,10 +8,10 @@ use stormglass_tests::runs::{assert_holds, scenario, setup};
 const SEEDS: u64 = 30;
 
 #[test]
-fn whoever_takes_part_in_a_checkpoint_may_die_in_the_middle_of_it() {
+fn any_participant_may_crash_during_a_checkpoint() {
     let storm = scenario("checkpoint-storm", &[]);
     let (mut aborted, mut restored) = (Vec::new(), Vec::new());
-    let (mut struck, mut drawn) = (BTreeMap::new(), BTreeMap::new());
+    let (mut effective, mut drawn) = (BTreeMap::new(), BTreeMap::new());
     for seed in 0..SEEDS {
         let outcome = setup(&storm, seed).run();
         assert_holds(&outcome);
@@ -19,7 +19,7 @@ fn whoever_takes_part_in_a_checkpoint_may_die_in_the_middle_of_it() {
         aborted.push(outcome.aborted_checkpoints());
         restored.push(outcome.restored_checkpoints());
         for fault in outcome.faults.iter().filter(|fault| fault.took_effect) {
-            *struck.entry(fault.planned.kind()).or_insert(0u64) += 1;
+            *effective.entry(fault.planned.kind()).or_insert(0u64) += 1;
         }
         for (name, label) in outcome.drew {
             drawn.entry(name).or_insert_with(BTreeMap::new).insert(label, seed);
@@ -43,7 +43,7 @@ fn whoever_takes_part_in_a_checkpoint_may_die_in_the_middle_of_it() {
     ];
     for phase in phases {
         let kind = format!("crash it at {phase}");
-        let seeds = struck.get(&kind).copied().unwrap_or(0);
+        let seeds = effective.get(&kind).copied().unwrap_or(0);
         assert!(seeds >= SEEDS / 10, "`{kind}` took effect {seeds} times only");
     }
     assert_eq!(drawn["backend"].len(), 6, "{drawn:?}");

@@ -1,5 +1,5 @@
-//! Features that once raised a false alarm together, or showed a bug of the engine. The scenarios
-//! are in `tests/cases/combinations`.
+//! Feature combinations that once caused a false alarm or exposed an engine bug. The scenarios are
+//! in `tests/cases/combinations`.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use stormglass_format::catalog;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
-use stormglass_tests::generated::campaign::{Unheld, judge};
+use stormglass_tests::generated::campaign::{JobFailure, run_and_check};
 use stormglass_tests::generated::registry;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 
@@ -21,7 +21,7 @@ fn read(file: &str) -> Result<Cow<'static, str>, String> {
     std::fs::read_to_string(format!("{CASES}/{file}")).map(Cow::Owned).or(catalog::file(file))
 }
 
-/// The run of a case. Its seed is 0, unless a line `# seed: N` gives another.
+/// Sets up the run of a case. The seed is 0 unless a line `# seed: N` overrides it.
 fn case(file: &str, settings: &[&str]) -> Setup {
     let text = read(file).unwrap();
     let seed = text.lines().find_map(|line| line.strip_prefix("# seed: ")?.parse().ok());
@@ -35,7 +35,7 @@ fn every_case_holds() {
     let files = std::fs::read_dir(CASES).unwrap().map(|file| file.unwrap().file_name());
     let files: Vec<String> = files.filter_map(|name| name.into_string().ok()).collect();
     let cases = files.iter().filter(|name| name.ends_with(".toml"));
-    let verdicts: Vec<_> = cases.map(|name| (name, judge(case(name, &[])).err())).collect();
+    let verdicts: Vec<_> = cases.map(|name| (name, run_and_check(case(name, &[])).err())).collect();
     let failed: Vec<_> = verdicts.iter().filter(|(_, unheld)| unheld.is_some()).collect();
     assert!(failed.is_empty() && verdicts.len() >= 5, "{failed:#?}");
 }
@@ -48,9 +48,9 @@ fn a_partition_is_named_with_its_topic() {
         "fault=[{ at = '70%', crash = { who = 'worker' } }]",
     ];
     let bugs = vec![PlantedBug::RestoreOneTooFar];
-    let broken = judge(Setup { bugs, ..case("two-topics.toml", &settings) });
+    let broken = run_and_check(Setup { bugs, ..case("two-topics.toml", &settings) });
     assert!(
-        matches!(&broken, Err(Unheld::Broken(text)) if text.contains(" of input/p0 ")),
+        matches!(&broken, Err(JobFailure::Broken(text)) if text.contains(" of input/p0 ")),
         "{broken:?}"
     );
 }
@@ -64,7 +64,7 @@ fn every_mechanism_keeps_the_auctions() {
     }
 }
 
-/// A sample is another one after a restart, so the replay does not replace every row.
+/// The sample differs after a restart, so the replay does not overwrite every row.
 #[test]
 fn a_row_that_was_rolled_back_is_a_duplicate() {
     let run = |guarantee: &str| {
@@ -100,7 +100,8 @@ fn a_new_copy_of_a_spout_stays_inactive() {
     assert_holds(&setup(&scenario("word-count", &settings), 0).run());
 }
 
-/// A watermark without a record belongs to no tree, or the tree of the next record never ends.
+/// A watermark without a record must not join a tuple tree, or the next record's tree never
+/// completes.
 #[test]
 fn an_idle_partition_causes_no_replay() {
     let settings = [
@@ -118,9 +119,9 @@ fn an_idle_partition_causes_no_replay() {
 #[test]
 fn a_partition_that_waits_for_a_silent_one_is_not_judged() {
     let settings = ["input.endless=true"];
-    let unheld = judge(case("aligned-watermarks.toml", &settings));
+    let unheld = run_and_check(case("aligned-watermarks.toml", &settings));
     let is_named = |text: &str| text.starts_with("p0 is not read") && text.contains("waits for p1");
-    assert!(matches!(&unheld, Err(Unheld::NotJudged(text)) if is_named(text)), "{unheld:?}");
+    assert!(matches!(&unheld, Err(JobFailure::NotJudged(text)) if is_named(text)), "{unheld:?}");
 }
 
 #[test]

@@ -1,5 +1,5 @@
-//! The scenarios of the control plane: leaders come and go, nodes restart, join and leave, and
-//! nothing is lost or doubled. Campaigns run the same over hundreds of seeds.
+//! Control plane scenarios: leaders change and nodes restart, join and leave, without loss or
+//! duplication. Campaigns run these scenarios over hundreds of seeds.
 
 use std::collections::BTreeMap;
 
@@ -7,11 +7,11 @@ use stormglass_engine::observation::Observation;
 use stormglass_scenarios::run::Setup;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 
-/// As many seeds as a test has time for.
+/// Number of seeds, limited by the running time of the test.
 const SEEDS: u64 = 30;
 
 #[test]
-fn leaders_come_and_go_and_the_metadata_keeps_its_word() {
+fn metadata_stays_consistent_across_leader_changes() {
     let storm = scenario("coordinator-storm", &[]);
     let (mut changes, mut effective) = (Vec::new(), BTreeMap::<String, u64>::new());
     for seed in 0..SEEDS {
@@ -42,7 +42,7 @@ fn every_node_is_restarted_once() {
     let rolling = scenario("rolling-restart", &[]);
     let outcome = setup(&rolling, 1).run();
     assert_holds(&outcome);
-    let struck: Vec<&str> = outcome.faults.iter().map(|fault| fault.target.0.as_str()).collect();
+    let targets: Vec<&str> = outcome.faults.iter().map(|fault| fault.target.0.as_str()).collect();
     let nodes = [
         "coordinator-1",
         "coordinator-2",
@@ -55,20 +55,20 @@ fn every_node_is_restarted_once() {
         "supervisor-3",
         "supervisor-4",
     ];
-    assert_eq!((struck, outcome.effective_faults()), (nodes.to_vec(), nodes.len()));
+    assert_eq!((targets, outcome.effective_faults()), (nodes.to_vec(), nodes.len()));
 }
 
 #[test]
 fn workers_double_and_halve() {
     let elastic = scenario("elastic", &[]);
     for seed in 0..3 {
-        let outcome = Setup { record: true, ..setup(&elastic, seed) }.run();
+        let outcome = Setup { record_control_events: true, ..setup(&elastic, seed) }.run();
         assert_holds(&outcome);
         let granted = outcome.story.iter().filter_map(|(_, what)| match what {
             Observation::Granted { workers, .. } => Some(*workers),
             _ => None,
         });
-        // Crashes and departures in between grant the same again, and supervisors may join one by
+        // Crashes and departures repeat a grant of the same size, and supervisors may join one by
         // one.
         let mut workers: Vec<u16> = granted.filter(|workers| [2, 4, 8].contains(workers)).collect();
         workers.dedup();

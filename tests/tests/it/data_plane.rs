@@ -1,4 +1,4 @@
-//! What the input brings, done to a system that is protected against it and to one that is not.
+//! Input anomalies, tested against the engine with and without its protection for each.
 
 use std::sync::Arc;
 
@@ -11,18 +11,18 @@ use stormglass_tests::runs::{assert_holds, scenario, setup};
 
 const SEEDS: std::ops::Range<u64> = 0..6;
 
-/// A small word count without any fault, with settings laid over it.
-fn calm(settings: &[&str]) -> Arc<Scenario> {
-    parse(CALM, settings)
+/// Returns a small fault-free word count with `settings` applied.
+fn fault_free(settings: &[&str]) -> Arc<Scenario> {
+    parse(BASE_SCENARIO, settings)
 }
 
-/// The same, and a worker crashes.
-fn words(settings: &[&str]) -> Arc<Scenario> {
+/// Returns a small word count with one worker crash and `settings` applied.
+fn with_crash(settings: &[&str]) -> Arc<Scenario> {
     let fault = "\n[[fault]]\nat = \"40%..60%\"\ncrash = { who = \"worker\" }\n";
-    parse(&format!("{CALM}{fault}"), settings)
+    parse(&format!("{BASE_SCENARIO}{fault}"), settings)
 }
 
-const CALM: &str = r#"
+const BASE_SCENARIO: &str = r#"
 name = "data"
 topology.name = "checked-words"
 input = { rate = "1k/s", words = { count = 8_000, vocabulary = 300, skew = 1.2 } }
@@ -45,71 +45,71 @@ fn hits(outcome: &RunOutcome, probe: &str) -> u64 {
     found.unwrap_or_else(|| panic!("there is no probe `{probe}`")).1
 }
 
-/// The laws of which one must be broken first.
-fn assert_breaks(outcome: &RunOutcome, laws: &[Invariant]) {
+/// Asserts that the first violation breaks one of `invariants`.
+fn assert_breaks(outcome: &RunOutcome, invariants: &[Invariant]) {
     let first = outcome.violations().first();
     let first = first.unwrap_or_else(|| panic!("seed {}: {:?}", outcome.seed, outcome.verdict));
-    assert!(laws.contains(&first.invariant()), "seed {}: {first:?}", outcome.seed);
+    assert!(invariants.contains(&first.invariant()), "seed {}: {first:?}", outcome.seed);
 }
 
-fn why(outcome: &RunOutcome) -> &Why {
+fn unjudged_reason(outcome: &RunOutcome) -> &Why {
     match &outcome.verdict {
         Verdict::CouldNotJudge(unjudged) => &unjudged.why,
         verdict => panic!("seed {}: {verdict:?}", outcome.seed),
     }
 }
 
-/// One record in a thousand cannot be read. With dead letters each of them is published there,
-/// once; without, the first one of them stops the job for good, which is nobody's fault but the
-/// topology's: the run says so, names the record, and neither loses it nor calls the engine dead.
+/// About one record in a thousand is malformed. With a dead-letter sink, each is published there
+/// once. Without one, the first malformed record stops the job permanently. The run then blames the
+/// topology and names the record instead of reporting a loss or a stalled engine.
 #[test]
 fn a_poison_record_is_a_dead_letter_or_the_end() {
     for seed in SEEDS {
-        let outcome = run(&words(&["input.poison=0.1%..0.3%"]), seed, None);
+        let outcome = run(&with_crash(&["input.poison=0.1%..0.3%"]), seed, None);
         assert_holds(&outcome);
         let letters = outcome.published["dead-letters"];
         assert!((1..60).contains(&letters), "seed {seed}: {letters} dead letters");
         assert_eq!(outcome.published["publish"] + letters, outcome.input.records);
 
-        let strict = words(&["input.poison=0.1%..0.3%", "topology.name=strict-words"]);
+        let strict = with_crash(&["input.poison=0.1%..0.3%", "topology.name=strict-words"]);
         let outcome = run(&strict, seed, None);
-        let why = why(&outcome);
+        let why = unjudged_reason(&outcome);
         let Why::RecordFails { error, .. } = why else { panic!("seed {seed}: {why:?}") };
         assert_eq!(error.0, "not a word");
     }
 }
 
-/// A producer publishes records again. A broker that knows them by their sequence numbers appends
-/// them once; one that does not has them twice, and whoever counts them counts wrong.
+/// A producer resends records. A broker that deduplicates by sequence number appends them once.
+/// Without deduplication the log has them twice and the counts are wrong.
 #[test]
 fn what_is_published_again_is_appended_once() {
-    let repeats = words(&["input.repeats=0.5%..2%"]);
+    let repeats = with_crash(&["input.repeats=0.5%..2%"]);
     for seed in SEEDS {
         let outcome = run(&repeats, seed, None);
         assert_holds(&outcome);
         assert!(hits(&outcome, "repeat-recognised") > 10, "seed {seed}");
-        assert_eq!(outcome.digest, run(&words(&[]), seed, None).digest);
+        assert_eq!(outcome.digest, run(&with_crash(&[]), seed, None).digest);
         let outcome = run(&repeats, seed, Some(PlantedBug::PublishedTwice));
-        let laws =
+        let invariants =
             [Invariant::StateEqualsOracle, Invariant::OutputEqualsOracle, Invariant::LegalOrder];
-        assert_breaks(&outcome, &laws);
+        assert_breaks(&outcome, &invariants);
     }
 }
 
-/// The broker keeps records for 3 s, and the job cannot read for longer. A source that finds its
-/// next record gone says so and stops there: the run proves which records are gone with the only
-/// copy. One that goes on with what is left loses them, and nobody but the judge knows.
+/// The broker retains records for 3 s, and the job cannot read for longer than that. A source whose
+/// next record has expired reports it and stops, and the run proves which records are gone. A
+/// source that silently skips ahead loses them, which only the checker notices.
 #[test]
-fn what_is_not_kept_any_more_is_missed_aloud() {
+fn expired_records_are_reported() {
     let long = ["input.retention=3s", "fault.1.crash.who=broker", "fault.1.crash.down=6s"];
     let short = ["input.retention=20s", "fault.1.crash.who=broker", "fault.1.crash.down=6s"];
     for seed in SEEDS {
-        assert_holds(&run(&words(&short), seed, None));
-        let outcome = run(&words(&long), seed, None);
-        let why = why(&outcome);
+        assert_holds(&run(&with_crash(&short), seed, None));
+        let outcome = run(&with_crash(&long), seed, None);
+        let why = unjudged_reason(&outcome);
         let Why::RecordsGone { retention, .. } = why else { panic!("seed {seed}: {why:?}") };
         assert_eq!(*retention, Some(Span::secs(3)));
-        let outcome = run(&words(&long), seed, Some(PlantedBug::OffsetResetSilent));
+        let outcome = run(&with_crash(&long), seed, Some(PlantedBug::OffsetResetSilent));
         assert_breaks(
             &outcome,
             &[Invariant::NoLoss, Invariant::LegalOrder, Invariant::ConsistentCut],
@@ -120,25 +120,25 @@ fn what_is_not_kept_any_more_is_missed_aloud() {
     }
 }
 
-/// Bursts and hot keys that change: nothing is lost, and lag comes and goes.
+/// Bursts and shifting hot keys cause temporary lag but no loss.
 #[test]
 fn bursts_and_shifting_keys_are_caught_up_with() {
-    let calm = run(&words(&[]), 1, None);
+    let baseline = run(&with_crash(&[]), 1, None);
     for seed in SEEDS {
         let burst = r#"input.burst={ times = "4..8", every = "1s..2s", for = "300ms..600ms" }"#;
-        let scenario = words(&[burst, "input.words.shift=500ms..1s"]);
+        let scenario = with_crash(&[burst, "input.words.shift=500ms..1s"]);
         let outcome = run(&scenario, seed, None);
         assert_holds(&outcome);
-        assert!(outcome.input.duration < calm.input.duration, "seed {seed}");
+        assert!(outcome.input.duration < baseline.input.duration, "seed {seed}");
     }
 }
 
-/// The receiver takes a fifth of what arrives. A sink that waits for it holds back whoever sends to
-/// it, up to the sources: what waits is at the broker. One that does not wait piles everything up
-/// at the receiver.
+/// The receiver handles a fifth of the input rate. A sink that waits for it propagates backpressure
+/// to the sources, so the backlog stays at the broker. A sink that does not wait piles the backlog
+/// up at the receiver.
 #[test]
 fn a_slow_receiver_slows_the_sources_down() {
-    let scenario = calm(&[
+    let scenario = fault_free(&[
         "input.rate=5k/s",
         "input.words.count=30000",
         "topology.sinks.publish=plain",
@@ -157,9 +157,9 @@ fn a_slow_receiver_slows_the_sources_down() {
     assert!(unprotected < 2_000, "{unprotected} records wait at the broker");
 }
 
-/// For a while the broker's answers begin with records from before what was asked for, as answers
-/// do that hold whole batches. A source leaves out what it has read; one that does not look reads
-/// it again, and it counts twice.
+/// For a while the broker's replies start before the requested offset, as replies with whole
+/// batches do. A source skips the records that it has already read. Without the offset check they
+/// count twice.
 #[test]
 fn a_source_reads_what_it_asked_for() {
     let fault = r#"
@@ -167,7 +167,7 @@ fn a_source_reads_what_it_asked_for() {
 at = "30%..60%"
 rewind = { who = "broker", records = "5..800", for = "500ms..2s" }
 "#;
-    let scenario = parse(&format!("{CALM}{fault}"), &[]);
+    let scenario = parse(&format!("{BASE_SCENARIO}{fault}"), &[]);
     for seed in SEEDS {
         let outcome = run(&scenario, seed, None);
         assert_holds(&outcome);
@@ -180,10 +180,10 @@ rewind = { who = "broker", records = "5..800", for = "500ms..2s" }
     }
 }
 
-/// The broker is asked to drop records. What completed checkpoints have passed is not missed, also
-/// not by a restore; what they have not passed is missed aloud.
+/// The broker is asked to delete records. Records covered by completed checkpoints are not needed,
+/// even by a restore. The loss of any other record is reported.
 #[test]
-fn records_that_are_dropped_on_request_are_missed_aloud() {
+fn deleted_records_are_reported() {
     let faults = r#"
 [[fault]]
 at = "60%"
@@ -193,29 +193,29 @@ trim = { who = "broker", keep = 1_000 }
 at = "60%"
 crash = { who = "worker" }
 "#;
-    let scenario = parse(&format!("{CALM}{faults}"), &[]);
-    let late = parse(&format!("{CALM}{faults}"), &["fault.1.trim.keep=0", "fault.1.at=61%"]);
+    let scenario = parse(&format!("{BASE_SCENARIO}{faults}"), &[]);
+    let late = parse(&format!("{BASE_SCENARIO}{faults}"), &["fault.1.trim.keep=0", "fault.1.at=61%"]);
     for seed in SEEDS {
         let outcome = run(&scenario, seed, None);
         assert_holds(&outcome);
         assert!(outcome.faults.iter().all(|fault| fault.took_effect), "{:?}", outcome.faults);
-        let why = why(&run(&late, seed, None)).clone();
+        let why = unjudged_reason(&run(&late, seed, None)).clone();
         assert!(matches!(why, Why::RecordsGone { retention: None, .. }), "seed {seed}: {why:?}");
     }
 }
 
-/// Everything at once, and the protected engine does not mind.
+/// The engine tolerates all input anomalies at once.
 #[test]
-fn the_data_storm_is_weathered() {
+fn the_data_storm_holds() {
     let storm = scenario("data-storm", &[]);
-    let mut struck = [0; 6];
+    let mut effective = [0; 6];
     for seed in 0..8 {
         let outcome = run(&storm, seed, None);
         assert_holds(&outcome);
         for fault in &outcome.faults {
-            struck[fault.number - 1] += u32::from(fault.took_effect);
+            effective[fault.number - 1] += u32::from(fault.took_effect);
         }
         assert!(outcome.published["dead-letters"] > 0 && hits(&outcome, "repeat-recognised") > 0);
     }
-    assert!(struck.iter().all(|times| *times > 0), "{struck:?}");
+    assert!(effective.iter().all(|times| *times > 0), "{effective:?}");
 }

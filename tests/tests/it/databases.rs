@@ -1,4 +1,5 @@
-//! The input is the log of a database, of whose tables a topology keeps a copy in another one.
+//! Change data capture: a topology reads the log of a database and maintains a copy of its tables
+//! in another database.
 
 use std::sync::Arc;
 
@@ -6,7 +7,7 @@ use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 
-/// The database and the copy crash, and each change counts once.
+/// The database and the copy crash, and each change is applied once.
 #[test]
 fn a_copy_of_the_tables_is_kept_up_to_date() {
     let outcome = setup(&scenario("database", &["input.generator.limit=4000"]), 1).run();
@@ -14,7 +15,7 @@ fn a_copy_of_the_tables_is_kept_up_to_date() {
     assert!(outcome.effective_faults() >= 3);
 }
 
-/// The checker of the copy does not ask the topology what is right.
+/// The checker of the copy does not rely on the topology for the expected rows.
 #[test]
 fn a_copy_with_other_rows_is_found() {
     let settings = [
@@ -28,7 +29,7 @@ fn a_copy_with_other_rows_is_found() {
     assert_eq!(broken, [Invariant::ViewEqualsTables]);
 }
 
-/// A bolt looks orders up while others are written, and the database crashes.
+/// A bolt looks up orders while other orders are written, and the database crashes.
 #[test]
 fn look_ups_find_what_is_visible() {
     let settings = [

@@ -1,7 +1,7 @@
-//! A run is a pure function of scenario, seed and plan: twice in one process, in two processes, in
-//! debug and in release, and whoever listens.
+//! A run is a pure function of scenario, seed and plan. It repeats within a process, across
+//! processes, in debug and release builds, and with or without observers.
 //!
-//! `digests.txt` pins some runs. When the engine is meant to behave differently, they change:
+//! `digests.txt` pins the digests of some runs. Update it after an intended change of behaviour:
 //!
 //!     UPDATE_DIGESTS=1 cargo test -p stormglass-tests --test it determinism
 
@@ -11,7 +11,7 @@ use std::process::Command;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::run::{Run, Setup};
 use stormglass_sim::time::Instant;
-use stormglass_tests::parting::parting;
+use stormglass_tests::parting::describe_divergence;
 use stormglass_tests::runs::{assert_holds, scenario, setup, short};
 
 const NAMES: [&str; 5] =
@@ -19,13 +19,13 @@ const NAMES: [&str; 5] =
 const PINNED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/digests.txt");
 const CHILD: &str = "STORMGLASS_TESTS_CHILD";
 
-/// Runs twice and demands equal outcomes; otherwise says where the two part.
+/// Runs both setups and asserts equal outcomes. On failure, reports where the runs diverge.
 fn assert_repeats(first: &Setup, second: &Setup) {
     let (left, right) = (first.clone().run(), second.clone().run());
     if left.digest != right.digest {
-        let place = parting(&Run::new(first.clone()), &Run::new(second.clone()));
+        let divergence = describe_divergence(&Run::new(first.clone()), &Run::new(second.clone()));
         let (name, seed) = (&left.scenario, left.seed);
-        panic!("two runs of {name} with seed {seed} differ: {}\n{place}", first.scenario.summary);
+        panic!("two runs of {name} with seed {seed} differ: {}\n{divergence}", first.scenario.summary);
     }
     assert_eq!(left, right, "equal histories give equal outcomes");
     assert_holds(&left);
@@ -40,23 +40,23 @@ fn a_run_repeats_in_one_process() {
 }
 
 #[test]
-fn whoever_listens_changes_nothing() {
+fn recording_does_not_change_a_run() {
     for name in NAMES {
         let quiet = setup(&scenario(name, short(name)), 4);
-        let told = Setup { record: true, chronicle: true, ..quiet.clone() };
-        let mut all = 0;
-        let mut heard =
-            Run::new(told).finish_telling(true, |_, observations| all += observations.len());
-        let chronicle = heard.chronicle.take().expect("somebody asked for it");
-        assert!(!heard.story.is_empty() && all > heard.story.len(), "{name}");
-        assert!(!chronicle.series.buckets.is_empty() && !chronicle.lives.is_empty(), "{name}");
-        heard.story.clear();
-        assert_eq!(heard, quiet.run());
+        let recorded = Setup { record_control_events: true, record_history: true, ..quiet.clone() };
+        let mut observed = 0;
+        let mut outcome =
+            Run::new(recorded).finish_with_listener(true, |_, observations| observed += observations.len());
+        let chronicle = outcome.chronicle.take().expect("somebody asked for it");
+        assert!(!outcome.story.is_empty() && observed > outcome.story.len(), "{name}");
+        assert!(!chronicle.series.buckets.is_empty() && !chronicle.lifetimes.is_empty(), "{name}");
+        outcome.story.clear();
+        assert_eq!(outcome, quiet.run());
     }
 }
 
 #[test]
-fn looking_in_between_changes_nothing() {
+fn stepping_does_not_change_a_run() {
     let setup = setup(&scenario("word-count", short("word-count")), 5);
     let mut watched = Run::new(setup.clone());
     let times = (1..).map(|step| Instant(step * 17_777_777));
@@ -64,7 +64,7 @@ fn looking_in_between_changes_nothing() {
     assert_eq!(watched.finish(), setup.run());
 }
 
-/// What a child process prints: one line for each scenario.
+/// Returns the output of the child process: one line per scenario.
 fn digests_of_short_runs() -> String {
     let mut lines = String::new();
     for name in NAMES {
@@ -74,7 +74,7 @@ fn digests_of_short_runs() -> String {
     lines
 }
 
-/// Prints digests when this test binary is run as the other process; otherwise nothing.
+/// Prints digests if this test binary runs as the child process. Otherwise does nothing.
 #[test]
 fn as_the_other_process() {
     if std::env::var_os(CHILD).is_some() {
@@ -107,8 +107,8 @@ fn pinned_digests_hold() {
     let pinned = std::fs::read_to_string(PINNED).unwrap_or_default();
     let both = pinned.lines().zip(ours.lines());
     let mut changed = String::new();
-    for (then, now) in both.filter(|(then, now)| then != now) {
-        write!(changed, "  pinned  {then}\n  now     {now}\n").unwrap();
+    for (old, new) in both.filter(|(then, now)| then != now) {
+        write!(changed, "  pinned  {old}\n  now     {new}\n").unwrap();
     }
     assert!(
         pinned == ours,
@@ -119,7 +119,7 @@ fn pinned_digests_hold() {
     );
 }
 
-/// Some runs, one a line: scenario, seed, digest, verdict.
+/// Runs the pinned seeds and returns one line per run: scenario, seed, digest, verdict.
 fn pinned_runs() -> String {
     let mut text = String::from("# scenario seed digest verdict: written by determinism.rs\n");
     let pinned = [
@@ -159,15 +159,15 @@ fn a_scenario_built_in_rust_runs_as_its_text_does() {
     assert_eq!(setup(&built.into(), 8).run(), setup(&written, 8).run());
 }
 
-/// The way in which two runs that differ are shown must itself work.
+/// Tests the divergence report itself.
 #[test]
-fn two_runs_that_differ_are_shown_to_part() {
+fn the_divergence_of_two_runs_is_reported() {
     let scenario = scenario("word-count", short("word-count"));
     let same = Run::new(setup(&scenario, 1));
-    assert_eq!(parting(&same, &same.clone()), "the two never part");
+    assert_eq!(describe_divergence(&same, &same.clone()), "the two never part");
     let mut other = same.clone();
     other.advance(Instant(3_000_000_000));
-    let place = parting(&same, &other.fork(1));
-    assert!(place.contains("the same until 3"), "{place}");
-    assert!(place.contains("event"), "{place}");
+    let divergence = describe_divergence(&same, &other.fork(1));
+    assert!(divergence.contains("the same until 3"), "{divergence}");
+    assert!(divergence.contains("event"), "{divergence}");
 }

@@ -19,8 +19,8 @@ use stormglass_topologies::Registry;
 use stormglass_topologies::visits::PageViews;
 use stormglass_topologies::words::Words;
 
-/// In Flink event time is no part of checkpoints: after a restart, closed windows open again for
-/// records that are late. Ours do that only if they are to, and each one is listed.
+/// Flink does not checkpoint event time, so after a restart late records reopen closed windows.
+/// Here that happens only if configured, and each reopened window is reported.
 #[test]
 fn windows_open_again_only_if_event_time_begins_anew() {
     let reopened = |settings: &[&str]| {
@@ -35,10 +35,10 @@ fn windows_open_again_only_if_event_time_begins_anew() {
 
 const LAST: ValueState = ValueState::new(0, "last");
 
-/// Says which words have not come for half a second, by the clock of the machine.
+/// Emits each word that has not occurred for half a second of processing time.
 #[derive(Clone, Debug)]
-struct Quiet;
-impl Bolt for Quiet {
+struct InactivityDetector;
+impl Bolt for InactivityDetector {
     fn declare(&self, declarer: &mut Declarer) {
         declarer.stream(&["word", "since"]).state(LAST).processing_timers();
     }
@@ -62,7 +62,7 @@ impl Bolt for Quiet {
 fn quiet() -> TopologyBuilder {
     let mut builder = TopologyBuilder::new("quiet");
     builder.spout("words", Words, 2);
-    builder.bolt("quiet", Quiet, 3).fields("words", &["word"]);
+    builder.bolt("quiet", InactivityDetector, 3).fields("words", &["word"]);
     let second = Window::tumbling(Span::secs(1)).processing_time();
     let count = second.aggregate(&["word"], "", ("silences", COUNT));
     builder.bolt("silences", count, 2).fields("quiet", &["word"]);
@@ -70,8 +70,8 @@ fn quiet() -> TopologyBuilder {
     builder
 }
 
-/// Timers in processing time are called without an input. They survive crashes, and the oracle
-/// repeats what they do.
+/// Processing-time timers fire without input. They survive crashes, and the oracle reproduces their
+/// effects.
 #[test]
 fn timers_go_by_the_clock_of_the_machine() {
     let text = r#"
@@ -96,10 +96,10 @@ fn timers_go_by_the_clock_of_the_machine() {
     assert!(silences > 3_000 && restored >= 10, "{silences} silences, {restored} restores");
 }
 
-/// A record is a minute in one topic, and a second in the other.
+/// Spout whose event time advances by this many milliseconds per record.
 #[derive(Clone, Debug)]
-struct Clocks(i64);
-impl Spout for Clocks {
+struct SteppingSpout(i64);
+impl Spout for SteppingSpout {
     fn declare(&self, declarer: &mut Declarer) {
         declarer.stream(&["word", "time"]).partition_state();
     }
@@ -114,17 +114,18 @@ impl Spout for Clocks {
 fn clocks(drift: Option<Span>) -> TopologyBuilder {
     let mut builder = TopologyBuilder::new("clocks");
     let strategy = WatermarkStrategy { drift, ..WatermarkStrategy::bounded(Span::ZERO) };
-    builder.spout("fast", Clocks(60_000), 2).watermarks("time", strategy);
-    builder.spout("slow", Clocks(1_000), 1).reads("slow").watermarks("time", strategy);
+    builder.spout("fast", SteppingSpout(60_000), 2).watermarks("time", strategy);
+    builder.spout("slow", SteppingSpout(1_000), 1).reads("slow").watermarks("time", strategy);
     let hour = Window::tumbling(Span::secs(3_600)).aggregate(&["word"], "time", ("count", COUNT));
     builder.bolt("hours", hour, 2).fields("fast", &["word"]).fields("slow", &["word"]);
     builder.sink("publish", 1).shuffle("hours");
     builder
 }
 
-/// Partitions that are ahead wait for the slowest source, which runs elsewhere.
+/// With watermark alignment, partitions that are ahead wait for the slowest source, which runs on
+/// another worker.
 #[test]
-fn sources_wait_for_one_another_if_they_are_to() {
+fn aligned_sources_wait_for_each_other() {
     let text = r#"
         name = "clocks"
         topology.name = "clocks"
@@ -143,16 +144,17 @@ fn sources_wait_for_one_another_if_they_are_to() {
         assert_holds(&outcome);
         (outcome.published["publish"], outcome.flow.max_lag)
     };
-    let ((free, little), (aligned, much)) = (run("clocks"), run("aligned"));
+    let ((free, free_lag), (aligned, aligned_lag)) = (run("clocks"), run("aligned"));
     assert_eq!(free, aligned);
-    assert!(much > 2 * little, "{much} records behind with alignment, {little} without");
+    assert!(aligned_lag > 2 * free_lag, "{aligned_lag} records behind with alignment, {free_lag} without");
 }
 
-/// The visitors of each page in the order in which they were reported, or their number, by second.
+/// Builds a topology that aggregates the visitors of each page per second, as a list in arrival
+/// order or as a count.
 fn by_second(aggregate: &'static dyn Aggregate) -> TopologyBuilder {
     let mut builder = TopologyBuilder::new("by-second");
     let settings = PageViews { delay: Span::millis(300), ..PageViews::blank() };
-    settings.visits(&mut builder);
+    settings.add_spout(&mut builder);
     let second =
         Window::tumbling(Span::secs(1)).aggregate(&["page"], "time", ("visitor", aggregate));
     builder.bolt("views", second, 2).fields("visits", &["page"]);
@@ -161,8 +163,8 @@ fn by_second(aggregate: &'static dyn Aggregate) -> TopologyBuilder {
     builder
 }
 
-/// Results that are declared to follow from event time are compared with those of the whole input
-/// in that order.
+/// Results that are declared to depend only on event time are compared with those of the whole
+/// input in event-time order.
 #[test]
 fn results_that_follow_from_the_order_of_arrival_are_noticed() {
     let registry = Registry::default()

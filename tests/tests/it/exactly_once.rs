@@ -1,4 +1,4 @@
-//! The laws of the judges, over seeds, planted bugs, triggers, and bolts that fail.
+//! Exactly-once invariants, tested over seeds, planted bugs, triggers and failing bolts.
 
 use stormglass_engine::observation::Observation;
 use stormglass_format::catalog;
@@ -8,7 +8,7 @@ use stormglass_scenarios::failure::case::Case;
 use stormglass_scenarios::outcome::{Cause, RunOutcome, Verdict, Why};
 use stormglass_scenarios::run::Setup;
 use stormglass_scenarios::studies::planted_bugs;
-use stormglass_scenarios::studies::planted_bugs::Checker;
+use stormglass_scenarios::studies::planted_bugs::ExpectedCheck;
 use stormglass_scenarios::studies::planted_bugs::hunt::{CleanRuns, HuntResult};
 use stormglass_sim::time::Instant;
 use stormglass_tests::runs::{assert_holds, scenario, setup, short};
@@ -16,7 +16,7 @@ use stormglass_topologies::Registry;
 
 const NAMES: [&str; 3] = ["flight-delays", "word-count", "reference"];
 
-/// What every outcome of an exactly-once run has to look like, besides its verdict.
+/// Asserts the verdict and the other properties that every exactly-once outcome must have.
 fn assert_sound(outcome: &RunOutcome) {
     assert_holds(outcome);
     assert!(outcome.effective_faults() * 2 > outcome.faults.len(), "{:#?}", outcome.faults);
@@ -24,15 +24,15 @@ fn assert_sound(outcome: &RunOutcome) {
     assert!(outcome.checkpoints.completed > 0);
     let flow = &outcome.flow;
     assert_eq!(flow.read - flow.replayed, outcome.input.records, "each record was read");
-    assert_phases_tile(outcome);
+    assert_restarts_disjoint(outcome);
 }
 
-fn assert_phases_tile(outcome: &RunOutcome) {
-    let mut free = Instant::ZERO;
+fn assert_restarts_disjoint(outcome: &RunOutcome) {
+    let mut previous_end = Instant::ZERO;
     for restart in &outcome.restarts {
-        assert!(restart.began >= free, "restarts overlap: {:#?}", outcome.restarts);
-        free = restart.end();
-        assert!(free <= outcome.ended);
+        assert!(restart.began >= previous_end, "restarts overlap: {:#?}", outcome.restarts);
+        previous_end = restart.end();
+        assert!(previous_end <= outcome.ended);
     }
 }
 
@@ -87,7 +87,8 @@ fn faults_change_when_things_are_published_and_not_what() {
     }
 }
 
-/// The first seeds that reach bugs which seeds 0 and 1 do not: hunts that begin there are short.
+/// First seed that catches each bug which the lowest seeds miss. Starting there keeps the search
+/// short.
 const REACHED_AT: &[(&str, u64)] = &[
     ("abandoned-upload-kept", 2),
     ("acker-without-ticks", 16),
@@ -142,15 +143,15 @@ fn every_planted_bug_is_caught_by_the_checker_that_should() {
         let seeds = from..if bug.harmless.is_some() { from + 2 } else { 300 };
         let hunt = bug.hunt(seeds, 1, &catalog::file, &|_| String::new(), &mut clean).unwrap();
         let first = match bug.checker {
-            Checker::Invariants(all) => all.first(),
-            Checker::CheckFork => None,
+            ExpectedCheck::Invariants(all) => all.first(),
+            ExpectedCheck::CheckFork => None,
         };
         match &hunt.result {
             HuntResult::Missed if bug.harmless.is_some() => {}
             HuntResult::Caught { by, .. } if first.is_some_and(|first| first.name() != by) => {
                 wrong.push(format!("{} breaks {by}, not the first invariant of its row", bug.name));
             }
-            // A few are enough: they stand together.
+            // Replay only a sample of the catches, to save time.
             HuntResult::Caught { by, seed, .. } if number % 32 == 0 => {
                 assert_replays(bug, *seed, by);
             }
@@ -164,9 +165,9 @@ fn every_planted_bug_is_caught_by_the_checker_that_should() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-/// What is said of a catch can be seen again, and its case ends the same to the byte.
+/// Asserts that a catch is reproducible and that its saved case replays to the same digest.
 fn assert_replays(bug: &planted_bugs::Bug, seed: u64, by: &str) {
-    let planted_bugs::Plant::Bug(planted) = bug.plant else { return };
+    let planted_bugs::BugSite::Bug(planted) = bug.site else { return };
     let scenario = std::sync::Arc::new(catalog::load(bug.scenario, bug.settings).unwrap());
     let planted = Setup { bugs: vec![planted], ..setup(&scenario, seed) };
     let scenario = planted.scenario.clone();
@@ -180,14 +181,14 @@ fn assert_replays(bug: &planted_bugs::Bug, seed: u64, by: &str) {
 
 #[test]
 fn a_plan_keeps_its_operations_in_a_scenario_that_draws_settings() {
-    let asks = scenario("word-count", &["operation=[{ at = '50%', savepoint = {} }]"]);
-    let draws = scenario("word-count", &["unusual-settings=20%"]);
-    let plan = setup(&asks, 0).plan;
-    let again = Setup::with_plan(&draws, &Registry::default(), &catalog::file, plan).unwrap();
+    let with_operation = scenario("word-count", &["operation=[{ at = '50%', savepoint = {} }]"]);
+    let with_draws = scenario("word-count", &["unusual-settings=20%"]);
+    let plan = setup(&with_operation, 0).plan;
+    let again = Setup::with_plan(&with_draws, &Registry::default(), &catalog::file, plan).unwrap();
     assert_eq!(again.scenario.operations.len(), 1);
 }
 
-/// A fault as a scenario's TOML states it.
+/// Parses a fault from scenario TOML.
 fn fault(toml: &str) -> FaultSpec {
     let text = format!(
         "name = \"x\"\ntopology.name = \"word-count\"\n\
@@ -254,24 +255,24 @@ fn a_trigger_strikes_at_its_observation_and_not_later() {
              crash = {{ who = \"coordinator\", down = \"1s\" }}"
         );
         scenario.faults = vec![fault(&toml)];
-        let told = Setup { record: true, ..setup(&scenario.into(), 3) };
-        let outcome = told.run();
+        let recorded = Setup { record_control_events: true, ..setup(&scenario.into(), 3) };
+        let outcome = recorded.run();
         assert_holds(&outcome);
-        let struck = outcome.faults[0].at.expect("its trigger fired");
+        let fired_at = outcome.faults[0].at.expect("its trigger fired");
         let mut seen = outcome
             .story
             .iter()
             .enumerate()
             .filter(|(_, (_, what))| matches!(what, Observation::CheckpointCompleted { .. }));
-        let (place, (stamp, _)) = seen.nth(nth - 1).expect("it fired, so it was seen");
-        assert_eq!(stamp.time, struck);
-        // The crash is exact: nothing more is told by that handler.
-        let after = outcome.story[place + 1..].iter().find(|(at, _)| at.event == stamp.event);
+        let (index, (stamp, _)) = seen.nth(nth - 1).expect("it fired, so it was seen");
+        assert_eq!(stamp.time, fired_at);
+        // The crash is exact: the handler reports no further observation.
+        let after = outcome.story[index + 1..].iter().find(|(at, _)| at.event == stamp.event);
         assert_eq!(after, None);
     }
 }
 
-/// Topologies of users: one that gives up, one that panics.
+/// User topologies whose bolt fails or panics.
 mod own {
     use std::sync::Arc;
 
@@ -286,14 +287,14 @@ mod own {
 
     use super::*;
 
-    /// Passes words on, until it meets one that it cannot stand.
+    /// Forwards words, and fails or panics at the `patience`th one.
     #[derive(Clone, Debug)]
-    struct Picky {
+    struct FailingBolt {
         panics: bool,
         patience: u32,
     }
 
-    impl Bolt for Picky {
+    impl Bolt for FailingBolt {
         fn declare(&self, declarer: &mut Declarer) {
             declarer.stream(&["word"]);
         }
@@ -311,7 +312,7 @@ mod own {
     fn picky(panics: bool, patience: u32) -> TopologyBuilder {
         let mut builder = TopologyBuilder::new("picky");
         builder.spout("words", Words, 2);
-        builder.bolt("picky", Picky { panics, patience }, 2).shuffle("words");
+        builder.bolt("picky", FailingBolt { panics, patience }, 2).shuffle("words");
         builder.sink("publish", 1).shuffle("picky");
         builder
     }
@@ -324,7 +325,7 @@ mod own {
     }
     #[test]
     fn a_bolt_that_gives_up_now_and_then_only_costs_time() {
-        // Each attempt has patience for 1,500 tuples; checkpoints come more often than that.
+        // Each attempt fails at its 1,500th tuple. Checkpoints are more frequent than that.
         let outcome = run_picky(|| picky(false, 1_500));
         assert_holds(&outcome);
         assert_eq!(outcome.published["publish"], 4_000);
@@ -334,7 +335,7 @@ mod own {
             matches!(first.reason, stormglass_scenarios::outcome::RestartReason::Suspected(..)),
             "{first:#?}"
         );
-        assert_phases_tile(&outcome);
+        assert_restarts_disjoint(&outcome);
     }
 
     #[test]
@@ -343,7 +344,7 @@ mod own {
         let Verdict::CouldNotJudge(unjudged) = &outcome.verdict else {
             panic!("{:#?}", outcome.verdict)
         };
-        // No engine gets past a record that fails every time: it is named.
+        // No engine can get past a record that always fails, so the verdict names the record.
         assert_eq!(unjudged.cause, Cause::JobFailed);
         let Why::RecordFails { root, .. } = unjudged.why else { panic!("{unjudged:?}") };
         assert_eq!(outcome.errors[0].record, root.to_string());
@@ -365,8 +366,8 @@ mod own {
     }
 }
 
-/// A batch is read when it begins, and committed as a whole: until then its records wait in the
-/// log.
+/// A micro-batch is read when it begins and committed as a whole. Until then its records wait in
+/// the log.
 #[test]
 fn micro_batches_take_effect_once() {
     let outcome = |recovery: &str, seed| {
@@ -376,7 +377,7 @@ fn micro_batches_take_effect_once() {
     for seed in 0..4 {
         let batches = outcome("micro-batches", seed);
         assert_holds(&batches);
-        let always = outcome("checkpoints", seed);
-        assert!(batches.flow.calm_lag > 2 * always.flow.calm_lag, "{:?}", batches.flow);
+        let continuous = outcome("checkpoints", seed);
+        assert!(batches.flow.calm_lag > 2 * continuous.flow.calm_lag, "{:?}", batches.flow);
     }
 }

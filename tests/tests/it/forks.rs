@@ -1,5 +1,5 @@
-//! A run is a value: it can be cloned, forked and sent between any two events, and a clone has
-//! the future of its original, whoever goes first.
+//! A run is a value: it can be cloned, forked and sent to another thread between any two events. A
+//! clone continues exactly like its original, whichever runs first.
 
 use std::thread;
 
@@ -18,23 +18,23 @@ fn reference() -> Setup {
     setup(&scenario("reference", &settings), 3)
 }
 
-/// A run that has got so far.
-fn at(setup: &Setup, instant: Instant) -> Run {
+/// Returns a run that has advanced to `instant`.
+fn advanced_to(setup: &Setup, instant: Instant) -> Run {
     let mut run = Run::new(setup.clone());
     assert!(run.advance(instant), "{instant} is after the end");
     run
 }
 
-/// A run was looked into shortly before its end, between two moments at which the driver had
-/// something to do, and `finish` took that for a moment at which to end: its digest was another.
+/// Regression: a run was paused shortly before its end, between two steps of the driver. `finish`
+/// ended it at that moment, which changed the digest.
 #[test]
-fn whoever_looks_in_does_not_change_the_end() {
+fn pausing_does_not_change_the_end() {
     let setup = reference();
-    let alone = setup.clone().run();
-    let end = alone.ended.since(Instant::ZERO).as_nanos();
+    let expected = setup.clone().run();
+    let end = expected.ended.since(Instant::ZERO).as_nanos();
     for before in (0..250).step_by(7) {
         let instant = Instant(end - before * 1_000_000 - 1);
-        assert_eq!(at(&setup, instant).finish(), alone, "looked in at {instant}");
+        assert_eq!(advanced_to(&setup, instant).finish(), expected, "looked in at {instant}");
     }
 }
 
@@ -46,22 +46,22 @@ fn clone_and_original_have_one_future_in_either_order() {
 #[test]
 fn clone_and_original_keep_apart_step_by_step() {
     let setup = reference();
-    let alone = setup.clone().run();
-    let mut left = at(&setup, Instant(3_000_000_000));
+    let expected = setup.clone().run();
+    let mut left = advanced_to(&setup, Instant(3_000_000_000));
     let mut right = left.clone();
     for step in 0..40 {
         let to = left.now().max(right.now()) + Span::millis(100);
         let first = if step % 2 == 0 { &mut left } else { &mut right };
         first.advance(to);
     }
-    assert_eq!(right.finish(), alone);
-    assert_eq!(left.finish(), alone);
+    assert_eq!(right.finish(), expected);
+    assert_eq!(left.finish(), expected);
 }
 
 #[test]
 fn a_fork_shares_the_past_and_has_a_future_of_its_own() {
     let setup = reference();
-    let run = at(&setup, Instant(3_000_000_000));
+    let run = advanced_to(&setup, Instant(3_000_000_000));
     let (one, two) = (run.fork(1), run.fork(2));
     assert_eq!(one.digest(), run.digest());
     let again = run.fork(1);
@@ -79,16 +79,16 @@ fn a_fork_shares_the_past_and_has_a_future_of_its_own() {
 #[test]
 fn a_run_goes_on_in_other_threads() {
     let setup = reference();
-    let alone = setup.clone().run();
-    let run = at(&setup, Instant(4_000_000_000));
+    let expected = setup.clone().run();
+    let run = advanced_to(&setup, Instant(4_000_000_000));
     let threads: Vec<_> = (0..3)
         .map(|_| {
             let clone = run.clone();
             thread::spawn(move || clone.finish())
         })
         .collect();
-    assert_eq!(run.finish(), alone);
+    assert_eq!(run.finish(), expected);
     for thread in threads {
-        assert_eq!(thread.join().unwrap(), alone);
+        assert_eq!(thread.join().unwrap(), expected);
     }
 }

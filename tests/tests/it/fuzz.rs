@@ -1,5 +1,5 @@
-//! Scenarios and plans with values that nobody would think of. Whatever is read is refused with a
-//! reason, or runs: a panic, or a broken invariant of the clean engine, is a bug.
+//! Fuzzes scenarios and plans with extreme values. Every input must either be rejected with a
+//! reason or run. A panic, or a broken invariant without a planted bug, is a bug.
 //!
 //!     STORMGLASS_FUZZ=5000 cargo test --release -p stormglass-tests --test it fuzz -- --nocapture
 //!
@@ -16,13 +16,13 @@ use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::{Run, Setup};
 use stormglass_sim::settings::{SettingsTree, SettingsValue, TreeNode};
 use stormglass_sim::time::Span;
-use stormglass_tests::runs::{draw, numbers, setup, short};
+use stormglass_tests::runs::{draw, range_from_env, setup, short};
 use stormglass_topologies::Registry;
 
-/// A run that has come so far without an end is left alone: it is valid, and only large.
-const EVENTS: u64 = 300_000;
+/// Number of events after which a run is abandoned as valid but too large.
+const MAX_EVENTS: u64 = 300_000;
 
-/// Values that are at the edge of something, by what they are.
+/// Edge-case durations. The following lists hold the edge cases of the other kinds of value.
 const SPANS: &[&str] =
     &["0s", "1ns", "1us", "1ms", "30ms", "500ms", "1s", "7s", "1min", "20min", "1h", "3d", "3650d"];
 const SIZES: &[&str] = &["0B", "1B", "100B", "4KB", "1MiB", "1GB", "50TB"];
@@ -35,22 +35,22 @@ const NUMBERS: &[i128] =
 
 struct Fuzz {
     seed: u64,
-    drawn: u64,
-    /// What it has changed.
+    draws: u64,
+    /// Descriptions of the mutations made so far.
     changes: Vec<String>,
 }
 
 impl Fuzz {
     fn below(&mut self, bound: usize) -> usize {
-        self.drawn += 1;
-        draw("fuzz", self.seed << 20 | self.drawn, bound as u64) as usize
+        self.draws += 1;
+        draw("fuzz", self.seed << 20 | self.draws, bound as u64) as usize
     }
     fn one_of<T: Copy>(&mut self, all: &[T]) -> T {
         all[self.below(all.len())]
     }
 
-    /// Changes one value somewhere below a node.
-    fn change(&mut self, path: &str, node: &mut TreeNode) {
+    /// Mutates one random value in the subtree of `node`.
+    fn mutate(&mut self, path: &str, node: &mut TreeNode) {
         let before = node.to_string();
         match &mut node.tree {
             SettingsTree::Text(text) => *text = self.text(text).to_string(),
@@ -61,22 +61,22 @@ impl Fuzz {
             SettingsTree::List(list) => match (self.below(list.len()), self.below(8)) {
                 (at, 0) => drop(list.remove(at)),
                 (at, 1) => list.push(list[at].clone()),
-                (at, _) => return self.change(&format!("{path}.{}", at + 1), &mut list[at]),
+                (at, _) => return self.mutate(&format!("{path}.{}", at + 1), &mut list[at]),
             },
             SettingsTree::Table(entries) if entries.is_empty() => {}
             SettingsTree::Table(entries) => match (self.below(entries.len()), self.below(12)) {
                 (at, 0) => drop(entries.remove(at)),
                 (at, _) => {
                     let path = format!("{path}.{}", entries[at].key);
-                    return self.change(&path, &mut entries[at].value);
+                    return self.mutate(&path, &mut entries[at].value);
                 }
             },
         }
         self.changes.push(format!("{path}: {before} -> {node}"));
     }
 
-    /// A JSON text with another value, somewhere from a place on.
-    fn other_token(&mut self, json: &str, from: usize) -> String {
+    /// Returns `json` with one random value after byte offset `from` replaced.
+    fn mutate_json(&mut self, json: &str, from: usize) -> String {
         let is_value = |c: char| c.is_alphanumeric() || "-./%".contains(c);
         let mut begins: Vec<usize> = json.match_indices(": ").map(|(at, _)| at + 2).collect();
         begins.retain(|at| *at > from && !json[*at..].starts_with(['{', '[']));
@@ -95,12 +95,12 @@ impl Fuzz {
 
     fn text(&mut self, old: &str) -> &'static str {
         let kinds = [SPANS, SIZES, RATES, BANDWIDTHS, SHARES, WORDS];
-        let ends = |all: &[&str]| {
+        let has_same_unit = |all: &[&str]| {
             let unit =
                 |text: &str| text.trim_start_matches(|c: char| !c.is_alphabetic()).to_string();
             !old.is_empty() && all.iter().any(|of| unit(of) == unit(old))
         };
-        match kinds.into_iter().find(|all| ends(all)).filter(|_| !self.drawn.is_multiple_of(10)) {
+        match kinds.into_iter().find(|all| has_same_unit(all)).filter(|_| !self.draws.is_multiple_of(10)) {
             Some(kind) => self.one_of(kind),
             None => {
                 let kind = self.one_of(&kinds);
@@ -110,46 +110,46 @@ impl Fuzz {
     }
 }
 
-/// A shipped scenario with some values changed, as a text.
+/// Returns the text of a catalog scenario with a few values mutated.
 fn scenario(fuzz: &mut Fuzz) -> String {
     let names: Vec<&str> = catalog::list().iter().map(|entry| entry.name).collect();
     let name = fuzz.one_of(&names);
     let base = catalog::load(name, short(name)).unwrap();
     let mut tree = base.write();
     for _ in 0..=fuzz.below(3) {
-        fuzz.change("", &mut tree);
+        fuzz.mutate("", &mut tree);
     }
     tree.entries().iter().map(|entry| format!("{} = {}\n", entry.key, entry.value)).collect()
 }
 
-/// Runs it to its end, or until it has become too large.
-fn ended(setup: Setup) -> Option<RunOutcome> {
+/// Runs to the end. Returns `None` if the run exceeds [`MAX_EVENTS`].
+fn run_bounded(setup: Setup) -> Option<RunOutcome> {
     let mut run = Run::new(setup);
     while run.advance(run.now() + Span::secs(1)) {
-        if run.world().events() > EVENTS {
+        if run.world().events() > MAX_EVENTS {
             return None;
         }
     }
     Some(run.finish())
 }
 
-/// Tries all; those that panic or are broken.
-fn tries(usual: u64, one: impl Fn(&mut Fuzz) -> Option<String>) {
-    let of = |seed| {
-        let mut fuzz = Fuzz { seed, drawn: 0, changes: Vec::new() };
-        match catch_unwind(AssertUnwindSafe(|| one(&mut fuzz))) {
+/// Runs `attempt` for each seed, and fails if any attempt panics or reports a violation.
+fn fuzz_seeds(default_count: u64, attempt: impl Fn(&mut Fuzz) -> Option<String>) {
+    let run_seed = |seed| {
+        let mut fuzz = Fuzz { seed, draws: 0, changes: Vec::new() };
+        match catch_unwind(AssertUnwindSafe(|| attempt(&mut fuzz))) {
             Ok(None) => None,
             Ok(Some(broken)) => Some(format!("{seed}: {broken}: {:#?}", fuzz.changes)),
             Err(_) => Some(format!("{seed}: a panic: {:#?}", fuzz.changes)),
         }
     };
-    let wrong: Vec<String> = numbers("STORMGLASS_FUZZ", 0..usual).filter_map(of).collect();
-    assert!(wrong.is_empty(), "{}:\n{}", wrong.len(), wrong.join("\n"));
+    let failures: Vec<String> = range_from_env("STORMGLASS_FUZZ", 0..default_count).filter_map(run_seed).collect();
+    assert!(failures.is_empty(), "{}:\n{}", failures.len(), failures.join("\n"));
 }
 
-fn broken(outcome: Option<RunOutcome>) -> Option<String> {
+fn first_violation(outcome: Option<RunOutcome>) -> Option<String> {
     let outcome = outcome?;
-    // A receiver forgets transactions after outages that are longer than it waits for, not before.
+    // A receiver may expire transactions, but only after an outage longer than its timeout.
     let expired = |finding: &Finding| match finding {
         Finding::OutputsExpired { outage, timeout, .. } => *outage + Span::millis(1) > *timeout,
         _ => false,
@@ -161,7 +161,7 @@ fn broken(outcome: Option<RunOutcome>) -> Option<String> {
 
 #[test]
 fn scenarios_are_refused_or_run() {
-    tries(25, |fuzz| {
+    fuzz_seeds(25, |fuzz| {
         let text = scenario(fuzz);
         let scenario = Scenario::parse(&text, "fuzz.toml");
         let seed = fuzz.seed;
@@ -169,29 +169,29 @@ fn scenarios_are_refused_or_run() {
             Setup::new(&Arc::new(scenario), &Registry::default(), &catalog::file, seed)
         });
         match setup {
-            Ok(setup) => broken(ended(setup)),
+            Ok(setup) => first_violation(run_bounded(setup)),
             Err(_) => None,
         }
     });
 }
 
-/// A case is what one person sends to another: its plan is checked like a scenario.
+/// Cases are exchanged between people, so their plans are validated like scenarios.
 #[test]
 fn cases_are_refused_or_run() {
-    tries(6, |fuzz| {
+    fuzz_seeds(6, |fuzz| {
         let names: Vec<&str> = catalog::list().iter().map(|entry| entry.name).collect();
         let name = fuzz.one_of(&names);
         let base = Arc::new(catalog::load(name, short(name)).unwrap());
-        let outcome = ended(setup(&base, fuzz.seed))?;
+        let outcome = run_bounded(setup(&base, fuzz.seed))?;
         let mut json = Case::new(&base, &outcome).unwrap().to_json();
-        // From the plan on.
+        // Mutate only from the plan onwards.
         let plan = json.find("\"plan\"").unwrap();
         for _ in 0..=fuzz.below(3) {
-            json = fuzz.other_token(&json, plan);
+            json = fuzz.mutate_json(&json, plan);
         }
         let case = Case::from_json(&json, "fuzz.case.json");
         match case.and_then(|case| case.setup(&Registry::default(), &catalog::file)) {
-            Ok(setup) => broken(ended(setup)),
+            Ok(setup) => first_violation(run_bounded(setup)),
             Err(_) => None,
         }
     });

@@ -1,5 +1,6 @@
-//! Every grouping, from end to end: exactly once through crashes and zombies, although replayed
-//! tuples may take other ways; and tuples stay near until the near tasks have too much to do.
+//! End-to-end tests of every grouping. Results are exactly-once through crashes and zombies,
+//! although replayed tuples may take other routes. Load-aware routing stays local until the local
+//! tasks are overloaded.
 
 use std::sync::Arc;
 
@@ -17,7 +18,7 @@ use stormglass_tests::runs::{assert_holds, setup_with};
 use stormglass_topologies::Registry;
 use stormglass_topologies::words::{Count, Words};
 
-/// Passes words on with the task that does: what is published tells the ways.
+/// Forwards each word with this task's id, so that the output shows the routes.
 #[derive(Clone, Debug)]
 struct Relay;
 impl Bolt for Relay {
@@ -30,14 +31,15 @@ impl Bolt for Relay {
     }
 }
 
-/// Round robin; words with an `a` go to a second target, one in the emitter's worker if it can.
+/// Round-robin grouping. Words that contain an `a` also go to a second target, preferably in the
+/// emitter's worker.
 #[derive(Clone, Debug, Default)]
-struct Rounds {
+struct RoundRobin {
     targets: Vec<TaskId>,
     local: Option<TaskId>,
     sent: usize,
 }
-impl CustomStreamGrouping for Rounds {
+impl CustomStreamGrouping for RoundRobin {
     fn prepare(&mut self, context: &GroupingContext<'_>, _: &str, targets: &[TaskId]) {
         self.targets = targets.to_vec();
         self.local = context.local_targets.first().copied();
@@ -52,7 +54,7 @@ impl CustomStreamGrouping for Rounds {
     }
 }
 
-const STORM: &str = r#"
+const FAULTY_SCENARIO: &str = r#"
 name = "groupings"
 topology.name = "groupings"
 input = { rate = "1k/s", words = { count = 9_000, vocabulary = 500 } }
@@ -77,20 +79,20 @@ fn scenario(text: &str) -> Scenario {
     Scenario::parse(text, "groupings.toml").unwrap_or_else(|problem| panic!("{problem}"))
 }
 
-/// words -> relay by some grouping -> count -> publish.
-fn one_way(by: fn(&mut ComponentBuilder)) -> TopologyBuilder {
+/// Builds words -> relay -> count -> publish, with the given grouping into the relay.
+fn with_grouping(grouping: fn(&mut ComponentBuilder)) -> TopologyBuilder {
     let mut builder = TopologyBuilder::new("groupings");
     builder.spout("words", Words, 2);
-    by(builder.bolt("relay", Relay, 4));
+    grouping(builder.bolt("relay", Relay, 4));
     builder.bolt("count", Count, 3).fields("relay", &["word"]);
     builder.sink("publish", 2).shuffle("count").shuffle("relay");
     builder.commutative();
     builder
 }
 
-/// Runs a topology in the storm; how much of it was published with each seed.
-fn survives(topology: fn() -> TopologyBuilder, seeds: u64) -> Vec<u64> {
-    let scenario = Arc::new(scenario(STORM));
+/// Runs a topology under faults and returns the number of published records for each seed.
+fn run_with_faults(topology: fn() -> TopologyBuilder, seeds: u64) -> Vec<u64> {
+    let scenario = Arc::new(scenario(FAULTY_SCENARIO));
     let registry = Registry::default().with("groupings", topology);
     let run = |seed| {
         let outcome = setup_with(&scenario, &registry, seed).run();
@@ -102,14 +104,14 @@ fn survives(topology: fn() -> TopologyBuilder, seeds: u64) -> Vec<u64> {
     (0..seeds).map(run).collect()
 }
 
-/// One test for each grouping that sends each tuple to one task.
+/// Defines one test per grouping that sends each tuple to exactly one task.
 macro_rules! survive {
     ($($name:ident: $by:expr,)*) => {$(
         #[test]
         fn $name() {
-            let by: fn() -> TopologyBuilder = || one_way($by);
-            // What is counted and what is relayed.
-            assert_eq!(survives(by, 5), [2 * 9_000; 5]);
+            let by: fn() -> TopologyBuilder = || with_grouping($by);
+            // Each word is published twice: as a count and as a relayed tuple.
+            assert_eq!(run_with_faults(by, 5), [2 * 9_000; 5]);
         }
     )*};
 }
@@ -129,14 +131,14 @@ survive! {
 
 #[test]
 fn all_survives() {
-    assert_eq!(survives(|| one_way(|to| _ = to.all("words", "default")), 3), [8 * 9_000; 3]);
+    assert_eq!(run_with_faults(|| with_grouping(|to| _ = to.all("words", "default")), 3), [8 * 9_000; 3]);
 }
 
 #[test]
 fn custom_survives() {
-    let custom = || one_way(|to| _ = to.custom_grouping("words", "default", Rounds::default()));
-    let published = survives(custom, 5);
-    let mut calm = scenario(STORM);
+    let custom = || with_grouping(|to| _ = to.custom_grouping("words", "default", RoundRobin::default()));
+    let published = run_with_faults(custom, 5);
+    let mut calm = scenario(FAULTY_SCENARIO);
     calm.faults.clear();
     let registry = Registry::default().with("groupings", custom);
     for (seed, published) in (0..).zip(published) {
@@ -146,8 +148,8 @@ fn custom_survives() {
     }
 }
 
-/// Ways that part and meet again: one task gets tuples of the same name from two sides and sends
-/// both on by chance or load.
+/// Builds a topology whose paths split and merge: one task receives tuples with the same id from
+/// two sides and routes both randomly or by load.
 fn diamond() -> TopologyBuilder {
     let mut builder = TopologyBuilder::new("groupings");
     let halves: [Value; 1] = ["m".into()];
@@ -166,14 +168,15 @@ fn diamond() -> TopologyBuilder {
 
 #[test]
 fn all_of_them_together_survive() {
-    assert_eq!(survives(diamond, 8), [4 * 9_000; 8]);
+    assert_eq!(run_with_faults(diamond, 8), [4 * 9_000; 8]);
 }
 
-/// Sends each word on over a stream of its own task, so that outputs are counted by task.
+/// Emits each word on a stream that is specific to its task, so that outputs can be counted per
+/// task.
 #[derive(Clone, Debug)]
-struct Signed;
+struct StreamPerTask;
 const STREAMS: [&str; 4] = ["0", "1", "2", "3"];
-impl Bolt for Signed {
+impl Bolt for StreamPerTask {
     fn declare(&self, declarer: &mut Declarer) {
         STREAMS.iter().for_each(|name| _ = declarer.named_stream(name, &["word"]));
     }
@@ -183,22 +186,22 @@ impl Bolt for Signed {
     }
 }
 
-fn signed(cpu: Span) -> TopologyBuilder {
+fn load_aware_topology(cpu: Span) -> TopologyBuilder {
     let mut builder = TopologyBuilder::new("groupings");
     builder.spout("words", Words, 2);
-    builder.bolt("signed", Signed, 4).cpu(cpu).load_aware_shuffle_grouping("words", "default");
+    builder.bolt("signed", StreamPerTask, 4).cpu(cpu).load_aware_shuffle_grouping("words", "default");
     for name in STREAMS {
         builder.sink(name, 1).shuffle_stream("signed", name);
     }
     builder
 }
 
-/// How many words each of four tasks got, in ascending order, if one takes so long.
+/// Returns the number of words that each of the four tasks received, in ascending order.
 fn shares(topology: fn() -> TopologyBuilder) -> [u64; 4] {
-    let mut calm = scenario(STORM);
+    let mut calm = scenario(FAULTY_SCENARIO);
     calm.faults.clear();
     (calm.flow.credits, calm.flow.batch) = (200, 20);
-    // It may take longer than the input.
+    // Processing may outlast the input.
     calm.phases.lull = Some(Span::secs(60));
     let registry = Registry::default().with("groupings", topology);
     let outcome = setup_with(&Arc::new(calm), &registry, 0).run();
@@ -212,9 +215,9 @@ fn shares(topology: fn() -> TopologyBuilder) -> [u64; 4] {
 #[test]
 fn a_load_aware_shuffle_leaves_the_worker_only_under_load() {
     // Tasks are spread over four workers; two of them have a spout.
-    assert_eq!(shares(|| signed(Span::micros(20))), [0, 0, 4_500, 4_500]);
+    assert_eq!(shares(|| load_aware_topology(Span::micros(20))), [0, 0, 4_500, 4_500]);
     // 500 words a second need one and a half seconds of CPU time in each of these two workers.
-    let loaded = shares(|| signed(Span::millis(3)));
+    let loaded = shares(|| load_aware_topology(Span::millis(3)));
     assert!(loaded[0] > 500, "far tasks help: {loaded:?}");
     assert!(loaded[3] < 4_500, "near tasks are relieved: {loaded:?}");
 }

@@ -1,9 +1,9 @@
-//! Spouts read files to which writers append.
+//! Spouts that read files while writers append to them.
 
 use stormglass_format::catalog;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 
-/// Writers lose their leases, the name node and a store crash: each record counts once.
+/// Each record counts once, although writers lose their leases and the name node and a store crash.
 #[test]
 fn another_writer_continues_a_file() {
     let renamed = ["files.records=100", "files.flush=100ms", "files.rename=true"];

@@ -27,7 +27,7 @@ fn an_inactive_topology_reads_nothing_and_continues_later() {
     assert_eq!(outcome.violations()[0].invariant(), Invariant::Inactive);
 }
 
-/// What it has published remains, and nothing else.
+/// The output published before the kill remains, and nothing is added.
 #[test]
 fn a_killed_topology_ends_and_releases_what_it_had() {
     let killed = ["operation=[{ at = '50%', kill = {} }]", "fault=[]", SHORT];

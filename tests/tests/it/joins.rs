@@ -26,11 +26,11 @@ fn joins_and_patterns_survive_with_every_mechanism() {
     }
 }
 
-/// Leaves out the time of a match.
+/// Drops the timestamp of a match.
 #[derive(Clone, Debug)]
-struct Timeless;
+struct DropTime;
 
-impl Bolt for Timeless {
+impl Bolt for DropTime {
     fn declare(&self, declarer: &mut Declarer) {
         declarer.stream(&["visitor", "visits"]);
     }
@@ -40,22 +40,22 @@ impl Bolt for Timeless {
     }
 }
 
-/// Visits after which the visitor has left.
+/// Builds a topology that detects each visitor's last visit.
 fn last_visits(with_time: bool) -> TopologyBuilder {
     let mut builder = TopologyBuilder::new("last-visits");
     let settings = PageViews { delay: Span::millis(300), visitors: 2_000, ..PageViews::blank() };
-    settings.visits(&mut builder);
+    settings.add_spout(&mut builder);
     let last = Pattern::begin("visit", |_| true).not_followed_by("another", |_| true);
     let last = last.within(Span::secs(3)).sorted().detect(&["visitor"], "time", &["page"]);
     builder.bolt("views", last, 2).fields("visits", &["visitor"]);
-    builder.bolt("timeless", Timeless, 1).shuffle("views");
+    builder.bolt("timeless", DropTime, 1).shuffle("views");
     builder.sink("publish", 1).shuffle(if with_time { "views" } else { "timeless" });
     builder.commutative_outputs();
     builder
 }
 
-/// An absence has the time of the watermark that proved it. Whoever publishes that is told that it
-/// does not follow from the input.
+/// A match on an absence has the time of the watermark that proved it. Publishing that time is
+/// reported as output that does not follow from the input.
 #[test]
 fn the_time_of_an_absence_depends_on_the_run() {
     let registry = Registry::default()

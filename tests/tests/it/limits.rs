@@ -1,4 +1,4 @@
-//! Jobs that would never end, or exhaust the machine, end with a verdict that names the limit.
+//! Jobs that would never end or would exhaust the machine end with a verdict that names the limit.
 
 use std::sync::Arc;
 
@@ -19,15 +19,15 @@ use stormglass_topologies::words::Words;
 
 const TEXT: ValueState = ValueState::new(0, "text");
 
-/// A bolt with a mistake.
+/// A bolt that consumes unbounded time or memory.
 #[derive(Clone, Copy, Debug)]
 enum Runaway {
     EmitsForEver,
-    /// Each timer sets another one that is due at once.
+    /// Each timer sets another that is due immediately.
     ChainsTimers,
     DoublesState,
-    /// Adds a new key with 100 kB for each tuple: little between two checkpoints, much in all.
-    Hoards,
+    /// Stores 100 kB under a new key for each tuple: little per checkpoint, but much in total.
+    AccumulatesKeys,
 }
 
 impl Bolt for Runaway {
@@ -42,7 +42,7 @@ impl Bolt for Runaway {
             },
             Runaway::ChainsTimers => cx.set_processing_timer(0),
             Runaway::DoublesState => cx.put(TEXT, text.repeat(2).into()),
-            Runaway::Hoards => cx.put(TEXT, "x".repeat(100_000).into()),
+            Runaway::AccumulatesKeys => cx.put(TEXT, "x".repeat(100_000).into()),
         }
         Ok(())
     }
@@ -65,7 +65,7 @@ fn run(bolt: Runaway, settings: &str) -> RunOutcome {
         Runaway::EmitsForEver => || topology(Runaway::EmitsForEver),
         Runaway::ChainsTimers => || topology(Runaway::ChainsTimers),
         Runaway::DoublesState => || topology(Runaway::DoublesState),
-        Runaway::Hoards => || topology(Runaway::Hoards),
+        Runaway::AccumulatesKeys => || topology(Runaway::AccumulatesKeys),
     };
     let registry = Registry::default().with("runaway", make);
     let text = format!(
@@ -77,7 +77,7 @@ fn run(bolt: Runaway, settings: &str) -> RunOutcome {
 }
 
 #[track_caller]
-fn why(outcome: &RunOutcome) -> &Why {
+fn unjudged_reason(outcome: &RunOutcome) -> &Why {
     &outcome.unjudged().unwrap_or_else(|| panic!("{:#?}", outcome.verdict)).why
 }
 
@@ -93,24 +93,24 @@ fn a_bolt_that_runs_away_is_stopped_under_each_mechanism() {
              input = {{ rate = '100/s', words = {{ count = 100, vocabulary = 1 }} }}"
         );
         let emits = run(Runaway::EmitsForEver, &settings);
-        assert!(matches!(why(&emits), Why::MemoryLimit { task: Some(_), .. }), "{recovery}");
-        // No task is running if the limit is found by a measurement of all state.
+        assert!(matches!(unjudged_reason(&emits), Why::MemoryLimit { task: Some(_), .. }), "{recovery}");
+        // No task is running if the limit is detected by measuring all state.
         let doubles = run(Runaway::DoublesState, &settings);
-        assert!(matches!(why(&doubles), Why::MemoryLimit { .. }), "{recovery}");
+        assert!(matches!(unjudged_reason(&doubles), Why::MemoryLimit { .. }), "{recovery}");
     }
 }
 
 #[test]
 fn timers_without_an_end_reach_the_limit_on_events() {
     let outcome = run(Runaway::ChainsTimers, "input = { rate = '1/s', words = { count = 1 } }");
-    assert!(matches!(why(&outcome), Why::EventLimit { limit: 500_000, task: Some(_) }));
+    assert!(matches!(unjudged_reason(&outcome), Why::EventLimit { limit: 500_000, task: Some(_) }));
 }
 
 #[test]
 fn state_counts_across_checkpoints_and_tuples_do_not() {
     let input = "input = { rate = '10/s', words = { count = 300, skew = 0.0 } }";
-    assert!(matches!(why(&run(Runaway::Hoards, input)), Why::MemoryLimit { .. }));
-    // All tuples together have more than the limit, those between two checkpoints less.
+    assert!(matches!(unjudged_reason(&run(Runaway::AccumulatesKeys, input)), Why::MemoryLimit { .. }));
+    // All tuples together exceed the limit, but those between two checkpoints do not.
     for recovery in ["checkpoints", "changelog", "acking", "stateful-bolts"] {
         let (recovery, guarantee) = (format!("recovery={recovery}"), "guarantee=at-least-once");
         let settings = ["limits.memory=3MB", "fault=[]", "chaos=[]", &recovery, guarantee];
@@ -123,7 +123,7 @@ fn a_run_ends_at_the_same_event_however_it_is_driven() {
     let settings = ["cluster.heartbeat-interval=100us", "limits.events=100_000"];
     let setup = setup(&scenario("word-count", &settings), 0);
     let whole = setup.clone().run();
-    assert!(matches!(why(&whole), Why::EventLimit { task: None, .. }));
+    assert!(matches!(unjudged_reason(&whole), Why::EventLimit { task: None, .. }));
     let mut stepped = Run::new(setup);
     while stepped.advance(Instant(stepped.now().nanos() + 1_000_000)) {}
     assert_eq!(stepped.finish(), whole);

@@ -1,34 +1,34 @@
-//! Faults of processes, failure domains, wall clocks and memory, done to whole clusters by hand:
-//! every law holds, and what was missing comes.
+//! Process, failure-domain, wall-clock and memory faults, injected directly into whole clusters.
+//! All invariants must hold and the job must catch up.
 
 use stormglass_engine::names::{Probe, Site};
 use stormglass_format::scenario::{Role, Scenario};
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Run;
-use stormglass_scenarios::run::placement::Places;
+use stormglass_scenarios::run::placement::ClusterLayout;
 use stormglass_sim::fault::{ClockStep, Fault, Thaw};
 use stormglass_sim::machine::Domain;
 use stormglass_sim::node::{Name, NodeId};
 use stormglass_sim::time::{Instant, Span};
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 
-/// Faults, and when they strike, in milliseconds.
+/// Faults with their injection times in milliseconds.
 type Plan = Vec<(u64, Fault)>;
 
 const SHORT: [&str; 1] = ["input.words.count=8000"];
 
-/// A run of a catalog scenario without faults of its own, disturbed by these.
-fn disturbed(settings: &[&str], seed: u64, plan: impl Fn(&Places) -> Plan) -> RunOutcome {
+/// Runs `word-count` with the faults of `plan` instead of its own.
+fn run_with_faults(settings: &[&str], seed: u64, plan: impl Fn(&ClusterLayout) -> Plan) -> RunOutcome {
     let scenario = scenario("word-count", &[&SHORT, settings].concat());
     let calm = Scenario { faults: vec![], ..(*scenario).clone() };
     let mut run = Run::new(setup(&calm.into(), seed));
-    let mut plan = plan(run.places());
+    let mut plan = plan(run.layout());
     plan.sort_by_key(|(at, _)| *at);
     let mut refused = 0;
     for (at, fault) in &plan {
         assert!(run.advance(Instant(at * 1_000_000)), "the run is over before {at} ms");
-        // A worker may never have been there.
-        refused += u64::from(run.disturb(fault).is_err());
+        // The targeted worker may not exist.
+        refused += u64::from(run.inject_unplanned(fault).is_err());
     }
     assert!(refused == 0, "{refused} faults struck nobody");
     run.finish()
@@ -38,22 +38,23 @@ fn hits(outcome: &RunOutcome, probe: Probe) -> u64 {
     outcome.probes.iter().find(|(name, _)| *name == probe.name()).expect("such a probe").1
 }
 
-fn all(places: &Places, role: Role) -> Vec<NodeId> {
+fn nodes_with_role(places: &ClusterLayout, role: Role) -> Vec<NodeId> {
     (1..).map_while(|number| places.node(role, number)).collect()
 }
 
-/// Every so often each process of a role is refused memory at a site once.
-fn refusals(site: Site, role: Role, every: u64) -> impl Fn(&Places) -> Plan {
+/// Returns a plan that fails one allocation at `site` in each process of a role, every `every`
+/// milliseconds.
+fn refusals(site: Site, role: Role, every: u64) -> impl Fn(&ClusterLayout) -> Plan {
     move |places| {
         let refuse = |node| Fault::RefuseMemory { node, site: site.index() as u16, count: 1 };
         let times = (2_000..6_000).step_by(every as usize);
-        let all = all(places, role);
+        let all = nodes_with_role(places, role);
         times.flat_map(|at| all.iter().map(move |node| (at, refuse(*node)))).collect()
     }
 }
 
-/// Bolts that cannot keep up, so that data waits for barriers.
-const BEHIND: [&str; 6] = [
+/// Settings under which bolts cannot keep up, so that data is buffered during barrier alignment.
+const BACKPRESSURE: [&str; 6] = [
     "topology.cpu.count=3ms",
     "input.rate=1200/s",
     "flow.batch=20",
@@ -63,12 +64,12 @@ const BEHIND: [&str; 6] = [
 ];
 
 #[test]
-fn whoever_is_refused_memory_says_so_and_goes_on() {
+fn allocation_failures_are_reported_and_survived() {
     let unaligned = "checkpoint.alignment=unaligned";
     let cases: [(Site, Role, u64, &[&str]); 6] = [
         (Site::TaskState, Role::Worker, 2_000, &[]),
         (Site::Snapshot, Role::Worker, 500, &[]),
-        (Site::InputBuffers, Role::Worker, 100, &BEHIND),
+        (Site::InputBuffers, Role::Worker, 100, &BACKPRESSURE),
         (Site::InFlight, Role::Worker, 100, &[unaligned, "checkpoint.interval=300ms"]),
         (Site::Fetch, Role::Worker, 50, &[]),
         (Site::StoreBuffers, Role::Store, 100, &[]),
@@ -76,9 +77,9 @@ fn whoever_is_refused_memory_says_so_and_goes_on() {
     for (site, role, every, settings) in cases {
         let mut reached = 0;
         for seed in 0..4 {
-            let outcome = disturbed(settings, seed, refusals(site, role, every));
+            let outcome = run_with_faults(settings, seed, refusals(site, role, every));
             assert_holds(&outcome);
-            reached += hits(&outcome, site.refused());
+            reached += hits(&outcome, site.failure_probe());
         }
         assert!(reached > 0, "nobody was refused memory at {}", site.name());
     }
@@ -87,8 +88,8 @@ fn whoever_is_refused_memory_says_so_and_goes_on() {
 #[test]
 fn a_worker_that_holds_too_much_dies_and_comes_back() {
     for seed in 0..4 {
-        let outcome = disturbed(&[], seed, |places| {
-            let node = all(places, Role::Worker)[1];
+        let outcome = run_with_faults(&[], seed, |places| {
+            let node = nodes_with_role(places, Role::Worker)[1];
             let (bytes, duration) = (1_000, Span::secs(3));
             Vec::from([(3_000, Fault::LimitMemory { node, bytes, duration })])
         });
@@ -100,8 +101,8 @@ fn a_worker_that_holds_too_much_dies_and_comes_back() {
 #[test]
 fn crash_loops_end() {
     for (role, seed) in [(Role::Worker, 1), (Role::Coordinator, 2), (Role::Store, 3)] {
-        let outcome = disturbed(&[], seed, |places| {
-            let node = all(places, role)[0];
+        let outcome = run_with_faults(&[], seed, |places| {
+            let node = nodes_with_role(places, role)[0];
             let (after, restart) = (Span::millis(700), Span::millis(300));
             Vec::from([(3_000, Fault::CrashLoop { node, times: 4, after, restart })])
         });
@@ -118,9 +119,9 @@ fn the_power_of_a_rack_or_zone_comes_back() {
         "store.nodes=3",
         "store.replication=2",
     ];
-    let domains: [fn(&Places) -> Domain; 3] = [|of| of.rack(1), |of| of.rack(2), |of| of.zone(1)];
+    let domains: [fn(&ClusterLayout) -> Domain; 3] = [|of| of.rack(1), |of| of.rack(2), |of| of.zone(1)];
     for (domain, seed) in domains.into_iter().zip(1..) {
-        let outcome = disturbed(&settings, seed, |places| {
+        let outcome = run_with_faults(&settings, seed, |places| {
             let domain = domain(places);
             let stagger = Span::millis(200);
             Vec::from([
@@ -133,10 +134,10 @@ fn the_power_of_a_rack_or_zone_comes_back() {
 }
 
 #[test]
-fn nobody_minds_what_wall_clocks_show() {
+fn wall_clock_faults_break_nothing() {
     let settings = ["cluster.coordinators=3", "clock.offset=10s"];
     for seed in 0..4 {
-        let outcome = disturbed(&settings, seed, |places| {
+        let outcome = run_with_faults(&settings, seed, |places| {
             let mut plan = Plan::new();
             for machine in places.machines() {
                 let at = 1_500 + u64::from(machine.0) * 300;
@@ -156,14 +157,14 @@ fn nobody_minds_what_wall_clocks_show() {
     }
 }
 
-/// A transaction's time went on while its receiver was down, by the wall clock, for the monotonic
-/// one is not in the log. If somebody had set that clock forward, every transaction that had been
-/// pre-committed was too old when the receiver started again, and the outputs of checkpoints that
-/// were complete, or about to be, were thrown away with it.
+/// Regression: while a receiver was down, its transactions aged by the wall clock, because the
+/// monotonic clock is not in the log. If that clock was stepped forward, all pre-committed
+/// transactions expired at restart, and the outputs of complete or nearly complete checkpoints were
+/// lost.
 #[test]
 fn a_receiver_with_a_clock_that_was_set_keeps_its_transactions() {
     for seed in 0..8 {
-        let outcome = disturbed(&["sink.transaction-timeout=1min"], seed, |places| {
+        let outcome = run_with_faults(&["sink.transaction-timeout=1min"], seed, |places| {
             let node = places.node(Role::Receiver, 1).expect("there is one");
             let step = ClockStep::Forward(Span::secs(3_600));
             let mut plan = Plan::new();

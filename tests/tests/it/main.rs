@@ -1,4 +1,5 @@
-//! Tests of whole clusters and of the tree, in one program, so that the crates are linked once.
+//! Tests of whole clusters and of the source tree, in one binary so that the crates are linked only
+//! once.
 
 mod actions;
 mod aiming;

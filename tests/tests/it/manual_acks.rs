@@ -1,4 +1,4 @@
-//! Bolts that ack and fail their tuples by themselves, as Storm's rich bolts do.
+//! Bolts that ack and fail their tuples explicitly, as Storm's rich bolts do.
 
 use stormglass_format::catalog;
 use stormglass_format::scenario::Scenario;
@@ -9,14 +9,14 @@ use stormglass_tests::runs::{assert_holds, scenario, setup};
 fn a_failed_tuple_is_read_again_at_once() {
     for recovery in ["acking", "stateful-bolts", "replay"] {
         let recovery = format!("recovery={recovery}");
-        let usual = ["draw=[]", "rare-events=0%", "unusual-settings=0%"];
-        let settings = [&usual[..], &["input.words.count=2000", &recovery]].concat();
+        let no_randomization = ["draw=[]", "rare-events=0%", "unusual-settings=0%"];
+        let settings = [&no_randomization[..], &["input.words.count=2000", &recovery]].concat();
         let stormy = scenario("swarm-lookups", &settings);
         let calm = Scenario { chaos: vec![], ..(*stormy).clone() };
         let outcome = setup(&calm.into(), 3).run();
         assert_holds(&outcome);
         assert!(outcome.flow.replayed > 0, "{recovery}: no lookup has failed");
-        // What has failed was not emitted, and comes long before the message timeout of 3 s.
+        // Failed tuples emitted nothing and are replayed well before the 3 s message timeout.
         assert_eq!(outcome.published["publish"], 2_000, "{recovery}");
         assert!(
             outcome.flow.latency.max < Span::millis(2_500),

@@ -1,4 +1,5 @@
-//! Tables to which micro-batches add: what the kinds of spout and state guarantee.
+//! Micro-batches that add to tables: the guarantee of each combination of spout kind and state
+//! kind.
 
 use std::sync::Arc;
 
@@ -7,7 +8,8 @@ use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 
-/// Workers crash when sums were written, before the checkpoint is complete.
+/// Returns a scenario in which workers crash after sums are written and before the checkpoint
+/// completes.
 fn batches(spout: &str, state: &str, guarantee: &str) -> Arc<Scenario> {
     let kinds = format!("micro-batches={{ spout = \"{spout}\", state = \"{state}\" }}");
     scenario("batches", &[&kinds, &format!("guarantee={guarantee}")])

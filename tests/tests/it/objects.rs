@@ -5,7 +5,7 @@ use stormglass_scenarios::outcome::{Cause, Verdict};
 use stormglass_sim::time::Span;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 
-/// Refused requests are sent again, until a checkpoint is complete.
+/// Throttled requests are retried until the checkpoint completes.
 #[test]
 fn a_limit_of_requests_delays_checkpoints() {
     let settings = ["fault=[]", "input.words.count=8000", "topology.parallelism.count=2"];
@@ -20,7 +20,7 @@ fn a_limit_of_requests_delays_checkpoints() {
     assert!(limited > free + Span::millis(500), "{free} without and {limited} with a limit");
 }
 
-/// A limit that no checkpoint can keep is no bug of the engine.
+/// A request limit under which no checkpoint can complete is overload, not an engine bug.
 #[test]
 fn too_few_requests_are_no_bug() {
     let settings = ["fault=[]", "input.words.count=4000", "store.objects.requests=5/s"];

@@ -1,7 +1,7 @@
-//! The pinned cases of this repository: bugs that were planted, caught in a storm, and shrunk. Each
-//! is proved by planting its bug again: it must break the law that it broke, and hold without.
+//! Pinned cases of this repository: planted bugs that a run caught, after shrinking. Each case must
+//! break its recorded invariant with the bug planted, and hold without it.
 //!
-//! `stormglass pin CASE` adds one.
+//! `stormglass pin CASE` adds a case.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! Verdicts with the numbers of production are right. A few scenarios of each kind run here;
+//! Verdicts are correct at production scale. A few scenarios of each kind run by default;
 //!
 //!     STORMGLASS_PRODUCTION=200 cargo test --release -p stormglass-tests --test it production
 //!
@@ -9,25 +9,25 @@ use std::ops::Range;
 use stormglass_scenarios::outcome::{Verdict, Why};
 use stormglass_scenarios::studies::planted_bugs;
 use stormglass_tests::production::scenario;
-use stormglass_tests::runs::{numbers, setup};
+use stormglass_tests::runs::{range_from_env, setup};
 
-fn scenarios(usual: Range<u64>) -> Range<u64> {
-    numbers("STORMGLASS_PRODUCTION", usual)
+fn scenario_numbers(default: Range<u64>) -> Range<u64> {
+    range_from_env("STORMGLASS_PRODUCTION", default)
 }
 
 #[test]
 fn jobs_that_keep_up_hold() {
-    let wrong = |number| {
+    let check = |number| {
         let outcome = setup(&scenario(number, (5, 90), ""), number).run();
         (outcome.verdict.name() != "holds").then(|| format!("{number}: {:?}", outcome.verdict))
     };
-    let wrong: Vec<String> = scenarios(1..4).filter_map(wrong).collect();
-    assert!(wrong.is_empty(), "{}: {wrong:#?}", wrong.len());
+    let failures: Vec<String> = scenario_numbers(1..4).filter_map(check).collect();
+    assert!(failures.is_empty(), "{}: {failures:#?}", failures.len());
 }
 
 #[test]
 fn overload_is_named_with_its_component() {
-    let wrong = |number| {
+    let check = |number| {
         let setup = setup(&scenario(number, (120, 300), ""), number);
         let topology = setup.topology.clone();
         let outcome = setup.run();
@@ -37,17 +37,17 @@ fn overload_is_named_with_its_component() {
         };
         (named != "count").then(|| format!("{number}: {:?}", outcome.verdict))
     };
-    let wrong: Vec<String> = scenarios(0..8).step_by(4).filter_map(wrong).collect();
-    assert!(wrong.is_empty(), "{}: {wrong:#?}", wrong.len());
+    let failures: Vec<String> = scenario_numbers(0..8).step_by(4).filter_map(check).collect();
+    assert!(failures.is_empty(), "{}: {failures:#?}", failures.len());
 }
 
 #[test]
 fn a_planted_bug_is_found_after_a_crash() {
     let crash = "[[fault]]\nat = \"30%..80%\"\ncrash = { who = \"worker-of:words\" }";
     let (mut restored, mut broken) = (0, 0);
-    for number in scenarios(2..4) {
+    for number in scenario_numbers(2..4) {
         let mut setup = setup(&scenario(number, (5, 90), crash), number);
-        setup.bugs = vec![planted_bugs::bug("restore-one-too-far").expect("it is planted")];
+        setup.bugs = vec![planted_bugs::find_engine_bug("restore-one-too-far").expect("it is planted")];
         let outcome = setup.run();
         if outcome.restored_checkpoints() > 0 {
             restored += 1;

@@ -1,5 +1,5 @@
-//! Spouts read from a queue, which waits for the acknowledgement of each record, and sinks publish
-//! to another one.
+//! Spouts read from a queue that requires an acknowledgement for each record, and sinks publish to
+//! another queue.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use stormglass_format::scenario::Scenario;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 use stormglass_topologies::Registry;
 
-/// Records come back from dead readers and a dead broker: none is lost, some count twice.
+/// Records are redelivered after readers or the broker crash: none is lost, and some count twice.
 #[test]
 fn a_queue_delivers_each_record_until_it_is_acknowledged() {
     let kinds: [&[&str]; 4] = [
@@ -23,8 +23,8 @@ fn a_queue_delivers_each_record_until_it_is_acknowledged() {
         assert_holds(&outcome);
         assert!(outcome.effective_faults() >= 3, "{settings:?}");
         let published = outcome.published["publish"];
-        let once = settings.iter().any(|of| of.starts_with("sink.queue.remove-duplicates"));
-        assert!(!once || published <= 10_000, "{published}");
+        let deduplicates = settings.iter().any(|of| of.starts_with("sink.queue.remove-duplicates"));
+        assert!(!deduplicates || published <= 10_000, "{published}");
         repeated += published.saturating_sub(10_000);
     }
     assert!(repeated > 0, "nothing was delivered twice");
@@ -44,7 +44,7 @@ fn a_queue_needs_acks_and_plain_sinks() {
     }
 }
 
-/// What one topology publishes waits in a queue for another one.
+/// A queue carries the output of one topology to another.
 #[test]
 fn a_sink_fills_the_queue_of_another_topology() {
     let text = r#"

@@ -1,4 +1,5 @@
-//! Rare events of the engine: switched on by name, drawn by the seed, and no reason to be wrong.
+//! Rare events of the engine are enabled by name, selected by the seed, and never break an
+//! invariant.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use stormglass_scenarios::run::Setup;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 use stormglass_topologies::Registry;
 
-fn with(settings: &[&str]) -> Arc<Scenario> {
+fn scenario_with(settings: &[&str]) -> Arc<Scenario> {
     let short = ["input.words.count=8000", "cluster.coordinators=3", "checkpoint.interval=300ms"];
     scenario("reference", &[&short, settings].concat())
 }
@@ -22,11 +23,11 @@ fn fired(outcome: &RunOutcome) -> BTreeMap<&'static str, u64> {
 }
 
 #[test]
-fn all_of_them_at_once_break_nothing_and_each_happens() {
+fn all_rare_events_occur_and_break_nothing() {
     let mut all: BTreeMap<&str, u64> = BTreeMap::new();
     for backend in ["file", "log"] {
         let backend = format!("state.backend={backend}");
-        let scenario = with(&[&backend, "rare-events=100%"]);
+        let scenario = scenario_with(&[&backend, "rare-events=100%"]);
         for seed in 0..4 {
             let outcome = setup(&scenario, seed).run();
             assert_holds(&outcome);
@@ -40,19 +41,19 @@ fn all_of_them_at_once_break_nothing_and_each_happens() {
 }
 
 #[test]
-fn a_seed_draws_by_name_which_of_them_exist() {
-    let scenario = with(&["rare-events=25%"]);
+fn the_seed_selects_the_enabled_rare_events() {
+    let scenario = scenario_with(&["rare-events=25%"]);
     let drawn = |seed| setup(&scenario, seed).plan.rare_events;
     let numbers: Vec<usize> = (0..40).map(|seed| drawn(seed).len()).collect();
     let mean = numbers.iter().sum::<usize>() as f64 / numbers.len() as f64;
     let all = RareEvent::ALL.len() as f64;
     assert!((mean - all / 4.0).abs() < all / 10.0, "{numbers:?}");
-    assert!(with(&[]).rare_events.0 == 0 && setup(&with(&[]), 1).plan.rare_events.is_empty());
+    assert!(scenario_with(&[]).rare_events.0 == 0 && setup(&scenario_with(&[]), 1).plan.rare_events.is_empty());
 }
 
 #[test]
-fn a_plan_names_them_and_takes_them_back() {
-    let scenario = with(&["rare-events=100%"]);
+fn rare_events_round_trip_through_a_plan() {
+    let scenario = scenario_with(&["rare-events=100%"]);
     let first = setup(&scenario, 3).run();
     let json = first.plan.to_json();
     assert!(json.contains("\"fetch-short\""), "{json}");

@@ -1,8 +1,8 @@
-//! Laws of recovery times and restarts, on generated jobs. Each law is measured from observations
-//! or from the output of commands, and uses nothing of the code that computes the numbers.
+//! Properties of recovery times and restarts, checked on generated jobs. Each property is measured
+//! from observations or command output, independently of the code that computes the numbers.
 //!
-//! `RECOVERY_LAWS=200 INTERVAL_LAW=20 cargo test -p stormglass-tests --test it recovery_laws --
-//! --nocapture` tries more jobs; `1000..1200` tries other ones.
+//! `RECOVERY_LAWS=200 INTERVAL_LAW=20 cargo test -p stormglass-tests --test it recovery_properties
+//! -- --nocapture` tries more jobs; `1000..1200` tries other ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -17,9 +17,9 @@ use stormglass_scenarios::outcome::{
 use stormglass_scenarios::run::{Run, Setup};
 use stormglass_sim::time::{Instant, Span};
 use stormglass_tests::generated::{Feature, GeneratedJob, registry};
-use stormglass_tests::runs::{draw, numbers};
+use stormglass_tests::runs::{draw, range_from_env};
 
-/// Delays below this do not count, as the guide says.
+/// Delays shorter than this do not count, as documented in the guide.
 const RESOLUTION: Span = Span::millis(100);
 /// Checkpoint intervals in seconds.
 const INTERVALS: [u64; 8] = [1, 2, 5, 20, 60, 300, 1_200, 3_600];
@@ -37,25 +37,25 @@ const FAULTS: [&str; 10] = [
     "pause = { who = 'store', for = 'FOR' }",
 ];
 
-/// The times of a run's outputs and restores, from its observations.
+/// Times of a run's outputs and restores, taken from its observations.
 #[derive(Default)]
-struct Seen {
+struct Timeline {
     outputs: Vec<Instant>,
-    /// By generation: when a worker first restored a task in it.
+    /// Time of the first task restore in each generation.
     restores: BTreeMap<u32, Instant>,
     granted: BTreeSet<u32>,
 }
 
-impl Seen {
-    fn of(setup: Setup) -> (Seen, RunOutcome) {
-        let (mut seen, mut transactions) = (Seen::default(), BTreeSet::new());
-        let outcome = Run::new(setup).finish_telling(true, |_, all| {
+impl Timeline {
+    fn record(setup: Setup) -> (Timeline, RunOutcome) {
+        let (mut seen, mut transactions) = (Timeline::default(), BTreeSet::new());
+        let outcome = Run::new(setup).finish_with_listener(true, |_, all| {
             for (at, observation) in all {
                 match *observation {
                     Observation::Appended { .. } | Observation::Upserted { .. } => {
                         seen.outputs.push(at.time);
                     }
-                    // A receiver that starts again reports transactions once more.
+                    // A restarted receiver reports its transactions again.
                     Observation::Published { task, generation, checkpoint, records: 1.. }
                         if transactions.insert((task, generation, checkpoint)) =>
                     {
@@ -79,7 +79,7 @@ impl Seen {
     }
 }
 
-/// Settings with which the input of a job lasts `seconds` instead of six.
+/// Returns settings that stretch a job's input from six seconds to `seconds`.
 fn stretched(job: &GeneratedJob, seconds: u64) -> Vec<String> {
     let rate = |line: &str| {
         let (key, rate) = line.split_once(".rate = '")?;
@@ -89,7 +89,7 @@ fn stretched(job: &GeneratedJob, seconds: u64) -> Vec<String> {
     job.text().lines().filter_map(rate).collect()
 }
 
-/// Settings for a checkpoint interval, with timeouts that leave room for it.
+/// Returns settings for a checkpoint interval, with a transaction timeout long enough for it.
 fn with_interval(seconds: u64) -> Vec<String> {
     let timeout = 4 * seconds + 600;
     vec![format!("checkpoint.interval={seconds}s"), format!("sink.transaction-timeout={timeout}s")]
@@ -99,17 +99,18 @@ fn setup(job: &GeneratedJob, settings: &[String]) -> Option<Setup> {
     job.setup(&settings.iter().map(String::as_str).collect::<Vec<_>>()).ok()
 }
 
-/// Whether a feature leaves the faults and the times to this test.
+/// Whether a feature adds no faults and does not alter timing, both of which this test controls.
 fn is_undisturbed(feature: Feature) -> bool {
     !matches!(feature, ("flow", "rare events") | ("recovery", "concurrent"))
         && (feature.0 != "fault" || feature.1 == "none")
 }
 
-/// A generated job with one fault and an interval from 1 s to 1 h.
+/// Generates a job with one fault and a checkpoint interval between 1 s and 1 h. Returns the job,
+/// its settings and the interval in seconds.
 fn with_one_fault(number: u64) -> (GeneratedJob, Vec<String>, u64) {
     let attempts = (0..).map(|attempt| number * 100 + attempt).find_map(|seed| {
         let interval = INTERVALS[(number % INTERVALS.len() as u64) as usize];
-        // Heartbeats among coordinators would take most of the time.
+        // With long intervals, heartbeats among coordinators would dominate the running time.
         let is_idle =
             |feature: Feature| interval > 60 && matches!(feature, ("coordinators", "three"));
         let job = GeneratedJob::draw_among(seed, &|of| is_undisturbed(of) && !is_idle(of));
@@ -122,39 +123,39 @@ fn with_one_fault(number: u64) -> (GeneratedJob, Vec<String>, u64) {
         }
         settings.push("phases.storm='0%..100%'".to_string());
         settings.push(format!("fault=[{{ at = '2%..98%', {fault} }}]"));
-        // The sweep also runs it with a longer interval.
+        // The settings must also be valid with a longer interval.
         setup(&job, &[settings.clone(), with_interval(interval + 1)].concat())?;
         setup(&job, &settings).map(|_| (job, settings, interval))
     });
     attempts.expect("the attempts have no end")
 }
 
-/// The JSON that a command prints about a scenario file.
-fn json(command: &str, file: &Path, settings: &[String], more: &[String]) -> Value {
+/// Runs a command on a scenario file and returns its JSON output.
+fn command_json(command: &str, file: &Path, settings: &[String], extra_args: &[String]) -> Value {
     let first =
         ["stormglass", command, file.to_str().unwrap(), "--json", "--quiet"].map(String::from);
     let settings = settings.iter().map(|setting| format!("--set={setting}"));
-    let cli = Cli::parse_from(first.into_iter().chain(settings).chain(more.iter().cloned()));
-    let answer = cli::answer(&cli.command, &registry());
+    let cli = Cli::parse_from(first.into_iter().chain(settings).chain(extra_args.iter().cloned()));
+    let answer = cli::execute(&cli.command, &registry());
     let answer = answer.unwrap_or_else(|error| panic!("{command}: {}", error.problem));
     serde_json::from_str(&answer.text).unwrap()
 }
 
-/// The recovery time in seconds that `run`, `compare` and `sweep` print for the seed of a job.
-fn printed(job: &GeneratedJob, settings: &[String], interval: u64) -> [Option<f64>; 3] {
+/// Returns the recovery times in seconds that `run`, `compare` and `sweep` print for a job's seed.
+fn printed_recovery_times(job: &GeneratedJob, settings: &[String], interval: u64) -> [Option<f64>; 3] {
     let folder = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("laws-{}", job.seed));
     let _ = std::fs::remove_dir_all(&folder);
     std::fs::create_dir_all(&folder).unwrap();
     let file = folder.join("generated.toml");
     std::fs::write(&file, job.text()).unwrap();
     let seeds = format!("--seeds={0}..={0}", job.seed);
-    let run = json("run", &file, settings, &[format!("--seed={}", job.seed)]);
+    let run = command_json("run", &file, settings, &[format!("--seed={}", job.seed)]);
     let against = ["--against=fault=[]".to_string(), seeds.clone()];
-    let compare = json("compare", &file, settings, &against);
+    let compare = command_json("compare", &file, settings, &against);
     let out = format!("--out={}", folder.join("sweep").display());
     let shorter = 1_000 * interval - 1;
     let vary = [format!("--vary=checkpoint.interval={interval}s,{shorter}ms"), seeds, out];
-    let sweep = json("sweep", &file, settings, &vary);
+    let sweep = command_json("sweep", &file, settings, &vary);
     std::fs::remove_dir_all(&folder).unwrap();
     let median = |of: &Value| {
         let summary = &of["measures"]["recovery-time"];
@@ -164,19 +165,19 @@ fn printed(job: &GeneratedJob, settings: &[String], interval: u64) -> [Option<f6
     [run, median(&compare["variants"][0]), median(&sweep["points"][0])]
 }
 
-/// The laws that the job of a number breaks. `counts` gets what the job shows.
-fn broken_laws(number: u64, counts: &mut BTreeMap<String, u64>) -> Vec<String> {
+/// Returns the properties that job `number` violates, and adds its coverage statistics to `counts`.
+fn violated_properties(number: u64, counts: &mut BTreeMap<String, u64>) -> Vec<String> {
     let (job, settings, interval) = with_one_fault(number);
     let mut faulty = setup(&job, &settings).unwrap();
     let mut calm = faulty.clone();
     calm.plan.faults.clear();
     faulty.recovery_time = true;
-    let ((seen, outcome), (usual, without)) = (Seen::of(faulty), Seen::of(calm));
+    let ((seen, outcome), (baseline, baseline_outcome)) = (Timeline::record(faulty), Timeline::record(calm));
     let mut count = |what: &str, by: usize| *counts.entry(what.into()).or_default() += by as u64;
     let mut broken = Vec::new();
     job.features.iter().filter(|of| of.0 == "recovery").for_each(|of| count(of.1, 1));
 
-    let added = seen.longest_gap().as_nanos().saturating_sub(usual.longest_gap().as_nanos());
+    let added = seen.longest_gap().as_nanos().saturating_sub(baseline.longest_gap().as_nanos());
     let added = Span::nanos(added);
     match outcome.recovery_time {
         RecoveryTime::Known(time) => {
@@ -192,10 +193,10 @@ fn broken_laws(number: u64, counts: &mut BTreeMap<String, u64>) -> Vec<String> {
         }
         RecoveryTime::Unknown(why) => {
             count(&format!("unknown ({why})"), 1);
-            let both_hold = [&outcome, &without].iter().all(|of| of.verdict.name() == "holds");
+            let both_hold = [&outcome, &baseline_outcome].iter().all(|of| of.verdict.name() == "holds");
             let is_true = match why {
-                UnknownRecovery::BaselineSilent => usual.outputs.is_empty(),
-                UnknownRecovery::BaselineRestarts => usual.granted.len() > 1,
+                UnknownRecovery::BaselineSilent => baseline.outputs.is_empty(),
+                UnknownRecovery::BaselineRestarts => baseline.granted.len() > 1,
                 UnknownRecovery::JobEnded => !outcome.plan.operations.is_empty(),
                 _ => !both_hold,
             };
@@ -222,17 +223,17 @@ fn broken_laws(number: u64, counts: &mut BTreeMap<String, u64>) -> Vec<String> {
         }
     }
 
-    // A comparison leaves out runs that are not judged, and a broken run leaves a case behind.
-    if outcome.verdict.name() == "holds" && without.verdict.name() == "holds" {
+    // `compare` omits runs that are not judged, and a broken run would write a case file.
+    if outcome.verdict.name() == "holds" && baseline_outcome.verdict.name() == "holds" {
         count("compared among commands", 1);
         let expected = outcome.recovery_time.known().map(|time| time.as_nanos() as f64 / 1e9);
-        let printed = printed(&job, &settings, interval);
+        let printed = printed_recovery_times(&job, &settings, interval);
         let micros = |seconds: Option<f64>| seconds.map(|seconds| (seconds * 1e6).round() as u64);
         if printed.map(micros) != [micros(expected); 3] {
             broken.push(format!("{expected:?}, but run, compare and sweep print {printed:?}"));
         }
     } else {
-        let [with, without] = [&outcome, &without].map(|of| of.verdict.words());
+        let [with, without] = [&outcome, &baseline_outcome].map(|of| of.verdict.summary());
         println!(
             "job {number}, seed {}: {with}; without faults: {without}; {settings:?}",
             job.seed
@@ -244,8 +245,8 @@ fn broken_laws(number: u64, counts: &mut BTreeMap<String, u64>) -> Vec<String> {
 
 #[test]
 fn recovery_times_cover_gaps_agree_among_commands_and_restores_have_restarts() {
-    let (jobs, mut counts) = (numbers("RECOVERY_LAWS", 0..6), BTreeMap::new());
-    let broken: Vec<String> = jobs.clone().flat_map(|job| broken_laws(job, &mut counts)).collect();
+    let (jobs, mut counts) = (range_from_env("RECOVERY_LAWS", 0..6), BTreeMap::new());
+    let broken: Vec<String> = jobs.clone().flat_map(|job| violated_properties(job, &mut counts)).collect();
     println!("jobs {jobs:?}: {counts:?}; {} laws broken", broken.len());
     assert!(broken.is_empty(), "{}", broken.join("\n"));
     let all = jobs.end - jobs.start;
@@ -254,11 +255,12 @@ fn recovery_times_cover_gaps_agree_among_commands_and_restores_have_restarts() {
     assert!(all < 40 || often("with a longer gap", 8), "{counts:?}");
 }
 
-/// Number of moments in an interval at which a fault strikes.
+/// Number of points within an interval at which the fault is injected.
 const MOMENTS: u64 = 6;
 
-/// The recovery times of a job in seconds, for intervals that double and for each moment. None if
-/// its checkpoints take 5% of the interval, or a recovery time is unknown.
+/// Returns a job's recovery times in seconds, for three doubling intervals and each injection
+/// point. Returns `None` if checkpoints take 5% of the interval or more, or if a recovery time is
+/// unknown.
 fn by_interval(seed: u64) -> Option<Vec<Vec<f64>>> {
     let allowed = |feature: Feature| match feature {
         ("recovery", name) => ["aligned", "unaligned", "micro-batches"].contains(&name),
@@ -294,7 +296,7 @@ fn by_interval(seed: u64) -> Option<Vec<Vec<f64>>> {
 fn the_mean_recovery_time_does_not_fall_when_the_interval_grows() {
     let mean = |all: &[f64]| all.iter().sum::<f64>() / all.len() as f64;
     let mut fallen = Vec::new();
-    for number in numbers("INTERVAL_LAW", 0..2) {
+    for number in range_from_env("INTERVAL_LAW", 0..2) {
         let mut seeds = (0..100).map(|attempt| number * 100 + attempt);
         let (seed, times) = seeds.find_map(|seed| Some((seed, by_interval(seed)?))).unwrap();
         let means: Vec<f64> = times.iter().map(|times| mean(times)).collect();

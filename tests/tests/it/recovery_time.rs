@@ -1,4 +1,4 @@
-//! Recovery times and restarts of chosen jobs.
+//! Recovery times and restarts of hand-picked jobs.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use stormglass_tests::runs::{assert_holds, setup};
 
 const TOO_SHORT: &str = include_str!("../../cases/recovery-too-short.toml");
 const LARGE: &str = include_str!("../../cases/job-200gb.toml");
-/// A job with little to do, whose faults may strike at any time.
+/// A lightly loaded job in which faults may be injected at any time.
 const SMALL: &str = r#"
     name = "small"
     topology.name = "word-count"
@@ -54,7 +54,7 @@ fn a_machine_that_returns_restarts_the_job_unless_tasks_stay() {
     let (spread, stay) = (measured(LARGE, &[]), measured(LARGE, &["cluster.spread-tasks=false"]));
     assert_eq!(reasons(&spread), ["heartbeat-timeout", "spread"]);
     assert_eq!(reasons(&stay), ["heartbeat-timeout"]);
-    // Half-busy tasks need as long as the 20 minutes that were lost, and the restore twice.
+    // Half-busy tasks need the 20 lost minutes again, plus twice the restore time.
     assert!(seconds(&stay) > 1_500.0 && seconds(&spread) > seconds(&stay) + 300.0);
     assert!(!prepared(SMALL, &["cluster.profile=flink"]).scenario.cluster.spread_tasks);
 }
@@ -119,7 +119,7 @@ fn a_threshold_on_an_unknown_recovery_time_is_missed() {
     assert!(matches!(finding, Finding::ThresholdUnknown { why: of, .. } if *of == why));
 }
 
-/// Both were false alarms, which left such jobs without a baseline.
+/// Both cases once caused false alarms, which left such jobs without a baseline.
 #[test]
 fn files_that_fill_slowly_and_batches_that_are_read_late_hold() {
     assert_holds(&prepared(SMALL, &["input.medium=local-files"]).run());

@@ -1,5 +1,5 @@
-//! Bugs that campaigns found, each with its story. What is pinned is the smallest storm that showed
-//! it.
+//! Regression tests for bugs that campaigns found. Each test describes its bug and pins the
+//! smallest set of faults that exposed it.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use stormglass_scenarios::outcome::{RunOutcome, Verdict};
 use stormglass_scenarios::run::Setup;
 use stormglass_topologies::Registry;
 
-/// Word count for 20 s with these faults.
+/// Runs a 20 s word count with these faults.
 fn run(faults: &str) -> RunOutcome {
     let text = format!(
         r#"
@@ -28,10 +28,10 @@ fn run(faults: &str) -> RunOutcome {
     outcome
 }
 
-/// The receiver crashed; the workers told the coordinator that only a new generation could mend it;
-/// the coordinator, who waits one look before it believes that, crashed within this look. Its next
-/// life heard from workers that claimed to run, adopted their generation, and checkpoints expired
-/// for ever after. A worker now says when it registers that it is not sound.
+/// The receiver crashed, and the workers reported to the coordinator that they needed a new
+/// generation. The coordinator waits one check before acting on such a report, and crashed during
+/// that wait. Its next incarnation adopted the generation of workers that claimed to be running,
+/// and all later checkpoints expired. A worker now reports its failure when it registers.
 #[test]
 fn a_report_that_is_lost_with_the_coordinator_is_made_again() {
     let outcome = run(r#"
@@ -45,9 +45,9 @@ fn a_report_that_is_lost_with_the_coordinator_is_made_again() {
     assert_eq!(outcome.verdict, Verdict::Holds);
 }
 
-/// Two tasks of a worker acknowledged a checkpoint at once, with state that together did not fit
-/// into the buffer of the connection to the coordinator. The second acknowledgement was dropped, no
-/// checkpoint ever completed, and nothing was wrong with the cluster. What does not fit now waits.
+/// Two tasks of a worker acknowledged a checkpoint at once, and their combined state exceeded the
+/// buffer of the connection to the coordinator. The second acknowledgement was dropped, so no
+/// checkpoint ever completed in a healthy cluster. Messages that do not fit are now queued.
 #[test]
 fn an_acknowledgement_waits_for_room_in_its_connection() {
     let outcome = run(r#"
@@ -58,12 +58,12 @@ fn an_acknowledgement_waits_for_room_in_its_connection() {
     assert_eq!(outcome.verdict, Verdict::Holds);
 }
 
-/// The receiver announced a commit record by record and was crashed by the 2,000th announcement;
-/// the next life read the commit in its log and announced all of it. Nothing had been published
-/// twice, but a reader of the story had to think so. A transaction now becomes visible in one
+/// The receiver reported a commit record by record and was crashed at the 2,000th report. Its next
+/// incarnation found the commit in its log and reported all of it again. Nothing was published
+/// twice, but the observations suggested so. A transaction now becomes visible in a single
 /// observation.
 #[test]
-fn a_receiver_that_dies_while_it_publishes_says_so_once() {
+fn a_commit_is_reported_once_across_a_receiver_crash() {
     for nth in [1, 2, 5, 8] {
         let outcome = run(&format!(
             r#"
@@ -76,20 +76,21 @@ fn a_receiver_that_dies_while_it_publishes_says_so_once() {
     }
 }
 
-/// The coordinator's machine lost power when the completion of checkpoint 9 was durable and not yet
-/// told. The next life rightly restored it, and the judges, who knew of checkpoint 8, thought that
-/// a generation had been granted out of nowhere. A new coordinator now says again what is complete.
+/// The coordinator's machine lost power after the completion of checkpoint 9 was durable but before
+/// it was reported. The next incarnation correctly restored it. The checkers knew only checkpoint 8
+/// and flagged the new generation as unfounded. A new coordinator now reports completed checkpoints
+/// again.
 #[test]
-fn a_completion_that_was_durable_and_not_told_is_told() {
+fn a_new_coordinator_reports_completed_checkpoints() {
     let scenario = Arc::new(catalog::load("storm", &[] as &[&str]).expect("in the catalog"));
     let setup = Setup::new(&scenario, &Registry::default(), &catalog::file, 1871).expect("a run");
     assert_eq!(setup.run().verdict, Verdict::Holds);
 }
 
-/// A supervisor crashed. Its next life killed the workers that the first one had left, and launched
-/// new ones in the same breath: their slots were still taken, nobody told it when they were free,
-/// and no worker ever ran on that machine again. With one machine the job stood still for ever. A
-/// supervisor now tries a slot again until it is free.
+/// A supervisor crashed. Its next incarnation killed the leftover workers and immediately launched
+/// new ones. The slots were still taken and it never retried, so no worker ran on that machine
+/// again. With a single machine the job stalled permanently. A supervisor now retries a slot until
+/// it is free.
 #[test]
 fn a_supervisor_that_restarts_gets_its_workers_back() {
     let outcome = run(r#"
@@ -104,11 +105,11 @@ fn a_supervisor_that_restarts_gets_its_workers_back() {
     assert_eq!(outcome.verdict, Verdict::Holds);
 }
 
-/// The connections of the leading coordinator broke half open: it knew nothing of them any more,
-/// and its workers, who write to it only when there is a checkpoint, did not learn of that. It
-/// suspected them and told each, whenever a heartbeat came, who leads; they had a connection to it
-/// and took no notice. No generation could be deployed any more (swarm, seed 131). A worker that is
-/// told so now writes on that connection, and is answered by a reset.
+/// The leader's connections became half-open: the leader had dropped them, but the workers, which
+/// write only during checkpoints, did not notice. The leader suspected the workers and answered
+/// each heartbeat with the leader's address. They ignored it because they already had a connection,
+/// so no generation could be deployed (swarm, seed 131). A worker now reacts by writing on that
+/// connection, which triggers a reset.
 #[test]
 fn a_leader_that_has_forgotten_its_connections_is_found_again() {
     let outcome = run(r#"
@@ -119,12 +120,12 @@ fn a_leader_that_has_forgotten_its_connections_is_found_again() {
     assert_eq!(outcome.verdict, Verdict::Holds);
 }
 
-/// Both stores misread their files when a new leader looked for a sound copy, once each; they took
-/// one wrong checksum for rot, and a checkpoint of which nothing was lost was given up as
-/// unreadable (swarm, seed 980). A store now reads again: only what reads alike, again and again,
-/// is rotten.
+/// Both stores had a transient read error while a new leader searched for an intact copy. They
+/// treated one bad checksum as permanent corruption, and an intact checkpoint was abandoned as
+/// unreadable (swarm, seed 980). A store now rereads, and declares a file corrupt only if repeated
+/// reads agree.
 #[test]
-fn what_stores_misread_is_not_lost() {
+fn a_transient_read_error_does_not_lose_a_checkpoint() {
     let outcome = run(r#"
         store = { nodes = 2, replication = 2 }
         [[fault]]
@@ -141,11 +142,11 @@ fn what_stores_misread_is_not_lost() {
     assert!(outcome.restored_checkpoints() > 0);
 }
 
-/// The connection between the broker and a worker died without a word while the worker, who had
-/// asked for records and had nothing to write, waited for the answer. It waited for ever (swarm,
-/// seed 57). Connections are now probed while nothing is written to them.
+/// The connection between the broker and a worker died silently while the worker waited for a fetch
+/// reply and had nothing to write. The worker waited for ever (swarm, seed 57). Idle connections
+/// now have keepalive probes.
 #[test]
-fn who_only_reads_learns_that_a_connection_is_dead() {
+fn keepalive_detects_a_dead_connection() {
     let run = |keepalive: &str| {
         let text = format!(
             r#"
@@ -167,11 +168,11 @@ fn who_only_reads_learns_that_a_connection_is_dead() {
     assert_eq!(without.violations().first().map(|v| v.invariant()), Some(Invariant::Progress));
 }
 
-/// After an outage there was more to read again than an executor does in its timeout. It worked off
-/// whatever had waited for credit, or for a barrier, in one go; the question whether it stood still
-/// came after all that, and unanswered. Its worker ended itself, and the next generation had even
-/// more to do: nothing was ever completed again (recovery, at long checkpoint intervals). What
-/// waited is now worked off batch by batch, and whoever gets on with it does not stand still.
+/// After an outage, the backlog took longer than an executor's timeout. The executor processed all
+/// tuples that had waited for credit or a barrier in one step, and did not answer the liveness
+/// check in time. Its worker terminated itself, the next generation had an even larger backlog, and
+/// no checkpoint completed again (recovery, at long checkpoint intervals). The backlog is now
+/// processed batch by batch, and progress on it counts as liveness.
 #[test]
 fn an_executor_that_has_much_to_do_does_not_stand_still() {
     let text = r#"
@@ -190,11 +191,11 @@ fn an_executor_that_has_much_to_do_does_not_stand_still() {
     assert_eq!((outcome.failovers().len(), outcome.detection.suspicions), (1, 1));
 }
 
-/// While the broker was cut off, sources counted as idle and held no time back. Windows that were
-/// complete later came too late for the bolt behind them: that is the price of idleness, and no
-/// broken invariant, though results differ from those of a run without faults.
+/// While the broker was unreachable, sources counted as idle and did not hold back the watermark.
+/// Windows that completed later were late for the downstream bolt. That is the cost of idleness and
+/// breaks no invariant, although the results differ from a fault-free run.
 #[test]
-fn what_idle_sources_bring_later_is_no_broken_invariant() {
+fn late_records_of_idle_sources_break_no_invariant() {
     let text = r#"
         name = "idle"
         topology.name = "page-views"
@@ -212,8 +213,8 @@ fn what_idle_sources_bring_later_is_no_broken_invariant() {
     assert_eq!(setup.run().verdict, Verdict::Holds);
 }
 
-/// With `scheduler = "load"`, a worker counted the work of its own tasks only, and panicked when a
-/// copy of another worker's task read a record. It now counts every task that it runs.
+/// With `scheduler = "load"`, a worker tracked the load of its own tasks only, and panicked when a
+/// replica of another worker's task read a record. It now tracks every task that it runs.
 #[test]
 fn copies_of_tasks_count_for_the_load_of_their_worker() {
     let outcome = run(r#"
@@ -223,8 +224,8 @@ fn copies_of_tasks_count_for_the_load_of_their_worker() {
     assert_eq!(outcome.verdict, Verdict::Holds);
 }
 
-/// Faults destroyed the newest savepoint, and the job went back to the checkpoint before it. The
-/// checkers had not kept that one and reported duplicates. Now the run is out of budget.
+/// Faults destroyed the newest savepoint, and the job fell back to the preceding checkpoint. The
+/// checkers had discarded that checkpoint and reported duplicates. Such a run is now out of budget.
 #[test]
 fn a_job_goes_back_from_an_unreadable_savepoint() {
     let scenario = Arc::new(catalog::load("replicated", &[] as &[&str]).expect("in the catalog"));

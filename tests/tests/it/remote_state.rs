@@ -1,5 +1,5 @@
-//! Keyed state in the stores: tasks have few rows in memory, and what they publish is what it is
-//! with any other backend.
+//! Remote state backend: keyed state is in the stores and tasks cache few rows. The output is the
+//! same as with any other backend.
 
 use std::collections::BTreeMap;
 
@@ -29,6 +29,6 @@ fn rows_are_asked_for_and_files_merged() {
 }
 
 #[test]
-fn a_fork_has_the_questions_that_are_open() {
+fn a_fork_keeps_pending_state_requests() {
     assert_clones_share_its_future(&setup(&scenario("reference", SETTINGS), 3));
 }

@@ -15,7 +15,7 @@ use stormglass_tests::runs::{assert_holds, setup_with};
 use stormglass_topologies::Registry;
 use stormglass_topologies::words::Words;
 
-/// Counts all words that it has seen, where it should not.
+/// Counts all words in a place that checkpoints do not cover.
 #[derive(Clone, Debug)]
 enum Counter {
     Field(i64),

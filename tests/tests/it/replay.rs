@@ -1,5 +1,5 @@
-//! State that is rebuilt from the input has what the window of `replay.window` gives, and nothing
-//! is lost on the way.
+//! Recovery by replay: the rebuilt state reflects the input within `replay.window`, and no record
+//! in flight is lost.
 
 use stormglass_engine::api::component::Record;
 use stormglass_engine::model::log::InputLog;
@@ -20,7 +20,7 @@ fn settings(window: &str) -> [String; 5] {
     .map(str::to_string)
 }
 
-fn lost(window: &str) -> u32 {
+fn seeds_losing_state(window: &str) -> u32 {
     let settings = settings(window);
     let scenario = scenario("word-count", &settings.each_ref().map(String::as_str));
     let mut lost = 0;
@@ -35,15 +35,15 @@ fn lost(window: &str) -> u32 {
 
 #[test]
 fn a_window_as_long_as_the_input_gives_all_state_back() {
-    assert_eq!(lost("1h"), 0);
-    assert_eq!(lost("2s"), 4, "what came before the window is gone");
+    assert_eq!(seeds_losing_state("1h"), 0);
+    assert_eq!(seeds_losing_state("2s"), 4, "what came before the window is gone");
 }
 
 #[test]
 fn a_window_ends_with_the_last_committed_record() {
     let record = |second| Record { arrival: Instant::ZERO + Span::secs(second), text: "".into() };
     let log = InputLog::new(vec![[1, 2, 2, 5].map(record).to_vec()]);
-    let before = |next, window| log.partitions[0].before(next, Span::secs(window));
+    let before = |next, window| log.partitions[0].window_start(next, Span::secs(window));
     assert_eq!(
         [before(0, 9), before(4, 9), before(4, 3), before(4, 4), before(3, 1)],
         [0, 0, 3, 1, 1]
@@ -61,15 +61,15 @@ fn sources_that_begin_too_late_are_noticed() {
 }
 
 #[test]
-fn it_fits_no_claim_of_exactly_once() {
-    let mistake = |settings: &[&str]| {
+fn incompatible_replay_settings_are_rejected() {
+    let error_text = |settings: &[&str]| {
         catalog::load("word-count", settings).expect_err("it makes no sense").to_string()
     };
-    let text = mistake(&["recovery=replay"]);
+    let text = error_text(&["recovery=replay"]);
     assert!(text.contains("processes some records twice after a failure"), "{text}");
     assert!(text.contains("set guarantee = \"at-least-once\""), "{text}");
-    let text = mistake(&["replay.window=5s"]);
+    let text = error_text(&["replay.window=5s"]);
     assert!(text.contains("set recovery = \"replay\""), "{text}");
-    let text = mistake(&["recovery=replay", "guarantee=at-least-once", "input.retention=5s"]);
+    let text = error_text(&["recovery=replay", "guarantee=at-least-once", "input.retention=5s"]);
     assert!(text.contains("write less than `input.retention`"), "{text}");
 }

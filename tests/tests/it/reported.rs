@@ -1,4 +1,5 @@
-//! Healthy jobs that users reported as "broken", and what else went wrong with their own numbers.
+//! Healthy jobs that users saw reported as "broken", and other problems that users hit with their
+//! own settings.
 
 use std::sync::Arc;
 
@@ -9,7 +10,7 @@ use stormglass_scenarios::studies::planted_bugs;
 use stormglass_sim::time::Span;
 use stormglass_tests::runs::{assert_holds, setup};
 
-/// Word count with these keys.
+/// Runs a word count with this scenario text appended.
 fn run(seed: u64, text: &str) -> RunOutcome {
     let text = format!("name = \"reported\"\ntopology.name = \"word-count\"\n{text}");
     let scenario = Scenario::parse(&text, "reported.toml").unwrap_or_else(|p| panic!("{p}"));
@@ -44,7 +45,7 @@ fn a_rolling_restart_ends_on_all_workers() {
          rolling-restart = { who = \"worker\", down = \"60s\", every = \"70s\" }",
     );
     assert_holds(&outcome);
-    // A generation with all workers came after the last machine was back.
+    // A generation with all workers started after the last machine returned.
     let spread = outcome.probes.iter().find(|(name, _)| *name == "spread");
     assert!(spread.is_some_and(|(_, times)| *times > 0), "{:#?}", outcome.probes);
 }
@@ -103,8 +104,8 @@ fn overload_is_not_judged() {
     assert!(matches!(unjudged.why, Why::Overloaded { .. }), "{unjudged:#?}");
 }
 
-/// No checkpoint completes in time, and after a restart sources read on while old tuples still
-/// wait.
+/// No checkpoint completes in time, and after a restart the sources keep reading while old tuples
+/// are still queued.
 #[test]
 fn overload_is_named_after_restarts() {
     let outcome = run(
@@ -128,7 +129,8 @@ fn state_that_coordinators_do_not_take_is_no_bug() {
     assert!(matches!(why, Some(Why::StateTooLarge { .. })), "{:#?}", outcome.verdict);
 }
 
-/// Each packet waits for an answer, so that state arrives slowly and no device is busy.
+/// Each packet waits for its acknowledgement, so the state uploads slowly although no device is
+/// busy.
 #[test]
 fn a_timeout_that_is_too_short_for_the_state_is_named() {
     let outcome = run(
@@ -141,7 +143,7 @@ fn a_timeout_that_is_too_short_for_the_state_is_named() {
     assert!(matches!(why, Some(Why::CheckpointsTooSlow { .. })), "{:#?}", outcome.verdict);
 }
 
-/// One of two replicas of a gigabyte is damaged, and takes seconds to be copied.
+/// One of two replicas of a gigabyte of state is corrupted, and copying it takes seconds.
 #[test]
 fn large_replicas_take_longer_to_replace() {
     let outcome = run(
@@ -158,7 +160,7 @@ fn large_replicas_take_longer_to_replace() {
     assert_holds(&outcome);
 }
 
-/// The transactions of sinks stay open until the new leader has had a whole interval.
+/// Sink transactions stay open until a full interval has passed under the new leader.
 #[test]
 fn a_new_leader_between_two_checkpoints_costs_nothing() {
     let outcome = run(
@@ -173,7 +175,7 @@ fn a_new_leader_between_two_checkpoints_costs_nothing() {
     assert!(outcome.restarts.is_empty(), "{:#?}", outcome.restarts);
 }
 
-/// Workers are busy with seconds of work each time when their tasks move.
+/// Workers have seconds of queued work whenever their tasks move.
 #[test]
 fn a_worker_that_gives_up_slow_tasks_is_alive() {
     let outcome = run(
@@ -213,7 +215,7 @@ fn a_store_that_is_always_busy_is_overload() {
     assert!(matches!(why, Some(Why::CpuOverloaded { cores: 1, .. })), "{why:?}");
 }
 
-/// The store is slow until shortly before the end, and a bug keeps the job from finishing.
+/// The store is slow until shortly before the end, and a planted bug keeps the job from finishing.
 #[test]
 fn a_slow_store_excuses_no_bug() {
     let text = "input = { rate = \"1k/s\", words = { count = 30_000 } }
@@ -224,13 +226,13 @@ fn a_slow_store_excuses_no_bug() {
     let text = format!("name = \"slow\"\ntopology.name = \"word-count\"\n{text}");
     let scenario = Scenario::parse(&text, "slow.toml").unwrap_or_else(|p| panic!("{p}"));
     let mut setup = setup(&Arc::new(scenario), 0);
-    setup.bugs = vec![planted_bugs::bug("notify-precondition").expect("it is planted")];
+    setup.bugs = vec![planted_bugs::find_engine_bug("notify-precondition").expect("it is planted")];
     let outcome = setup.run();
     let broken = outcome.violations().iter().map(Violation::invariant);
     assert_eq!(broken.collect::<Vec<_>>(), [Invariant::Progress], "{:#?}", outcome.verdict);
 }
 
-/// Pauses between the deaths grow by a factor, beyond all times.
+/// The pauses between crashes grow exponentially and must not overflow simulated time.
 #[test]
 fn a_hundred_deaths_fit_into_time() {
     for seed in 0..4 {
@@ -243,7 +245,7 @@ fn a_hundred_deaths_fit_into_time() {
     }
 }
 
-/// The sources run on two of four workers: the others never talk to the broker.
+/// The sources run on two of the four workers. The other two never talk to the broker.
 #[test]
 fn a_cut_of_a_silent_link_has_no_effect() {
     let cut = |worker: u32| {
@@ -261,7 +263,7 @@ fn a_cut_of_a_silent_link_has_no_effect() {
     assert_eq!(effects.iter().sum::<usize>(), 2, "{effects:?}");
 }
 
-/// The receiver's log is the only copy of what was published.
+/// The receiver's log is the only copy of the published output.
 #[test]
 fn a_sync_that_forgets_the_only_copy_is_excused() {
     for seed in 0..4 {

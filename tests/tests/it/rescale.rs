@@ -1,12 +1,12 @@
-//! A savepoint or a retained checkpoint of some numbers of tasks is restored by others, under
-//! faults: state and outputs are the oracle's for the whole input, judged over both runs.
+//! Rescaling under faults: a savepoint or retained checkpoint is restored with a different
+//! parallelism. State and outputs of both runs together must match the oracle for the whole input.
 
 use std::sync::Arc;
 
 use stormglass_engine::planted::PlantedBug;
 use stormglass_format::catalog;
 use stormglass_format::scenario::Scenario;
-use stormglass_scenarios::run::savepoint::{Savepoint, halfway};
+use stormglass_scenarios::run::savepoint::{Savepoint, stop_halfway};
 use stormglass_scenarios::run::{Run, Setup};
 use stormglass_sim::time::{Instant, Span};
 use stormglass_tests::runs::{assert_holds, scenario, setup};
@@ -14,18 +14,19 @@ use stormglass_topologies::Registry;
 
 const SIZE: &str = "input.words.count=8000";
 
-/// The catalog's `word-count` with so many tasks of each component.
-fn with(words: u16, count: u16, publish: u16) -> Arc<Scenario> {
+/// Returns the catalog's `word-count` with the given parallelism of each component.
+fn with_parallelism(words: u16, count: u16, publish: u16) -> Arc<Scenario> {
     let set = |component: &str, tasks| format!("topology.parallelism.{component}={tasks}");
     let settings = [set("words", words), set("count", count), set("publish", publish)];
     let [words, count, publish] = &settings;
     scenario("word-count", &[SIZE, words, count, publish])
 }
 
-/// A calm run that stops halfway, taken by four tasks of each component. In a storm a generation
-/// may end before its savepoint is complete, and the next one read all before it is asked again.
+/// Takes a savepoint halfway through a fault-free run with four tasks per component. With faults, a
+/// generation could end before its savepoint completes, and the next one could read all input
+/// before the request is repeated.
 fn savepoint(seed: u64) -> Arc<Savepoint> {
-    let calm = Scenario { faults: Vec::new(), ..halfway(&with(4, 4, 4)) };
+    let calm = Scenario { faults: Vec::new(), ..stop_halfway(&with_parallelism(4, 4, 4)) };
     let setup = Setup::new(&Arc::new(calm), &Registry::default(), &catalog::file, seed);
     let (outcome, savepoint) = Run::new(setup.unwrap()).finish_with_savepoint();
     assert_holds(&outcome);
@@ -40,7 +41,7 @@ fn a_savepoint_of_four_tasks_is_restored_by_two_three_and_seven() {
         let savepoint = savepoint(seed);
         for (words, count, publish) in [(4, 2, 4), (4, 3, 4), (4, 7, 4), (3, 4, 7), (2, 7, 3)] {
             let setup = Setup::from_savepoint(
-                &with(words, count, publish),
+                &with_parallelism(words, count, publish),
                 &Registry::default(),
                 seed,
                 &savepoint,
@@ -53,7 +54,7 @@ fn a_savepoint_of_four_tasks_is_restored_by_two_three_and_seven() {
     }
 }
 
-/// The boards of airports: keyed state of every kind, an operator list and a broadcast map.
+/// Airport boards, which use every kind of keyed state, operator list state and a broadcast map.
 const BOARD: &str = r#"
 name = "boards"
 summary = "operator and broadcast state, restored by other numbers of tasks"
@@ -92,7 +93,7 @@ fn boards(alerts: u16, board: u16, batch: u16) -> Arc<Scenario> {
 #[test]
 fn operator_lists_are_dealt_out_and_broadcast_maps_copied() {
     for seed in 0..2 {
-        let calm = Scenario { faults: Vec::new(), ..halfway(&boards(2, 4, 4)) };
+        let calm = Scenario { faults: Vec::new(), ..stop_halfway(&boards(2, 4, 4)) };
         let setup = Setup::new(&Arc::new(calm), &Registry::default(), &catalog::file, seed);
         let (outcome, savepoint) = Run::new(setup.unwrap()).finish_with_savepoint();
         assert_holds(&outcome);
@@ -114,10 +115,11 @@ fn operator_lists_are_dealt_out_and_broadcast_maps_copied() {
     }
 }
 
-/// A run with three retained checkpoints, halfway, and these.
-fn halfway_with_three(scenario: &Arc<Scenario>, seed: u64) -> (Run, Vec<Arc<Savepoint>>) {
+/// Advances a run about halfway, until it has three retained checkpoints. Returns the run and the
+/// checkpoints.
+fn run_to_three_retained(scenario: &Arc<Scenario>, seed: u64) -> (Run, Vec<Arc<Savepoint>>) {
     let mut setup = Setup::new(scenario, &Registry::default(), &catalog::file, seed).unwrap();
-    setup.retain = true;
+    setup.keep_snapshots = true;
     let mut run = Run::new(setup);
     for at in (0..60).map(|n| Instant::ZERO + Span::millis(4_000 + 50 * n)) {
         assert!(run.advance(at), "it has not come to its end");
@@ -134,21 +136,21 @@ fn any_retained_checkpoint_is_restored_by_other_numbers_of_tasks() {
     let log = ["state.backend=log", "state.incremental=true"];
     let file = ["state.backend=file", "state.incremental=true"];
     for (seed, state) in [(0, &[][..]), (1, &log[..]), (2, &file[..])] {
-        let with = |count: u16| {
+        let with_count = |count: u16| {
             let count = format!("topology.parallelism.count={count}");
             let retained = ["checkpoint.retained=3", "checkpoint.interval=250ms", SIZE, &count];
             scenario("word-count", &[state, &retained].concat())
         };
-        let (run, three) = halfway_with_three(&with(4), seed);
+        let (run, three) = run_to_three_retained(&with_count(4), seed);
         assert!(three.is_sorted_by(|a, b| a.checkpoint() < b.checkpoint()), "oldest first");
-        let parts: usize = three[0].tasks().map(|(_, tasks)| tasks).sum();
-        // A task writes a whole one now and then, and after every restart.
-        let increments = three.iter().any(|one| one.files() > parts);
+        let task_count: usize = three[0].tasks().map(|(_, tasks)| tasks).sum();
+        // A task writes a full snapshot periodically and after every restart.
+        let increments = three.iter().any(|one| one.file_count() > task_count);
         assert_eq!(increments, !state.is_empty(), "increments are files of their own");
         assert_holds(&run.finish());
         let mut read = Vec::new();
         for (savepoint, count) in three.iter().flat_map(|one| [2, 3, 7].map(|count| (one, count))) {
-            let (registry, scenario) = (Registry::default(), with(count));
+            let (registry, scenario) = (Registry::default(), with_count(count));
             let setup = Setup::from_savepoint(&scenario, &registry, seed, savepoint);
             let outcome = setup.unwrap().run();
             assert_holds(&outcome);
@@ -159,10 +161,10 @@ fn any_retained_checkpoint_is_restored_by_other_numbers_of_tasks() {
 }
 
 #[test]
-fn what_was_in_flight_belongs_to_the_tasks_there_were() {
+fn in_flight_data_cannot_be_rescaled() {
     let settings = ["checkpoint.retained=3", "checkpoint.alignment=unaligned", SIZE];
     let mut setup = setup(&scenario("word-count", &settings), 0);
-    setup.retain = true;
+    setup.keep_snapshots = true;
     let mut run = Run::new(setup);
     let mut refused = None;
     while refused.is_none() && run.advance(run.now() + Span::millis(100)) {
@@ -175,9 +177,9 @@ fn what_was_in_flight_belongs_to_the_tasks_there_were() {
 }
 
 #[test]
-fn key_groups_are_the_same_for_ever() {
+fn the_number_of_key_groups_cannot_change() {
     let savepoint = savepoint(0);
-    let mut other = (*with(4, 2, 4)).clone();
+    let mut other = (*with_parallelism(4, 2, 4)).clone();
     other.topology.max_parallelism = Some(64);
     let (registry, other) = (Registry::default(), Arc::new(other));
     let refused = Setup::from_savepoint(&other, &registry, 0, &savepoint);

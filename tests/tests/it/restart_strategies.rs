@@ -1,5 +1,5 @@
-//! A job restarts as its restart strategy says: after every kind of failure, but for no other
-//! reason, under any leader.
+//! A job restarts according to its restart strategy: after every kind of failure, for no other
+//! reason, and under any leader.
 
 use std::sync::Arc;
 
@@ -10,12 +10,12 @@ use stormglass_scenarios::outcome::{Cause, RunOutcome, Unjudged, Verdict, Why};
 use stormglass_sim::time::Span;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 
-/// A minute of word count with these keys.
+/// Runs a one-minute word count with this scenario text appended.
 fn run(text: &str) -> RunOutcome {
     run_with(text, &[])
 }
 
-/// The same with settings laid over them.
+/// Like [`run`], with `settings` applied.
 fn run_with(text: &str, settings: &[&str]) -> RunOutcome {
     let text = format!(
         "name = \"restarts\"
@@ -27,11 +27,11 @@ fn run_with(text: &str, settings: &[&str]) -> RunOutcome {
     let scenario = Scenario::parse_with(&text, "restarts.toml", settings);
     let scenario = scenario.unwrap_or_else(|problem| panic!("{problem}"));
     let mut setup = setup(&Arc::new(scenario), 0);
-    setup.record = true;
+    setup.record_control_events = true;
     setup.run()
 }
 
-/// The delay after each failure, as it was decided.
+/// Returns the restart delay chosen after each failure, or `None` where the job failed permanently.
 fn delays(outcome: &RunOutcome) -> Vec<Option<Span>> {
     let counted = outcome.story.iter().filter_map(|(_, what)| match what {
         Observation::FailureCounted { delay, .. } => Some(*delay),
@@ -40,12 +40,12 @@ fn delays(outcome: &RunOutcome) -> Vec<Option<Span>> {
     counted.collect()
 }
 
-/// The number of failures after which the job gave up, and the last one.
-fn given_up(outcome: &RunOutcome) -> (u64, Observation) {
+/// Returns the number of failures after which the job failed permanently, and the last failure.
+fn terminal_failure(outcome: &RunOutcome) -> (u64, Observation) {
     match &outcome.verdict {
         Verdict::CouldNotJudge(Unjudged {
             cause: Cause::JobFailed,
-            why: Why::JobFailed { failures, last: Witness { what, .. }, .. },
+            why: Why::JobFailed { failures, last: Witness { observation: what, .. }, .. },
             ..
         }) => (*failures, *what),
         verdict => panic!("{verdict:#?}"),
@@ -70,7 +70,7 @@ fn every_kind_of_failure_counts() {
     let fails_with = |text: &str, settings: &[&str]| {
         let outcome = run_with(&format!("restart-strategy.none = {{}}\n{text}"), settings);
         assert_eq!(delays(&outcome), [None]);
-        let (failures, last) = given_up(&outcome);
+        let (failures, last) = terminal_failure(&outcome);
         assert_eq!(failures, 1);
         last
     };
@@ -98,7 +98,7 @@ fn every_kind_of_failure_counts() {
 }
 
 #[test]
-fn what_is_planned_is_no_failure() {
+fn operations_and_leader_changes_do_not_count_as_failures() {
     let outcome = run("restart-strategy.none = {}
          [[operation]]
          at = \"30%\"
@@ -133,7 +133,7 @@ fn a_new_leader_continues_the_count() {
          at = \"75%\"
          crash = { who = \"worker\" }");
     assert_eq!(delays(&outcome), [Some(Span::secs(2)), Some(Span::secs(2)), None]);
-    assert_eq!(given_up(&outcome).0, 3);
+    assert_eq!(terminal_failure(&outcome).0, 3);
     assert!(outcome.leaders.changes >= 2, "{:#?}", outcome.leaders);
 }
 
@@ -141,7 +141,7 @@ fn a_new_leader_continues_the_count() {
 fn delays_grow_over_a_change_of_leaders() {
     for seed in 0..5 {
         let mut setup = setup(&scenario("failures", &[]), seed);
-        setup.record = true;
+        setup.record_control_events = true;
         let outcome = setup.run();
         assert_holds(&outcome);
         assert_eq!(delays(&outcome), [Some(Span::secs(2)), Some(Span::secs(4))]);
@@ -149,7 +149,7 @@ fn delays_grow_over_a_change_of_leaders() {
 }
 
 #[test]
-fn a_broken_invariant_stays_one() {
+fn a_failed_job_does_not_hide_a_broken_invariant() {
     use stormglass_engine::planted::PlantedBug;
     let text = "name = \"restarts\"
          topology.name = \"word-count\"
@@ -162,7 +162,7 @@ fn a_broken_invariant_stays_one() {
          crash = { who = \"worker\" }";
     let scenario = Arc::new(Scenario::parse(text, "restarts.toml").unwrap());
     let mut setup = setup(&scenario, 0);
-    assert_eq!(given_up(&setup.clone().run()).0, 2);
+    assert_eq!(terminal_failure(&setup.clone().run()).0, 2);
     setup.bugs = vec![PlantedBug::VisibleBeforeComplete];
     assert_eq!(setup.run().verdict.name(), "broken");
 }

@@ -1,4 +1,4 @@
-//! The rows that sinks make visible, under each recovery mechanism and with each target. The right
+//! Rows that sinks make visible, under each recovery mechanism and with each target. The expected
 //! rows are computed here from the input, without the engine or the oracle.
 
 use std::collections::BTreeMap;
@@ -9,9 +9,9 @@ use stormglass_scenarios::outcome::rows::{FIRST_ROWS, RowRecording, SinkRows};
 use stormglass_scenarios::outcome::{RunOutcome, Verdict};
 use stormglass_scenarios::run::Setup;
 use stormglass_tests::generated::GeneratedJob;
-use stormglass_tests::runs::{assert_holds, numbers, scenario, setup};
+use stormglass_tests::runs::{assert_holds, range_from_env, scenario, setup};
 
-/// A worker crashes, and the receiver loses power twice while rows become visible.
+/// A worker crashes, and the receiver crashes twice while rows become visible.
 const SCENARIO: &str = r#"
 name = "rows"
 topology.name = "word-count"
@@ -36,7 +36,8 @@ const AT_LEAST_ONCE: &str = "guarantee=at-least-once";
 const PLAIN: &str = "topology.sinks.publish=plain";
 const IDEMPOTENT: &str = "topology.sinks.publish=idempotent";
 
-/// Runs with all rows, which must not change the run. Also returns how often each word comes.
+/// Runs with row recording on and asserts that recording does not change the run. Also returns the
+/// number of occurrences of each word.
 fn run(settings: &[&str], seed: u64) -> (RunOutcome, BTreeMap<String, i64>) {
     let settings: Vec<String> = settings.iter().map(ToString::to_string).collect();
     let scenario = Scenario::parse_with(SCENARIO, "rows.toml", &settings);
@@ -51,20 +52,20 @@ fn run(settings: &[&str], seed: u64) -> (RunOutcome, BTreeMap<String, i64>) {
     (outcome, words)
 }
 
-/// The table of the only sink.
+/// Returns the table of the only sink.
 fn table(outcome: &RunOutcome) -> Vec<(String, i64)> {
     let [sink] = &outcome.rows[..] else { panic!("there is one sink") };
     let table = sink.table();
     table.iter().map(|row| (row.text("word").into(), row.values[1].as_int().unwrap())).collect()
 }
 
-/// Each word with each of its counts.
+/// Returns the expected rows: each word with every count from 1 to its total.
 fn running_counts(words: &BTreeMap<String, i64>) -> Vec<(String, i64)> {
     words.iter().flat_map(|(word, count)| (1..=*count).map(|n| (word.clone(), n))).collect()
 }
 
 fn seeds() -> std::ops::Range<u64> {
-    numbers("ROWS_SEEDS", 0..1)
+    range_from_env("ROWS_SEEDS", 0..1)
 }
 
 #[test]
@@ -153,11 +154,11 @@ fn submitted_topologies_have_rows_of_their_own() {
     assert_eq!(outcome.rows_of("publish").unwrap().changes.len(), FIRST_ROWS);
 }
 
-/// Where results do not depend on the order of records, faults leave the tables as they are.
+/// Faults do not change the final tables of jobs whose results are independent of record order.
 #[test]
 fn generated_jobs_have_the_same_tables_without_faults() {
     let (mut compared, mut different) = (0, Vec::new());
-    for seed in numbers("ROWS_JOBS", 0..40) {
+    for seed in range_from_env("ROWS_JOBS", 0..40) {
         let job = GeneratedJob::draw(seed);
         let setup = job.setup(&[]).unwrap();
         let is_exact = setup.scenario.guarantee == Guarantee::ExactlyOnce;
@@ -167,10 +168,10 @@ fn generated_jobs_have_the_same_tables_without_faults() {
         let mut calm = setup.clone();
         calm.plan.faults.clear();
         let both = [setup, calm].map(|setup| Setup { rows: RowRecording::All, ..setup }.run());
-        let is_whole = |of: &RunOutcome| {
+        let is_comparable = |of: &RunOutcome| {
             of.verdict == Verdict::Holds && of.late.is_empty() && of.plan.operations.is_empty()
         };
-        if both.iter().all(is_whole) {
+        if both.iter().all(is_comparable) {
             let [faulty, calm] =
                 both.map(|of| Vec::from_iter(of.rows.iter().map(SinkRows::counts)));
             compared += usize::from(calm.iter().any(|table| !table.is_empty()));

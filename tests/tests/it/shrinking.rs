@@ -1,16 +1,16 @@
-//! Failing runs of storms shrink to a few faults, on which the same law breaks, to the byte.
+//! Failing runs with many faults shrink to a few faults that reproducibly break the same invariant.
 
 use std::sync::Arc;
 
 use stormglass_format::catalog;
 use stormglass_format::plan::{Fork, Trigger};
-use stormglass_format::scenario::{EventKind, On, Role, Scenario, TriggerEvent};
+use stormglass_format::scenario::{EventKind, EventTrigger, Role, Scenario, TriggerEvent};
 use stormglass_scenarios::campaign::Next;
 use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::failure::case::Case;
 use stormglass_scenarios::failure::regression;
-use stormglass_scenarios::failure::regression::Kept;
-use stormglass_scenarios::failure::shrink::{Budget, Shrunk, shrink};
+use stormglass_scenarios::failure::regression::RegressionResult;
+use stormglass_scenarios::failure::shrink::{ShrinkBudget, ShrunkCase, shrink};
 use stormglass_scenarios::failure::signature::Signature;
 use stormglass_scenarios::outcome::Why;
 use stormglass_scenarios::run::Setup;
@@ -19,7 +19,7 @@ use stormglass_sim::time::{Instant, Span};
 use stormglass_tests::runs::{scenario, setup};
 use stormglass_topologies::Registry;
 
-/// The first failure of a scenario with a planted bug, by what it is known, and its case.
+/// Returns the signature and the case of the first failing seed of a scenario with a planted bug.
 fn failure(name: &str, bug: &str) -> (Signature, Case) {
     failure_of(&scenario(name, &[]), bug)
 }
@@ -27,7 +27,7 @@ fn failure(name: &str, bug: &str) -> (Signature, Case) {
 fn failure_of(scenario: &Arc<Scenario>, bug: &str) -> (Signature, Case) {
     for seed in 0..100 {
         let mut setup = setup(scenario, seed);
-        setup.bugs = vec![planted_bugs::bug(bug).expect("a planted bug")];
+        setup.bugs = vec![planted_bugs::find_engine_bug(bug).expect("a planted bug")];
         let outcome = setup.run();
         if let Some(signature) = Signature::of(&outcome) {
             return (signature, Case::new(scenario, &outcome).expect("it has a text"));
@@ -36,8 +36,8 @@ fn failure_of(scenario: &Arc<Scenario>, bug: &str) -> (Signature, Case) {
     panic!("no seed of {} reaches {bug}", scenario.name);
 }
 
-fn shrunk(case: &Case, runs: u64, jobs: usize) -> Shrunk {
-    let (registry, budget) = (Registry::default(), Budget { runs, jobs });
+fn shrunk(case: &Case, runs: u64, jobs: usize) -> ShrunkCase {
+    let (registry, budget) = (Registry::default(), ShrinkBudget { runs, jobs });
     let mut last = 0;
     let shrunk = shrink(case, &registry, &catalog::file, budget, &mut |now| {
         assert!(last <= now.runs && now.runs <= runs, "runs are counted");
@@ -51,8 +51,8 @@ fn shrunk(case: &Case, runs: u64, jobs: usize) -> Shrunk {
 }
 
 #[test]
-fn a_storm_shrinks_to_what_matters() {
-    for (name, bug, most) in [
+fn many_faults_shrink_to_the_relevant_ones() {
+    for (name, bug, max_faults) in [
         ("storm", "restore-one-too-far", 1),
         ("storm", "zombie-accepted", 2),
         ("storm", "visible-before-complete", 0),
@@ -61,31 +61,31 @@ fn a_storm_shrinks_to_what_matters() {
         assert!(case.plan.faults.len() >= 20, "that is a storm");
         let small = shrunk(&case, 1_000, 1);
         let size = small.shrinkage.after;
-        assert!(size.faults <= most, "{bug} needs {} faults", size.faults);
+        assert!(size.faults <= max_faults, "{bug} needs {} faults", size.faults);
         assert!(size.records * 10 <= small.shrinkage.before.records, "{bug}: {size:?}");
         assert!(!small.shrinkage.ended_early);
         assert_eq!(small.signature.law, signature.law, "{bug}");
         assert_eq!(small.signature.component, signature.component, "{bug}");
 
-        // It comes back from its file to the byte, by instants and by triggers.
+        // The case replays exactly from its file, both by instants and by triggers.
         let read = Case::from_json(&small.case.to_json(), "it").expect("it was just written");
         assert_eq!(read, small.case);
         let again = read.setup(&Registry::default(), &catalog::file).expect("a run");
         assert_eq!(again.run(), small.outcome, "{bug}");
         let kept = regression::check(&read, &Registry::default(), &catalog::file);
-        assert_eq!(kept, Ok(Kept::Well), "{bug}");
+        assert_eq!(kept, Ok(RegressionResult::Passed), "{bug}");
     }
 }
 
 #[test]
-fn a_case_shrinks_to_the_same_however_many_run_side_by_side() {
+fn shrinking_does_not_depend_on_the_number_of_jobs() {
     let (_, case) = failure("storm", "restore-one-too-far");
     let (one, three) = (shrunk(&case, 12, 1), shrunk(&case, 12, 3));
     assert_eq!(one.case, three.case);
     assert!(one.shrinkage.ended_early);
 }
 
-/// Both generators have no end without their limits.
+/// Both generators would be endless without their limits.
 #[test]
 fn every_topic_shrinks_and_keeps_its_limit() {
     let text = r#"
@@ -113,56 +113,57 @@ fn every_topic_shrinks_and_keeps_its_limit() {
     assert!(!small.shrinkage.ended_early);
 }
 
-/// A future that does not matter is none of the case's business.
+/// Shrinking removes a fork that the failure does not depend on.
 #[test]
 fn a_fork_that_does_not_matter_is_left_out() {
     let (signature, case) = failure("storm", "zombie-accepted");
     let scenario = Arc::new(case.scenario().expect("it was just recorded"));
     let forked = (1..100).find_map(|n| {
-        let mut plan = case.plan.by_triggers();
+        let mut plan = case.plan.unresolved();
         plan.forks.push(Fork { at: Instant::ZERO + Span::millis(1), n });
         let (registry, bugs) =
-            (Registry::default(), vec![planted_bugs::bug("zombie-accepted").ok()?]);
+            (Registry::default(), vec![planted_bugs::find_engine_bug("zombie-accepted").ok()?]);
         let setup = Setup::with_plan(&scenario, &registry, &catalog::file, plan).ok()?;
         let outcome = Setup { bugs, ..setup }.run();
-        let alike = outcome.violations().first()?.invariant().name() == signature.law;
-        alike.then(|| Case::new(&scenario, &outcome).expect("it has a text"))
+        let same_invariant = outcome.violations().first()?.invariant().name() == signature.law;
+        same_invariant.then(|| Case::new(&scenario, &outcome).expect("it has a text"))
     });
     let small = shrunk(&forked.expect("other futures fail, too"), 1_000, 2);
     assert_eq!(small.case.plan.forks, []);
     assert!(small.shrinkage.after.faults <= 2);
 }
 
-/// Each way in which a pinned case can stop being of use is told from the others.
+/// The check distinguishes each way in which a pinned case can become stale.
 #[test]
-fn a_pinned_case_says_what_became_of_it() {
+fn a_stale_pinned_case_reports_why() {
     let (_, case) = failure("storm", "restore-one-too-far");
     let small = shrunk(&case, 1_000, 1).case;
     let check = |case: &Case| {
         regression::check(case, &Registry::default(), &catalog::file).expect("a case")
     };
-    assert_eq!(check(&small), Kept::Well);
-    let mended = Case { bugs: Vec::new(), ..small.clone() };
-    assert_eq!(check(&mended), Kept::Well, "the clean engine holds");
+    assert_eq!(check(&small), RegressionResult::Passed);
+    let fixed = Case { bugs: Vec::new(), ..small.clone() };
+    assert_eq!(check(&fixed), RegressionResult::Passed, "the clean engine holds");
 
     let other = Case { law: Some("fencing".to_string()), ..small.clone() };
-    let Kept::Another { violation, .. } = check(&other) else { panic!("{:?}", check(&other)) };
+    let RegressionResult::OtherInvariant { violation, .. } = check(&other) else { panic!("{:?}", check(&other)) };
     assert_eq!(violation.invariant(), Invariant::LegalOrder);
     let unplanted = Case { bugs: vec!["ttl-ignored".to_string()], ..small.clone() };
-    assert!(matches!(check(&unplanted), Kept::NotReached { .. }));
-    let mut calm = mended;
+    assert!(matches!(check(&unplanted), RegressionResult::NotReached { .. }));
+    let mut calm = fixed;
     calm.plan.faults.iter_mut().for_each(|fault| {
-        fault.trigger = Trigger::On(On::new(TriggerEvent::Seen(EventKind::Published), 1_000_000));
+        fault.trigger = Trigger::On(EventTrigger::new(TriggerEvent::Observed(EventKind::Published), 1_000_000));
     });
     match check(&calm) {
-        Kept::NotReached { faults, .. } => assert_eq!(faults[0].0, 1),
+        RegressionResult::NotReached { faults, .. } => assert_eq!(faults[0].0, 1),
         other => panic!("{other:?}"),
     }
 }
 
 #[test]
-fn where_nothing_goes_on_the_service_that_cannot_is_named() {
-    // A receiver's rotten log is out of budget: it ends again and again, and nobody else does.
+fn a_stalled_run_names_the_failing_service() {
+    // A corrupt receiver log is out of budget. The receiver, and only the receiver, exits
+    // repeatedly.
     let text = r#"
         name = "rotten-receiver"
         summary = "a receiver that cannot read its log"
@@ -186,5 +187,5 @@ fn where_nothing_goes_on_the_service_that_cannot_is_named() {
     let Some(Why::Unfinished { what }) = outcome.unjudged().map(|unjudged| &unjudged.why) else {
         panic!("{:?}", outcome.verdict)
     };
-    assert_eq!(what.failing.map(|failing| failing.role), Some(Role::Receiver));
+    assert_eq!(what.crash_loop.map(|failing| failing.role), Some(Role::Receiver));
 }

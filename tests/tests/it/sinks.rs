@@ -1,12 +1,12 @@
-//! Sinks of every kind, and the cliff of transactions that time out.
+//! Sinks of every kind, and data loss through transaction timeouts.
 
-use stormglass_format::budget::Proof;
+use stormglass_format::budget::LossProof;
 use stormglass_scenarios::checkers::finding::{Finding, Invariant};
 use stormglass_scenarios::outcome::{RunOutcome, Verdict, Why};
 use stormglass_sim::time::Span;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 
-/// The catalog's `outage` with the receiver out of reach for so long.
+/// Runs the catalog's `outage` with the receiver unreachable for `lasting`.
 fn outage(lasting: &str, more: &[&str], seed: u64) -> RunOutcome {
     let lasting = format!("fault.1.isolate.for={lasting}");
     let mut settings = vec![lasting.as_str()];
@@ -14,11 +14,11 @@ fn outage(lasting: &str, more: &[&str], seed: u64) -> RunOutcome {
     setup(&scenario("outage", &settings), seed).run()
 }
 
-/// The transaction timeout is 10 s, and a transaction begins up to a checkpoint interval of 2 s
-/// before the outage. On one side of it nothing happens; on the other, records are lost, and what
-/// that means is a matter of what the scenario assumes.
+/// The transaction timeout is 10 s, and a transaction begins up to one checkpoint interval (2 s)
+/// before the outage. A shorter outage is harmless. A longer one loses records, and the verdict
+/// depends on the scenario's assumptions.
 #[test]
-fn an_outage_falls_off_the_cliff_at_the_transaction_timeout() {
+fn an_outage_beyond_the_transaction_timeout_loses_records() {
     for seed in 0..2 {
         for assumption in [&[][..], &["assume=[]"]] {
             assert_holds(&outage("7500ms", assumption, seed));
@@ -26,7 +26,7 @@ fn an_outage_falls_off_the_cliff_at_the_transaction_timeout() {
         let Verdict::CouldNotJudge(unjudged) = outage("10s", &[], seed).verdict else {
             panic!("seed {seed}: the assumption was not so")
         };
-        assert!(matches!(unjudged.proofs[..], [Proof::Assumption { .. }]), "{unjudged:?}");
+        assert!(matches!(unjudged.proofs[..], [LossProof::Assumption { .. }]), "{unjudged:?}");
         let Why::OutputsExpired { outage: lasted, timeout, .. } = unjudged.why else {
             panic!("seed {seed}: {unjudged:?}")
         };
@@ -56,7 +56,7 @@ fn idempotent_sinks_are_exact_in_the_end() {
     }
 }
 
-/// Nothing is lost; what the claim allows to come twice does.
+/// Nothing is lost, and the duplicates that at-least-once allows do occur.
 #[test]
 fn plain_sinks_repeat_themselves() {
     let settings = ["topology.sinks.publish=plain", "guarantee=at-least-once"];
@@ -72,7 +72,7 @@ fn plain_sinks_repeat_themselves() {
     }
 }
 
-/// A receiver that rewrites its log all the time puts commits off and forgets nothing.
+/// A receiver that constantly rewrites its log delays commits but loses nothing.
 #[test]
 fn a_log_that_is_rewritten_forgets_nothing() {
     let storm = scenario("storm", &["sink.rewrite-after=8KiB"]);

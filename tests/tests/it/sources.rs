@@ -1,4 +1,4 @@
-//! Where records come from: several topics, spouts that make them, and what a spout remembers.
+//! Sources of records: multiple topics, generating spouts, files, and spout state.
 
 use std::sync::Arc;
 
@@ -35,7 +35,7 @@ impl Spout for Numbered {
 
 const PRICE: ValueState = ValueState::new(0, "price");
 
-/// Gives each order the last price of its product.
+/// Joins each order with the latest price of its product.
 #[derive(Clone, Debug)]
 struct Priced;
 impl Bolt for Priced {
@@ -89,7 +89,7 @@ fn registry() -> Registry {
     Registry::default().with("orders", orders).with_generator("quotes", quotes)
 }
 
-fn made(settings: &[&str], seed: u64) -> Setup {
+fn orders_setup(settings: &[&str], seed: u64) -> Setup {
     let scenario = Arc::new(Scenario::parse_with(ORDERS, "orders.toml", settings).unwrap());
     Setup::new(&scenario, &registry(), &catalog::file, seed).unwrap()
 }
@@ -98,7 +98,7 @@ fn made(settings: &[&str], seed: u64) -> Setup {
 fn a_topology_reads_two_topics_and_its_spouts_remember() {
     let mut restores = 0;
     for seed in 0..8 {
-        let setup = made(&[], seed);
+        let setup = orders_setup(&[], seed);
         let lengths: Vec<u64> = setup.log.partitions.iter().map(|log| log.len()).collect();
         assert_eq!(lengths, [4_800, 1_200, 0, 900, 900]);
         let outcome = setup.run();
@@ -110,16 +110,16 @@ fn a_topology_reads_two_topics_and_its_spouts_remember() {
     assert!(restores >= 8, "{restores} restores");
 }
 
-/// The oracle numbers the records itself.
+/// The oracle numbers the records independently.
 #[test]
 fn a_spout_that_forgets_is_noticed() {
     let bugs = vec![PlantedBug::SourceTimeForgotten];
     let broken =
-        |seed| Setup { bugs: bugs.clone(), ..made(&[], seed) }.run().verdict.name() == "broken";
+        |seed| Setup { bugs: bugs.clone(), ..orders_setup(&[], seed) }.run().verdict.name() == "broken";
     assert!((0..4).any(broken));
 }
 
-/// Spouts that make their records need no broker.
+/// Spouts that generate their records need no broker.
 #[test]
 fn without_a_broker_nobody_waits_for_one() {
     let text = r#"
@@ -137,9 +137,10 @@ fn without_a_broker_nobody_waits_for_one() {
     assert!(restart.restore < Span::secs(5), "{restart:?}");
 }
 
-/// Files are read where the task runs now; a file that a store cannot give is another one's.
+/// A task reads its files from wherever it currently runs. If one store cannot serve a file,
+/// another store does.
 #[test]
-fn records_lie_in_files() {
+fn input_is_read_from_files() {
     let text = r#"
         name = "files"
         topology.name = "word-count"
@@ -167,7 +168,8 @@ fn records_lie_in_files() {
             assert_eq!(outcome.restarts.len(), 1, "{medium} {seed}: {:?}", outcome.restarts);
         }
     }
-    // A file is whole when its last record has arrived: half a file later, in the mean.
+    // A file is readable only after its last record has arrived, which adds half a file of latency
+    // on average.
     let median = |medium| outcome(medium, 0).flow.latency.p50;
     let (spout, files) = (median("spout"), median("local-files"));
     assert!(files > spout + Span::millis(300), "{spout} from spouts, {files} from files");
@@ -178,7 +180,8 @@ fn records_lie_in_files() {
     assert!(wrong.to_string().contains("the input lies in files on that disk"), "{wrong}");
 }
 
-/// An end closes all windows; without one, those that event time has not reached stay open.
+/// The end of the input closes all windows. With endless input, windows that event time has not
+/// reached stay open.
 #[test]
 fn windows_stay_open_where_more_could_come() {
     let published = |settings: &[&str]| {

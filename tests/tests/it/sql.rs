@@ -1,4 +1,4 @@
-//! Queries as topologies, under faults.
+//! SQL queries as topologies, under faults.
 
 use std::borrow::Cow;
 
@@ -12,7 +12,7 @@ use stormglass_sql::SqlPlan;
 use stormglass_tests::runs::{assert_holds, scenario};
 use stormglass_topologies::Registry;
 
-/// The tables of NEXMark, as they were recorded with Flink.
+/// The NEXMark tables, as used for the Flink recording.
 const TABLES: &str = "
     CREATE TABLE person (p_id INT, p_name STRING, p_city STRING, p_state STRING,
         p_time TIMESTAMP(3), WATERMARK FOR p_time AS p_time - INTERVAL '4' SECOND);
@@ -27,7 +27,7 @@ fn golden(text: &str) -> Json {
     serde_json::from_str(text).expect("it is JSON")
 }
 
-/// The recorded events as lines of a file.
+/// Returns the recorded events as lines of a file.
 fn events() -> String {
     let all = golden(include_str!("../../golden/flink/nexmark-events.json"));
     let mut lines = "table, then its columns".to_string();
@@ -41,7 +41,7 @@ fn events() -> String {
     lines
 }
 
-fn plain(value: &Value) -> Json {
+fn to_json(value: &Value) -> Json {
     match value {
         Value::Int(number) => json!(number),
         Value::Str(text) => json!(text.as_str()),
@@ -49,8 +49,8 @@ fn plain(value: &Value) -> Json {
     }
 }
 
-/// 21 faults within 18 s hit queries of NEXMark: a join with an average of maxima, rankings of
-/// rankings, and windows. They end with the tables that Flink has recorded.
+/// Injects 21 faults within 18 s into NEXMark queries: a join with an average of maxima, nested
+/// rankings, and windows. The final tables must equal Flink's recorded ones.
 #[test]
 fn nexmark_survives_a_storm() {
     let recorded = golden(include_str!("../../golden/flink/sql.json"));
@@ -73,14 +73,15 @@ fn nexmark_survives_a_storm() {
         let outcome = Setup { rows: RowRecording::All, ..setup }.run();
         let table = outcome.rows_of("publish").expect("there is a sink").table();
         let mut rows: Vec<Json> =
-            table.iter().map(|row| row.values.iter().map(plain).collect()).collect();
+            table.iter().map(|row| row.values.iter().map(to_json).collect()).collect();
         rows.sort_by_cached_key(Json::to_string);
         assert_holds(&outcome);
         assert_eq!(json!(rows), case["result"], "{query}");
     }
 }
 
-/// The changes that a query publishes can go to a compacted topic: as the latest row of each key.
+/// A query's changes can be converted for a compacted topic, which keeps the latest row of each
+/// key.
 #[test]
 fn a_query_gives_an_upsert_stream() {
     let query = "CREATE TABLE words (word STRING);

@@ -1,4 +1,4 @@
-//! Queries that once had a wrong answer, or were read without a word about a part of them.
+//! Queries that once returned a wrong result, or of which a part was silently ignored.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -7,11 +7,12 @@ use stormglass_engine::api::value::Value;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_scenarios::run::Setup;
-use stormglass_sql::{GivenTable, SqlPlan, select};
+use stormglass_sql::{StaticTable, SqlPlan, select};
 use stormglass_tests::runs::assert_holds;
 use stormglass_topologies::Registry;
 
-/// The table that a script publishes for these records, with `;` between records and rows.
+/// Returns the table that a script publishes for these records. `;` separates both records and
+/// rows.
 fn published(script: &str, records: &str, partitions: u16) -> String {
     let input =
         format!("rate = \"1k/s\", partitions = {partitions}, csv = {{ file = \"in.csv\" }}");
@@ -24,10 +25,10 @@ fn published(script: &str, records: &str, partitions: u16) -> String {
     let outcome = Setup { rows: RowRecording::All, ..setup }.run();
     assert_holds(&outcome);
     let rows = outcome.rows_of("publish").expect("rows are recorded").table();
-    shown(rows.iter().map(|row| &row.values[..]))
+    format_rows(rows.iter().map(|row| &row.values[..]))
 }
 
-fn shown<'a>(rows: impl Iterator<Item = &'a [Value]>) -> String {
+fn format_rows<'a>(rows: impl Iterator<Item = &'a [Value]>) -> String {
     let line = |row: &[Value]| row.iter().map(Value::to_string).collect::<Vec<_>>().join(" ");
     rows.map(line).collect::<Vec<_>>().join(";")
 }
@@ -105,7 +106,7 @@ fn a_temporal_join_finds_a_version_that_was_replaced() {
     for (mode, old, more, result) in [
         ("upsert", "", "", "1 1;2 2"),
         ("all", &old, "", "1 1;2 2"),
-        // The version that fits has been replaced by one that does not.
+        // The matching version has been replaced by one that does not match.
         ("upsert", "", "AND r.rate = 1", "1 1"),
         ("upsert", "", "AND r.rate = s.id * 0 + 1", "1 1"),
     ] {
@@ -124,7 +125,7 @@ fn a_temporal_join_finds_a_version_that_was_replaced() {
 #[test]
 fn queries_over_tables_that_end_are_those_of_a_database() {
     let rows = (1..=3).map(|n| vec![n.into()]).collect();
-    let table = [GivenTable {
+    let table = [StaticTable {
         name: "t".into(),
         columns: vec!["n".into()],
         types: Default::default(),
@@ -137,7 +138,7 @@ fn queries_over_tables_that_end_are_those_of_a_database() {
         ("SELECT COUNT(*), MAX(n) FROM t", "3 3"),
     ] {
         let found = select(&table, query).unwrap_or_else(|mistake| panic!("{}", mistake.message));
-        assert_eq!(shown(found.rows.iter().map(Vec::as_slice)), result, "{query}");
+        assert_eq!(format_rows(found.rows.iter().map(Vec::as_slice)), result, "{query}");
     }
 }
 
@@ -153,7 +154,8 @@ fn a_null_cannot_be_read_where_the_table_forbids_it() {
     assert_eq!((error("+I,1,1,"), error("-D,1,,")), (None, None));
 }
 
-/// Each line has a statement, then ` => ` and a part of the message with which it is refused.
+/// Invalid statements, one per line, each followed by ` => ` and a part of the expected error
+/// message.
 const REFUSED: &str = "
 SELECT /*+ STATE_TTL('t' = '1s') */ k FROM t => the hint `STATE_TTL`
 SELECT k FROM t /*+ OPTIONS('topic' = 'other') */ => the hint `OPTIONS`

@@ -1,8 +1,8 @@
-//! Random queries against SQLite.
+//! Differential test of random queries against SQLite.
 //!
-//! The oracle of a run shares its plan and its functions with the job, so it cannot see their
-//! mistakes. Here each seed gives tables with changes (`tables`), a query (`queries`) and a cluster
-//! with a crash. The table that the cluster has published must be SQLite's result over the final
+//! A run's oracle shares the query plan and the functions with the job, so it cannot detect their
+//! bugs. Here each seed generates changing tables (`tables`), a query (`queries`) and a cluster
+//! with a crash. The table that the cluster publishes must equal SQLite's result over the final
 //! rows.
 //!
 //! `SQL_SEEDS=1000..6000 cargo test -p stormglass-tests --test it sqlite -- --nocapture` tries
@@ -21,7 +21,7 @@ use stormglass_scenarios::outcome::Verdict;
 use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::draw::{Draw, RandomStream};
-use stormglass_tests::runs::numbers;
+use stormglass_tests::runs::range_from_env;
 use stormglass_topologies::Registry;
 
 mod queries;
@@ -38,10 +38,9 @@ const MECHANISMS: [(&str, &str); 5] = [
     ("active-replication", ""),
 ];
 
-/// The random choices of a seed.
-struct Dice(RandomStream);
+struct TestRng(RandomStream);
 
-impl Dice {
+impl TestRng {
     fn below(&mut self, bound: usize) -> usize {
         self.0.below(bound as u64) as usize
     }
@@ -53,27 +52,27 @@ impl Dice {
     }
 }
 
-/// How often a table has each row.
+/// Number of occurrences of each row in a table.
 type Counts = BTreeMap<Vec<Value>, i64>;
 
-/// A scenario, and the same question for SQLite.
+/// A scenario and the equivalent SQLite query.
 struct Case {
     scenario: String,
     /// Texts of the input files by name.
     files: BTreeMap<String, String>,
-    /// Creates the final tables in SQLite.
-    contents: String,
+    /// Script that creates the final tables in SQLite.
+    sqlite_setup: String,
     /// The query in SQLite's dialect.
     query: String,
 }
 
 impl Case {
     fn new(seed: u64) -> Case {
-        let mut dice = Dice(RandomStream::new(seed, &[]));
-        let count = 1 + dice.below(3);
+        let mut rng = TestRng(RandomStream::new(seed, &[]));
+        let count = 1 + rng.below(3);
         let mut tables: Vec<Table> =
-            ["t1", "t2", "t3"][..count].iter().map(|name| Table::new(name, &mut dice)).collect();
-        let query = queries::query(&tables, &mut dice);
+            ["t1", "t2", "t3"][..count].iter().map(|name| Table::new(name, &mut rng)).collect();
+        let query = queries::query(&tables, &mut rng);
         tables.retain(|table| query.contains(table.name));
         let (recovery, settings) = MECHANISMS[seed as usize % MECHANISMS.len()];
         let mut scenario = format!("name = \"q\"\nrecovery = \"{recovery}\"\n{settings}\n");
@@ -81,32 +80,32 @@ impl Case {
         let mut topics: BTreeMap<&str, Vec<&Table>> = BTreeMap::new();
         let mut script = String::new();
         for (at, table) in tables.iter().enumerate() {
-            let topic = Some(table.name).filter(|_| at > 0 && dice.percent(50));
+            let topic = Some(table.name).filter(|_| at > 0 && rng.percent(50));
             topics.entry(topic.unwrap_or("input")).or_default().push(table);
             script += &table.declaration(topic);
         }
         let mut files = BTreeMap::new();
         for (topic, tables) in topics {
             let key = if topic == "input" { topic.into() } else { format!("topics.{topic}") };
-            let (rate, partitions) = (dice.pick(&[8, 15, 40]), 1 + dice.below(4));
+            let (rate, partitions) = (rng.pick(&[8, 15, 40]), 1 + rng.below(4));
             let file = format!("csv = {{ file = \"{topic}.csv\" }}");
             scenario +=
                 &format!("{key} = {{ rate = \"{rate}/s\", partitions = {partitions}, {file} }}\n");
-            files.insert(format!("{topic}.csv"), tables::file(&tables, &mut dice));
+            files.insert(format!("{topic}.csv"), tables::file(&tables, &mut rng));
         }
-        let victim = dice.pick(&["publish", tables[0].name]);
+        let victim = rng.pick(&["publish", tables[0].name]);
         scenario += &format!(
             "topology.name = \"q\"\ntopology.sql = '''\n{script}{}\n'''\n\n\
              [[fault]]\nat = \"30%..80%\"\ncrash = {{ who = \"worker-of:{victim}\" }}\n",
             queries::in_flink(&query),
         );
-        let contents = tables.iter().map(Table::in_sqlite).collect();
-        Case { scenario, files, contents, query: queries::in_sqlite(&query) }
+        let sqlite_setup = tables.iter().map(Table::in_sqlite).collect();
+        Case { scenario, files, sqlite_setup, query: queries::in_sqlite(&query) }
     }
 
     fn expected(&self) -> rusqlite::Result<Counts> {
         let database = Connection::open_in_memory()?;
-        database.execute_batch(&self.contents)?;
+        database.execute_batch(&self.sqlite_setup)?;
         let mut statement = database.prepare(&self.query)?;
         let width = statement.column_count();
         let (mut rows, mut counts) = (statement.query([])?, Counts::new());
@@ -124,14 +123,14 @@ impl Case {
         Ok(counts)
     }
 
-    /// Runs the scenario. Returns its verdict and the table that it has published.
+    /// Runs the scenario and returns its verdict and the published table.
     fn published(&self, seed: u64, bugs: Vec<PlantedBug>) -> Result<(Verdict, Counts), String> {
         let load = |name: &str| Ok(Cow::Owned(self.files[name].clone()));
         let setup = Scenario::parse(&self.scenario, "q.toml")
             .and_then(|of| Setup::new(&Arc::new(of), &Registry::default(), &load, seed))
             .map_err(|problem| format!("refused: {problem}"))?;
         let outcome = Setup { rows: RowRecording::All, bugs, ..setup }.run();
-        // SQLite's truth values are integers.
+        // SQLite represents booleans as integers.
         let plain = |value: &Value| match value {
             Value::Bool(is) => i64::from(*is).into(),
             other => other.clone(),
@@ -141,29 +140,30 @@ impl Case {
         Ok((outcome.verdict, rows.collect()))
     }
 
-    /// Compares both. Returns the verdict, and whether the result has rows.
+    /// Compares the published table with SQLite's. Returns the verdict and whether the result has
+    /// rows.
     fn compare(&self, seed: u64) -> Result<(Verdict, bool), String> {
         let expected = self.expected().map_err(|error| format!("SQLite refuses it: {error}"))?;
         let (verdict, published) = self.published(seed, Vec::new())?;
         if published != expected {
-            let only = |a: &Counts, b: &Counts| -> Counts {
+            let difference = |a: &Counts, b: &Counts| -> Counts {
                 let rows = a.iter().filter(|(row, times)| b.get(*row) != Some(times));
                 rows.map(|(row, times)| (row.clone(), *times)).collect()
             };
             return Err(format!(
                 "the tables differ (verdict: {})\n  published {:?}\n  SQLite    {:?}",
-                verdict.words(),
-                only(&published, &expected),
-                only(&expected, &published),
+                verdict.summary(),
+                difference(&published, &expected),
+                difference(&expected, &published),
             ));
         }
         match verdict {
             Verdict::Holds | Verdict::CouldNotJudge(_) => Ok((verdict, !expected.is_empty())),
-            _ => Err(format!("the table is right, but the verdict is {}", verdict.words())),
+            _ => Err(format!("the table is right, but the verdict is {}", verdict.summary())),
         }
     }
 
-    /// A shell script that runs the scenario.
+    /// Returns a shell script that runs the scenario.
     fn script(&self, seed: u64) -> String {
         let files = self.files.iter().map(|(name, text)| (name.as_str(), text));
         let files = files.chain([("q.toml", &self.scenario)]);
@@ -175,7 +175,7 @@ impl Case {
 
 #[test]
 fn random_queries_give_the_tables_of_sqlite() {
-    let seeds = numbers("SQL_SEEDS", 0..200);
+    let seeds = range_from_env("SQL_SEEDS", 0..200);
     let (mut with_rows, mut not_judged, mut failed) = (0, 0, Vec::new());
     for seed in seeds.clone() {
         let case = Case::new(seed);
@@ -184,7 +184,7 @@ fn random_queries_give_the_tables_of_sqlite() {
                 with_rows += u64::from(has_rows);
                 if verdict != Verdict::Holds {
                     not_judged += 1;
-                    println!("# seed {seed}: equal, and {}", verdict.words());
+                    println!("# seed {seed}: equal, and {}", verdict.summary());
                 }
             }
             Err(why) => {

@@ -1,5 +1,5 @@
-//! Storm's commit of stateful bolts is at least once: it shows duplicates under crashes, and no
-//! loss; undisturbed it shows neither.
+//! Storm's commit protocol for stateful bolts is at-least-once: crashes cause duplicates but no
+//! loss, and a fault-free run has neither.
 
 use stormglass_format::scenario::Scenario;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
@@ -7,16 +7,16 @@ use stormglass_tests::runs::{assert_holds, scenario, setup};
 #[test]
 fn crashes_show_duplicates_and_no_loss() {
     let scenario = scenario("stateful-bolts", &["input.words.count=6000"]);
-    let mut twice = 0;
+    let mut with_duplicates = 0;
     for seed in 0..8 {
         let outcome = setup(&scenario, seed).run();
         assert_holds(&outcome);
         assert!(outcome.effective_faults() > 1, "{:#?}", outcome.faults);
         assert!(outcome.checkpoints.completed > 3, "{:#?}", outcome.checkpoints);
         assert!(outcome.published["publish"] >= outcome.input.records);
-        twice += u32::from(outcome.duplicates.updates > 0);
+        with_duplicates += u32::from(outcome.duplicates.updates > 0);
     }
-    assert!(twice >= 2, "{twice} of 8 seeds count something twice");
+    assert!(with_duplicates >= 2, "{with_duplicates} of 8 seeds count something twice");
 }
 
 #[test]
@@ -54,7 +54,7 @@ fn wide_trees_and_trees_that_end_are_followed_too() {
     assert_eq!(outcome.published["publish"], 8_000);
 }
 
-/// Acking alone: nothing is lost on the way, but state is, with its worker and no other.
+/// With acking alone no tuple is lost, but a crashed worker loses its own state.
 #[test]
 fn plain_bolts_lose_the_state_of_their_worker() {
     let settings = [
@@ -76,7 +76,8 @@ fn plain_bolts_lose_the_state_of_their_worker() {
     assert!(lost >= 4 && twice >= 4, "of 8 seeds {lost} lose state, {twice} repeat outputs");
 }
 
-/// Positions are committed first: what a crash meets on its way is lost, and nothing comes twice.
+/// Offsets are committed before processing, so a crash loses the records in flight and nothing is
+/// repeated.
 #[test]
 fn at_most_once_loses_and_never_repeats() {
     let settings = ["recovery=acking", "guarantee=at-most-once", "input.words.count=8000"];

@@ -1,4 +1,5 @@
-//! Every kind of state through crashes, what state weighs, and that a tuple's changes are one.
+//! Tests that every kind of state survives crashes, that state sizes are accounted for, and that a
+//! tuple's changes are atomic.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -22,7 +23,7 @@ use stormglass_topologies::words::Words;
 
 #[test]
 fn every_kind_of_state_survives_crashes() {
-    let entry = catalog::of_bugs().iter().find(|entry| entry.name == "states").unwrap();
+    let entry = catalog::bug_scenarios().iter().find(|entry| entry.name == "states").unwrap();
     let scenario = Arc::new(entry.scenario().unwrap());
     let mut restored = 0;
     for seed in 0..12 {
@@ -35,7 +36,7 @@ fn every_kind_of_state_survives_crashes() {
     assert!(restored >= 16, "{restored} restores");
 }
 
-/// Users as ranges: a record `from..to` is one tuple for each number in it.
+/// Expands a record `from..to` into one tuple per user id in that range.
 #[derive(Clone, Debug)]
 struct Users;
 impl Spout for Users {
@@ -50,7 +51,7 @@ impl Spout for Users {
     }
 }
 
-/// Visits of each user: a count that a compact system keeps in 4 bytes.
+/// Number of visits per user, accounted as 4 bytes.
 const VISITS: ValueState = ValueState::new(0, "visits").weight(4);
 
 #[derive(Clone, Debug)]
@@ -76,32 +77,32 @@ fn visits() -> TopologyBuilder {
 #[test]
 fn a_hundred_thousand_users_at_4_bytes_are_400_kilobytes() {
     const RECORDS: u64 = 400;
-    const A_RECORD: u64 = 250;
+    const USERS_PER_RECORD: u64 = 250;
     let text: String = (0..RECORDS)
-        .map(|n| format!("{}..{}\n", n * A_RECORD, (n + 1) * A_RECORD))
+        .map(|n| format!("{}..{}\n", n * USERS_PER_RECORD, (n + 1) * USERS_PER_RECORD))
         .fold("users\n".to_string(), |text, line| text + &line);
     let loader = |_: &str| Ok(Cow::Owned(text.clone()));
     let registry = Registry::default().with("visits", visits);
     let csv = InputSource::Csv { file: "users.csv".to_string(), limit: None };
     let rate = Rate::parse("400/s").unwrap();
     let mut scenario = Scenario::new("users", "visits", rate, csv);
-    // Each checkpoint is encoded, and once more by the oracle: a few are enough.
+    // Each checkpoint is encoded twice, by the job and by the oracle, so take only a few.
     scenario.checkpoint.interval = Span::secs(5);
     let scenario = Arc::new(scenario);
     let outcome = Setup::new(&scenario, &registry, &loader, 1).unwrap().run();
     assert_holds(&outcome);
-    // Without the heads of files, positions and names.
+    // The size excludes file headers, offsets and names.
     assert_eq!(outcome.checkpoints.last_bytes, 400_000);
 }
 
-/// Two cells that are always equal after a tuple, and never within one.
+/// First of two cells that are equal after each tuple but differ while it is processed.
 const FIRST: ValueState = ValueState::new(0, "first");
 const SECOND: ValueState = ValueState::new(1, "second");
 
-/// Gives up between its two changes now and then.
+/// Updates two cells and occasionally fails between the updates.
 #[derive(Clone, Debug)]
-struct Twice;
-impl Bolt for Twice {
+struct TwoCellUpdater;
+impl Bolt for TwoCellUpdater {
     fn declare(&self, declarer: &mut Declarer) {
         declarer.stream(&["word", "count"]).state(FIRST).state(SECOND);
     }
@@ -122,7 +123,7 @@ impl Bolt for Twice {
 fn twice() -> TopologyBuilder {
     let mut builder = TopologyBuilder::new("twice");
     builder.spout("words", Words, 1);
-    builder.bolt("twice", Twice, 2).fields("words", &["word"]);
+    builder.bolt("twice", TwoCellUpdater, 2).fields("words", &["word"]);
     builder.sink("publish", 1).shuffle("twice");
     builder
 }

@@ -1,5 +1,5 @@
-//! The durable store as several nodes: how long a checkpoint takes, and what becomes of one whose
-//! files rot.
+//! The replicated checkpoint store: checkpoint durations, and recovery from corrupt checkpoint
+//! files.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use stormglass_sim::time::Span;
 use stormglass_tests::runs::{assert_holds, setup};
 use stormglass_topologies::Registry;
 
-/// Accounts, of which each weighs a million bytes: a thousand of them are the state.
+/// Emits account names. The state consists of a thousand accounts of a million bytes each.
 #[derive(Clone, Debug)]
 struct Accounts;
 impl Spout for Accounts {
@@ -51,9 +51,9 @@ fn ledger() -> TopologyBuilder {
     builder
 }
 
-/// From trigger to completion, of the first checkpoint of 10^9 bytes by one worker: later ones find
-/// them unchanged.
-fn gigabyte(settings: &[&str]) -> Span {
+/// Returns the time from trigger to completion of one worker's first checkpoint of 10^9 bytes.
+/// Later checkpoints find the state unchanged.
+fn gigabyte_checkpoint_time(settings: &[&str]) -> Span {
     let text = r#"
         name = "gigabyte"
         topology.name = "ledger"
@@ -75,10 +75,10 @@ fn gigabyte(settings: &[&str]) -> Span {
     outcome.checkpoints.duration.max
 }
 
-/// A worker's link of 100 Mbit/s carries 12.5 MB/s: 10^9 bytes take 80 s, and twice as fast a link
-/// takes half as long. What comes on top is part of the 2 %: headers of 114 bytes and more for each
-/// packet of 32 KiB (66 of Ethernet, IP and TCP, the file's name and its place in it) are 0.35 %,
-/// the rest is the barrier, the last packet's way down the pipeline, and two syncs.
+/// A worker's 100 Mbit/s link carries 12.5 MB/s, so 10^9 bytes take 80 s, or half that on a link
+/// twice as fast. Up to 2% overhead is allowed. Headers account for 0.35%: at least 114 bytes per
+/// 32 KiB packet (66 for Ethernet, IP and TCP, plus the file name and offset). The rest is the
+/// barrier, the last packet's trip through the replication pipeline, and two syncs.
 #[test]
 fn a_checkpoint_takes_as_long_as_its_bytes() {
     let fast = "network.worker-bandwidth=200Mbit/s";
@@ -99,14 +99,14 @@ fn a_checkpoint_takes_as_long_as_its_bytes() {
         ("that and three replicas", &[fast, "store.nodes=3", "store.replication=3"], 40),
     ];
     for (what, settings, secs) in cases {
-        let took = gigabyte(settings);
+        let took = gigabyte_checkpoint_time(settings);
         println!("{what}: {took} for 10^9 bytes, which alone take {secs} s");
         let (least, most) = (Span::secs(secs), Span::secs(secs).scale(102, 100));
         assert!(took >= least && took <= most, "{what}: {took}, not {least} to {most}");
     }
 }
 
-fn rotten(faults: &str, retained: u16, stores: &str) -> Arc<Scenario> {
+fn corruption_scenario(faults: &str, retained: u16, stores: &str) -> Arc<Scenario> {
     let text = format!(
         r#"
         name = "rotten"
@@ -129,7 +129,7 @@ fn probe(outcome: &RunOutcome, name: &str) -> u64 {
     outcome.probes.iter().find(|(probe, _)| *probe == name).map_or(0, |(_, hits)| *hits)
 }
 
-fn why(outcome: &RunOutcome) -> &Why {
+fn out_of_budget_reason(outcome: &RunOutcome) -> &Why {
     match &outcome.verdict {
         Verdict::CouldNotJudge(unjudged) => {
             assert_eq!(unjudged.cause, Cause::OutOfBudget);
@@ -140,14 +140,14 @@ fn why(outcome: &RunOutcome) -> &Why {
     }
 }
 
-/// A rotten replica is found when it is read, the other one is used, and a third made of it.
+/// A corrupt replica is detected on read. The other replica is used and copied to a third store.
 #[test]
 fn a_rotten_replica_is_found_and_replaced() {
     let rot = r#"[[fault]]
         on = { event = "checkpoint-completed", nth = "4" }
         times = 30
         rot = { who = "store-1" }"#;
-    let scenario = rotten(rot, 1, "store = { nodes = 3, replication = 2 }");
+    let scenario = corruption_scenario(rot, 1, "store = { nodes = 3, replication = 2 }");
     let (mut found, mut copied) = (0, 0);
     for seed in 0..20 {
         let outcome = setup(&scenario, seed).run();
@@ -158,43 +158,43 @@ fn a_rotten_replica_is_found_and_replaced() {
     assert!(found > 0 && copied > 0, "{found} found, {copied} copied");
 }
 
-/// Every copy of the newest checkpoint is rotten: the one before it is restored, and its state and
-/// all outputs after it are what they should be. What the newest had made visible is visible twice,
-/// which is said.
+/// Every replica of the newest checkpoint is corrupt, so the previous checkpoint is restored. Its
+/// state and all later outputs are correct. Outputs that the newest checkpoint had made visible
+/// appear twice, and the verdict reports that.
 #[test]
 fn the_checkpoint_before_a_rotten_one_is_used() {
     let rot = r#"[[fault]]
         on = { event = "checkpoint-completed", nth = "6" }
         rot = { who = "store", file = 8 }"#;
-    let scenario = rotten(rot, 2, "");
-    let mut went_back = 0;
+    let scenario = corruption_scenario(rot, 2, "");
+    let mut fallbacks = 0;
     for seed in 0..20 {
         let outcome = setup(&scenario, seed).run();
         if outcome.verdict == Verdict::Holds {
             continue;
         }
-        let went_on = matches!(why(&outcome), Why::CheckpointDestroyed { .. });
-        assert!(went_on, "{:?}", why(&outcome));
-        went_back += 1;
+        let fell_back = matches!(out_of_budget_reason(&outcome), Why::CheckpointDestroyed { .. });
+        assert!(fell_back, "{:?}", out_of_budget_reason(&outcome));
+        fallbacks += 1;
     }
-    assert!(went_back >= 3, "{went_back} of 20 seeds restored the rotten checkpoint");
+    assert!(fallbacks >= 3, "{fallbacks} of 20 seeds restored the rotten checkpoint");
 }
 
-/// Without another one to start from nothing is made up: the run stands still, and says why.
+/// With no intact checkpoint left, the job does not invent state. The run stalls and reports why.
 #[test]
-fn a_lost_state_is_told() {
+fn lost_state_is_reported() {
     let rot = r#"[[fault]]
         on = { event = "checkpoint-completed", nth = "6" }
         times = 10
         rot = { who = "store" }"#;
-    let scenario = rotten(rot, 1, "");
+    let scenario = corruption_scenario(rot, 1, "");
     let mut lost = 0;
     for seed in 0..20 {
         let outcome = setup(&scenario, seed).run();
         if outcome.verdict == Verdict::Holds {
             continue;
         }
-        assert_eq!(*why(&outcome), Why::AllCheckpointsDestroyed);
+        assert_eq!(*out_of_budget_reason(&outcome), Why::AllCheckpointsDestroyed);
         lost += 1;
     }
     assert!(lost >= 3, "{lost} of 20 seeds lost their state");

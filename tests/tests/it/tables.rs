@@ -1,8 +1,9 @@
-//! Sinks write to a distributed table, and bolts look rows up and change them there.
+//! Sinks write to a distributed table, and bolts read and update its rows.
 
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 
-/// Whoever is down or cut off: each look-up sees what was acknowledged, and replicas agree soon.
+/// Whichever node is down or isolated, each lookup sees all acknowledged writes, and the replicas
+/// converge soon.
 #[test]
 fn a_quorum_sees_what_a_quorum_wrote() {
     let outcome = setup(&scenario("table", &["input.words.count=2000"]), 1).run();
@@ -13,8 +14,7 @@ fn a_quorum_sees_what_a_quorum_wrote() {
     }
 }
 
-/// By the numbers of writes an older generation never wins, so that the rows are those of the
-/// oracle.
+/// With write numbers as timestamps an older generation never wins, so the rows match the oracle's.
 #[test]
 fn writes_that_are_repeated_after_a_restart_leave_the_same_rows() {
     let settings = [
@@ -30,7 +30,7 @@ fn writes_that_are_repeated_after_a_restart_leave_the_same_rows() {
     assert_holds(&setup(&scenario("table", &settings), 2).run());
 }
 
-/// The network delivers requests twice, the second time after the worker would have given up.
+/// The network duplicates requests, and the duplicate arrives after the worker's timeout.
 #[test]
 fn a_copy_that_comes_late_adds_nothing_to_a_counter() {
     let settings = [
@@ -43,7 +43,7 @@ fn a_copy_that_comes_late_adds_nothing_to_a_counter() {
     assert_eq!(outcome.effective_faults(), 1);
 }
 
-/// Prices lie in the state of a bolt, on the disk of its machine, which is lost.
+/// A bolt keeps prices in its state on its machine's disk, and that disk is lost.
 #[test]
 fn a_local_table_is_rebuilt_when_its_disk_is_lost() {
     let settings = [

@@ -1,6 +1,6 @@
-//! Holds the tree to its layers, maps and style, read off the sources as text.
+//! Text-based checks of the source tree: layering, module lists and style.
 //!
-//! Each rule brings small files on which it must complain: a rule that never bites is no rule.
+//! Each rule comes with small files that it must reject, which proves that the rule works.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,12 +8,12 @@ use stormglass_tests::sources::{Source, tree};
 
 mod rings;
 
-/// A rule, what it is for, and files that break it.
+/// A rule, its rationale, and example files that violate it.
 struct Rule {
     name: &'static str,
     why: &'static str,
     check: fn(&[Source]) -> Vec<String>,
-    bites: &'static [&'static [(&'static str, &'static str)]],
+    counterexamples: &'static [&'static [(&'static str, &'static str)]],
 }
 
 const RULES: &[Rule] = &[
@@ -21,7 +21,7 @@ const RULES: &[Rule] = &[
         name: "layers",
         why: "each room knows only what stands to its left: sim, engine, scenarios, reports, tests",
         check: layers,
-        bites: &[
+        counterexamples: &[
             &[("sim/src/a.rs", "use stormglass_engine::node::Node;")],
             &[("engine/src/a.rs", "use stormglass_scenarios::run::Run;")],
             &[("scenarios/tests/a.rs", "use stormglass::cli;")],
@@ -34,7 +34,7 @@ const RULES: &[Rule] = &[
         name: "vocabulary",
         why: "the engine can be hosted by anyone who implements the vocabulary of nodes",
         check: vocabulary,
-        bites: &[
+        counterexamples: &[
             &[("engine/src/a.rs", "use stormglass_sim::world::World;")],
             &[("engine/src/a/b.rs", "use stormglass_sim::{node::Lane, fault::Fault};")],
             &[("engine/src/a.rs", "use stormglass_sim as sim;")],
@@ -44,8 +44,8 @@ const RULES: &[Rule] = &[
     Rule {
         name: "silent",
         why: "scenarios never prints and never reads the machine's clock or files",
-        check: silent,
-        bites: &[
+        check: no_io,
+        counterexamples: &[
             &[("scenarios/src/a.rs", "fn f() { println!(\"x\") }")],
             &[("scenarios/src/a.rs", "fn f() {\n    std::eprint!(\"x\")\n}")],
             &[("scenarios/src/a.rs", "use std::time::Instant;")],
@@ -57,7 +57,7 @@ const RULES: &[Rule] = &[
         name: "threads",
         why: "a world has no threads; campaigns have theirs in one file",
         check: threads,
-        bites: &[
+        counterexamples: &[
             &[("sim/src/a.rs", "fn f() { std::thread::spawn(|| {}); }")],
             &[("engine/src/a.rs", "use std::thread;")],
             &[("scenarios/src/run.rs", "use std::sync::{Arc, mpsc};")],
@@ -67,8 +67,8 @@ const RULES: &[Rule] = &[
     Rule {
         name: "maps",
         why: "a crate's documentation lists all its modules",
-        check: maps,
-        bites: &[
+        check: modules_documented,
+        counterexamples: &[
             &[("sim/src/lib.rs", "//! Has [`a`].\npub mod a;\nmod b;")],
             &[("sim/src/lib.rs", "pub mod a; // `a` is not in the crate's documentation")],
         ],
@@ -77,8 +77,8 @@ const RULES: &[Rule] = &[
         name: "typed",
         why: "verdicts, suspicions and effects of faults are data; sentences are made in reports. \
               Names are a `Name`, and what user code said is a `UserText`",
-        check: typed,
-        bites: &[
+        check: no_text_fields,
+        counterexamples: &[
             &[(
                 "scenarios/src/checkers/finding.rs",
                 "pub struct Violation {\n    sentence: String,\n}",
@@ -94,7 +94,7 @@ const RULES: &[Rule] = &[
         name: "reachable",
         why: "a file that no module declares is compiled by nobody",
         check: reachable,
-        bites: &[
+        counterexamples: &[
             &[("sim/src/lib.rs", "mod a;"), ("sim/src/b.rs", "")],
             &[("sim/src/a.rs", "// mod b;"), ("sim/src/a/b.rs", "")],
             &[("sim/src/a.rs", "mod b;"), ("sim/src/a/b/mod.rs", "")],
@@ -104,7 +104,7 @@ const RULES: &[Rule] = &[
         name: "columns",
         why: "two files fit side by side",
         check: columns,
-        bites: &[
+        counterexamples: &[
             &[("sim/src/a.rs", LONG)],
             &[("README.md", LONG)],
             &[("scenarios/catalog/a.toml", LONG)],
@@ -113,8 +113,8 @@ const RULES: &[Rule] = &[
     Rule {
         name: "names",
         why: "one public type name has one meaning",
-        check: names,
-        bites: &[
+        check: unique_type_names,
+        counterexamples: &[
             &[("sim/src/a.rs", "pub struct A;"), ("engine/src/b.rs", "pub enum A {}")],
             &[
                 ("sim/src/a.rs", "pub type A = u8;"),
@@ -125,8 +125,8 @@ const RULES: &[Rule] = &[
     Rule {
         name: "rings",
         why: "a part can be read without the rest: few files import each other in a ring",
-        check: rings::rings,
-        bites: &[&[
+        check: rings::find_cycles,
+        counterexamples: &[&[
             ("engine/src/a.rs", "use crate::b::B;"),
             ("engine/src/b.rs", "use super::{c::C, d::D};"),
             ("engine/src/c.rs", "fn f() { crate::d::f() }"),
@@ -139,7 +139,7 @@ const RULES: &[Rule] = &[
         name: "finished",
         why: "what is in the tree is done, and every test runs",
         check: finished,
-        bites: &[
+        counterexamples: &[
             &[("sim/src/a.rs", concat!("// FIX", "ME: later"))],
             &[("README.md", concat!("XX", "X"))],
             &[("sim/src/a.rs", concat!("fn f() { db", "g!(1); }"))],
@@ -153,8 +153,8 @@ const RULES: &[Rule] = &[
     Rule {
         name: "anywhere",
         why: "the tree works wherever it is checked out",
-        check: anywhere,
-        bites: &[
+        check: no_local_paths,
+        counterexamples: &[
             &[("README.md", concat!("see /wo", "rk/shared"))],
             &[("sim/src/a.rs", concat!("const A: &str = \"/t", "mp/a\";"))],
             &[("sim/src/a.rs", concat!("// in /ho", "me/me"))],
@@ -164,7 +164,7 @@ const RULES: &[Rule] = &[
         name: "lints",
         why: "every crate is under the workspace's lints",
         check: lints,
-        bites: &[&[("sim/Cargo.toml", "[package]\nname = \"a\"")]],
+        counterexamples: &[&[("sim/Cargo.toml", "[package]\nname = \"a\"")]],
     },
 ];
 
@@ -184,19 +184,19 @@ fn the_tree_is_tidy() {
 }
 
 #[test]
-fn every_rule_bites() {
+fn every_rule_rejects_its_counterexamples() {
     for rule in RULES {
-        for files in rule.bites {
-            let made = |(path, text): &(&str, &str)| Source::new(path, text);
-            let files: Vec<Source> = files.iter().map(made).collect();
+        for files in rule.counterexamples {
+            let to_source = |(path, text): &(&str, &str)| Source::new(path, text);
+            let files: Vec<Source> = files.iter().map(to_source).collect();
             assert!(!(rule.check)(&files).is_empty(), "{} lets {files:#?} pass", rule.name);
         }
     }
 }
 
 #[test]
-fn no_rule_bites_what_is_well() {
-    let well = [
+fn no_rule_rejects_valid_files() {
+    let valid = [
         (
             "sim/src/lib.rs",
             "//! Says println! and stormglass_engine. Has [`a`], `b`.\nmod a;\nmod b;",
@@ -212,14 +212,14 @@ fn no_rule_bites_what_is_well() {
         ("scenarios/src/campaign.rs", "use stormglass_engine::a;\nuse std::sync::mpsc;"),
         ("README.md", "| a table | with wide rows |\nhttps://example.invalid/network/tmpfs"),
     ];
-    let well: Vec<Source> = well.iter().map(|(path, text)| Source::new(path, text)).collect();
+    let well: Vec<Source> = valid.iter().map(|(path, text)| Source::new(path, text)).collect();
     for rule in RULES {
         assert_eq!((rule.check)(&well), Vec::<String>::new(), "{}", rule.name);
     }
 }
 
-/// The rooms from left to right, with their packages.
-const ROOMS: [(&str, &str); 5] = [
+/// Top-level folders from the lowest layer to the highest, with their packages.
+const LAYERS: [(&str, &str); 5] = [
     ("sim", "stormglass-sim"),
     ("engine", "stormglass-engine"),
     ("scenarios", "stormglass-scenarios"),
@@ -227,35 +227,35 @@ const ROOMS: [(&str, &str); 5] = [
     ("tests", "stormglass-tests"),
 ];
 
-/// A complaint for each line of a file's code that a test finds wrong.
-fn complain(source: &Source, wrong: impl Fn(&str) -> Option<String>) -> Vec<String> {
+/// Returns a complaint for each line of a file's code for which `check` returns a message.
+fn check_lines(source: &Source, check: impl Fn(&str) -> Option<String>) -> Vec<String> {
     let lines = source.code();
-    let found = lines.iter().filter_map(|(number, line)| wrong(line).map(|what| (number, what)));
+    let found = lines.iter().filter_map(|(number, line)| check(line).map(|what| (number, what)));
     found.map(|(number, what)| format!("{}:{number}: {what}", source.path)).collect()
 }
 
-/// Whether code uses a word: not as a part of a longer one.
+/// Whether a line contains `word` as a whole word.
 fn has_word(line: &str, word: &str) -> bool {
-    let part = |letter: char| letter.is_alphanumeric() || letter == '_';
+    let is_word_char = |letter: char| letter.is_alphanumeric() || letter == '_';
     line.match_indices(word).any(|(at, _)| {
         let before = line[..at].chars().next_back();
         let after = line[at + word.len()..].chars().next();
-        !before.is_some_and(part) && !after.is_some_and(part)
+        !before.is_some_and(is_word_char) && !after.is_some_and(is_word_char)
     })
 }
 
 fn layers(tree: &[Source]) -> Vec<String> {
     let above = |source: &Source| {
-        let at = ROOMS.iter().position(|(room, _)| *room == source.room());
-        at.map_or(&[][..], |at| &ROOMS[at + 1..])
+        let at = LAYERS.iter().position(|(room, _)| *room == source.top_folder());
+        at.map_or(&[][..], |at| &LAYERS[at + 1..])
     };
     let mut complaints = Vec::new();
     for source in tree.iter().filter(|source| source.is_rust()) {
-        complaints.extend(complain(source, |line| {
+        complaints.extend(check_lines(source, |line| {
             let used = above(source)
                 .iter()
                 .find(|(_, package)| has_word(line, &package.replace('-', "_")));
-            used.map(|(room, _)| format!("`{}` knows of `{room}`", source.room()))
+            used.map(|(room, _)| format!("`{}` knows of `{room}`", source.top_folder()))
         }));
     }
     for source in tree.iter().filter(|source| source.path.ends_with("/Cargo.toml")) {
@@ -270,13 +270,14 @@ fn layers(tree: &[Source]) -> Vec<String> {
 }
 
 fn vocabulary(tree: &[Source]) -> Vec<String> {
-    // `sorted` is no part of the vocabulary, but it is of no world either: plain collections.
+    // `sorted` is not part of the node interface, but it holds only plain collections that do not
+    // depend on the simulator.
     const VOCABULARY: [&str; 9] =
         ["node", "time", "hash", "payload", "units", "names", "settings", "choices", "sorted"];
-    let engine = tree.iter().filter(|source| source.room() == "engine" && source.is_product());
+    let engine = tree.iter().filter(|source| source.top_folder() == "engine" && source.is_product());
     engine
         .flat_map(|source| {
-            complain(source, |line| {
+            check_lines(source, |line| {
                 line.match_indices("stormglass_sim").find_map(|(at, name)| {
                     let rest = line[at + name.len()..].strip_prefix("::").unwrap_or_default();
                     let end = rest.find(|l: char| !l.is_alphanumeric()).unwrap_or(rest.len());
@@ -295,11 +296,11 @@ fn uses_std(line: &str, module: &str) -> bool {
     has_word(line, &format!("std::{module}")) || braces.is_some_and(|rest| has_word(rest, module))
 }
 
-fn silent(tree: &[Source]) -> Vec<String> {
-    let product = tree.iter().filter(|source| source.room() == "scenarios" && source.is_product());
+fn no_io(tree: &[Source]) -> Vec<String> {
+    let product = tree.iter().filter(|source| source.top_folder() == "scenarios" && source.is_product());
     product
         .flat_map(|source| {
-            complain(source, |line| {
+            check_lines(source, |line| {
                 let prints = ["println!", "eprintln!", "print!", "eprint!"];
                 let modules = ["time", "fs", "env", "net", "process", "io"];
                 let print = prints.iter().find(|name| has_word(line, name.trim_end_matches('!')));
@@ -313,7 +314,7 @@ fn silent(tree: &[Source]) -> Vec<String> {
 
 fn threads(tree: &[Source]) -> Vec<String> {
     let simulated = |source: &&Source| {
-        matches!(source.room(), "sim" | "engine" | "scenarios")
+        matches!(source.top_folder(), "sim" | "engine" | "scenarios")
             && source.is_product()
             && source.path != "scenarios/src/campaign.rs"
     };
@@ -322,11 +323,11 @@ fn threads(tree: &[Source]) -> Vec<String> {
         let used = words.iter().find(|word| has_word(line, word));
         used.map(|word| format!("`{word}` outside of scenarios/src/campaign.rs"))
     };
-    tree.iter().filter(simulated).flat_map(|source| complain(source, wrong)).collect()
+    tree.iter().filter(simulated).flat_map(|source| check_lines(source, wrong)).collect()
 }
 
-/// The modules that a file declares in files of their own.
-fn declared(source: &Source) -> BTreeSet<String> {
+/// Returns the out-of-line modules that a file declares.
+fn declared_modules(source: &Source) -> BTreeSet<String> {
     let code = source.code();
     let names = code.iter().filter_map(|(_, line)| {
         let line = line.trim().strip_suffix(';')?;
@@ -336,7 +337,7 @@ fn declared(source: &Source) -> BTreeSet<String> {
     names.collect()
 }
 
-/// Files in which no type has a field of plain text.
+/// Files in which no type may have a plain text field.
 const TYPED: [&str; 6] = [
     "scenarios/format/src/budget/proof.rs",
     "scenarios/src/checkers/finding.rs",
@@ -345,10 +346,10 @@ const TYPED: [&str; 6] = [
     "scenarios/src/outcome/recovery.rs",
     "scenarios/src/failure/regression.rs",
 ];
-/// Types of an outcome that have none, beside those that a macro defines.
+/// Outcome types that may not have a plain text field, in addition to those defined by `named!`.
 const TYPED_OUTCOMES: [&str; 3] = ["FaultOutcome", "Unjudged", "Verdict"];
 
-fn typed(tree: &[Source]) -> Vec<String> {
+fn no_text_fields(tree: &[Source]) -> Vec<String> {
     let mut complaints = Vec::new();
     for source in tree {
         let outcome = source.path == "scenarios/src/outcome.rs";
@@ -374,11 +375,11 @@ fn typed(tree: &[Source]) -> Vec<String> {
     complaints
 }
 
-fn maps(tree: &[Source]) -> Vec<String> {
+fn modules_documented(tree: &[Source]) -> Vec<String> {
     let mut complaints = Vec::new();
     for source in tree.iter().filter(|source| source.path.ends_with("/src/lib.rs")) {
         let docs: String = source.text.lines().take_while(|line| line.starts_with("//!")).collect();
-        for module in declared(source).into_iter().filter(|module| module != "tests") {
+        for module in declared_modules(source).into_iter().filter(|module| module != "tests") {
             if !docs.contains(&format!("`{module}`")) {
                 complaints.push(format!("{}: its map does not show `{module}`", source.path));
             }
@@ -399,7 +400,7 @@ fn reachable(tree: &[Source]) -> Vec<String> {
             Some((parent, name)) => (vec![format!("{room}/src/{parent}.rs")], name),
             None => (vec![format!("{room}/src/lib.rs"), format!("{room}/src/main.rs")], inner),
         };
-        let parent = |path: &Source| parents.contains(&path.path) && declared(path).contains(name);
+        let parent = |path: &Source| parents.contains(&path.path) && declared_modules(path).contains(name);
         if !tree.iter().any(parent) {
             complaints.push(format!("{}: not declared in {}", source.path, parents[0]));
         }
@@ -424,21 +425,22 @@ fn columns(tree: &[Source]) -> Vec<String> {
         for (number, line) in source.lines() {
             fenced ^= markdown && line.trim_start().starts_with("```");
             let table = markdown && (fenced || line.starts_with("    ") || line.starts_with("|"));
-            let wide = line.chars().count();
-            if wide > COLUMNS && !table && !line.contains("://") {
-                complaints.push(format!("{}:{number}: {wide} columns", source.path));
+            let width = line.chars().count();
+            if width > COLUMNS && !table && !line.contains("://") {
+                complaints.push(format!("{}:{number}: {width} columns", source.path));
             }
         }
     }
     complaints
 }
 
-/// Traits may be called like the types that implement them.
-fn names(tree: &[Source]) -> Vec<String> {
+/// Checks that public type names are unique. A trait may share its name with a type that implements
+/// it.
+fn unique_type_names(tree: &[Source]) -> Vec<String> {
     let mut known: BTreeMap<String, &str> = BTreeMap::new();
     let mut complaints = Vec::new();
     let product = |source: &&Source| {
-        source.is_product() && source.room() != "tests" && !source.path.contains("/parcels/")
+        source.is_product() && source.top_folder() != "tests" && !source.path.contains("/parcels/")
     };
     for source in tree.iter().filter(product) {
         for (number, line) in source.code() {
@@ -474,27 +476,28 @@ fn finished(tree: &[Source]) -> Vec<String> {
     complaints
 }
 
-/// Tests in a crate whose manifest says that it has none.
+/// Reports tests in a crate whose manifest disables them.
 fn never_run(manifest: &Source, tree: &[Source]) -> Vec<String> {
     let Some(folder) = manifest.path.strip_suffix("Cargo.toml") else { return Vec::new() };
     let of_crate = format!("{folder}src/");
-    let without = [("\ntest = false", "#[test]"), ("\ndoctest = false", "```")];
-    let without = without.iter().filter(|(setting, _)| manifest.text.contains(setting));
+    let switches = [("\ntest = false", "#[test]"), ("\ndoctest = false", "```")];
+    let disabled = switches.iter().filter(|(setting, _)| manifest.text.contains(setting));
     let files = tree.iter().filter(|source| source.path.starts_with(&of_crate));
     let never = files.flat_map(|file| {
-        let tests = without.clone().filter(|(_, test)| file.text.contains(test));
+        let tests = disabled.clone().filter(|(_, test)| file.text.contains(test));
         tests.map(|(setting, _)| format!("{}: no test runs with `{}`", file.path, setting.trim()))
     });
     never.collect()
 }
 
-fn anywhere(tree: &[Source]) -> Vec<String> {
+fn no_local_paths(tree: &[Source]) -> Vec<String> {
     let places =
         [concat!("/wo", "rk/"), concat!("/t", "mp"), concat!("/ho", "me/"), concat!("/ro", "ot/")];
     find_text(tree, &places, "names a place on one machine")
 }
 
-/// A complaint for each line that says one of these, as a word of its own or after a quote.
+/// Returns a complaint for each line that contains one of `texts`, unless the text continues a word
+/// or a path.
 fn find_text(tree: &[Source], texts: &[&str], what: &str) -> Vec<String> {
     let mut complaints = Vec::new();
     for source in tree {

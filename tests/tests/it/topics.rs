@@ -1,4 +1,4 @@
-//! A topology reads what another one publishes to a topic.
+//! A topology reads the topic to which another topology publishes.
 
 use stormglass_engine::planted::PlantedBug;
 use stormglass_format::catalog;
@@ -9,8 +9,8 @@ use stormglass_scenarios::run::published_topic::TopicFacts;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 use stormglass_topologies::Registry;
 
-/// A run that reads a topic of `from`, whose settings are these.
-fn reads(from: &str, settings: &str, more: &[&str], seed: u64) -> Setup {
+/// Sets up a run that reads the topic published by scenario `from` with the given settings.
+fn downstream_setup(from: &str, settings: &str, more: &[&str], seed: u64) -> Setup {
     let (from, settings) = (format!("input.topic.from={from}"), format!("settings=[{settings}]"));
     let settings = format!("input.topic.{settings}");
     let mut all = vec![from.as_str(), settings.as_str(), "input.topic.sink=publish", "fault=[]"];
@@ -22,7 +22,7 @@ fn facts(setup: &Setup) -> &TopicFacts {
     setup.topic.as_ref().expect("it reads a topic")
 }
 
-/// Number of records that the scenario itself publishes.
+/// Runs the upstream scenario alone. Returns the number of published records and the outcome.
 fn published(name: &str, settings: &[&str], seed: u64) -> (u64, RunOutcome) {
     let outcome = setup(&scenario(name, settings), seed).run();
     (outcome.published["publish"], outcome)
@@ -41,8 +41,8 @@ fn both_jobs_of_a_pipeline_hold() {
     }
 }
 
-/// A job that starts late has the view that it would have if it had read every record. Who loses a
-/// record in compaction is found by an oracle that knows them all.
+/// A job that starts after compaction builds the same view as if it had read every record. An
+/// oracle that knows all records detects a compaction that drops the wrong one.
 #[test]
 fn a_view_is_built_from_what_compaction_has_left() {
     let settings = "input.topic.settings=['topology.name=accounts','input.words.count=4000',\
@@ -60,17 +60,17 @@ fn a_view_is_built_from_what_compaction_has_left() {
     assert_eq!(found, Some("table-differs"));
 }
 
-/// Readers of committed records get each output once, though workers crash. Others also get those
-/// of aborted transactions, and get all of them earlier.
+/// Read-committed consumers get each output once, although workers crash. Read-uncommitted
+/// consumers also get the outputs of aborted transactions, and get all outputs earlier.
 #[test]
 fn isolation_levels_differ_by_what_was_aborted() {
     let mut aborted = 0;
     for seed in 0..2 {
         let (outputs, upstream) = published("word-count", &[], seed);
         assert_holds(&upstream);
-        let committed = reads("word-count", "", &[], seed);
+        let committed = downstream_setup("word-count", "", &[], seed);
         let uncommitted =
-            reads("word-count", "", &["input.topic.isolation=read-uncommitted"], seed);
+            downstream_setup("word-count", "", &["input.topic.isolation=read-uncommitted"], seed);
         assert_eq!(committed.log.len(), outputs, "seed {seed}");
         assert_eq!(uncommitted.log.len(), outputs + facts(&uncommitted).aborted, "seed {seed}");
         let first = |setup: &Setup| {
@@ -83,26 +83,26 @@ fn isolation_levels_differ_by_what_was_aborted() {
     assert!(aborted > 0, "no crash aborted anything");
 }
 
-/// One sink is paused before it can commit: until then nobody can read what another one has
-/// committed behind its records.
+/// One sink is paused before it commits. Until it does, consumers cannot read records that another
+/// sink has committed after its open transaction began.
 #[test]
 fn an_open_transaction_holds_up_readers() {
     let pause = "pause = { who = 'worker-of:publish', for = '3s' }";
     let fault =
         format!("fault = [{{ on = {{ phase = 'committing', since = 'storm' }}, {pause} }}]");
-    let setup = reads("word-count", &format!("\"{fault}\""), &[], 1);
+    let setup = downstream_setup("word-count", &format!("\"{fault}\""), &[], 1);
     let TopicFacts { held, late, longest_wait, waited_for, .. } = facts(&setup);
     assert!(*held && *late > 1_000 && longest_wait.as_nanos() / 1_000_000_000 == 3);
     assert_eq!(waited_for, "publish[0]");
 }
 
-/// A sink without transactions publishes at once, and some records again after a restart.
+/// A non-transactional sink publishes immediately and repeats some records after a restart.
 #[test]
 fn a_plain_sink_repeats_itself_to_its_readers() {
     let plain = ["topology.sinks.publish=plain", "guarantee=at-least-once"];
     let settings = "'topology.sinks.publish=plain', 'guarantee=at-least-once'";
-    let of = |seed| reads("word-count", settings, &[], seed);
-    let setup = (0..20).map(of).find(|setup| facts(setup).repeated > 0).expect("a seed repeats");
+    let setup_for = |seed| downstream_setup("word-count", settings, &[], seed);
+    let setup = (0..20).map(setup_for).find(|setup| facts(setup).repeated > 0).expect("a seed repeats");
     let (outputs, upstream) = published("word-count", &plain, setup.plan.seed);
     assert_eq!(facts(&setup).repeated, upstream.duplicates.outputs);
     assert!(setup.log.len() >= outputs);
@@ -111,7 +111,7 @@ fn a_plain_sink_repeats_itself_to_its_readers() {
 /// Readers never see transactions that timed out. A job that reads such a topic is not judged.
 #[test]
 fn a_job_is_not_judged_by_a_topic_that_lost_records() {
-    let setup = reads("outage", "'fault.1.isolate.for=10s', 'assume=[]'", &[], 0);
+    let setup = downstream_setup("outage", "'fault.1.isolate.for=10s', 'assume=[]'", &[], 0);
     let (outputs, upstream) = published("outage", &["fault.1.isolate.for=10s", "assume=[]"], 0);
     assert_eq!(upstream.verdict.name(), "broken");
     assert_eq!(setup.log.len(), outputs);

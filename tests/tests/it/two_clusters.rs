@@ -1,13 +1,13 @@
-//! Two clusters that share nothing run in one world: whatever is done to one, the other tells the
-//! same story, to the nanosecond and to the draw.
+//! Two clusters that share nothing run in one world. Faults in one leave the other's observations
+//! unchanged, down to each nanosecond and each random draw.
 
 use stormglass_engine::node::Node;
 use stormglass_engine::observation::Observation;
 use stormglass_format::scenario::Role;
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::run::placement::Places;
+use stormglass_scenarios::run::placement::ClusterLayout;
 use stormglass_sim::fault::{
-    Break, ClockStep, DiskFailure, Fault, Links, MessageAction, Party, Weather, partition,
+    Break, ClockStep, DiskFailure, Fault, Links, MessageAction, Party, Impairment, partition,
 };
 use stormglass_sim::hash::Mixer;
 use stormglass_sim::net::{Latency, NetworkSpec};
@@ -17,28 +17,29 @@ use stormglass_sim::watch::{Stamp, Watch, Watcher};
 use stormglass_sim::world::World;
 use stormglass_tests::runs::{scenario, setup};
 
-/// Both streams are followed up to here; the input lasts for six seconds.
+/// End of the comparison. The input lasts six seconds.
 const END: Instant = Instant(20_000_000_000);
 
-/// What has been observed of each cluster: hashes along the way, so that a difference is found.
+/// Watcher that hashes the observations of each cluster, with intermediate hashes to locate a
+/// difference.
 #[derive(Clone, Debug)]
-struct Streams {
-    /// The machine of the second cluster's first process.
+struct ClusterDigests {
+    /// First machine of the second cluster.
     border: MachineId,
-    streams: [Stream; 2],
+    streams: [ObservationDigest; 2],
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
-struct Stream {
-    mixer: Mixer,
+struct ObservationDigest {
+    hasher: Mixer,
     count: u64,
-    /// Of each thousandth observation: when it was made, and the hash of all before.
+    /// Time and running hash at every thousandth observation.
     marks: Vec<(Instant, u128)>,
 }
 
-impl Watcher<Node> for Streams {
-    fn observed(&mut self, at: Stamp, observation: &Observation) -> Watch {
-        let Stream { mixer, count, marks } =
+impl Watcher<Node> for ClusterDigests {
+    fn on_observation(&mut self, at: Stamp, observation: &Observation) -> Watch {
+        let ObservationDigest { hasher: mixer, count, marks } =
             &mut self.streams[usize::from(at.node.machine >= self.border)];
         mixer.pair(at.time.0, at.node.word() | u64::from(at.incarnation) << 32);
         observation.digest(mixer);
@@ -50,10 +51,11 @@ impl Watcher<Node> for Streams {
     }
 }
 
-/// A world with two clusters of one make in it, each with its own input, and lossy links.
-fn world(setups: &[Setup; 2]) -> (World<Node, Streams>, [Places; 2]) {
-    let first = Places::new(&setups[0].scenario);
-    let second = Places::new(&setups[1].scenario).behind(first.machines().len() as u16);
+/// Builds a world with lossy links and two identically configured clusters, each with its own
+/// input.
+fn world(setups: &[Setup; 2]) -> (World<Node, ClusterDigests>, [ClusterLayout; 2]) {
+    let first = ClusterLayout::new(&setups[0].scenario);
+    let second = ClusterLayout::new(&setups[1].scenario).with_offset(first.machines().len() as u16);
     let border = MachineId(first.machines().len() as u16);
     let network = NetworkSpec {
         latency: Latency::Uniform { min: Span::micros(100), max: Span::micros(900) },
@@ -63,18 +65,18 @@ fn world(setups: &[Setup; 2]) -> (World<Node, Streams>, [Places; 2]) {
         reorder_extra: Span::millis(5),
         ..NetworkSpec::default()
     };
-    let streams = Streams { border, streams: Default::default() };
+    let streams = ClusterDigests { border, streams: Default::default() };
     let mut world = World::new(11, network, streams);
     let places = [first, second];
     for (places, setup) in places.iter().zip(setups) {
         let Setup { scenario, topology, log, plan, .. } = setup;
-        places.settle(scenario, topology, log, plan, None, &mut world);
+        places.add_to_world(scenario, topology, log, plan, None, &mut world);
     }
     (world, places)
 }
 
-/// Both streams under these faults.
-fn told(setups: &[Setup; 2], faults: &[(Instant, Fault)]) -> [Stream; 2] {
+/// Runs the world with these faults and returns the digests of both clusters.
+fn run_with_faults(setups: &[Setup; 2], faults: &[(Instant, Fault)]) -> [ObservationDigest; 2] {
     let (mut world, _) = world(setups);
     for (at, fault) in faults {
         world.run_until(*at);
@@ -90,14 +92,14 @@ fn setups() -> [Setup; 2] {
     [setup(&scenario, 1), setup(&scenario, 2)]
 }
 
-fn assert_same(one: &Stream, other: &Stream, what: &str) {
-    let parts = one.marks.iter().zip(&other.marks).find(|(one, other)| one != other);
-    assert!(parts.is_none(), "{what}: they part before {parts:?}");
+fn assert_same(one: &ObservationDigest, other: &ObservationDigest, what: &str) {
+    let divergence = one.marks.iter().zip(&other.marks).find(|(one, other)| one != other);
+    assert!(divergence.is_none(), "{what}: they part before {divergence:?}");
     assert!(one == other, "{what}: {} observations, and {}", one.count, other.count);
 }
 
-/// One fault of each kind, all on the machines of one cluster, half a second apart.
-fn faults(places: &Places) -> Vec<(Instant, Fault)> {
+/// Returns one fault of each kind, all on the machines of one cluster, half a second apart.
+fn faults(places: &ClusterLayout) -> Vec<(Instant, Fault)> {
     let node = |role, number| places.node(role, number).expect("the scenario has it");
     let leader = node(Role::Coordinator, 1);
     let [worker, other, broker, store, receiver] = [
@@ -109,29 +111,29 @@ fn faults(places: &Places) -> Vec<(Instant, Fault)> {
     ];
     let machine = |node: NodeId| node.machine;
     let second = Span::secs(1);
-    let weather = |links, weather| Fault::Weather { links, weather, duration: second };
+    let degrade = |links, weather| Fault::Impair { links, impairment: weather, duration: second };
     let broken = |how| Fault::Break { one: Party::Node(worker), other: Party::Node(other), how };
-    let foul = Weather {
-        extra: Span::millis(5),
+    let lossy = Impairment {
+        extra_latency: Span::millis(5),
         loss_ppm: 50_000,
         duplicate_ppm: 50_000,
         reorder_ppm: 50_000,
         reorder_extra: Span::millis(5),
         corrupt_ppm: 50_000,
-        ..Weather::default()
+        ..Impairment::default()
     };
     let all = vec![
         Fault::Message { from: worker, to: store, nth: 3, action: MessageAction::Drop },
         Fault::Message { from: other, to: broker, nth: 1, action: MessageAction::LoseReply },
-        weather(Links::one(machine(worker), machine(other)), Weather::slow(Span::millis(20))),
-        weather(Links::Of(machine(broker)), foul),
-        weather(Links::From(machine(other)), Weather::clog()),
+        degrade(Links::one(machine(worker), machine(other)), Impairment::slow(Span::millis(20))),
+        degrade(Links::Of(machine(broker)), lossy),
+        degrade(Links::From(machine(other)), Impairment::clog()),
         Fault::SlowCard { machine: machine(store), speed: 50_000, duration: second },
         broken(Break::Reset),
         broken(Break::Silent),
         Fault::Crash { node: worker },
         Fault::Cut {
-            links: partition::isolate(machine(other), &places.others(machine(other))),
+            links: partition::isolate(machine(other), &places.other_machines(machine(other))),
             duration: second,
         },
         Fault::Heal { links: Links::Of(machine(other)) },
@@ -158,41 +160,41 @@ fn faults(places: &Places) -> Vec<(Instant, Fault)> {
 }
 
 #[test]
-fn whatever_is_done_to_one_the_other_does_not_notice() {
+fn faults_in_one_cluster_do_not_affect_the_other() {
     let setups = setups();
     let places = world(&setups).1;
-    let calm = told(&setups, &[]);
+    let calm = run_with_faults(&setups, &[]);
     assert!(calm.iter().all(|stream| stream.count > 20_000), "{calm:?}");
-    for (struck, spared) in [(0, 1), (1, 0)] {
-        let faults = faults(&places[struck]);
-        let all = told(&setups, &faults);
-        assert_same(&all[spared], &calm[spared], "with all faults");
-        assert!(all[struck] != calm[struck], "the faults do nothing");
-        // One fault less is another history of the cluster that it strikes, and of it alone.
+    for (faulty, healthy) in [(0, 1), (1, 0)] {
+        let faults = faults(&places[faulty]);
+        let all = run_with_faults(&setups, &faults);
+        assert_same(&all[healthy], &calm[healthy], "with all faults");
+        assert!(all[faulty] != calm[faulty], "the faults do nothing");
+        // Omitting a fault changes the history of the faulty cluster only.
         for (number, fault) in faults.iter().enumerate() {
             let fewer = [&faults[..number], &faults[number + 1..]].concat();
-            let fewer = told(&setups, &fewer);
-            assert_same(&fewer[spared], &calm[spared], &format!("without {fault:?}"));
+            let fewer = run_with_faults(&setups, &fewer);
+            assert_same(&fewer[healthy], &calm[healthy], &format!("without {fault:?}"));
         }
     }
 }
 
-/// The comparison itself: of two clusters, the one that is struck does notice.
+/// Control for the comparison: a fault does change the digest of the cluster that it hits.
 #[test]
-fn the_struck_one_notices() {
+fn a_fault_changes_only_its_own_cluster() {
     let setups = setups();
     let places = world(&setups).1;
-    let calm = told(&setups, &[]);
-    for (struck, places) in places.iter().enumerate() {
+    let calm = run_with_faults(&setups, &[]);
+    for (faulty, places) in places.iter().enumerate() {
         let node = places.node(Role::Worker, 1).expect("there is one");
-        let crash = told(&setups, &[(Instant(2_000_000_000), Fault::Crash { node })]);
-        assert!(crash[struck] != calm[struck]);
-        assert_same(&crash[1 - struck], &calm[1 - struck], "the other is spared");
+        let crash = run_with_faults(&setups, &[(Instant(2_000_000_000), Fault::Crash { node })]);
+        assert!(crash[faulty] != calm[faulty]);
+        assert_same(&crash[1 - faulty], &calm[1 - faulty], "the other is spared");
     }
-    // A link between the two, over which nothing ever runs, is no part of either.
+    // Cutting the unused links between the clusters affects neither.
     let [one, other] = places.map(|places| places.machines().collect::<Vec<_>>());
     let links = partition::symmetric(&one, &other);
     let cut = Fault::Cut { links, duration: Span::secs(8) };
-    let apart = told(&setups, &[(Instant(2_000_000_000), cut)]);
+    let apart = run_with_faults(&setups, &[(Instant(2_000_000_000), cut)]);
     assert!(apart == calm);
 }

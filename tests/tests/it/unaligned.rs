@@ -1,11 +1,13 @@
-//! Unaligned checkpoints: they hold what aligned ones hold, and back-pressure does not delay them.
+//! Unaligned checkpoints give the same guarantees as aligned ones and are not delayed by
+//! backpressure.
 
 use stormglass_engine::observation::AbortReason;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_tests::runs::{assert_holds, scenario, setup, short};
 
-/// A bolt that cannot keep up for a while, and room on the channels for half a second of its work.
-const BEHIND: [&str; 12] = [
+/// Settings under which a bolt temporarily falls behind, with channel buffers for half a second of
+/// its work.
+const BACKPRESSURE: [&str; 12] = [
     "topology.parallelism.count=1",
     "topology.parallelism.publish=1",
     "topology.cpu.count=1ms",
@@ -25,7 +27,7 @@ fn hits(outcome: &RunOutcome, name: &str) -> u64 {
 }
 
 #[test]
-fn they_hold_under_storms() {
+fn unaligned_checkpoints_hold_under_faults() {
     for timeout in ["checkpoint.aligned-timeout=0s", "checkpoint.aligned-timeout=50ms"] {
         for name in ["storm", "reference", "word-count", "flight-delays"] {
             let short = if name == "storm" { &[] } else { short(name) };
@@ -41,7 +43,7 @@ fn they_hold_under_storms() {
 #[test]
 fn back_pressure_delays_aligned_ones_only() {
     let run = |how: &[&str]| {
-        let outcome = setup(&scenario("word-count", &[&BEHIND, how].concat()), 3).run();
+        let outcome = setup(&scenario("word-count", &[&BACKPRESSURE, how].concat()), 3).run();
         assert_holds(&outcome);
         outcome
     };
@@ -52,7 +54,7 @@ fn back_pressure_delays_aligned_ones_only() {
     assert!(expired(&aligned) >= 8, "{:?}", aligned.checkpoints);
     for how in ["checkpoint.aligned-timeout=0s", "checkpoint.aligned-timeout=200ms"] {
         let unaligned = run(&["checkpoint.alignment=unaligned", how]);
-        // A slow disk of the store delays them all.
+        // A slow disk in the store delays checkpoints of either kind.
         assert!(expired(&unaligned) <= 4, "{how}: {:?}", unaligned.checkpoints);
         assert!(unaligned.checkpoints.completed >= 2 * aligned.checkpoints.completed);
         assert!(hits(&unaligned, "in-flight-persisted") > 0);
@@ -60,11 +62,12 @@ fn back_pressure_delays_aligned_ones_only() {
     }
 }
 
-/// A checkpoint that begins while what a restore put back still waits persists what is left of it.
+/// A checkpoint that begins while restored in-flight data is still queued persists the remainder
+/// again.
 #[test]
-fn what_was_put_back_and_waits_is_persisted_again() {
+fn restored_in_flight_data_is_persisted_again() {
     let often = ["checkpoint.alignment=unaligned", "checkpoint.interval=100ms"];
-    let scenario = scenario("word-count", &[&BEHIND[..9], &BEHIND[10..], &often].concat());
+    let scenario = scenario("word-count", &[&BACKPRESSURE[..9], &BACKPRESSURE[10..], &often].concat());
     let again = (0..6).map(|seed| {
         let outcome = setup(&scenario, seed).run();
         assert_holds(&outcome);

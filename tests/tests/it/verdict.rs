@@ -1,5 +1,5 @@
-//! The verdict says what was checked: whole-input comparisons, late rows, warnings, and errors of
-//! the job.
+//! Tests that the verdict reports its checks: whole-input comparisons, late rows, warnings and job
+//! errors.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -17,10 +17,10 @@ use stormglass_scenarios::checkers::finding::{Finding, Name};
 use stormglass_scenarios::outcome::{Cause, CheckKind, RunOutcome, Skipped, Warning, Why};
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Span;
-use stormglass_tests::runs::{assert_holds, draw, numbers};
+use stormglass_tests::runs::{assert_holds, draw, range_from_env};
 use stormglass_topologies::Registry;
 
-const EXACT: [&[&str]; 5] = [
+const EXACTLY_ONCE: [&[&str]; 5] = [
     &[],
     &["checkpoint.alignment=unaligned"],
     &["recovery=micro-batches"],
@@ -36,10 +36,10 @@ const AT_LEAST_ONCE: [&[&str]; 4] = [
 const CRASH: &str = "[[fault]]\nat = \"40%..60%\"\ncrash = { who = \"worker\" }";
 
 fn mechanisms() -> impl Iterator<Item = &'static [&'static str]> {
-    EXACT.into_iter().chain(AT_LEAST_ONCE)
+    EXACTLY_ONCE.into_iter().chain(AT_LEAST_ONCE)
 }
 
-/// A scenario whose files all have these contents.
+/// Sets up a scenario in which every input file has the contents `file`.
 fn setup(text: &str, file: &str, settings: &[&str], registry: &Registry, seed: u64) -> Setup {
     let scenario = Scenario::parse_with(text, "verdict.toml", settings);
     let scenario = Arc::new(scenario.unwrap_or_else(|problem| panic!("{problem}")));
@@ -47,7 +47,7 @@ fn setup(text: &str, file: &str, settings: &[&str], registry: &Registry, seed: u
     Setup::new(&scenario, registry, &load, seed).unwrap_or_else(|problem| panic!("{problem}"))
 }
 
-/// A query over these records. `more` is appended to the scenario.
+/// Sets up a query over these records. `more` is appended to the scenario.
 fn query(sql: &str, records: &str, settings: &[&str], more: &str, seed: u64) -> Setup {
     let text = format!(
         "name = \"q\"\ninput = {{ rate = \"20/s\", partitions = 1, csv.file = \"in.csv\" }}\n\
@@ -56,7 +56,7 @@ fn query(sql: &str, records: &str, settings: &[&str], more: &str, seed: u64) -> 
     setup(&text, &format!("header\n{records}"), settings, &Registry::default(), seed)
 }
 
-/// A topology in Rust over these records.
+/// Runs a Rust topology over these records.
 fn job(topology: fn() -> TopologyBuilder, records: &str, settings: &[&str]) -> RunOutcome {
     let text = "name = \"j\"\ntopology.name = \"j\"\n\
                 input = { rate = \"1/s\", partitions = 1, csv.file = \"in.csv\" }";
@@ -64,7 +64,7 @@ fn job(topology: fn() -> TopologyBuilder, records: &str, settings: &[&str]) -> R
     setup(text, &format!("header\n{records}"), settings, &registry, 0).run()
 }
 
-fn why(outcome: &RunOutcome) -> &Why {
+fn unjudged_reason(outcome: &RunOutcome) -> &Why {
     &outcome.unjudged().unwrap_or_else(|| panic!("{:?}", outcome.verdict)).why
 }
 
@@ -80,7 +80,7 @@ fn a_wrong_table_is_found_under_every_mechanism() {
         setup.bugs.push(PlantedBug::RankForgetsOthers);
         let outcome = setup.run();
         let found = outcome.violations().first().map(|of| of.finding.name());
-        // An oracle finds it before the end.
+        // A state oracle, where one runs, finds the bug before the final comparison.
         let differs =
             found.is_some() && (clean.checked(CheckKind::State) || found == Some("table-differs"));
         assert!(differs, "{settings:?}: {:?}", outcome.verdict);
@@ -136,7 +136,7 @@ const TIMED_TABLES: &str = "
     CREATE VIEW wa AS SELECT * FROM TABLE(TUMBLE(TABLE a, DESCRIPTOR(t), INTERVAL '2' SECOND));
     CREATE VIEW wb AS SELECT * FROM TABLE(TUMBLE(TABLE b, DESCRIPTOR(t), INTERVAL '2' SECOND));";
 
-/// One query for each operator that meets late rows.
+/// One query for each operator that handles late rows.
 const TIMED_QUERIES: [&str; 15] = [
     "SELECT k, window_end, SUM(v) FROM wa GROUP BY k, window_start, window_end",
     "SELECT window_end, COUNT(*) FROM TABLE(HOP(TABLE a, DESCRIPTOR(t), INTERVAL '1' SECOND,
@@ -165,7 +165,8 @@ const TIMED_QUERIES: [&str; 15] = [
         FROM a",
 ];
 
-/// Records of the three tables, a fifth of them up to 8 s old. No two have the same time.
+/// Generates records of the three tables, a fifth of them up to 8 s out of order. All times are
+/// distinct.
 fn disordered(seed: u64) -> String {
     let record = |n: u64| {
         let draw = |name, bound| draw(name, seed << 16 | n, bound);
@@ -181,9 +182,9 @@ fn disordered(seed: u64) -> String {
 /// `LATE_ROWS=100` tries more inputs.
 #[test]
 fn late_rows_are_left_out_of_the_comparison() {
-    for seed in numbers("LATE_ROWS", 0..2) {
+    for seed in range_from_env("LATE_ROWS", 0..2) {
         for (number, select) in (seed as usize..).zip(TIMED_QUERIES) {
-            let (sql, settings) = (format!("{TIMED_TABLES}{select}"), EXACT[number % EXACT.len()]);
+            let (sql, settings) = (format!("{TIMED_TABLES}{select}"), EXACTLY_ONCE[number % EXACTLY_ONCE.len()]);
             let outcome = query(&sql, &disordered(seed), settings, CRASH, seed).run();
             let case = format!("seed {seed}, {settings:?}: {select}");
             assert_eq!(outcome.violations(), [], "{case}");
@@ -230,7 +231,7 @@ fn a_watermark_that_stands_still_is_named() {
     }
 }
 
-/// Emits the number in a record as its time; null if there is none.
+/// Emits the number in a record as its event time, or null if the record is no number.
 #[derive(Clone, Debug)]
 struct Times;
 
@@ -280,7 +281,7 @@ fn a_record_that_cannot_be_used_ends_the_run_at_once() {
             (job(views, "1\nnever\n", settings), "never", "no event time"),
         ];
         for (outcome, record, reason) in table {
-            let Why::RecordFails { offset: 1, text, error, .. } = why(&outcome) else {
+            let Why::RecordFails { offset: 1, text, error, .. } = unjudged_reason(&outcome) else {
                 panic!("{settings:?}: {:?}", outcome.verdict)
             };
             assert!(text.0 == record && error.0.contains(reason), "{text}: {error}");
@@ -295,20 +296,20 @@ fn an_error_that_needs_state_is_reported_as_it_is() {
         SELECT 1 / (COUNT(*) - 2) FROM TABLE(TUMBLE(TABLE t, DESCRIPTOR(t), INTERVAL '1' HOUR))
         GROUP BY window_start, window_end";
     let records = "1,2026-01-01 00:00:00\n2,2026-01-01 00:00:01\n";
-    for settings in EXACT {
+    for settings in EXACTLY_ONCE {
         let outcome = query(sql, records, settings, "", 0).run();
-        let Why::BoltFails { error, .. } = why(&outcome) else { panic!("{:?}", outcome.verdict) };
+        let Why::BoltFails { error, .. } = unjudged_reason(&outcome) else { panic!("{:?}", outcome.verdict) };
         assert!(error.0.contains("zero"), "{error}");
         assert_eq!(outcome.unjudged().map(|of| of.cause), Some(Cause::JobFailed));
         assert!(outcome.errors.iter().map(|of| of.times).sum::<u64>() <= 4, "{settings:?}");
     }
 }
 
-/// A check that does as the first record says.
+/// Whole-input check that passes, differs, abstains or panics, as selected by the first record.
 #[derive(Debug)]
-struct Moody;
+struct ScriptedCheck;
 
-impl WholeInput for Moody {
+impl WholeInput for ScriptedCheck {
     fn change<'a>(&self, output: &'a [Value]) -> (i64, &'a [Value]) {
         (1, &output[1..])
     }
@@ -327,7 +328,7 @@ fn audited() -> TopologyBuilder {
     builder.spout("times", Times, 1);
     builder.sink("archive", 1).shuffle("times");
     builder.sink("publish", 1).shuffle("times").key(&["time"]);
-    builder.whole_input(Arc::new(Moody));
+    builder.whole_input(Arc::new(ScriptedCheck));
     builder
 }
 
@@ -385,7 +386,8 @@ fn without_event_time_in_checkpoints_only_input_in_order_is_compared() {
     assert!(matches!(late.uncompared(), Some(Skipped::EventTimeLost | Skipped::Reopened)));
 }
 
-/// A bolt that had forgotten the last watermark of a finished source published none of its windows.
+/// Regression: a bolt that had lost the last watermark of a finished source published none of its
+/// windows.
 #[test]
 fn a_changelog_cannot_do_without_event_time() {
     let settings = ["recovery=changelog", "checkpoint.event-time=false"];

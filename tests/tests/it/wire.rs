@@ -1,9 +1,10 @@
-//! Workers write their messages as bytes, which changes no result and can be damaged.
+//! Wire encoding of messages between workers: it changes no result, and corrupted messages are
+//! detected.
 
 use stormglass_format::scenario::Scenario;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
 
-/// What `word-count` publishes in spite of its faults, sorted.
+/// Returns the sorted records that `word-count` publishes despite its faults.
 fn published(wire: &str, seed: u64) -> Vec<String> {
     let text = format!(
         r#"

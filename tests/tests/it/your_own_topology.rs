@@ -1,7 +1,7 @@
-//! A storm over a topology of one's own: the example for whoever writes an application.
+//! Example for application developers: fault injection into a custom topology.
 //!
-//! Two bolts, four lines to wire them, one fault, ten seeds. Each run is judged record by record
-//! against what the bolts themselves make of the input.
+//! Two bolts, four lines of wiring, one fault, ten seeds. Each run is checked record by record
+//! against the results that the same bolts compute from the input.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ use stormglass_scenarios::studies::planted_bugs::fork::check_fork;
 use stormglass_topologies::Registry;
 use stormglass_topologies::words::Words;
 
-/// Sends each word on under its first letter.
+/// Emits each word with its first letter as the key.
 #[derive(Clone, Debug)]
 struct Initial;
 
@@ -34,10 +34,10 @@ impl Bolt for Initial {
     }
 }
 
-/// The length of the longest word so far: one for each letter, for state belongs to a key.
+/// Length of the longest word so far. State is keyed, so there is one value per letter.
 const LONGEST: ValueState = ValueState::new(0, "longest");
 
-/// Announces every word that is longer than all before it with its letter.
+/// Emits every word that is longer than all earlier words with the same first letter.
 #[derive(Clone, Debug)]
 struct Longest;
 
@@ -76,7 +76,7 @@ fn the_longest_words_survive_a_crash() {
     let scenario = Arc::new(scenario);
     for seed in 0..10 {
         let setup = Setup::new(&scenario, &registry, &catalog::file, seed).unwrap();
-        // Whether the bolts are plain values, as they have to be.
+        // Checks that the bolts are plain values, which they must be.
         check_fork(&setup).unwrap();
         let outcome = setup.run();
         assert_eq!(outcome.verdict.name(), "holds", "{:#?}", outcome.verdict);

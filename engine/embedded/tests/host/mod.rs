@@ -1,14 +1,14 @@
-//! What the tests share: the history that a store is taken through, and its model.
+//! Test helpers: a fixed history of commits, and a model of the resulting store.
 
 use stormglass_engine::state::backend::{EntryChange, KeyRange, StoredEntry};
 use stormglass_sim::hash::Mixer;
 
-/// The key under which a store keeps which commit it is at.
+/// Key under which a store records its current commit number.
 const MARK: &[u8] = b"!";
-/// The other keys.
+/// Number of data keys.
 const KEYS: u64 = 60;
 
-/// All keys.
+/// Returns a range that covers all keys.
 pub(crate) fn everything() -> KeyRange {
     Vec::new()..vec![0xff; 8]
 }
@@ -17,8 +17,9 @@ fn key(number: u64) -> Vec<u8> {
     format!("key {number:02}").into_bytes()
 }
 
-/// What commit `n` does to a key: nothing, a value, or its end.
-fn touch(n: u64, key: u64) -> Option<Option<Vec<u8>>> {
+/// Returns the change that commit `n` makes to a key: `None` for no change, `Some(None)` for a
+/// delete.
+fn change_of(n: u64, key: u64) -> Option<Option<Vec<u8>>> {
     let mut mixer = Mixer::new();
     mixer.pair(n, key);
     let draw = mixer.finish64();
@@ -29,31 +30,31 @@ fn touch(n: u64, key: u64) -> Option<Option<Vec<u8>>> {
     }
 }
 
-/// The mark of a store at commit `n`.
+/// Returns the `MARK` entry of a store at commit `n`.
 pub(crate) fn mark(n: u64) -> StoredEntry {
     (MARK.to_vec(), n.to_le_bytes().to_vec())
 }
 
-/// What commit `n` changes, its mark included.
+/// Returns the changes of commit `n`, including its mark.
 pub(crate) fn changes(n: u64) -> Vec<EntryChange> {
     let (at, value) = mark(n);
     let mark = EntryChange { key: at, value: Some(value) };
     let touched =
-        (0..KEYS).filter_map(|at| Some(EntryChange { key: key(at), value: touch(n, at)? }));
+        (0..KEYS).filter_map(|at| Some(EntryChange { key: key(at), value: change_of(n, at)? }));
     std::iter::once(mark).chain(touched).collect()
 }
 
-/// What a store holds after commits 1 to `n`.
+/// Returns the expected entries of a store after commits 1 to `n`.
 pub(crate) fn model(n: u64) -> Vec<StoredEntry> {
-    let last = |at| (1..=n).rev().find_map(|n| touch(n, at)).flatten();
+    let last = |at| (1..=n).rev().find_map(|n| change_of(n, at)).flatten();
     let keys = (0..KEYS).filter_map(|at| Some((key(at), last(at)?)));
     std::iter::once(mark(n)).chain(keys).collect()
 }
 
-/// The commit that a store is at.
+/// Returns the commit number of a store with these entries.
 ///
 /// # Panics
-/// If it holds anything but what that commit left.
+/// If the entries differ from the model of that commit.
 pub(crate) fn commit_of(entries: &[StoredEntry]) -> u64 {
     let (key, mark) = entries.first().expect("a store has its mark");
     assert_eq!(key, MARK);

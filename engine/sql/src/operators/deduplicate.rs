@@ -1,4 +1,4 @@
-//! One row of each key: the first or the latest.
+//! Deduplication: keeps the first or the last row of each key.
 
 use stormglass_engine::api::component::Outcome;
 use stormglass_engine::api::state::ValueState;
@@ -6,58 +6,59 @@ use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::value::Value;
 use stormglass_engine::planted::PlantedBug;
 
-use super::{Context, RowKind, Work, packed, row};
+use super::{OperatorContext, RowKind, StreamOperator, pack_row, unpack_row};
 
 const ROW: ValueState = ValueState::new(0, "row");
 
-/// The row that is there once its first row is out.
-const OUT: Value = Value::Bool(true);
+/// Marker in the state of a key whose first row has been emitted.
+const EMITTED: Value = Value::Bool(true);
 
-/// The latest row of each key.
+/// Keeps the latest row of each key.
 #[derive(Clone, Debug)]
-pub(crate) struct Latest {
-    /// The column with the time that decides; without one it is the order of arrival.
+pub(crate) struct KeepLastRow {
+    /// The event-time column that orders rows; `None` for arrival order.
     pub(crate) time: Option<usize>,
 }
 
-impl Work for Latest {
+impl StreamOperator for KeepLastRow {
     fn declare(&self, declarer: &mut Declarer) {
         declarer.state(ROW);
     }
 
-    fn change(&self, _: usize, change: RowKind, one: &[Value], cx: &mut Context<'_>) -> Outcome {
+    fn on_row(&self, _: usize, change: RowKind, input: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
         let before = cx.bolt.get(ROW).cloned().filter(|before| *before != Value::Null);
         if !change.adds() {
             if let Some(before) = before.filter(|_| change == RowKind::Delete) {
                 cx.bolt.put(ROW, Value::Null);
-                cx.emit(RowKind::Delete, row(&before).to_vec())?;
+                cx.emit(RowKind::Delete, unpack_row(&before).to_vec())?;
             }
             return Ok(());
         }
         let Some(before) = before else {
-            cx.bolt.put(ROW, packed(one));
-            return cx.emit(RowKind::Insert, one.to_vec());
+            cx.bolt.put(ROW, pack_row(input));
+            return cx.emit(RowKind::Insert, input.to_vec());
         };
-        let stays = match self.time {
-            Some(at) => row(&before)[at] > one[at],
-            None => row(&before) == one,
+        let keeps_previous = match self.time {
+            Some(at) => unpack_row(&before)[at] > input[at],
+            None => unpack_row(&before) == input,
         };
-        if stays {
+        if keeps_previous {
             return Ok(());
         }
-        cx.bolt.put(ROW, packed(one));
-        cx.emit(RowKind::UpdateBefore, row(&before).to_vec())?;
-        cx.emit(RowKind::UpdateAfter, one.to_vec())
+        cx.bolt.put(ROW, pack_row(input));
+        cx.emit(RowKind::UpdateBefore, unpack_row(&before).to_vec())?;
+        cx.emit(RowKind::UpdateAfter, input.to_vec())
     }
 }
 
-/// The first row of each key. By event time it comes out when no earlier one can come any more.
+/// Keeps the first row of each key. With event time, the row is emitted when the watermark reaches
+/// it.
 #[derive(Clone, Debug)]
-pub(crate) struct First {
+pub(crate) struct KeepFirstRow {
     pub(crate) time: Option<usize>,
 }
 
-impl Work for First {
+impl StreamOperator for KeepFirstRow {
     fn declare(&self, declarer: &mut Declarer) {
         declarer.state(ROW);
         if self.time.is_some() {
@@ -65,35 +66,35 @@ impl Work for First {
         }
     }
 
-    fn change(&self, _: usize, _: RowKind, one: &[Value], cx: &mut Context<'_>) -> Outcome {
+    fn on_row(&self, _: usize, _: RowKind, input: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
         let before = cx.bolt.get(ROW).cloned().filter(|before| *before != Value::Null);
-        let time = self.time.and_then(|column| one[column].as_int());
-        if let Some(time) = time.filter(|time| *time < cx.now()) {
-            cx.drop_late(0, RowKind::Insert, one, time);
+        let time = self.time.and_then(|column| input[column].as_int());
+        if let Some(time) = time.filter(|time| *time < cx.watermark()) {
+            cx.drop_late(0, RowKind::Insert, input, time);
             return Ok(());
         }
-        if before == Some(OUT) {
+        if before == Some(EMITTED) {
             return Ok(());
         }
         let Some(column) = self.time else {
-            cx.bolt.put(ROW, OUT);
-            return cx.emit(RowKind::Insert, one.to_vec());
+            cx.bolt.put(ROW, EMITTED);
+            return cx.emit(RowKind::Insert, input.to_vec());
         };
         let Some(time) = time else { return Ok(()) };
-        if let Some(before) = before.as_ref().and_then(|before| row(before)[column].as_int()) {
+        if let Some(before) = before.as_ref().and_then(|before| unpack_row(before)[column].as_int()) {
             if before <= time || cx.bolt.bug(PlantedBug::FirstRowByArrival) {
                 return Ok(());
             }
             cx.delete_timer(before);
         }
-        cx.bolt.put(ROW, packed(one));
+        cx.bolt.put(ROW, pack_row(input));
         cx.set_timer(time);
         Ok(())
     }
 
-    fn time(&self, _: i64, _: &[Value], cx: &mut Context<'_>) -> Outcome {
-        let first = cx.bolt.get(ROW).cloned().unwrap_or(OUT);
-        cx.bolt.put(ROW, OUT);
-        if first == OUT { Ok(()) } else { cx.emit(RowKind::Insert, row(&first).to_vec()) }
+    fn on_timer(&self, _: i64, _: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+        let first = cx.bolt.get(ROW).cloned().unwrap_or(EMITTED);
+        cx.bolt.put(ROW, EMITTED);
+        if first == EMITTED { Ok(()) } else { cx.emit(RowKind::Insert, unpack_row(&first).to_vec()) }
     }
 }

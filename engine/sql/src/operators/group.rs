@@ -1,4 +1,4 @@
-//! `GROUP BY`, also within windows.
+//! `GROUP BY`, with or without windows.
 
 use stormglass_engine::api::component::Outcome;
 use stormglass_engine::api::state::ValueState;
@@ -6,63 +6,63 @@ use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::value::Value;
 use stormglass_engine::planted::PlantedBug;
 
-use super::{Context, RowKind, Work};
+use super::{OperatorContext, RowKind, StreamOperator};
 use crate::aggregate::Accumulators;
 
-/// Number of rows, then what each aggregate has.
+/// The row count, followed by the accumulator of each aggregate call.
 const GROUP: ValueState = ValueState::new(0, "group");
 
 /// Aggregates the rows of each key.
 #[derive(Clone, Debug)]
-pub(crate) struct Grouping {
+pub(crate) struct GroupAggregate {
     pub(crate) keys: Vec<usize>,
     pub(crate) calls: Accumulators,
-    /// The column with the end of a row's window. The group is then given out once, when event time
-    /// has reached it.
-    pub(crate) end: Option<usize>,
+    /// The window-end column, if any. A windowed group is emitted once, when the watermark reaches
+    /// its end.
+    pub(crate) window_end: Option<usize>,
 }
 
-impl Work for Grouping {
+impl StreamOperator for GroupAggregate {
     fn declare(&self, declarer: &mut Declarer) {
         declarer.state(GROUP);
-        if self.end.is_some() {
+        if self.window_end.is_some() {
             declarer.timers();
         }
     }
 
-    fn change(&self, _: usize, change: RowKind, row: &[Value], cx: &mut Context<'_>) -> Outcome {
+    fn on_row(&self, _: usize, change: RowKind, row: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
         if !change.adds() && cx.bolt.bug(PlantedBug::RetractionIgnored) {
             return Ok(());
         }
-        let end = self.end.map(|at| row[at].as_int().unwrap_or(i64::MAX) - 1);
-        if let Some(end) = end.filter(|end| *end <= cx.now()) {
+        let end = self.window_end.map(|at| row[at].as_int().unwrap_or(i64::MAX) - 1);
+        if let Some(end) = end.filter(|end| *end <= cx.watermark()) {
             cx.drop_late(0, change, row, end);
             return Ok(());
         }
-        let mut state = cx.take(&GROUP);
+        let mut state = cx.take_list(&GROUP);
         let is_new = state.is_empty();
         if is_new {
             match end {
                 Some(end) => cx.set_timer(end),
-                // Nothing can be taken from a group that is not there.
+                // Ignore a retraction for a group that does not exist.
                 None if !change.adds() => return Ok(()),
                 None => {}
             }
             state.push(0.into());
-            state.extend(self.calls.start());
+            state.extend(self.calls.initial_states());
         }
         let before = (!is_new && end.is_none()).then(|| self.calls.results(&state[1..]));
         let rows = state[0].as_int().unwrap_or(0) + if change.adds() { 1 } else { -1 };
         state[0] = rows.into();
-        self.calls.change(&mut state[1..], row, change.adds())?;
+        self.calls.update(&mut state[1..], row, change.adds())?;
         if end.is_some() {
-            cx.put(&GROUP, state);
+            cx.put_list(&GROUP, state);
             return Ok(());
         }
         let key = || self.keys.iter().map(|at| row[*at].clone());
         let after = self.calls.results(&state[1..]);
         if rows > 0 {
-            cx.put(&GROUP, state);
+            cx.put_list(&GROUP, state);
         }
         match before {
             None => cx.emit(RowKind::Insert, key().chain(after).collect()),
@@ -75,8 +75,8 @@ impl Work for Grouping {
         }
     }
 
-    fn time(&self, _: i64, key: &[Value], cx: &mut Context<'_>) -> Outcome {
-        let state = cx.take(&GROUP);
+    fn on_timer(&self, _: i64, key: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+        let state = cx.take_list(&GROUP);
         if state.first().and_then(Value::as_int).unwrap_or(0) == 0 {
             return Ok(());
         }

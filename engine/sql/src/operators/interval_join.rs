@@ -1,4 +1,4 @@
-//! The join of rows whose times are near each other.
+//! Interval join.
 
 use stormglass_engine::api::component::Outcome;
 use stormglass_engine::api::state::ValueState;
@@ -6,121 +6,121 @@ use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::time::{END, LateKind};
 use stormglass_engine::api::value::Value;
 
-use super::join::Matching;
-use super::{Context, RowKind, Work, packed, row};
+use super::join::JoinSpec;
+use super::{OperatorContext, RowKind, StreamOperator, pack_row, unpack_row};
 use crate::late::LateRow;
 
-/// Time, row, and whether it has had a partner, one after the other.
+/// Buffered rows of each side, as a flat list of (time, row, has matched) triples.
 const ROWS: [ValueState; 2] = [ValueState::new(0, "left"), ValueState::new(1, "right")];
-/// When the rows of each side are looked through next; null if there are none.
-const CLEANED: ValueState = ValueState::new(2, "cleaned");
+/// Time of each side's next cleanup timer; null if none is set.
+const CLEANUP_TIMERS: ValueState = ValueState::new(2, "cleaned");
 
-/// Joins rows by key and time.
+/// Joins rows with equal keys whose event times are within given bounds.
 #[derive(Clone, Debug)]
 pub(crate) struct IntervalJoin {
-    pub(crate) matching: Matching,
+    pub(crate) spec: JoinSpec,
     pub(crate) outer: [bool; 2],
-    /// The columns with the times of both sides.
+    /// The event-time column of each side.
     pub(crate) times: [usize; 2],
-    /// How much later a partner can be than a row of each side, in milliseconds.
-    pub(crate) after: [i64; 2],
+    /// Per side: the milliseconds by which a matching row of the other side can be later.
+    pub(crate) upper_bounds: [i64; 2],
 }
 
 impl IntervalJoin {
-    /// The latest time of rows that can have no partner any more.
-    fn expired(&self, side: usize, now: i64) -> i64 {
-        if now == END { END } else { now.saturating_sub(self.after[side]).saturating_sub(1) }
+    /// Returns the time up to which rows of a side can no longer match.
+    fn expired_until(&self, side: usize, watermark: i64) -> i64 {
+        if watermark == END { END } else { watermark.saturating_sub(self.upper_bounds[side]).saturating_sub(1) }
     }
 
-    /// Looks through the rows of a side when the first of them expires.
-    fn clean_at(&self, side: usize, time: i64, cx: &mut Context<'_>) {
-        let at = time + self.after[side] + 1;
+    /// Sets the cleanup timer of a side for the expiry of a row with this time.
+    fn schedule_cleanup(&self, side: usize, time: i64, cx: &mut OperatorContext<'_>) {
+        let at = time + self.upper_bounds[side] + 1;
         cx.set_timer(at);
-        let mut cleaned = cx.take(&CLEANED);
-        cleaned.resize(2, Value::Null);
-        cleaned[side] = at.into();
-        cx.put(&CLEANED, cleaned);
+        let mut timers = cx.take_list(&CLEANUP_TIMERS);
+        timers.resize(2, Value::Null);
+        timers[side] = at.into();
+        cx.put_list(&CLEANUP_TIMERS, timers);
     }
 }
 
-impl Work for IntervalJoin {
+impl StreamOperator for IntervalJoin {
     fn declare(&self, declarer: &mut Declarer) {
-        declarer.state(ROWS[0]).state(ROWS[1]).state(CLEANED).timers();
+        declarer.state(ROWS[0]).state(ROWS[1]).state(CLEANUP_TIMERS).timers();
     }
 
-    fn change(&self, side: usize, _: RowKind, one: &[Value], cx: &mut Context<'_>) -> Outcome {
-        let (of, other, now) = (&self.matching, 1 - side, cx.now());
-        let Some(time) = one[self.times[side]].as_int() else { return Ok(()) };
-        let (from, to) = (time - self.after[other], time + self.after[side]);
-        let (mut has_partner, mut kept) = (false, Vec::new());
-        // Partners that are behind the watermark, too. Others like them may have expired.
-        let mut old_partners = Vec::new();
-        let expired = self.expired(other, now);
-        let all = cx.take(&ROWS[other]);
-        for partner in all.chunks_exact(3) {
-            let at = partner[0].as_int().unwrap_or(0);
-            let (found, mut joined) = (row(&partner[1]), partner[2] == Value::Bool(true));
-            if (from..=to).contains(&at) && of.can(side, one) && of.fits(side, one, found)? {
-                (has_partner, joined) = (true, true);
-                old_partners.extend((time <= now && at <= now).then(|| found.to_vec()));
-                cx.emit(RowKind::Insert, of.both(side, one, Some(found)))?;
+    fn on_row(&self, side: usize, _: RowKind, input: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+        let (spec, other, watermark) = (&self.spec, 1 - side, cx.watermark());
+        let Some(time) = input[self.times[side]].as_int() else { return Ok(()) };
+        let (from, to) = (time - self.upper_bounds[other], time + self.upper_bounds[side]);
+        let (mut has_match, mut kept) = (false, Vec::new());
+        // Matches that are also behind the watermark. Similar rows may have expired already.
+        let mut old_matches = Vec::new();
+        let expired = self.expired_until(other, watermark);
+        let buffered = cx.take_list(&ROWS[other]);
+        for entry in buffered.chunks_exact(3) {
+            let at = entry[0].as_int().unwrap_or(0);
+            let (candidate, mut joined) = (unpack_row(&entry[1]), entry[2] == Value::Bool(true));
+            if (from..=to).contains(&at) && spec.can_match(side, input) && spec.matches(side, input, candidate)? {
+                (has_match, joined) = (true, true);
+                old_matches.extend((time <= watermark && at <= watermark).then(|| candidate.to_vec()));
+                cx.emit(RowKind::Insert, spec.concat(side, input, Some(candidate)))?;
             }
             if at > expired {
-                kept.extend([partner[0].clone(), partner[1].clone(), joined.into()]);
+                kept.extend([entry[0].clone(), entry[1].clone(), joined.into()]);
             } else if self.outer[other] && !joined {
-                cx.emit(RowKind::Insert, of.both(other, found, None))?;
+                cx.emit(RowKind::Insert, spec.concat(other, candidate, None))?;
             }
         }
-        cx.put(&ROWS[other], kept);
-        if time <= now {
-            let has_effect = has_partner || now < to || self.outer[side];
+        cx.put_list(&ROWS[other], kept);
+        if time <= watermark {
+            let has_effect = has_match || watermark < to || self.outer[side];
             let kind = if has_effect { LateKind::Processed } else { LateKind::Dropped };
             // With such bounds, a row can expire before the watermark has reached it.
-            let partners = Some(old_partners).filter(|_| self.after[other] >= 0 || now >= to);
-            let late = LateRow::new(kind, side, RowKind::Insert, one);
-            LateRow { partners, partner_time: self.times[other], ..late }.report(time, cx);
+            let matches = Some(old_matches).filter(|_| self.upper_bounds[other] >= 0 || watermark >= to);
+            let late = LateRow::new(kind, side, RowKind::Insert, input);
+            LateRow { matches, other_time_column: self.times[other], ..late }.report(time, cx);
         }
-        if now < to {
-            let mut all = cx.take(&ROWS[side]);
-            let is_first = all.is_empty();
-            all.extend([time.into(), packed(one), has_partner.into()]);
-            cx.put(&ROWS[side], all);
+        if watermark < to {
+            let mut buffered = cx.take_list(&ROWS[side]);
+            let is_first = buffered.is_empty();
+            buffered.extend([time.into(), pack_row(input), has_match.into()]);
+            cx.put_list(&ROWS[side], buffered);
             if is_first {
-                self.clean_at(side, time, cx);
+                self.schedule_cleanup(side, time, cx);
             }
-        } else if self.outer[side] && !has_partner {
-            cx.emit(RowKind::Insert, of.both(side, one, None))?;
+        } else if self.outer[side] && !has_match {
+            cx.emit(RowKind::Insert, spec.concat(side, input, None))?;
         }
         Ok(())
     }
 
-    fn time(&self, at: i64, _: &[Value], cx: &mut Context<'_>) -> Outcome {
+    fn on_timer(&self, at: i64, _: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
         for side in 0..2 {
-            let mut cleaned = cx.take(&CLEANED);
-            let is_due = cleaned.get(side) == Some(&Value::Int(at));
+            let mut timers = cx.take_list(&CLEANUP_TIMERS);
+            let is_due = timers.get(side) == Some(&Value::Int(at));
             if is_due {
-                cleaned[side] = Value::Null;
+                timers[side] = Value::Null;
             }
-            if cleaned.iter().any(|timer| *timer != Value::Null) {
-                cx.put(&CLEANED, cleaned);
+            if timers.iter().any(|timer| *timer != Value::Null) {
+                cx.put_list(&CLEANUP_TIMERS, timers);
             }
             if !is_due {
                 continue;
             }
-            let expired = self.expired(side, cx.now());
+            let expired = self.expired_until(side, cx.watermark());
             let (mut kept, mut first) = (Vec::new(), None);
-            for entry in cx.take(&ROWS[side]).chunks_exact(3) {
+            for entry in cx.take_list(&ROWS[side]).chunks_exact(3) {
                 let time = entry[0].as_int().unwrap_or(0);
                 if time > expired {
                     first = Some(first.map_or(time, |first: i64| first.min(time)));
                     kept.extend_from_slice(entry);
                 } else if self.outer[side] && entry[2] != Value::Bool(true) {
-                    cx.emit(RowKind::Insert, self.matching.both(side, row(&entry[1]), None))?;
+                    cx.emit(RowKind::Insert, self.spec.concat(side, unpack_row(&entry[1]), None))?;
                 }
             }
-            cx.put(&ROWS[side], kept);
+            cx.put_list(&ROWS[side], kept);
             if let Some(first) = first {
-                self.clean_at(side, first, cx);
+                self.schedule_cleanup(side, first, cx);
             }
         }
         Ok(())

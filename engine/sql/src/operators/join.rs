@@ -1,4 +1,4 @@
-//! Joins without event time, and those within windows.
+//! Regular, semi, anti and window joins.
 
 use stormglass_engine::api::component::{ComponentError, Outcome};
 use stormglass_engine::api::state::{ListState, MapState};
@@ -6,271 +6,271 @@ use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::value::Value;
 use stormglass_engine::planted::PlantedBug;
 
-use super::{Context, RowKind, Work, packed, row};
+use super::{OperatorContext, RowKind, StreamOperator, pack_row, unpack_row};
 use crate::expression::Expression;
 use crate::relation::JoinType;
 
-/// Which rows of two sides belong together. Both sides are grouped by their keys.
+/// Keys and condition of a join. Both inputs are partitioned by their keys.
 #[derive(Clone, Debug)]
-pub(crate) struct Matching {
-    /// The columns of the keys on both sides.
+pub(crate) struct JoinSpec {
+    /// The key columns of each side.
     pub(crate) keys: [Vec<usize>; 2],
-    /// Whether null equals null, for each of them.
-    pub(crate) nulls: Vec<bool>,
-    /// What else has to hold, over the columns of both sides.
+    /// Per key column: whether null equals null.
+    pub(crate) null_safe: Vec<bool>,
+    /// The non-equi condition, over the columns of both sides.
     pub(crate) on: Option<Expression>,
     pub(crate) widths: [usize; 2],
 }
 
-impl Matching {
-    /// Whether a row can have partners.
-    pub(crate) fn can(&self, side: usize, row: &[Value]) -> bool {
-        self.keys[side].iter().zip(&self.nulls).all(|(at, nulls)| *nulls || row[*at] != Value::Null)
+impl JoinSpec {
+    /// Whether a row can match at all: none of its keys is null, except null-safe ones.
+    pub(crate) fn can_match(&self, side: usize, row: &[Value]) -> bool {
+        self.keys[side].iter().zip(&self.null_safe).all(|(at, nulls)| *nulls || row[*at] != Value::Null)
     }
 
-    /// Both rows as one, the left one first; one that is missing is null.
-    pub(crate) fn both(&self, side: usize, one: &[Value], other: Option<&[Value]>) -> Vec<Value> {
+    /// Concatenates two rows, left side first. A missing row is padded with nulls.
+    pub(crate) fn concat(&self, side: usize, row: &[Value], other: Option<&[Value]>) -> Vec<Value> {
         let nulls = vec![Value::Null; self.widths[1 - side]];
         let other = other.unwrap_or(&nulls);
-        if side == 0 { [one, other].concat() } else { [other, one].concat() }
+        if side == 0 { [row, other].concat() } else { [other, row].concat() }
     }
 
-    /// Whether two rows with the same key belong together.
-    pub(crate) fn fits(
+    /// Whether two rows with equal keys satisfy the non-equi condition.
+    pub(crate) fn matches(
         &self,
         side: usize,
-        one: &[Value],
+        row: &[Value],
         other: &[Value],
     ) -> Result<bool, ComponentError> {
         match &self.on {
-            Some(on) => on.holds(&self.both(side, one, Some(other))),
+            Some(on) => on.holds(&self.concat(side, row, Some(other))),
             None => Ok(true),
         }
     }
 }
 
-/// The rows of both sides, each with how often it is there and its number of partners.
+/// Per side: a map from each row to its number of copies (upper 32 bits) and of matches (lower 32
+/// bits).
 const ROWS: [MapState; 2] = [MapState::new(0, "left"), MapState::new(1, "right")];
 
-/// A row of the other side.
-struct Partner {
+/// A matching row from the state of the other side.
+struct MatchedRow {
     row: Value,
-    times: i64,
-    partners: i64,
+    copies: i64,
+    match_count: i64,
 }
 
-/// The partners of a row. The numbers are kept as one: the higher half says how often.
-fn partners(
-    of: &Matching,
+/// Returns the stored rows of the other side that match `row`.
+fn find_matches(
+    spec: &JoinSpec,
     side: usize,
     row: &[Value],
-    cx: &mut Context<'_>,
-) -> Result<Vec<Partner>, ComponentError> {
-    if !of.can(side, row) {
+    cx: &mut OperatorContext<'_>,
+) -> Result<Vec<MatchedRow>, ComponentError> {
+    if !spec.can_match(side, row) {
         return Ok(Vec::new());
     }
-    let partner = |(row, numbers): (&Value, &Value)| {
-        let numbers = numbers.as_int().unwrap_or(0);
-        Partner { row: row.clone(), times: numbers >> 32, partners: numbers & 0xffff_ffff }
+    let decode = |(row, counts): (&Value, &Value)| {
+        let numbers = counts.as_int().unwrap_or(0);
+        MatchedRow { row: row.clone(), copies: numbers >> 32, match_count: numbers & 0xffff_ffff }
     };
-    let all: Vec<Partner> = ROWS[1 - side].entries(cx.bolt).map(partner).collect();
+    let candidates: Vec<MatchedRow> = ROWS[1 - side].entries(cx.bolt).map(decode).collect();
     let mut found = Vec::new();
-    for partner in all {
-        if of.fits(side, row, super::row(&partner.row))? {
-            found.push(partner);
+    for candidate in candidates {
+        if spec.matches(side, row, super::unpack_row(&candidate.row))? {
+            found.push(candidate);
         }
     }
     Ok(found)
 }
 
-/// Stores a row once more, or once less.
-fn store(side: usize, one: &[Value], adds: bool, partners: i64, cx: &mut Context<'_>) {
-    let one = packed(one);
-    let known = ROWS[side].get(cx.bolt, &one).and_then(Value::as_int);
+/// Adds one copy of a row to the state of its side, or removes one.
+fn update_state(side: usize, input: &[Value], adds: bool, match_count: i64, cx: &mut OperatorContext<'_>) {
+    let key = pack_row(input);
+    let known = ROWS[side].get(cx.bolt, &key).and_then(Value::as_int);
     match (known, adds) {
         (None, false) => {}
-        (Some(numbers), false) if numbers >> 32 <= 1 => ROWS[side].remove(cx.bolt, &one),
-        (Some(numbers), false) => ROWS[side].put(cx.bolt, one, (numbers - (1 << 32)).into()),
+        (Some(numbers), false) if numbers >> 32 <= 1 => ROWS[side].remove(cx.bolt, &key),
+        (Some(numbers), false) => ROWS[side].put(cx.bolt, key, (numbers - (1 << 32)).into()),
         (known, true) => {
-            let times = known.map_or(0, |numbers| numbers >> 32) + 1;
-            ROWS[side].put(cx.bolt, one, (times << 32 | partners).into());
+            let copies = known.map_or(0, |numbers| numbers >> 32) + 1;
+            ROWS[side].put(cx.bolt, key, (copies << 32 | match_count).into());
         }
     }
 }
 
-impl Partner {
-    /// Emits something as often as the row is there, if it has this number of partners.
-    fn emit(
+impl MatchedRow {
+    /// Emits `output` once per copy of this row, if the row has exactly `match_count` matches.
+    fn emit_if_count(
         &self,
-        partners: i64,
+        match_count: i64,
         change: RowKind,
-        what: &[Value],
-        cx: &mut Context<'_>,
+        output: &[Value],
+        cx: &mut OperatorContext<'_>,
     ) -> Outcome {
-        let times = if self.partners == partners { self.times } else { 0 };
-        (0..times).try_for_each(|_| cx.emit(change, what.to_vec()))
+        let copies = if self.match_count == match_count { self.copies } else { 0 };
+        (0..copies).try_for_each(|_| cx.emit(change, output.to_vec()))
     }
-    fn set(&self, side: usize, partners: i64, cx: &mut Context<'_>) {
-        let numbers = self.times << 32 | partners.max(0);
-        ROWS[side].put(cx.bolt, self.row.clone(), numbers.into());
+    fn store_count(&self, side: usize, match_count: i64, cx: &mut OperatorContext<'_>) {
+        let counts = self.copies << 32 | match_count.max(0);
+        ROWS[side].put(cx.bolt, self.row.clone(), counts.into());
     }
 }
 
-/// A join of all rows that both sides have.
+/// Unbounded inner or outer join, which stores all rows of both sides.
 #[derive(Clone, Debug)]
 pub(crate) struct RegularJoin {
-    pub(crate) matching: Matching,
-    /// Whether rows of a side stay without a partner.
+    pub(crate) spec: JoinSpec,
+    /// Per side: whether unmatched rows are emitted, padded with nulls.
     pub(crate) outer: [bool; 2],
 }
 
-impl Work for RegularJoin {
+impl StreamOperator for RegularJoin {
     fn declare(&self, declarer: &mut Declarer) {
         declarer.state(ROWS[0]).state(ROWS[1]);
     }
 
-    fn change(&self, side: usize, change: RowKind, one: &[Value], cx: &mut Context<'_>) -> Outcome {
-        let (of, other) = (&self.matching, 1 - side);
-        let found = partners(of, side, one, cx)?;
-        let all: i64 = found.iter().map(|partner| partner.times).sum();
-        store(side, one, change.adds(), if self.outer[side] { all } else { 0 }, cx);
+    fn on_row(&self, side: usize, change: RowKind, input: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+        let (spec, other) = (&self.spec, 1 - side);
+        let found = find_matches(spec, side, input, cx)?;
+        let match_count: i64 = found.iter().map(|partner| partner.copies).sum();
+        update_state(side, input, change.adds(), if self.outer[side] { match_count } else { 0 }, cx);
         if found.is_empty() {
             return match self.outer[side] {
                 true => {
                     let change = if change.adds() { RowKind::Insert } else { RowKind::Delete };
-                    cx.emit(change, of.both(side, one, None))
+                    cx.emit(change, spec.concat(side, input, None))
                 }
                 false => Ok(()),
             };
         }
-        // A row that comes or goes without a partner is no update.
+        // Outer joins emit inserts and deletes, because an update may gain or lose its match.
         let kind = match change.adds() {
             true if self.outer[side] || self.outer[other] => RowKind::Insert,
             false if self.outer[side] => RowKind::Delete,
             _ => change,
         };
         if self.outer[other] && change.adds() {
-            for partner in &found {
-                if partner.partners > 0 || !cx.bolt.bug(PlantedBug::LonelyRowKept) {
-                    partner.emit(
+            for matched in &found {
+                if matched.match_count > 0 || !cx.bolt.bug(PlantedBug::LonelyRowKept) {
+                    matched.emit_if_count(
                         0,
                         RowKind::Delete,
-                        &of.both(other, row(&partner.row), None),
+                        &spec.concat(other, unpack_row(&matched.row), None),
                         cx,
                     )?;
                 }
-                partner.set(other, partner.partners + 1, cx);
+                matched.store_count(other, matched.match_count + 1, cx);
             }
         }
-        for partner in &found {
-            for _ in 0..partner.times {
-                cx.emit(kind, of.both(side, one, Some(row(&partner.row))))?;
+        for matched in &found {
+            for _ in 0..matched.copies {
+                cx.emit(kind, spec.concat(side, input, Some(unpack_row(&matched.row))))?;
             }
         }
         if self.outer[other] && !change.adds() {
-            for partner in &found {
-                partner.emit(1, RowKind::Insert, &of.both(other, row(&partner.row), None), cx)?;
-                partner.set(other, partner.partners - 1, cx);
+            for matched in &found {
+                matched.emit_if_count(1, RowKind::Insert, &spec.concat(other, unpack_row(&matched.row), None), cx)?;
+                matched.store_count(other, matched.match_count - 1, cx);
             }
         }
         Ok(())
     }
 }
 
-/// Left rows that have a partner, or that have none.
+/// Semi or anti join: emits the left rows that have a match, or those that have none.
 #[derive(Clone, Debug)]
 pub(crate) struct SemiJoin {
-    pub(crate) matching: Matching,
-    /// Whether those without a partner are wanted.
-    pub(crate) anti: bool,
+    pub(crate) spec: JoinSpec,
+    pub(crate) is_anti: bool,
 }
 
-impl Work for SemiJoin {
+impl StreamOperator for SemiJoin {
     fn declare(&self, declarer: &mut Declarer) {
         declarer.state(ROWS[0]).state(ROWS[1]);
     }
 
-    fn change(&self, side: usize, change: RowKind, one: &[Value], cx: &mut Context<'_>) -> Outcome {
-        let found = partners(&self.matching, side, one, cx)?;
+    fn on_row(&self, side: usize, change: RowKind, input: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+        let found = find_matches(&self.spec, side, input, cx)?;
         if side == 0 {
-            let all = found.iter().map(|partner| partner.times).sum();
-            store(0, one, change.adds(), all, cx);
-            return if found.is_empty() == self.anti {
-                cx.emit(change, one.to_vec())
+            let match_count = found.iter().map(|partner| partner.copies).sum();
+            update_state(0, input, change.adds(), match_count, cx);
+            return if found.is_empty() == self.is_anti {
+                cx.emit(change, input.to_vec())
             } else {
                 Ok(())
             };
         }
-        store(1, one, change.adds(), 0, cx);
-        for partner in found {
-            let (turns, by) = if change.adds() { (0, 1) } else { (1, -1) };
-            let kind = match (self.anti, change.adds()) {
+        update_state(1, input, change.adds(), 0, cx);
+        for matched in found {
+            let (flip_count, delta) = if change.adds() { (0, 1) } else { (1, -1) };
+            let kind = match (self.is_anti, change.adds()) {
                 (false, _) => change,
                 (true, true) => RowKind::Delete,
                 (true, false) => RowKind::Insert,
             };
-            partner.emit(turns, kind, row(&partner.row), cx)?;
-            partner.set(0, partner.partners + by, cx);
+            matched.emit_if_count(flip_count, kind, unpack_row(&matched.row), cx)?;
+            matched.store_count(0, matched.match_count + delta, cx);
         }
         Ok(())
     }
 }
 
-/// The rows of a window.
+/// Buffered rows of each side for one window.
 const WINDOW: [ListState; 2] = [ListState::new(0, "left"), ListState::new(1, "right")];
 
-/// A join of rows in the same window, which is a part of the key.
+/// Joins rows within the same window, which is part of the key.
 #[derive(Clone, Debug)]
 pub(crate) struct WindowJoin {
-    pub(crate) matching: Matching,
-    pub(crate) how: JoinType,
-    /// The column with the end of the window on both sides.
-    pub(crate) ends: [usize; 2],
+    pub(crate) spec: JoinSpec,
+    pub(crate) join_type: JoinType,
+    /// The window-end column of each side.
+    pub(crate) window_ends: [usize; 2],
 }
 
-impl Work for WindowJoin {
+impl StreamOperator for WindowJoin {
     fn declare(&self, declarer: &mut Declarer) {
         declarer.state(WINDOW[0]).state(WINDOW[1]).timers();
     }
 
-    fn change(&self, side: usize, _: RowKind, one: &[Value], cx: &mut Context<'_>) -> Outcome {
-        let end = one[self.ends[side]].as_int().unwrap_or(i64::MAX) - 1;
-        if end > cx.now() {
-            WINDOW[side].add(cx.bolt, packed(one));
+    fn on_row(&self, side: usize, _: RowKind, input: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+        let end = input[self.window_ends[side]].as_int().unwrap_or(i64::MAX) - 1;
+        if end > cx.watermark() {
+            WINDOW[side].add(cx.bolt, pack_row(input));
             cx.set_timer(end);
         } else {
-            cx.drop_late(side, RowKind::Insert, one, end);
+            cx.drop_late(side, RowKind::Insert, input, end);
         }
         Ok(())
     }
 
-    fn time(&self, _: i64, _: &[Value], cx: &mut Context<'_>) -> Outcome {
-        let (left, right) = (cx.take(&WINDOW[0]), cx.take(&WINDOW[1]));
-        let of = &self.matching;
+    fn on_timer(&self, _: i64, _: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+        let (left, right) = (cx.take_list(&WINDOW[0]), cx.take_list(&WINDOW[1]));
+        let spec = &self.spec;
         let mut joined = vec![false; right.len()];
-        for one in &left {
-            let (one, mut alone) = (row(one), true);
+        for packed_row in &left {
+            let (left_row, mut is_unmatched) = (unpack_row(packed_row), true);
             for (at, other) in right.iter().enumerate() {
-                let other = row(other);
-                if of.can(0, one) && of.fits(0, one, other)? {
-                    (alone, joined[at]) = (false, true);
-                    if matches!(self.how, JoinType::Both(_)) {
-                        cx.emit(RowKind::Insert, of.both(0, one, Some(other)))?;
+                let other = unpack_row(other);
+                if spec.can_match(0, left_row) && spec.matches(0, left_row, other)? {
+                    (is_unmatched, joined[at]) = (false, true);
+                    if matches!(self.join_type, JoinType::InnerOrOuter(_)) {
+                        cx.emit(RowKind::Insert, spec.concat(0, left_row, Some(other)))?;
                     }
                 }
             }
-            match self.how {
-                JoinType::Both([true, _]) if alone => {
-                    cx.emit(RowKind::Insert, of.both(0, one, None))?;
+            match self.join_type {
+                JoinType::InnerOrOuter([true, _]) if is_unmatched => {
+                    cx.emit(RowKind::Insert, spec.concat(0, left_row, None))?;
                 }
-                JoinType::Semi if !alone => cx.emit(RowKind::Insert, one.to_vec())?,
-                JoinType::Anti if alone => cx.emit(RowKind::Insert, one.to_vec())?,
+                JoinType::Semi if !is_unmatched => cx.emit(RowKind::Insert, left_row.to_vec())?,
+                JoinType::Anti if is_unmatched => cx.emit(RowKind::Insert, left_row.to_vec())?,
                 _ => {}
             }
         }
-        if matches!(self.how, JoinType::Both([_, true])) {
+        if matches!(self.join_type, JoinType::InnerOrOuter([_, true])) {
             for (other, _) in right.iter().zip(joined).filter(|(_, joined)| !joined) {
-                cx.emit(RowKind::Insert, of.both(1, row(other), None))?;
+                cx.emit(RowKind::Insert, spec.concat(1, unpack_row(other), None))?;
             }
         }
         Ok(())

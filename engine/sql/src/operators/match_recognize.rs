@@ -1,4 +1,4 @@
-//! `MATCH_RECOGNIZE`: the engine's bolt for patterns, and one that reads the measures of its
+//! `MATCH_RECOGNIZE`: configures the engine's pattern bolt, and computes the measures of its
 //! matches.
 
 use std::sync::Arc;
@@ -8,41 +8,41 @@ use stormglass_engine::api::value::Value;
 use stormglass_engine::operators::pattern::{Candidate, Pattern, PatternBolt, Skip};
 use stormglass_sim::time::Span;
 
-use super::{Context, RowKind, Work, row};
-use crate::recognition::Recognition;
+use super::{OperatorContext, RowKind, StreamOperator, unpack_row};
+use crate::recognition::MatchSpec;
 use crate::syntax::SkipTo;
 
-impl Recognition {
-    fn stage(&self, at: usize) -> String {
+impl MatchSpec {
+    fn stage_name(&self, at: usize) -> String {
         format!("variable-{}", self.stages[at].name)
     }
 
-    /// The bolt that looks for the pattern. `fields` are those of its input: the kind of a change,
-    /// then the columns.
-    pub(crate) fn bolt(&self, fields: &[String]) -> PatternBolt {
+    /// Builds the bolt that detects the pattern. `fields` are its input fields: the row kind, then
+    /// the columns.
+    pub(crate) fn pattern_bolt(&self, fields: &[String]) -> PatternBolt {
         let columns: Arc<[String]> = fields[1..].into();
-        let names: Arc<[String]> = (0..self.stages.len()).map(|at| self.stage(at)).collect();
+        let names: Arc<[String]> = (0..self.stages.len()).map(|at| self.stage_name(at)).collect();
         let mut pattern: Option<Pattern> = None;
         for (at, stage) in self.stages.iter().enumerate() {
             let (condition, columns) = (stage.condition.clone(), Arc::clone(&columns));
-            let (names, name) = (Arc::clone(&names), self.stage(at));
+            let (names, name) = (Arc::clone(&names), self.stage_name(at));
             let test = move |event: &Candidate<'_>| {
                 let Some(condition) = &condition else { return true };
                 let current: Vec<Value> = columns.iter().map(|of| event.get(of).clone()).collect();
                 let rows = |variable: Option<usize>| {
-                    let mut all = Vec::new();
+                    let mut matched = Vec::new();
                     for (number, name) in names.iter().enumerate() {
                         if variable.is_none_or(|of| of == number) {
-                            all.extend(taken(event, name, &columns));
+                            matched.extend(matched_rows(event, name, &columns));
                         }
                     }
                     if variable.is_none_or(|of| of == at) {
-                        all.push(current.clone());
+                        matched.push(current.clone());
                     }
-                    all
+                    matched
                 };
-                // A row for which the condition has no value does not fit.
-                let value = condition.value(current.clone(), event.time(), &rows);
+                // A row does not match if the condition is null or fails.
+                let value = condition.eval(current.clone(), event.time(), &rows);
                 value.is_ok_and(|value| value == Value::Bool(true))
             };
             let next = match pattern {
@@ -71,64 +71,64 @@ impl Recognition {
             SkipTo::First(name) => Skip::ToFirst(skip(&name.name)),
             SkipTo::Last(name) => Skip::ToLast(skip(&name.name)),
         });
-        let keys: Vec<&str> = self.keys().map(|at| fields[at].as_str()).collect();
+        let keys: Vec<&str> = self.key_fields().map(|at| fields[at].as_str()).collect();
         let columns: Vec<&str> = columns.iter().map(String::as_str).collect();
-        pattern.detect(&keys, &fields[self.time + 1], &columns)
+        pattern.detect(&keys, &fields[self.time_column + 1], &columns)
     }
 
-    /// The fields by which its input is grouped. The first one is the kind of a change, which is
-    /// the same for all rows.
-    pub(crate) fn keys(&self) -> impl Iterator<Item = usize> {
+    /// Returns the indices of the input fields to group by. The first is the row kind, which is the
+    /// same for all rows.
+    pub(crate) fn key_fields(&self) -> impl Iterator<Item = usize> {
         [0].into_iter().chain(self.partition.iter().map(|at| at + 1))
     }
-    /// What that bolt emits.
-    pub(crate) fn fields(&self, fields: &[String]) -> Vec<String> {
-        let keys = self.keys().map(|at| fields[at].clone());
-        let stages = (0..self.stages.len()).map(|at| self.stage(at));
+    /// Returns the output fields of the pattern bolt, given its input fields.
+    pub(crate) fn output_fields(&self, fields: &[String]) -> Vec<String> {
+        let keys = self.key_fields().map(|at| fields[at].clone());
+        let stages = (0..self.stages.len()).map(|at| self.stage_name(at));
         keys.chain(["match_time".to_string()]).chain(stages).collect()
     }
 }
 
-/// The rows that a stage has taken so far.
-fn taken(event: &Candidate<'_>, stage: &str, columns: &[String]) -> Vec<Vec<Value>> {
-    let mut all: Vec<Vec<Value>> = Vec::new();
+/// Returns the rows that a stage has matched so far.
+fn matched_rows(event: &Candidate<'_>, stage: &str, columns: &[String]) -> Vec<Vec<Value>> {
+    let mut rows: Vec<Vec<Value>> = Vec::new();
     for column in columns {
         for (at, value) in event.taken(stage, column).enumerate() {
-            if all.len() == at {
-                all.push(Vec::new());
+            if rows.len() == at {
+                rows.push(Vec::new());
             }
-            all[at].push(value.clone());
+            rows[at].push(value.clone());
         }
     }
-    all
+    rows
 }
 
-/// Reads the measures of matches.
+/// Computes the `MEASURES` of each match.
 #[derive(Clone, Debug)]
-pub(crate) struct Measuring {
-    pub(crate) of: Arc<Recognition>,
+pub(crate) struct MatchMeasures {
+    pub(crate) spec: Arc<MatchSpec>,
     /// Number of columns of the rows that were matched.
     pub(crate) width: usize,
 }
 
-impl Work for Measuring {
-    fn change(&self, _: usize, change: RowKind, one: &[Value], cx: &mut Context<'_>) -> Outcome {
-        let (keys, found) = one.split_at(self.of.partition.len());
+impl StreamOperator for MatchMeasures {
+    fn on_row(&self, _: usize, change: RowKind, input: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+        let (keys, found) = input.split_at(self.spec.partition.len());
         let [time, stages @ ..] = found else { return Ok(()) };
-        // An event of one field is that field.
+        // An event with a single field is stored as that field, not as a list.
         let event = |of: &Value| match self.width {
             1 => vec![of.clone()],
-            _ => row(of).to_vec(),
+            _ => unpack_row(of).to_vec(),
         };
         let rows = |variable: Option<usize>| -> Vec<Vec<Value>> {
             let stages = stages.iter().enumerate();
             let stages = stages.filter(|(at, _)| variable.is_none_or(|of| of == *at));
-            stages.flat_map(|(_, events)| row(events).iter().map(event)).collect()
+            stages.flat_map(|(_, events)| unpack_row(events).iter().map(event)).collect()
         };
         let mut result = keys.to_vec();
-        for measure in &self.of.measures {
+        for measure in &self.spec.measures {
             let current = vec![Value::Null; self.width];
-            result.push(measure.value(current, time.as_int().unwrap_or(0), &rows)?);
+            result.push(measure.eval(current, time.as_int().unwrap_or(0), &rows)?);
         }
         cx.emit(change, result)
     }

@@ -1,4 +1,4 @@
-//! The first rows of each key in an order.
+//! Top-N.
 
 use std::cmp::Ordering;
 
@@ -8,62 +8,63 @@ use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::value::Value;
 use stormglass_engine::planted::PlantedBug;
 
-use super::{Context, RowKind, Work, packed, row};
-use crate::relation::{Order, compare};
+use super::{OperatorContext, RowKind, StreamOperator, pack_row, unpack_row};
+use crate::relation::{Order, compare_rows};
 
-/// Rows in their order.
+/// The stored rows of a key, sorted.
 const ROWS: ListState = ListState::new(0, "rows");
 
-/// How rows change, and so which of them have to be kept.
+/// Top-N strategy. The kinds of changes in the input determine which rows must be stored.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum Top {
-    /// New ones come, and that is all.
-    New,
-    /// Any row can be taken back: all are kept.
-    All,
-    /// Rows with these columns as a key are updated, and only rise. None is deleted.
-    Rising(Vec<usize>),
-    /// The same, but a row can fall when it is no longer null: all are kept.
-    Updated(Vec<usize>),
+pub(crate) enum RankStrategy {
+    /// The input has only inserts. Stores the top N.
+    AppendOnly,
+    /// Any row can be retracted. Stores all rows.
+    Retract,
+    /// Rows are updated by this key, only move up, and are never deleted. Stores the top N.
+    UpdateFast(Vec<usize>),
+    /// Like `UpdateFast`, but a row can move down when a null becomes a value. Stores all rows.
+    UpdateStoreAll(Vec<usize>),
 }
 
-/// Ranks the rows of each key, and gives out those between two places. Adds the place as a column.
+/// Emits the rows of each key that are ranked `from..=to`, with the row number appended.
 #[derive(Clone, Debug)]
-pub(crate) struct Ranking {
+pub(crate) struct TopN {
     pub(crate) order: Vec<Order>,
-    /// Whether a row goes before those of equal order that came earlier.
+    /// Whether ties are broken in favor of the later row.
     pub(crate) newest_first: bool,
     pub(crate) from: i64,
     pub(crate) to: i64,
-    /// Whether the place is needed; otherwise it is null.
-    pub(crate) numbered: bool,
-    pub(crate) top: Top,
-    /// The column with the end of a row's window, at which the ranking comes out once.
-    pub(crate) end: Option<usize>,
+    /// Whether the row number is needed. Otherwise it is null.
+    pub(crate) needs_row_number: bool,
+    pub(crate) strategy: RankStrategy,
+    /// The window-end column, if any. A windowed top-N is emitted once, when the watermark reaches
+    /// its end.
+    pub(crate) window_end: Option<usize>,
 }
 
-impl Ranking {
-    /// Gives out a row with its place, counted from 0.
-    fn emit(&self, change: RowKind, one: &Value, at: usize, cx: &mut Context<'_>) -> Outcome {
-        let place = at as i64 + 1;
-        if !(self.from..=self.to).contains(&place) {
+impl TopN {
+    /// Emits a row with its row number, if the 0-based `index` is within the rank range.
+    fn emit(&self, change: RowKind, packed_row: &Value, index: usize, cx: &mut OperatorContext<'_>) -> Outcome {
+        let rank = index as i64 + 1;
+        if !(self.from..=self.to).contains(&rank) {
             return Ok(());
         }
-        let mut one = row(one).to_vec();
-        // One of one has a number that is known.
-        one.push(if self.numbered || self.to == 1 { place.into() } else { Value::Null });
-        cx.emit(change, one)
+        let mut output = unpack_row(packed_row).to_vec();
+        // The row number of a top-1 is always known.
+        output.push(if self.needs_row_number || self.to == 1 { rank.into() } else { Value::Null });
+        cx.emit(change, output)
     }
 
-    /// Gives out what has changed between two places.
-    fn shift(
+    /// Emits the changes from `before` to `after` at each index in `indices`.
+    fn emit_changes(
         &self,
         before: &[Value],
         after: &[Value],
-        places: std::ops::Range<usize>,
-        cx: &mut Context<'_>,
+        indices: std::ops::Range<usize>,
+        cx: &mut OperatorContext<'_>,
     ) -> Outcome {
-        for at in places {
+        for at in indices {
             match (before.get(at), after.get(at)) {
                 (Some(before), Some(after)) => {
                     self.emit(RowKind::UpdateBefore, before, at, cx)?;
@@ -77,87 +78,86 @@ impl Ranking {
         Ok(())
     }
 
-    /// The place of a new row.
-    fn place(&self, rows: &[Value], one: &[Value]) -> usize {
-        rows.partition_point(|other| match compare(&self.order, row(other), one) {
+    /// Returns the index at which a new row belongs.
+    fn insertion_index(&self, rows: &[Value], input: &[Value]) -> usize {
+        rows.partition_point(|other| match compare_rows(&self.order, unpack_row(other), input) {
             Ordering::Equal => !self.newest_first,
             order => order.is_lt(),
         })
     }
 }
 
-impl Work for Ranking {
+impl StreamOperator for TopN {
     fn declare(&self, declarer: &mut Declarer) {
         declarer.state(ROWS);
-        if self.end.is_some() {
+        if self.window_end.is_some() {
             declarer.timers();
         }
     }
 
-    fn change(&self, _: usize, change: RowKind, one: &[Value], cx: &mut Context<'_>) -> Outcome {
-        if let Some(end) = self.end {
-            let end = one[end].as_int().unwrap_or(i64::MAX) - 1;
-            if end <= cx.now() {
-                cx.drop_late(0, change, one, end);
+    fn on_row(&self, _: usize, change: RowKind, input: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+        if let Some(end) = self.window_end {
+            let end = input[end].as_int().unwrap_or(i64::MAX) - 1;
+            if end <= cx.watermark() {
+                cx.drop_late(0, change, input, end);
                 return Ok(());
             }
             cx.set_timer(end);
         }
-        if !change.adds() && self.top != Top::All {
+        if !change.adds() && self.strategy != RankStrategy::Retract {
             return Ok(());
         }
-        let before = cx.take(&ROWS);
-        let (to, packed) = (usize::try_from(self.to).unwrap_or(usize::MAX), packed(one));
-        let keeps_all = matches!(self.top, Top::All | Top::Updated(_));
+        let before = cx.take_list(&ROWS);
+        let (to, packed_row) = (usize::try_from(self.to).unwrap_or(usize::MAX), pack_row(input));
+        let keeps_all = matches!(self.strategy, RankStrategy::Retract | RankStrategy::UpdateStoreAll(_));
         let mut after = before.clone();
-        // Where the row was, and where it is.
-        let was = match &self.top {
-            Top::New => None,
-            Top::All if change.adds() => None,
-            Top::All => before.iter().position(|other| row(other) == one),
-            Top::Rising(key) | Top::Updated(key) => {
-                before.iter().position(|other| key.iter().all(|at| row(other)[*at] == one[*at]))
+        let old_index = match &self.strategy {
+            RankStrategy::AppendOnly => None,
+            RankStrategy::Retract if change.adds() => None,
+            RankStrategy::Retract => before.iter().position(|other| unpack_row(other) == input),
+            RankStrategy::UpdateFast(key) | RankStrategy::UpdateStoreAll(key) => {
+                before.iter().position(|other| key.iter().all(|at| unpack_row(other)[*at] == input[*at]))
             }
         };
-        if let Some(was) = was {
+        if let Some(was) = old_index {
             after.remove(was);
         }
-        let is = match was {
+        let new_index = match old_index {
             _ if !change.adds() => None,
-            Some(was) if compare(&self.order, row(&before[was]), one).is_eq() => Some(was),
-            _ => Some(self.place(&after, one)),
+            Some(was) if compare_rows(&self.order, unpack_row(&before[was]), input).is_eq() => Some(was),
+            _ => Some(self.insertion_index(&after, input)),
         };
-        if let Some(is) = is {
-            after.insert(is, packed.clone());
+        if let Some(is) = new_index {
+            after.insert(is, packed_row.clone());
         }
         if !keeps_all || after.len() > to && cx.bolt.bug(PlantedBug::RankForgetsOthers) {
             after.truncate(to);
         }
-        cx.put(&ROWS, after.clone());
-        if self.end.is_some() {
+        cx.put_list(&ROWS, after.clone());
+        if self.window_end.is_some() {
             return Ok(());
         }
-        if self.numbered || self.from > 1 {
-            let places = match (was, is) {
+        if self.needs_row_number || self.from > 1 {
+            let indices = match (old_index, new_index) {
                 (Some(was), Some(is)) => was.min(is)..was.max(is) + 1,
                 (Some(at), None) | (None, Some(at)) => at..before.len().max(after.len()),
                 (None, None) => 0..0,
             };
-            return self.shift(&before, &after, places.start..places.end.min(to), cx);
+            return self.emit_changes(&before, &after, indices.start..indices.end.min(to), cx);
         }
-        match (was, is) {
-            (Some(was), Some(is)) if was < to && is < to => {
-                self.emit(RowKind::UpdateBefore, &before[was], was, cx)?;
-                self.emit(RowKind::UpdateAfter, &packed, is, cx)
+        match (old_index, new_index) {
+            (Some(old), Some(new)) if old < to && new < to => {
+                self.emit(RowKind::UpdateBefore, &before[old], old, cx)?;
+                self.emit(RowKind::UpdateAfter, &packed_row, new, cx)
             }
-            (_, Some(is)) if is < to => {
+            (_, Some(new)) if new < to => {
                 if let Some(last) = before.get(to - 1) {
                     self.emit(RowKind::Delete, last, to - 1, cx)?;
                 }
-                self.emit(RowKind::Insert, &packed, is, cx)
+                self.emit(RowKind::Insert, &packed_row, new, cx)
             }
-            (Some(was), _) if was < to => {
-                self.emit(RowKind::Delete, &before[was], was, cx)?;
+            (Some(old), _) if old < to => {
+                self.emit(RowKind::Delete, &before[old], old, cx)?;
                 match after.get(to - 1) {
                     Some(next) => self.emit(RowKind::Insert, next, to - 1, cx),
                     None => Ok(()),
@@ -167,9 +167,9 @@ impl Work for Ranking {
         }
     }
 
-    fn time(&self, _: i64, _: &[Value], cx: &mut Context<'_>) -> Outcome {
-        for (at, one) in cx.take(&ROWS).iter().enumerate() {
-            self.emit(RowKind::Insert, one, at, cx)?;
+    fn on_timer(&self, _: i64, _: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+        for (at, packed_row) in cx.take_list(&ROWS).iter().enumerate() {
+            self.emit(RowKind::Insert, packed_row, at, cx)?;
         }
         Ok(())
     }

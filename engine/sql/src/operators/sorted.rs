@@ -1,4 +1,4 @@
-//! Rows that wait for event time: in order, and in sessions.
+//! Event-time sort and session windows.
 
 use stormglass_engine::api::component::Outcome;
 use stormglass_engine::api::state::ValueState;
@@ -6,117 +6,118 @@ use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::time::LateKind;
 use stormglass_engine::api::value::Value;
 
-use super::{Context, RowKind, Work, coded, kind_of, packed, row};
+use super::{OperatorContext, RowKind, StreamOperator, encode_kind, decode_kind, pack_row, unpack_row};
 use crate::late::LateRow;
-use crate::relation::{Order, compare};
+use crate::relation::{Order, compare_rows};
 
-/// Rows whose time has not come.
+/// Rows that wait for the watermark.
 const WAITING: ValueState = ValueState::new(0, "waiting");
-/// The last time whose rows are out.
-const LAST: ValueState = ValueState::new(1, "last");
+/// Time of the last emitted rows.
+const LAST_EMITTED: ValueState = ValueState::new(1, "last");
 
-/// Gives out rows in the order of event time.
+/// Emits rows in event-time order.
 #[derive(Clone, Debug)]
-pub(crate) struct Sorting {
-    /// The first column is the event time.
+pub(crate) struct EventTimeSort {
+    /// Sort keys. The first is the event time.
     pub(crate) order: Vec<Order>,
 }
 
-impl Work for Sorting {
+impl StreamOperator for EventTimeSort {
     fn declare(&self, declarer: &mut Declarer) {
-        declarer.state(WAITING).state(LAST).timers();
+        declarer.state(WAITING).state(LAST_EMITTED).timers();
     }
 
-    fn change(&self, _: usize, _: RowKind, one: &[Value], cx: &mut Context<'_>) -> Outcome {
-        let last = cx.bolt.get(LAST).and_then(Value::as_int).unwrap_or(i64::MIN);
-        let Some(time) = one[self.order[0].column].as_int() else { return Ok(()) };
+    fn on_row(&self, _: usize, _: RowKind, input: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+        let last = cx.bolt.get(LAST_EMITTED).and_then(Value::as_int).unwrap_or(i64::MIN);
+        let Some(time) = input[self.order[0].column].as_int() else { return Ok(()) };
         if time <= last {
-            cx.drop_late(0, RowKind::Insert, one, time);
+            cx.drop_late(0, RowKind::Insert, input, time);
         } else {
-            let mut waiting = cx.take(&WAITING);
-            waiting.push(packed(one));
-            cx.put(&WAITING, waiting);
+            let mut waiting = cx.take_list(&WAITING);
+            waiting.push(pack_row(input));
+            cx.put_list(&WAITING, waiting);
             cx.set_timer(time);
         }
         Ok(())
     }
 
-    fn time(&self, at: i64, _: &[Value], cx: &mut Context<'_>) -> Outcome {
-        let is_due = |one: &Value| row(one)[self.order[0].column] <= Value::Int(at);
-        let (mut due, waiting): (Vec<_>, Vec<_>) = cx.take(&WAITING).into_iter().partition(is_due);
-        cx.put(&WAITING, waiting);
-        cx.bolt.put(LAST, at.into());
-        due.sort_by(|a, b| compare(&self.order, row(a), row(b)));
+    fn on_timer(&self, at: i64, _: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+        let is_due = |one: &Value| unpack_row(one)[self.order[0].column] <= Value::Int(at);
+        let (mut due, waiting): (Vec<_>, Vec<_>) = cx.take_list(&WAITING).into_iter().partition(is_due);
+        cx.put_list(&WAITING, waiting);
+        cx.bolt.put(LAST_EMITTED, at.into());
+        due.sort_by(|a, b| compare_rows(&self.order, unpack_row(a), unpack_row(b)));
         for one in due {
-            cx.emit(RowKind::Insert, row(&one).to_vec())?;
+            cx.emit(RowKind::Insert, unpack_row(&one).to_vec())?;
         }
         Ok(())
     }
 }
 
-/// Gives out the rows of each session when it is over, with its start, end and time.
+/// Emits the rows of each session when it closes, with window start, end and time appended.
 #[derive(Clone, Debug)]
-pub(crate) struct Sessions {
+pub(crate) struct SessionWindows {
     pub(crate) time: usize,
     pub(crate) gap: i64,
 }
 
-/// Start, end and rows of each open session, one after the other. A row is behind its kind.
-const OPEN: ValueState = ValueState::new(0, "open");
+/// Open sessions, as a flat list of (start, end, rows) triples. The rows are a flat list of (kind,
+/// row) pairs.
+const OPEN_SESSIONS: ValueState = ValueState::new(0, "open");
 
-impl Work for Sessions {
+impl StreamOperator for SessionWindows {
     fn declare(&self, declarer: &mut Declarer) {
-        declarer.state(OPEN).timers();
+        declarer.state(OPEN_SESSIONS).timers();
     }
 
-    fn change(&self, _: usize, change: RowKind, one: &[Value], cx: &mut Context<'_>) -> Outcome {
-        let Some(time) = one[self.time].as_int() else { return Ok(()) };
+    fn on_row(&self, _: usize, change: RowKind, input: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+        let Some(time) = input[self.time].as_int() else { return Ok(()) };
         let (mut start, mut end, mut rows) = (time, time + self.gap, Vec::new());
-        let (all, mut open) = (cx.take(&OPEN), Vec::new());
-        let mut ended = Vec::new();
-        for session in all.chunks_exact(3) {
+        let (sessions, mut open) = (cx.take_list(&OPEN_SESSIONS), Vec::new());
+        let mut stale_timers = Vec::new();
+        for session in sessions.chunks_exact(3) {
             let (from, to) = (session[0].as_int().unwrap_or(0), session[1].as_int().unwrap_or(0));
-            // Sessions that touch are one.
+            // Merge sessions that overlap or touch.
             if from <= time + self.gap && to >= time {
                 (start, end) = (start.min(from), end.max(to));
-                rows.extend_from_slice(row(&session[2]));
-                ended.push(to - 1);
+                rows.extend_from_slice(unpack_row(&session[2]));
+                stale_timers.push(to - 1);
             } else {
                 open.extend_from_slice(session);
             }
         }
-        if end - 1 <= cx.now() {
-            cx.put(&OPEN, all);
-            cx.drop_late(0, change, one, time);
+        if end - 1 <= cx.watermark() {
+            cx.put_list(&OPEN_SESSIONS, sessions);
+            cx.drop_late(0, change, input, time);
             return Ok(());
         }
-        if time <= cx.now() {
-            // It cannot join sessions that are over.
-            LateRow::new(LateKind::Note, 0, change, one).report(time, cx);
+        if time <= cx.watermark() {
+            // The row is kept, but cannot merge with sessions that have closed.
+            LateRow::new(LateKind::Note, 0, change, input).report(time, cx);
         }
-        rows.extend([coded(change), packed(one)]);
-        open.extend([start.into(), end.into(), packed(&rows)]);
-        cx.put(&OPEN, open);
-        ended.into_iter().for_each(|timer| cx.delete_timer(timer));
+        rows.extend([encode_kind(change), pack_row(input)]);
+        open.extend([start.into(), end.into(), pack_row(&rows)]);
+        cx.put_list(&OPEN_SESSIONS, open);
+        stale_timers.into_iter().for_each(|timer| cx.delete_timer(timer));
         cx.set_timer(end - 1);
         Ok(())
     }
 
-    fn time(&self, at: i64, _: &[Value], cx: &mut Context<'_>) -> Outcome {
+    fn on_timer(&self, at: i64, _: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
         let mut open = Vec::new();
-        for session in cx.take(&OPEN).chunks_exact(3) {
+        for session in cx.take_list(&OPEN_SESSIONS).chunks_exact(3) {
             if session[1] > Value::Int(at + 1) {
                 open.extend_from_slice(session);
                 continue;
             }
             let end = session[1].as_int().unwrap_or(0);
-            for of in row(&session[2]).chunks_exact(2) {
-                let mut one = row(&of[1]).to_vec();
-                one.extend([session[0].clone(), end.into(), (end - 1).into()]);
-                cx.emit(kind_of(&of[0]), one)?;
+            for entry in unpack_row(&session[2]).chunks_exact(2) {
+                let mut output = unpack_row(&entry[1]).to_vec();
+                output.extend([session[0].clone(), end.into(), (end - 1).into()]);
+                cx.emit(decode_kind(&entry[0]), output)?;
             }
         }
-        cx.put(&OPEN, open);
+        cx.put_list(&OPEN_SESSIONS, open);
         Ok(())
     }
 }

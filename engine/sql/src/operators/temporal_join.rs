@@ -1,4 +1,4 @@
-//! `FOR SYSTEM_TIME AS OF`: the row that a table had at the time of a left row.
+//! Event-time temporal join (`FOR SYSTEM_TIME AS OF`).
 
 use stormglass_engine::api::component::Outcome;
 use stormglass_engine::api::state::ValueState;
@@ -6,62 +6,63 @@ use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::time::LateKind;
 use stormglass_engine::api::value::Value;
 
-use super::join::Matching;
-use super::{Context, RowKind, Work, coded, kind_of, packed, row};
+use super::join::JoinSpec;
+use super::{OperatorContext, RowKind, StreamOperator, encode_kind, decode_kind, pack_row, unpack_row};
 use crate::late::LateRow;
 
-/// Of both sides, one after the other: time, kind and row. Left rows are in the order of their
-/// arrival, versions by time.
+/// Per side: a flat list of (time, kind, row) triples. Left rows are in arrival order; versions are
+/// sorted by time.
 const ROWS: [ValueState; 2] = [ValueState::new(0, "waiting"), ValueState::new(1, "versions")];
-/// The timer that is set.
+/// Time of the registered timer.
 const TIMER: ValueState = ValueState::new(2, "timer");
 
-/// Added to the kind of a left row that came late.
-const CAME_LATE: i64 = RowKind::ALL.len() as i64;
+/// Offset added to the encoded kind of a left row that arrived late.
+const LATE_OFFSET: i64 = RowKind::ALL.len() as i64;
 
-/// Joins each left row with the version that is valid at its time, once event time has reached it.
+/// Joins each left row with the version valid at its event time, once the watermark reaches that
+/// time.
 #[derive(Clone, Debug)]
-pub(crate) struct VersionedJoin {
-    pub(crate) matching: Matching,
-    /// Whether left rows without a version stay.
+pub(crate) struct TemporalJoin {
+    pub(crate) spec: JoinSpec,
+    /// Whether left rows without a version are emitted, padded with nulls.
     pub(crate) outer: bool,
-    /// The columns with the times of both sides.
+    /// The event-time column of each side.
     pub(crate) times: [usize; 2],
 }
 
-fn time(entry: &[Value]) -> i64 {
+fn entry_time(entry: &[Value]) -> i64 {
     entry[0].as_int().unwrap_or(0)
 }
 
-impl Work for VersionedJoin {
+impl StreamOperator for TemporalJoin {
     fn declare(&self, declarer: &mut Declarer) {
         declarer.state(ROWS[0]).state(ROWS[1]).state(TIMER).timers();
     }
 
-    fn change(&self, side: usize, change: RowKind, one: &[Value], cx: &mut Context<'_>) -> Outcome {
-        // The old row of an update has the time of its version, which stays valid until the next.
+    fn on_row(&self, side: usize, change: RowKind, input: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+        // Ignore `-U`: it carries the time of the old version, which stays valid until the next.
         if side == 1 && change == RowKind::UpdateBefore {
             return Ok(());
         }
-        let Some(at) = one[self.times[side]].as_int() else { return Ok(()) };
-        let mut entry = [at.into(), coded(change), packed(one)];
-        if at <= cx.now() {
-            LateRow::new(LateKind::Processed, side, change, one).report(at, cx);
+        let Some(at) = input[self.times[side]].as_int() else { return Ok(()) };
+        let mut entry = [at.into(), encode_kind(change), pack_row(input)];
+        if at <= cx.watermark() {
+            LateRow::new(LateKind::Processed, side, change, input).report(at, cx);
             if side == 0 {
-                entry[1] = Value::Int(change as i64 + CAME_LATE);
+                entry[1] = Value::Int(change as i64 + LATE_OFFSET);
             }
         }
-        let mut all = cx.take(&ROWS[side]);
+        let mut entries = cx.take_list(&ROWS[side]);
         if side == 0 {
-            all.extend(entry);
+            entries.extend(entry);
         } else {
-            let earlier = all.chunks_exact(3).take_while(|version| time(version) < at).count();
-            let is_known = all.chunks_exact(3).nth(earlier).is_some_and(|of| time(of) == at);
-            let place = 3 * earlier;
-            all.splice(place..place + if is_known { 3 } else { 0 }, entry);
+            let earlier = entries.chunks_exact(3).take_while(|version| entry_time(version) < at).count();
+            let is_known = entries.chunks_exact(3).nth(earlier).is_some_and(|of| entry_time(of) == at);
+            let index = 3 * earlier;
+            entries.splice(index..index + if is_known { 3 } else { 0 }, entry);
         }
-        cx.put(&ROWS[side], all);
-        // One timer is enough: it is the one of the earliest row.
+        cx.put_list(&ROWS[side], entries);
+        // One timer, for the earliest row, is enough.
         let timer = cx.bolt.get(TIMER).and_then(Value::as_int);
         if timer.is_none_or(|timer| at < timer) {
             timer.into_iter().for_each(|timer| cx.delete_timer(timer));
@@ -71,38 +72,38 @@ impl Work for VersionedJoin {
         Ok(())
     }
 
-    fn time(&self, _: i64, _: &[Value], cx: &mut Context<'_>) -> Outcome {
-        let now = cx.now();
-        let (waiting, mut versions) = (cx.take(&ROWS[0]), cx.take(&ROWS[1]));
+    fn on_timer(&self, _: i64, _: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+        let watermark = cx.watermark();
+        let (waiting, mut versions) = (cx.take_list(&ROWS[0]), cx.take_list(&ROWS[1]));
         let (mut kept, mut next) = (Vec::new(), None);
         for entry in waiting.chunks_exact(3) {
-            let (at, one) = (time(entry), row(&entry[2]));
-            if at > now {
+            let (at, left_row) = (entry_time(entry), unpack_row(&entry[2]));
+            if at > watermark {
                 next = Some(next.map_or(at, |next: i64| next.min(at)));
                 kept.extend_from_slice(entry);
                 continue;
             }
-            let valid = versions.chunks_exact(3).take_while(|version| time(version) <= at).last();
-            let valid = valid.filter(|version| kind_of(&version[1]).adds());
+            let valid = versions.chunks_exact(3).take_while(|version| entry_time(version) <= at).last();
+            let valid = valid.filter(|version| decode_kind(&version[1]).adds());
             let code = entry[1].as_int().unwrap_or(0);
-            let (change, of) = (kind_of(&Value::Int(code % CAME_LATE)), &self.matching);
-            if code >= CAME_LATE {
-                let partners = Some(valid.iter().map(|of| row(&of[2]).to_vec()).collect());
-                LateRow { partners, ..LateRow::new(LateKind::Note, 0, change, one) }.report(at, cx);
+            let (change, spec) = (decode_kind(&Value::Int(code % LATE_OFFSET)), &self.spec);
+            if code >= LATE_OFFSET {
+                let matches = Some(valid.iter().map(|of| unpack_row(&of[2]).to_vec()).collect());
+                LateRow { matches, ..LateRow::new(LateKind::Note, 0, change, left_row) }.report(at, cx);
             }
-            match valid.map(|version| row(&version[2])) {
-                Some(version) if of.can(0, one) && of.fits(0, one, version)? => {
-                    cx.emit(change, of.both(0, one, Some(version)))?;
+            match valid.map(|version| unpack_row(&version[2])) {
+                Some(version) if spec.can_match(0, left_row) && spec.matches(0, left_row, version)? => {
+                    cx.emit(change, spec.concat(0, left_row, Some(version)))?;
                 }
-                _ if self.outer => cx.emit(change, of.both(0, one, None))?,
+                _ if self.outer => cx.emit(change, spec.concat(0, left_row, None))?,
                 _ => {}
             }
         }
-        // The version that is valid now is still needed, the ones before it are not.
-        let old = versions.chunks_exact(3).take_while(|version| time(version) <= now).count();
+        // Keep the version that is valid at the watermark, and drop older ones.
+        let old = versions.chunks_exact(3).take_while(|version| entry_time(version) <= watermark).count();
         versions.drain(..3 * old.saturating_sub(1));
-        cx.put(&ROWS[0], kept);
-        cx.put(&ROWS[1], versions);
+        cx.put_list(&ROWS[0], kept);
+        cx.put_list(&ROWS[1], versions);
         cx.bolt.put(TIMER, next.map_or(Value::Null, Value::Int));
         next.into_iter().for_each(|next| cx.set_timer(next));
         Ok(())

@@ -1,113 +1,113 @@
-//! `MATCH_RECOGNIZE`.
+//! Planning of `MATCH_RECOGNIZE`.
 
 use std::cell::{Cell, RefCell};
 
 use stormglass_engine::api::value::Value;
-use stormglass_sim::settings::{Mistake, suggest};
+use stormglass_sim::settings::{SettingsError, suggest};
 
-use super::{Planner, aggregate};
+use super::{Planner, bind_aggregate};
 use crate::aggregate::Aggregate;
-use crate::binder::{Binder, LONGEST_WAIT, Scope};
+use crate::binder::{Binder, MAX_DELAY_MS, Scope};
 use crate::expression::Expression;
-use crate::recognition::{Pick, Reading, Recognition, Stage, Taken};
+use crate::recognition::{MatchSelector, MatchExpr, MatchSpec, Stage, MatchRef};
 use crate::relation::{Column, Operator, Relation, Role};
-use crate::syntax::{Expr, Function, Ident, Matches, SkipTo, Source, Syntax, Variable, mistake};
+use crate::syntax::{Expr, FunctionCall, Ident, MatchRecognize, SkipTo, TableRef, ExprKind, Variable, error_at};
 use crate::types::SqlType;
 
-/// Maximum number in a quantifier. The pattern has a state for each repetition.
-const MOST_REPEATS: usize = 10_000;
+/// Maximum count in a quantifier. The pattern has one state per repetition.
+const MAX_REPEATS: usize = 10_000;
 
 impl Planner<'_> {
-    pub(super) fn matches(&self, table: &Source, of: &Matches) -> Result<Relation, Mistake> {
-        let (relation, scope) = self.alone(table)?;
-        let binder = Binder { scope: &scope, outer: None, special: &|_| None };
+    pub(super) fn plan_match(&self, table: &TableRef, clause: &MatchRecognize) -> Result<Relation, SettingsError> {
+        let (relation, scope) = self.plan_source(table)?;
+        let binder = Binder { scope: &scope, outer: None, hook: &|_| None };
         let mut partition = Vec::new();
-        for by in &of.partition {
-            let Some(at) = binder.read(by)?.as_column() else {
+        for by in &clause.partition {
+            let Some(at) = binder.bind_expr(by)?.as_column() else {
                 let help = "calculate it in a query below";
-                return Err(mistake(&by.place, "PARTITION BY takes columns here", help));
+                return Err(error_at(&by.location, "PARTITION BY takes columns here", help));
             };
             partition.push(at);
         }
-        let time = binder.read(&of.order[0].by)?;
+        let time = binder.bind_expr(&clause.order[0].expr)?;
         let time = time.as_column().filter(|_| binder.role(&time) == Role::Rowtime);
-        let Some(time) = time.filter(|_| of.order.len() == 1 && !of.order[0].descending) else {
+        let Some(time) = time.filter(|_| clause.order.len() == 1 && !clause.order[0].descending) else {
             let help = "write ORDER BY and the column of the WATERMARK, nothing else";
-            return Err(mistake(&of.order[0].by.place, "a pattern follows event time", help));
+            return Err(error_at(&clause.order[0].expr.location, "a pattern follows event time", help));
         };
-        let names: Vec<&str> = of.pattern.iter().map(|of| of.name.name.as_str()).collect();
-        let known = |name: &Ident| {
+        let names: Vec<&str> = clause.pattern.iter().map(|of| of.name.name.as_str()).collect();
+        let variable_index = |name: &Ident| {
             names.iter().position(|other| *other == name.name).ok_or_else(|| {
                 let help = suggest(&name.name, names.clone(), "variables");
-                mistake(&name.place, format!("unknown variable `{}`", name.name), help)
+                error_at(&name.location, format!("unknown variable `{}`", name.name), help)
             })
         };
         let mut stages = Vec::new();
-        for (at, variable) in of.pattern.iter().enumerate() {
-            check(variable, at + 1 == of.pattern.len(), &names[..at])?;
+        for (at, variable) in clause.pattern.iter().enumerate() {
+            check_variable(variable, at + 1 == clause.pattern.len(), &names[..at])?;
             stages.push(Stage {
                 name: variable.name.name.clone(),
-                times: (variable.least, variable.most),
+                times: (variable.min, variable.max),
                 greedy: !variable.reluctant,
                 condition: None,
             });
         }
-        for (name, condition) in &of.define {
-            let at = known(name)?;
-            let read = reading(condition, &scope, &names, Some(at))?;
-            if read.expression.ty != SqlType::Boolean {
-                let message = format!("expected a condition, found {}", read.expression.ty);
-                return Err(mistake(&condition.place, message, "compare it with something"));
+        for (name, condition) in &clause.define {
+            let at = variable_index(name)?;
+            let bound = bind_match_expr(condition, &scope, &names, Some(at))?;
+            if bound.expression.ty != SqlType::Boolean {
+                let message = format!("expected a condition, found {}", bound.expression.ty);
+                return Err(error_at(&condition.location, message, "compare it with something"));
             }
-            stages[at].condition = Some(read);
+            stages[at].condition = Some(bound);
         }
-        if let SkipTo::First(name) | SkipTo::Last(name) = &of.skip {
-            known(name)?;
+        if let SkipTo::First(name) | SkipTo::Last(name) = &clause.skip {
+            variable_index(name)?;
         }
-        let within = of.within.as_ref().map(|of| {
-            let read = binder.read(of)?;
-            let length = read.as_literal().and_then(Value::as_int);
-            let fits = |ms: &i64| read.ty == SqlType::Interval && (1..=LONGEST_WAIT).contains(ms);
+        let within = clause.within.as_ref().map(|expr| {
+            let bound = binder.bind_expr(expr)?;
+            let length = bound.as_literal().and_then(Value::as_int);
+            let fits = |ms: &i64| bound.ty == SqlType::Interval && (1..=MAX_DELAY_MS).contains(ms);
             length.filter(fits).ok_or_else(|| {
                 let message = "WITHIN takes an interval from 1 ms to 36,525 days";
-                mistake(&of.place, message, "write WITHIN INTERVAL '10' SECOND")
+                error_at(&expr.location, message, "write WITHIN INTERVAL '10' SECOND")
             })
         });
         let mut columns: Vec<Column> =
             partition.iter().map(|at| relation.columns[*at].clone()).collect();
         let mut measures = Vec::new();
-        for (expr, name) in &of.measures {
-            let read = reading(expr, &scope, &names, None)?;
-            let is_time = matches!(&read.taken[..], [Taken { pick: Pick::Time, .. }])
-                && read.expression.as_column().is_some();
+        for (expr, name) in &clause.measures {
+            let bound = bind_match_expr(expr, &scope, &names, None)?;
+            let is_time = matches!(&bound.refs[..], [MatchRef { selector: MatchSelector::Time, .. }])
+                && bound.expression.as_column().is_some();
             let role = if is_time { Role::Rowtime } else { Role::Plain };
-            columns.push(Column::new(&name.name, read.expression.ty).with(role));
-            measures.push(read);
+            columns.push(Column::new(&name.name, bound.expression.ty).with_role(role));
+            measures.push(bound);
         }
-        let skip = of.skip.clone();
+        let skip = clause.skip.clone();
         let within = within.transpose()?;
-        let recognition = Recognition { partition, time, stages, skip, within, measures };
+        let recognition = MatchSpec { partition, time_column: time, stages, skip, within, measures };
         let operator = Operator::Match(recognition.into());
         Ok(Relation { operator, inputs: vec![relation], columns })
     }
 }
 
-/// Refuses what Flink refuses.
-fn check(variable: &Variable, is_last: bool, before: &[&str]) -> Result<(), Mistake> {
-    let (name, times) = (&variable.name, (variable.least, variable.most));
-    let refuse = |message: String, help: &str| Err(mistake(&name.place, message, help));
-    if before.contains(&name.name.as_str()) {
+/// Rejects the pattern variables and quantifiers that Flink rejects.
+fn check_variable(variable: &Variable, is_last: bool, earlier: &[&str]) -> Result<(), SettingsError> {
+    let (name, times) = (&variable.name, (variable.min, variable.max));
+    let refuse = |message: String, help: &str| Err(error_at(&name.location, message, help));
+    if earlier.contains(&name.name.as_str()) {
         let help = "give each variable its own name";
         return refuse(format!("`{}` is in the pattern already", name.name), help);
     }
-    if variable.most.is_some_and(|most| most == 0 || most < variable.least) {
+    if variable.max.is_some_and(|most| most == 0 || most < variable.min) {
         return refuse(
             format!("`{}` takes no rows", name.name),
             "write {1,3} for one to three rows",
         );
     }
-    if variable.most.unwrap_or(variable.least) > MOST_REPEATS {
-        let help = format!("write at most {MOST_REPEATS}, or `+` with a condition on COUNT");
+    if variable.max.unwrap_or(variable.min) > MAX_REPEATS {
+        let help = format!("write at most {MAX_REPEATS}, or `+` with a condition on COUNT");
         return refuse(format!("`{}` is repeated too often", name.name), &help);
     }
     if variable.reluctant && times == (0, Some(1)) {
@@ -121,94 +121,94 @@ fn check(variable: &Variable, is_last: bool, before: &[&str]) -> Result<(), Mist
     Ok(())
 }
 
-/// Reads an expression over the rows of a match. `own` is the variable that it defines, for the
-/// current row; without one it is a measure.
-fn reading(
+/// Binds an expression over the rows of a match. `defining` is the index of the variable that a
+/// `DEFINE` condition belongs to, or `None` for a measure.
+fn bind_match_expr(
     expr: &Expr,
     scope: &Scope,
     names: &[&str],
-    own: Option<usize>,
-) -> Result<Reading, Mistake> {
-    let plain = Binder { scope, outer: None, special: &|_| None };
-    // An expression over one variable, or over all rows.
-    let of_rows = |expr: &Expr| -> Result<(Option<usize>, Expression), Mistake> {
+    defining: Option<usize>,
+) -> Result<MatchExpr, SettingsError> {
+    let plain = Binder { scope, outer: None, hook: &|_| None };
+    // Binds an expression over the rows of one variable, or over all rows.
+    let bind_over_rows = |expr: &Expr| -> Result<(Option<usize>, Expression), SettingsError> {
         let found = Cell::new(None);
-        let special = |expr: &Expr| {
-            let Syntax::Name(parts) = &expr.what else { return None };
+        let hook = |expr: &Expr| {
+            let ExprKind::Name(parts) = &expr.kind else { return None };
             let [variable, column] = &parts[..] else { return None };
             let at = names.iter().position(|name| *name == variable.name)?;
             if found.replace(Some(at)).is_some_and(|other| other != at) {
                 let message = "this value has columns of two variables";
-                return Some(Err(mistake(&expr.place, message, "use one function for each")));
+                return Some(Err(error_at(&expr.location, message, "use one function for each")));
             }
-            let (what, place) = (Syntax::Name(vec![column.clone()]), expr.place.clone());
-            Some(plain.read(&Expr { what, place }))
+            let (kind, location) = (ExprKind::Name(vec![column.clone()]), expr.location.clone());
+            Some(plain.bind_expr(&Expr { kind, location }))
         };
-        let read = Binder { special: &special, ..plain }.read(expr)?;
-        Ok((found.get(), read))
+        let bound = Binder { hook: &hook, ..plain }.bind_expr(expr)?;
+        Ok((found.get(), bound))
     };
-    let taken = RefCell::new(Vec::<Taken>::new());
-    let take = |variable: Option<usize>, pick: Pick, ty: SqlType| {
-        let mut taken = taken.borrow_mut();
-        taken.push(Taken { variable, pick });
+    let refs = RefCell::new(Vec::<MatchRef>::new());
+    let add_ref = |variable: Option<usize>, selector: MatchSelector, ty: SqlType| {
+        let mut taken = refs.borrow_mut();
+        taken.push(MatchRef { variable, selector });
         Expression::column(scope.0.len() + taken.len() - 1, ty)
     };
-    let called = |call: &Function| -> Result<Option<Expression>, Mistake> {
+    let bind_call = |call: &FunctionCall| -> Result<Option<Expression>, SettingsError> {
         let name = call.name.name.to_ascii_uppercase();
         if call.over.is_some() {
-            return Err(mistake(&call.name.place, "OVER cannot stand in a pattern", "remove it"));
+            return Err(error_at(&call.name.location, "OVER cannot stand in a pattern", "remove it"));
         }
         match (name.as_str(), &call.args[..]) {
-            ("MATCH_ROWTIME", []) => Ok(Some(take(None, Pick::Time, SqlType::Timestamp(3)))),
+            ("MATCH_ROWTIME", []) => Ok(Some(add_ref(None, MatchSelector::Time, SqlType::Timestamp(3)))),
             ("PREV" | "NEXT", _) => {
                 let help = "write LAST(A.column, 1) for the row before";
-                Err(mistake(&call.name.place, format!("{name} is not supported"), help))
+                Err(error_at(&call.name.location, format!("{name} is not supported"), help))
             }
-            ("FIRST" | "LAST", [of, back @ ..]) => {
-                let (variable, of) = of_rows(of)?;
-                let offset = |of: &Expr| {
-                    let read = plain.read(of)?;
-                    let rows = read.as_literal().and_then(Value::as_int);
-                    let rows = rows.filter(|_| read.ty == SqlType::Int && back.len() == 1);
+            ("FIRST" | "LAST", [arg, rest @ ..]) => {
+                let (variable, of) = bind_over_rows(arg)?;
+                let offset = |expr: &Expr| {
+                    let bound = plain.bind_expr(expr)?;
+                    let rows = bound.as_literal().and_then(Value::as_int);
+                    let rows = rows.filter(|_| bound.ty == SqlType::Int && rest.len() == 1);
                     rows.and_then(|rows| usize::try_from(rows).ok()).ok_or_else(|| {
                         let message = format!("{name} takes a value and a fixed number of rows");
-                        mistake(&of.place, message, format!("write {name}(A.column, 1)"))
+                        error_at(&expr.location, message, format!("write {name}(A.column, 1)"))
                     })
                 };
-                let (back, ty) = (back.first().map_or(Ok(0), offset)?, of.ty);
-                let pick =
-                    if name == "FIRST" { Pick::First(back, of) } else { Pick::Last(back, of) };
-                Ok(Some(take(variable, pick, ty)))
+                let (row_offset, ty) = (rest.first().map_or(Ok(0), offset)?, of.ty);
+                let selector =
+                    if name == "FIRST" { MatchSelector::First(row_offset, of) } else { MatchSelector::Last(row_offset, of) };
+                Ok(Some(add_ref(variable, selector, ty)))
             }
             _ => {
                 let Some(found) = Aggregate::find(&name).filter(|(of, ..)| !of.is_ranking()) else {
                     return Ok(None);
                 };
                 let variable = Cell::new(None);
-                let special = |expr: &Expr| {
-                    let read = of_rows(expr);
+                let hook = |expr: &Expr| {
+                    let read = bind_over_rows(expr);
                     Some(read.map(|(of, read)| {
                         variable.set(variable.get().or(of));
                         read
                     }))
                 };
-                let call = aggregate(call, found, &Binder { special: &special, ..plain })?;
+                let call = bind_aggregate(call, found, &Binder { hook: &hook, ..plain })?;
                 let ty = call.ty;
-                Ok(Some(take(variable.get(), Pick::Aggregate(call), ty)))
+                Ok(Some(add_ref(variable.get(), MatchSelector::Aggregate(call), ty)))
             }
         }
     };
-    let special = |expr: &Expr| match &expr.what {
-        Syntax::Call(call) => called(call).transpose(),
-        Syntax::Name(_) => Some(of_rows(expr).map(|(variable, of)| match own {
-            Some(_) if variable.is_none() || variable == own => of,
+    let hook = |expr: &Expr| match &expr.kind {
+        ExprKind::Call(call) => bind_call(call).transpose(),
+        ExprKind::Name(_) => Some(bind_over_rows(expr).map(|(variable, of)| match defining {
+            Some(_) if variable.is_none() || variable == defining => of,
             _ => {
                 let ty = of.ty;
-                take(variable, Pick::Last(0, of), ty)
+                add_ref(variable, MatchSelector::Last(0, of), ty)
             }
         })),
         _ => None,
     };
-    let expression = Binder { special: &special, ..plain }.read(expr)?;
-    Ok(Reading { expression, taken: taken.into_inner() })
+    let expression = Binder { hook: &hook, ..plain }.bind_expr(expr)?;
+    Ok(MatchExpr { expression, refs: refs.into_inner() })
 }

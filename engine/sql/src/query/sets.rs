@@ -1,76 +1,76 @@
 //! `UNION`, `INTERSECT` and `EXCEPT`.
 
 use stormglass_engine::api::value::Value;
-use stormglass_sim::settings::Mistake;
+use stormglass_sim::settings::SettingsError;
 
-use super::{Nested, Planner, comparable, join};
-use crate::aggregate::{Aggregate, Call};
+use super::{Subquery, Planner, check_comparable, join_subquery};
+use crate::aggregate::{Aggregate, AggregateCall};
 use crate::expression::{Expression, Node, Operation};
 use crate::functions;
 use crate::relation::{Column, JoinType, Operator, Relation, Role, Step};
-use crate::syntax::{Body, Place, SetOperator, mistake};
+use crate::syntax::{QueryBody, TextRange, SetOperator, error_at};
 use crate::types::SqlType;
 
 impl Planner<'_> {
-    /// Plans what stands in place of a plain `SELECT`.
-    pub(super) fn set(&self, body: &Body) -> Result<Relation, Mistake> {
+    /// Plans a query body without `ORDER BY` or correlation.
+    pub(super) fn plan_body(&self, body: &QueryBody) -> Result<Relation, SettingsError> {
         match body {
-            Body::Select(select) => {
-                let nested = self.select(select, &[], None)?;
-                Ok(nested.relation.first(nested.width))
+            QueryBody::Select(select) => {
+                let nested = self.plan_select(select, &[], None)?;
+                Ok(nested.relation.truncate(nested.width))
             }
-            Body::Query(query) => self.query(query),
-            Body::Values(rows) => self.values(rows),
-            Body::Set { operator, all, sides, place } => {
-                combined((self.set(&sides[0])?, self.set(&sides[1])?), (*operator, *all), place)
+            QueryBody::Query(query) => self.plan_query(query),
+            QueryBody::Values(rows) => self.plan_values(rows),
+            QueryBody::Set { operator, all, sides, location: place } => {
+                plan_set_operation((self.plan_body(&sides[0])?, self.plan_body(&sides[1])?), (*operator, *all), place)
             }
         }
     }
 }
 
-fn combined(
+fn plan_set_operation(
     (left, right): (Relation, Relation),
     (operator, all): (SetOperator, bool),
-    place: &Place,
-) -> Result<Relation, Mistake> {
+    location: &TextRange,
+) -> Result<Relation, SettingsError> {
     if left.width() != right.width() {
         let message = format!("one side has {} columns, the other {}", left.width(), right.width());
-        return Err(mistake(place, message, "select the same columns on both sides"));
+        return Err(error_at(location, message, "select the same columns on both sides"));
     }
-    let is_clock = |column: &Column| column.role == Role::Proctime;
-    let clocks = |side: &Relation| side.columns.iter().map(is_clock).collect::<Vec<_>>();
-    if (operator, all) != (SetOperator::Union, true) || clocks(&left) != clocks(&right) {
-        comparable(&left, place).and(comparable(&right, place))?;
+    let is_proctime = |column: &Column| column.role == Role::Proctime;
+    let proctimes = |side: &Relation| side.columns.iter().map(is_proctime).collect::<Vec<_>>();
+    if (operator, all) != (SetOperator::Union, true) || proctimes(&left) != proctimes(&right) {
+        check_comparable(&left, location).and(check_comparable(&right, location))?;
     }
     let pairs = left.columns.iter().zip(&right.columns);
     let types = pairs.map(|(a, b)| {
-        a.ty.common(b.ty).ok_or_else(|| {
+        a.ty.common_type(b.ty).ok_or_else(|| {
             let message = format!("`{}` is {} here and {} there", a.name, a.ty, b.ty);
-            mistake(place, message, "use CAST(... AS ...)")
+            error_at(location, message, "use CAST(... AS ...)")
         })
     });
     let types = types.collect::<Result<Vec<_>, _>>()?;
-    let (left, right) = (typed(left, &types), typed(right, &types));
+    let (left, right) = (cast_columns(left, &types), cast_columns(right, &types));
     Ok(match (operator, all) {
         (SetOperator::Union, true) => union(left, right),
         (SetOperator::Union, false) => union(left, right).distinct(),
-        (SetOperator::Intersect, false) => matched(left, right, JoinType::Semi).distinct(),
-        (SetOperator::Except, false) => matched(left, right, JoinType::Anti).distinct(),
-        (operator, true) => counted(left, right, operator == SetOperator::Intersect),
+        (SetOperator::Intersect, false) => join_on_all_columns(left, right, JoinType::Semi).distinct(),
+        (SetOperator::Except, false) => join_on_all_columns(left, right, JoinType::Anti).distinct(),
+        (operator, true) => plan_multiset(left, right, operator == SetOperator::Intersect),
     })
 }
 
-/// The same with columns of these types.
-fn typed(relation: Relation, types: &[SqlType]) -> Relation {
+/// Casts the columns of a relation to `types`.
+fn cast_columns(relation: Relation, types: &[SqlType]) -> Relation {
     if relation.columns.iter().zip(types).all(|(column, ty)| column.ty == *ty) {
         return relation;
     }
     let mut columns = relation.columns.clone();
-    let all = columns.iter_mut().zip(types).enumerate().map(|(at, (column, ty))| {
+    let exprs = columns.iter_mut().zip(types).enumerate().map(|(at, (column, ty))| {
         let before = std::mem::replace(&mut column.ty, *ty);
         Expression::column(at, before).cast(*ty)
     });
-    let all = all.collect();
+    let all = exprs.collect();
     relation.step(Step::Project(all), columns)
 }
 
@@ -84,39 +84,39 @@ fn union(left: Relation, right: Relation) -> Relation {
     Relation { operator: Operator::Union, inputs: vec![left, right], columns }
 }
 
-/// Left rows that are on the right, or are not.
-fn matched(left: Relation, right: Relation, how: JoinType) -> Relation {
+/// Semi- or anti-joins two relations on all columns, treating nulls as equal.
+fn join_on_all_columns(left: Relation, right: Relation, join_type: JoinType) -> Relation {
     let is_same = |(at, column): (usize, &Column)| {
         let outer = Expression::new(Node::Outer(at), column.ty);
         let both = vec![outer, Expression::column(at, column.ty)];
-        Expression::test(Operation::Not, vec![Expression::test(Operation::IsDistinct, both)])
+        Expression::predicate(Operation::Not, vec![Expression::predicate(Operation::IsDistinct, both)])
     };
     let on = right.columns.iter().enumerate().map(is_same).collect();
-    join(left, Nested { on, ..Nested::alone(right) }, how)
+    join_subquery(left, Subquery { on, ..Subquery::uncorrelated(right) }, join_type)
 }
 
-/// The rows of a relation, or this row if it has none.
-pub(super) fn or_else(relation: Relation, row: Vec<Value>) -> Relation {
+/// Returns the rows of a relation, or `row` if the relation is empty.
+pub(super) fn with_default_row(relation: Relation, row: Vec<Value>) -> Relation {
     let (operator, columns) = (Operator::Values([row].into()), relation.columns.clone());
     let other = Relation { operator, inputs: Vec::new(), columns };
-    let other = join(other, Nested::alone(relation.clone()), JoinType::Anti);
+    let other = join_subquery(other, Subquery::uncorrelated(relation.clone()), JoinType::Anti);
     union(relation, other)
 }
 
-/// `INTERSECT ALL` and `EXCEPT ALL`: each row as often as both sides have it, or as the left side
-/// has it more often.
-fn counted(left: Relation, right: Relation, intersects: bool) -> Relation {
+/// Plans `INTERSECT ALL` or `EXCEPT ALL`. Each row is repeated `min(left, right)` or `left - right`
+/// times, by its counts on the two sides.
+fn plan_multiset(left: Relation, right: Relation, intersects: bool) -> Relation {
     let width = left.width();
     let columns = left.columns.clone();
     let mark = |of: i64| Expression::literal(of, SqlType::BigInt);
-    let sum = |at: usize| Call {
+    let sum = |at: usize| AggregateCall {
         function: Aggregate::Sum,
-        of: vec![Expression::column(at, SqlType::BigInt)],
+        args: vec![Expression::column(at, SqlType::BigInt)],
         distinct: false,
         filter: None,
         ty: SqlType::BigInt,
     };
-    let (both, calls) = match intersects {
+    let (merged, calls) = match intersects {
         true => {
             let left = left.extend(vec![mark(1), mark(0)]);
             let right = right.extend(vec![mark(0), mark(1)]);
@@ -138,6 +138,6 @@ fn counted(left: Relation, right: Relation, intersects: bool) -> Relation {
     let mut counts = columns.clone();
     counts.extend(calls.iter().map(|call| Column::new("", call.ty)));
     let operator = Operator::Group { keys: (0..width).collect(), calls };
-    let groups = Relation { operator, inputs: vec![both], columns: counts.clone() };
-    groups.step(Step::Repeat(times), counts).first(width)
+    let groups = Relation { operator, inputs: vec![merged], columns: counts.clone() };
+    groups.step(Step::Repeat(times), counts).truncate(width)
 }

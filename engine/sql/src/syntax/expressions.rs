@@ -1,70 +1,70 @@
-//! Reads expressions.
+//! Parser for expressions.
 
-use stormglass_sim::settings::Mistake;
+use stormglass_sim::settings::SettingsError;
 
 use super::tokens::{Parser, Token};
-use super::{Expr, Function, Ident, Over, Place, SortKey, Syntax, mistake};
+use super::{Expr, FunctionCall, Ident, Over, TextRange, SortKey, ExprKind, error_at};
 use crate::types::{Arithmetic, SqlType};
 
-type Read<T> = Result<T, Mistake>;
+type ParseResult<T> = Result<T, SettingsError>;
 
-/// The types that can be declared.
-const TYPES: &str = "types are BOOLEAN, TINYINT, SMALLINT, INT, BIGINT, FLOAT, DOUBLE, \
+/// Help text that lists the supported types.
+const TYPES_HELP: &str = "types are BOOLEAN, TINYINT, SMALLINT, INT, BIGINT, FLOAT, DOUBLE, \
                      DECIMAL(10, 2), CHAR(5), VARCHAR(5), STRING, DATE, TIME, TIMESTAMP(3) and \
                      TIMESTAMP_LTZ(3)";
 
-/// Functions whose names have another meaning elsewhere.
-const CALLS: [&str; 3] = ["LEFT", "RIGHT", "CAST"];
+/// Function names that are also reserved words.
+const RESERVED_FUNCTIONS: [&str; 3] = ["LEFT", "RIGHT", "CAST"];
 
-fn call(name: &str, place: &Place, args: Vec<Expr>) -> Syntax {
-    let name = Ident { name: name.to_string(), place: place.clone() };
-    Syntax::Call(Box::new(Function { name, args, distinct: false, filter: None, over: None }))
+fn plain_call(name: &str, location: &TextRange, args: Vec<Expr>) -> ExprKind {
+    let name = Ident { name: name.to_string(), location: location.clone() };
+    ExprKind::Call(Box::new(FunctionCall { name, args, distinct: false, filter: None, over: None }))
 }
 
 impl Parser<'_> {
-    fn made(&self, start: usize, what: Syntax) -> Expr {
-        Expr { what, place: self.since(start) }
+    fn finish_expr(&self, start: usize, kind: ExprKind) -> Expr {
+        Expr { kind, location: self.range_from(start) }
     }
 
-    /// Any expression.
-    pub(super) fn expr(&mut self) -> Read<Expr> {
+    /// Parses an expression.
+    pub(super) fn expr(&mut self) -> ParseResult<Expr> {
         self.nested(|parser| {
-            let start = parser.place().start;
-            let mut left = parser.all_of()?;
-            while parser.word("OR") {
-                let right = parser.all_of()?;
-                left = parser.made(start, Syntax::Or(Box::new([left, right])));
+            let start = parser.location().start;
+            let mut left = parser.and_expr()?;
+            while parser.eat_keyword("OR") {
+                let right = parser.and_expr()?;
+                left = parser.finish_expr(start, ExprKind::Or(Box::new([left, right])));
             }
             Ok(left)
         })
     }
 
-    fn all_of(&mut self) -> Read<Expr> {
-        let start = self.place().start;
-        let mut left = self.condition()?;
-        while self.word("AND") {
-            let right = self.condition()?;
-            left = self.made(start, Syntax::And(Box::new([left, right])));
+    fn and_expr(&mut self) -> ParseResult<Expr> {
+        let start = self.location().start;
+        let mut left = self.not_expr()?;
+        while self.eat_keyword("AND") {
+            let right = self.not_expr()?;
+            left = self.finish_expr(start, ExprKind::And(Box::new([left, right])));
         }
         Ok(left)
     }
 
-    fn condition(&mut self) -> Read<Expr> {
-        let start = self.place().start;
-        if self.word("NOT") {
-            let of = self.nested(Self::condition)?;
-            return Ok(self.made(start, Syntax::Not(Box::new(of))));
+    fn not_expr(&mut self) -> ParseResult<Expr> {
+        let start = self.location().start;
+        if self.eat_keyword("NOT") {
+            let operand = self.nested(Self::not_expr)?;
+            return Ok(self.finish_expr(start, ExprKind::Not(Box::new(operand))));
         }
         let mut left = self.sum()?;
-        while let Some(what) = self.comparison(&left)? {
-            left = self.made(start, what);
+        while let Some(kind) = self.comparison(&left)? {
+            left = self.finish_expr(start, kind);
         }
         Ok(left)
     }
 
-    /// What is said of a value, if anything is.
-    fn comparison(&mut self, left: &Expr) -> Read<Option<Syntax>> {
-        let signs = [
+    /// Parses the comparison or predicate that follows `left`, if there is one.
+    fn comparison(&mut self, left: &Expr) -> ParseResult<Option<ExprKind>> {
+        let operators = [
             ("=", [false, true, false]),
             ("<>", [true, false, true]),
             ("!=", [true, false, true]),
@@ -73,403 +73,403 @@ impl Parser<'_> {
             ("<", [true, false, false]),
             (">", [false, false, true]),
         ];
-        let place = self.since(left.place.start);
-        let negated = |what: Syntax, negated: bool| match negated {
-            true => Syntax::Not(Box::new(Expr { what, place: place.clone() })),
-            false => what,
+        let location = self.range_from(left.location.start);
+        let negated = |kind: ExprKind, negated: bool| match negated {
+            true => ExprKind::Not(Box::new(Expr { kind, location: location.clone() })),
+            false => kind,
         };
-        if let Some((_, orders)) = signs.iter().find(|(sign, _)| self.sign(sign)) {
-            return Ok(Some(Syntax::Compare(*orders, Box::new([left.clone(), self.sum()?]))));
+        if let Some((_, orders)) = operators.iter().find(|(sign, _)| self.eat_symbol(sign)) {
+            return Ok(Some(ExprKind::Compare(*orders, Box::new([left.clone(), self.sum()?]))));
         }
-        if self.word("IS") {
-            let not = self.word("NOT");
-            let of = || Box::new(left.clone());
-            let what = if self.word("NULL") || self.word("UNKNOWN") {
-                Syntax::IsNull(of())
-            } else if self.word("TRUE") {
-                Syntax::Is(true, of())
-            } else if self.word("FALSE") {
-                Syntax::Is(false, of())
-            } else if self.word("DISTINCT FROM") {
-                Syntax::IsDistinct(Box::new([left.clone(), self.sum()?]))
+        if self.eat_keyword("IS") {
+            let not = self.eat_keyword("NOT");
+            let operand = || Box::new(left.clone());
+            let kind = if self.eat_keyword("NULL") || self.eat_keyword("UNKNOWN") {
+                ExprKind::IsNull(operand())
+            } else if self.eat_keyword("TRUE") {
+                ExprKind::Is(true, operand())
+            } else if self.eat_keyword("FALSE") {
+                ExprKind::Is(false, operand())
+            } else if self.eat_keyword("DISTINCT FROM") {
+                ExprKind::IsDistinct(Box::new([left.clone(), self.sum()?]))
             } else {
                 return self.expected("NULL, TRUE, FALSE or DISTINCT FROM");
             };
-            return Ok(Some(negated(what, not)));
+            return Ok(Some(negated(kind, not)));
         }
         let not = ["BETWEEN", "IN", "LIKE", "SIMILAR"].iter().any(|of| {
             let negated = format!("NOT {of}");
-            self.is(&negated)
-        }) && self.word("NOT");
-        let what = if self.word("BETWEEN") {
-            let _ = self.word("ASYMMETRIC");
+            self.at_keyword(&negated)
+        }) && self.eat_keyword("NOT");
+        let kind = if self.eat_keyword("BETWEEN") {
+            let _ = self.eat_keyword("ASYMMETRIC");
             let low = self.sum()?;
-            self.expect_word("AND")?;
-            Syntax::Between(Box::new([left.clone(), low, self.sum()?]))
-        } else if self.word("IN") {
-            self.expect_sign("(")?;
-            let what = if self.is_query() {
-                Syntax::InQuery(Box::new(left.clone()), Box::new(self.query()?))
+            self.expect_keyword("AND")?;
+            ExprKind::Between(Box::new([left.clone(), low, self.sum()?]))
+        } else if self.eat_keyword("IN") {
+            self.expect_symbol("(")?;
+            let what = if self.at_query() {
+                ExprKind::InQuery(Box::new(left.clone()), Box::new(self.query()?))
             } else {
-                Syntax::In(Box::new(left.clone()), self.list(Self::expr)?)
+                ExprKind::In(Box::new(left.clone()), self.list(Self::expr)?)
             };
-            self.expect_sign(")")?;
+            self.expect_symbol(")")?;
             what
-        } else if self.word("LIKE") {
-            let mut all = vec![left.clone(), self.sum()?];
-            if self.word("ESCAPE") {
-                all.push(self.sum()?);
+        } else if self.eat_keyword("LIKE") {
+            let mut operands = vec![left.clone(), self.sum()?];
+            if self.eat_keyword("ESCAPE") {
+                operands.push(self.sum()?);
             }
-            Syntax::Like(all)
-        } else if self.is("SIMILAR") {
+            ExprKind::Like(operands)
+        } else if self.at_keyword("SIMILAR") {
             let help = "use LIKE or REGEXP(text, pattern)";
-            return Err(mistake(&self.place(), "SIMILAR TO is not supported", help));
+            return Err(error_at(&self.location(), "SIMILAR TO is not supported", help));
         } else {
             return Ok(None);
         };
-        Ok(Some(negated(what, not)))
+        Ok(Some(negated(kind, not)))
     }
 
-    fn sum(&mut self) -> Read<Expr> {
-        let start = self.place().start;
+    fn sum(&mut self) -> ParseResult<Expr> {
+        let start = self.location().start;
         let mut left = self.product()?;
         loop {
-            let place = self.place();
-            let what = if self.sign("+") {
-                Syntax::Arithmetic(Arithmetic::Plus, Box::new([left, self.product()?]))
-            } else if self.sign("-") {
-                Syntax::Arithmetic(Arithmetic::Minus, Box::new([left, self.product()?]))
-            } else if self.sign("||") {
-                call("CONCAT", &place, vec![left, self.product()?])
+            let location = self.location();
+            let kind = if self.eat_symbol("+") {
+                ExprKind::Arithmetic(Arithmetic::Plus, Box::new([left, self.product()?]))
+            } else if self.eat_symbol("-") {
+                ExprKind::Arithmetic(Arithmetic::Minus, Box::new([left, self.product()?]))
+            } else if self.eat_symbol("||") {
+                plain_call("CONCAT", &location, vec![left, self.product()?])
             } else {
                 return Ok(left);
             };
-            left = self.made(start, what);
+            left = self.finish_expr(start, kind);
         }
     }
 
-    fn product(&mut self) -> Read<Expr> {
-        let start = self.place().start;
-        let mut left = self.signed()?;
+    fn product(&mut self) -> ParseResult<Expr> {
+        let start = self.location().start;
+        let mut left = self.unary()?;
         loop {
-            let op = if self.sign("*") {
+            let op = if self.eat_symbol("*") {
                 Arithmetic::Times
-            } else if self.sign("/") {
+            } else if self.eat_symbol("/") {
                 Arithmetic::Divide
-            } else if self.sign("%") {
+            } else if self.eat_symbol("%") {
                 Arithmetic::Remainder
             } else {
                 return Ok(left);
             };
-            let right = self.signed()?;
-            left = self.made(start, Syntax::Arithmetic(op, Box::new([left, right])));
+            let right = self.unary()?;
+            left = self.finish_expr(start, ExprKind::Arithmetic(op, Box::new([left, right])));
         }
     }
 
-    fn signed(&mut self) -> Read<Expr> {
-        let start = self.place().start;
-        if self.sign("-") {
-            let of = self.nested(Self::signed)?;
-            return Ok(self.made(start, Syntax::Negative(Box::new(of))));
+    fn unary(&mut self) -> ParseResult<Expr> {
+        let start = self.location().start;
+        if self.eat_symbol("-") {
+            let operand = self.nested(Self::unary)?;
+            return Ok(self.finish_expr(start, ExprKind::Negative(Box::new(operand))));
         }
-        let _ = self.sign("+");
-        self.value()
+        let _ = self.eat_symbol("+");
+        self.primary()
     }
 
-    fn value(&mut self) -> Read<Expr> {
-        let place = self.place();
-        let what = match self.peek().clone() {
+    fn primary(&mut self) -> ParseResult<Expr> {
+        let location = self.location();
+        let kind = match self.peek().clone() {
             Token::Number(number) => {
                 self.next();
-                Syntax::Number(number)
+                ExprKind::Number(number)
             }
             Token::Text(text) => {
                 self.next();
-                Syntax::Text(text)
+                ExprKind::Text(text)
             }
-            Token::Sign("(") => {
+            Token::Symbol("(") => {
                 self.next();
-                let what = match self.is_query() {
-                    true => Syntax::Query(Box::new(self.query()?)),
-                    false => self.expr()?.what,
+                let what = match self.at_query() {
+                    true => ExprKind::Query(Box::new(self.query()?)),
+                    false => self.expr()?.kind,
                 };
-                if self.is_sign(",") {
+                if self.at_symbol(",") {
                     let help = "compare the columns one by one";
-                    return Err(mistake(&self.place(), "rows of values are not supported", help));
+                    return Err(error_at(&self.location(), "rows of values are not supported", help));
                 }
-                self.expect_sign(")")?;
+                self.expect_symbol(")")?;
                 what
             }
-            Token::Word(_) | Token::Quoted(_) => self.worded()?,
+            Token::Word(_) | Token::Quoted(_) => self.keyword_or_name()?,
             _ => return self.expected("an expression"),
         };
-        Ok(self.made(place.start, what))
+        Ok(self.finish_expr(location.start, kind))
     }
 
-    /// A value that begins with a word.
-    fn worded(&mut self) -> Read<Syntax> {
-        if self.word("NULL") {
-            return Ok(Syntax::Null);
+    /// Parses a primary expression that begins with a keyword or identifier.
+    fn keyword_or_name(&mut self) -> ParseResult<ExprKind> {
+        if self.eat_keyword("NULL") {
+            return Ok(ExprKind::Null);
         }
-        if !matches!(self.second(), Token::Sign("(" | ".")) {
-            if self.word("TRUE") {
-                return Ok(Syntax::Bool(true));
+        if !matches!(self.peek_second(), Token::Symbol("(" | ".")) {
+            if self.eat_keyword("TRUE") {
+                return Ok(ExprKind::Bool(true));
             }
-            if self.word("FALSE") {
-                return Ok(Syntax::Bool(false));
+            if self.eat_keyword("FALSE") {
+                return Ok(ExprKind::Bool(false));
             }
         }
-        if self.word("CASE") {
+        if self.eat_keyword("CASE") {
             return self.case();
         }
-        if self.is("EXISTS") {
+        if self.at_keyword("EXISTS") {
             self.next();
-            self.expect_sign("(")?;
+            self.expect_symbol("(")?;
             let query = self.query()?;
-            self.expect_sign(")")?;
-            return Ok(Syntax::Exists(Box::new(query)));
+            self.expect_symbol(")")?;
+            return Ok(ExprKind::Exists(Box::new(query)));
         }
-        if let Token::Text(text) = self.second().clone() {
+        if let Token::Text(text) = self.peek_second().clone() {
             let digits = text.trim().split_once('.').map_or(0, |(_, rest)| rest.len().min(9) as u8);
             for (word, ty) in [
                 ("DATE", SqlType::Date),
                 ("TIME", SqlType::Time(digits)),
                 ("TIMESTAMP", SqlType::Timestamp(digits)),
             ] {
-                if self.word(word) {
+                if self.eat_keyword(word) {
                     self.next();
-                    return Ok(Syntax::Typed(ty, text));
+                    return Ok(ExprKind::Typed(ty, text));
                 }
             }
-            if self.word("INTERVAL") {
+            if self.eat_keyword("INTERVAL") {
                 return self.interval();
             }
         }
-        if self.is("INTERVAL") && matches!(self.second(), Token::Number(_)) {
+        if self.at_keyword("INTERVAL") && matches!(self.peek_second(), Token::Number(_)) {
             self.next();
             return self.interval();
         }
-        if matches!(self.second(), Token::Sign("(")) {
-            let place = self.place();
-            let name = match CALLS.iter().find(|name| self.is(name)) {
-                Some(name) => Ident { name: name.to_string(), place: self.next().1 },
-                None => self.name()?,
+        if matches!(self.peek_second(), Token::Symbol("(")) {
+            let location = self.location();
+            let name = match RESERVED_FUNCTIONS.iter().find(|name| self.at_keyword(name)) {
+                Some(name) => Ident { name: name.to_string(), location: self.next().1 },
+                None => self.expect_ident()?,
             };
             self.next();
-            return self.call(name, place);
+            return self.call(name, location);
         }
-        let mut parts = vec![self.name()?];
-        while self.sign(".") {
-            parts.push(self.name()?);
+        let mut parts = vec![self.expect_ident()?];
+        while self.eat_symbol(".") {
+            parts.push(self.expect_ident()?);
         }
-        Ok(Syntax::Name(parts))
+        Ok(ExprKind::Name(parts))
     }
 
-    fn interval(&mut self) -> Read<Syntax> {
+    fn interval(&mut self) -> ParseResult<ExprKind> {
         let (Token::Text(number) | Token::Number(number), _) = self.next() else {
             return self.expected("a number");
         };
-        let unit = self.name()?;
-        if self.is("TO") {
+        let unit = self.expect_ident()?;
+        if self.at_keyword("TO") {
             let help = "write one unit, such as INTERVAL '90' SECOND";
-            return Err(mistake(&self.place(), "an interval has one unit here", help));
+            return Err(error_at(&self.location(), "an interval has one unit here", help));
         }
-        // The number of digits makes no difference.
-        if self.sign("(") {
+        // The precision of the unit is ignored.
+        if self.eat_symbol("(") {
             if !matches!(self.peek(), Token::Number(_)) {
                 return self.expected("a number of digits");
             }
             self.next();
-            self.expect_sign(")")?;
+            self.expect_symbol(")")?;
         }
-        Ok(Syntax::Interval(number.trim().to_string(), unit))
+        Ok(ExprKind::Interval(number.trim().to_string(), unit))
     }
 
-    fn case(&mut self) -> Read<Syntax> {
-        let operand = if self.is("WHEN") { None } else { Some(Box::new(self.expr()?)) };
+    fn case(&mut self) -> ParseResult<ExprKind> {
+        let operand = if self.at_keyword("WHEN") { None } else { Some(Box::new(self.expr()?)) };
         let mut when = Vec::new();
-        while self.word("WHEN") {
+        while self.eat_keyword("WHEN") {
             let condition = self.expr()?;
-            self.expect_word("THEN")?;
+            self.expect_keyword("THEN")?;
             when.push((condition, self.expr()?));
         }
         if when.is_empty() {
             return self.expected("WHEN");
         }
-        let other = if self.word("ELSE") { Some(Box::new(self.expr()?)) } else { None };
-        self.expect_word("END")?;
-        Ok(Syntax::Case { operand, when, other })
+        let otherwise = if self.eat_keyword("ELSE") { Some(Box::new(self.expr()?)) } else { None };
+        self.expect_keyword("END")?;
+        Ok(ExprKind::Case { operand, when, otherwise })
     }
 
-    /// A type, such as `DECIMAL(10, 2)`.
-    pub(super) fn ty(&mut self) -> Read<SqlType> {
-        let start = self.place().start;
+    /// Parses a type, such as `DECIMAL(10, 2)`.
+    pub(super) fn data_type(&mut self) -> ParseResult<SqlType> {
+        let start = self.location().start;
         let Token::Word(word) = self.peek() else { return self.expected("a type") };
-        let mut written = word.to_ascii_uppercase();
+        let mut type_text = word.to_ascii_uppercase();
         self.next();
-        if self.word("PRECISION") {
-            written += " PRECISION";
+        if self.eat_keyword("PRECISION") {
+            type_text += " PRECISION";
         }
-        if self.sign("(") {
+        if self.eat_symbol("(") {
             let numbers = self.list(|parser| match parser.next() {
                 (Token::Number(number), _) => Ok(number),
-                (_, place) => Err(mistake(&place, "expected a number", TYPES)),
+                (_, place) => Err(error_at(&place, "expected a number", TYPES_HELP)),
             })?;
-            self.expect_sign(")")?;
-            written += &format!("({})", numbers.join(","));
+            self.expect_symbol(")")?;
+            type_text += &format!("({})", numbers.join(","));
         }
-        let name = written.split('(').next().unwrap_or_default();
-        if name == "TIMESTAMP" && self.word("WITH LOCAL TIME ZONE") {
-            written = written.replacen("TIMESTAMP", "TIMESTAMP_LTZ", 1);
+        let name = type_text.split('(').next().unwrap_or_default();
+        if name == "TIMESTAMP" && self.eat_keyword("WITH LOCAL TIME ZONE") {
+            type_text = type_text.replacen("TIMESTAMP", "TIMESTAMP_LTZ", 1);
         } else if matches!(name, "TIMESTAMP" | "TIME") {
-            self.word("WITHOUT TIME ZONE");
+            self.eat_keyword("WITHOUT TIME ZONE");
         }
-        let found = SqlType::parse(&written).filter(|_| !self.is_sign("<"));
+        let found = SqlType::parse(&type_text).filter(|_| !self.at_symbol("<"));
         found.ok_or_else(|| {
-            mistake(&self.since(start), format!("the type {written} is not supported"), TYPES)
+            error_at(&self.range_from(start), format!("the type {type_text} is not supported"), TYPES_HELP)
         })
     }
 
-    /// The rest of a call, behind its `(`.
-    fn call(&mut self, name: Ident, place: Place) -> Read<Syntax> {
+    /// Parses the rest of a call after its `(`.
+    fn call(&mut self, name: Ident, location: TextRange) -> ParseResult<ExprKind> {
         let upper = name.name.to_ascii_uppercase();
         match upper.as_str() {
             "CAST" | "TRY_CAST" => {
-                let of = Box::new(self.expr()?);
-                self.expect_word("AS")?;
-                let to = self.ty()?;
-                self.expect_sign(")")?;
-                return Ok(Syntax::Cast { of, to, tries: upper == "TRY_CAST" });
+                let operand = Box::new(self.expr()?);
+                self.expect_keyword("AS")?;
+                let to = self.data_type()?;
+                self.expect_symbol(")")?;
+                return Ok(ExprKind::Cast { operand, to, is_try: upper == "TRY_CAST" });
             }
             "EXTRACT" => {
-                let unit = self.name()?;
-                self.expect_word("FROM")?;
-                let of = self.expr()?;
-                self.expect_sign(")")?;
+                let unit = self.expect_ident()?;
+                self.expect_keyword("FROM")?;
+                let operand = self.expr()?;
+                self.expect_symbol(")")?;
                 let function = match unit.name.to_ascii_uppercase().as_str() {
                     "DAY" => "DAYOFMONTH".to_string(),
                     "DOY" => "DAYOFYEAR".to_string(),
                     "DOW" => "DAYOFWEEK".to_string(),
                     other => other.to_string(),
                 };
-                return Ok(call(&function, &unit.place, vec![of]));
+                return Ok(plain_call(&function, &unit.location, vec![operand]));
             }
             "POSITION" => {
-                let what = self.sum()?;
-                self.expect_word("IN")?;
-                let of = self.expr()?;
-                self.expect_sign(")")?;
-                return Ok(call(&upper, &place, vec![what, of]));
+                let needle = self.sum()?;
+                self.expect_keyword("IN")?;
+                let haystack = self.expr()?;
+                self.expect_symbol(")")?;
+                return Ok(plain_call(&upper, &location, vec![needle, haystack]));
             }
             "TRIM" => {
                 let sides = [("LEADING", "LTRIM"), ("TRAILING", "RTRIM"), ("BOTH", "BTRIM")];
-                let side = sides.iter().find(|(side, _)| self.word(side));
+                let side = sides.iter().find(|(side, _)| self.eat_keyword(side));
                 let name = side.map_or("BTRIM", |(_, name)| name);
                 let mut args = Vec::new();
-                if !self.word("FROM") {
+                if !self.eat_keyword("FROM") {
                     args.push(self.expr()?);
-                    if self.word("FROM") {
+                    if self.eat_keyword("FROM") {
                         args.insert(0, self.expr()?);
                     }
                 } else {
                     args.push(self.expr()?);
                 }
-                self.expect_sign(")")?;
-                return Ok(call(name, &place, args));
+                self.expect_symbol(")")?;
+                return Ok(plain_call(name, &location, args));
             }
             _ => {}
         }
         let mut function =
-            Function { name, args: Vec::new(), distinct: false, filter: None, over: None };
-        if upper == "COUNT" && self.sign("*") {
-            self.expect_sign(")")?;
-        } else if !self.sign(")") {
-            function.distinct = !self.word("ALL") && self.word("DISTINCT");
+            FunctionCall { name, args: Vec::new(), distinct: false, filter: None, over: None };
+        if upper == "COUNT" && self.eat_symbol("*") {
+            self.expect_symbol(")")?;
+        } else if !self.eat_symbol(")") {
+            function.distinct = !self.eat_keyword("ALL") && self.eat_keyword("DISTINCT");
             function.args.push(self.expr()?);
             let words: &[&str] = match upper.as_str() {
                 "SUBSTRING" | "SUBSTR" => &["FROM", "FOR"],
                 "FLOOR" | "CEIL" | "CEILING" => &["TO"],
                 _ => &[],
             };
-            while self.sign(",")
-                || words.get(function.args.len() - 1).is_some_and(|word| self.word(word))
+            while self.eat_symbol(",")
+                || words.get(function.args.len() - 1).is_some_and(|word| self.eat_keyword(word))
             {
                 function.args.push(self.expr()?);
             }
-            if self.is("ORDER") || self.is("ON") {
+            if self.at_keyword("ORDER") || self.at_keyword("ON") {
                 let message = format!("{upper} takes only values");
-                return Err(mistake(&self.place(), message, "remove what follows them"));
+                return Err(error_at(&self.location(), message, "remove what follows them"));
             }
-            self.expect_sign(")")?;
+            self.expect_symbol(")")?;
         }
-        if self.is("WITHIN GROUP") {
+        if self.at_keyword("WITHIN GROUP") {
             let help = "sort in a query below it";
-            return Err(mistake(&self.place(), "WITHIN GROUP is not supported", help));
+            return Err(error_at(&self.location(), "WITHIN GROUP is not supported", help));
         }
-        if self.is("FILTER") && matches!(self.second(), Token::Sign("(")) {
+        if self.at_keyword("FILTER") && matches!(self.peek_second(), Token::Symbol("(")) {
             self.next();
             self.next();
-            self.expect_word("WHERE")?;
+            self.expect_keyword("WHERE")?;
             function.filter = Some(self.expr()?);
-            self.expect_sign(")")?;
+            self.expect_symbol(")")?;
         }
-        if self.word("OVER") {
+        if self.eat_keyword("OVER") {
             function.over = Some(self.over()?);
         }
-        Ok(Syntax::Call(Box::new(function)))
+        Ok(ExprKind::Call(Box::new(function)))
     }
 
-    fn over(&mut self) -> Read<Over> {
-        if !self.is_sign("(") {
+    fn over(&mut self) -> ParseResult<Over> {
+        if !self.at_symbol("(") {
             let help = "write the window itself behind OVER, in parentheses";
-            return Err(mistake(&self.place(), "named windows are not supported", help));
+            return Err(error_at(&self.location(), "named windows are not supported", help));
         }
         self.next();
         let mut over = Over { partition: Vec::new(), order: Vec::new(), frame: None };
-        if self.word("PARTITION BY") {
+        if self.eat_keyword("PARTITION BY") {
             over.partition = self.list(Self::expr)?;
         }
-        if self.word("ORDER BY") {
+        if self.eat_keyword("ORDER BY") {
             over.order = self.list(Self::sort_key)?;
         }
-        let rows = self.word("ROWS");
-        if rows || self.word("RANGE") {
-            let between = self.word("BETWEEN");
-            let before = if self.word("UNBOUNDED PRECEDING") {
+        let rows = self.eat_keyword("ROWS");
+        if rows || self.eat_keyword("RANGE") {
+            let between = self.eat_keyword("BETWEEN");
+            let preceding = if self.eat_keyword("UNBOUNDED PRECEDING") {
                 None
-            } else if self.word("CURRENT ROW") {
-                Some(Expr { what: Syntax::Null, place: self.since(self.place().start) })
+            } else if self.eat_keyword("CURRENT ROW") {
+                Some(Expr { kind: ExprKind::Null, location: self.range_from(self.location().start) })
             } else {
-                let of = self.sum()?;
-                if !self.word("PRECEDING") {
+                let bound = self.sum()?;
+                if !self.eat_keyword("PRECEDING") {
                     return self.expected("PRECEDING");
                 }
-                Some(of)
+                Some(bound)
             };
             if between {
-                self.expect_word("AND")?;
-                if !self.word("CURRENT ROW") {
+                self.expect_keyword("AND")?;
+                if !self.eat_keyword("CURRENT ROW") {
                     return self.expected("CURRENT ROW");
                 }
             }
-            over.frame = Some((rows, before));
+            over.frame = Some((rows, preceding));
         }
-        self.expect_sign(")")?;
+        self.expect_symbol(")")?;
         Ok(over)
     }
 
-    pub(super) fn sort_key(&mut self) -> Read<SortKey> {
+    pub(super) fn sort_key(&mut self) -> ParseResult<SortKey> {
         let by = self.expr()?;
-        let descending = self.word("DESC");
-        let _ = !descending && self.word("ASC");
-        let nulls_first = if self.word("NULLS FIRST") {
+        let descending = self.eat_keyword("DESC");
+        let _ = !descending && self.eat_keyword("ASC");
+        let nulls_first = if self.eat_keyword("NULLS FIRST") {
             true
-        } else if self.word("NULLS LAST") {
+        } else if self.eat_keyword("NULLS LAST") {
             false
         } else {
             // Null is the smallest value.
             !descending
         };
-        Ok(SortKey { by, descending, nulls_first })
+        Ok(SortKey { expr: by, descending, nulls_first })
     }
 }

@@ -1,67 +1,67 @@
-//! Reads queries.
+//! Parser for queries.
 
-use stormglass_sim::settings::Mistake;
+use stormglass_sim::settings::SettingsError;
 
 use super::tokens::{Parser, Token};
 use super::{
-    Body, Expr, Ident, Item, Joined, Matches, Query, Rows, Select, SetOperator, SkipTo, Source,
-    Variable, WindowCall, mistake,
+    QueryBody, Expr, Ident, SelectItem, JoinClause, MatchRecognize, Query, TableRefKind, Select, SetOperator, SkipTo, TableRef,
+    Variable, WindowCall, error_at,
 };
 
-type Read<T> = Result<T, Mistake>;
+type ParseResult<T> = Result<T, SettingsError>;
 
 impl Parser<'_> {
-    /// Whether a query begins here.
-    pub(super) fn is_query(&self) -> bool {
-        self.is("SELECT") || self.is("WITH") || self.is("VALUES")
+    /// Whether the next token begins a query.
+    pub(super) fn at_query(&self) -> bool {
+        self.at_keyword("SELECT") || self.at_keyword("WITH") || self.at_keyword("VALUES")
     }
 
-    pub(super) fn query(&mut self) -> Read<Query> {
+    pub(super) fn query(&mut self) -> ParseResult<Query> {
         self.nested(|parser| {
-            let start = parser.place().start;
+            let start = parser.location().start;
             let mut with = Vec::new();
-            if parser.word("WITH") {
+            if parser.eat_keyword("WITH") {
                 with = parser.list(|parser| {
-                    let name = parser.name()?;
-                    let columns = parser.columns()?;
-                    parser.expect_word("AS")?;
-                    parser.expect_sign("(")?;
+                    let name = parser.expect_ident()?;
+                    let columns = parser.column_list()?;
+                    parser.expect_keyword("AS")?;
+                    parser.expect_symbol("(")?;
                     let query = parser.query()?;
-                    parser.expect_sign(")")?;
+                    parser.expect_symbol(")")?;
                     Ok((name, columns, query))
                 })?;
             }
             let body = parser.union()?;
-            let order = match parser.word("ORDER BY") {
+            let order = match parser.eat_keyword("ORDER BY") {
                 true => parser.list(Self::sort_key)?,
                 false => Vec::new(),
             };
             let (mut limit, mut offset) = (None, None);
             loop {
-                let place = parser.place();
-                if parser.word("LIMIT") {
-                    Self::once(limit.is_some(), &place, "the limit")?;
+                let location = parser.location();
+                if parser.eat_keyword("LIMIT") {
+                    Self::reject_duplicate(limit.is_some(), &location, "the limit")?;
                     limit = Some(parser.count()?);
-                } else if parser.word("OFFSET") {
-                    Self::once(offset.is_some(), &place, "OFFSET")?;
+                } else if parser.eat_keyword("OFFSET") {
+                    Self::reject_duplicate(offset.is_some(), &location, "OFFSET")?;
                     offset = Some(parser.count()?);
-                    let _ = parser.word("ROWS") || parser.word("ROW");
-                } else if parser.word("FETCH") {
-                    Self::once(limit.is_some(), &place, "the limit")?;
-                    let _ = parser.word("FIRST") || parser.word("NEXT");
+                    let _ = parser.eat_keyword("ROWS") || parser.eat_keyword("ROW");
+                } else if parser.eat_keyword("FETCH") {
+                    Self::reject_duplicate(limit.is_some(), &location, "the limit")?;
+                    let _ = parser.eat_keyword("FIRST") || parser.eat_keyword("NEXT");
                     limit = Some(parser.count()?);
-                    let _ = parser.word("ROWS") || parser.word("ROW");
-                    parser.expect_word("ONLY")?;
+                    let _ = parser.eat_keyword("ROWS") || parser.eat_keyword("ROW");
+                    parser.expect_keyword("ONLY")?;
                 } else {
                     break;
                 }
             }
             let offset = offset.unwrap_or(0);
-            Ok(Query { with, body, order, limit, offset, place: parser.since(start) })
+            Ok(Query { with, body, order, limit, offset, location: parser.range_from(start) })
         })
     }
 
-    fn count(&mut self) -> Read<u32> {
+    fn count(&mut self) -> ParseResult<u32> {
         let found = match self.peek() {
             Token::Number(number) => number.parse().ok(),
             _ => None,
@@ -75,83 +75,83 @@ impl Parser<'_> {
         }
     }
 
-    fn union(&mut self) -> Read<Body> {
-        let start = self.place().start;
+    fn union(&mut self) -> ParseResult<QueryBody> {
+        let start = self.location().start;
         let mut left = self.intersection()?;
         loop {
-            let operator = if self.word("UNION") {
+            let operator = if self.eat_keyword("UNION") {
                 SetOperator::Union
-            } else if self.word("EXCEPT") || self.word("MINUS") {
+            } else if self.eat_keyword("EXCEPT") || self.eat_keyword("MINUS") {
                 SetOperator::Except
             } else {
                 return Ok(left);
             };
-            let all = self.quantifier();
+            let all = self.set_quantifier();
             let sides = Box::new([left, self.intersection()?]);
-            left = Body::Set { operator, all, sides, place: self.since(start) };
+            left = QueryBody::Set { operator, all, sides, location: self.range_from(start) };
         }
     }
 
-    fn intersection(&mut self) -> Read<Body> {
-        let start = self.place().start;
+    fn intersection(&mut self) -> ParseResult<QueryBody> {
+        let start = self.location().start;
         let mut left = self.body()?;
-        while self.word("INTERSECT") {
-            let all = self.quantifier();
+        while self.eat_keyword("INTERSECT") {
+            let all = self.set_quantifier();
             let (operator, sides) = (SetOperator::Intersect, Box::new([left, self.body()?]));
-            left = Body::Set { operator, all, sides, place: self.since(start) };
+            left = QueryBody::Set { operator, all, sides, location: self.range_from(start) };
         }
         Ok(left)
     }
 
-    /// Whether equal rows stay.
-    fn quantifier(&mut self) -> bool {
-        let all = self.word("ALL");
-        let _ = !all && self.word("DISTINCT");
+    /// Parses an optional `ALL` or `DISTINCT`. Returns true for `ALL`.
+    fn set_quantifier(&mut self) -> bool {
+        let all = self.eat_keyword("ALL");
+        let _ = !all && self.eat_keyword("DISTINCT");
         all
     }
 
-    fn body(&mut self) -> Read<Body> {
-        if self.sign("(") {
+    fn body(&mut self) -> ParseResult<QueryBody> {
+        if self.eat_symbol("(") {
             let query = self.query()?;
-            self.expect_sign(")")?;
-            return Ok(Body::Query(Box::new(query)));
+            self.expect_symbol(")")?;
+            return Ok(QueryBody::Query(Box::new(query)));
         }
-        if self.word("VALUES") {
-            let rows = self.list(|parser| match parser.is_sign("(") {
-                true => parser.group(Self::expr),
+        if self.eat_keyword("VALUES") {
+            let rows = self.list(|parser| match parser.at_symbol("(") {
+                true => parser.paren_list(Self::expr),
                 false => Ok(vec![parser.expr()?]),
             })?;
-            return Ok(Body::Values(rows));
+            return Ok(QueryBody::Values(rows));
         }
-        if !self.is("SELECT") {
+        if !self.at_keyword("SELECT") {
             return self.expected("SELECT");
         }
-        let start = self.place().start;
+        let start = self.location().start;
         self.next();
-        let distinct = self.word("DISTINCT");
-        let _ = !distinct && self.word("ALL");
-        let items = self.list(Self::item)?;
-        let from = if self.word("FROM") { self.from()? } else { Vec::new() };
-        let filter = if self.word("WHERE") { Some(self.expr()?) } else { None };
-        let group = if self.word("GROUP BY") { self.groups()? } else { Vec::new() };
-        let having = if self.word("HAVING") { Some(self.expr()?) } else { None };
-        for what in ["WINDOW", "QUALIFY"] {
-            if self.is(what) {
+        let distinct = self.eat_keyword("DISTINCT");
+        let _ = !distinct && self.eat_keyword("ALL");
+        let items = self.list(Self::select_item)?;
+        let from = if self.eat_keyword("FROM") { self.join_clauses()? } else { Vec::new() };
+        let filter = if self.eat_keyword("WHERE") { Some(self.expr()?) } else { None };
+        let group = if self.eat_keyword("GROUP BY") { self.group_by()? } else { Vec::new() };
+        let having = if self.eat_keyword("HAVING") { Some(self.expr()?) } else { None };
+        for keyword in ["WINDOW", "QUALIFY"] {
+            if self.at_keyword(keyword) {
                 let help = "write the window behind OVER, and conditions on it in a query around";
-                return Err(mistake(&self.place(), format!("{what} is not supported"), help));
+                return Err(error_at(&self.location(), format!("{keyword} is not supported"), help));
             }
         }
-        let place = self.since(start);
-        Ok(Body::Select(Box::new(Select { distinct, items, from, filter, group, having, place })))
+        let location = self.range_from(start);
+        Ok(QueryBody::Select(Box::new(Select { distinct, items, from, filter, group, having, location })))
     }
 
-    fn groups(&mut self) -> Read<Vec<Expr>> {
-        let is_set = ["GROUPING SETS", "CUBE", "ROLLUP"].iter().find(|of| self.is(of));
-        if let Some(what) = is_set {
+    fn group_by(&mut self) -> ParseResult<Vec<Expr>> {
+        let unsupported = ["GROUPING SETS", "CUBE", "ROLLUP"].iter().find(|of| self.at_keyword(of));
+        if let Some(keyword) = unsupported {
             let help = "use UNION ALL of one query for each";
-            return Err(mistake(&self.place(), format!("{what} is not supported"), help));
+            return Err(error_at(&self.location(), format!("{keyword} is not supported"), help));
         }
-        if self.is_sign("(") && matches!(self.second(), Token::Sign(")")) {
+        if self.at_symbol("(") && matches!(self.peek_second(), Token::Symbol(")")) {
             self.next();
             self.next();
             return Ok(Vec::new());
@@ -159,267 +159,267 @@ impl Parser<'_> {
         self.list(Self::expr)
     }
 
-    fn item(&mut self) -> Read<Item> {
-        let start = self.place().start;
-        if self.sign("*") {
-            return Ok(Item::All(None, self.since(start)));
+    fn select_item(&mut self) -> ParseResult<SelectItem> {
+        let start = self.location().start;
+        if self.eat_symbol("*") {
+            return Ok(SelectItem::Wildcard(None, self.range_from(start)));
         }
-        if let (Token::Word(_) | Token::Quoted(_), Token::Sign(".")) = (self.peek(), self.second())
-            && self.is_all_of_table()
+        if let (Token::Word(_) | Token::Quoted(_), Token::Symbol(".")) = (self.peek(), self.peek_second())
+            && self.at_table_wildcard()
         {
-            let table = self.name()?;
+            let table = self.expect_ident()?;
             self.next();
             self.next();
-            return Ok(Item::All(Some(table), self.since(start)));
+            return Ok(SelectItem::Wildcard(Some(table), self.range_from(start)));
         }
         let expr = self.expr()?;
-        let name = if self.word("AS") { Some(self.name()?) } else { self.maybe_name() };
-        Ok(Item::One(expr, name))
+        let name = if self.eat_keyword("AS") { Some(self.expect_ident()?) } else { self.eat_ident() };
+        Ok(SelectItem::Expr(expr, name))
     }
 
-    /// Names of columns in parentheses, if there are any.
-    fn columns(&mut self) -> Read<Vec<Ident>> {
-        if self.is_sign("(") { self.group(Self::name) } else { Ok(Vec::new()) }
+    /// Parses an optional list of column names in parentheses.
+    fn column_list(&mut self) -> ParseResult<Vec<Ident>> {
+        if self.at_symbol("(") { self.paren_list(Self::expect_ident) } else { Ok(Vec::new()) }
     }
 
-    fn from(&mut self) -> Read<Vec<Joined>> {
-        let mut all = vec![Joined { source: self.source()?, outer: [false; 2], on: None }];
+    fn join_clauses(&mut self) -> ParseResult<Vec<JoinClause>> {
+        let mut clauses = vec![JoinClause { source: self.table_ref()?, outer: [false; 2], on: None }];
         let mut has_comma = false;
         loop {
-            if self.sign(",") {
+            if self.eat_symbol(",") {
                 has_comma = true;
-                all.push(Joined { source: self.source()?, outer: [false; 2], on: None });
+                clauses.push(JoinClause { source: self.table_ref()?, outer: [false; 2], on: None });
                 continue;
             }
-            let start = self.place();
-            if self.word("NATURAL") {
+            let start = self.location();
+            if self.eat_keyword("NATURAL") {
                 let help = "write JOIN ... ON a.column = b.column";
-                return Err(mistake(&start, "NATURAL JOIN is not supported", help));
+                return Err(error_at(&start, "NATURAL JOIN is not supported", help));
             }
-            let cross = self.word("CROSS");
+            let cross = self.eat_keyword("CROSS");
             let outer = if cross {
                 [false, false]
-            } else if self.word("LEFT") {
+            } else if self.eat_keyword("LEFT") {
                 [true, false]
-            } else if self.word("RIGHT") {
+            } else if self.eat_keyword("RIGHT") {
                 [false, true]
-            } else if self.word("FULL") {
+            } else if self.eat_keyword("FULL") {
                 [true, true]
             } else {
-                self.word("INNER");
+                self.eat_keyword("INNER");
                 [false, false]
             };
-            let _ = outer != [false, false] && self.word("OUTER");
-            if !self.word("JOIN") {
-                return match self.place() == start {
-                    true => Ok(all),
+            let _ = outer != [false, false] && self.eat_keyword("OUTER");
+            if !self.eat_keyword("JOIN") {
+                return match self.location() == start {
+                    true => Ok(clauses),
                     false => self.expected("JOIN"),
                 };
             }
             // Databases disagree on whether the comma or the join comes first.
             if has_comma && outer[1] {
                 let message = "RIGHT JOIN and FULL JOIN are not supported after a comma";
-                return Err(mistake(&start, message, "write CROSS JOIN, or join in a subquery"));
+                return Err(error_at(&start, message, "write CROSS JOIN, or join in a subquery"));
             }
-            let source = self.source()?;
-            if self.is("USING") {
+            let source = self.table_ref()?;
+            if self.at_keyword("USING") {
                 let help = "write ON a.column = b.column";
-                return Err(mistake(&self.place(), "USING is not supported", help));
+                return Err(error_at(&self.location(), "USING is not supported", help));
             }
             let on = match cross {
                 true => None,
-                false if self.word("ON") => Some(self.expr()?),
+                false if self.eat_keyword("ON") => Some(self.expr()?),
                 false => return self.expected("ON"),
             };
-            all.push(Joined { source, outer, on });
+            clauses.push(JoinClause { source, outer, on });
         }
     }
 
-    fn source(&mut self) -> Read<Source> {
-        let start = self.place().start;
-        let mut source = self.nested(Self::unnamed)?;
+    fn table_ref(&mut self) -> ParseResult<TableRef> {
+        let start = self.location().start;
+        let mut source = self.nested(Self::table_primary)?;
         self.alias(&mut source, start)?;
-        if self.word("MATCH_RECOGNIZE") {
-            let matches = self.matches()?;
-            let rows = Rows::Matches(Box::new(source), Box::new(matches));
-            source = Source { rows, alias: None, columns: Vec::new(), place: self.since(start) };
+        if self.eat_keyword("MATCH_RECOGNIZE") {
+            let matches = self.match_recognize()?;
+            let rows = TableRefKind::Matches(Box::new(source), Box::new(matches));
+            source = TableRef { kind: rows, alias: None, columns: Vec::new(), location: self.range_from(start) };
             self.alias(&mut source, start)?;
         }
         Ok(source)
     }
 
-    fn alias(&mut self, source: &mut Source, start: usize) -> Read<()> {
-        source.alias = if self.word("AS") { Some(self.name()?) } else { self.maybe_name() };
+    fn alias(&mut self, source: &mut TableRef, start: usize) -> ParseResult<()> {
+        source.alias = if self.eat_keyword("AS") { Some(self.expect_ident()?) } else { self.eat_ident() };
         if source.alias.is_some() {
-            source.columns = self.columns()?;
+            source.columns = self.column_list()?;
         }
-        source.place = self.since(start);
+        source.location = self.range_from(start);
         Ok(())
     }
 
-    /// A table without the name that follows it.
-    fn unnamed(&mut self) -> Read<Source> {
-        let start = self.place().start;
-        let lateral = self.word("LATERAL");
-        let rows = if self.sign("(") {
-            let rows = match self.is_query() || self.is_sign("(") {
-                true => Rows::Query { query: Box::new(self.query()?), lateral },
+    /// Parses a table reference without its alias.
+    fn table_primary(&mut self) -> ParseResult<TableRef> {
+        let start = self.location().start;
+        let lateral = self.eat_keyword("LATERAL");
+        let kind = if self.eat_symbol("(") {
+            let rows = match self.at_query() || self.at_symbol("(") {
+                true => TableRefKind::Query { query: Box::new(self.query()?), lateral },
                 false => return self.expected("SELECT"),
             };
-            self.expect_sign(")")?;
+            self.expect_symbol(")")?;
             rows
-        } else if self.is("TABLE") && matches!(self.second(), Token::Sign("(")) {
+        } else if self.at_keyword("TABLE") && matches!(self.peek_second(), Token::Symbol("(")) {
             self.next();
             self.next();
-            let windows = self.windows()?;
-            self.expect_sign(")")?;
+            let windows = self.window_function()?;
+            self.expect_symbol(")")?;
             windows
-        } else if self.is("UNNEST") {
+        } else if self.at_keyword("UNNEST") {
             let help = "there are no arrays: use one record for each element";
-            return Err(mistake(&self.place(), "UNNEST is not supported", help));
+            return Err(error_at(&self.location(), "UNNEST is not supported", help));
         } else {
             let name = self.table_name()?;
-            let as_of = match self.word("FOR SYSTEM_TIME AS OF") {
+            let as_of = match self.eat_keyword("FOR SYSTEM_TIME AS OF") {
                 true => Some(self.expr()?),
                 false => None,
             };
-            Rows::Table(name, as_of)
+            TableRefKind::Table(name, as_of)
         };
-        Ok(Source { rows, alias: None, columns: Vec::new(), place: self.since(start) })
+        Ok(TableRef { kind, alias: None, columns: Vec::new(), location: self.range_from(start) })
     }
 
-    /// `TUMBLE(TABLE t, DESCRIPTOR(time), INTERVAL '10' SECOND)`
-    fn windows(&mut self) -> Read<Rows> {
-        let name = self.name()?;
+    /// Parses a window function such as `TUMBLE(TABLE t, DESCRIPTOR(time), INTERVAL '10' SECOND)`.
+    fn window_function(&mut self) -> ParseResult<TableRefKind> {
+        let name = self.expect_ident()?;
         let (mut table, mut time, mut partition) = (None, None, Vec::new());
         let mut lengths = Vec::new();
-        self.expect_sign("(")?;
+        self.expect_symbol("(")?;
         loop {
             let mut label = None;
-            if let (Token::Word(word), Token::Sign("=>")) = (self.peek().clone(), self.second()) {
-                label = Some(Ident { name: word, place: self.next().1 });
+            if let (Token::Word(word), Token::Symbol("=>")) = (self.peek().clone(), self.peek_second()) {
+                label = Some(Ident { name: word, location: self.next().1 });
                 self.next();
             }
             let expect = |wanted: &str| match &label {
                 Some(label) if !label.name.eq_ignore_ascii_case(wanted) => {
                     let message = format!("this argument is called {wanted}, not {}", label.name);
-                    Err(mistake(&label.place, message, format!("write {wanted} =>")))
+                    Err(error_at(&label.location, message, format!("write {wanted} =>")))
                 }
                 _ => Ok(()),
             };
-            if self.is("DESCRIPTOR") {
+            if self.at_keyword("DESCRIPTOR") {
                 expect("TIMECOL")?;
-                Self::once(time.is_some(), &self.place(), "DESCRIPTOR")?;
+                Self::reject_duplicate(time.is_some(), &self.location(), "DESCRIPTOR")?;
                 self.next();
-                self.expect_sign("(")?;
+                self.expect_symbol("(")?;
                 time = Some(self.expr()?);
-                self.expect_sign(")")?;
+                self.expect_symbol(")")?;
             } else if table.is_none() {
                 expect("DATA")?;
-                let _ = self.word("TABLE");
-                table = Some(self.unnamed()?);
-                if self.word("PARTITION BY") {
-                    partition = match self.is_sign("(") {
-                        true => self.group(Self::expr)?,
+                let _ = self.eat_keyword("TABLE");
+                table = Some(self.table_primary()?);
+                if self.eat_keyword("PARTITION BY") {
+                    partition = match self.at_symbol("(") {
+                        true => self.paren_list(Self::expr)?,
                         false => vec![self.expr()?],
                     };
                 }
             } else {
                 lengths.push((label, self.expr()?));
             }
-            if !self.sign(",") {
+            if !self.eat_symbol(",") {
                 break;
             }
         }
-        self.expect_sign(")")?;
+        self.expect_symbol(")")?;
         let (Some(table), Some(time)) = (table, time) else {
             let message = format!("{} takes a table and its event time", name.name);
             let help = "write TABLE(TUMBLE(TABLE t, DESCRIPTOR(time), INTERVAL '10' SECOND))";
-            return Err(mistake(&name.place, message, help));
+            return Err(error_at(&name.location, message, help));
         };
-        Ok(Rows::Windows(Box::new(table), WindowCall { name, partition, time, lengths }))
+        Ok(TableRefKind::Windows(Box::new(table), WindowCall { name, partition, time, lengths }))
     }
 
-    fn matches(&mut self) -> Read<Matches> {
-        self.expect_sign("(")?;
-        let partition = match self.word("PARTITION BY") {
+    fn match_recognize(&mut self) -> ParseResult<MatchRecognize> {
+        self.expect_symbol("(")?;
+        let partition = match self.eat_keyword("PARTITION BY") {
             true => self.list(Self::expr)?,
             false => Vec::new(),
         };
-        let order = match self.word("ORDER BY") {
+        let order = match self.eat_keyword("ORDER BY") {
             true => self.list(Self::sort_key)?,
             false => return self.expected("ORDER BY"),
         };
         let measure = |parser: &mut Self| {
             let expr = parser.expr()?;
-            parser.expect_word("AS")?;
-            Ok((expr, parser.name()?))
+            parser.expect_keyword("AS")?;
+            Ok((expr, parser.expect_ident()?))
         };
-        let measures = if self.word("MEASURES") { self.list(measure)? } else { Vec::new() };
-        if self.is("ALL ROWS PER MATCH") {
+        let measures = if self.eat_keyword("MEASURES") { self.list(measure)? } else { Vec::new() };
+        if self.at_keyword("ALL ROWS PER MATCH") {
             let help = "write ONE ROW PER MATCH";
-            return Err(mistake(&self.place(), "ALL ROWS PER MATCH is not supported", help));
+            return Err(error_at(&self.location(), "ALL ROWS PER MATCH is not supported", help));
         }
-        let _ = self.word("ONE ROW PER MATCH");
-        let skip = match self.word("AFTER MATCH") {
+        let _ = self.eat_keyword("ONE ROW PER MATCH");
+        let skip = match self.eat_keyword("AFTER MATCH") {
             false => SkipTo::NextRow,
-            true if self.word("SKIP PAST LAST ROW") => SkipTo::PastLastRow,
-            true if self.word("SKIP TO NEXT ROW") => SkipTo::NextRow,
-            true if self.word("SKIP TO FIRST") => SkipTo::First(self.name()?),
-            true if self.word("SKIP TO LAST") => SkipTo::Last(self.name()?),
-            true if self.word("SKIP TO") => SkipTo::Last(self.name()?),
+            true if self.eat_keyword("SKIP PAST LAST ROW") => SkipTo::PastLastRow,
+            true if self.eat_keyword("SKIP TO NEXT ROW") => SkipTo::NextRow,
+            true if self.eat_keyword("SKIP TO FIRST") => SkipTo::First(self.expect_ident()?),
+            true if self.eat_keyword("SKIP TO LAST") => SkipTo::Last(self.expect_ident()?),
+            true if self.eat_keyword("SKIP TO") => SkipTo::Last(self.expect_ident()?),
             true => return self.expected("SKIP PAST LAST ROW or SKIP TO NEXT ROW"),
         };
-        self.expect_word("PATTERN")?;
-        self.expect_sign("(")?;
+        self.expect_keyword("PATTERN")?;
+        self.expect_symbol("(")?;
         let mut pattern = Vec::new();
-        while pattern.is_empty() || !self.sign(")") {
+        while pattern.is_empty() || !self.eat_symbol(")") {
             pattern.push(self.variable()?);
         }
-        let within = if self.word("WITHIN") { Some(self.expr()?) } else { None };
-        self.expect_word("DEFINE")?;
+        let within = if self.eat_keyword("WITHIN") { Some(self.expr()?) } else { None };
+        self.expect_keyword("DEFINE")?;
         let define: Vec<(Ident, Expr)> = self.list(|parser| {
-            let name = parser.name()?;
-            parser.expect_word("AS")?;
+            let name = parser.expect_ident()?;
+            parser.expect_keyword("AS")?;
             Ok((name, parser.expr()?))
         })?;
         for (at, (name, _)) in define.iter().enumerate() {
             let is_given = define[..at].iter().any(|(other, _)| other.name == name.name);
-            Self::once(is_given, &name.place, &format!("the condition of `{}`", name.name))?;
+            Self::reject_duplicate(is_given, &name.location, &format!("the condition of `{}`", name.name))?;
         }
-        self.expect_sign(")")?;
-        Ok(Matches { partition, order, measures, skip, pattern, within, define })
+        self.expect_symbol(")")?;
+        Ok(MatchRecognize { partition, order, measures, skip, pattern, within, define })
     }
 
-    /// A variable of a pattern with its quantifier.
-    fn variable(&mut self) -> Read<Variable> {
-        for (sign, what) in [("(", "groups are"), ("|", "alternatives are"), ("{-", "`{-` is")] {
-            if self.is_sign(sign) {
+    /// Parses a pattern variable with its quantifier.
+    fn variable(&mut self) -> ParseResult<Variable> {
+        for (symbol, construct) in [("(", "groups are"), ("|", "alternatives are"), ("{-", "`{-` is")] {
+            if self.at_symbol(symbol) {
                 let help = "use one query for each pattern";
-                let message = format!("{what} not supported in a pattern");
-                return Err(mistake(&self.place(), message, help));
+                let message = format!("{construct} not supported in a pattern");
+                return Err(error_at(&self.location(), message, help));
             }
         }
-        let name = self.name()?;
-        let (least, most) = if self.sign("*") {
+        let name = self.expect_ident()?;
+        let (min, max) = if self.eat_symbol("*") {
             (0, None)
-        } else if self.sign("+") {
+        } else if self.eat_symbol("+") {
             (1, None)
-        } else if self.sign("?") {
+        } else if self.eat_symbol("?") {
             (0, Some(1))
-        } else if self.sign("{") {
-            let least = if self.is_sign(",") { 0 } else { self.count()? as usize };
-            let most = match self.sign(",") {
+        } else if self.eat_symbol("{") {
+            let least = if self.at_symbol(",") { 0 } else { self.count()? as usize };
+            let most = match self.eat_symbol(",") {
                 false => Some(least),
-                true if self.is_sign("}") => None,
+                true if self.at_symbol("}") => None,
                 true => Some(self.count()? as usize),
             };
-            self.expect_sign("}")?;
+            self.expect_symbol("}")?;
             (least, most)
         } else {
             (1, Some(1))
         };
-        let reluctant = (least, most) != (1, Some(1)) && self.sign("?");
-        Ok(Variable { name, least, most, reluctant })
+        let reluctant = (min, max) != (1, Some(1)) && self.eat_symbol("?");
+        Ok(Variable { name, min, max, reluctant })
     }
 }

@@ -1,76 +1,76 @@
-//! Reads statements.
+//! Parser for statements.
 
-use stormglass_sim::settings::{Mistake, nearest};
+use stormglass_sim::settings::{SettingsError, nearest};
 
 use super::tokens::{Parser, Token};
-use super::{Defined, Definition, Statement, mistake};
+use super::{ColumnDef, CreateTable, Statement, error_at};
 
 impl Parser<'_> {
-    pub(super) fn statements(mut self) -> Result<Vec<Statement>, Mistake> {
-        let mut all = Vec::new();
+    pub(super) fn statements(mut self) -> Result<Vec<Statement>, SettingsError> {
+        let mut statements = Vec::new();
         loop {
-            while self.sign(";") {}
+            while self.eat_symbol(";") {}
             if *self.peek() == Token::End {
-                return Ok(all);
+                return Ok(statements);
             }
-            all.push(self.statement()?);
-            if !self.is_sign(";") && *self.peek() != Token::End {
-                return self.unfinished();
+            statements.push(self.statement()?);
+            if !self.at_symbol(";") && *self.peek() != Token::End {
+                return self.trailing_tokens_error();
             }
         }
     }
 
-    /// Something follows that belongs to no statement: a mistyped word may stand before it, which
-    /// was taken for a name.
-    fn unfinished<T>(&self) -> Result<T, Mistake> {
+    /// Reports unexpected tokens after a statement. The cause may be a misspelled keyword that was
+    /// parsed as an alias.
+    fn trailing_tokens_error<T>(&self) -> Result<T, SettingsError> {
         const CLAUSES: [&str; 8] =
             ["FROM", "WHERE", "GROUP", "HAVING", "ORDER", "LIMIT", "JOIN", "UNION"];
-        let place = self.last();
-        let before = self.text[place.clone()].to_ascii_uppercase();
-        match nearest(&before, CLAUSES).filter(|_| !CLAUSES.contains(&before.as_str())) {
+        let location = self.last_location();
+        let previous = self.text[location.clone()].to_ascii_uppercase();
+        match nearest(&previous, CLAUSES).filter(|_| !CLAUSES.contains(&previous.as_str())) {
             Some(near) => {
-                let message = format!("unexpected `{}`", &self.text[place.clone()]);
-                Err(mistake(&place, message, format!("did you mean `{near}`?")))
+                let message = format!("unexpected `{}`", &self.text[location.clone()]);
+                Err(error_at(&location, message, format!("did you mean `{near}`?")))
             }
             None => self.expected("`;` or the end"),
         }
     }
 
-    fn statement(&mut self) -> Result<Statement, Mistake> {
-        if self.is_query() || self.is_sign("(") {
+    fn statement(&mut self) -> Result<Statement, SettingsError> {
+        if self.at_query() || self.at_symbol("(") {
             return Ok(Statement::Query(self.query()?));
         }
-        if !self.word("CREATE") {
-            let place = self.place();
+        if !self.eat_keyword("CREATE") {
+            let location = self.location();
             let others = ["INSERT", "SET", "DROP", "ALTER", "EXECUTE", "USE", "SHOW", "EXPLAIN"];
-            return match others.iter().find(|word| self.is(word)) {
+            return match others.iter().find(|word| self.at_keyword(word)) {
                 Some(word) => {
                     let help = match *word {
                         "INSERT" => "write the SELECT alone: its rows go to the sink `publish`",
                         "SET" => "settings are those of the scenario",
                         _ => "statements are CREATE TABLE, CREATE VIEW and SELECT",
                     };
-                    Err(mistake(&place, format!("{word} is not supported"), help))
+                    Err(error_at(&location, format!("{word} is not supported"), help))
                 }
                 None => self.expected("CREATE TABLE, CREATE VIEW or SELECT"),
             };
         }
-        let _ = self.word("TEMPORARY");
-        if self.word("TABLE") {
-            return Ok(Statement::Table(self.definition()?));
+        let _ = self.eat_keyword("TEMPORARY");
+        if self.eat_keyword("TABLE") {
+            return Ok(Statement::Table(self.create_table()?));
         }
-        if !self.word("VIEW") {
+        if !self.eat_keyword("VIEW") {
             return self.expected("TABLE or VIEW");
         }
         let name = self.table_name()?;
-        self.expect_word("AS")?;
+        self.expect_keyword("AS")?;
         Ok(Statement::View(name, self.query()?))
     }
 
-    fn definition(&mut self) -> Result<Definition, Mistake> {
-        let _ = self.word("IF NOT EXISTS");
+    fn create_table(&mut self) -> Result<CreateTable, SettingsError> {
+        let _ = self.eat_keyword("IF NOT EXISTS");
         let name = self.table_name()?;
-        let mut of = Definition {
+        let mut table = CreateTable {
             name,
             columns: Vec::new(),
             watermark: None,
@@ -78,64 +78,64 @@ impl Parser<'_> {
             not_null: Vec::new(),
             options: Vec::new(),
         };
-        self.expect_sign("(")?;
+        self.expect_symbol("(")?;
         loop {
-            let place = self.place();
-            if self.word("WATERMARK FOR") {
-                Self::once(of.watermark.is_some(), &place, "WATERMARK")?;
-                let column = self.name()?;
-                self.expect_word("AS")?;
-                of.watermark = Some((column, self.expr()?));
-            } else if self.word("PRIMARY KEY") {
-                Self::once(!of.key.is_empty(), &place, "PRIMARY KEY")?;
-                of.key = self.group(Self::name)?;
-                // Flink has no other kind of key.
-                let _ = self.word("NOT ENFORCED");
+            let location = self.location();
+            if self.eat_keyword("WATERMARK FOR") {
+                Self::reject_duplicate(table.watermark.is_some(), &location, "WATERMARK")?;
+                let column = self.expect_ident()?;
+                self.expect_keyword("AS")?;
+                table.watermark = Some((column, self.expr()?));
+            } else if self.eat_keyword("PRIMARY KEY") {
+                Self::reject_duplicate(!table.key.is_empty(), &location, "PRIMARY KEY")?;
+                table.key = self.paren_list(Self::expect_ident)?;
+                // Flink supports only keys that are not enforced.
+                let _ = self.eat_keyword("NOT ENFORCED");
             } else {
-                let column = self.name()?;
-                let defined = match self.word("AS") {
-                    true => Defined::Computed(self.expr()?),
-                    false => Defined::Type(self.ty()?),
+                let column = self.expect_ident()?;
+                let column_def = match self.eat_keyword("AS") {
+                    true => ColumnDef::Computed(self.expr()?),
+                    false => ColumnDef::Type(self.data_type()?),
                 };
-                if self.is("METADATA") {
+                if self.at_keyword("METADATA") {
                     let help = "records have only the columns that are declared";
-                    return Err(mistake(&self.place(), "METADATA is not supported", help));
+                    return Err(error_at(&self.location(), "METADATA is not supported", help));
                 }
-                if self.word("NOT NULL") {
-                    of.not_null.push(of.columns.len());
+                if self.eat_keyword("NOT NULL") {
+                    table.not_null.push(table.columns.len());
                 } else {
-                    self.word("NULL");
+                    self.eat_keyword("NULL");
                 }
-                let place = self.place();
-                if self.word("PRIMARY KEY") {
-                    Self::once(!of.key.is_empty(), &place, "PRIMARY KEY")?;
-                    of.key = vec![column.clone()];
-                    let _ = self.word("NOT ENFORCED");
+                let location = self.location();
+                if self.eat_keyword("PRIMARY KEY") {
+                    Self::reject_duplicate(!table.key.is_empty(), &location, "PRIMARY KEY")?;
+                    table.key = vec![column.clone()];
+                    let _ = self.eat_keyword("NOT ENFORCED");
                 }
-                of.columns.push((column, defined));
+                table.columns.push((column, column_def));
             }
-            if !self.sign(",") {
+            if !self.eat_symbol(",") {
                 break;
             }
         }
-        self.expect_sign(")")?;
-        if self.word("WITH") {
-            of.options = self.group(|parser| {
-                let (name, place) = parser.next();
-                parser.expect_sign("=")?;
+        self.expect_symbol(")")?;
+        if self.eat_keyword("WITH") {
+            table.options = self.paren_list(|parser| {
+                let (name, location) = parser.next();
+                parser.expect_symbol("=")?;
                 match (name, parser.next()) {
-                    (Token::Text(name), (Token::Text(value), _)) => Ok((name, value, place)),
+                    (Token::Text(name), (Token::Text(value), _)) => Ok((name, value, location)),
                     _ => {
                         let help = "write 'topic' = 'prices'";
-                        Err(mistake(&place, "an option and its value are texts", help))
+                        Err(error_at(&location, "an option and its value are texts", help))
                     }
                 }
             })?;
         }
-        for (at, (name, _, place)) in of.options.iter().enumerate() {
-            let is_given = of.options[..at].iter().any(|(other, ..)| other == name);
-            Self::once(is_given, place, &format!("the option `{name}`"))?;
+        for (at, (name, _, place)) in table.options.iter().enumerate() {
+            let is_given = table.options[..at].iter().any(|(other, ..)| other == name);
+            Self::reject_duplicate(is_given, place, &format!("the option `{name}`"))?;
         }
-        Ok(of)
+        Ok(table)
     }
 }

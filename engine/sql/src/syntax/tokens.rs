@@ -1,8 +1,8 @@
-//! The words and signs of a text, and how a parser takes them.
+//! The lexer, and the parser's token-level helpers.
 
-use stormglass_sim::settings::Mistake;
+use stormglass_sim::settings::SettingsError;
 
-use super::{Ident, Place, mistake};
+use super::{Ident, TextRange, error_at};
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Token {
@@ -10,19 +10,19 @@ pub(super) enum Token {
     /// A name between backticks.
     Quoted(String),
     Number(String),
-    /// Between single quotes.
+    /// A string literal in single quotes.
     Text(String),
-    Sign(&'static str),
+    Symbol(&'static str),
     End,
 }
 
-/// Longer ones first.
-const SIGNS: [&str; 27] = [
+/// Operators and punctuation, longest first.
+const SYMBOLS: [&str; 27] = [
     "<>", "!=", "<=", ">=", "=>", "||", "{-", "-}", "(", ")", ",", ".", ";", "+", "-", "*", "/",
     "%", "=", "<", ">", "?", "{", "}", "|", "[", "]",
 ];
 
-/// Words that are no names unless they are quoted.
+/// Keywords that must be quoted to be used as identifiers.
 const RESERVED: [&str; 51] = [
     "ALL",
     "AND",
@@ -77,45 +77,46 @@ const RESERVED: [&str; 51] = [
     "WITH",
 ];
 
-/// Expressions and queries can be nested this deeply.
-const DEPTH: usize = 60;
+/// Maximum nesting depth of expressions and queries.
+const MAX_DEPTH: usize = 60;
 
-/// Reads tokens one after the other.
+/// Recursive-descent SQL parser.
 #[derive(Debug)]
 pub(super) struct Parser<'a> {
     pub(super) text: &'a str,
-    tokens: Vec<(Token, Place)>,
-    at: usize,
+    tokens: Vec<(Token, TextRange)>,
+    position: usize,
     depth: usize,
 }
 
-/// The text between quotes, which stand for themselves if they are doubled, and its length with
-/// them.
-fn quoted(text: &str, quote: char) -> Option<(String, usize)> {
-    let (mut found, mut at) = (String::new(), 1);
+/// Lexes quoted text, in which a doubled quote is an escape. Returns the contents, and the length
+/// including the quotes.
+fn lex_quoted(text: &str, quote: char) -> Option<(String, usize)> {
+    let (mut contents, mut at) = (String::new(), 1);
     loop {
         let end = at + text[at..].find(quote)?;
-        found += &text[at..end];
+        contents += &text[at..end];
         at = end + 1;
         if !text[at..].starts_with(quote) {
-            return Some((found, at));
+            return Some((contents, at));
         }
-        found.push(quote);
+        contents.push(quote);
         at += 1;
     }
 }
 
-/// The token at the beginning of a text, with its length.
-fn token(text: &str, at: usize) -> Result<(Token, usize), Mistake> {
+/// Lexes the token at the start of `text`, and returns it with its length. `offset` locates `text`
+/// in the script, for errors.
+fn lex_token(text: &str, offset: usize) -> Result<(Token, usize), SettingsError> {
     let first = text.chars().next().unwrap_or(' ');
-    let run = |is: &dyn Fn(char) -> bool| text.find(|letter| !is(letter)).unwrap_or(text.len());
+    let prefix_len = |accepts: &dyn Fn(char) -> bool| text.find(|letter| !accepts(letter)).unwrap_or(text.len());
     if first.is_alphabetic() || first == '_' {
-        let length = run(&|letter| letter.is_alphanumeric() || letter == '_' || letter == '$');
+        let length = prefix_len(&|letter| letter.is_alphanumeric() || letter == '_' || letter == '$');
         return Ok((Token::Word(text[..length].to_string()), length));
     }
     let second = text[first.len_utf8()..].chars().next().unwrap_or(' ');
     if first.is_ascii_digit() || first == '.' && second.is_ascii_digit() {
-        let mut length = run(&|letter| letter.is_ascii_digit() || letter == '.');
+        let mut length = prefix_len(&|letter| letter.is_ascii_digit() || letter == '.');
         let exponent = text[length..].strip_prefix(['e', 'E']).map(|rest| (rest, 1));
         let signed = exponent.map(|(rest, _)| rest.strip_prefix(['+', '-']).map(|rest| (rest, 2)));
         if let Some((digits, before)) = signed.flatten().or(exponent)
@@ -127,32 +128,32 @@ fn token(text: &str, at: usize) -> Result<(Token, usize), Mistake> {
         return Ok((Token::Number(text[..length].to_string()), length));
     }
     if first == '\'' || first == '`' {
-        return match quoted(text, first) {
+        return match lex_quoted(text, first) {
             Some((found, length)) if first == '`' => Ok((Token::Quoted(found), length)),
             Some((found, length)) => Ok((Token::Text(found), length)),
             None => {
                 let message = format!("this {first} has no partner");
-                Err(mistake(&(at..at + 1), message, format!("add a second {first}")))
+                Err(error_at(&(offset..offset + 1), message, format!("add a second {first}")))
             }
         };
     }
-    match SIGNS.iter().find(|sign| text.starts_with(**sign)) {
-        Some(sign) => Ok((Token::Sign(sign), sign.len())),
+    match SYMBOLS.iter().find(|sign| text.starts_with(**sign)) {
+        Some(sign) => Ok((Token::Symbol(sign), sign.len())),
         None => {
             let help = match first {
                 '"' => "texts stand in 'single quotes', names in `backticks`",
                 _ => "remove it",
             };
-            let place = at..at + first.len_utf8();
-            Err(mistake(&place, format!("`{first}` has no meaning here"), help))
+            let location = offset..offset + first.len_utf8();
+            Err(error_at(&location, format!("`{first}` has no meaning here"), help))
         }
     }
 }
 
-/// Length of the comment at the beginning of a text. A hint looks like a comment and is refused.
-fn comment(text: &str, at: usize) -> Result<usize, Mistake> {
+/// Returns the length of the block comment at the start of `text`. Rejects hints (`/*+`).
+fn comment_length(text: &str, offset: usize) -> Result<usize, SettingsError> {
     let Some(end) = text[2..].find("*/") else {
-        return Err(mistake(&(at..at + 2), "this comment has no end", "close it with */"));
+        return Err(error_at(&(offset..offset + 2), "this comment has no end", "close it with */"));
     };
     let length = end + 4;
     let Some(hint) = text[2..end + 2].strip_prefix('+') else { return Ok(length) };
@@ -165,11 +166,11 @@ fn comment(text: &str, at: usize) -> Result<usize, Mistake> {
         "OPTIONS" => "write the options after WITH in CREATE TABLE",
         _ => "remove it: the plan of a query cannot be changed by hints",
     };
-    Err(mistake(&(at..at + length), format!("the hint `{name}` is not supported"), help))
+    Err(error_at(&(offset..offset + length), format!("the hint `{name}` is not supported"), help))
 }
 
 impl<'a> Parser<'a> {
-    pub(super) fn new(text: &'a str) -> Result<Parser<'a>, Mistake> {
+    pub(super) fn new(text: &'a str) -> Result<Parser<'a>, SettingsError> {
         let (mut tokens, mut at) = (Vec::new(), 0);
         loop {
             let rest = &text[at..];
@@ -177,16 +178,16 @@ impl<'a> Parser<'a> {
             let rest = &rest[blank..];
             at += blank;
             if rest.is_empty() {
-                // An unexpected end is shown behind the last word.
+                // An unexpected end is reported at the last non-blank byte.
                 let end = text.trim_end().len();
                 tokens.push((Token::End, end.saturating_sub(1)..end));
-                return Ok(Parser { text, tokens, at: 0, depth: 0 });
+                return Ok(Parser { text, tokens, position: 0, depth: 0 });
             } else if rest.starts_with("--") {
                 at += rest.find('\n').unwrap_or(rest.len());
             } else if rest.starts_with("/*") {
-                at += comment(rest, at)?;
+                at += comment_length(rest, at)?;
             } else {
-                let (token, length) = token(rest, at)?;
+                let (token, length) = lex_token(rest, at)?;
                 tokens.push((token, at..at + length));
                 at += length;
             }
@@ -194,162 +195,162 @@ impl<'a> Parser<'a> {
     }
 
     pub(super) fn peek(&self) -> &Token {
-        &self.tokens[self.at].0
+        &self.tokens[self.position].0
     }
-    /// The token after the next one.
-    pub(super) fn second(&self) -> &Token {
-        self.tokens.get(self.at + 1).map_or(&Token::End, |(token, _)| token)
+    /// Returns the token after the next one.
+    pub(super) fn peek_second(&self) -> &Token {
+        self.tokens.get(self.position + 1).map_or(&Token::End, |(token, _)| token)
     }
-    /// Where the next token is.
-    pub(super) fn place(&self) -> Place {
-        self.tokens[self.at].1.clone()
+    /// Returns the location of the next token.
+    pub(super) fn location(&self) -> TextRange {
+        self.tokens[self.position].1.clone()
     }
-    /// The last token that was taken.
-    pub(super) fn last(&self) -> Place {
-        self.tokens[self.at.saturating_sub(1)].1.clone()
+    /// Returns the location of the last consumed token.
+    pub(super) fn last_location(&self) -> TextRange {
+        self.tokens[self.position.saturating_sub(1)].1.clone()
     }
-    /// From a place up to the last token that was taken.
-    pub(super) fn since(&self, start: usize) -> Place {
-        start..self.last().end.max(start)
+    /// Returns the range from `start` to the end of the last consumed token.
+    pub(super) fn range_from(&self, start: usize) -> TextRange {
+        start..self.last_location().end.max(start)
     }
-    pub(super) fn next(&mut self) -> (Token, Place) {
-        let next = self.tokens[self.at].clone();
-        self.at = (self.at + 1).min(self.tokens.len() - 1);
+    pub(super) fn next(&mut self) -> (Token, TextRange) {
+        let next = self.tokens[self.position].clone();
+        self.position = (self.position + 1).min(self.tokens.len() - 1);
         next
     }
 
-    pub(super) fn is_sign(&self, sign: &str) -> bool {
-        matches!(self.peek(), Token::Sign(found) if *found == sign)
+    pub(super) fn at_symbol(&self, symbol: &str) -> bool {
+        matches!(self.peek(), Token::Symbol(found) if *found == symbol)
     }
-    /// Whether the next words are these.
-    pub(super) fn is(&self, words: &str) -> bool {
-        let found = self.tokens[self.at..].iter().map(|(token, _)| match token {
+    /// Whether the next tokens are these space-separated keywords, ignoring case.
+    pub(super) fn at_keyword(&self, words: &str) -> bool {
+        let found = self.tokens[self.position..].iter().map(|(token, _)| match token {
             Token::Word(word) => word.as_str(),
             _ => "",
         });
         let mut found = found.chain(std::iter::repeat(""));
         words.split(' ').all(|word| found.next().is_some_and(|of| of.eq_ignore_ascii_case(word)))
     }
-    /// Takes a sign if it is next.
-    pub(super) fn sign(&mut self, sign: &str) -> bool {
-        let found = self.is_sign(sign);
-        self.at += usize::from(found);
+    /// Consumes `symbol` if it is next, and returns whether it was.
+    pub(super) fn eat_symbol(&mut self, sign: &str) -> bool {
+        let found = self.at_symbol(sign);
+        self.position += usize::from(found);
         found
     }
-    /// Takes words if they are next.
-    pub(super) fn word(&mut self, words: &str) -> bool {
-        let found = self.is(words);
+    /// Consumes the keywords if they are next, and returns whether they were.
+    pub(super) fn eat_keyword(&mut self, words: &str) -> bool {
+        let found = self.at_keyword(words);
         if found {
-            self.at += words.split(' ').count();
+            self.position += words.split(' ').count();
         }
         found
     }
 
-    /// The next token is another one than what has to be there.
-    pub(super) fn expected<T>(&self, what: &str) -> Result<T, Mistake> {
-        let place = self.place();
+    /// Returns an error of the form "expected ..., found ..." for the next token.
+    pub(super) fn expected<T>(&self, expectation: &str) -> Result<T, SettingsError> {
+        let location = self.location();
         let found = match self.peek() {
             Token::End => "the end".to_string(),
-            _ => format!("`{}`", &self.text[place.clone()]),
+            _ => format!("`{}`", &self.text[location.clone()]),
         };
         let help = match self.peek() {
-            Token::Word(word) if self.is_reserved() => {
+            Token::Word(word) if self.at_reserved() => {
                 format!("if `{word}` is a name, write it between backticks")
             }
-            _ => format!("write {what} here"),
+            _ => format!("write {expectation} here"),
         };
-        Err(mistake(&place, format!("expected {what}, found {found}"), help))
+        Err(error_at(&location, format!("expected {expectation}, found {found}"), help))
     }
-    pub(super) fn expect_sign(&mut self, sign: &str) -> Result<(), Mistake> {
-        if self.sign(sign) { Ok(()) } else { self.expected(&format!("`{sign}`")) }
+    pub(super) fn expect_symbol(&mut self, symbol: &str) -> Result<(), SettingsError> {
+        if self.eat_symbol(symbol) { Ok(()) } else { self.expected(&format!("`{symbol}`")) }
     }
-    pub(super) fn expect_word(&mut self, words: &str) -> Result<(), Mistake> {
-        if self.word(words) { Ok(()) } else { self.expected(words) }
-    }
-
-    /// Whether all columns of a table are meant: its name, a point and `*`.
-    pub(super) fn is_all_of_table(&self) -> bool {
-        matches!(self.tokens.get(self.at + 2), Some((Token::Sign("*"), _)))
+    pub(super) fn expect_keyword(&mut self, words: &str) -> Result<(), SettingsError> {
+        if self.eat_keyword(words) { Ok(()) } else { self.expected(words) }
     }
 
-    fn is_reserved(&self) -> bool {
-        RESERVED.iter().any(|word| self.is(word))
+    /// Whether the third token from here is `*`, as in `table.*`.
+    pub(super) fn at_table_wildcard(&self) -> bool {
+        matches!(self.tokens.get(self.position + 2), Some((Token::Symbol("*"), _)))
     }
-    /// Takes a name if one is next.
-    pub(super) fn maybe_name(&mut self) -> Option<Ident> {
+
+    fn at_reserved(&self) -> bool {
+        RESERVED.iter().any(|word| self.at_keyword(word))
+    }
+    /// Consumes an identifier if one is next.
+    pub(super) fn eat_ident(&mut self) -> Option<Ident> {
         let name = match self.peek() {
-            Token::Word(word) if !self.is_reserved() => word.clone(),
+            Token::Word(word) if !self.at_reserved() => word.clone(),
             Token::Quoted(name) => name.clone(),
             _ => return None,
         };
-        Some(Ident { name, place: self.next().1 })
+        Some(Ident { name, location: self.next().1 })
     }
-    pub(super) fn name(&mut self) -> Result<Ident, Mistake> {
-        match self.maybe_name() {
+    pub(super) fn expect_ident(&mut self) -> Result<Ident, SettingsError> {
+        match self.eat_ident() {
             Some(name) => Ok(name),
             None => self.expected("a name"),
         }
     }
 
-    /// Takes the name of a table or view, which the default catalog and database can precede.
-    pub(super) fn table_name(&mut self) -> Result<Ident, Mistake> {
-        let (mut before, mut name) = (Vec::new(), self.name()?);
-        while self.sign(".") {
-            before.push(std::mem::replace(&mut name, self.name()?));
+    /// Parses a table or view name, optionally qualified by the default catalog and database.
+    pub(super) fn table_name(&mut self) -> Result<Ident, SettingsError> {
+        let (mut qualifiers, mut name) = (Vec::new(), self.expect_ident()?);
+        while self.eat_symbol(".") {
+            qualifiers.push(std::mem::replace(&mut name, self.expect_ident()?));
         }
         let mut defaults = ["default_database", "default_catalog"].into_iter();
-        match before.iter().rev().find(|part| defaults.next() != Some(part.name.as_str())) {
+        match qualifiers.iter().rev().find(|part| defaults.next() != Some(part.name.as_str())) {
             None => Ok(name),
             Some(part) => {
                 let message = format!("unknown catalog or database `{}`", part.name);
                 let help = format!("a script has one database: write `{}` alone", name.name);
-                Err(mistake(&part.place, message, help))
+                Err(error_at(&part.location, message, help))
             }
         }
     }
 
-    /// Refuses the clause at a place if it has been given before.
-    pub(super) fn once(is_given: bool, place: &Place, what: &str) -> Result<(), Mistake> {
+    /// Rejects a clause that has already been given.
+    pub(super) fn reject_duplicate(is_given: bool, location: &TextRange, clause: &str) -> Result<(), SettingsError> {
         match is_given {
-            true => Err(mistake(place, format!("{what} is given twice"), "remove one of them")),
+            true => Err(error_at(location, format!("{clause} is given twice"), "remove one of them")),
             false => Ok(()),
         }
     }
 
-    /// Items with commas between them.
+    /// Parses a comma-separated list.
     pub(super) fn list<T>(
         &mut self,
-        item: impl Fn(&mut Self) -> Result<T, Mistake>,
-    ) -> Result<Vec<T>, Mistake> {
-        let mut all = vec![item(self)?];
-        while self.sign(",") {
-            all.push(item(self)?);
+        item: impl Fn(&mut Self) -> Result<T, SettingsError>,
+    ) -> Result<Vec<T>, SettingsError> {
+        let mut items = vec![item(self)?];
+        while self.eat_symbol(",") {
+            items.push(item(self)?);
         }
-        Ok(all)
+        Ok(items)
     }
-    /// The same in parentheses.
-    pub(super) fn group<T>(
+    /// Parses a comma-separated list in parentheses.
+    pub(super) fn paren_list<T>(
         &mut self,
-        item: impl Fn(&mut Self) -> Result<T, Mistake>,
-    ) -> Result<Vec<T>, Mistake> {
-        self.expect_sign("(")?;
-        let all = self.list(item)?;
-        self.expect_sign(")")?;
-        Ok(all)
+        item: impl Fn(&mut Self) -> Result<T, SettingsError>,
+    ) -> Result<Vec<T>, SettingsError> {
+        self.expect_symbol("(")?;
+        let items = self.list(item)?;
+        self.expect_symbol(")")?;
+        Ok(items)
     }
 
-    /// Reads something that can be nested.
+    /// Runs `parse` one nesting level deeper. Fails beyond [`MAX_DEPTH`].
     pub(super) fn nested<T>(
         &mut self,
-        read: impl FnOnce(&mut Self) -> Result<T, Mistake>,
-    ) -> Result<T, Mistake> {
-        if self.depth == DEPTH {
-            let message = format!("more than {DEPTH} expressions are nested here");
-            return Err(mistake(&self.place(), message, "name a part of it in a WITH clause"));
+        parse: impl FnOnce(&mut Self) -> Result<T, SettingsError>,
+    ) -> Result<T, SettingsError> {
+        if self.depth == MAX_DEPTH {
+            let message = format!("more than {MAX_DEPTH} expressions are nested here");
+            return Err(error_at(&self.location(), message, "name a part of it in a WITH clause"));
         }
         self.depth += 1;
-        let read = read(self);
+        let result = parse(self);
         self.depth -= 1;
-        read
+        result
     }
 }

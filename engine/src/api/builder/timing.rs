@@ -1,24 +1,24 @@
-//! Event time in a topology: where a bolt sets timers, watermarks reach it from every spout above.
+//! Wiring of event time: a bolt that sets timers receives watermarks from every upstream spout.
 //!
-//! For that, each component on the way gets a stream of watermarks, each subscriber on the way a
-//! subscription to it, and a state in which its own watermark survives. A topology without timers
-//! gets nothing of this.
+//! Each component on the path gets a watermark stream. Each subscriber on the path gets a
+//! subscription to that stream, and a state that checkpoints its own watermark. A topology without
+//! event-time timers is left unchanged.
 
 use alloc::vec::Vec;
 use alloc::{format, vec};
 
 use smol_str::SmolStr;
 
-use super::{By, ComponentBuilder, Subscription, TopologyError};
+use super::{GroupingSpec, ComponentBuilder, Subscription, TopologyError};
 use crate::api::cell::{Cell, CellKind};
 use crate::api::stream::{DEFAULT_STREAM, Declarer};
 use crate::api::time::{Timing, WATERMARKS, WatermarkStrategy};
 use crate::api::topology::{ComponentKind, Grouping};
 use crate::model::ids::StreamId;
 
-/// Adds the cell that holds the timers of a key, if the component sets any.
-pub(super) fn cell(declared: &mut Declarer) -> Option<u16> {
-    let Declarer { cells, timers, processing_timers, .. } = declared;
+/// Adds the cell that stores a key's timers, if the component sets any. Returns its slot.
+pub(super) fn add_timer_cell(declared: &mut Declarer) -> Option<u16> {
+    let Declarer { cells, has_event_timers: timers, has_processing_timers: processing_timers, .. } = declared;
     let slot = cells.len() as u16;
     (*timers || *processing_timers).then(|| {
         cells.push(Cell::new(slot, "timers", CellKind::Value));
@@ -26,60 +26,60 @@ pub(super) fn cell(declared: &mut Declarer) -> Option<u16> {
     })
 }
 
-/// Each component with its subscriptions to watermarks, and what it has to do with event time; none
-/// if no bolt sets timers. Streams and states are added to what the components declare.
-pub(super) fn spread(
+/// Returns each component with its watermark subscriptions and its [`Timing`]. Empty if no bolt
+/// sets event-time timers. Adds the watermark streams and states to `declared`.
+pub(super) fn wire_watermarks(
     all: &[&ComponentBuilder],
     declared: &mut [Declarer],
 ) -> Result<Vec<(ComponentBuilder, Timing)>, TopologyError> {
-    if declared.iter().all(|of| !of.timers) {
+    if declared.iter().all(|of| !of.has_event_timers) {
         return Ok(Vec::new());
     }
-    let place = |name: &SmolStr| all.iter().position(|component| component.name == *name);
-    let emitters = |of: &ComponentBuilder| -> Vec<usize> {
-        let mut emitters: Vec<usize> = of.inputs.iter().filter_map(|i| place(&i.from)).collect();
+    let index_of = |name: &SmolStr| all.iter().position(|component| component.name == *name);
+    let emitters = |component: &ComponentBuilder| -> Vec<usize> {
+        let mut emitters: Vec<usize> = component.inputs.iter().filter_map(|i| index_of(&i.from)).collect();
         emitters.sort_unstable();
         emitters.dedup();
         emitters
     };
-    // Bolts with timers, and what is above them.
-    let mut needs: Vec<bool> = declared.iter().map(|of| of.timers).collect();
+    // Mark the bolts with timers, and everything upstream of them.
+    let mut needs_watermarks: Vec<bool> = declared.iter().map(|of| of.has_event_timers).collect();
     for _ in all {
         for at in 0..all.len() {
-            if needs[at] {
-                emitters(all[at]).into_iter().for_each(|from| needs[from] = true);
+            if needs_watermarks[at] {
+                emitters(all[at]).into_iter().for_each(|from| needs_watermarks[from] = true);
             }
         }
     }
-    let mut timed: Vec<ComponentBuilder> = all.iter().map(|of| (*of).clone()).collect();
+    let mut components: Vec<ComponentBuilder> = all.iter().map(|of| (*of).clone()).collect();
     let mut timings = vec![Timing::default(); all.len()];
-    for (at, component) in all.iter().enumerate().filter(|(at, _)| needs[*at]) {
+    for (at, component) in all.iter().enumerate().filter(|(at, _)| needs_watermarks[*at]) {
         let Declarer { operator_cells, .. } = &mut declared[at];
         if component.inputs.is_empty() {
             continue;
         }
         let slot = operator_cells.len() as u16;
-        timings[at].clock = Some(slot);
+        timings[at].watermark_slot = Some(slot);
         operator_cells.push(Cell::new(slot, WATERMARKS, CellKind::Broadcast));
         for from in emitters(component) {
             if timings[from].stream.is_none() {
-                timings[from].source = source(all[from], &declared[from], component)?;
+                timings[from].source = watermark_source(all[from], &declared[from], component)?;
                 timings[from].stream = Some(StreamId(declared[from].streams.len() as u16));
                 declared[from].named_stream(WATERMARKS, &["watermark"]);
             }
-            timed[at].inputs.push(Subscription {
+            components[at].inputs.push(Subscription {
                 from: all[from].name.clone(),
                 stream: SmolStr::new_static(WATERMARKS),
-                by: By::Other(Grouping::All),
+                grouping: GroupingSpec::Other(Grouping::All),
                 key: Vec::new(),
             });
         }
     }
-    Ok(timed.into_iter().zip(timings).collect())
+    Ok(components.into_iter().zip(timings).collect())
 }
 
-/// Where a spout has the time from; none for a bolt.
-fn source(
+/// Returns the stream, event-time field and watermark strategy of a spout; `None` for a bolt.
+fn watermark_source(
     from: &ComponentBuilder,
     declared: &Declarer,
     to: &ComponentBuilder,

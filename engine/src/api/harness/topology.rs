@@ -18,8 +18,8 @@ use crate::grouping::java;
 use crate::model::ids::{ComponentId, TaskId};
 use crate::state::Key;
 
-/// A topology whose records and watermarks are given by hand. All effects of one are out before
-/// the next.
+/// Test harness for a whole topology, driven by hand. Each record or watermark is processed
+/// completely before the next.
 ///
 /// ```
 /// # use stormglass_engine::api::builder::TopologyBuilder;
@@ -55,19 +55,19 @@ use crate::state::Key;
 #[derive(Debug)]
 pub struct TopologyHarness {
     topology: Topology,
-    /// By component; none of spouts and sinks.
+    /// Indexed by component; `None` for spouts and sinks.
     bolts: Vec<Option<BoltHarness>>,
     published: Vec<Vec<Value>>,
 }
 
-/// What a component has sent.
-enum Sent {
+/// Tuple or watermark sent by a component.
+enum StreamElement {
     Tuple(Emitted),
     Watermark(i64),
 }
 
 impl TopologyHarness {
-    /// A topology before its first record. Its components have one task each, whatever they say.
+    /// Creates the harness. Every component gets one task, regardless of its parallelism.
     pub fn new(topology: &Topology) -> Self {
         let mut topology = topology.clone();
         for (task, component) in (1..).zip(&mut topology.components) {
@@ -75,26 +75,26 @@ impl TopologyHarness {
         }
         let bolt = |component: &Component| {
             let is_bolt = matches!(component.kind, ComponentKind::Bolt(_));
-            is_bolt.then(|| BoltHarness::of(topology.clone(), component.id))
+            is_bolt.then(|| BoltHarness::for_component(topology.clone(), component.id))
         };
         let bolts = topology.components.iter().map(bolt).collect();
         TopologyHarness { bolts, topology, published: Vec::new() }
     }
 
-    /// What sinks have published since this was asked last, in order.
+    /// Returns the rows that sinks have published since the last call, in order.
     pub fn take_published(&mut self) -> Vec<Vec<Value>> {
         core::mem::take(&mut self.published)
     }
 
     /// The tuples that bolts have reported with [`late`](crate::api::component::BoltContext::late).
     pub fn late(&self) -> Vec<&LateTuple> {
-        self.bolts.iter().flatten().flat_map(|bolt| &bolt.said.late).collect()
+        self.bolts.iter().flatten().flat_map(|bolt| &bolt.output.late).collect()
     }
 
-    /// Gives a record to a spout.
+    /// Feeds a record to a spout.
     ///
     /// # Errors
-    /// That of a spout or bolt.
+    /// If a spout or bolt returns an error.
     ///
     /// # Panics
     /// If there is no such spout.
@@ -102,27 +102,27 @@ impl TopologyHarness {
         let component = self.topology.find(spout).expect("the topology has this spout");
         let ComponentKind::Spout(spout) = &component.kind else { panic!("`{spout}` is no spout") };
         let record = Record { arrival: Instant::ZERO, text: SmolStr::new(text) };
-        let mut tuples =
-            Tuples { task: component.first_task, emitted: Vec::new(), state: Value::Null };
+        let mut collector =
+            SpoutCollector { task: component.first_task, emitted: Vec::new(), state: Value::Null };
         let id = component.id;
-        spout.clone().next(&record, &mut tuples)?;
-        self.send(id, tuples.emitted.into_iter().map(Sent::Tuple).collect())
+        spout.clone().next(&record, &mut collector)?;
+        self.propagate(id, collector.emitted.into_iter().map(StreamElement::Tuple).collect())
     }
 
-    /// A spout says that no earlier time is expected.
+    /// Emits a watermark from a spout.
     ///
     /// # Errors
-    /// That of a bolt.
+    /// If a bolt returns an error.
     ///
     /// # Panics
     /// If there is no such spout.
     pub fn watermark(&mut self, spout: &str, time: i64) -> Outcome {
         let id = self.topology.find(spout).expect("the topology has this spout").id;
-        self.send(id, Vec::from([Sent::Watermark(time)]))
+        self.propagate(id, Vec::from([StreamElement::Watermark(time)]))
     }
 
-    /// What a tuple of an input reads of other components: by declaration, the row.
-    fn reads(&self, component: &Component, input: usize, values: &[Value]) -> Vec<Vec<Value>> {
+    /// Returns the rows of other components' state that a tuple reads, one per declared read.
+    fn read_foreign_rows(&self, component: &Component, input: usize, values: &[Value]) -> Vec<Vec<Value>> {
         let row = |read: &ForeignRead| {
             let key: Key =
                 read.keys[input].iter().map(|at| values[usize::from(*at)].clone()).collect();
@@ -132,43 +132,44 @@ impl TopologyHarness {
         component.reads.iter().map(|read| row(read).unwrap_or_default()).collect()
     }
 
-    fn send(&mut self, from: ComponentId, sent: Vec<Sent>) -> Outcome {
-        let mut waiting: VecDeque<(ComponentId, Sent)> =
-            sent.into_iter().map(|sent| (from, sent)).collect();
-        while let Some((from, sent)) = waiting.pop_front() {
+    /// Delivers elements to their subscribers, breadth first, until nothing more is emitted.
+    fn propagate(&mut self, from: ComponentId, elements: Vec<StreamElement>) -> Outcome {
+        let mut queue: VecDeque<(ComponentId, StreamElement)> =
+            elements.into_iter().map(|sent| (from, sent)).collect();
+        while let Some((from, element)) = queue.pop_front() {
             for component in &self.topology.components {
                 for (at, input) in component.inputs.iter().enumerate() {
                     let stream = usize::from(input.stream.0);
-                    let fits = input.from == from
-                        && match &sent {
-                            Sent::Tuple(tuple) => {
+                    let is_subscribed = input.from == from
+                        && match &element {
+                            StreamElement::Tuple(tuple) => {
                                 self.topology.component(from).streams[stream].name == tuple.stream
                             }
-                            Sent::Watermark(_) => self.topology.is_timed(input),
+                            StreamElement::Watermark(_) => self.topology.is_watermark_input(input),
                         };
-                    if !fits {
+                    if !is_subscribed {
                         continue;
                     }
-                    let found = match &sent {
-                        Sent::Tuple(tuple) => self.reads(component, at, &tuple.values),
-                        Sent::Watermark(_) => Vec::new(),
+                    let foreign_rows = match &element {
+                        StreamElement::Tuple(tuple) => self.read_foreign_rows(component, at, &tuple.values),
+                        StreamElement::Watermark(_) => Vec::new(),
                     };
                     let Some(bolt) = &mut self.bolts[usize::from(component.id.0)] else {
-                        if let Sent::Tuple(tuple) = &sent {
+                        if let StreamElement::Tuple(tuple) = &element {
                             self.published.push(tuple.values.clone());
                         }
                         continue;
                     };
-                    let before = bolt.now();
-                    bolt.found = found;
-                    match &sent {
-                        Sent::Tuple(tuple) => bolt.execute(at, &tuple.values)?,
-                        Sent::Watermark(time) => bolt.watermark((at, 0), *time)?,
+                    let old_watermark = bolt.current_watermark();
+                    bolt.foreign_rows = foreign_rows;
+                    match &element {
+                        StreamElement::Tuple(tuple) => bolt.execute(at, &tuple.values)?,
+                        StreamElement::Watermark(time) => bolt.watermark((at, 0), *time)?,
                     }
-                    let emitted = bolt.take_emitted().into_iter().map(Sent::Tuple);
-                    waiting.extend(emitted.map(|sent| (component.id, sent)));
-                    if bolt.now() > before {
-                        waiting.push_back((component.id, Sent::Watermark(bolt.now())));
+                    let emitted = bolt.take_emitted().into_iter().map(StreamElement::Tuple);
+                    queue.extend(emitted.map(|sent| (component.id, sent)));
+                    if bolt.current_watermark() > old_watermark {
+                        queue.push_back((component.id, StreamElement::Watermark(bolt.current_watermark())));
                     }
                 }
             }
@@ -177,14 +178,14 @@ impl TopologyHarness {
     }
 }
 
-/// What a spout emits for a record.
-struct Tuples {
+/// Collects the tuples that a spout emits for one record.
+struct SpoutCollector {
     task: TaskId,
     emitted: Vec<Emitted>,
     state: Value,
 }
 
-impl Collector for Tuples {
+impl Collector for SpoutCollector {
     fn emit(&mut self, values: &[Value]) {
         self.emit_to(DEFAULT_STREAM, values);
     }
@@ -206,7 +207,7 @@ impl Collector for Tuples {
     }
 }
 
-impl SpoutContext for Tuples {
+impl SpoutContext for SpoutCollector {
     fn state(&mut self) -> &mut Value {
         &mut self.state
     }

@@ -3,7 +3,7 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::common::{descriptor, horizon, renews, written};
+use super::common::{descriptor, expiry_cutoff, renews_on_read, write_time};
 use crate::api::cell::{Cell, CellKind};
 use crate::api::component::BoltContext;
 use crate::api::value::Value;
@@ -35,7 +35,7 @@ descriptor! {
 macro_rules! list {
     ($name:ident, $kind:expr) => {
         impl $name {
-            /// The state at `slot`, called `name`.
+            /// Describes the state `name` at `slot`.
             pub const fn new(slot: u16, name: &'static str) -> Self {
                 $name { cell: Cell::new(slot, name, $kind) }
             }
@@ -72,7 +72,7 @@ list!(OperatorListState, CellKind::OperatorList);
 macro_rules! map {
     ($name:ident, $kind:expr) => {
         impl $name {
-            /// The state at `slot`, called `name`.
+            /// Describes the state `name` at `slot`.
             pub const fn new(slot: u16, name: &'static str) -> Self {
                 $name { cell: Cell::new(slot, name, $kind) }
             }
@@ -113,8 +113,8 @@ macro_rules! map {
 map!(MapState, CellKind::Map);
 map!(BroadcastState, CellKind::Broadcast);
 
-/// The stored list of a cell; empty if there is none.
-fn stored<'a>(cell: &Cell, cx: &'a dyn BoltContext) -> &'a [Value] {
+/// Returns the stored list of a cell; empty if there is none.
+fn stored_items<'a>(cell: &Cell, cx: &'a dyn BoltContext) -> &'a [Value] {
     match cx.cell(cell) {
         Some(Value::List(items)) => items,
         _ => &[],
@@ -122,14 +122,14 @@ fn stored<'a>(cell: &Cell, cx: &'a dyn BoltContext) -> &'a [Value] {
 }
 
 /// Changes the stored list of a cell in place. An empty list is stored as null.
-fn change(cell: &Cell, cx: &mut dyn BoltContext, with: &mut dyn FnMut(&mut Vec<Value>)) {
+fn update_items(cell: &Cell, cx: &mut dyn BoltContext, modify: &mut dyn FnMut(&mut Vec<Value>)) {
     cx.update(cell, &mut |contents| {
         if !matches!(contents, Value::List(_)) {
             *contents = Value::List(Arc::default());
         }
         let Value::List(items) = contents else { return };
         let items = Arc::make_mut(items);
-        with(items);
+        modify(items);
         if items.is_empty() {
             *contents = Value::Null;
         }
@@ -140,32 +140,32 @@ fn clear(cell: &Cell, cx: &mut dyn BoltContext) {
     cx.update(cell, &mut |contents| *contents = Value::Null);
 }
 
-/// Position of the time of writing within an element.
-fn stamp_at(cell: &Cell) -> usize {
+/// Returns the position of the write timestamp within an element.
+fn timestamp_offset(cell: &Cell) -> usize {
     cell.stride() - 2
 }
 
-/// Deletes expired elements, and renews the others if reading does.
-fn settle(cell: &Cell, cx: &mut dyn BoltContext) {
-    let Some(horizon) = horizon(cell, cx) else { return };
-    let (stride, at) = (cell.stride(), stamp_at(cell));
-    let dead = |element: &[Value]| written(&element[at]) <= horizon;
-    if stored(cell, cx).chunks_exact(stride).any(dead) {
-        change(cell, cx, &mut |items| {
-            let mut kept = 0;
+/// Deletes expired elements, and renews the time-to-live of the others if reads do so.
+fn apply_ttl(cell: &Cell, cx: &mut dyn BoltContext) {
+    let Some(cutoff) = expiry_cutoff(cell, cx) else { return };
+    let (stride, offset) = (cell.stride(), timestamp_offset(cell));
+    let is_expired = |element: &[Value]| write_time(&element[offset]) <= cutoff;
+    if stored_items(cell, cx).chunks_exact(stride).any(is_expired) {
+        update_items(cell, cx, &mut |items| {
+            let mut live_len = 0;
             for from in (0..items.len()).step_by(stride) {
-                if !dead(&items[from..from + stride]) {
-                    (0..stride).for_each(|n| items.swap(kept + n, from + n));
-                    kept += stride;
+                if !is_expired(&items[from..from + stride]) {
+                    (0..stride).for_each(|n| items.swap(live_len + n, from + n));
+                    live_len += stride;
                 }
             }
-            items.truncate(kept);
+            items.truncate(live_len);
         });
     }
-    if renews(cell) && !stored(cell, cx).is_empty() {
+    if renews_on_read(cell) && !stored_items(cell, cx).is_empty() {
         let now = cx.stamp();
-        change(cell, cx, &mut |items| {
-            items.iter_mut().skip(at).step_by(stride).for_each(|stamp| *stamp = Value::Int(now));
+        update_items(cell, cx, &mut |items| {
+            items.iter_mut().skip(offset).step_by(stride).for_each(|stamp| *stamp = Value::Int(now));
         });
     }
 }
@@ -174,15 +174,15 @@ fn elements<'a>(
     cell: &Cell,
     cx: &'a mut dyn BoltContext,
 ) -> impl ExactSizeIterator<Item = &'a Value> + use<'a> {
-    settle(cell, cx);
+    apply_ttl(cell, cx);
     let stride = cell.stride();
-    stored(cell, cx).chunks_exact(stride).map(move |element| &element[stride - 1])
+    stored_items(cell, cx).chunks_exact(stride).map(move |element| &element[stride - 1])
 }
 
 fn append(cell: &Cell, cx: &mut dyn BoltContext, item: Value) {
     let now = cell.ttl.map(|_| cx.stamp());
     let mut item = Some(item);
-    change(cell, cx, &mut |items| {
+    update_items(cell, cx, &mut |items| {
         items.extend(now.map(Value::Int));
         items.extend(item.take());
     });
@@ -192,11 +192,11 @@ fn set_all(cell: &Cell, cx: &mut dyn BoltContext, new: impl IntoIterator<Item = 
     let now = cell.ttl.map(|_| cx.stamp());
     let new = new.into_iter().flat_map(|item| now.map(Value::Int).into_iter().chain([item]));
     let mut new: Vec<Value> = new.collect();
-    change(cell, cx, &mut |items| core::mem::swap(items, &mut new));
+    update_items(cell, cx, &mut |items| core::mem::swap(items, &mut new));
 }
 
-/// Position of the entry of a key, or where it would be inserted.
-fn find(cell: &Cell, items: &[Value], key: &Value) -> Result<usize, usize> {
+/// Returns the position of a key's entry, or the position at which to insert it.
+fn binary_search(cell: &Cell, items: &[Value], key: &Value) -> Result<usize, usize> {
     let stride = cell.stride();
     let (mut low, mut high) = (0, items.len() / stride);
     while low < high {
@@ -211,36 +211,36 @@ fn find(cell: &Cell, items: &[Value], key: &Value) -> Result<usize, usize> {
 }
 
 fn entry<'a>(cell: &Cell, cx: &'a mut dyn BoltContext, key: &Value) -> Option<&'a Value> {
-    let (stride, horizon) = (cell.stride(), horizon(cell, cx));
-    let at = find(cell, stored(cell, cx), key).ok()?;
-    if let Some(horizon) = horizon {
-        if written(&stored(cell, cx)[at + 1]) <= horizon {
+    let (stride, cutoff) = (cell.stride(), expiry_cutoff(cell, cx));
+    let at = binary_search(cell, stored_items(cell, cx), key).ok()?;
+    if let Some(horizon) = cutoff {
+        if write_time(&stored_items(cell, cx)[at + 1]) <= horizon {
             remove(cell, cx, key);
             return None;
         }
-        if renews(cell) {
+        if renews_on_read(cell) {
             let now = cx.stamp();
-            change(cell, cx, &mut |items| items[at + 1] = Value::Int(now));
+            update_items(cell, cx, &mut |items| items[at + 1] = Value::Int(now));
         }
     }
-    stored(cell, cx).get(at + stride - 1)
+    stored_items(cell, cx).get(at + stride - 1)
 }
 
 fn entries<'a>(
     cell: &Cell,
     cx: &'a mut dyn BoltContext,
 ) -> impl ExactSizeIterator<Item = (&'a Value, &'a Value)> + use<'a> {
-    settle(cell, cx);
+    apply_ttl(cell, cx);
     let stride = cell.stride();
-    stored(cell, cx).chunks_exact(stride).map(move |entry| (&entry[0], &entry[stride - 1]))
+    stored_items(cell, cx).chunks_exact(stride).map(move |entry| (&entry[0], &entry[stride - 1]))
 }
 
 fn insert(cell: &Cell, cx: &mut dyn BoltContext, key: Value, value: Value) {
     let (stride, now) = (cell.stride(), cell.ttl.map(|_| cx.stamp()));
     let mut new = Some((key, value));
-    change(cell, cx, &mut |items| {
+    update_items(cell, cx, &mut |items| {
         let Some((key, value)) = new.take() else { return };
-        match find(cell, items, &key) {
+        match binary_search(cell, items, &key) {
             Ok(at) => {
                 items[at + stride - 1] = value;
                 if let Some(now) = now {
@@ -256,7 +256,7 @@ fn insert(cell: &Cell, cx: &mut dyn BoltContext, key: Value, value: Value) {
 }
 
 fn remove(cell: &Cell, cx: &mut dyn BoltContext, key: &Value) {
-    let Ok(at) = find(cell, stored(cell, cx), key) else { return };
+    let Ok(at) = binary_search(cell, stored_items(cell, cx), key) else { return };
     let stride = cell.stride();
-    change(cell, cx, &mut |items| drop(items.drain(at..at + stride)));
+    update_items(cell, cx, &mut |items| drop(items.drain(at..at + stride)));
 }

@@ -1,4 +1,4 @@
-//! What all kinds of state share.
+//! Code shared by all kinds of state.
 
 use crate::api::cell::{Cell, UpdateType};
 use crate::api::component::BoltContext;
@@ -61,17 +61,16 @@ macro_rules! descriptor {
 
 pub(super) use descriptor;
 
-/// The latest time of writing that has expired; none if the state has no time-to-live.
-pub(super) fn horizon(cell: &Cell, cx: &mut dyn BoltContext) -> Option<i64> {
+/// Returns the latest write timestamp that has expired; `None` if the state has no time-to-live.
+pub(super) fn expiry_cutoff(cell: &Cell, cx: &mut dyn BoltContext) -> Option<i64> {
     cell.ttl.map(|ttl| cx.horizon(ttl))
 }
 
-/// Whether reading renews the time-to-live.
-pub(super) fn renews(cell: &Cell) -> bool {
+pub(super) fn renews_on_read(cell: &Cell) -> bool {
     cell.ttl.is_some_and(|ttl| ttl.since == UpdateType::OnReadAndWrite)
 }
 
-/// Reads a time of writing.
-pub(super) fn written(stamp: &Value) -> i64 {
+/// Decodes a write timestamp.
+pub(super) fn write_time(stamp: &Value) -> i64 {
     stamp.as_int().unwrap_or(i64::MIN)
 }

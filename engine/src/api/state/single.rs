@@ -4,7 +4,7 @@ use alloc::sync::Arc;
 use alloc::vec;
 use core::{fmt, mem};
 
-use super::common::{descriptor, horizon, renews, written};
+use super::common::{descriptor, expiry_cutoff, renews_on_read, write_time};
 use crate::api::cell::{Cell, CellKind};
 use crate::api::component::BoltContext;
 use crate::api::value::Value;
@@ -17,7 +17,7 @@ descriptor! {
 descriptor! {
     /// One value per key that combines all added values (Flink's `ReducingState`).
     ReducingState {
-        /// Combines the present value with an added one.
+        /// Combines the current value with an added one.
         reduce: fn(&Value, &Value) -> Value
     }, ttl: yes
 }
@@ -42,7 +42,8 @@ pub trait Aggregate: fmt::Debug + Sync {
     fn merge(&self, accumulator: &mut Value, other: &Value);
     /// Computes the result.
     fn result(&self, accumulator: &Value) -> Value;
-    /// Whether it looks at the values. If not, as with a count, tuples need not have its field.
+    /// Whether the aggregate reads the values. If not, as with a count, tuples need not have its
+    /// field.
     fn reads_values(&self) -> bool {
         true
     }
@@ -62,9 +63,9 @@ pub trait Aggregate: fmt::Debug + Sync {
 pub trait StateFactory: fmt::Debug + Sync {
     /// Creates an empty state.
     fn create(&self) -> Value;
-    /// Looks something up.
+    /// Returns the value stored under the lookup key `about`.
     fn get(&self, state: &Value, about: &Value) -> Option<Value>;
-    /// Stores a value for something.
+    /// Stores a value under the lookup key `about`.
     fn put(&self, state: &mut Value, about: &Value, value: Value);
     /// Adds a value.
     fn add(&self, state: &mut Value, item: &Value);
@@ -75,18 +76,18 @@ pub trait StateFactory: fmt::Debug + Sync {
 }
 
 impl ValueState {
-    /// The state at `slot`, called `name`.
+    /// Describes the state `name` at `slot`.
     pub const fn new(slot: u16, name: &'static str) -> Self {
         ValueState { cell: Cell::new(slot, name, CellKind::Value) }
     }
     /// The value; none if it was not set or has expired.
     pub fn get<'a>(&self, cx: &'a mut dyn BoltContext) -> Option<&'a Value> {
-        read(self, cx)
+        read_value(self, cx)
     }
     /// Sets the value; null deletes it.
     pub fn put(&self, cx: &mut dyn BoltContext, value: Value) {
         let mut value = Some(value);
-        change(self, cx, &mut |old| *old = value.take().unwrap_or(Value::Null));
+        update_value(self, cx, &mut |old| *old = value.take().unwrap_or(Value::Null));
     }
     /// Deletes the value.
     pub fn clear(&self, cx: &mut dyn BoltContext) {
@@ -95,18 +96,18 @@ impl ValueState {
 }
 
 impl ReducingState {
-    /// The state at `slot`, called `name`. `reduce` should be associative.
+    /// Describes the state `name` at `slot`. `reduce` should be associative.
     pub const fn new(slot: u16, name: &'static str, reduce: fn(&Value, &Value) -> Value) -> Self {
         ReducingState { cell: Cell::new(slot, name, CellKind::Reducing), reduce }
     }
     /// The combined value; none if nothing was added or it has expired.
     pub fn get<'a>(&self, cx: &'a mut dyn BoltContext) -> Option<&'a Value> {
-        read(self, cx)
+        read_value(self, cx)
     }
     /// Adds a value.
     pub fn add(&self, cx: &mut dyn BoltContext, item: Value) {
         let mut item = Some(item);
-        change(self, cx, &mut |old| {
+        update_value(self, cx, &mut |old| {
             let Some(item) = item.take() else { return };
             *old = match &*old {
                 Value::Null => item,
@@ -121,50 +122,50 @@ impl ReducingState {
 }
 
 impl AggregatingState {
-    /// The state at `slot`, called `name`.
+    /// Describes the state `name` at `slot`.
     pub const fn new(slot: u16, name: &'static str, aggregate: &'static dyn Aggregate) -> Self {
         AggregatingState { cell: Cell::new(slot, name, CellKind::Aggregating), aggregate }
     }
     /// The result; none if nothing was added or it has expired.
     pub fn get(&self, cx: &mut dyn BoltContext) -> Option<Value> {
-        read(self, cx).map(|accumulator| self.aggregate.result(accumulator))
+        read_value(self, cx).map(|accumulator| self.aggregate.result(accumulator))
     }
     /// Adds a value.
     pub fn add(&self, cx: &mut dyn BoltContext, item: &Value) {
-        self.change(cx, |accumulator| self.aggregate.add(accumulator, item));
+        self.update(cx, |accumulator| self.aggregate.add(accumulator, item));
     }
     /// Adds another accumulator.
     pub fn merge(&self, cx: &mut dyn BoltContext, other: &Value) {
-        self.change(cx, |accumulator| self.aggregate.merge(accumulator, other));
+        self.update(cx, |accumulator| self.aggregate.merge(accumulator, other));
     }
     /// Deletes the contents.
     pub fn clear(&self, cx: &mut dyn BoltContext) {
         clear(self, cx);
     }
 
-    fn change(&self, cx: &mut dyn BoltContext, with: impl Fn(&mut Value)) {
-        change(self, cx, &mut |accumulator| {
+    fn update(&self, cx: &mut dyn BoltContext, modify: impl Fn(&mut Value)) {
+        update_value(self, cx, &mut |accumulator| {
             if *accumulator == Value::Null {
                 *accumulator = self.aggregate.create();
             }
-            with(accumulator);
+            modify(accumulator);
         });
     }
 }
 
 impl UserState {
-    /// The state at `slot`, called `name`.
+    /// Describes the state `name` at `slot`.
     pub const fn new(slot: u16, name: &'static str, factory: &'static dyn StateFactory) -> Self {
         UserState { cell: Cell::new(slot, name, CellKind::User), factory }
     }
-    /// Looks something up.
+    /// Returns the value stored under the lookup key `about`.
     pub fn get(&self, cx: &mut dyn BoltContext, about: &Value) -> Option<Value> {
-        read(self, cx).and_then(|state| self.factory.get(state, about))
+        read_value(self, cx).and_then(|state| self.factory.get(state, about))
     }
-    /// Stores a value for something.
+    /// Stores a value under the lookup key `about`.
     pub fn put(&self, cx: &mut dyn BoltContext, about: &Value, value: Value) {
         let mut value = Some(value);
-        self.change(cx, &mut |state| {
+        self.update(cx, &mut |state| {
             if let Some(value) = value.take() {
                 self.factory.put(state, about, value);
             }
@@ -172,37 +173,37 @@ impl UserState {
     }
     /// Adds a value.
     pub fn add(&self, cx: &mut dyn BoltContext, item: &Value) {
-        self.change(cx, &mut |state| self.factory.add(state, item));
+        self.update(cx, &mut |state| self.factory.add(state, item));
     }
     /// Adds the contents of another state.
     pub fn merge(&self, cx: &mut dyn BoltContext, other: &Value) {
-        self.change(cx, &mut |state| self.factory.merge(state, other));
+        self.update(cx, &mut |state| self.factory.merge(state, other));
     }
     /// Deletes the contents.
     pub fn clear(&self, cx: &mut dyn BoltContext) {
-        self.change(cx, &mut |state| self.factory.clear(state));
+        self.update(cx, &mut |state| self.factory.clear(state));
     }
 
-    fn change(&self, cx: &mut dyn BoltContext, with: &mut dyn FnMut(&mut Value)) {
-        change(self, cx, &mut |state| {
+    fn update(&self, cx: &mut dyn BoltContext, modify: &mut dyn FnMut(&mut Value)) {
+        update_value(self, cx, &mut |state| {
             if *state == Value::Null {
                 *state = self.factory.create();
             }
-            with(state);
+            modify(state);
         });
     }
 }
 
-/// The value of a cell, unless it has expired.
-fn read<'a>(cell: &Cell, cx: &'a mut dyn BoltContext) -> Option<&'a Value> {
-    let Some(horizon) = horizon(cell, cx) else { return cx.cell(cell) };
+/// Returns the value of a cell, unless it has expired.
+fn read_value<'a>(cell: &Cell, cx: &'a mut dyn BoltContext) -> Option<&'a Value> {
+    let Some(cutoff) = expiry_cutoff(cell, cx) else { return cx.cell(cell) };
     let Some(Value::List(pair)) = cx.cell(cell) else { return None };
-    if written(&pair[0]) <= horizon {
+    if write_time(&pair[0]) <= cutoff {
         clear(cell, cx);
         return None;
     }
-    if renews(cell) {
-        change(cell, cx, &mut |_| {});
+    if renews_on_read(cell) {
+        update_value(cell, cx, &mut |_| {});
     }
     match cx.cell(cell) {
         Some(Value::List(pair)) => pair.get(1),
@@ -210,9 +211,10 @@ fn read<'a>(cell: &Cell, cx: &'a mut dyn BoltContext) -> Option<&'a Value> {
     }
 }
 
-/// Changes the value of a cell in place. It is null if it was not set or has expired.
-fn change(cell: &Cell, cx: &mut dyn BoltContext, with: &mut dyn FnMut(&mut Value)) {
-    let Some(horizon) = horizon(cell, cx) else { return cx.update(cell, with) };
+/// Changes the value of a cell in place. `modify` sees null if the value was not set or has
+/// expired.
+fn update_value(cell: &Cell, cx: &mut dyn BoltContext, modify: &mut dyn FnMut(&mut Value)) {
+    let Some(cutoff) = expiry_cutoff(cell, cx) else { return cx.update(cell, modify) };
     let now = cx.stamp();
     cx.update(cell, &mut |contents| {
         if !matches!(contents, Value::List(_)) {
@@ -220,10 +222,10 @@ fn change(cell: &Cell, cx: &mut dyn BoltContext, with: &mut dyn FnMut(&mut Value
         }
         let Value::List(pair) = contents else { return };
         let [stamp, value] = &mut Arc::make_mut(pair)[..] else { return };
-        if written(stamp) <= horizon {
+        if write_time(stamp) <= cutoff {
             *value = Value::Null;
         }
-        with(value);
+        modify(value);
         *stamp = Value::Int(now);
         if *value == Value::Null {
             *contents = Value::Null;

@@ -17,14 +17,14 @@ use crate::api::tuple::MessageId;
 use crate::api::value::Value;
 use crate::model::ids::TaskId;
 
-/// One row, and a clock that the test sets.
+/// Bolt context with the state of a single key, and a clock that the test sets.
 #[derive(Default)]
-struct Bed {
+struct TestContext {
     row: BTreeMap<u16, Value>,
     now: i64,
 }
 
-impl Collector for Bed {
+impl Collector for TestContext {
     fn emit(&mut self, _: &[Value]) {}
     fn emit_to(&mut self, _: &str, _: &[Value]) {}
     fn emit_direct(&mut self, _: TaskId, _: &str, _: &[Value]) {}
@@ -39,7 +39,7 @@ impl Collector for Bed {
     }
 }
 
-impl BoltContext for Bed {
+impl BoltContext for TestContext {
     fn get(&self, state: ValueState) -> Option<&Value> {
         self.row.get(&state.slot)
     }
@@ -74,7 +74,7 @@ impl BoltContext for Bed {
     fn emit_anchored(&mut self, _: Option<MessageId>, _: &str, _: &[Value]) {}
 }
 
-const LIFE: Ttl = Ttl::new(Span::nanos(10));
+const TTL: Ttl = Ttl::new(Span::nanos(10));
 const SINCE_READ: Ttl = Ttl::since_read(Span::nanos(10));
 
 fn ints(items: impl IntoIterator<Item = i64>) -> Value {
@@ -82,30 +82,30 @@ fn ints(items: impl IntoIterator<Item = i64>) -> Value {
 }
 
 #[test]
-fn a_value_lives_as_long_as_it_is_said_to() {
+fn a_value_expires_after_its_ttl() {
     const PLAIN: ValueState = ValueState::new(0, "plain");
-    const SHORT: ValueState = ValueState::new(1, "short").ttl(LIFE);
+    const SHORT: ValueState = ValueState::new(1, "short").ttl(TTL);
     const READ: ValueState = ValueState::new(2, "read").ttl(SINCE_READ);
-    let mut bed = Bed::default();
-    assert_eq!(SHORT.get(&mut bed), None);
-    [PLAIN, SHORT, READ].iter().for_each(|state| state.put(&mut bed, 7.into()));
-    assert_eq!(bed.row[&0], Value::Int(7), "without a time-to-live a value lies there as it is");
-    assert_eq!(bed.row[&1], ints([0, 7]));
-    bed.now = 9;
+    let mut cx = TestContext::default();
+    assert_eq!(SHORT.get(&mut cx), None);
+    [PLAIN, SHORT, READ].iter().for_each(|state| state.put(&mut cx, 7.into()));
+    assert_eq!(cx.row[&0], Value::Int(7), "without a time-to-live a value lies there as it is");
+    assert_eq!(cx.row[&1], ints([0, 7]));
+    cx.now = 9;
     let seven = Value::Int(7);
     for state in [PLAIN, SHORT, READ] {
-        assert_eq!(state.get(&mut bed), Some(&seven), "{}", state.name);
+        assert_eq!(state.get(&mut cx), Some(&seven), "{}", state.name);
     }
-    bed.now = 10;
-    assert_eq!(SHORT.get(&mut bed), None, "it has expired the moment its time is over");
-    assert!(!bed.row.contains_key(&1), "what was found expired is gone");
-    bed.now = 18;
-    assert_eq!(READ.get(&mut bed), Some(&seven), "reading set its clock back");
-    bed.now = 28;
-    assert_eq!(READ.get(&mut bed), None);
-    assert_eq!(PLAIN.get(&mut bed), Some(&seven));
-    PLAIN.put(&mut bed, Value::Null);
-    assert!(bed.row.is_empty(), "null is no value");
+    cx.now = 10;
+    assert_eq!(SHORT.get(&mut cx), None, "it has expired the moment its time is over");
+    assert!(!cx.row.contains_key(&1), "what was found expired is gone");
+    cx.now = 18;
+    assert_eq!(READ.get(&mut cx), Some(&seven), "reading set its clock back");
+    cx.now = 28;
+    assert_eq!(READ.get(&mut cx), None);
+    assert_eq!(PLAIN.get(&mut cx), Some(&seven));
+    PLAIN.put(&mut cx, Value::Null);
+    assert!(cx.row.is_empty(), "null is no value");
 }
 
 #[test]
@@ -113,26 +113,26 @@ fn reducing_starts_over_where_the_sum_has_expired() {
     const SUM: ReducingState = ReducingState::new(0, "sum", |a, b| {
         Value::Int(a.as_int().unwrap_or(0) + b.as_int().unwrap_or(0))
     })
-    .ttl(LIFE);
-    let mut bed = Bed::default();
-    SUM.add(&mut bed, 1.into());
-    bed.now = 9;
-    SUM.add(&mut bed, 2.into());
-    bed.now = 18;
-    assert_eq!(SUM.get(&mut bed), Some(&Value::Int(3)), "adding is writing");
-    bed.now = 19;
-    SUM.add(&mut bed, 5.into());
-    assert_eq!(SUM.get(&mut bed), Some(&Value::Int(5)));
-    SUM.clear(&mut bed);
-    assert_eq!(SUM.get(&mut bed), None);
+    .ttl(TTL);
+    let mut cx = TestContext::default();
+    SUM.add(&mut cx, 1.into());
+    cx.now = 9;
+    SUM.add(&mut cx, 2.into());
+    cx.now = 18;
+    assert_eq!(SUM.get(&mut cx), Some(&Value::Int(3)), "adding is writing");
+    cx.now = 19;
+    SUM.add(&mut cx, 5.into());
+    assert_eq!(SUM.get(&mut cx), Some(&Value::Int(5)));
+    SUM.clear(&mut cx);
+    assert_eq!(SUM.get(&mut cx), None);
 }
 
-/// Number and sum.
+/// Integer mean; the accumulator is `[count, sum]`.
 #[derive(Debug)]
 struct Mean;
 impl Mean {
-    fn parts(of: &Value) -> (i64, i64) {
-        let Value::List(parts) = of else { panic!("{of} is no accumulator") };
+    fn count_and_sum(accumulator: &Value) -> (i64, i64) {
+        let Value::List(parts) = accumulator else { panic!("{accumulator} is no accumulator") };
         (parts[0].as_int().expect("a number"), parts[1].as_int().expect("a sum"))
     }
 }
@@ -144,27 +144,27 @@ impl Aggregate for Mean {
         self.merge(accumulator, &ints([1, item.as_int().unwrap_or(0)]));
     }
     fn merge(&self, accumulator: &mut Value, other: &Value) {
-        let ((n, sum), (m, more)) = (Mean::parts(accumulator), Mean::parts(other));
+        let ((n, sum), (m, more)) = (Mean::count_and_sum(accumulator), Mean::count_and_sum(other));
         *accumulator = ints([n + m, sum + more]);
     }
     fn result(&self, accumulator: &Value) -> Value {
-        let (n, sum) = Mean::parts(accumulator);
+        let (n, sum) = Mean::count_and_sum(accumulator);
         Value::Int(sum / n.max(1))
     }
 }
 
 #[test]
-fn an_aggregate_has_a_result_and_takes_others_in() {
+fn aggregating_state_adds_and_merges() {
     const MEAN: AggregatingState = AggregatingState::new(0, "mean", &Mean);
-    let mut bed = Bed::default();
-    assert_eq!(MEAN.get(&mut bed), None);
-    [2, 4].iter().for_each(|n| MEAN.add(&mut bed, &Value::Int(*n)));
-    assert_eq!(MEAN.get(&mut bed), Some(Value::Int(3)));
-    MEAN.merge(&mut bed, &ints([2, 14]));
-    assert_eq!(MEAN.get(&mut bed), Some(Value::Int(5)));
+    let mut cx = TestContext::default();
+    assert_eq!(MEAN.get(&mut cx), None);
+    [2, 4].iter().for_each(|n| MEAN.add(&mut cx, &Value::Int(*n)));
+    assert_eq!(MEAN.get(&mut cx), Some(Value::Int(3)));
+    MEAN.merge(&mut cx, &ints([2, 14]));
+    assert_eq!(MEAN.get(&mut cx), Some(Value::Int(5)));
 }
 
-/// The largest of each parity.
+/// Keeps the largest even value and the largest odd value.
 #[derive(Debug)]
 struct Peaks;
 impl StateFactory for Peaks {
@@ -195,37 +195,37 @@ impl StateFactory for Peaks {
 }
 
 #[test]
-fn a_state_of_ones_own_does_what_its_factory_says() {
-    const PEAKS: UserState = UserState::new(0, "peaks", &Peaks).ttl(LIFE);
-    let mut bed = Bed::default();
+fn user_state_delegates_to_its_factory() {
+    const PEAKS: UserState = UserState::new(0, "peaks", &Peaks).ttl(TTL);
+    let mut cx = TestContext::default();
     let (odd, even) = (Value::Int(1), Value::Int(0));
-    assert_eq!(PEAKS.get(&mut bed, &odd), None);
-    [3, 5, 4].iter().for_each(|n| PEAKS.add(&mut bed, &Value::Int(*n)));
-    PEAKS.merge(&mut bed, &ints([8, 1]));
-    assert_eq!(PEAKS.get(&mut bed, &odd), Some(Value::Int(5)));
-    assert_eq!(PEAKS.get(&mut bed, &even), Some(Value::Int(8)));
-    PEAKS.put(&mut bed, &even, Value::Int(2));
-    assert_eq!(PEAKS.get(&mut bed, &even), Some(Value::Int(2)));
-    PEAKS.clear(&mut bed);
-    assert!(bed.row.is_empty());
-    PEAKS.add(&mut bed, &odd);
-    bed.now = 10;
-    assert_eq!(PEAKS.get(&mut bed, &odd), None);
+    assert_eq!(PEAKS.get(&mut cx, &odd), None);
+    [3, 5, 4].iter().for_each(|n| PEAKS.add(&mut cx, &Value::Int(*n)));
+    PEAKS.merge(&mut cx, &ints([8, 1]));
+    assert_eq!(PEAKS.get(&mut cx, &odd), Some(Value::Int(5)));
+    assert_eq!(PEAKS.get(&mut cx, &even), Some(Value::Int(8)));
+    PEAKS.put(&mut cx, &even, Value::Int(2));
+    assert_eq!(PEAKS.get(&mut cx, &even), Some(Value::Int(2)));
+    PEAKS.clear(&mut cx);
+    assert!(cx.row.is_empty());
+    PEAKS.add(&mut cx, &odd);
+    cx.now = 10;
+    assert_eq!(PEAKS.get(&mut cx, &odd), None);
 }
 
 #[test]
-fn contents_weigh_what_descriptors_say() {
-    const LIST: ListState = ListState::new(0, "list").weight(5).ttl(LIFE);
+fn the_size_of_contents_follows_the_declared_weight() {
+    const LIST: ListState = ListState::new(0, "list").weight(5).ttl(TTL);
     const MAP: MapState = MapState::new(1, "map").weight(12);
     const VALUE: ValueState = ValueState::new(2, "value").weight(4);
     const FREE: ValueState = ValueState::new(3, "free");
-    let mut bed = Bed::default();
-    (0..3).for_each(|n| LIST.add(&mut bed, n.into()));
-    (0..2).for_each(|n| MAP.put(&mut bed, n.into(), true.into()));
-    VALUE.put(&mut bed, "a long text, which weighs no more".into());
-    FREE.put(&mut bed, 1.into());
+    let mut cx = TestContext::default();
+    (0..3).for_each(|n| LIST.add(&mut cx, n.into()));
+    (0..2).for_each(|n| MAP.put(&mut cx, n.into(), true.into()));
+    VALUE.put(&mut cx, "a long text, which weighs no more".into());
+    FREE.put(&mut cx, 1.into());
     let cells: [&Cell; 4] = [&LIST, &MAP, &VALUE, &FREE];
-    assert_eq!(cells.map(|cell| cell.size(&bed.row[&cell.slot])), [15, 24, 4, 9]);
+    assert_eq!(cells.map(|cell| cell.size(&cx.row[&cell.slot])), [15, 24, 4, 9]);
     assert_eq!(VALUE.size(&Value::Null), 0);
 }
 
@@ -234,11 +234,11 @@ fn a_migration_reaches_every_value_and_nothing_else() {
     const DOUBLE: &[Migration] =
         &[Migration { from: 1, change: |old| Value::Int(2 * old.as_int().unwrap_or(0)) }];
     const VALUE: ValueState = ValueState::new(0, "value").version(2).migrates(DOUBLE);
-    const SHORT: ValueState = ValueState::new(0, "value").ttl(LIFE);
+    const SHORT: ValueState = ValueState::new(0, "value").ttl(TTL);
     const LIST: ListState = ListState::new(0, "list");
-    const SHORT_LIST: ListState = ListState::new(0, "list").ttl(LIFE);
+    const SHORT_LIST: ListState = ListState::new(0, "list").ttl(TTL);
     const MAP: MapState = MapState::new(0, "map");
-    const SHORT_MAP: MapState = MapState::new(0, "map").ttl(LIFE);
+    const SHORT_MAP: MapState = MapState::new(0, "map").ttl(TTL);
     let double = VALUE.migrations[0].change;
     let cases: [(&Cell, Value, Value); 7] = [
         (&VALUE, 5.into(), 10.into()),
@@ -262,7 +262,7 @@ enum Step {
     Read,
     Get(i64),
     Clear,
-    Pass(i64),
+    AdvanceTime(i64),
 }
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
@@ -273,17 +273,17 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         2 => Just(Step::Read),
         2 => (0i64..8).prop_map(Step::Get),
         1 => Just(Step::Clear),
-        3 => (1i64..6).prop_map(Step::Pass),
+        3 => (1i64..6).prop_map(Step::AdvanceTime),
     ];
     prop::collection::vec(step, 0..60)
 }
 
-fn lives() -> impl Strategy<Value = Option<Ttl>> {
-    prop::sample::select(vec![None, Some(LIFE), Some(SINCE_READ)])
+fn ttls() -> impl Strategy<Value = Option<Ttl>> {
+    prop::sample::select(vec![None, Some(TTL), Some(SINCE_READ)])
 }
 
-/// Drops from a model what has expired, and renews the rest if it was read.
-fn age<T>(model: &mut Vec<(i64, T)>, life: Option<Ttl>, now: i64, read: bool) {
+/// Drops the expired elements of a model, and renews the rest if it was read.
+fn expire<T>(model: &mut Vec<(i64, T)>, life: Option<Ttl>, now: i64, read: bool) {
     let Some(ttl) = life else { return };
     model.retain(|(written, _)| written + ttl.after.as_nanos() as i64 > now);
     if read && ttl == SINCE_READ {
@@ -292,12 +292,12 @@ fn age<T>(model: &mut Vec<(i64, T)>, life: Option<Ttl>, now: i64, read: bool) {
 }
 
 proptest! {
-    /// A list is a vector of what was added, less what has expired.
+    /// A list behaves like a vector of the added elements, minus the expired ones.
     #[test]
-    fn a_list_is_a_vector(steps in steps(), life in lives()) {
+    fn a_list_is_a_vector(steps in steps(), life in ttls()) {
         let list = ListState::new(3, "list");
         let list = life.map_or(list, |life| list.ttl(life));
-        let (mut bed, mut model) = (Bed::default(), Vec::<(i64, i64)>::new());
+        let (mut bed, mut model) = (TestContext::default(), Vec::<(i64, i64)>::new());
         for step in steps {
             match step {
                 Step::Add(_, value) => {
@@ -312,9 +312,9 @@ proptest! {
                     list.clear(&mut bed);
                     model.clear();
                 }
-                Step::Pass(time) => bed.now += time,
+                Step::AdvanceTime(time) => bed.now += time,
                 Step::Read | Step::Get(_) | Step::Remove(_) => {
-                    age(&mut model, life, bed.now, true);
+                    expire(&mut model, life, bed.now, true);
                     let read: Vec<i64> = list.get(&mut bed).filter_map(Value::as_int).collect();
                     let expected: Vec<i64> = model.iter().map(|(_, value)| *value).collect();
                     prop_assert_eq!(read, expected);
@@ -324,13 +324,13 @@ proptest! {
         }
     }
 
-    /// A map is an ordered map of what was put, less what has expired; and whatever the history,
-    /// equal contents lie there alike.
+    /// A map behaves like an ordered map of the inserted entries, minus the expired ones. Equal
+    /// contents have the same stored form, regardless of history.
     #[test]
-    fn a_map_is_an_ordered_map(steps in steps(), life in lives()) {
+    fn a_map_is_an_ordered_map(steps in steps(), life in ttls()) {
         let map = MapState::new(3, "map");
         let map = life.map_or(map, |life| map.ttl(life));
-        let (mut bed, mut model) = (Bed::default(), BTreeMap::<i64, (i64, i64)>::new());
+        let (mut bed, mut model) = (TestContext::default(), BTreeMap::<i64, (i64, i64)>::new());
         let after = |life: Option<Ttl>| life.map_or(i64::MAX / 2, |l| l.after.as_nanos() as i64);
         for step in steps {
             match step {
@@ -357,7 +357,7 @@ proptest! {
                     map.clear(&mut bed);
                     model.clear();
                 }
-                Step::Pass(time) => bed.now += time,
+                Step::AdvanceTime(time) => bed.now += time,
                 Step::Read | Step::PutAll(_) => {
                     model.retain(|_, (written, _)| *written + after(life) > bed.now);
                     if life == Some(SINCE_READ) {
@@ -379,7 +379,7 @@ proptest! {
         }
     }
 
-    /// Merging accumulators in any grouping, or adding all items to one, is the same.
+    /// Merging accumulators in any grouping equals adding all items to one accumulator.
     #[test]
     fn merging_aggregates_is_associative(
         items in prop::collection::vec(-1000i64..1000, 0..20), at in 0usize..20, to in 0usize..20,
@@ -406,10 +406,10 @@ proptest! {
 #[test]
 fn a_shared_list_is_copied_before_it_changes() {
     const LIST: OperatorListState = OperatorListState::new(0, "list");
-    let mut bed = Bed::default();
-    LIST.add(&mut bed, 1.into());
-    let before = bed.row[&0].clone();
-    LIST.add(&mut bed, 2.into());
+    let mut cx = TestContext::default();
+    LIST.add(&mut cx, 1.into());
+    let before = cx.row[&0].clone();
+    LIST.add(&mut cx, 2.into());
     assert_eq!(before, ints([1]));
-    assert_eq!(bed.row[&0], ints([1, 2]));
+    assert_eq!(cx.row[&0], ints([1, 2]));
 }

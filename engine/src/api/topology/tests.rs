@@ -13,10 +13,10 @@ use crate::api::tuple::Tuple;
 use crate::api::value::Value;
 use crate::model::ids::{ComponentId, StreamId, TaskId};
 
-/// Declares what its function does.
+/// Spout or bolt that only makes the declarations of its function.
 #[derive(Clone, Debug)]
-struct Declares(fn(&mut Declarer));
-impl Spout for Declares {
+struct StubComponent(fn(&mut Declarer));
+impl Spout for StubComponent {
     fn declare(&self, declarer: &mut Declarer) {
         (self.0)(declarer);
     }
@@ -24,7 +24,7 @@ impl Spout for Declares {
         Ok(())
     }
 }
-impl Bolt for Declares {
+impl Bolt for StubComponent {
     fn declare(&self, declarer: &mut Declarer) {
         (self.0)(declarer);
     }
@@ -33,23 +33,24 @@ impl Bolt for Declares {
     }
 }
 
-const ONE: Declares = Declares(|declarer| {
+const ONE_STREAM: StubComponent = StubComponent(|declarer| {
     declarer.stream(&["x", "y"]);
 });
-const KEYED: Declares = Declares(|declarer| {
+const KEYED: StubComponent = StubComponent(|declarer| {
     declarer.state(ValueState::new(0, "n"));
 });
-const NOTHING: Declares = Declares(|_| {});
+const NOTHING: StubComponent = StubComponent(|_| {});
 
 fn builder() -> TopologyBuilder {
     let mut builder = TopologyBuilder::new("trial");
-    builder.spout("source", ONE, 1);
+    builder.spout("source", ONE_STREAM, 1);
     builder
 }
 
-/// The error of a topology with the spout `source` and whatever is added.
+/// Asserts that a topology with the spout `source`, plus the components of `add`, fails with
+/// `message`.
 #[track_caller]
-fn refused(add: impl FnOnce(&mut TopologyBuilder), message: &str) {
+fn assert_rejected(add: impl FnOnce(&mut TopologyBuilder), message: &str) {
     let mut builder = builder();
     add(&mut builder);
     assert_eq!(builder.build().expect_err("it is wrong").to_string(), message);
@@ -60,7 +61,7 @@ fn a_topology_needs_a_component_and_a_key_group() {
     let error = TopologyBuilder::new("trial").build().expect_err("it is empty");
     assert_eq!(error.to_string(), "topology `trial` has no component: add a spout");
     assert_eq!(error.component, None);
-    refused(
+    assert_rejected(
         |builder| {
             builder.max_parallelism(0);
         },
@@ -70,13 +71,13 @@ fn a_topology_needs_a_component_and_a_key_group() {
 
 #[test]
 fn names_are_unique_and_a_component_has_tasks() {
-    refused(
+    assert_rejected(
         |builder| {
             builder.sink("source", 1).shuffle("source");
         },
         "component `source`: another component has the same name: names must be unique",
     );
-    refused(
+    assert_rejected(
         |builder| {
             builder.sink("a", 0).shuffle("source");
         },
@@ -86,7 +87,7 @@ fn names_are_unique_and_a_component_has_tasks() {
 
 #[test]
 fn there_is_a_limit_to_tasks() {
-    refused(
+    assert_rejected(
         |builder| {
             builder.sink("a", u16::MAX).shuffle("source");
         },
@@ -96,20 +97,20 @@ fn there_is_a_limit_to_tasks() {
 
 #[test]
 fn declarations_are_checked() {
-    let twice = Declares(|declarer| {
+    let twice = StubComponent(|declarer| {
         declarer.stream(&["x"]).stream(&["y"]);
     });
-    refused(
+    assert_rejected(
         |builder| {
             builder.bolt("a", twice, 1).shuffle("source");
         },
         "component `a`: it declares stream `default` twice: give one of them another name with \
          `.named_stream(..)`",
     );
-    let gap = Declares(|declarer| {
+    let gap = StubComponent(|declarer| {
         declarer.state(ValueState::new(1, "n"));
     });
-    refused(
+    assert_rejected(
         |builder| {
             builder.bolt("a", gap, 1).fields("source", &["x"]);
         },
@@ -120,13 +121,13 @@ fn declarations_are_checked() {
 
 #[test]
 fn spouts_read_nothing_and_all_others_something() {
-    refused(
+    assert_rejected(
         |builder| {
-            builder.spout("other", ONE, 1).shuffle("source");
+            builder.spout("other", ONE_STREAM, 1).shuffle("source");
         },
         "component `other`: a spout cannot subscribe to a stream: only bolts and sinks can",
     );
-    refused(
+    assert_rejected(
         |builder| {
             builder.sink("a", 1);
         },
@@ -137,21 +138,21 @@ fn spouts_read_nothing_and_all_others_something() {
 
 #[test]
 fn subscriptions_name_what_exists() {
-    refused(
+    assert_rejected(
         |builder| {
             builder.sink("a", 1).shuffle("sorce");
         },
         "component `a`: it subscribes to `sorce`, which does not exist; the components are a, \
          source",
     );
-    refused(
+    assert_rejected(
         |builder| {
             builder.sink("a", 1).shuffle_stream("source", "late");
         },
         "component `a`: it subscribes to stream `late` of `source`, which does not exist; the \
          streams are default",
     );
-    refused(
+    assert_rejected(
         |builder| {
             builder.bolt("a", NOTHING, 1).shuffle("source");
             builder.sink("b", 1).shuffle("a");
@@ -159,13 +160,13 @@ fn subscriptions_name_what_exists() {
         "component `b`: it subscribes to stream `default` of `a`, which does not exist; declare it \
          with `declarer.stream(..)`",
     );
-    refused(
+    assert_rejected(
         |builder| {
             builder.bolt("a", KEYED, 1).fields("source", &["z"]);
         },
         "component `a`: it groups by field `z`, but the stream has the fields x, y",
     );
-    refused(
+    assert_rejected(
         |builder| {
             builder.bolt("a", KEYED, 1).fields("source", &[]);
         },
@@ -175,7 +176,7 @@ fn subscriptions_name_what_exists() {
 
 #[test]
 fn nobody_subscribes_twice_to_a_stream() {
-    refused(
+    assert_rejected(
         |builder| {
             builder.bolt("a", KEYED, 1).fields("source", &["x"]).fields("source", &["y"]);
         },
@@ -186,19 +187,19 @@ fn nobody_subscribes_twice_to_a_stream() {
 
 #[test]
 fn direct_streams_and_direct_groupings_belong_together() {
-    refused(
+    assert_rejected(
         |builder| {
             builder.sink("a", 1).direct("source", "default");
         },
         "component `a`: stream `default` of `source` is not direct: declare it with \
          `.direct_stream(..)`, or subscribe with another grouping",
     );
-    let told = Declares(|declarer| {
+    let direct = StubComponent(|declarer| {
         declarer.direct_stream("told", &["x"]);
     });
-    refused(
+    assert_rejected(
         |builder| {
-            builder.bolt("a", told, 1).shuffle("source");
+            builder.bolt("a", direct, 1).shuffle("source");
             builder.sink("b", 1).all("a", "told");
         },
         "component `b`: stream `told` of `a` is direct: subscribe with `.direct(..)` instead of \
@@ -208,14 +209,14 @@ fn direct_streams_and_direct_groupings_belong_together() {
 
 #[test]
 fn keyed_state_needs_keys_and_groups() {
-    refused(
+    assert_rejected(
         |builder| {
             builder.bolt("a", KEYED, 1).shuffle("source");
         },
         "component `a`: it has keyed state, so its input from `source` needs a key: subscribe with \
          `.fields(..)` instead of shuffle",
     );
-    refused(
+    assert_rejected(
         |builder| {
             builder.max_parallelism(3).bolt("a", KEYED, 4).fields("source", &["x"]);
         },
@@ -226,17 +227,17 @@ fn keyed_state_needs_keys_and_groups() {
 
 #[test]
 fn a_cycle_is_named() {
-    refused(
+    assert_rejected(
         |builder| {
-            builder.bolt("a", ONE, 1).shuffle("source").shuffle("b");
-            builder.bolt("b", ONE, 1).shuffle("a");
+            builder.bolt("a", ONE_STREAM, 1).shuffle("source").shuffle("b");
+            builder.bolt("b", ONE_STREAM, 1).shuffle("a");
             builder.sink("c", 1).shuffle("b");
         },
         "a topology cannot have a cycle: a, b",
     );
-    refused(
+    assert_rejected(
         |builder| {
-            builder.bolt("a", ONE, 1).shuffle("a");
+            builder.bolt("a", ONE_STREAM, 1).shuffle("a");
         },
         "a topology cannot have a cycle: a",
     );
@@ -246,8 +247,8 @@ fn a_cycle_is_named() {
 fn tasks_are_numbered_in_name_order_from_one() {
     let mut builder = TopologyBuilder::new("trial");
     builder.sink("z", 1).shuffle("m");
-    builder.spout("x", ONE, 2);
-    builder.bolt("m", ONE, 3).shuffle("x");
+    builder.spout("x", ONE_STREAM, 2);
+    builder.bolt("m", ONE_STREAM, 3).shuffle("x");
     assert!(builder.set_parallelism("z", 2));
     assert!(!builder.set_parallelism("y", 2));
     assert_eq!(builder.component_names().collect::<Vec<_>>(), ["z", "x", "m"]);
@@ -270,38 +271,38 @@ fn tasks_are_numbered_in_name_order_from_one() {
 fn the_order_has_emitters_first_and_names_second() {
     let mut builder = TopologyBuilder::new("trial");
     builder.sink("a", 1).shuffle("b").shuffle("d");
-    builder.bolt("b", ONE, 1).shuffle("d");
-    builder.bolt("c", ONE, 1).shuffle("e");
-    builder.spout("d", ONE, 1);
-    builder.spout("e", ONE, 1);
+    builder.bolt("b", ONE_STREAM, 1).shuffle("d");
+    builder.bolt("c", ONE_STREAM, 1).shuffle("e");
+    builder.spout("d", ONE_STREAM, 1);
+    builder.spout("e", ONE_STREAM, 1);
     let topology = builder.build().expect("it is right");
     let order: Vec<&str> = topology.in_order().map(|c| c.name.as_str()).collect();
     assert_eq!(order, ["d", "b", "a", "e", "c"]);
-    let listening = topology.subscribers(ComponentId(3)).map(|(c, _)| c.name.as_str());
-    assert_eq!(listening.collect::<Vec<_>>(), ["a", "b"]);
+    let subscribers = topology.subscribers(ComponentId(3)).map(|(c, _)| c.name.as_str());
+    assert_eq!(subscribers.collect::<Vec<_>>(), ["a", "b"]);
 }
 
-/// A sink `a` with three tasks that listens to `source` by some grouping.
+/// Asserts the error of a sink `a` with three tasks and the subscription that `subscribe` adds.
 #[track_caller]
-fn sink_refused(subscribe: impl FnOnce(&mut crate::api::builder::ComponentBuilder), message: &str) {
-    refused(|builder| subscribe(builder.sink("a", 3)), message);
+fn assert_sink_rejected(subscribe: impl FnOnce(&mut crate::api::builder::ComponentBuilder), message: &str) {
+    assert_rejected(|builder| subscribe(builder.sink("a", 3)), message);
 }
 
 #[test]
 fn keys_and_ranges_name_fields_that_exist() {
-    sink_refused(
+    assert_sink_rejected(
         |a| {
             a.partial_key_grouping("source", "default", &["x", "z"]);
         },
         "component `a`: it groups by field `z`, but the stream has the fields x, y",
     );
-    sink_refused(
+    assert_sink_rejected(
         |a| {
             a.partial_key_grouping("source", "default", &[]);
         },
         "component `a`: `.partial_key_grouping(..)` needs at least one field",
     );
-    sink_refused(
+    assert_sink_rejected(
         |a| {
             a.range_partition("source", "default", "z", [1.into(), 2.into()]);
         },
@@ -317,27 +318,27 @@ fn boundaries_ascend_and_are_one_fewer_than_tasks() {
             a.range_partition("source", "default", "x", boundaries);
         }
     };
-    sink_refused(
+    assert_sink_rejected(
         range(&[1, 2, 3]),
         "component `a`: its range partitioning has 3 boundaries, but 3 tasks need 2",
     );
-    sink_refused(
+    assert_sink_rejected(
         range(&[5, 5]),
         "component `a`: the boundaries of its range partitioning must ascend, but 5 comes before 5",
     );
-    let mut right = builder();
-    range(&[4, 5])(right.sink("a", 3));
-    right.build().expect("boundaries ascend");
+    let mut valid = builder();
+    range(&[4, 5])(valid.sink("a", 3));
+    valid.build().expect("boundaries ascend");
 }
 
 #[test]
 fn a_direct_stream_takes_no_other_grouping() {
-    let told = Declares(|declarer| {
+    let direct = StubComponent(|declarer| {
         declarer.direct_stream("told", &["x"]);
     });
-    refused(
+    assert_rejected(
         |builder| {
-            builder.bolt("b", told, 1).shuffle("source");
+            builder.bolt("b", direct, 1).shuffle("source");
             builder.sink("c", 1).none_grouping("b", "told");
         },
         "component `c`: stream `told` of `b` is direct: subscribe with `.direct(..)` instead of \
@@ -347,7 +348,7 @@ fn a_direct_stream_takes_no_other_grouping() {
 
 #[test]
 fn keyed_state_needs_whole_keys() {
-    refused(
+    assert_rejected(
         |builder| {
             builder.bolt("a", KEYED, 2).partial_key_grouping("source", "default", &["x"]);
         },
@@ -358,30 +359,30 @@ fn keyed_state_needs_whole_keys() {
 
 #[test]
 fn states_are_checked() {
-    let same = Declares(|declarer| {
+    let same = StubComponent(|declarer| {
         declarer.state(ValueState::new(0, "n")).state(ListState::new(1, "n"));
     });
-    refused(
+    assert_rejected(
         |builder| {
             builder.bolt("a", same, 1).fields("source", &["x"]);
         },
         "component `a`: it declares two states called `n`: names must be unique, because they \
          identify states in checkpoints",
     );
-    let gap = Declares(|declarer| {
+    let gap = StubComponent(|declarer| {
         declarer.state(OperatorListState::new(1, "n"));
     });
-    refused(
+    assert_rejected(
         |builder| {
             builder.bolt("a", gap, 1).shuffle("source");
         },
         "component `a`: state `n` has slot 1, but must have slot 0: operator and broadcast states \
          are numbered from 0 in the order of their declarations",
     );
-    let rules = Declares(|declarer| {
+    let rules = StubComponent(|declarer| {
         declarer.state(BroadcastState::new(0, "rules"));
     });
-    refused(
+    assert_rejected(
         |builder| {
             builder.bolt("a", rules, 1).shuffle("source");
         },
@@ -392,47 +393,47 @@ fn states_are_checked() {
 
 #[test]
 fn an_idempotent_sink_is_grouped_by_its_keys() {
-    refused(
+    assert_rejected(
         |builder| {
             builder.sink("a", 2).shuffle("source").idempotent();
         },
         "component `a`: it is an idempotent sink, so its input from `source` needs a key: add \
          `.key(&[\"FIELD\"])` after the subscription",
     );
-    let mut right = builder();
-    right.sink("a", 2).shuffle("source").key(&["y"]);
+    let mut valid = builder();
+    valid.sink("a", 2).shuffle("source").key(&["y"]);
     let grouping = |builder: &TopologyBuilder| {
         let topology = builder.build().expect("it is right");
         topology.find("a").expect("it is there").inputs[0].grouping.to_string()
     };
-    assert_eq!(grouping(&right), "shuffle");
-    assert!(right.set_delivery("a", Delivery::Idempotent));
-    assert_eq!(grouping(&right), "fields");
-    assert!(right.set_delivery("a", Delivery::Plain));
-    assert_eq!(grouping(&right), "shuffle");
-    assert!(!right.set_delivery("source", Delivery::Plain));
+    assert_eq!(grouping(&valid), "shuffle");
+    assert!(valid.set_delivery("a", Delivery::Idempotent));
+    assert_eq!(grouping(&valid), "fields");
+    assert!(valid.set_delivery("a", Delivery::Plain));
+    assert_eq!(grouping(&valid), "shuffle");
+    assert!(!valid.set_delivery("source", Delivery::Plain));
 }
 
 #[test]
 fn watermarks_go_where_timers_are_and_nowhere_else() {
-    const TIMED: Declares = Declares(|declarer| {
+    const TIMED: StubComponent = StubComponent(|declarer| {
         declarer.stream(&["x"]).timers();
     });
     let error = "component `source`: `timed` or a bolt behind it sets timers, which need \
                  watermarks: add `.watermarks(\"FIELD\", WatermarkStrategy::bounded(..))`";
-    refused(|b| _ = b.bolt("timed", TIMED, 1).fields("source", &["x"]), error);
+    assert_rejected(|b| _ = b.bolt("timed", TIMED, 1).fields("source", &["x"]), error);
     let mut builder = TopologyBuilder::new("trial");
     let strategy = WatermarkStrategy::bounded(Span::secs(1));
-    builder.spout("source", ONE, 2).watermarks("y", strategy);
-    builder.bolt("passes", ONE, 1).shuffle("source");
+    builder.spout("source", ONE_STREAM, 2).watermarks("y", strategy);
+    builder.bolt("passes", ONE_STREAM, 1).shuffle("source");
     builder.bolt("timed", TIMED, 3).fields("passes", &["x"]);
-    builder.bolt("beside", ONE, 1).shuffle("source");
+    builder.bolt("beside", ONE_STREAM, 1).shuffle("source");
     let topology = builder.build().unwrap();
     let timing = |name| topology.find(name).unwrap().timing;
     assert_eq!(timing("source").source, Some((StreamId(0), 1, strategy)));
     assert_eq!(timing("source").stream, Some(StreamId(1)));
     assert_eq!(timing("passes").stream, Some(StreamId(1)));
-    assert_eq!((timing("timed").stream, timing("timed").timers), (None, Some(0)));
+    assert_eq!((timing("timed").stream, timing("timed").timer_slot), (None, Some(0)));
     assert_eq!(timing("beside"), Timing::default());
     builder.commutative();
     assert!(builder.build().is_err(), "the order decides what is late");
@@ -440,7 +441,7 @@ fn watermarks_go_where_timers_are_and_nowhere_else() {
 
 #[test]
 fn the_state_of_others_is_used_by_their_keys() {
-    const READS: Declares = Declares(|declarer| {
+    const READS: StubComponent = StubComponent(|declarer| {
         declarer.stream(&["x"]).reads("owner", &["x"]).writes("owner", &["x"]);
     });
     let mut builder = builder();
@@ -451,20 +452,20 @@ fn the_state_of_others_is_used_by_their_keys() {
     assert_eq!((user.reads[0].component, &user.reads[0].keys[0][..]), (owner.id, &[0][..]));
     assert_eq!((owner.inputs[1].from, owner.inputs[1].stream), (user.id, StreamId(1)));
 
-    refused(
+    assert_rejected(
         |builder| _ = builder.bolt("user", READS, 1).shuffle("source"),
         "component `user`: it writes state of `owner`, which does not exist; the components are \
          source, user",
     );
-    refused(
+    assert_rejected(
         |builder| {
             builder.bolt("owner", KEYED, 2).fields("source", &["x", "y"]);
             builder.bolt("user", READS, 1).shuffle("source");
         },
         "component `user`: it writes state of `owner` by 1 fields, but the keys there have 2",
     );
-    let other = Declares(|declarer| _ = declarer.reads("owner", &["z"]));
-    refused(
+    let other = StubComponent(|declarer| _ = declarer.reads("owner", &["z"]));
+    assert_rejected(
         |builder| {
             builder.bolt("owner", KEYED, 2).fields("source", &["x"]);
             builder.bolt("user", other, 1).shuffle("source");

@@ -13,43 +13,43 @@ fn id(checkpoint: u32) -> FileId {
 fn packets_join_to_the_file() {
     let bytes: Vec<u8> = (0..100).collect();
     for (logical, packet) in [(100, 1_000), (100, 30), (1_000, 64), (100, 100), (120, 10)] {
-        let file = Payload::weighing(bytes.clone(), logical);
+        let file = Payload::with_size(bytes.clone(), logical);
         let all: Vec<Payload> =
-            (0..packets(logical, packet)).map(|n| cut(&file, packet, n)).collect();
+            (0..packet_count(logical, packet)).map(|n| slice_packet(&file, packet, n)).collect();
         assert!(all.iter().all(|one| one.size() <= packet));
-        let joined = join(&all);
+        let joined = join_packets(&all);
         assert_eq!(joined, file);
         assert_eq!(all[0].bytes().as_ptr(), file.bytes().as_ptr(), "its bytes are not copied");
         assert_eq!(checksum(&joined), checksum(&file));
     }
-    assert_eq!(packets(0, 10), 1, "an empty file is one packet");
+    assert_eq!(packet_count(0, 10), 1, "an empty file is one packet");
 }
 
 #[test]
-fn only_so_many_packets_are_under_way() {
-    let mut upload = Upload::new(id(1), Generation(1), Payload::weighing(vec![1, 2], 100), 1);
-    assert!(upload.packet().is_none(), "it waits for stores");
+fn the_window_limits_packets_in_flight() {
+    let mut upload = Upload::new(id(1), Generation(1), Payload::with_size(vec![1, 2], 100), 1);
+    assert!(upload.next_packet().is_none(), "it waits for stores");
     upload.begin(vec![2, 0]);
-    let sent = core::iter::from_fn(|| upload.packet()).count();
+    let sent = core::iter::from_fn(|| upload.next_packet()).count();
     assert_eq!(sent as u32, WINDOW);
-    upload.taken(1, 4);
-    upload.taken(7, 90);
-    assert_eq!(core::iter::from_fn(|| upload.packet()).count(), 4);
-    upload.broken(Replicas::one(2));
-    assert!(upload.packet().is_none() && upload.head().is_none());
+    upload.on_acked(1, 4);
+    upload.on_acked(7, 90);
+    assert_eq!(core::iter::from_fn(|| upload.next_packet()).count(), 4);
+    upload.on_pipeline_failed(Replicas::one(2));
+    assert!(upload.next_packet().is_none() && upload.head().is_none());
     upload.begin(vec![1, 0]);
-    let first = upload.packet().expect("it starts anew");
-    assert_eq!((first.pipeline, first.packet, first.onward.as_slice()), (2, 0, [0].as_slice()));
+    let first = upload.next_packet().expect("it starts anew");
+    assert_eq!((first.pipeline, first.packet, first.downstream.as_slice()), (2, 0, [0].as_slice()));
 }
 
 #[test]
 fn files_are_spread_evenly_and_move_little() {
     let mut firsts = [0; 4];
     for checkpoint in 1..=4_000 {
-        let all = preferred(id(checkpoint), 0..4);
+        let all = preferred_stores(id(checkpoint), 0..4);
         firsts[usize::from(all[0])] += 1;
         let without: Vec<u16> = all.iter().copied().filter(|store| *store != 2).collect();
-        assert_eq!(preferred(id(checkpoint), [0, 1, 3].into_iter()), without);
+        assert_eq!(preferred_stores(id(checkpoint), [0, 1, 3].into_iter()), without);
     }
     assert!(firsts.iter().all(|n| (900..1_100).contains(n)), "{firsts:?}");
 }

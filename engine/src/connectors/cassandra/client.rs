@@ -1,9 +1,9 @@
-//! What the tasks of a worker ask of the distributed table, or look up in a database.
+//! A worker's client for the distributed table, and for lookups in a database.
 //!
-//! A request goes to one node of the table, which asks the others. If it is not answered in time,
-//! the next node is asked: nobody knows whether it had an effect, so it is repeated with the same
-//! timestamp, and may have the effect twice. What a sink has written becomes visible in order, as
-//! at the receiver; and it hears the same of it as from the receiver.
+//! A request goes to one table node, which contacts the others. After a timeout it is resent to the
+//! next node with the same timestamp. The outcome of the first attempt is unknown, so a request may
+//! take effect twice. A sink's writes are reported in order, with the same messages that the
+//! receiver would send.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -18,7 +18,7 @@ use crate::api::value::{self, Value};
 use crate::connectors::cassandra::model::cell::{StoredCell, WriteTime};
 use crate::connectors::cassandra::model::rows::{LatestRows, RowKey};
 use crate::connectors::cassandra::model::settings::TimestampSource;
-use crate::connectors::receiver::log::Output;
+use crate::connectors::receiver::log::SinkOutput;
 use crate::message::table::{LookUpAnswer, TableCall, TableReply, TableRequest, TableRequestId};
 use crate::message::{Data, Message};
 use crate::model::files::TransactionId;
@@ -29,49 +29,48 @@ use crate::task::links::Env;
 use crate::task::timer_tokens;
 
 const MAIN: Lane = Lane(0);
-/// How often a worker looks for requests that were not answered in time.
-const TICK: Span = Span::millis(100);
+/// Interval at which a worker checks for requests that have timed out.
+const TIMEOUT_CHECK_INTERVAL: Span = Span::millis(100);
 
 /// The requests of one generation.
 #[derive(Clone, Default, Debug)]
 pub(crate) struct TableClient {
-    /// Requests so far.
-    number: u32,
-    /// The last timestamp: the clock may be set back.
-    stamped: i64,
-    open: SortedMap<u32, Open>,
-    /// A timer is set.
-    armed: bool,
+    /// Number of the last request.
+    last_request: u32,
+    /// Last timestamp issued, which keeps timestamps increasing if the clock is set back.
+    last_timestamp: i64,
+    pending: SortedMap<u32, PendingCall>,
+    is_timer_set: bool,
 }
 
-/// A request that has no answer, or whose answer waits for those of earlier ones.
+/// A request that is unanswered, or whose reply waits for those of earlier requests.
 #[derive(Clone, Debug)]
-struct Open {
+struct PendingCall {
     task: TaskId,
-    /// What is asked, how often it was, and when it is asked again; none of what needs no answer,
-    /// or has one.
-    asked: Option<(Arc<TableCall>, usize, Instant)>,
+    /// The call, the number of attempts, and the time of the next retry. `None` if the request is
+    /// answered or needs no reply.
+    in_flight: Option<(Arc<TableCall>, usize, Instant)>,
     purpose: Purpose,
 }
 
 #[derive(Clone, Debug)]
 enum Purpose {
     /// A sink writes outputs, each under its key.
-    Write(TransactionId, Vec<(u64, Output)>),
-    /// A sink waits until all that it has written before is there.
+    Write(TransactionId, Vec<(u64, SinkOutput)>),
+    /// A sink waits until all its earlier writes are acknowledged.
     Flush(TransactionId, CheckpointId),
-    /// A bolt looks up what a table has under a key.
+    /// A bolt looks up a key.
     LookUp(ComponentId, Vec<Value>),
     /// A bolt adds to a counter.
     Add(ComponentId, Vec<Value>),
     /// A bolt reads a counter.
     Count(ComponentId, Vec<Value>),
-    /// A bolt writes a row if it has a value, or several rows.
+    /// A bolt writes a row conditionally, or writes a batch of rows.
     Update(ComponentId, Vec<Value>),
 }
 
 impl Purpose {
-    const fn is_of_sink(&self) -> bool {
+    const fn is_from_sink(&self) -> bool {
         matches!(self, Purpose::Write(..) | Purpose::Flush(..))
     }
 }
@@ -86,89 +85,89 @@ pub(crate) fn write(
 ) {
     let Some(settings) = env.cluster.table.as_ref().map(|table| table.settings) else { return };
     let seconds = (env.cx.wall_clock().nanos() / 1_000_000_000) as i64;
-    let lasts = settings.time_to_live.map(|lasts| (lasts.as_nanos() / 1_000_000_000) as i64);
+    let ttl_seconds = settings.time_to_live.map(|lasts| (lasts.as_nanos() / 1_000_000_000) as i64);
     let (mut rows, mut outputs) = (LatestRows::default(), Vec::with_capacity(keys.len()));
     for ((key, (_, values)), output) in keys.iter().zip(data.batch.iter()).zip(data.batch.heads()) {
         let number = i64::from(first.number) + outputs.len() as i64;
         let timestamp = match settings.timestamps {
             TimestampSource::Number => i64::from(first.generation.0) << 32 | number,
-            TimestampSource::Clock => stamp(env),
+            TimestampSource::Clock => next_timestamp(env),
         };
-        let written = WriteTime { timestamp, expires: lasts.map(|lasts| seconds + lasts) };
+        let written = WriteTime { timestamp, expires: ttl_seconds.map(|lasts| seconds + lasts) };
         let cell = StoredCell { written, value: Some(encode(values)) };
         rows.write(RowKey { table, key: *key }, cell);
-        outputs.push((*key, Output::new(output)));
+        outputs.push((*key, SinkOutput::new(output)));
     }
-    begun(&rows, env);
-    env.tell();
-    let what = Some(TableRequest::Write(rows));
-    ask(first.task, what, Purpose::Write(first, outputs), env);
+    observe_writes(&rows, env);
+    env.flush_observations();
+    let request = Some(TableRequest::Write(rows));
+    submit(first.task, request, Purpose::Write(first, outputs), env);
 }
 
-/// Has a sink told, as the receiver does, when all that it has written is there.
+/// Sends a sink `PreCommitted`, as the receiver would, once all its writes are acknowledged.
 pub(crate) fn flush(writer: TransactionId, checkpoint: CheckpointId, env: &mut Env) {
-    ask(writer.task, None, Purpose::Flush(writer, checkpoint), env);
-    settle(writer.task, env);
+    submit(writer.task, None, Purpose::Flush(writer, checkpoint), env);
+    notify_sink(writer.task, env);
 }
 
-/// Looks up what the table of a sink has under a key.
+/// Looks up a key in the table of a sink.
 pub(crate) fn look_up(task: TaskId, table: ComponentId, key: &[Value], env: &mut Env) {
     let row = RowKey { table, key: value::fingerprint(key) };
-    let number = env.links.table.number + 1;
-    env.note(Observation::Table(TableEvent::Asked { number, table, key: row.key }));
-    ask(task, Some(TableRequest::Read(row)), Purpose::LookUp(table, key.to_vec()), env);
+    let number = env.links.table.last_request + 1;
+    env.buffer_observation(Observation::Table(TableEvent::Asked { number, table, key: row.key }));
+    submit(task, Some(TableRequest::Read(row)), Purpose::LookUp(table, key.to_vec()), env);
 }
 
 /// Changes rows of a table for a bolt.
 pub(crate) fn update(task: TaskId, table: ComponentId, update: TableUpdate, env: &mut Env) {
     let row = |key: &[Value]| RowKey { table, key: value::fingerprint(key) };
     match update {
-        TableUpdate::Add { key, number: 0 } => count(task, table, key, env),
+        TableUpdate::Add { key, number: 0 } => read_counter(task, table, key, env),
         TableUpdate::Add { key, number } => {
-            let what = TableRequest::Add(row(&key), number, 0);
-            ask(task, Some(what), Purpose::Add(table, key), env);
+            let request = TableRequest::Add(row(&key), number, 0);
+            submit(task, Some(request), Purpose::Add(table, key), env);
         }
         TableUpdate::WriteIf { key, expected, values } => {
-            let (row, request) = (row(&key), env.links.table.number + 1);
+            let (row, request) = (row(&key), env.links.table.last_request + 1);
             let (from, to) = (expected.as_deref().map(encode), encode(&values));
-            env.note(Observation::Table(TableEvent::ConditionalWrite {
+            env.buffer_observation(Observation::Table(TableEvent::ConditionalWrite {
                 request,
                 table,
                 key: row.key,
                 from: from.as_deref().map_or(0, fingerprint),
                 to: fingerprint(&to),
             }));
-            let what = TableRequest::WriteIf { row, from, to };
-            ask(task, Some(what), Purpose::Update(table, key), env);
+            let call = TableRequest::WriteIf { row, from, to };
+            submit(task, Some(call), Purpose::Update(table, key), env);
         }
         TableUpdate::Batch(batch) => {
             let Some(first) = batch.first().map(|(key, _)| key.clone()) else { return };
-            let written = WriteTime { timestamp: stamp(env), expires: None };
+            let written = WriteTime { timestamp: next_timestamp(env), expires: None };
             let mut rows = LatestRows::default();
             for (key, values) in batch {
                 let cell = StoredCell { written, value: Some(encode(&values)) };
                 rows.write(row(&key), cell);
             }
-            begun(&rows, env);
-            let what = Some(TableRequest::Write(rows));
-            ask(task, what, Purpose::Update(table, first), env);
+            observe_writes(&rows, env);
+            let request = Some(TableRequest::Write(rows));
+            submit(task, request, Purpose::Update(table, first), env);
         }
     }
 }
 
 /// Reads a counter for a bolt.
-fn count(task: TaskId, table: ComponentId, key: Vec<Value>, env: &mut Env) {
+fn read_counter(task: TaskId, table: ComponentId, key: Vec<Value>, env: &mut Env) {
     let row = RowKey { table, key: value::fingerprint(&key) };
-    let request = env.links.table.number + 1;
-    env.note(Observation::Table(TableEvent::CounterAsked { request, table, key: row.key }));
-    ask(task, Some(TableRequest::Read(row.shares())), Purpose::Count(table, key), env);
+    let request = env.links.table.last_request + 1;
+    env.buffer_observation(Observation::Table(TableEvent::CounterAsked { request, table, key: row.key }));
+    submit(task, Some(TableRequest::Read(row.all_shards())), Purpose::Count(table, key), env);
 }
 
-/// The time of the worker's clock in microseconds, later than the last one.
-fn stamp(env: &mut Env) -> i64 {
+/// Returns the worker's wall clock in microseconds, made strictly increasing.
+fn next_timestamp(env: &mut Env) -> i64 {
     let now = (env.cx.wall_clock().nanos() / 1_000) as i64;
-    env.links.table.stamped = now.max(env.links.table.stamped + 1);
-    env.links.table.stamped
+    env.links.table.last_timestamp = now.max(env.links.table.last_timestamp + 1);
+    env.links.table.last_timestamp
 }
 
 fn encode(values: &[Value]) -> Arc<[u8]> {
@@ -177,83 +176,83 @@ fn encode(values: &[Value]) -> Arc<[u8]> {
     Arc::from(bytes)
 }
 
-/// Rows begin to be written.
-fn begun(rows: &LatestRows, env: &mut Env) {
+/// Reports the start of writes to the checkers.
+fn observe_writes(rows: &LatestRows, env: &mut Env) {
     for (RowKey { table, key }, cell) in rows.iter() {
         let (table, key, timestamp) = (*table, *key, cell.written.timestamp);
-        let event = TableEvent::Written { table, key, timestamp, print: print(cell) };
-        env.note(Observation::Table(event));
+        let event = TableEvent::Written { table, key, timestamp, print: cell_fingerprint(cell) };
+        env.buffer_observation(Observation::Table(event));
     }
 }
 
-fn ask(task: TaskId, what: Option<TableRequest>, purpose: Purpose, env: &mut Env) {
-    env.links.table.number += 1;
-    let number = env.links.table.number;
-    let asked = what.map(|what| {
-        let request = TableRequestId { life: env.generation.0, number };
-        (Arc::new(TableCall { request, what }), 0, Instant::ZERO)
+fn submit(task: TaskId, body: Option<TableRequest>, purpose: Purpose, env: &mut Env) {
+    env.links.table.last_request += 1;
+    let number = env.links.table.last_request;
+    let in_flight = body.map(|what| {
+        let request = TableRequestId { epoch: env.generation.0, number };
+        (Arc::new(TableCall { request, operation: what }), 0, Instant::ZERO)
     });
-    env.links.table.open.insert(number, Open { task, asked, purpose });
+    env.links.table.pending.insert(number, PendingCall { task, in_flight, purpose });
     send(number, env);
-    if !core::mem::replace(&mut env.links.table.armed, true) {
-        env.cx.set_timer(MAIN, TICK, timer_tokens::table(env.generation));
+    if !core::mem::replace(&mut env.links.table.is_timer_set, true) {
+        env.cx.set_timer(MAIN, TIMEOUT_CHECK_INTERVAL, timer_tokens::table(env.generation));
     }
 }
 
-/// Asks the next node.
+/// Sends a pending request to the next node.
 fn send(number: u32, env: &mut Env) {
-    let open = env.links.table.open.get_mut(&number);
-    if let Some((call, tries, again)) = open.and_then(|open| open.asked.as_mut())
-        && let Some((node, timeout)) = env.cluster.row_at(env.cx.me(), *tries)
+    let pending = env.links.table.pending.get_mut(&number);
+    if let Some((call, tries, retry_at)) = pending.and_then(|open| open.in_flight.as_mut())
+        && let Some((node, timeout)) = env.cluster.lookup_target(env.cx.me(), *tries)
     {
-        if let TableRequest::Add(row, number, _) = call.what {
+        if let TableRequest::Add(row, number, _) = call.operation {
             let what = TableRequest::Add(row, number, *tries as u32);
-            *call = Arc::new(TableCall { request: call.request, what });
+            *call = Arc::new(TableCall { request: call.request, operation: what });
         }
         env.cx.send(node, Message::TableCall(Arc::clone(call)));
         *tries += 1;
-        *again = env.cx.now() + timeout;
-        if let TableRequest::Add(RowKey { table, key }, number, _) = call.what {
+        *retry_at = env.cx.now() + timeout;
+        if let TableRequest::Add(RowKey { table, key }, number, _) = call.operation {
             let event = TableEvent::IncrementSent { table, key, number };
-            env.note(Observation::Table(event));
+            env.buffer_observation(Observation::Table(event));
         }
     }
-    // Answers and timers ask, too, and observe other things later.
-    env.tell();
+    // Reply and timer handlers also call this, and make unbuffered observations afterwards.
+    env.flush_observations();
 }
 
-/// Asks again what was not answered in time.
-pub(crate) fn repeat(env: &mut Env) {
+/// Resends the requests that have timed out.
+pub(crate) fn retry_timed_out(env: &mut Env) {
     let now = env.cx.now();
-    let is_late = |open: &Open| open.asked.as_ref().is_some_and(|(.., again)| *again <= now);
-    let open = env.links.table.open.iter();
+    let is_late = |open: &PendingCall| open.in_flight.as_ref().is_some_and(|(.., again)| *again <= now);
+    let pending = env.links.table.pending.iter();
     let late: Vec<u32> =
-        open.filter(|(_, open)| is_late(open)).map(|(number, _)| *number).collect();
+        pending.filter(|(_, open)| is_late(open)).map(|(number, _)| *number).collect();
     late.into_iter().for_each(|number| send(number, env));
-    env.links.table.armed = !env.links.table.open.is_empty();
-    if env.links.table.armed {
-        env.cx.set_timer(MAIN, TICK, timer_tokens::table(env.generation));
+    env.links.table.is_timer_set = !env.links.table.pending.is_empty();
+    if env.links.table.is_timer_set {
+        env.cx.set_timer(MAIN, TIMEOUT_CHECK_INTERVAL, timer_tokens::table(env.generation));
     }
 }
 
-/// The table has answered.
-pub(crate) fn answered(reply: &TableReply, env: &mut Env) {
-    let TableRequestId { life, number } = reply.request;
-    let open = env.links.table.open.get_mut(&number).filter(|_| life == env.generation.0);
-    let Some(open) = open else { return };
-    let Some((call, ..)) = open.asked.take() else { return };
+/// Handles a reply from the table.
+pub(crate) fn on_reply(reply: &TableReply, env: &mut Env) {
+    let TableRequestId { epoch: life, number } = reply.request;
+    let pending = env.links.table.pending.get_mut(&number).filter(|_| life == env.generation.0);
+    let Some(open) = pending else { return };
+    let Some((call, ..)) = open.in_flight.take() else { return };
     let task = open.task;
-    if !open.purpose.is_of_sink() {
-        let open = env.links.table.open.remove(&number);
-        return open.into_iter().for_each(|of| done(number, of, &call.what, &reply.rows, env));
+    if !open.purpose.is_from_sink() {
+        let pending = env.links.table.pending.remove(&number);
+        return pending.into_iter().for_each(|of| complete_bolt_request(number, of, &call.operation, &reply.rows, env));
     }
-    acknowledged(&call.what, env);
-    settle(task, env);
+    observe_acknowledged(&call.operation, env);
+    notify_sink(task, env);
 }
 
-/// Tells that what was written counts.
-fn acknowledged(what: &TableRequest, env: &mut Env) {
-    let TableRequest::Write(rows) = what else { return };
+/// Reports acknowledged writes to the checkers.
+fn observe_acknowledged(request: &TableRequest, env: &mut Env) {
+    let TableRequest::Write(rows) = request else { return };
     for (RowKey { table, key }, cell) in rows.iter() {
         let (table, key, timestamp) = (*table, *key, cell.written.timestamp);
         let event = TableEvent::Acknowledged { table, key, timestamp };
@@ -261,33 +260,33 @@ fn acknowledged(what: &TableRequest, env: &mut Env) {
     }
 }
 
-/// A bolt's request is answered.
-fn done(number: u32, open: Open, what: &TableRequest, rows: &LatestRows, env: &mut Env) {
-    let task = open.task;
-    match open.purpose {
-        Purpose::LookUp(table, key) => found(number, (task, table, key), rows, env),
+/// Handles the reply to a bolt's request.
+fn complete_bolt_request(number: u32, pending: PendingCall, request: &TableRequest, rows: &LatestRows, env: &mut Env) {
+    let task = pending.task;
+    match pending.purpose {
+        Purpose::LookUp(table, key) => complete_lookup(number, (task, table, key), rows, env),
         Purpose::Add(table, key) => {
-            if let TableRequest::Add(RowKey { key, .. }, number, _) = *what {
+            if let TableRequest::Add(RowKey { key, .. }, number, _) = *request {
                 let event = TableEvent::IncrementAcknowledged { table, key, number };
                 env.cx.observe(Observation::Table(event));
             }
-            count(task, table, key, env);
+            read_counter(task, table, key, env);
         }
         Purpose::Count(table, key) => {
             let (row, value) = (value::fingerprint(&key), rows.sum());
             let event = TableEvent::CounterRead { request: number, table, key: row, value };
             env.cx.observe(Observation::Table(event));
-            hand_over((task, table, key), Some(Vec::from([Value::Int(value)])), env);
+            post_reply((task, table, key), Some(Vec::from([Value::Int(value)])), env);
         }
         Purpose::Update(table, key) => {
-            acknowledged(what, env);
+            observe_acknowledged(request, env);
             let row = RowKey { table, key: value::fingerprint(&key) };
-            let written = match what {
+            let written = match request {
                 TableRequest::Write(written) => written,
                 _ => rows,
             };
             let bytes = written.get(&row).and_then(|cell| cell.value.as_deref());
-            if let TableRequest::WriteIf { .. } = what {
+            if let TableRequest::WriteIf { .. } = request {
                 env.cx.observe(Observation::Table(TableEvent::ConditionalAnswer {
                     request: number,
                     table,
@@ -295,7 +294,7 @@ fn done(number: u32, open: Open, what: &TableRequest, rows: &LatestRows, env: &m
                     value: bytes.map_or(0, fingerprint),
                 }));
             }
-            hand_over((task, table, key), bytes.map(decode), env);
+            post_reply((task, table, key), bytes.map(decode), env);
         }
         Purpose::Write(..) | Purpose::Flush(..) => {}
     }
@@ -305,8 +304,8 @@ fn decode(mut bytes: &[u8]) -> Vec<Value> {
     core::iter::from_fn(|| Value::decode(&mut bytes)).collect()
 }
 
-/// Has a task call its bolt with an answer.
-fn hand_over(
+/// Posts a reply to a task, which passes it to its bolt.
+fn post_reply(
     (task, table, key): (TaskId, ComponentId, Vec<Value>),
     values: Option<Vec<Value>>,
     env: &mut Env,
@@ -315,8 +314,8 @@ fn hand_over(
     env.cx.post(env.lane(task), Message::LookUpAnswer(Arc::new(answer)));
 }
 
-/// Hands a bolt the row that it has looked up.
-fn found(
+/// Reports the result of a lookup to the checkers, and posts it to the task.
+fn complete_lookup(
     number: u32,
     (task, table, key): (TaskId, ComponentId, Vec<Value>),
     rows: &LatestRows,
@@ -332,27 +331,27 @@ fn found(
         key: row.key,
         timestamp: cell.map(|cell| cell.written.timestamp),
         print: match &values {
-            // A database tells its writes as other receivers do.
+            // A database reports its writes with the same fingerprints as other receivers.
             Some(values) if env.cluster.table.is_none() => value::fingerprint(values),
-            _ => cell.map_or(0, print),
+            _ => cell.map_or(0, cell_fingerprint),
         },
     }));
-    hand_over((task, table, key), values, env);
+    post_reply((task, table, key), values, env);
 }
 
-/// Tells a sink what is there of all that it has written, in order.
-fn settle(task: TaskId, env: &mut Env) {
-    let is_next = |(_, open): &(&u32, &Open)| open.task == task && open.purpose.is_of_sink();
+/// Notifies a sink of its acknowledged writes and flushes, in request order.
+fn notify_sink(task: TaskId, env: &mut Env) {
+    let is_next = |(_, open): &(&u32, &PendingCall)| open.task == task && open.purpose.is_from_sink();
     let lane = env.lane(task);
     loop {
-        let next = env.links.table.open.iter().find(is_next);
-        let next = next.filter(|(_, next)| next.asked.is_none()).map(|(number, _)| *number);
-        let next = next.and_then(|number| env.links.table.open.remove(&number));
-        let Some(Open { purpose, .. }) = next else { return };
+        let next = env.links.table.pending.iter().find(is_next);
+        let next = next.filter(|(_, next)| next.in_flight.is_none()).map(|(number, _)| *number);
+        let next = next.and_then(|number| env.links.table.pending.remove(&number));
+        let Some(PendingCall { purpose, .. }) = next else { return };
         match purpose {
             Purpose::Write(first, outputs) => {
                 let tuples = outputs.len() as u32;
-                for (sequence, (key, Output { root, child, print })) in
+                for (sequence, (key, SinkOutput { root, child, fingerprint: print })) in
                     (first.number..).zip(outputs)
                 {
                     let generation = first.generation;
@@ -366,7 +365,7 @@ fn settle(task: TaskId, env: &mut Env) {
                         print,
                     });
                 }
-                let taken = Message::Taken { task, generation: first.generation, tuples };
+                let taken = Message::RecordsAccepted { task, generation: first.generation, tuples };
                 env.cx.post(lane, taken);
             }
             Purpose::Flush(id, checkpoint) => {
@@ -377,6 +376,6 @@ fn settle(task: TaskId, env: &mut Env) {
     }
 }
 
-fn print(cell: &StoredCell) -> u64 {
+fn cell_fingerprint(cell: &StoredCell) -> u64 {
     cell.value.as_deref().map_or(0, fingerprint)
 }

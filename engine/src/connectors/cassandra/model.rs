@@ -1,19 +1,18 @@
 //! A table whose replicas accept writes in any order, as a state machine without I/O that behaves
 //! like Apache Cassandra 5.0.9.
 //!
-//! A [`TableReplica`](replica::TableReplica) has partitions, these have rows, and rows have
-//! columns. Each value carries the time at which it was written, and each deletion covers what was
-//! written until then. The last write wins, whatever the order in which
-//! [changes](change::TableChange) arrive; see [`StoredCell`](cell::StoredCell) for writes with the
-//! same timestamp. Nothing here compares clocks: timestamps are the caller's.
+//! A [`TableReplica`](replica::TableReplica) has partitions, which have rows, which have columns.
+//! Each value carries its write timestamp, and a deletion covers all writes up to its timestamp.
+//! The last write wins, regardless of the order in which [changes](change::TableChange) arrive; see
+//! [`StoredCell`](cell::StoredCell) for ties. The caller supplies all timestamps.
 //!
-//! Counters are the exception: what an increment does depends on what came before.
+//! Counters are the exception: the result of an increment depends on the earlier changes.
 //!
-//! A [`ReplicatedTable`](quorum::ReplicatedTable) has several replicas, some of which may be down:
-//! a write or a read needs the answers of as many as its consistency level says.
+//! A [`ReplicatedTable`](quorum::ReplicatedTable) has several replicas, some of which may be down.
+//! The consistency level sets the number of replies that a write or a read needs.
 //!
-//! [`LatestRows`](rows::LatestRows) are what the nodes of a cluster
-//! ([`table_node`](crate::connectors::cassandra::node)) keep and exchange.
+//! The nodes of a cluster ([`table_node`](crate::services::table_node)) store and exchange
+//! [`LatestRows`](rows::LatestRows).
 //!
 //! The language (CQL) and types are not modelled. Values are bytes, and a caller decides which
 //! columns and rows to read.

@@ -1,21 +1,21 @@
-//! A node of the distributed table: it has a replica of all rows, and takes any request.
+//! A node of the distributed table, modeled on Cassandra. Every node has a replica of all rows and
+//! accepts any request.
 //!
-//! A worker asks any node, the coordinator of this request. That one asks all replicas, its own
-//! among them, and answers when as many of them have answered as the consistency level says. What a
-//! replica has not confirmed in time is kept for it as a hint, and sent again until it is
-//! confirmed. A look-up answers with the latest write that it has found; if replicas differ, it
-//! first has that one written to as many of them (read repair). The worker hears nothing of a
-//! request that fails: it may take effect all the same.
+//! The node that a worker contacts coordinates the request. It forwards the request to all
+//! replicas, including its own, and replies once the consistency level is met. A write that a
+//! replica does not confirm in time is stored as a hint and resent until it is confirmed. A read
+//! returns the latest write found; if the replicas differ, that write is first written back at the
+//! same consistency level (read repair). A failed request gets no reply, and may still take effect.
 //!
-//! Each node also asks the others in turns whether their rows are the same, and takes over what it
-//! lacks (repair). So a hint may be lost with its node.
+//! Each node also compares its rows with the other nodes in turn, and receives those that it lacks
+//! (anti-entropy repair). A hint may therefore be lost with its node.
 //!
-//! A replica confirms what is durable, and shows nothing else. Its rows lie in one file, which is
-//! written anew for all writes that came meanwhile. One that has lost its disk has the rows of all
-//! others before it confirms or shows anything (Cassandra's bootstrap).
+//! A replica confirms and serves only durable data. Its rows are in one file, which is rewritten
+//! for each group of writes. A replica that has lost its disk fetches the rows of all others before
+//! it confirms or serves anything (Cassandra's bootstrap).
 //!
-//! `updates` has counters and conditional writes. A batch is a write of several rows: each node has
-//! all rows, so that a replica takes it whole.
+//! `updates` implements counters and conditional writes. A batch writes several rows, and is atomic
+//! on each replica because every node has all rows.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -32,83 +32,84 @@ use crate::model::files::Replicas;
 use crate::observation::detail::Detail;
 use crate::planted::PlantedBug;
 use crate::protocol::Cx;
-use crate::services::durable_value::KeptValue;
+use crate::services::durable_value::DurableValue;
 
 mod pending;
 mod updates;
 
-use pending::Pending;
-use updates::{ConditionalWrite, Increments};
+use pending::ReplicaRequest;
+use updates::{ConditionalWrite, SeenIncrements};
 
 const MAIN: Lane = Lane(0);
-/// CPU time to take a message.
+/// CPU time to handle a message.
 const MESSAGE_CPU: Span = Span::micros(5);
-/// How often a node looks for requests that were not answered in time.
+/// Interval at which a node checks for timed-out requests.
 const TICK: Span = Span::millis(100);
 
-/// The number of requests whose answers nobody waits for, and of those for all rows.
-const UNHEARD: u32 = 0;
-const ALL: u32 = u32::MAX;
+/// Request number for messages whose reply is ignored.
+const NO_REPLY: u32 = 0;
+/// Request number for fetching all rows during bootstrap.
+const BOOTSTRAP: u32 = u32::MAX;
 
-/// Who waits for an answer.
-type Asker = (NodeId, TableRequestId);
-/// Who waits until something is durable; and for which row it is to be told of ballots.
-type Writer = (Asker, Option<RowKey>);
+/// Sender and id of a request that waits for a reply.
+type ReplyTo = (NodeId, TableRequestId);
+/// A requester that waits for a durable write, and the row whose ballots its reply must include.
+type WriteWaiter = (ReplyTo, Option<RowKey>);
 
-/// The process.
+/// The process of a table node.
 #[derive(Clone, Debug)]
 pub struct TableNode {
     cluster: Arc<Cluster>,
-    rows: KeptValue<LatestRows>,
-    /// What came since the last write to the disk began, and who waits for it.
-    next: (LatestRows, Vec<Writer>),
-    /// Who waits for the write that is under way.
-    writing: Vec<Writer>,
-    /// Requests of this life so far.
-    number: u32,
-    /// Those that wait for replicas.
-    requests: SortedMap<u32, Pending>,
+    rows: DurableValue<LatestRows>,
+    /// Rows received since the last disk write began, and the requesters that wait for them.
+    queued: (LatestRows, Vec<WriteWaiter>),
+    /// Requesters that wait for the disk write in progress.
+    writing: Vec<WriteWaiter>,
+    /// Number of the last request sent by this incarnation.
+    last_request: u32,
+    /// Requests that wait for replicas, by number.
+    requests: SortedMap<u32, ReplicaRequest>,
     /// Conditional writes that wait for votes.
     conditional: SortedMap<u32, ConditionalWrite>,
-    added: Increments,
-    /// What each node has not confirmed.
+    seen_increments: SeenIncrements,
+    /// Rows that each node has not confirmed.
     hints: Vec<LatestRows>,
-    /// The nodes whose rows it needs since it has lost its own; none before it knows whether.
-    lacks: Option<Replicas>,
-    /// Whether all rows that it ever confirmed are durable.
-    whole: bool,
-    /// The node to compare with next, and when.
-    peer: usize,
-    compares: Instant,
+    /// Nodes whose rows are still needed for bootstrap; `None` until the node has checked for a
+    /// lost disk.
+    bootstrap_from: Option<Replicas>,
+    /// Whether all rows that this node ever confirmed are on its disk.
+    is_bootstrapped: bool,
+    /// Index of the node used for the last repair.
+    repair_peer: usize,
+    next_repair: Instant,
 }
 
 impl TableNode {
-    /// A node of this cluster's table.
     pub fn new(cluster: Arc<Cluster>) -> Self {
         let nodes = cluster.table.as_ref().map_or(0, |table| table.nodes.len());
         TableNode {
             cluster,
-            rows: KeptValue::new("table/rows", "table/rows.new"),
-            next: Default::default(),
+            rows: DurableValue::new("table/rows", "table/rows.new"),
+            queued: Default::default(),
             writing: Vec::new(),
-            number: 0,
+            last_request: 0,
             requests: SortedMap::new(),
             conditional: SortedMap::new(),
-            added: Increments::default(),
+            seen_increments: SeenIncrements::default(),
             hints: alloc::vec![LatestRows::default(); nodes],
-            lacks: None,
-            whole: false,
-            peer: 0,
-            compares: Instant::ZERO,
+            bootstrap_from: None,
+            is_bootstrapped: false,
+            repair_peer: 0,
+            next_repair: Instant::ZERO,
         }
     }
 
-    /// The rows that are durable.
+    /// Returns the durable rows.
     pub const fn rows(&self) -> &LatestRows {
         self.rows.get()
     }
 
-    /// Reacts to one event.
+    /// Handles one event.
     pub fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
         let cluster = Arc::clone(&self.cluster);
         let Some(table) = &cluster.table else { return };
@@ -126,10 +127,10 @@ impl TableNode {
             }
             Event::Datagram { from, message } if self.rows.is_ready() => {
                 cx.spend(MAIN, MESSAGE_CPU);
-                self.look_for_rows(table, cx);
+                self.check_for_lost_disk(table, cx);
                 match message {
-                    Message::TableCall(call) => self.called(from, &call, table, cx),
-                    Message::TableReply(reply) => self.answered(from, &reply, table, cx),
+                    Message::TableCall(call) => self.on_request(from, &call, table, cx),
+                    Message::TableReply(reply) => self.on_reply(from, &reply, table, cx),
                     not_to!(table) => {}
                 }
             }
@@ -141,165 +142,165 @@ impl TableNode {
         }
     }
 
-    /// Finds out whether it has lost its disk: it has lived before, and there is no file.
-    fn look_for_rows(&mut self, table: &TableCluster, cx: &mut Cx) {
-        if self.lacks.is_none() {
+    /// Starts a bootstrap if the disk was lost, that is, if the node has restarted and has no rows.
+    fn check_for_lost_disk(&mut self, table: &TableCluster, cx: &mut Cx) {
+        if self.bootstrap_from.is_none() {
             let is_lost = cx.incarnation() > 1 && self.rows().is_empty();
             let at = table.nodes.iter().position(|(node, _)| *node == cx.me());
-            let others = all(table).without(at.unwrap_or_default() as u16);
+            let others = all_nodes(table).without(at.unwrap_or_default() as u16);
             let lost = is_lost && !cx.bug(PlantedBug::EmptyReplicaAnswers);
-            self.lacks = Some(if lost { others } else { Replicas::default() });
-            self.whole = !lost;
+            self.bootstrap_from = Some(if lost { others } else { Replicas::default() });
+            self.is_bootstrapped = !lost;
         }
     }
 
-    fn called(&mut self, from: NodeId, call: &TableCall, table: &TableCluster, cx: &mut Cx) {
-        let asker = (from, call.request);
-        match &call.what {
+    fn on_request(&mut self, from: NodeId, call: &TableCall, table: &TableCluster, cx: &mut Cx) {
+        let reply_to = (from, call.request);
+        match &call.operation {
             TableRequest::Write(rows) => {
-                let write = Pending::new(Some(asker), rows.clone(), table.settings.write);
-                self.begin(write, table, cx);
+                let write = ReplicaRequest::new(Some(reply_to), rows.clone(), table.settings.write);
+                self.send_to_replicas(write, table, cx);
             }
             TableRequest::Read(key) => {
-                let read = Pending::new(Some(asker), LatestRows::default(), table.settings.read);
-                self.begin(Pending { reads: Some(*key), ..read }, table, cx);
+                let read = ReplicaRequest::new(Some(reply_to), LatestRows::default(), table.settings.read);
+                self.send_to_replicas(ReplicaRequest { read_key: Some(*key), ..read }, table, cx);
             }
-            TableRequest::Keep(rows) => {
-                self.next.0.merge(rows);
-                self.next.1.push((asker, None));
-                self.write(cx);
+            TableRequest::Replicate(rows) => {
+                self.queued.0.merge(rows);
+                self.queued.1.push((reply_to, None));
+                self.flush(cx);
             }
-            TableRequest::Fetch(key) if self.whole => {
-                reply(asker, self.rows().only(key), cx);
+            TableRequest::Fetch(key) if self.is_bootstrapped => {
+                reply(reply_to, self.rows().select(key), cx);
             }
-            TableRequest::Add(row, number, asked) if self.whole => {
+            TableRequest::Add(row, amount, attempt) if self.is_bootstrapped => {
                 // The network may duplicate a request.
-                if self.added.is_new((asker, *asked), cx.now()) {
+                if self.seen_increments.insert((reply_to, *attempt), cx.now()) {
                     cx.detail(&Detail::Increment {
-                        request: (asker.0, asker.1, *asked),
+                        request: (reply_to.0, reply_to.1, *attempt),
                         incarnation: cx.incarnation(),
                         counter: *row,
-                        number: *number,
+                        number: *amount,
                     });
-                    self.add(asker, (*row, *number), table, cx);
+                    self.increment(reply_to, (*row, *amount), table, cx);
                 }
             }
             TableRequest::WriteIf { row, from, to } => {
-                self.write_if(asker, *row, (from.clone(), Arc::clone(to)), table, cx);
+                self.write_if(reply_to, *row, (from.clone(), Arc::clone(to)), table, cx);
             }
-            TableRequest::Prepare(row, ballot) if self.whole => {
-                self.vote(asker, (*row, *ballot), None, cx);
+            TableRequest::Prepare(row, ballot) if self.is_bootstrapped => {
+                self.on_ballot(reply_to, (*row, *ballot), None, cx);
             }
-            TableRequest::Accept(row, cell) if self.whole => {
-                self.vote(asker, (*row, cell.written.timestamp), Some(cell), cx);
+            TableRequest::Accept(row, cell) if self.is_bootstrapped => {
+                self.on_ballot(reply_to, (*row, cell.written.timestamp), Some(cell), cx);
             }
             TableRequest::Fetch(_)
             | TableRequest::Add(..)
             | TableRequest::Prepare(..)
             | TableRequest::Accept(..) => {}
-            TableRequest::All => reply(asker, self.rows().clone(), cx),
-            TableRequest::Compare(print) => {
-                if *print != self.rows().print() {
-                    let what = TableRequest::Keep(self.rows().clone());
+            TableRequest::FetchAll => reply(reply_to, self.rows().clone(), cx),
+            TableRequest::Compare(fingerprint) => {
+                if *fingerprint != self.rows().fingerprint() {
+                    let request = TableRequest::Replicate(self.rows().clone());
                     let life = cx.incarnation();
-                    send(from, TableRequestId { life, number: UNHEARD }, what, cx);
+                    send(from, TableRequestId { epoch: life, number: NO_REPLY }, request, cx);
                 }
             }
         }
     }
 
-    /// Asks all replicas that a request is for.
-    fn begin(&mut self, mut pending: Pending, table: &TableCluster, cx: &mut Cx) {
-        pending.until = cx.now() + table.settings.timeout;
-        if pending.to == Replicas::default() {
-            pending.to = all(table);
+    /// Sends a request to its replicas.
+    fn send_to_replicas(&mut self, mut pending: ReplicaRequest, table: &TableCluster, cx: &mut Cx) {
+        pending.deadline = cx.now() + table.settings.timeout;
+        if pending.targets == Replicas::default() {
+            pending.targets = all_nodes(table);
         }
-        self.number += 1;
-        let request = TableRequestId { life: cx.incarnation(), number: self.number };
-        let what = |pending: &Pending| match pending.reads {
+        self.last_request += 1;
+        let request = TableRequestId { epoch: cx.incarnation(), number: self.last_request };
+        let to_request = |pending: &ReplicaRequest| match pending.read_key {
             Some(key) => TableRequest::Fetch(key),
-            None => TableRequest::Keep(pending.rows.clone()),
+            None => TableRequest::Replicate(pending.rows.clone()),
         };
-        let call = Arc::new(TableCall { request, what: what(&pending) });
+        let call = Arc::new(TableCall { request, operation: to_request(&pending) });
         if pending.rows.iter().len() > 1 && cx.bug(PlantedBug::BatchInParts) {
-            let to = (0..).zip(&table.nodes).filter(|(at, _)| pending.to.has(*at));
+            let to = (0..).zip(&table.nodes).filter(|(at, _)| pending.targets.contains(*at));
             for (_, (node, _)) in to {
                 for (key, _) in pending.rows.iter() {
-                    send(*node, request, TableRequest::Keep(pending.rows.only(key)), cx);
+                    send(*node, request, TableRequest::Replicate(pending.rows.select(key)), cx);
                 }
             }
-            self.requests.insert(self.number, pending);
+            self.requests.insert(self.last_request, pending);
             return;
         }
         for (at, (node, _)) in (0..).zip(&table.nodes) {
-            if pending.to.has(at) {
+            if pending.targets.contains(at) {
                 cx.send(*node, Message::TableCall(Arc::clone(&call)));
             }
         }
-        self.requests.insert(self.number, pending);
+        self.requests.insert(self.last_request, pending);
     }
 
-    /// A replica has answered.
-    fn answered(&mut self, from: NodeId, reply: &TableReply, table: &TableCluster, cx: &mut Cx) {
-        let TableRequestId { life, number } = reply.request;
+    /// Handles a replica's reply.
+    fn on_reply(&mut self, from: NodeId, reply: &TableReply, table: &TableCluster, cx: &mut Cx) {
+        let TableRequestId { epoch: life, number } = reply.request;
         let mut nodes = (0..).zip(&table.nodes);
         let Some((at, _)) = nodes.find(|(_, (node, _))| *node == from) else { return };
-        if number == ALL && life == cx.incarnation() {
-            self.next.0.merge(&reply.rows);
-            self.lacks = self.lacks.map(|lacks| lacks.without(at));
-            return self.write(cx);
+        if number == BOOTSTRAP && life == cx.incarnation() {
+            self.queued.0.merge(&reply.rows);
+            self.bootstrap_from = self.bootstrap_from.map(|lacks| lacks.without(at));
+            return self.flush(cx);
         }
         if life == cx.incarnation() && self.conditional.get(&number).is_some() {
-            return self.voted((at, number), &reply.rows, table, cx);
+            return self.on_vote((at, number), &reply.rows, table, cx);
         }
         let pending = self.requests.get_mut(&number).filter(|_| life == cx.incarnation());
-        let Some(pending) = pending.filter(|pending| !pending.answered.has(at)) else { return };
-        if pending.reads.is_some() {
-            pending.found(&reply.rows, cx);
+        let Some(pending) = pending.filter(|pending| !pending.replied.contains(at)) else { return };
+        if pending.read_key.is_some() {
+            pending.merge_reply(&reply.rows, cx);
         }
-        if pending.first {
-            let Some(here) = self.requests.remove(&number) else { return };
-            let everywhere = Pending::new(here.client, here.rows, here.level);
-            return self.begin(everywhere, table, cx);
+        if pending.is_local_first {
+            let Some(local) = self.requests.remove(&number) else { return };
+            let everywhere = ReplicaRequest::new(local.client, local.rows, local.level);
+            return self.send_to_replicas(everywhere, table, cx);
         }
-        pending.answered = pending.answered.with(at);
-        if pending.client.is_some() && table.is_enough(pending.level, pending.answered, cx.me()) {
-            self.enough(number, table, cx);
-        } else if pending.answered == pending.to {
+        pending.replied = pending.replied.with(at);
+        if pending.client.is_some() && table.meets_consistency(pending.level, pending.replied, cx.me()) {
+            self.on_consistency_met(number, table, cx);
+        } else if pending.replied == pending.targets {
             self.requests.remove(&number);
         }
     }
 
-    /// Enough replicas have answered a request.
-    fn enough(&mut self, number: u32, table: &TableCluster, cx: &mut Cx) {
+    /// Replies to the client, or starts a read repair, once the consistency level is met.
+    fn on_consistency_met(&mut self, number: u32, table: &TableCluster, cx: &mut Cx) {
         let Some(pending) = self.requests.get_mut(&number) else { return };
         let Some(client) = pending.client.take() else { return };
-        if pending.reads.is_none() {
-            let rows = if pending.repairs { pending.rows.clone() } else { LatestRows::default() };
-            if pending.answered == pending.to {
+        if pending.read_key.is_none() {
+            let rows = if pending.returns_rows { pending.rows.clone() } else { LatestRows::default() };
+            if pending.replied == pending.targets {
                 self.requests.remove(&number);
             }
             return reply(client, rows, cx);
         }
         let Some(read) = self.requests.remove(&number) else { return };
-        if read.differ && !cx.bug(PlantedBug::ReadRepairSkipped) {
-            let repair = Pending::new(Some(client), read.rows, read.level);
-            return self.begin(Pending { repairs: true, ..repair }, table, cx);
+        if read.has_mismatch && !cx.bug(PlantedBug::ReadRepairSkipped) {
+            let repair = ReplicaRequest::new(Some(client), read.rows, read.level);
+            return self.send_to_replicas(ReplicaRequest { returns_rows: true, ..repair }, table, cx);
         }
         reply(client, read.rows, cx);
     }
 
-    /// Gives up on what was not answered in time, sends hints, and compares rows with another node.
+    /// Expires requests, retries refused ballots, sends hints, and runs bootstrap and repair.
     fn tick(&mut self, table: &TableCluster, cx: &mut Cx) {
         let now = cx.now();
-        let is_over = |(number, of): (&u32, &Pending)| (of.until <= now).then_some(*number);
-        let over: Vec<u32> = self.requests.iter().filter_map(is_over).collect();
-        for pending in over.into_iter().filter_map(|number| self.requests.remove(&number)) {
-            if pending.reads.is_some() {
+        let if_expired = |(number, of): (&u32, &ReplicaRequest)| (of.deadline <= now).then_some(*number);
+        let expired: Vec<u32> = self.requests.iter().filter_map(if_expired).collect();
+        for pending in expired.into_iter().filter_map(|number| self.requests.remove(&number)) {
+            if pending.read_key.is_some() {
                 continue;
             }
             for (at, hint) in (0..).zip(&mut self.hints) {
-                if pending.to.has(at) && !pending.answered.has(at) {
+                if pending.targets.contains(at) && !pending.replied.contains(at) {
                     hint.merge(&pending.rows);
                 }
             }
@@ -307,50 +308,50 @@ impl TableNode {
                 reply(client, LatestRows::default(), cx);
             }
         }
-        self.vote_again(table, cx);
+        self.retry_ballots(table, cx);
         for at in 0..self.hints.len() {
             let mut rows = core::mem::take(&mut self.hints[at]);
             if !rows.is_empty() {
                 if cx.bug(PlantedBug::HintStampedAnew) {
-                    rows.restamp((cx.wall_clock().nanos() / 1_000) as i64);
+                    rows.set_timestamps((cx.wall_clock().nanos() / 1_000) as i64);
                 }
-                let hint = Pending::new(None, rows, table.settings.write);
-                self.begin(Pending { to: Replicas::one(at as u16), ..hint }, table, cx);
+                let hint = ReplicaRequest::new(None, rows, table.settings.write);
+                self.send_to_replicas(ReplicaRequest { targets: Replicas::one(at as u16), ..hint }, table, cx);
             }
         }
         if !self.rows.is_ready() {
             return;
         }
-        self.look_for_rows(table, cx);
+        self.check_for_lost_disk(table, cx);
         for (at, (node, _)) in (0..).zip(&table.nodes) {
-            if self.lacks.is_some_and(|lacks| lacks.has(at)) {
-                let request = TableRequestId { life: cx.incarnation(), number: ALL };
-                send(*node, request, TableRequest::All, cx);
+            if self.bootstrap_from.is_some_and(|lacks| lacks.contains(at)) {
+                let request = TableRequestId { epoch: cx.incarnation(), number: BOOTSTRAP };
+                send(*node, request, TableRequest::FetchAll, cx);
             }
         }
-        if self.whole && self.compares <= now {
-            self.compares = now + table.settings.repair_interval;
-            self.peer = (self.peer + 1) % table.nodes.len();
-            let (node, _) = table.nodes[self.peer];
+        if self.is_bootstrapped && self.next_repair <= now {
+            self.next_repair = now + table.settings.repair_interval;
+            self.repair_peer = (self.repair_peer + 1) % table.nodes.len();
+            let (node, _) = table.nodes[self.repair_peer];
             if node != cx.me() {
-                let request = TableRequestId { life: cx.incarnation(), number: UNHEARD };
-                send(node, request, TableRequest::Compare(self.rows().print()), cx);
+                let request = TableRequestId { epoch: cx.incarnation(), number: NO_REPLY };
+                send(node, request, TableRequest::Compare(self.rows().fingerprint()), cx);
             }
         }
     }
 
-    /// Writes what has come to the disk, unless it is busy.
-    fn write(&mut self, cx: &mut Cx) {
-        let has_all = self.lacks == Some(Replicas::default());
-        if self.rows.is_writing() || !has_all || self.whole && self.next.1.is_empty() {
+    /// Writes the queued rows to disk, unless a write or the bootstrap is in progress.
+    fn flush(&mut self, cx: &mut Cx) {
+        let has_all = self.bootstrap_from == Some(Replicas::default());
+        if self.rows.is_writing() || !has_all || self.is_bootstrapped && self.queued.1.is_empty() {
             return;
         }
-        let (news, askers) = core::mem::take(&mut self.next);
-        self.writing = askers;
+        let (updates, waiters) = core::mem::take(&mut self.queued);
+        self.writing = waiters;
         let mut rows = self.rows().clone();
         let changed = match cx.bug(PlantedBug::LastToArriveWins) {
-            true => rows.overwrite(&news),
-            false => rows.merge(&news),
+            true => rows.overwrite(&updates),
+            false => rows.merge(&updates),
         };
         match changed {
             true => self.rows.write(rows, cx),
@@ -358,26 +359,25 @@ impl TableNode {
         }
     }
 
-    /// What was written is durable.
+    /// Replies to the requesters whose writes have become durable.
     fn confirm(&mut self, cx: &mut Cx) {
-        self.whole |= self.lacks == Some(Replicas::default());
-        for (asker, row) in core::mem::take(&mut self.writing) {
+        self.is_bootstrapped |= self.bootstrap_from == Some(Replicas::default());
+        for (reply_to, row) in core::mem::take(&mut self.writing) {
             let ballots = row.map(|row| self.rows().ballots(&row));
-            reply(asker, ballots.unwrap_or_default(), cx);
+            reply(reply_to, ballots.unwrap_or_default(), cx);
         }
-        self.write(cx);
+        self.flush(cx);
     }
 }
 
-/// All nodes of a table.
-const fn all(table: &TableCluster) -> Replicas {
+const fn all_nodes(table: &TableCluster) -> Replicas {
     Replicas((1 << table.nodes.len()) - 1)
 }
 
-fn send(to: NodeId, request: TableRequestId, what: TableRequest, cx: &mut Cx) {
-    cx.send(to, Message::TableCall(Arc::new(TableCall { request, what })));
+fn send(to: NodeId, request: TableRequestId, body: TableRequest, cx: &mut Cx) {
+    cx.send(to, Message::TableCall(Arc::new(TableCall { request, operation: body })));
 }
 
-fn reply((to, request): Asker, rows: LatestRows, cx: &mut Cx) {
+fn reply((to, request): ReplyTo, rows: LatestRows, cx: &mut Cx) {
     cx.send(to, Message::TableReply(Arc::new(TableReply { request, rows })));
 }

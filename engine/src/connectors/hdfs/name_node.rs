@@ -1,12 +1,12 @@
-//! The name node of a distributed file system, as HDFS has one: it knows which files there are, of
-//! which blocks they consist, and who may append to them. The blocks lie in the stores.
+//! The name node of a distributed file system, as in HDFS. It tracks the files, their blocks and
+//! the lease to append to each. The blocks are in the stores.
 //!
-//! Writers put a block into the stores first and then ask to append it. All that the name node
-//! decides is on its disk before it answers, and readers see nothing else. So a block that is
-//! visible stays, and a writer whose lease is over changes nothing.
+//! A writer first uploads a block to the stores and then requests to append it. The name node
+//! persists every change before it replies, and readers see only durable changes. So a visible
+//! block is never lost, and a writer with an expired lease changes nothing.
 //!
-//! Blocks of deleted files are freed after a while. Stores are asked for it again and again, until
-//! they have answered.
+//! Blocks of deleted files are freed after a delay. The request is repeated until each store
+//! confirms.
 
 use alloc::format;
 use alloc::string::String;
@@ -29,7 +29,7 @@ use crate::observation::growing::GrowingFileEvent;
 use crate::observation::{Observation, Resource};
 use crate::planted::PlantedBug;
 use crate::protocol::Cx;
-use crate::services::durable_value::KeptValue;
+use crate::services::durable_value::DurableValue;
 use crate::services::fence::Fence;
 use crate::services::replies::Replies;
 
@@ -39,10 +39,10 @@ use namespace::Namespace;
 
 /// CPU time to serve a request.
 const REQUEST_CPU: Span = Span::micros(5);
-/// The blocks of a deleted file are freed after this time, or after twice this time at the latest.
+/// Minimum delay before the blocks of a deleted file are freed. The maximum is twice this time.
 const FREE_AFTER: Span = Span::secs(5);
-/// Timer: free blocks. All others are for readers that wait.
-const FREE: u64 = 1;
+/// Token of the timer that frees blocks. All other timers are for waiting fetches.
+const FREE_TIMER: u64 = 1;
 
 stormglass_sim::settings! {
     /// Files that grow.
@@ -69,29 +69,30 @@ pub struct NameNode {
     settings: GrowingFileSettings,
     fence: Fence,
     replies: Replies,
-    /// What is decided, and may not be durable yet.
-    names: Namespace,
-    kept: KeptValue<Namespace>,
-    /// Answers to what is being written, and to what is decided since.
-    written: Vec<(ConnId, FileAnswer)>,
-    decided: Vec<(ConnId, FileAnswer)>,
-    /// When each writer was heard last.
-    heard: SortedMap<u16, Instant>,
-    /// When the process began: all writers count as heard then.
-    began: Instant,
-    /// Sources that wait for records, and until when.
+    /// Current namespace, including changes that are not durable yet.
+    namespace: Namespace,
+    durable: DurableValue<Namespace>,
+    /// Replies that wait for the write in progress.
+    writing_replies: Vec<(ConnId, FileAnswer)>,
+    /// Replies that wait for the next write.
+    queued_replies: Vec<(ConnId, FileAnswer)>,
+    /// Time of the last request from each writer.
+    last_contact: SortedMap<u16, Instant>,
+    /// Start time of the process, which counts as a contact with every writer.
+    started_at: Instant,
+    /// Fetches that wait for records, with their deadlines.
     waiting: Vec<(ConnId, Arc<Fetch>, Instant)>,
-    /// Blocks that are to be freed when the timer fires, if it is set.
+    /// Blocks to free when the timer fires; `None` if it is not set.
     freeing: Option<Vec<FileId>>,
 }
 
-/// The folder of a partition.
-fn path(folder: Partition) -> String {
+/// Returns the path of a partition's folder.
+fn folder_path(folder: Partition) -> String {
     format!("input/{:05}", folder.0)
 }
 
 impl NameNode {
-    /// A name node for files with the records of this log.
+    /// Creates a name node for files with the records of this log.
     pub fn new(cluster: Arc<Cluster>, log: InputLog, settings: GrowingFileSettings) -> Self {
         NameNode {
             cluster,
@@ -99,54 +100,54 @@ impl NameNode {
             settings,
             fence: Fence::new(Resource::Broker),
             replies: Replies::default(),
-            names: Namespace::default(),
-            kept: KeptValue::new("broker/names", "broker/names.new"),
-            written: Vec::new(),
-            decided: Vec::new(),
-            heard: SortedMap::new(),
-            began: Instant::ZERO,
+            namespace: Namespace::default(),
+            durable: DurableValue::new("broker/names", "broker/names.new"),
+            writing_replies: Vec::new(),
+            queued_replies: Vec::new(),
+            last_contact: SortedMap::new(),
+            started_at: Instant::ZERO,
             waiting: Vec::new(),
             freeing: None,
         }
     }
 
-    /// Reacts to one event.
+    /// Handles one event.
     pub fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
         self.replies.on_event(&event, cx);
         match event {
             Event::Start => {
-                self.fence.started(cx);
-                self.began = cx.elapsed();
-                self.kept.start(cx);
+                self.fence.on_start(cx);
+                self.started_at = cx.elapsed();
+                self.durable.start(cx);
             }
             Event::Disk { ticket, result } => {
-                match self.kept.on_disk(ticket, result.as_ref(), cx) {
-                    Ok(Some(_)) => self.durable(cx),
+                match self.durable.on_disk(ticket, result.as_ref(), cx) {
+                    Ok(Some(_)) => self.on_durable(cx),
                     Ok(None) => {}
                     Err(_) => return cx.exit(),
                 }
             }
-            Event::Received { conn, .. } if !self.kept.is_ready() => return cx.close(conn),
-            Event::Received { conn, message, .. } => self.received(conn, message, cx),
+            Event::Received { conn, .. } if !self.durable.is_ready() => return cx.close(conn),
+            Event::Received { conn, message, .. } => self.on_message(conn, message, cx),
             Event::Closed { conn, .. } => self.waiting.retain(|(of, ..)| *of != conn),
             Event::Datagram { message, .. } => match message {
-                Message::Freed { id, store } => {
+                Message::BlockDeleted { id, store } => {
                     cx.probe(Probe::BlockFreed);
-                    self.names.freed(id, store);
+                    self.namespace.on_freed(id, store);
                 }
                 not_to!(names_socket) => {}
             },
-            Event::Timer { token: FREE, .. } => self.free(cx),
-            Event::Timer { .. } => self.locate(cx),
+            Event::Timer { token: FREE_TIMER, .. } => self.free_blocks(cx),
+            Event::Timer { .. } => self.serve_fetches(cx),
             _ => {}
         }
-        if !self.decided.is_empty() && !self.kept.is_writing() {
-            self.written = core::mem::take(&mut self.decided);
-            self.kept.write(self.names.clone(), cx);
+        if !self.queued_replies.is_empty() && !self.durable.is_writing() {
+            self.writing_replies = core::mem::take(&mut self.queued_replies);
+            self.durable.write(self.namespace.clone(), cx);
         }
     }
 
-    fn received(&mut self, conn: ConnId, message: Message, cx: &mut Cx) {
+    fn on_message(&mut self, conn: ConnId, message: Message, cx: &mut Cx) {
         match message {
             Message::Fence { generation } => {
                 self.fence.raise(generation, cx);
@@ -157,14 +158,14 @@ impl NameNode {
                 if self.fence.admits(fetch.generation, fetch.task, conn, cx) {
                     self.waiting.push((conn, fetch, cx.elapsed() + FETCH_WAIT));
                     cx.set_timer(Lane(0), FETCH_WAIT, 0);
-                    self.locate(cx);
+                    self.serve_fetches(cx);
                 }
             }
             Message::File { writer, request } => {
                 let request = *request;
                 cx.spend(Lane(0), REQUEST_CPU);
-                self.heard.insert(writer, cx.elapsed());
-                self.asked(conn, writer, request, cx);
+                self.last_contact.insert(writer, cx.elapsed());
+                self.on_file_request(conn, writer, request, cx);
             }
             Message::CommitOffsets(_)
             | Message::Console(_)
@@ -174,31 +175,31 @@ impl NameNode {
         }
     }
 
-    /// A writer asks for something.
-    fn asked(&mut self, conn: ConnId, writer: u16, request: FileRequest, cx: &mut Cx) {
+    /// Handles a writer's request.
+    fn on_file_request(&mut self, conn: ConnId, writer: u16, request: FileRequest, cx: &mut Cx) {
         let answer = match request {
             FileRequest::Renew => return,
             FileRequest::Open { folder } => {
-                let (now, began, lease) = (cx.elapsed(), self.began, self.settings.lease);
-                let heard = &self.heard;
-                let lives = |of: u16| now.since(*heard.get(&of).unwrap_or(&began)) < lease;
-                let path = path(folder);
-                let lease = self.names.open(&path, writer, self.settings.rename, lives);
-                let next = self.names.end(&path);
+                let (now, started_at, lease) = (cx.elapsed(), self.started_at, self.settings.lease);
+                let last_contact = &self.last_contact;
+                let is_alive = |writer: u16| now.since(*last_contact.get(&writer).unwrap_or(&started_at)) < lease;
+                let path = folder_path(folder);
+                let lease = self.namespace.open(&path, writer, self.settings.rename, is_alive);
+                let next = self.namespace.end(&path);
                 lease.map(|lease| FileAnswer::Opened { folder, lease, next })
             }
             FileRequest::Append { folder, lease, block, closes } => {
-                let path = path(folder);
-                let current = self.names.lease(&path).unwrap_or_default();
-                let counts = if cx.bug(PlantedBug::LeaseUnchecked) { current } else { lease };
+                let path = folder_path(folder);
+                let current = self.namespace.lease(&path).unwrap_or_default();
+                let checked_lease = if cx.bug(PlantedBug::LeaseUnchecked) { current } else { lease };
                 let (from, to) = (block.from, block.to);
-                let appended = self.names.append(&path, counts, block, closes);
+                let appended = self.namespace.append(&path, checked_lease, block, closes);
                 appended.then_some(FileAnswer::Appended { folder, lease, from, to })
             }
             FileRequest::Complete { folder, lease } => {
-                let path = path(folder);
-                let to = self.names.end(&path);
-                let renamed = self.names.complete(&path, lease);
+                let path = folder_path(folder);
+                let to = self.namespace.end(&path);
+                let renamed = self.namespace.complete(&path, lease);
                 renamed.then_some(FileAnswer::Completed { folder, lease, to })
             }
         };
@@ -206,24 +207,24 @@ impl NameNode {
             (Some(answer @ FileAnswer::Completed { .. }), _)
                 if cx.bug(PlantedBug::RenameNotSynced) =>
             {
-                self.answer(conn, answer, cx);
+                self.reply(conn, answer, cx);
             }
-            (Some(answer), _) => self.decided.push((conn, answer)),
+            (Some(answer), _) => self.queued_replies.push((conn, answer)),
             (
                 None,
                 FileRequest::Open { folder }
                 | FileRequest::Append { folder, .. }
                 | FileRequest::Complete { folder, .. },
             ) => {
-                self.replies.write(conn, Message::FileDone(FileAnswer::Held { folder }), cx);
+                self.replies.write(conn, Message::FileDone(FileAnswer::LeaseHeld { folder }), cx);
             }
             (None, FileRequest::Renew) => {}
         }
     }
 
-    /// Answers a writer, and reports what it has asked for.
-    fn answer(&mut self, conn: ConnId, answer: FileAnswer, cx: &mut Cx) {
-        let told = match answer {
+    /// Replies to a writer, and reports the change as an observation.
+    fn reply(&mut self, conn: ConnId, answer: FileAnswer, cx: &mut Cx) {
+        let event = match answer {
             FileAnswer::Opened { folder, lease, next: from } if self.settings.rename => {
                 Some(GrowingFileEvent::Created { folder, lease, from })
             }
@@ -236,20 +237,20 @@ impl NameNode {
             FileAnswer::Completed { folder, lease, to } => {
                 Some(GrowingFileEvent::Completed { folder, lease, to })
             }
-            FileAnswer::Held { .. } => None,
+            FileAnswer::LeaseHeld { .. } => None,
         };
-        told.into_iter().for_each(|told| cx.observe(Observation::GrowingFile(told)));
+        event.into_iter().for_each(|told| cx.observe(Observation::GrowingFile(told)));
         self.replies.write(conn, Message::FileDone(answer), cx);
     }
 
-    /// What was written is durable, or was found on the disk.
-    fn durable(&mut self, cx: &mut Cx) {
-        let answers = core::mem::take(&mut self.written);
+    /// Continues after the namespace was persisted, or loaded at startup.
+    fn on_durable(&mut self, cx: &mut Cx) {
+        let answers = core::mem::take(&mut self.writing_replies);
         if answers.is_empty() {
-            self.names = self.kept.get().clone();
+            self.namespace = self.durable.get().clone();
             for folder in (0..self.log.partitions.len() as u16).map(Partition) {
                 let (end, complete) =
-                    (self.names.end(&path(folder)), self.names.complete_end(&path(folder)));
+                    (self.namespace.end(&folder_path(folder)), self.namespace.complete_end(&folder_path(folder)));
                 let recovered = GrowingFileEvent::Recovered { folder, end };
                 cx.observe(Observation::GrowingFile(recovered));
                 if self.settings.rename {
@@ -258,45 +259,45 @@ impl NameNode {
                 }
             }
         }
-        answers.into_iter().for_each(|(conn, answer)| self.answer(conn, answer, cx));
-        self.locate(cx);
-        if self.freeing.is_none() && !self.names.deleted().is_empty() {
-            self.free(cx);
+        answers.into_iter().for_each(|(conn, answer)| self.reply(conn, answer, cx));
+        self.serve_fetches(cx);
+        if self.freeing.is_none() && !self.namespace.deleted().is_empty() {
+            self.free_blocks(cx);
         }
     }
 
-    /// Has stores free the blocks that were deleted before the last timer was set, and sets the
-    /// next one for those that were deleted since, and durably.
-    fn free(&mut self, cx: &mut Cx) {
+    /// Requests the stores to free the blocks that were deleted before the last timer was set. Sets
+    /// the next timer if durably deleted blocks remain.
+    fn free_blocks(&mut self, cx: &mut Cx) {
         let due = self.freeing.take().unwrap_or_default();
-        for block in self.names.deleted().iter().filter(|block| due.contains(&block.id)) {
+        for block in self.namespace.deleted().iter().filter(|block| due.contains(&block.id)) {
             for store in block.replicas.iter() {
                 let store = self.cluster.stores[usize::from(store)];
-                cx.send(store, Message::Free { id: block.id });
+                cx.send(store, Message::DeleteBlock { id: block.id });
             }
         }
-        let durable = self.kept.get().deleted().iter().map(|block| block.id);
-        let is_there = |id: &FileId| self.names.deleted().iter().any(|block| block.id == *id);
-        let next: Vec<FileId> = durable.filter(is_there).collect();
+        let durable = self.durable.get().deleted().iter().map(|block| block.id);
+        let is_unfreed = |id: &FileId| self.namespace.deleted().iter().any(|block| block.id == *id);
+        let next: Vec<FileId> = durable.filter(is_unfreed).collect();
         if !next.is_empty() {
             self.freeing = Some(next);
-            cx.set_timer(Lane(0), FREE_AFTER, FREE);
+            cx.set_timer(Lane(0), FREE_AFTER, FREE_TIMER);
         }
     }
 
-    /// Tells sources where the records are that they have asked for, as far as there are some: of
-    /// each partition a block at a time.
-    fn locate(&mut self, cx: &mut Cx) {
+    /// Replies to waiting fetches with the location of their records, at most one block per
+    /// partition.
+    fn serve_fetches(&mut self, cx: &mut Cx) {
         let now = cx.elapsed();
-        let names = match cx.bug(PlantedBug::UnflushedRead) {
-            true => &self.names,
-            false => self.kept.get(),
+        let namespace = match cx.bug(PlantedBug::UnflushedRead) {
+            true => &self.namespace,
+            false => self.durable.get(),
         };
         let mut waiting = core::mem::take(&mut self.waiting);
         waiting.retain(|(conn, fetch, until)| {
             let (mut blocks, mut ranges) = (Vec::new(), Vec::new());
             for &(folder, from) in &fetch.from {
-                let Some(block) = names.block(&path(folder), from) else { continue };
+                let Some(block) = namespace.block(&folder_path(folder), from) else { continue };
                 let to = block.to.min(from + u64::from(fetch.limit));
                 blocks.push((folder, block.file));
                 ranges.push((folder, from, to));
@@ -306,12 +307,12 @@ impl NameNode {
             }
             let (task, generation, lane) = (fetch.task, fetch.generation, fetch.lane);
             for &(folder, _, to) in &ranges {
-                let told = GrowingFileEvent::Located { task, folder, to };
-                cx.observe(Observation::GrowingFile(told));
+                let event = GrowingFileEvent::Located { task, folder, to };
+                cx.observe(Observation::GrowingFile(event));
             }
             let (log, gone) = (self.log.clone(), Vec::new());
-            let records = Records { task, generation, log, ranges, gone, lane }.into();
-            let found = Message::Located(Arc::new(FileBlocks { blocks, records }));
+            let records = Records { task, generation, log, ranges, trimmed: gone, lane }.into();
+            let found = Message::BlockLocations(Arc::new(FileBlocks { blocks, records }));
             self.replies.write(*conn, found, cx);
             false
         });

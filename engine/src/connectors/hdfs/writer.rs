@@ -1,12 +1,12 @@
-//! Writers: they append the records that arrive to files of the distributed file system.
+//! Writers that append arriving records to files of the distributed file system.
 //!
-//! Each partition has a folder, and one writer at a time has the lease of its newest file. What has
-//! arrived since the last time it puts into the stores as a block, and then asks the name node to
-//! append that. The others ask for the lease again and again: they get it when the writer has been
-//! silent for too long, and continue after the last record that was appended.
+//! Each partition has a folder, and one writer at a time holds the lease of its newest file. At
+//! each flush, the holder puts the new records into the stores as a block, and then asks the name
+//! node to append that block. The other writers keep requesting the lease. They get it when the
+//! holder has been silent for too long, and continue after the last appended record.
 //!
-//! Writers can also use temporary names: a file is renamed when it is complete, and what was left
-//! of an incomplete one is written anew.
+//! Writers can also use temporary names: a file is renamed when it is complete, and the records of
+//! an incomplete file are written again.
 
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -26,138 +26,136 @@ use crate::model::ids::{Attempt, CheckpointId, Generation, Partition, TaskId};
 use crate::model::log::InputLog;
 use crate::protocol::Cx;
 use crate::task::links::Link;
-use crate::task::store_client::{Done, Stores};
+use crate::task::store_client::{UploadStatus, Stores};
 
 const MAIN: Lane = Lane(0);
-/// How long to wait before connecting again.
-const RECONNECT: Span = Span::millis(200);
-/// Timer: append what has arrived.
-const FLUSH: u64 = 0;
-/// Timer: connect to the name node again. The stores have the next numbers.
-const NAMES: u64 = 1;
+const RECONNECT_DELAY: Span = Span::millis(200);
+/// Timer token: append the new records.
+const FLUSH_TIMER: u64 = 0;
+/// Timer token: reconnect to the name node. The following tokens reconnect to the stores.
+const NAME_NODE_TIMER: u64 = 1;
 
-/// A writer.
+/// The file writer process.
 #[derive(Clone, Debug)]
 pub struct FileWriter {
     cluster: Arc<Cluster>,
     log: InputLog,
     settings: GrowingFileSettings,
-    /// Its place among the writers, and how many there are.
-    place: (u16, u16),
-    /// The connections; none before the start.
+    /// Index of this writer, and the number of writers.
+    index_and_count: (u16, u16),
+    /// Connections to the name node and the stores; `None` before the start.
     links: Option<(Link, Stores)>,
-    /// By partition.
+    /// Indexed by partition.
     folders: Vec<Folder>,
 }
 
-/// What a writer knows of a folder.
+/// A writer's view of the folder of one partition.
 #[derive(Clone, Default, Debug)]
 struct Folder {
-    /// The lease of its newest file, if this writer has it.
+    /// Lease of the newest file, if this writer holds it.
     lease: Option<u32>,
-    /// It has asked for it, or for the final name of the file, and has no answer.
-    asks: bool,
-    /// The file has records.
-    begun: bool,
-    /// The offset of the next record.
-    next: u64,
-    /// Number of blocks that were written.
-    blocks: u32,
-    /// The block that is on its way.
-    block: Option<FileBlock>,
+    /// Whether a request for the lease or for the file's final name awaits its reply.
+    request_pending: bool,
+    /// Whether the file has records.
+    has_records: bool,
+    next_offset: u64,
+    blocks_written: u32,
+    /// Block that is being stored or appended.
+    pending_block: Option<FileBlock>,
 }
 
 impl FileWriter {
-    /// A writer with this number, and the number of all writers.
+    /// Creates a writer. `index_and_count` holds its index and the number of writers.
     pub fn new(
         cluster: Arc<Cluster>,
         log: InputLog,
         settings: GrowingFileSettings,
-        place: (u16, u16),
+        index_and_count: (u16, u16),
     ) -> Self {
         let folders = log.partitions.iter().map(|_| Folder::default()).collect();
-        FileWriter { cluster, log, settings, place, links: None, folders }
+        FileWriter { cluster, log, settings, index_and_count, links: None, folders }
     }
 
-    /// Reacts to one event.
     pub fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
         if let Event::Start = event {
-            let names = Link::connect(self.cluster.brokers[0], cx);
-            self.links = Some((names, Stores::connect(&self.cluster, cx)));
-            cx.set_timer(MAIN, self.settings.flush, FLUSH);
+            let name_node = Link::connect(self.cluster.brokers[0], cx);
+            self.links = Some((name_node, Stores::connect(&self.cluster, cx)));
+            cx.set_timer(MAIN, self.settings.flush, FLUSH_TIMER);
         }
-        let Some((names, stores)) = &mut self.links else { return };
+        let Some((name_node, stores)) = &mut self.links else { return };
         match event {
-            Event::Opened { conn, .. } => match stores.at(conn) {
-                Some(store) => stores.opened(store, cx),
-                None => names.open |= names.conn == Some(conn),
+            Event::Opened { conn, .. } => match stores.index_of(conn) {
+                Some(store) => stores.on_store_opened(store, cx),
+                None => name_node.is_open |= name_node.conn == Some(conn),
             },
             Event::Writable { conn } => {
-                let links = stores.links.iter_mut().chain([names]);
+                let links = stores.links.iter_mut().chain([name_node]);
                 links.filter(|link| link.conn == Some(conn)).for_each(|link| link.drain(cx));
             }
-            Event::Closed { conn, .. } => self.closed(conn, cx),
-            Event::Timer { token: FLUSH, .. } => {
+            Event::Closed { conn, .. } => self.on_closed(conn, cx),
+            Event::Timer { token: FLUSH_TIMER, .. } => {
                 self.flush(cx);
-                cx.set_timer(MAIN, self.settings.flush, FLUSH);
+                cx.set_timer(MAIN, self.settings.flush, FLUSH_TIMER);
             }
-            Event::Timer { token: NAMES, .. } => names.reconnect(cx),
+            Event::Timer { token: NAME_NODE_TIMER, .. } => name_node.reconnect(cx),
             Event::Timer { token, .. } => {
-                stores.links[(token - NAMES - 1) as usize].reconnect(cx);
+                stores.links[(token - NAME_NODE_TIMER - 1) as usize].reconnect(cx);
             }
-            Event::Received { message, .. } => self.received(message, cx),
+            Event::Received { message, .. } => self.on_message(message, cx),
             _ => {}
         }
     }
 
-    /// What the name node has not answered it may have done or not: the lease tells.
-    fn closed(&mut self, conn: ConnId, cx: &mut Cx) {
-        let Some((names, stores)) = &mut self.links else { return };
-        if let Some(store) = stores.at(conn) {
-            stores.lost(store, cx);
-            cx.set_timer(MAIN, RECONNECT, NAMES + 1 + u64::from(store));
-        } else if names.conn == Some(conn) {
-            (names.conn, names.open) = (None, false);
-            cx.set_timer(MAIN, RECONNECT, NAMES);
+    /// Schedules a reconnect. If the connection was to the name node, pending requests may or may
+    /// not have taken effect, so all leases are dropped and requested again.
+    fn on_closed(&mut self, conn: ConnId, cx: &mut Cx) {
+        let Some((name_node, stores)) = &mut self.links else { return };
+        if let Some(store) = stores.index_of(conn) {
+            stores.on_store_lost(store, cx);
+            cx.set_timer(MAIN, RECONNECT_DELAY, NAME_NODE_TIMER + 1 + u64::from(store));
+        } else if name_node.conn == Some(conn) {
+            (name_node.conn, name_node.is_open) = (None, false);
+            cx.set_timer(MAIN, RECONNECT_DELAY, NAME_NODE_TIMER);
             for partition in (0..self.folders.len() as u16).map(Partition) {
-                self.lose(partition);
+                self.drop_lease(partition);
             }
         }
     }
 
-    /// It has no lease any more.
-    fn lose(&mut self, partition: Partition) {
+    /// Drops the lease of a partition, together with its pending request and block.
+    fn drop_lease(&mut self, partition: Partition) {
         let folder = &mut self.folders[usize::from(partition.0)];
-        (folder.lease, folder.asks, folder.block) = (None, false, None);
+        (folder.lease, folder.request_pending, folder.pending_block) = (None, false, None);
         if let Some((_, stores)) = &mut self.links {
-            stores.forget(TaskId(partition.0), CheckpointId(0));
+            stores.abort_uploads(TaskId(partition.0), CheckpointId(0));
         }
     }
 
-    fn ask(&mut self, request: FileRequest, cx: &mut Cx) {
-        if let Some((names, _)) = &mut self.links {
-            names.send(Message::File { writer: self.place.0, request: Arc::new(request) }, cx);
+    fn send_request(&mut self, request: FileRequest, cx: &mut Cx) {
+        if let Some((name_node, _)) = &mut self.links {
+            name_node.send(Message::File { writer: self.index_and_count.0, request: Arc::new(request) }, cx);
         }
     }
 
-    /// Sends what has arrived to the stores, and asks for the files that it has not.
+    /// Renews the leases, sends new records to the stores, and requests the leases that this writer
+    /// lacks.
     fn flush(&mut self, cx: &mut Cx) {
-        if !self.links.as_ref().is_some_and(|(names, _)| names.open) {
+        if !self.links.as_ref().is_some_and(|(names, _)| names.is_open) {
             return;
         }
-        self.ask(FileRequest::Renew, cx);
-        // At first each writer takes its share.
-        let may_take = cx.elapsed().nanos() >= self.settings.lease.as_nanos();
+        self.send_request(FileRequest::Renew, cx);
+        // During the first lease period, each writer requests only its own partitions.
+        let may_take_over = cx.elapsed().nanos() >= self.settings.lease.as_nanos();
         for partition in (0..self.folders.len() as u16).map(Partition) {
             let folder = &mut self.folders[usize::from(partition.0)];
-            let is_mine = partition.0 % self.place.1 == self.place.0;
+            let is_assigned = partition.0 % self.index_and_count.1 == self.index_and_count.0;
             match folder.lease {
-                Some(lease) if folder.block.is_none() && !folder.asks => {
-                    self.write(partition, lease, cx);
+                Some(lease) if folder.pending_block.is_none() && !folder.request_pending => {
+                    self.write_block(partition, lease, cx);
                 }
-                None if !folder.asks && (is_mine || may_take) => {
-                    folder.asks = true;
-                    self.ask(FileRequest::Open { folder: partition }, cx);
+                None if !folder.request_pending && (is_assigned || may_take_over) => {
+                    folder.request_pending = true;
+                    self.send_request(FileRequest::Open { folder: partition }, cx);
                 }
                 _ => {}
             }
@@ -165,13 +163,13 @@ impl FileWriter {
     }
 
     /// Puts the next block of a file into the stores.
-    fn write(&mut self, partition: Partition, lease: u32, cx: &mut Cx) {
+    fn write_block(&mut self, partition: Partition, lease: u32, cx: &mut Cx) {
         let (log, now) = (&self.log.partitions[usize::from(partition.0)], cx.elapsed());
         let folder = &mut self.folders[usize::from(partition.0)];
-        let records = u64::from(self.settings.records);
-        let (from, to) = (folder.next, log.end_at(now).min((folder.next / records + 1) * records));
-        if from == to && folder.begun && self.settings.rename {
-            return self.complete(partition, lease, cx);
+        let records_per_file = u64::from(self.settings.records);
+        let (from, to) = (folder.next_offset, log.end_at(now).min((folder.next_offset / records_per_file + 1) * records_per_file));
+        if from == to && folder.has_records && self.settings.rename {
+            return self.complete_file(partition, lease, cx);
         }
         let Some((_, stores)) = self.links.as_mut().filter(|_| from < to) else { return };
         let mut lines = String::new();
@@ -179,71 +177,71 @@ impl FileWriter {
             lines.push_str(&record.text);
             lines.push('\n');
         }
-        folder.blocks += 1;
+        folder.blocks_written += 1;
         let id = FileId {
             checkpoint: CheckpointId(0),
             generation: Generation(0),
             attempt: Attempt(lease),
             task: TaskId(partition.0),
-            number: folder.blocks,
+            number: folder.blocks_written,
         };
-        // It belongs to no generation of the job, and none ends it.
+        // The block belongs to no generation of the job, so none may fence it.
         let newest = Generation(u32::MAX);
         let file: FileRef = stores.put(id, newest, Payload::new(lines.into_bytes()), cx);
-        folder.block = Some(FileBlock { file, from, to });
+        folder.pending_block = Some(FileBlock { file, from, to });
     }
 
-    /// Asks for the final name of a file.
-    fn complete(&mut self, folder: Partition, lease: u32, cx: &mut Cx) {
-        self.folders[usize::from(folder.0)].asks = true;
-        self.ask(FileRequest::Complete { folder, lease }, cx);
+    /// Asks the name node to give a file its final name.
+    fn complete_file(&mut self, folder: Partition, lease: u32, cx: &mut Cx) {
+        self.folders[usize::from(folder.0)].request_pending = true;
+        self.send_request(FileRequest::Complete { folder, lease }, cx);
     }
 
-    fn received(&mut self, message: Message, cx: &mut Cx) {
+    fn on_message(&mut self, message: Message, cx: &mut Cx) {
         let Some((_, stores)) = &mut self.links else { return };
         match message {
-            Message::PutTaken { id, pipeline, packets } => {
-                stores.taken(id, pipeline, packets, cx);
+            Message::PutAck { id, pipeline, packets } => {
+                stores.on_packets_acked(id, pipeline, packets, cx);
             }
-            Message::PutDone { id, pipeline, durable, stores: having } => {
-                match stores.done(id, pipeline, durable, having, cx) {
-                    Done::Durable => self.stored(id, having, cx),
-                    Done::Failed => self.folders[usize::from(id.task.0)].block = None,
-                    Done::Waiting => {}
+            Message::PutDone { id, pipeline, durable, stores: replicas } => {
+                match stores.on_put_done(id, pipeline, durable, replicas, cx) {
+                    UploadStatus::Durable => self.on_block_durable(id, replicas, cx),
+                    UploadStatus::Failed => self.folders[usize::from(id.task.0)].pending_block = None,
+                    UploadStatus::Pending => {}
                 }
             }
-            Message::FileDone(answer) => self.answered(answer, cx),
+            Message::FileDone(answer) => self.on_file_reply(answer, cx),
             not_to!(file_writer) => {}
         }
     }
 
-    /// A block is durable: it can be part of its file.
-    fn stored(&mut self, id: FileId, replicas: Replicas, cx: &mut Cx) {
+    /// Asks the name node to append a block that has become durable.
+    fn on_block_durable(&mut self, id: FileId, replicas: Replicas, cx: &mut Cx) {
         let folder = Partition(id.task.0);
-        let known = &mut self.folders[usize::from(folder.0)];
-        let block = known.block.as_mut().filter(|block| block.file.id == id);
-        let (Some(block), Some(lease)) = (block, known.lease) else { return };
+        let state = &mut self.folders[usize::from(folder.0)];
+        let block = state.pending_block.as_mut().filter(|block| block.file.id == id);
+        let (Some(block), Some(lease)) = (block, state.lease) else { return };
         block.file.replicas = replicas;
         let closes = block.to % u64::from(self.settings.records) == 0 && !self.settings.rename;
         let block = *block;
-        self.ask(FileRequest::Append { folder, lease, block, closes }, cx);
+        self.send_request(FileRequest::Append { folder, lease, block, closes }, cx);
     }
 
-    fn answered(&mut self, answer: FileAnswer, cx: &mut Cx) {
+    fn on_file_reply(&mut self, answer: FileAnswer, cx: &mut Cx) {
         match answer {
-            FileAnswer::Held { folder } => self.lose(folder),
+            FileAnswer::LeaseHeld { folder } => self.drop_lease(folder),
             FileAnswer::Opened { folder, lease, next } => {
                 let folder = &mut self.folders[usize::from(folder.0)];
-                (folder.lease, folder.asks, folder.begun) = (Some(lease), false, false);
-                (folder.next, folder.block) = (next, None);
+                (folder.lease, folder.request_pending, folder.has_records) = (Some(lease), false, false);
+                (folder.next_offset, folder.pending_block) = (next, None);
             }
             FileAnswer::Appended { folder: partition, lease, to, .. } => {
                 let folder = &mut self.folders[usize::from(partition.0)];
                 if folder.lease == Some(lease) {
-                    (folder.next, folder.block, folder.begun) = (to, None, true);
+                    (folder.next_offset, folder.pending_block, folder.has_records) = (to, None, true);
                     let is_full = to % u64::from(self.settings.records) == 0;
                     if is_full && self.settings.rename {
-                        self.complete(partition, lease, cx);
+                        self.complete_file(partition, lease, cx);
                     } else if is_full {
                         folder.lease = None;
                     }
@@ -252,7 +250,7 @@ impl FileWriter {
             FileAnswer::Completed { folder, lease, .. } => {
                 let folder = &mut self.folders[usize::from(folder.0)];
                 if folder.lease == Some(lease) {
-                    (folder.lease, folder.asks) = (None, false);
+                    (folder.lease, folder.request_pending) = (None, false);
                 }
             }
         }

@@ -1,10 +1,9 @@
-//! The topics between tasks, for jobs that recover from changelogs: of each task its inbox, the
-//! changelog of its state, and how far it has come.
+//! Topics between tasks, for changelog-based recovery: each task's inbox, its inbox offset and the
+//! changelog of its state.
 //!
-//! A task's transaction moves all three at once, and what it emits is in the inboxes of others from
-//! then on (Kafka Streams with `exactly_once_v2`, SEMANTICS 1.8). Transactions are numbered, so
-//! that one that comes again is known. A batch stays until its reader has committed what came of
-//! it.
+//! A task's transaction updates all three atomically and appends its output to the inboxes of other
+//! tasks (Kafka Streams with `exactly_once_v2`). Transactions are numbered, so duplicates are
+//! detected. A batch stays in the inbox until its reader has committed the result.
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
@@ -13,173 +12,174 @@ use alloc::vec::Vec;
 use stormglass_sim::node::{ConnId, Lane};
 use stormglass_sim::sorted::SortedMap;
 
-use crate::connectors::receiver::log::{Frame, Output};
-use crate::message::topics::{Come, Held, PIECE, TaskLife, TaskTransaction, TopicRead, TopicState};
+use crate::connectors::receiver::log::{Frame, SinkOutput};
+use crate::message::topics::{InboxOffset, RetainedTaskState, STATE_CHUNK_SIZE, TaskIncarnation, TaskTransaction, TopicRead, TopicState};
 use crate::message::{Data, Message};
 use crate::model::ids::{Generation, TaskId};
 use crate::observation::Observation;
-use crate::observation::acking::Acking;
+use crate::observation::acking::AckingEvent;
 use crate::planted::PlantedBug;
 use crate::protocol::Cx;
 use crate::services::replies::Replies;
 use crate::state::changelog::Changelog;
 
-/// So many batches are sent to a task before it has committed what came of them.
+/// Maximum number of uncommitted inbox batches sent to a task.
 const WINDOW: usize = 256;
-/// So many transactions are kept for copies of a task that have missed some.
-const RECENT: usize = 1_024;
+/// Number of transactions retained for replicas of a task that are behind.
+const RECENT_TRANSACTIONS: usize = 1_024;
 
 /// The topics of all tasks.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Topics {
     tasks: SortedMap<TaskId, TaskTopics>,
-    /// Batches in all inboxes.
-    waiting: usize,
-    /// Tasks that something has to be told.
-    news: Vec<TaskId>,
+    /// Total number of batches in all inboxes.
+    backlog: usize,
+    /// Tasks whose subscribers may need an update.
+    changed_tasks: Vec<TaskId>,
 }
 
-/// Those of one task.
+/// Inbox, changelog and subscribers of one task.
 #[derive(Clone, Debug, Default)]
 struct TaskTopics {
-    /// Number of its transactions that came, and of those that are durable.
-    taken: u64,
+    /// Number of transactions accepted, including those that are not durable yet.
+    accepted: u64,
     durable: u64,
-    /// The life that made the last one.
-    life: TaskLife,
-    /// How far it has come with its inbox, and its state then.
-    come: Come,
+    /// Incarnation that made the last transaction.
+    incarnation: TaskIncarnation,
+    /// Inbox offset of the last durable transaction.
+    consumed: InboxOffset,
     changelog: Changelog,
-    /// The batches behind that.
+    /// Batches after `consumed`.
     inbox: VecDeque<Arc<Data>>,
-    /// Whether a reader can have an older state: it is a copy, or has it from its machine's disk.
-    /// The last transactions since that was so.
-    has_copies: bool,
+    /// Whether a subscriber may hold an older state, as a replica or from its local disk. If so,
+    /// `recent` retains the latest transactions.
+    keeps_recent: bool,
     recent: VecDeque<Arc<TaskTransaction>>,
-    /// The task, or its copies.
-    readers: Vec<Reader>,
+    /// Subscribed replicas of the task.
+    subscribers: Vec<Subscriber>,
 }
 
-/// A task that reads.
+/// A replica of a task that reads the task's topics.
 #[derive(Clone, Debug)]
-pub(crate) struct Reader {
+pub(crate) struct Subscriber {
     conn: ConnId,
     generation: Generation,
-    /// The thread of the task.
+    /// Thread of the task.
     lane: Lane,
-    held: Option<Held>,
+    retained: Option<RetainedTaskState>,
     standby: bool,
-    /// Its machine's disk has the state, too.
+    /// Whether the subscriber also stores the state on its local disk.
     local: bool,
-    /// Pieces of its state that are still to come before the last one, and those on their way.
-    pieces: Option<(u64, u64)>,
+    /// Progress of a state transfer: number of full chunks left to send, and number in flight.
+    chunks: Option<(u64, u64)>,
 }
 
-/// So many pieces of a state are on their way at once.
-const PIECES: u64 = 2;
+/// Maximum number of state chunks in flight.
+const MAX_CHUNKS_IN_FLIGHT: u64 = 2;
 
-impl Reader {
+impl Subscriber {
     pub(crate) fn new(
         conn: ConnId,
         (generation, lane): (Generation, Lane),
-        held: Option<Held>,
+        retained: Option<RetainedTaskState>,
         (standby, local): (bool, bool),
     ) -> Self {
-        Reader { conn, generation, lane, held, standby, local, pieces: None }
+        Subscriber { conn, generation, lane, retained, standby, local, chunks: None }
     }
 }
 
 impl Topics {
-    /// A transaction came. False if it is known, or was overtaken by another copy's.
-    pub(crate) fn take(&mut self, transaction: &TaskTransaction, cx: &mut Cx) -> bool {
+    /// Accepts a transaction. Returns false if it is a duplicate, or another replica's came first.
+    pub(crate) fn accept(&mut self, transaction: &TaskTransaction, cx: &mut Cx) -> bool {
         let topics = self.tasks.entry(transaction.task).or_default();
-        let TaskTransaction { number, life, .. } = *transaction;
-        let follows = life.follows(number, topics.life);
-        let is_next = number == topics.taken && (follows || cx.bug(PlantedBug::CopyCountsToo));
+        let TaskTransaction { number, incarnation: life, .. } = *transaction;
+        let follows = life.can_continue(number, topics.incarnation);
+        let is_next = number == topics.accepted && (follows || cx.bug(PlantedBug::CopyCountsToo));
         if is_next {
-            (topics.taken, topics.life) = (number + 1, life);
+            (topics.accepted, topics.incarnation) = (number + 1, life);
         }
         is_next
     }
 
-    /// A transaction is durable, which came over a connection.
+    /// Applies a durable transaction. `from` is its connection, or `None` during recovery.
     pub(crate) fn apply(&mut self, transaction: &Arc<TaskTransaction>, from: Option<ConnId>) {
         let topics = self.tasks.entry(transaction.task).or_default();
-        let consumed = (transaction.come.batches - topics.come.batches) as usize;
+        let consumed = (transaction.inbox_offset.batches - topics.consumed.batches) as usize;
         topics.inbox.drain(..consumed);
         topics.changelog.add(&transaction.changes, transaction.key_weight);
-        topics.come = transaction.come;
+        topics.consumed = transaction.inbox_offset;
         topics.durable = transaction.number + 1;
-        if topics.taken < topics.durable {
-            // It comes from the log.
-            (topics.taken, topics.life) = (topics.durable, transaction.life);
+        if topics.accepted < topics.durable {
+            // The transaction is being replayed from the log.
+            (topics.accepted, topics.incarnation) = (topics.durable, transaction.incarnation);
         }
-        if topics.has_copies {
+        if topics.keeps_recent {
             topics.recent.push_back(transaction.clone());
-            if topics.recent.len() > RECENT {
+            if topics.recent.len() > RECENT_TRANSACTIONS {
                 topics.recent.pop_front();
             }
         }
         if !transaction.changes.positions.is_empty() {
-            // Other copies of a source have read something else.
-            let others = topics.readers.iter_mut().filter(|reader| Some(reader.conn) != from);
-            others.for_each(|reader| reader.held = None);
+            // Other replicas of a source have read different records.
+            let others = topics.subscribers.iter_mut().filter(|reader| Some(reader.conn) != from);
+            others.for_each(|reader| reader.retained = None);
         }
-        self.news.push(transaction.task);
+        self.changed_tasks.push(transaction.task);
         for data in &transaction.emitted {
             self.tasks.entry(data.to).or_default().inbox.push_back(data.clone());
-            self.news.push(data.to);
+            self.changed_tasks.push(data.to);
         }
-        self.waiting = self.waiting + transaction.emitted.len() - consumed;
+        self.backlog = self.backlog + transaction.emitted.len() - consumed;
     }
 
-    /// Says that a transaction is durable, and with it what it publishes.
-    pub(crate) fn announce(&self, transaction: &TaskTransaction, cx: &mut Cx) {
-        let TaskTransaction { task, component, number, come, .. } = *transaction;
-        let (tuples, waiting) = (come.tuples, self.waiting as u32);
-        cx.observe(Observation::Acking(Acking::Committed { task, number, tuples, waiting }));
+    /// Reports a durable transaction and the records that it publishes.
+    pub(crate) fn report_committed(&self, transaction: &TaskTransaction, cx: &mut Cx) {
+        let TaskTransaction { task, component, number, inbox_offset: come, .. } = *transaction;
+        let (tuples, waiting) = (come.tuples, self.backlog as u32);
+        cx.observe(Observation::Acking(AckingEvent::Committed { task, number, tuples, waiting }));
         for &next in &transaction.changes.positions {
-            cx.observe(Observation::Acking(Acking::Kept { component, next }));
+            cx.observe(Observation::Acking(AckingEvent::Kept { component, next }));
         }
-        for &Output { root, child, print } in &transaction.records.outputs {
+        for &SinkOutput { root, child, fingerprint: print } in &transaction.records.outputs {
             let generation = Generation(0);
             cx.observe(Observation::Appended { task, generation, root, child, print });
         }
     }
 
-    /// A task reads from now on. What it has is of no use if another life of it has come further.
-    pub(crate) fn subscribe(&mut self, task: TaskId, mut reader: Reader) {
+    /// Subscribes a replica of a task. Its retained state is ignored if another incarnation has
+    /// committed since.
+    pub(crate) fn subscribe(&mut self, task: TaskId, mut subscriber: Subscriber) {
         let topics = self.tasks.entry(task).or_default();
-        let is_newest = |held: &Held| held.life.follows(topics.durable, topics.life);
-        reader.held = reader.held.filter(is_newest);
-        let others = |old: &Reader| old.generation == reader.generation && old.conn != reader.conn;
-        topics.readers.retain(others);
-        topics.has_copies |= reader.local || !topics.readers.is_empty();
-        topics.readers.push(reader);
-        self.news.push(task);
+        let is_newest = |held: &RetainedTaskState| held.incarnation.can_continue(topics.durable, topics.incarnation);
+        subscriber.retained = subscriber.retained.filter(is_newest);
+        let should_keep = |old: &Subscriber| old.generation == subscriber.generation && old.conn != subscriber.conn;
+        topics.subscribers.retain(should_keep);
+        topics.keeps_recent |= subscriber.local || !topics.subscribers.is_empty();
+        topics.subscribers.push(subscriber);
+        self.changed_tasks.push(task);
     }
 
-    /// A piece of a state has come to its reader.
-    pub(crate) fn piece_came(&mut self, task: TaskId, conn: ConnId) {
-        let readers = self.tasks.get_mut(&task).map(|topics| topics.readers.iter_mut());
+    /// Records that a subscriber has received a chunk of its state.
+    pub(crate) fn on_chunk_acked(&mut self, task: TaskId, conn: ConnId) {
+        let readers = self.tasks.get_mut(&task).map(|topics| topics.subscribers.iter_mut());
         let reader = readers.into_iter().flatten().find(|reader| reader.conn == conn);
-        if let Some((_, under_way)) = reader.and_then(|reader| reader.pieces.as_mut()) {
-            *under_way -= 1;
+        if let Some((_, in_flight)) = reader.and_then(|reader| reader.chunks.as_mut()) {
+            *in_flight -= 1;
         }
-        self.news.push(task);
+        self.changed_tasks.push(task);
     }
 
-    /// Tells readers what is new to them.
-    pub(crate) fn tell(&mut self, replies: &mut Replies, cx: &mut Cx) {
-        let mut news = core::mem::take(&mut self.news);
-        news.sort_unstable();
-        news.dedup();
-        for task in news {
+    /// Sends updates to the subscribers of all changed tasks.
+    pub(crate) fn send_updates(&mut self, replies: &mut Replies, cx: &mut Cx) {
+        let mut changed = core::mem::take(&mut self.changed_tasks);
+        changed.sort_unstable();
+        changed.dedup();
+        for task in changed {
             let Some(topics) = self.tasks.get_mut(&task) else { continue };
-            for at in 0..topics.readers.len() {
-                while let Some(read) = topics.read(at, task) {
-                    let more = read.piece > 0 && read.state.is_none();
-                    replies.write(topics.readers[at].conn, Message::Topic(Arc::new(read)), cx);
+            for at in 0..topics.subscribers.len() {
+                while let Some(read) = topics.next_update(at, task) {
+                    let more = read.chunk_size > 0 && read.state.is_none();
+                    replies.write(topics.subscribers[at].conn, Message::Topic(Arc::new(read)), cx);
                     if !more {
                         break;
                     }
@@ -188,86 +188,87 @@ impl Topics {
         }
     }
 
-    /// What a log has to hold of them.
+    /// Returns the frames that represent the topics in a compacted log.
     pub(crate) fn frames(&mut self) -> Vec<Frame> {
         let frame = |(task, topics): (&TaskId, &mut TaskTopics)| Frame::Topics {
             task: *task,
             transactions: topics.durable,
-            life: topics.life,
+            incarnation: topics.incarnation,
             state: Arc::new(TopicState {
-                come: topics.come,
+                inbox_offset: topics.consumed,
                 snapshot: topics.changelog.compacted().clone(),
             }),
-            key_weight: topics.changelog.key_weight,
+            bytes_per_key: topics.changelog.key_weight,
             inbox: topics.inbox.iter().cloned().collect(),
         };
         self.tasks.iter_mut().map(frame).collect()
     }
 
-    /// Takes what a log holds: the topics of a task after so many transactions.
-    pub(crate) fn put(
+    /// Restores a task's topics from a compacted log.
+    pub(crate) fn restore(
         &mut self,
-        (task, transactions, life): (TaskId, u64, TaskLife),
-        (state, key_weight): (&TopicState, Option<u64>),
+        (task, transactions, incarnation): (TaskId, u64, TaskIncarnation),
+        (state, bytes_per_key): (&TopicState, Option<u64>),
         inbox: Vec<Arc<Data>>,
     ) {
-        self.waiting += inbox.len();
-        let changelog = Changelog::of(state.snapshot.clone(), key_weight);
-        let (taken, durable, come) = (transactions, transactions, state.come);
+        self.backlog += inbox.len();
+        let changelog = Changelog::new(state.snapshot.clone(), bytes_per_key);
+        let (accepted, durable, consumed) = (transactions, transactions, state.inbox_offset);
         let inbox = inbox.into();
         let topics =
-            TaskTopics { taken, durable, life, come, changelog, inbox, ..TaskTopics::default() };
+            TaskTopics { accepted, durable, incarnation, consumed, changelog, inbox, ..TaskTopics::default() };
         self.tasks.insert(task, topics);
     }
 }
 
 impl TaskTopics {
-    /// What is new to a reader: its state, or what it has missed of it, and what is next in its
-    /// inbox. None if it has to take pieces of its state first.
-    fn read(&mut self, at: usize, task: TaskId) -> Option<TopicRead> {
+    /// Returns a subscriber's next update: its state or missed transactions, and further inbox
+    /// batches. Returns `None` while state chunks must be acknowledged first.
+    fn next_update(&mut self, at: usize, task: TaskId) -> Option<TopicRead> {
         let oldest = self.recent.front().map_or(self.durable, |first| first.number);
-        let reader = &mut self.readers[at];
+        let reader = &mut self.subscribers[at];
         let mut read = TopicRead {
             task,
             generation: reader.generation,
             lane: reader.lane,
             durable: self.durable,
-            piece: 0,
+            chunk_size: 0,
             state: None,
             missed: Vec::new(),
-            first: self.come.batches,
+            first_batch: self.consumed.batches,
             batches: Vec::new(),
         };
-        let known = |held: &Held| held.transactions >= oldest.min(self.durable);
-        if let Some(held) = reader.held.filter(known) {
+        let can_catch_up = |held: &RetainedTaskState| held.transactions >= oldest.min(self.durable);
+        if let Some(held) = reader.retained.filter(can_catch_up) {
             let known = held.transactions.saturating_sub(oldest).min(self.recent.len() as u64);
             read.missed.extend(self.recent.range(known as usize..).cloned());
             if read.missed.is_empty() {
-                read.first = held.next.max(read.first);
+                read.first_batch = held.next_batch.max(read.first_batch);
             }
         } else {
             let snapshot = self.changelog.compacted();
             let size = snapshot.state_size();
-            let (left, under_way) = reader.pieces.get_or_insert((size / PIECE, 0));
-            if *under_way == PIECES || *left == 0 && *under_way > 0 {
+            let (left, in_flight) = reader.chunks.get_or_insert((size / STATE_CHUNK_SIZE, 0));
+            if *in_flight == MAX_CHUNKS_IN_FLIGHT || *left == 0 && *in_flight > 0 {
                 return None;
             }
             if *left > 0 {
-                (*left, *under_way, read.piece) = (*left - 1, *under_way + 1, PIECE);
+                (*left, *in_flight, read.chunk_size) = (*left - 1, *in_flight + 1, STATE_CHUNK_SIZE);
                 return Some(read);
             }
-            (reader.pieces, read.piece) = (None, size % PIECE);
+            (reader.chunks, read.chunk_size) = (None, size % STATE_CHUNK_SIZE);
             let snapshot = snapshot.clone();
-            read.state = Some(Arc::new(TopicState { come: self.come, snapshot }));
+            read.state = Some(Arc::new(TopicState { inbox_offset: self.consumed, snapshot }));
         }
         if !reader.standby {
-            let sent = (read.first - self.come.batches) as usize;
+            let sent = (read.first_batch - self.consumed.batches) as usize;
             read.batches.extend(self.inbox.iter().take(WINDOW).skip(sent).cloned());
         }
-        // What it executes from here on is in its state before it is durable.
+        // An active task's state includes its transactions before they are durable, so it misses
+        // none.
         let transactions = if reader.standby { self.durable } else { u64::MAX };
-        let next = read.first + read.batches.len() as u64;
-        reader.held = Some(Held { life: TaskLife::default(), transactions, next });
+        let next = read.first_batch + read.batches.len() as u64;
+        reader.retained = Some(RetainedTaskState { incarnation: TaskIncarnation::default(), transactions, next_batch: next });
         Some(read)
     }
 }

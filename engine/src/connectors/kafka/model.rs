@@ -1,9 +1,9 @@
 //! The durable log of topics, as a state machine without I/O that behaves like Apache Kafka 4.4.0.
 //!
-//! [`Topics`](broker::Topics) is what a broker keeps: topics with partitions, producers,
-//! transactions, and the offsets of consumer groups. Each request is a method that receives the
-//! time in milliseconds. What a broker does periodically are the methods `apply_retention`,
-//! `compact`, `abort_expired_transactions` and `forget_expired`.
+//! [`Topics`](broker::Topics) is the state of a broker: topics with partitions, producers,
+//! transactions, and the offsets of consumer groups. Each request is a method that takes the time
+//! in milliseconds. The broker's periodic tasks are `apply_retention`, `compact`,
+//! `abort_expired_transactions` and `forget_expired`.
 //!
 //! [`TopicProducer`](producer::TopicProducer) and [`TopicConsumer`](consumer::TopicConsumer) follow
 //! the state machines of Kafka's Java clients: which call fails after which error, and which

@@ -1,11 +1,12 @@
-//! A log whose records are the changes of a [database](crate::connectors::postgres::model).
+//! Change data capture: a log whose records are the changes of a [database](crate::database).
 //!
-//! An application has a table for each partition. It executes statements as they arrive, and
-//! commits when it has all of a transaction. Some transactions it undoes first, and does them
-//! again. Readers get the changes in the order of commits, each as soon as its commit is durable.
+//! A simulated application has one table per partition. It executes each transaction once all of
+//! its statements have arrived. It rolls some transactions back first and then repeats them.
+//! Readers receive changes in commit order, as soon as each commit is durable.
 //!
-//! What the application does is part of the process's image. The disk has how much of that is
-//! committed. After a crash the database has as much, and the application does the rest again.
+//! The application's workload is part of the process image, and the disk stores how much of it is
+//! committed. After a crash the database recovers to that point, and the application repeats the
+//! rest.
 
 use alloc::collections::VecDeque;
 use alloc::string::ToString;
@@ -31,45 +32,45 @@ use crate::observation::Observation;
 use crate::observation::input::InputEvent;
 use crate::planted::PlantedBug;
 use crate::protocol::Cx;
-use crate::services::durable_value::{KeptValue, Unknown};
+use crate::services::durable_value::{DurableValue, UnknownDiskState};
 
-/// Commits of this time are written together.
+/// Time window in which commits are grouped into one write.
 const LINGER: Span = Span::millis(20);
-/// One of this number of transactions is undone first.
-const UNDONE: u64 = 8;
+/// One in this number of transactions is rolled back before it is repeated.
+const ROLLBACK_EVERY: u64 = 8;
 
-/// The database, and what can be read of it.
+/// The source database and its readable changes.
 #[derive(Clone, Debug)]
-pub(crate) struct Changes {
-    /// What the application does.
+pub(crate) struct ChangeCapture {
+    /// Workload of the application.
     plan: InputLog,
     database: Database,
-    tables: Vec<Published>,
-    /// By partition: how much of the plan is committed, as far as that is durable.
-    durable: KeptValue<Vec<u64>>,
+    tables: Vec<CapturedTable>,
+    /// Number of planned records whose commit is durable, by partition.
+    durable: DurableValue<Vec<u64>>,
     timer: Option<TimerId>,
-    /// Whether it has told since its start how much there is.
-    told: bool,
+    /// Whether the readable offsets have been reported since the process started.
+    has_reported: bool,
 }
 
-/// A table, and its changes.
+/// A table and the progress of its change stream.
 #[derive(Clone, Debug)]
-struct Published {
+struct CapturedTable {
     id: TableId,
     reader: ChangeReader,
-    /// How much of the plan is committed.
+    /// Number of planned records that are committed.
     committed: u64,
-    /// Number of records that this has caused.
+    /// Number of change records that the commits have produced.
     records: u64,
-    /// These numbers after each commit that is not durable.
-    commits: VecDeque<(u64, u64)>,
+    /// Values of `committed` and `records` after each commit that is not durable yet.
+    pending_commits: VecDeque<(u64, u64)>,
     readable: u64,
-    /// All records, if they differ from the plan.
-    other: Option<Vec<Record>>,
+    /// All change records, if they differ from the plan.
+    actual_records: Option<Vec<Record>>,
 }
 
-impl Changes {
-    /// An application that does this.
+impl ChangeCapture {
+    /// Creates a database with one table for each partition of the plan.
     pub(crate) fn new(plan: InputLog) -> Self {
         let (mut database, mut tables) = (Database::default(), Vec::new());
         let created = database.change_schema(None, |schema| {
@@ -77,7 +78,7 @@ impl Changes {
                 let id = TableId(number);
                 let name = format_smolstr!("{number}");
                 let mut changes =
-                    log.records().iter().map(|record| ChangeRecord::read(&record.text));
+                    log.records().iter().map(|record| ChangeRecord::parse(&record.text));
                 let columns = changes.find_map(|change| change.filter(|of| !of.row.is_empty()));
                 let columns = (0..columns.map_or(1, |change| change.row.len()))
                     .map(|column| ColumnSchema::new(&column.to_string()));
@@ -94,32 +95,32 @@ impl Changes {
                 let published = vec![PublishedTable { table: id, columns: None, filter: None }];
                 let publication = Publication { tables: published, ..Publication::default() };
                 schema.publications.insert(name.clone(), publication);
-                tables.push(Published {
+                tables.push(CapturedTable {
                     id,
                     reader: ChangeReader::new(&[name], false, 0),
                     committed: 0,
                     records: 0,
-                    commits: VecDeque::new(),
+                    pending_commits: VecDeque::new(),
                     readable: 0,
-                    other: None,
+                    actual_records: None,
                 });
             }
         });
         assert_eq!(created, Ok(()));
-        let durable = KeptValue::new("broker/commits", "broker/commits.new");
-        Changes { plan, database, tables, durable, timer: None, told: false }
+        let durable = DurableValue::new("broker/commits", "broker/commits.new");
+        ChangeCapture { plan, database, tables, durable, timer: None, has_reported: false }
     }
 
     pub(crate) fn start(&mut self, cx: &mut Cx) {
         self.durable.start(cx);
     }
 
-    /// Whether it knows what is durable.
+    /// Whether the durable commit counts have been loaded.
     pub(crate) const fn is_ready(&self) -> bool {
         self.durable.is_ready()
     }
 
-    /// How many records of a partition can be read.
+    /// Returns the number of readable records in a partition.
     pub(crate) fn readable(&self, partition: Partition) -> u64 {
         self.tables[usize::from(partition.0)].readable
     }
@@ -129,17 +130,17 @@ impl Changes {
         ticket: DiskTicket,
         result: Result<&DiskReply, &DiskError>,
         cx: &mut Cx,
-    ) -> Result<(), Unknown> {
+    ) -> Result<(), UnknownDiskState> {
         self.durable.on_disk(ticket, result, cx).map(|_| ())
     }
 
-    /// A timer fired. False if it is somebody else's.
-    pub(crate) fn rang(&mut self, timer: TimerId) -> bool {
+    /// Handles a timer. Returns false if it belongs to another component.
+    pub(crate) fn on_timer(&mut self, timer: TimerId) -> bool {
         self.timer.take_if(|own| *own == timer).is_some()
     }
 
-    /// Executes what has arrived, and has its commits written down. Returns the log if its records
-    /// are not what they were to be.
+    /// Executes the transactions that have arrived and persists their commits. Returns the new log
+    /// if its records differ from the plan.
     pub(crate) fn advance(&mut self, cx: &mut Cx) -> Option<InputLog> {
         if !self.is_ready() {
             return None;
@@ -149,16 +150,16 @@ impl Changes {
         for (at, plan) in plan.partitions.iter().enumerate() {
             let arrived = plan.end_at(now);
             while let Some(to) = transaction_end(plan, self.tables[at].committed, arrived) {
-                differs |= self.transaction(at, plan, self.tables[at].committed..to, cx);
+                differs |= self.execute_transaction(at, plan, self.tables[at].committed..to, cx);
             }
             self.publish(at, cx);
         }
-        self.told = true;
+        self.has_reported = true;
         let committed: Vec<u64> = self.tables.iter().map(|table| table.committed).collect();
         if !self.durable.is_writing() && *self.durable.get() != committed && !committed.is_empty() {
             self.durable.write(committed, cx);
         }
-        let next = |table: &Published| (Partition(table.id.0 as u16), self.plan_end(table, now));
+        let next = |table: &CapturedTable| (Partition(table.id.0 as u16), self.plan_end(table, now));
         let next: Vec<(Partition, u64)> = self.tables.iter().map(next).collect();
         if self.timer.is_none()
             && let Some(next) = self.plan.next_arrival(&next, now)
@@ -168,91 +169,91 @@ impl Changes {
         differs.then(|| self.log())
     }
 
-    /// How much of the plan has arrived.
-    fn plan_end(&self, table: &Published, now: Instant) -> u64 {
+    /// Returns the number of planned records that have arrived.
+    fn plan_end(&self, table: &CapturedTable, now: Instant) -> u64 {
         self.plan.partitions[table.id.0 as usize].end_after(table.committed, now)
     }
 
-    /// What can be read now that could not be read before.
+    /// Makes the changes of durable commits readable.
     fn publish(&mut self, at: usize, cx: &mut Cx) {
         let table = &mut self.tables[at];
         let mut durable = self.durable.get().get(at).copied().unwrap_or_default();
-        let is_open = table.commits.back().is_some_and(|(committed, _)| *committed > durable);
-        if is_open && self.told && cx.bug(PlantedBug::ReadBeforeCommit) {
+        let has_unsynced = table.pending_commits.back().is_some_and(|(committed, _)| *committed > durable);
+        if has_unsynced && self.has_reported && cx.bug(PlantedBug::ReadBeforeCommit) {
             durable = u64::MAX;
         }
         let before = table.readable;
-        while let Some((_, records)) = table.commits.pop_front_if(|(of, _)| *of <= durable) {
+        while let Some((_, records)) = table.pending_commits.pop_front_if(|(of, _)| *of <= durable) {
             table.readable = records;
         }
         let (partition, epoch, end) = (Partition(at as u16), cx.incarnation(), table.readable);
-        if !self.told && epoch > 1 {
+        if !self.has_reported && epoch > 1 {
             cx.observe(Observation::Input(InputEvent::TakenOver { partition, epoch, end }));
         } else if end > before {
             cx.observe(Observation::Input(InputEvent::Committed { partition, epoch, end }));
         }
     }
 
-    /// Does a transaction. True if its records are not those of the plan.
-    fn transaction(
+    /// Executes one transaction. Returns true if the table's records differ from the plan.
+    fn execute_transaction(
         &mut self,
         at: usize,
         plan: &PartitionLog,
-        part: Range<u64>,
+        offsets: Range<u64>,
         cx: &mut Cx,
     ) -> bool {
-        let planned = &plan.records()[part.start as usize..part.end as usize];
-        let changes = planned.iter().map(|record| ChangeRecord::read(&record.text));
+        let planned = &plan.records()[offsets.start as usize..offsets.end as usize];
+        let changes = planned.iter().map(|record| ChangeRecord::parse(&record.text));
         let changes: Option<Vec<ChangeRecord>> = changes.collect();
         let (mut texts, number) = (Vec::new(), changes.iter().flatten().next());
         let number = number.map_or(0, |change| change.transaction);
         if let Some(changes) = &changes {
-            if number % UNDONE == 0 {
-                let by = self.database.begin();
-                let done = self.statements(at, by, changes);
-                if done.is_ok() && cx.bug(PlantedBug::UndoneChangesRead) {
-                    let mut other = self.database.clone();
-                    if other.commit(by).is_ok() {
+            if number % ROLLBACK_EVERY == 0 {
+                let txn = self.database.begin();
+                let result = self.execute_statements(at, txn, changes);
+                if result.is_ok() && cx.bug(PlantedBug::UndoneChangesRead) {
+                    let mut copy = self.database.clone();
+                    if copy.commit(txn).is_ok() {
                         let mut reader = self.tables[at].reader.clone();
-                        texts = read(&mut reader, other.log(), number, cx);
+                        texts = read_changes(&mut reader, copy.log(), number, cx);
                     }
                 }
-                self.database.roll_back(by);
+                self.database.roll_back(txn);
             }
-            let by = self.database.begin();
-            if self.statements(at, by, changes).is_ok() && self.database.commit(by).is_ok() {
-                texts.extend(read(&mut self.tables[at].reader, self.database.log(), number, cx));
+            let txn = self.database.begin();
+            if self.execute_statements(at, txn, changes).is_ok() && self.database.commit(txn).is_ok() {
+                texts.extend(read_changes(&mut self.tables[at].reader, self.database.log(), number, cx));
             } else {
-                self.database.roll_back(by);
+                self.database.roll_back(txn);
             }
         }
         if texts.is_empty() {
-            // It is no change of a row, or the table refuses it: others may know what it is.
+            // Pass on records that are not row changes or that the table rejects.
             texts = planned.iter().map(|record| record.text.clone()).collect();
         }
         let table = &mut self.tables[at];
         let is_planned = texts.iter().eq(planned.iter().map(|record| &record.text));
-        if !is_planned && table.other.is_none() {
-            table.other = Some(plan.records()[..part.start as usize].to_vec());
+        if !is_planned && table.actual_records.is_none() {
+            table.actual_records = Some(plan.records()[..offsets.start as usize].to_vec());
         }
         table.records += texts.len() as u64;
-        table.committed = part.end;
-        table.commits.push_back((part.end, table.records));
-        let Some(other) = &mut table.other else { return false };
+        table.committed = offsets.end;
+        table.pending_commits.push_back((offsets.end, table.records));
+        let Some(actual) = &mut table.actual_records else { return false };
         let arrival = planned.last().map_or(cx.elapsed(), |record| record.arrival);
-        other.extend(texts.into_iter().map(|text| Record { arrival, text }));
+        actual.extend(texts.into_iter().map(|text| Record { arrival, text }));
         true
     }
 
-    fn statements(
+    fn execute_statements(
         &mut self,
         at: usize,
-        by: DatabaseTransaction,
+        txn: DatabaseTransaction,
         changes: &[ChangeRecord],
     ) -> Result<(), DatabaseError> {
         let id = self.tables[at].id;
         for ChangeRecord { kind, old_key, row, .. } in changes {
-            self.database.execute(by, |statement| {
+            self.database.execute(txn, |statement| {
                 if *kind == ChangeKind::Insert {
                     return statement.insert(id, row.clone()).map(|_| ());
                 }
@@ -269,33 +270,33 @@ impl Changes {
         Ok(())
     }
 
-    /// The records that there are, and those that the application will cause.
+    /// Returns the records produced so far, followed by those that are still planned.
     fn log(&self) -> InputLog {
-        let of_table = |(table, plan): (&Published, &PartitionLog)| match &table.other {
+        let table_records = |(table, plan): (&CapturedTable, &PartitionLog)| match &table.actual_records {
             None => plan.records().to_vec(),
             Some(other) => [other, &plan.records()[table.committed as usize..]].concat(),
         };
-        let all = self.tables.iter().zip(self.plan.partitions.iter()).map(of_table);
-        InputLog { endless: self.plan.endless, ..InputLog::new(all.collect()) }
+        let all = self.tables.iter().zip(self.plan.partitions.iter()).map(table_records);
+        InputLog { is_unbounded: self.plan.is_unbounded, ..InputLog::new(all.collect()) }
     }
 }
 
-/// The transaction of a record; none if it is no change.
-fn transaction(record: &Record) -> Option<u64> {
+/// Returns a record's transaction id, or `None` if it is not a change record.
+fn transaction_id(record: &Record) -> Option<u64> {
     record.text.split(',').next()?.parse().ok()
 }
 
-/// Where the transaction ends that begins at a place, if all of it has arrived.
+/// Returns the end offset of the transaction that starts at `from`, if all of it has arrived.
 fn transaction_end(plan: &PartitionLog, from: u64, arrived: u64) -> Option<u64> {
     let mut rest = plan.records()[from as usize..].iter();
-    let first = transaction(rest.next()?);
-    let others = rest.take_while(|record| first.is_some() && transaction(record) == first).count();
+    let first = transaction_id(rest.next()?);
+    let others = rest.take_while(|record| first.is_some() && transaction_id(record) == first).count();
     let end = from + 1 + others as u64;
     (end <= arrived).then_some(end)
 }
 
-/// The texts of new changes.
-fn read(reader: &mut ChangeReader, log: &ChangeLog, transaction: u64, cx: &mut Cx) -> Vec<SmolStr> {
+/// Reads the new changes and formats them as record texts.
+fn read_changes(reader: &mut ChangeReader, log: &ChangeLog, transaction: u64, cx: &mut Cx) -> Vec<SmolStr> {
     let mut texts = Vec::new();
     for event in reader.read(log) {
         let ChangeEvent::Row(RowChange { kind, old, new, .. }) = event else { continue };

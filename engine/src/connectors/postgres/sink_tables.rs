@@ -1,16 +1,16 @@
 //! The receiver as a relational database (`sink.database`), in which each sink has a table.
 //!
-//! A sink with transactions inserts the rows of a checkpoint in one of them. That is prepared when
-//! the checkpoint ends it (`PREPARE TRANSACTION`): it survives a crash, and nobody sees its rows.
-//! When the checkpoint is complete it is committed (`COMMIT PREPARED`). It does not time out. What
-//! older generations have left is undone when a sink starts again, as Flink's JDBC sink does it
-//! with XA. It only inserts: rows that it replaced would be locked until the commit.
+//! A transactional sink inserts the rows of each checkpoint in one transaction. The checkpoint
+//! prepares it (`PREPARE TRANSACTION`), after which it survives a crash but is still invisible. It
+//! is committed when the checkpoint completes (`COMMIT PREPARED`), and never times out. A restarted
+//! sink rolls back the transactions of older generations, like Flink's JDBC sink with XA. It only
+//! inserts, because replaced rows would stay locked until the commit.
 //!
-//! An idempotent sink writes each row in the place of the one with its key (`ON CONFLICT DO
-//! UPDATE`), and a plain one inserts. Each batch is a transaction, which is visible when it is
-//! durable. Look-ups see what is visible when they arrive.
+//! An idempotent sink upserts rows by key (`ON CONFLICT DO UPDATE`), and a plain sink inserts. Each
+//! batch is one transaction, which is visible once it is durable. A lookup sees the rows that are
+//! visible when it arrives.
 //!
-//! The log of the receiver has all statements. They are executed again after a crash.
+//! The receiver's log holds all statements, which are replayed after a crash.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -38,31 +38,31 @@ use crate::protocol::Cx;
 #[cfg(test)]
 mod tests;
 
-/// The columns of each table: its key, who has written the row, and the values of the tuple.
+/// Columns of each table: the key, the writer of the row, and the values of the tuple.
 const COLUMNS: [&str; 5] = ["key", "task", "generation", "sequence", "tuple"];
 
-/// The database.
+/// A database with one table for each sink.
 #[derive(Clone, Debug)]
 pub(crate) struct SinkDatabase {
     topology: Arc<Topology>,
     database: Database,
-    /// The transactions of sinks that have not ended, and whether each is prepared.
+    /// Open sink transactions, and whether each is prepared.
     open: SortedMap<TransactionId, (DatabaseTransaction, bool)>,
-    /// Rows that a standby has not applied yet (a planted bug).
-    behind: Arc<Vec<SinkRow>>,
+    /// Planted bug only: rows that a lagging standby has not applied yet.
+    standby_lag: Arc<Vec<SinkRow>>,
 }
 
 const fn table_of(sink: ComponentId) -> TableId {
     TableId(sink.0 as u32)
 }
 
-/// The name under which a transaction is prepared.
-fn name_of(TransactionId { task, generation, attempt, number }: TransactionId) -> String {
+/// Returns the global id under which a transaction is prepared.
+fn global_id(TransactionId { task, generation, attempt, number }: TransactionId) -> String {
     format!("{}-{}-{}-{number}", task.0, generation.0, attempt.0)
 }
 
 impl SinkRow {
-    fn columns(&self) -> Vec<Value> {
+    fn to_columns(&self) -> Vec<Value> {
         let number = |number: u32| Value::Int(number.into());
         vec![
             self.key.map_or(Value::Null, |key| Value::Int(key as i64)),
@@ -73,7 +73,7 @@ impl SinkRow {
         ]
     }
 
-    fn read(table: ComponentId, columns: &[Value]) -> Option<SinkRow> {
+    fn from_columns(table: ComponentId, columns: &[Value]) -> Option<SinkRow> {
         let [key, task, generation, sequence, Value::List(values)] = columns else { return None };
         Some(SinkRow {
             table,
@@ -85,7 +85,7 @@ impl SinkRow {
         })
     }
 
-    fn as_kept(&self) -> Observation {
+    fn to_observation(&self) -> Observation {
         let SinkRow { task, generation, sequence, .. } = *self;
         let (key, print) = (self.key.unwrap_or(0), fingerprint(&self.values));
         Observation::RowKept { task, generation, sequence, key, print }
@@ -93,7 +93,6 @@ impl SinkRow {
 }
 
 impl SinkDatabase {
-    /// A database with a table for each sink.
     pub(crate) fn new(topology: Arc<Topology>) -> Box<Self> {
         let mut database = Database::default();
         let created = database.change_schema(None, |schema| {
@@ -115,12 +114,12 @@ impl SinkDatabase {
             topology,
             database,
             open: SortedMap::new(),
-            behind: Arc::default(),
+            standby_lag: Arc::default(),
         })
     }
 
-    /// The rows that a sink writes with these tuples, with keys if its table has some.
-    pub(crate) fn rows(
+    /// Converts a sink's tuples to rows. `keys` is set if its table has keys.
+    pub(crate) fn to_rows(
         &self,
         first: TransactionId,
         keys: Option<&[u64]>,
@@ -139,10 +138,10 @@ impl SinkDatabase {
         Arc::new(data.batch.iter().enumerate().map(row).collect())
     }
 
-    fn write(&mut self, by: DatabaseTransaction, rows: &[SinkRow]) {
+    fn write(&mut self, txn: DatabaseTransaction, rows: &[SinkRow]) {
         for row in rows {
-            let (table, columns) = (table_of(row.table), row.columns());
-            let written = self.database.execute(by, |statement| match row.key {
+            let (table, columns) = (table_of(row.table), row.to_columns());
+            let written = self.database.execute(txn, |statement| match row.key {
                 Some(_) => statement.upsert(table, columns),
                 None => statement.insert(table, columns),
             });
@@ -150,35 +149,34 @@ impl SinkDatabase {
         }
     }
 
-    /// Inserts rows in the transaction of a sink, and begins it if need be.
+    /// Inserts rows in a sink's transaction, and begins it if necessary.
     pub(crate) fn insert(&mut self, id: TransactionId, batches: &[Arc<Data>]) {
-        let (by, _) = *self.open.entry(id).or_insert_with(|| (self.database.begin(), false));
-        // All its rows have its number.
+        let (txn, _) = *self.open.entry(id).or_insert_with(|| (self.database.begin(), false));
         for data in batches {
-            let rows = self.rows(id, None, data);
-            self.write(by, &rows);
+            let rows = self.to_rows(id, None, data);
+            self.write(txn, &rows);
         }
     }
 
-    /// Prepares a transaction to which rows were just added. Returns the frame with its rows.
+    /// Prepares a transaction, and returns the frame with its rows.
     pub(crate) fn prepare(&mut self, id: TransactionId) -> Frame {
-        if let Some((by, is_prepared)) = self.open.get_mut(&id) {
-            let prepared = self.database.prepare(*by, &name_of(id));
+        if let Some((txn, is_prepared)) = self.open.get_mut(&id) {
+            let prepared = self.database.prepare(*txn, &global_id(id));
             assert_eq!(prepared, Ok(()));
             *is_prepared = true;
         }
-        self.inserted(id)
+        self.inserted_frame(id)
     }
 
-    fn inserted(&self, id: TransactionId) -> Frame {
-        let written = self.open.get(&id).into_iter().flat_map(|(by, _)| self.database.written(*by));
+    fn inserted_frame(&self, id: TransactionId) -> Frame {
+        let written = self.open.get(&id).into_iter().flat_map(|(by, _)| self.database.written_rows(*by));
         let rows =
-            written.filter_map(|(table, row)| SinkRow::read(ComponentId(table.0 as u16), row));
+            written.filter_map(|(table, row)| SinkRow::from_columns(ComponentId(table.0 as u16), row));
         Frame::Inserted { id, rows: Arc::new(rows.collect()) }
     }
 
-    /// The log has a transaction that was prepared. It has it twice if it was rewritten before the
-    /// transaction's own frame was appended.
+    /// Restores a prepared transaction from the log. It appears twice if the log was compacted
+    /// before the transaction's own frame was appended.
     pub(crate) fn restore(&mut self, id: TransactionId, rows: &[SinkRow]) {
         if self.open.get(&id).is_some_and(|(_, is_prepared)| *is_prepared) {
             return;
@@ -188,44 +186,44 @@ impl SinkDatabase {
         self.prepare(id);
     }
 
-    /// Commits or undoes a transaction.
+    /// Commits or rolls back a transaction.
     pub(crate) fn end(&mut self, id: TransactionId, commits: bool) {
         match self.open.remove(&id) {
             Some((_, true)) => {
-                let ended = self.database.decide(&name_of(id), commits);
+                let ended = self.database.finish_prepared(&global_id(id), commits);
                 assert_eq!(ended, Ok(()));
             }
-            Some((by, false)) => self.database.roll_back(by),
+            Some((txn, false)) => self.database.roll_back(txn),
             None => {}
         }
-        self.database.forget_changes();
+        self.database.clear_log();
     }
 
-    /// Undoes all transactions but these.
+    /// Rolls back all transactions except `known`.
     pub(crate) fn keep_only(&mut self, known: &[TransactionId]) {
         let others: Vec<TransactionId> =
             self.open.keys().filter(|id| !known.contains(id)).copied().collect();
         others.into_iter().for_each(|id| self.end(id, false));
     }
 
-    /// Writes rows that are visible at once.
+    /// Writes rows and commits them immediately.
     pub(crate) fn store(&mut self, rows: &Arc<Vec<SinkRow>>, cx: &mut Cx) {
         let mut rows = Arc::clone(rows);
         if cx.bug(PlantedBug::StandbyAnswers) {
-            core::mem::swap(&mut rows, &mut self.behind);
+            core::mem::swap(&mut rows, &mut self.standby_lag);
         }
-        if rows.iter().any(|row| self.has(row)) && cx.bug(PlantedBug::ConflictIgnored) {
-            rows = Arc::new(rows.iter().filter(|row| !self.has(row)).cloned().collect());
+        if rows.iter().any(|row| self.has_key(row)) && cx.bug(PlantedBug::ConflictIgnored) {
+            rows = Arc::new(rows.iter().filter(|row| !self.has_key(row)).cloned().collect());
         }
-        let by = self.database.begin();
-        self.write(by, &rows);
-        let committed = self.database.commit(by);
+        let txn = self.database.begin();
+        self.write(txn, &rows);
+        let committed = self.database.commit(txn);
         assert_eq!(committed, Ok(()));
-        self.database.forget_changes();
+        self.database.clear_log();
     }
 
-    /// Whether there is a row with the key of this one.
-    fn has(&self, row: &SinkRow) -> bool {
+    /// Whether a row with the same key exists.
+    fn has_key(&self, row: &SinkRow) -> bool {
         row.key.is_some_and(|key| self.find(RowKey { table: row.table, key }).is_some())
     }
 
@@ -233,10 +231,11 @@ impl SinkDatabase {
         self.database.find(table_of(table), 0, &[Value::Int(key as i64)])
     }
 
-    /// The row with a key, if there is one. Its timestamp is the number of its write.
+    /// Returns the row with a key, if any. Its timestamp is the writer's generation and sequence
+    /// number.
     pub(crate) fn look_up(&self, key: RowKey) -> LatestRows {
         let mut rows = LatestRows::default();
-        let row = self.find(key).and_then(|columns| SinkRow::read(key.table, columns));
+        let row = self.find(key).and_then(|columns| SinkRow::from_columns(key.table, columns));
         if let Some(SinkRow { generation, sequence, values, .. }) = row {
             let mut bytes = Vec::new();
             values.iter().for_each(|value| value.encode(&mut bytes));
@@ -247,37 +246,36 @@ impl SinkDatabase {
         rows
     }
 
-    /// All rows that are visible.
-    fn all(&self) -> impl Iterator<Item = SinkRow> {
+    fn visible_rows(&self) -> impl Iterator<Item = SinkRow> {
         self.topology.components().iter().flat_map(|sink| {
-            let rows = self.database.committed(table_of(sink.id)).into_iter();
-            rows.filter_map(|row| SinkRow::read(sink.id, &row))
+            let rows = self.database.committed_rows(table_of(sink.id)).into_iter();
+            rows.filter_map(|row| SinkRow::from_columns(sink.id, &row))
         })
     }
 
-    /// What a log has to hold.
+    /// Returns the frames that represent the database in a compacted log.
     pub(crate) fn frames(&self) -> Vec<Frame> {
         let prepared = self.open.iter().filter(|(_, (_, is_prepared))| *is_prepared);
-        let mut frames: Vec<Frame> = prepared.map(|(id, _)| self.inserted(*id)).collect();
-        frames.push(Frame::Stored { rows: Arc::new(self.all().collect()) });
+        let mut frames: Vec<Frame> = prepared.map(|(id, _)| self.inserted_frame(*id)).collect();
+        frames.push(Frame::Stored { rows: Arc::new(self.visible_rows().collect()) });
         frames
     }
 
-    /// Tells which rows with keys are there, after a start.
-    pub(crate) fn tell(&self, cx: &mut Cx) {
+    /// Reports the keyed rows after a restart.
+    pub(crate) fn report_recovered(&self, cx: &mut Cx) {
         let mut rows = 0;
-        for row in self.all().filter(|row| row.key.is_some()) {
+        for row in self.visible_rows().filter(|row| row.key.is_some()) {
             rows += 1;
-            cx.observe(row.as_kept());
+            cx.observe(row.to_observation());
         }
         if rows > 0 {
             cx.observe(Observation::RowsKept { rows });
         }
     }
 
-    /// All rows that are visible, as it would tell them after a start.
-    pub(crate) fn kept(&self) -> Vec<Observation> {
-        let mut all: Vec<Observation> = self.all().map(|row| row.as_kept()).collect();
+    /// Returns an observation for each visible row, followed by the row count.
+    pub(crate) fn row_observations(&self) -> Vec<Observation> {
+        let mut all: Vec<Observation> = self.visible_rows().map(|row| row.to_observation()).collect();
         all.push(Observation::RowsKept { rows: all.len() as u64 });
         all
     }

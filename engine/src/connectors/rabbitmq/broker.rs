@@ -1,14 +1,13 @@
-//! The queue broker: sources receive records from it one by one, and acknowledge each.
+//! The queue broker: sources receive individual records from it and acknowledge each.
 //!
-//! Each component that reads the input has a queue of its own, which its tasks share. A task asks
-//! for records when it has room; what the queue sets aside for it counts as delivered. What a
-//! source holds comes back when its tree of tuples fails, and when the connection ends: another
-//! task may receive it then, while the first one is still at work. So every record is processed at
-//! least once.
+//! Each component that reads the input has its own queue, which its tasks share. A task fetches
+//! when it has room, and a record counts as delivered once the queue assigns it to the task. A
+//! record is requeued when its tuple tree fails or the connection closes. Another task may then
+//! receive it while the first is still processing it, so every record is processed at least once.
 //!
-//! The broker keeps on its disk which records are done, and nothing else: producers repeat what it
-//! has not confirmed. After a crash all others are delivered again, in their old order, and those
-//! that had arrived count as returned (as a classic queue of RabbitMQ marks them).
+//! The broker persists only which records are done; producers resend unconfirmed records. After a
+//! crash all other records are delivered again in their original order. Those that arrived before
+//! the restart are marked as redelivered, as in a classic queue of RabbitMQ.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -26,20 +25,20 @@ use crate::model::ids::{ComponentId, Generation, TaskId};
 use crate::model::log::InputLog;
 use crate::observation::Resource;
 use crate::protocol::Cx;
-use crate::services::durable_value::KeptValue;
+use crate::services::durable_value::DurableValue;
 use crate::services::fence::Fence;
 use crate::services::replies::Replies;
 
 mod done;
 mod input_queue;
 
-use done::AllDone;
-use input_queue::{InputQueue, Reader};
+use done::DoneRecords;
+use input_queue::{InputQueue, TaskConsumer};
 
 /// CPU time to serve a request.
 const REQUEST_CPU: Span = Span::micros(5);
-/// New records are looked for no more often than this.
-const SHORTEST: Span = Span::millis(1);
+/// Minimum interval between checks for new records.
+const MIN_POLL_INTERVAL: Span = Span::millis(1);
 
 /// The queue broker process.
 #[derive(Clone, Debug)]
@@ -49,16 +48,15 @@ pub struct QueueBroker {
     fence: Fence,
     replies: Replies,
     queues: SortedMap<ComponentId, InputQueue>,
-    /// Records that are done, as far as that is durable.
-    done: KeptValue<AllDone>,
-    /// When the process has read its file.
-    began: Option<Instant>,
-    /// A timer is set.
-    armed: bool,
+    /// Durable set of the records that are done.
+    done: DurableValue<DoneRecords>,
+    /// Time at which the process finished loading its file.
+    ready_at: Option<Instant>,
+    is_timer_set: bool,
 }
 
 impl QueueBroker {
-    /// A broker that receives the records of this log.
+    /// Creates a broker that receives the records of this log.
     pub fn new(cluster: Arc<Cluster>, log: InputLog, settings: QueueSettings) -> Self {
         let prefetch = cluster.recovery.acking().map_or(1, |acking| acking.max_pending);
         let components = cluster.topology.components().iter();
@@ -73,31 +71,31 @@ impl QueueBroker {
             log,
             fence: Fence::new(Resource::Broker),
             replies: Replies::default(),
-            done: KeptValue::new("broker/acknowledged", "broker/acknowledged.new"),
-            began: None,
-            armed: false,
+            done: DurableValue::new("broker/acknowledged", "broker/acknowledged.new"),
+            ready_at: None,
+            is_timer_set: false,
         }
     }
 
-    /// Reacts to one event.
+    /// Handles one event.
     pub fn on_event(&mut self, event: Event<Message>, cx: &mut Cx) {
         self.replies.on_event(&event, cx);
         match event {
             Event::Start => {
-                self.fence.started(cx);
+                self.fence.on_start(cx);
                 self.done.start(cx);
             }
             Event::Disk { ticket, result } => {
                 match self.done.on_disk(ticket, result.as_ref(), cx) {
-                    Ok(Some(before)) => self.done.get().tell(&before, cx),
+                    Ok(Some(before)) => self.done.get().report_new(&before, cx),
                     Ok(None) => {}
                     Err(_) => return cx.exit(),
                 }
             }
             Event::Received { conn, .. } if !self.done.is_ready() => return cx.close(conn),
-            Event::Received { conn, message, .. } => self.received(conn, message, cx),
-            Event::Closed { conn, .. } => self.lose(|reader| reader.conn == conn, cx),
-            Event::Timer { .. } => self.armed = false,
+            Event::Received { conn, message, .. } => self.on_message(conn, message, cx),
+            Event::Closed { conn, .. } => self.remove_consumers(|reader| reader.conn == conn, cx),
+            Event::Timer { .. } => self.is_timer_set = false,
             _ => {}
         }
         if self.done.is_ready() {
@@ -105,26 +103,26 @@ impl QueueBroker {
         }
     }
 
-    fn received(&mut self, conn: ConnId, message: Message, cx: &mut Cx) {
+    fn on_message(&mut self, conn: ConnId, message: Message, cx: &mut Cx) {
         match message {
             Message::Fence { generation } => {
                 self.fence.raise(generation, cx);
                 self.replies.write(conn, Message::FenceRaised { generation }, cx);
-                self.lose(|reader| reader.generation < generation, cx);
+                self.remove_consumers(|reader| reader.generation < generation, cx);
             }
             Message::Fetch(fetch) => {
                 if let Some(queue) = self.admit(fetch.task, fetch.generation, conn, cx) {
-                    queue.ask(conn, &fetch, cx);
+                    queue.on_fetch(conn, &fetch, cx);
                 }
             }
-            Message::Settle(of) => {
-                if let Some(queue) = self.admit(of.task, of.generation, conn, cx) {
-                    queue.settle(conn, &of, cx);
+            Message::Settle(settlement) => {
+                if let Some(queue) = self.admit(settlement.task, settlement.generation, conn, cx) {
+                    queue.settle(conn, &settlement, cx);
                 }
             }
-            // A source that starts asks for its positions. A queue has none.
-            Message::CommitOffsets(asked) => {
-                let acking::Offsets { task, generation, component, request, lane, .. } = *asked;
+            // A starting source requests its offsets, but a queue has none.
+            Message::CommitOffsets(query) => {
+                let acking::Offsets { task, generation, component, request, lane, .. } = *query;
                 if self.admit(task, generation, conn, cx).is_some() {
                     let positions = Vec::new();
                     let answer =
@@ -139,7 +137,7 @@ impl QueueBroker {
         }
     }
 
-    /// The queue of a task that may use it.
+    /// Returns a task's queue if the fence admits its generation.
     fn admit(
         &mut self,
         task: TaskId,
@@ -153,33 +151,33 @@ impl QueueBroker {
         self.queues.get_mut(&component).filter(|_| admitted)
     }
 
-    /// Some readers are gone: what they held comes back.
-    fn lose(&mut self, is_gone: impl Fn(&Reader) -> bool, cx: &mut Cx) {
-        self.queues.values_mut().for_each(|queue| queue.lose(&is_gone, cx));
+    /// Removes the matching consumers and requeues their unacknowledged records.
+    fn remove_consumers(&mut self, is_gone: impl Fn(&TaskConsumer) -> bool, cx: &mut Cx) {
+        self.queues.values_mut().for_each(|queue| queue.remove_consumers(&is_gone, cx));
     }
 
-    /// Puts new records into the queues, answers who waits for some, and writes down what is done.
+    /// Enqueues new records, replies to waiting fetches, and persists the records that are done.
     fn advance(&mut self, cx: &mut Cx) {
-        let began = *self.began.get_or_insert(cx.elapsed());
-        let returns_until = (cx.incarnation() > 1).then_some(began);
+        let ready_at = *self.ready_at.get_or_insert(cx.elapsed());
+        let redelivered_until = (cx.incarnation() > 1).then_some(ready_at);
         let mut next = None;
         for queue in self.queues.values_mut() {
-            queue.receive(&self.log, self.done.get(), returns_until, cx);
-            for (conn, fetch, ranges) in queue.answers() {
+            queue.enqueue_arrivals(&self.log, self.done.get(), redelivered_until, cx);
+            for (conn, fetch, ranges) in queue.take_replies() {
                 let (task, generation, lane) = (fetch.task, fetch.generation, fetch.lane);
                 let (log, gone) = (self.log.clone(), Vec::new());
-                let records = Records { task, generation, log, ranges, gone, lane };
+                let records = Records { task, generation, log, ranges, trimmed: gone, lane };
                 self.replies.write(conn, Message::Records(Arc::new(records)), cx);
             }
             next = [next, queue.next_event(&self.log)].into_iter().flatten().min();
         }
-        if let Some(next) = next.filter(|_| !self.armed) {
-            self.armed = true;
-            cx.set_timer(Lane(0), next.since(cx.elapsed()).max(SHORTEST), 0);
+        if let Some(next) = next.filter(|_| !self.is_timer_set) {
+            self.is_timer_set = true;
+            cx.set_timer(Lane(0), next.since(cx.elapsed()).max(MIN_POLL_INTERVAL), 0);
         }
-        if !self.done.is_writing() && self.queues.values().any(InputQueue::has_news) {
+        if !self.done.is_writing() && self.queues.values().any(InputQueue::has_newly_done) {
             let mut new = self.done.get().clone();
-            self.queues.values_mut().for_each(|queue| queue.note_done(&mut new));
+            self.queues.values_mut().for_each(|queue| queue.drain_done(&mut new));
             self.done.write(new, cx);
         }
     }

@@ -1,44 +1,44 @@
-//! What a sink has published to a queue: messages stay here until the queue has confirmed them, and
-//! are published again over a new connection.
+//! Publishing to a queue. Messages are retained until the queue confirms them, and are republished
+//! after a reconnect.
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 
-use crate::message::{Message, Transaction};
+use crate::message::{Message, ReceiverRequest};
 use crate::model::ids::CheckpointId;
 use crate::names::Probe;
 use crate::planted::PlantedBug;
 use crate::task::links::Env;
 
-/// What one sink task in one attempt has published, and the queue has not confirmed.
+/// Unconfirmed messages of one sink task in one attempt.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Publisher(VecDeque<Arc<Transaction>>);
+pub(crate) struct Publisher(VecDeque<Arc<ReceiverRequest>>);
 
 impl Publisher {
-    /// Publishes something, or asks for a confirmation. Without a connection that waits until there
-    /// is one.
-    pub(crate) fn publish(&mut self, transaction: Transaction, env: &mut Env) {
+    /// Publishes records or a flush request. Without a connection, the message is sent after the
+    /// reconnect.
+    pub(crate) fn publish(&mut self, transaction: ReceiverRequest, env: &mut Env) {
         let transaction = Arc::new(transaction);
-        if env.links.receiver.open {
+        if env.links.receiver.is_open {
             let message = Message::Transaction(Arc::clone(&transaction));
             env.links.receiver.send(message, env.cx);
         }
         self.0.push_back(transaction);
     }
 
-    /// The queue has confirmed all that was published before the request with this number.
-    pub(crate) fn confirmed(&mut self, up_to: CheckpointId) {
-        let is_over = |of: &Arc<Transaction>| match **of {
-            Transaction::Flush { checkpoint, .. } => checkpoint <= up_to,
+    /// Drops the messages up to the flush request that the queue has confirmed.
+    pub(crate) fn on_confirmed(&mut self, up_to: CheckpointId) {
+        let is_confirmed_flush = |transaction: &Arc<ReceiverRequest>| match **transaction {
+            ReceiverRequest::Flush { checkpoint, .. } => checkpoint <= up_to,
             _ => false,
         };
-        let over = self.0.iter().rposition(is_over).map_or(0, |last| last + 1);
-        self.0.drain(..over);
+        let confirmed = self.0.iter().rposition(is_confirmed_flush).map_or(0, |last| last + 1);
+        self.0.drain(..confirmed);
     }
 
-    /// The connection is open again. Returns the number of messages that are published again.
-    pub(crate) fn publish_again(&mut self, env: &mut Env) -> u32 {
-        if let Some(Transaction::Flush { writer, checkpoint }) = self.0.back().map(|last| &**last)
+    /// Republishes all retained messages. Returns the number of records in them.
+    pub(crate) fn republish(&mut self, env: &mut Env) -> u32 {
+        if let Some(ReceiverRequest::Flush { writer, checkpoint }) = self.0.back().map(|last| &**last)
             && env.cx.bug(PlantedBug::UnconfirmedForgotten)
         {
             let confirmed = Message::PreCommitted { id: *writer, checkpoint: *checkpoint };

@@ -1,19 +1,19 @@
 //! The queue that sinks publish to, if the receiver is a queue broker.
 //!
-//! A message is confirmed when it is durable, and stays until somebody reads it. It may come again,
-//! since a confirmation can be lost with its connection. A queue that removes duplicates knows each
-//! message by its tuple, as ActiveMQ Artemis does by a message's `_AMQ_DUPL_ID`.
+//! A message is confirmed when it is durable, and stays until it is read. It may be published
+//! again, because a confirmation can be lost with its connection. A deduplicating queue identifies
+//! each message by its tuple, as ActiveMQ Artemis does by `_AMQ_DUPL_ID`.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::api::topology::Topology;
-use crate::connectors::receiver::log::{Frame, Output};
+use crate::connectors::receiver::log::{Frame, SinkOutput};
 use crate::message::Data;
 use crate::model::ids::{Child, ComponentId, Generation, Root, TaskId};
 use crate::observation::Observation;
-use crate::observation::queue::Queueing;
+use crate::observation::queue::QueueBrokerEvent;
 use crate::planted::PlantedBug;
 use crate::protocol::Cx;
 
@@ -27,80 +27,80 @@ stormglass_sim::settings! {
     }
 }
 
-/// The messages.
+/// The queue of messages that sinks have published.
 #[derive(Clone, Debug)]
-pub(crate) struct Messages {
+pub(crate) struct OutputQueue {
     settings: OutputQueueSettings,
     topology: Arc<Topology>,
-    /// Those that are durable, in order: what a sink task published in a row.
-    durable: Vec<(TaskId, Generation, Vec<Output>)>,
-    /// Ids of all that have come, if duplicates are removed.
+    /// Durable messages in order, grouped into runs from one sink task and generation.
+    durable: Vec<(TaskId, Generation, Vec<SinkOutput>)>,
+    /// Ids of all received messages, if duplicates are removed.
     ids: BTreeSet<(ComponentId, Root, Child)>,
 }
 
-impl Messages {
+impl OutputQueue {
     pub(crate) fn new(settings: OutputQueueSettings, topology: &Arc<Topology>) -> Self {
         let (durable, ids) = (Vec::new(), BTreeSet::new());
-        Messages { settings, topology: Arc::clone(topology), durable, ids }
+        OutputQueue { settings, topology: Arc::clone(topology), durable, ids }
     }
 
-    /// What of a batch is to be added to the queue.
-    pub(crate) fn take(&mut self, sink: TaskId, data: &Data) -> Vec<Output> {
-        let outputs = data.batch.heads().map(Output::new);
+    /// Returns the messages of a batch to enqueue, without duplicates if they are removed.
+    pub(crate) fn accept(&mut self, sink: TaskId, data: &Data) -> Vec<SinkOutput> {
+        let outputs = data.batch.heads().map(SinkOutput::new);
         outputs
-            .filter(|output| !self.settings.remove_duplicates || self.note(sink, output))
+            .filter(|output| !self.settings.remove_duplicates || self.insert_id(sink, output))
             .collect()
     }
 
-    /// Takes note of the id of a message. False if it was known.
-    fn note(&mut self, sink: TaskId, output: &Output) -> bool {
+    /// Records a message's id. Returns false for a duplicate.
+    fn insert_id(&mut self, sink: TaskId, output: &SinkOutput) -> bool {
         self.ids.insert((self.topology.component_of(sink).id, output.root, output.child))
     }
 
-    /// A message is durable.
-    pub(crate) fn add(&mut self, sink: TaskId, generation: Generation, output: Output) {
+    /// Appends a message that has become durable.
+    pub(crate) fn add(&mut self, sink: TaskId, generation: Generation, output: SinkOutput) {
         match self.durable.last_mut() {
             Some((of, by, outputs)) if (*of, *by) == (sink, generation) => outputs.push(output),
             _ => self.durable.push((sink, generation, Vec::from([output]))),
         }
     }
 
-    /// What the log has to hold.
+    /// Returns the frames that represent the queue in a compacted log.
     pub(crate) fn frames(&self) -> impl Iterator<Item = Frame> {
         self.durable.iter().map(|(task, generation, outputs)| Frame::Published {
             task: *task,
             generation: *generation,
             outputs: outputs.clone(),
-            values: 0,
+            value_bytes: 0,
         })
     }
 
-    /// Messages that were found in the log.
+    /// Restores messages from the log.
     pub(crate) fn restore(
         &mut self,
         sink: TaskId,
         generation: Generation,
-        outputs: Vec<Output>,
+        outputs: Vec<SinkOutput>,
         cx: &mut Cx,
     ) {
         if self.settings.remove_duplicates && !cx.bug(PlantedBug::MessageIdsForgotten) {
             for output in &outputs {
-                self.note(sink, output);
+                self.insert_id(sink, output);
             }
         }
         self.durable.push((sink, generation, outputs));
     }
 
-    /// Says what is there, after a start.
-    pub(crate) fn tell(&self, cx: &mut Cx) {
+    /// Reports the queue's contents after a restart.
+    pub(crate) fn report_recovered(&self, cx: &mut Cx) {
         let mut messages = 0;
         for (task, _, outputs) in &self.durable {
             messages += outputs.len() as u64;
-            let found = |&Output { root, child, .. }: &Output| {
-                Observation::Queue(Queueing::Found { task: *task, root, child })
+            let found = |&SinkOutput { root, child, .. }: &SinkOutput| {
+                Observation::Queue(QueueBrokerEvent::Found { task: *task, root, child })
             };
             outputs.iter().map(found).for_each(|found| cx.observe(found));
         }
-        cx.observe(Observation::Queue(Queueing::Recovered { messages }));
+        cx.observe(Observation::Queue(QueueBrokerEvent::Recovered { messages }));
     }
 }

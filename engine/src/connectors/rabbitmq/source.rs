@@ -1,4 +1,4 @@
-//! A source that reads from a queue: it tells the queue what became of each record.
+//! A source that reads from a queue, and reports the outcome of each record to it.
 
 use alloc::sync::Arc;
 
@@ -10,9 +10,9 @@ use crate::task::links::Env;
 use crate::task::source::Source;
 
 impl Source {
-    /// Tells the queue which records are done and which have failed since the last time.
-    pub(crate) fn settle(&mut self, env: &mut Env) {
-        let (acknowledged, returned) = core::mem::take(&mut self.settled);
+    /// Reports the records acked and failed since the last call to the queue.
+    pub(crate) fn report_outcomes(&mut self, env: &mut Env) {
+        let (acknowledged, returned) = core::mem::take(&mut self.unreported);
         if !acknowledged.is_empty() || !returned.is_empty() {
             let (task, generation) = (self.task, env.generation);
             let settlement = Settlement { task, generation, acknowledged, returned };
@@ -20,20 +20,20 @@ impl Source {
         }
     }
 
-    /// Gives records back that it has no room for.
-    pub(crate) fn give_back(&mut self, records: &Records, env: &mut Env) {
+    /// Returns records that the source cannot accept to the queue.
+    pub(crate) fn requeue(&mut self, records: &Records, env: &mut Env) {
         for &(partition, from, to) in &records.ranges {
-            self.settled.1.extend((from..to).map(|offset| Root::new(partition, offset)));
+            self.unreported.1.extend((from..to).map(|offset| Root::new(partition, offset)));
         }
-        self.settle(env);
+        self.report_outcomes(env);
     }
 
-    /// The connection to the queue has ended, which takes back all that this source holds.
-    pub(crate) fn lose_queue(&mut self, env: &mut Env) {
+    /// Fails all pending records, because the queue takes them back when the connection closes.
+    pub(crate) fn on_queue_lost(&mut self, env: &mut Env) {
         let Some(tracker) = &mut self.tracker else { return };
         let mut lost = tracker.pending.rotate();
         lost.extend(tracker.pending.rotate());
-        self.settled = Default::default();
+        self.unreported = Default::default();
         self.fail(&lost, false, env);
     }
 }

@@ -1,7 +1,7 @@
-//! What sinks without transactions write: rows under keys, and records that are only passed on.
+//! Non-transactional writes of sinks: upserted rows and appended records.
 //!
-//! Writes become visible when they are durable, in the order in which they came; one sync serves
-//! all that came before it. So what was visible is never lost, and a later write never shows first.
+//! Writes become visible when they are durable, in order of arrival; one sync covers all earlier
+//! writes. So a visible write is never lost, and a later write never becomes visible first.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -10,8 +10,8 @@ use alloc::vec::Vec;
 
 use stormglass_sim::node::ConnId;
 
-use super::log::{EncodedFrames, Frame, Output, SinkRow, TableRow};
-use crate::connectors::kafka::changelog_topics::Reader;
+use super::log::{EncodedFrames, Frame, SinkOutput, SinkRow, TableRow};
+use crate::connectors::kafka::changelog_topics::Subscriber;
 use crate::connectors::postgres::sink_tables::SinkDatabase;
 use crate::message::Data;
 use crate::message::topics::TaskTransaction;
@@ -22,67 +22,67 @@ use crate::model::sums::BatchUpdate;
 use crate::observation::Observation;
 use crate::protocol::Cx;
 
-/// The rows, and what is on its way to the disk.
+/// The rows of all non-transactional sinks, and the writes that wait for a sync.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Table {
+pub(crate) struct SinkTables {
     rows: BTreeMap<(ComponentId, u64), TableRow>,
-    /// Those of aggregating sinks.
+    /// Rows of aggregating sinks.
     pub(super) sums: SumTables,
-    /// Where all rows are instead, if the receiver is a database.
+    /// Database that holds all rows instead, if the receiver is one.
     pub(super) database: Option<Box<SinkDatabase>>,
-    /// Writes that came after the last sync began, and their frames.
-    next: Vec<Write>,
+    /// Writes since the last sync began. `frames` holds their encoding.
+    queued: Vec<PendingWrite>,
     frames: EncodedFrames,
     syncing: bool,
 }
 
-/// Something that becomes visible, or is answered, once it is durable.
+/// An operation that takes effect or is confirmed once it is durable.
 #[derive(Clone, Debug)]
-pub(crate) enum Write {
+pub(crate) enum PendingWrite {
     /// A record of a plain sink.
-    Record(TaskId, Generation, Output),
+    Record(TaskId, Generation, SinkOutput),
     /// A row of an idempotent sink.
-    Row(TableRow, Output),
+    Row(TableRow, SinkOutput),
     /// Rows for the database.
     Stored(Arc<Vec<SinkRow>>),
-    /// What a batch adds to the rows of an aggregating sink.
+    /// One batch's update of an aggregating sink.
     Sums(Arc<BatchUpdate>),
-    /// A sink waits for all that came before.
+    /// A sink's request to confirm all earlier writes.
     Flush { conn: ConnId, id: TransactionId, checkpoint: CheckpointId },
-    /// With changelogs: a task's transaction.
+    /// A task's transaction, with changelog-based recovery.
     Task(ConnId, Arc<TaskTransaction>),
-    /// A task is to read its topics as they are after all that came before.
-    Subscribe(TaskId, Reader),
+    /// A task's subscription to its topics, which starts after all earlier writes.
+    Subscribe(TaskId, Subscriber),
 }
 
-impl Table {
-    /// Takes records of a plain sink.
+impl SinkTables {
+    /// Queues records of a plain sink.
     pub(crate) fn append(&mut self, first: TransactionId, data: &Data) {
-        let record = |tuple| Write::Record(first.task, first.generation, Output::new(tuple));
-        self.next.extend(data.batch.heads().map(record));
-        match self.database.as_ref().map(|database| database.rows(first, None, data)) {
+        let record = |tuple| PendingWrite::Record(first.task, first.generation, SinkOutput::new(tuple));
+        self.queued.extend(data.batch.heads().map(record));
+        match self.database.as_ref().map(|database| database.to_rows(first, None, data)) {
             Some(rows) => self.store(rows),
             None => {
                 let values = data.batch.values_size();
-                Frame::Appended { first, values }.append_to(&mut self.frames);
+                Frame::Appended { first, value_bytes: values }.append_to(&mut self.frames);
             }
         }
     }
 
     fn store(&mut self, rows: Arc<Vec<SinkRow>>) {
         Frame::Stored { rows: Arc::clone(&rows) }.append_to(&mut self.frames);
-        self.next.push(Write::Stored(rows));
+        self.queued.push(PendingWrite::Stored(rows));
     }
 
-    /// Takes messages for the queue.
-    pub(crate) fn publish(&mut self, first: TransactionId, outputs: Vec<Output>, values: u64) {
+    /// Queues messages for the output queue.
+    pub(crate) fn publish(&mut self, first: TransactionId, outputs: Vec<SinkOutput>, value_bytes: u64) {
         let TransactionId { task, generation, .. } = first;
-        self.next.extend(outputs.iter().map(|output| Write::Record(task, generation, *output)));
-        let frame = Frame::Published { task, generation, outputs, values };
+        self.queued.extend(outputs.iter().map(|output| PendingWrite::Record(task, generation, *output)));
+        let frame = Frame::Published { task, generation, outputs, value_bytes };
         frame.append_to(&mut self.frames);
     }
 
-    /// Takes rows of an idempotent sink.
+    /// Queues rows of an idempotent sink.
     pub(crate) fn upsert(
         &mut self,
         first: TransactionId,
@@ -93,68 +93,69 @@ impl Table {
         let TransactionId { task, generation, number, .. } = first;
         let mut rows = Vec::with_capacity(keys.len());
         for ((nth, key), tuple) in (0..).zip(keys).zip(data.batch.heads()) {
-            let output = Output::new(tuple);
-            let (key, sequence, print) = (*key, number + nth, output.print);
-            let row = TableRow { table, key, task, generation, sequence, print };
+            let output = SinkOutput::new(tuple);
+            let (key, sequence, print) = (*key, number + nth, output.fingerprint);
+            let row = TableRow { table, key, task, generation, sequence, fingerprint: print };
             rows.push(row);
-            self.next.push(Write::Row(row, output));
+            self.queued.push(PendingWrite::Row(row, output));
         }
-        match self.database.as_ref().map(|database| database.rows(first, Some(keys), data)) {
+        match self.database.as_ref().map(|database| database.to_rows(first, Some(keys), data)) {
             Some(rows) => self.store(rows),
             None => {
                 let values = data.batch.values_size();
-                Frame::Rows { rows, values }.append_to(&mut self.frames);
+                Frame::Rows { rows, value_bytes: values }.append_to(&mut self.frames);
             }
         }
     }
 
-    /// Takes what a batch has for an aggregating sink, which was made of these records.
+    /// Queues one batch's update of an aggregating sink, and the records from which it was
+    /// computed.
     pub(crate) fn aggregate(
         &mut self,
         generation: Generation,
         batch: &Arc<BatchUpdate>,
-        records: &[Output],
+        records: &[SinkOutput],
     ) {
-        let record = |output: &Output| Write::Record(batch.task, generation, *output);
-        self.next.extend(records.iter().map(record));
-        self.next.push(Write::Sums(batch.clone()));
+        let record = |output: &SinkOutput| PendingWrite::Record(batch.task, generation, *output);
+        self.queued.extend(records.iter().map(record));
+        self.queued.push(PendingWrite::Sums(batch.clone()));
         Frame::Sums(batch.clone()).append_to(&mut self.frames);
     }
 
-    /// A sink waits for all that it has written.
+    /// Queues a sink's request to confirm all its writes.
     pub(crate) fn flush(&mut self, conn: ConnId, id: TransactionId, checkpoint: CheckpointId) {
-        self.next.push(Write::Flush { conn, id, checkpoint });
+        self.queued.push(PendingWrite::Flush { conn, id, checkpoint });
     }
 
-    /// Takes a task's transaction.
+    /// Queues a task's transaction.
     pub(crate) fn commit(&mut self, conn: ConnId, transaction: &Arc<TaskTransaction>) {
-        self.next.push(Write::Task(conn, transaction.clone()));
+        self.queued.push(PendingWrite::Task(conn, transaction.clone()));
         Frame::Task(transaction.clone()).append_to(&mut self.frames);
     }
 
-    /// A task is to read its topics.
-    pub(crate) fn subscribe(&mut self, task: TaskId, reader: Reader) {
-        self.next.push(Write::Subscribe(task, reader));
+    /// Queues a task's subscription to its topics.
+    pub(crate) fn subscribe(&mut self, task: TaskId, reader: Subscriber) {
+        self.queued.push(PendingWrite::Subscribe(task, reader));
     }
 
-    /// What is to be synced now, if anything is and no sync is under way.
-    pub(crate) fn take(&mut self) -> Option<(EncodedFrames, Vec<Write>)> {
-        if self.syncing || self.next.is_empty() {
+    /// Returns the writes for the next sync, or `None` if there are none or a sync is in progress.
+    pub(crate) fn begin_sync(&mut self) -> Option<(EncodedFrames, Vec<PendingWrite>)> {
+        if self.syncing || self.queued.is_empty() {
             return None;
         }
         self.syncing = true;
-        Some((core::mem::take(&mut self.frames), core::mem::take(&mut self.next)))
+        Some((core::mem::take(&mut self.frames), core::mem::take(&mut self.queued)))
     }
 
-    /// Writes are durable: what they bring is visible from now on.
-    pub(crate) fn synced(&mut self, writes: &[Write], cx: &mut Cx) {
+    /// Applies and reports writes that have become durable.
+    pub(crate) fn on_synced(&mut self, writes: &[PendingWrite], cx: &mut Cx) {
         self.syncing = false;
         for write in writes {
             match write {
-                &Write::Record(task, generation, Output { root, child, print }) => {
+                &PendingWrite::Record(task, generation, SinkOutput { root, child, fingerprint: print }) => {
                     cx.observe(Observation::Appended { task, generation, root, child, print });
                 }
-                &Write::Row(row, Output { root, child, print }) => {
+                &PendingWrite::Row(row, SinkOutput { root, child, fingerprint: print }) => {
                     let TableRow { task, generation, sequence, key, .. } = row;
                     if self.database.is_none() {
                         self.put(row);
@@ -169,43 +170,43 @@ impl Table {
                         print,
                     });
                 }
-                Write::Stored(rows) => {
+                PendingWrite::Stored(rows) => {
                     self.database.iter_mut().for_each(|database| database.store(rows, cx));
                 }
-                Write::Sums(batch) => {
+                PendingWrite::Sums(batch) => {
                     let keys = self.sums.add(batch);
-                    self.sums.tell(batch.task, keys, cx);
+                    self.sums.report(batch.task, keys, cx);
                 }
-                Write::Flush { .. } | Write::Task(..) | Write::Subscribe(..) => {}
+                PendingWrite::Flush { .. } | PendingWrite::Task(..) | PendingWrite::Subscribe(..) => {}
             }
         }
     }
 
-    /// A row takes the place of the one with its key.
+    /// Inserts a row, replacing the one with the same key.
     pub(crate) fn put(&mut self, row: TableRow) {
         self.rows.insert((row.table, row.key), row);
     }
 
-    /// What a log has to hold of the rows.
+    /// Returns the frames that represent the rows in a compacted log.
     pub(crate) fn frames(&self) -> Vec<Frame> {
         if let Some(database) = &self.database {
             return database.frames();
         }
         let rows: Vec<TableRow> = self.rows.values().copied().collect();
-        let frame = (!rows.is_empty()).then_some(Frame::Rows { rows, values: 0 });
+        let frame = (!rows.is_empty()).then_some(Frame::Rows { rows, value_bytes: 0 });
         frame.into_iter().chain(self.sums.frames()).collect()
     }
 
-    /// Says what is there, after a start.
-    pub(crate) fn tell(&self, cx: &mut Cx) {
+    /// Reports all rows after a restart.
+    pub(crate) fn report_recovered(&self, cx: &mut Cx) {
         if let Some(database) = &self.database {
-            return database.tell(cx);
+            return database.report_recovered(cx);
         }
         for row in self.rows.values() {
-            let TableRow { task, generation, sequence, key, print, .. } = *row;
+            let TableRow { task, generation, sequence, key, fingerprint: print, .. } = *row;
             cx.observe(Observation::RowKept { task, generation, sequence, key, print });
         }
-        let rows = self.rows.len() + self.sums.tell_all(cx);
+        let rows = self.rows.len() + self.sums.report_all(cx);
         if rows > 0 {
             cx.observe(Observation::RowsKept { rows: rows as u64 });
         }

@@ -1,12 +1,12 @@
-//! The frames of the receiver's log. A frame is its body's length, its checksum, its body.
+//! Frames of the receiver's log. A frame consists of its body's length, a checksum and the body.
 //!
-//! The checksum is also that of the frame's place in the file, so a frame counts only where it was
-//! written. The body's first byte says which frame it is since the last sync: the first one was
-//! written when everything before it was durable. So a bad frame that has such a
-//! one behind it was durable too, and is *rotten*; any other was torn by a crash, and nobody was
-//! told of it, nor of what is behind it.
+//! The checksum covers the frame's file offset, so a frame is valid only where it was written. The
+//! body's first byte is the frame's number since the last sync, so frame 0 was written when
+//! everything before it was durable. A bad frame followed by a frame 0 was therefore durable too,
+//! and is *corrupt*. Any other bad frame was torn by a crash, and neither it nor any later frame
+//! was confirmed.
 //!
-//! What cannot be told from a torn frame is rot in the very last one.
+//! Corruption of the last frame cannot be distinguished from a torn write.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -17,78 +17,80 @@ use stormglass_sim::time::Instant;
 use crate::api::tuple::Head;
 use crate::api::value::Value;
 use crate::message::Data;
-use crate::message::topics::{TaskLife, TaskTransaction, TopicState};
+use crate::message::topics::{TaskIncarnation, TaskTransaction, TopicState};
 use crate::model::codec::{Decode, Encode, Reader};
 use crate::model::files::TransactionId;
 use crate::model::ids::{CheckpointId, Child, ComponentId, Generation, Root, TaskId};
 use crate::model::sums::BatchUpdate;
 
-/// Bytes before a frame's body.
+/// Size of a frame's header in bytes.
 const HEADER: usize = 12;
 
-/// A frame that was durable once cannot be read.
+/// Error for a frame that was once durable and cannot be read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct RottenFrame {
-    /// Where it begins.
+pub struct CorruptFrame {
+    /// Byte offset of the frame in the file.
     pub offset: usize,
 }
 
-/// A record that was or will be published.
+/// Identity and fingerprint of a tuple that a sink writes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
-pub struct Output {
-    /// The record at the root of its tree.
+pub struct SinkOutput {
+    /// Input record at the root of the tuple's tree.
     pub root: Root,
-    /// Its place in the tree.
+    /// Position of the tuple in the tree.
     pub child: Child,
-    /// The fingerprint of its values.
-    pub print: u64,
+    /// Fingerprint of the tuple's values.
+    pub fingerprint: u64,
 }
 
-impl Output {
-    /// The output for a tuple whose values have this fingerprint.
+impl SinkOutput {
+    /// Creates the output for a tuple from its head and the fingerprint of its values.
     pub fn new(&(head, print): &(Head, u64)) -> Self {
-        Output { root: head.root, child: head.child, print }
+        SinkOutput { root: head.root, child: head.child, fingerprint: print }
     }
 }
 
 /// The records of a transaction.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Encode, Decode)]
 pub struct TransactionRecords {
-    /// They, in order.
-    pub outputs: Vec<Output>,
-    /// Size of their values in bytes. The log weighs that, and holds the fingerprints alone.
-    pub values: u64,
+    /// Outputs in write order.
+    pub outputs: Vec<SinkOutput>,
+    /// Total size of the values in bytes. The log is charged for this size, but stores only
+    /// fingerprints.
+    pub value_bytes: u64,
 }
 
 /// A row of an idempotent sink's table.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
 pub struct TableRow {
-    /// The sink.
+    /// Sink that owns the table.
     pub table: ComponentId,
-    /// The fingerprint of its key.
+    /// Fingerprint of the key.
     pub key: u64,
-    /// The task that wrote it.
+    /// Task that wrote the row.
     pub task: TaskId,
-    /// The generation that wrote it.
+    /// Generation that wrote the row.
     pub generation: Generation,
-    /// Which of that generation's outputs of the task it is, counted from 0.
+    /// Position among the task's outputs in that generation, starting at 0.
     pub sequence: u32,
-    /// The fingerprint of its values.
-    pub print: u64,
+    /// Fingerprint of the values.
+    pub fingerprint: u64,
 }
 
 /// A row of a sink's table in a database.
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
 pub struct SinkRow {
-    /// The sink.
+    /// Sink that owns the table.
     pub table: ComponentId,
-    /// The fingerprint of its key; none if the table has no keys.
+    /// Fingerprint of the key; `None` if the table has no keys.
     pub key: Option<u64>,
-    /// The task that wrote it.
+    /// Task that wrote the row.
     pub task: TaskId,
-    /// The generation that wrote it.
+    /// Generation that wrote the row.
     pub generation: Generation,
-    /// Without a transaction, which of that generation's outputs of the task it is, counted from 0.
+    /// For a non-transactional write, position among the task's outputs in that generation,
+    /// starting at 0.
     pub sequence: u32,
     /// The values of the tuple.
     pub values: Vec<Value>,
@@ -96,118 +98,106 @@ pub struct SinkRow {
 
 /// A transaction that timed out.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
-pub struct Expired {
-    /// The checkpoint that ended it; none if it was not pre-committed.
+pub struct TransactionExpiry {
+    /// Checkpoint for which the transaction was pre-committed, if any.
     pub checkpoint: Option<CheckpointId>,
-    /// How many records it had.
+    /// Number of records in the transaction.
     pub records: u32,
-    /// When it began, by the machine's wall clock.
-    pub began: Instant,
+    /// Start time by the machine's wall clock.
+    pub started_at: Instant,
 }
 
 /// One entry of the log.
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
 pub enum Frame {
-    /// A transaction's records, durable from here on.
+    /// The records of a pre-committed transaction.
     PreCommit {
-        /// Which.
         id: TransactionId,
-        /// The checkpoint that ends it.
+        /// Checkpoint that ends the transaction.
         checkpoint: CheckpointId,
-        /// When it began, by the machine's wall clock.
-        began: Instant,
-        /// Its records.
+        /// Start time by the machine's wall clock.
+        started_at: Instant,
         records: Arc<TransactionRecords>,
     },
-    /// These transactions are visible from here on.
+    /// Commit of these transactions, which makes them visible.
     Commit {
-        /// Which.
         ids: Vec<TransactionId>,
     },
-    /// Transactions of a task's older generations are void, unless they were committed.
+    /// Abort of the uncommitted transactions of a task's older generations.
     AbortOlder {
-        /// The task.
         task: TaskId,
-        /// The generation that asked.
+        /// Generation that requested the abort.
         generation: Generation,
     },
-    /// The commit of these has been announced.
-    Shown {
-        /// Which.
+    /// Marker that the commit of these transactions has been reported.
+    CommitReported {
         ids: Vec<TransactionId>,
     },
-    /// These transactions have timed out: they are void, and nothing may be added to them.
+    /// Transactions that timed out: they are aborted and accept no more records.
     Expired {
-        /// Which, and what they were.
-        of: Vec<(TransactionId, Expired)>,
+        transactions: Vec<(TransactionId, TransactionExpiry)>,
     },
-    /// Rows that are visible from here on, each in the place of the one with its key.
+    /// Upserted rows, each replacing the row with its key.
     Rows {
-        /// The rows.
         rows: Vec<TableRow>,
         /// Size in bytes of the values that were written with this frame.
-        values: u64,
+        value_bytes: u64,
     },
-    /// Records of a plain sink, visible from here on. Nothing has to be known of them again.
+    /// Records of a plain sink. Recovery needs nothing from this frame.
     Appended {
         /// The writer, and the number of the first record.
         first: TransactionId,
-        /// Size of their values in bytes.
-        values: u64,
+        /// Size of the values in bytes.
+        value_bytes: u64,
     },
-    /// With changelogs: a transaction of a task, which counts from here on.
+    /// A committed task transaction, with changelog-based recovery.
     Task(Arc<TaskTransaction>),
-    /// All transactions before this have been announced.
-    Announced,
-    /// What is left of all transactions of a task, and of what others have emitted for it.
+    /// Marker that all earlier task transactions have been reported.
+    TasksReported,
+    /// Compacted changelog and inbox of one task.
     Topics {
-        /// The task.
         task: TaskId,
-        /// How many they were.
+        /// Number of transactions that the state covers.
         transactions: u64,
-        /// The life of the task that made the last one.
-        life: TaskLife,
-        /// Its state after them.
+        /// Incarnation of the task that made the last transaction.
+        incarnation: TaskIncarnation,
+        /// State after the last transaction.
         state: Arc<TopicState>,
-        /// What a key weighs in bytes when that is restored, if not its own.
-        key_weight: Option<u64>,
-        /// Batches that wait for it.
+        /// Simulated bytes per key in a restore; `None` for the real size.
+        bytes_per_key: Option<u64>,
+        /// Batches that the task has not consumed yet.
         inbox: Vec<Arc<Data>>,
     },
-    /// What a batch adds to the rows of an aggregating sink, from here on.
+    /// Update of an aggregating sink's rows by one batch.
     Sums(Arc<BatchUpdate>),
-    /// Messages that are in the queue from here on.
+    /// Messages added to the output queue.
     Published {
         /// The sink task that published them.
         task: TaskId,
-        /// Its generation.
+        /// Generation of the sink task.
         generation: Generation,
-        /// They, in order.
-        outputs: Vec<Output>,
-        /// Size of their values in bytes, if they were written with this frame.
-        values: u64,
+        /// Messages in publish order.
+        outputs: Vec<SinkOutput>,
+        /// Size of the values in bytes; 0 in a compacted log.
+        value_bytes: u64,
     },
-    /// Rows of a database that are visible from here on.
+    /// Committed rows of a database.
     Stored {
-        /// The rows.
         rows: Arc<Vec<SinkRow>>,
     },
-    /// Rows that a transaction has inserted into a database. It counts if it is pre-committed, too.
+    /// Rows that a transaction inserted into a database. Valid only together with its pre-commit.
     Inserted {
-        /// Which.
         id: TransactionId,
-        /// The rows.
         rows: Arc<Vec<SinkRow>>,
     },
 }
 
-/// Encoded frames, to be [sealed](seal) where they are written.
+/// Encoded frames, which are [sealed](seal) once their file offset is known.
 #[derive(Clone, Default, Debug)]
 pub struct EncodedFrames {
-    /// The frames.
     pub bytes: Vec<u8>,
-    /// What the values weigh that they stand for.
-    pub values: u64,
+    /// Total size of the tuple values that the frames represent.
+    pub value_bytes: u64,
 }
 
 impl Frame {
@@ -218,14 +208,14 @@ impl Frame {
         out
     }
 
-    /// Encodes one more.
+    /// Encodes this frame at the end of `to`.
     pub fn append_to(&self, to: &mut EncodedFrames) {
-        to.values += match self {
-            Frame::PreCommit { records, .. } => records.values,
-            Frame::Rows { values, .. }
-            | Frame::Appended { values, .. }
-            | Frame::Published { values, .. } => *values,
-            Frame::Task(transaction) => transaction.records.values,
+        to.value_bytes += match self {
+            Frame::PreCommit { records, .. } => records.value_bytes,
+            Frame::Rows { value_bytes: values, .. }
+            | Frame::Appended { value_bytes: values, .. }
+            | Frame::Published { value_bytes: values, .. } => *values,
+            Frame::Task(transaction) => transaction.records.value_bytes,
             _ => 0,
         };
         let out = &mut to.bytes;
@@ -236,63 +226,66 @@ impl Frame {
         out[start..start + 4].copy_from_slice(&len.to_le_bytes());
     }
 
-    /// Reads the frames of a log up to the first that is torn; also gives back how many bytes that
-    /// were.
+    /// Decodes a log up to the first torn frame. Returns the frames and their total length in
+    /// bytes.
     ///
     /// # Errors
-    /// If a frame cannot be read that was durable.
-    pub fn decode_log(bytes: &[u8]) -> Result<(Vec<Frame>, usize), RottenFrame> {
+    /// If a frame that was durable cannot be read.
+    pub fn decode_log(bytes: &[u8]) -> Result<(Vec<Frame>, usize), CorruptFrame> {
         let (mut frames, mut at) = (Vec::new(), 0);
-        while let Some((frame, _, end)) = Frame::at(bytes, at) {
+        while let Some((frame, _, end)) = Frame::decode_at(bytes, at) {
             frames.push(frame);
             at = end;
         }
-        let mut behind = at + 1;
-        while behind < bytes.len() {
-            match Frame::at(bytes, behind) {
-                Some((_, 0, _)) => return Err(RottenFrame { offset: at }),
-                Some((.., end)) => behind = end,
-                None => behind += 1,
+        let mut later = at + 1;
+        while later < bytes.len() {
+            match Frame::decode_at(bytes, later) {
+                Some((_, 0, _)) => return Err(CorruptFrame { offset: at }),
+                Some((.., end)) => later = end,
+                None => later += 1,
             }
         }
         Ok((frames, at))
     }
 
-    /// The frame that was written at a place, its number since the last sync, and its end.
-    fn at(bytes: &[u8], at: usize) -> Option<(Frame, u8, usize)> {
+    /// Decodes the frame at an offset. Returns the frame, its number since the last sync, and its
+    /// end offset.
+    fn decode_at(bytes: &[u8], at: usize) -> Option<(Frame, u8, usize)> {
         let mut reader = Reader(bytes.get(at..)?);
         let (len, sum) = <(u32, u64)>::take(&mut reader)?;
         let body = reader.take(len as usize)?;
         let (number, frame) = body.split_first()?;
-        let sound = checksum(at as u64, body) == sum;
-        let frame = if sound { Frame::decode(frame) } else { None };
+        let is_valid = checksum(at as u64, body) == sum;
+        let frame = if is_valid { Frame::decode(frame) } else { None };
         frame.map(|frame| (frame, *number, at + HEADER + len as usize))
     }
 }
 
-/// Makes encoded frames those of a place in the file; so many were written since the last sync, or
-/// none will count as written since, if they are durable before anybody looks for them. Gives back
-/// how many they are, and a fingerprint of them all.
-pub fn seal(frames: &mut [u8], place: u64, unsynced: Option<u64>) -> (u64, u64) {
-    let (mut at, mut count, mut all) = (0, 0, Mixer::new());
+/// Fills in the numbers and checksums of encoded frames for the file offset `offset`. Returns the
+/// number of frames and a fingerprint of all of them.
+///
+/// `unsynced` is the number of frames written since the last sync. With `None` every frame gets
+/// number 0, which is valid only if all are durable before they can be read.
+pub fn seal(frames: &mut [u8], offset: u64, unsynced: Option<u64>) -> (u64, u64) {
+    let (mut at, mut count, mut hasher) = (0, 0, Mixer::new());
     while at < frames.len() {
         let len = u32::from_le_bytes(frames[at..at + 4].try_into().expect("four bytes")) as usize;
         let (head, body) = frames[at..at + HEADER + len].split_at_mut(HEADER);
-        // Later ones have the highest number, too.
+        // The number saturates at 255.
         body[0] = unsynced.map_or(0, |before| (before + count).min(u8::MAX.into()) as u8);
-        let sum = checksum(place + at as u64, body);
+        let sum = checksum(offset + at as u64, body);
         head[4..].copy_from_slice(&sum.to_le_bytes());
-        all.both(len as u64, sum);
+        hasher.fast_pair(len as u64, sum);
         at += HEADER + len;
         count += 1;
     }
-    (count, all.finish64())
+    (count, hasher.finish64())
 }
 
-/// The place is part of the sum.
-fn checksum(place: u64, body: &[u8]) -> u64 {
+/// Returns the checksum of a frame's file offset and body.
+fn checksum(offset: u64, body: &[u8]) -> u64 {
     let mut mixer = Mixer::new();
-    mixer.word(place);
+    mixer.word(offset);
     mixer.contents(body);
     mixer.finish64()
 }

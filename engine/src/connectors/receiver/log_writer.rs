@@ -1,8 +1,7 @@
-//! The receiver's log as a file: what is in order and durable, and its rewriting.
+//! The receiver's log file: appends, syncs and compaction.
 //!
-//! A log that has grown is rewritten without what is over, and
-//! [replaced](crate::services::atomic_replace): the new file is read back first, for the old one is the
-//! only copy. Until that is done, what is to be written waits.
+//! A large log is compacted and [replaced](crate::services::atomic_replace). The new file is read
+//! back first, because the old one is the only copy. Writes wait until the replacement is done.
 
 use alloc::vec::Vec;
 
@@ -13,75 +12,78 @@ use stormglass_sim::sorted::SortedMap;
 use super::MAIN;
 use super::log::{EncodedFrames, Frame, seal};
 use crate::protocol::Cx;
-use crate::services::atomic_replace::{Replacement, ReplacementProgress, ReplacementProof};
-use crate::services::read_retry::{Misread, SecondReading};
+use crate::services::atomic_replace::{FileReplacement, ReplacementProgress, ReplacementCheck};
+use crate::services::read_retry::{SuspectRead, RereadResult};
 
-/// The log's file; `T` is what follows when something is durable.
+/// Writer of the log file. `T` is the action to take once a write is durable.
 #[derive(Clone, Debug)]
-pub(crate) struct Writer<T> {
+pub(crate) struct LogWriter<T> {
     file: FileName,
-    /// The read of the log at the start; none once it is answered.
+    /// Pending read of the log at startup.
     reading: Option<DiskTicket>,
-    /// What was read, and is being made durable: an earlier life may have died before its sync.
-    found: Option<(DiskTicket, Payload)>,
-    /// What was read, seems to be torn at its end, and is read again.
-    torn: Option<Misread>,
-    /// The rewriting under way cuts a torn end off: the log is read when it is done.
-    cutting: bool,
-    /// What to do when a sync is done.
+    /// Log contents while they are being synced; an earlier incarnation may have crashed before its
+    /// sync.
+    loaded: Option<(DiskTicket, Payload)>,
+    /// Log contents whose tail looks torn, while they are being reread.
+    torn: Option<SuspectRead>,
+    /// Whether the current rewrite truncates a torn tail. The log is read again afterwards.
+    is_truncating: bool,
+    /// Action for each pending sync.
     syncing: SortedMap<DiskTicket, T>,
-    /// What waits for the end of a rewriting.
-    held: Vec<(EncodedFrames, T)>,
-    rewriting: Rewriting,
-    /// Frames in the log after the last sync that was asked for.
+    /// Writes that wait for a rewrite to finish.
+    deferred: Vec<(EncodedFrames, T)>,
+    rewriting: RewriteState,
+    /// Number of frames appended since the last sync was issued.
     unsynced: u64,
-    /// Bytes in the log, the size that they weigh, and that of the last rewriting.
+    /// Real length of the log in bytes.
     bytes: u64,
+    /// Simulated size of the log, which includes tuple values.
     size: u64,
-    rewritten: u64,
-    /// The log is rewritten when it has so many bytes, and at least twice those of the last time.
+    /// Simulated size after the last rewrite.
+    compacted_size: u64,
+    /// Size at which the log is rewritten, provided that it has doubled since the last rewrite.
     limit: u64,
 }
 
-/// How far the rewriting of the log has come.
+/// Progress of a log rewrite.
 #[derive(Clone, PartialEq, Eq, Debug)]
-enum Rewriting {
-    No,
-    /// As soon as nothing is on its way to the disk.
+enum RewriteState {
+    Idle,
+    /// The rewrite starts as soon as no sync is pending.
     Due,
-    UnderWay(Replacement),
+    InProgress(FileReplacement),
 }
 
-/// What a disk operation brought.
+/// Outcome of a disk operation on the log.
 #[derive(Debug)]
-pub(crate) enum Done<T> {
-    /// The log's contents at the start; none if there is none.
+pub(crate) enum LogIoResult<T> {
+    /// The log's contents at startup; `None` if there is no log.
     Read(Option<Payload>),
-    /// Something is durable.
+    /// A write is durable, so its action is due.
     Durable(T),
     /// The log was rewritten.
     Rewritten,
-    /// Nothing that concerns anybody.
+    /// No action is needed.
     Nothing,
-    /// What is durable is unknown now: only reading the log again can tell.
+    /// The durable contents are unknown until the log is read again.
     Failed,
 }
 
-impl<T> Writer<T> {
+impl<T> LogWriter<T> {
     pub(crate) fn new(limit: u64) -> Self {
-        Writer {
+        LogWriter {
             file: FileName::from("receiver/transactions.log"),
             reading: None,
-            found: None,
+            loaded: None,
             torn: None,
-            cutting: false,
+            is_truncating: false,
             syncing: SortedMap::new(),
-            held: Vec::new(),
-            rewriting: Rewriting::No,
+            deferred: Vec::new(),
+            rewriting: RewriteState::Idle,
             unsynced: 0,
             bytes: 0,
             size: 0,
-            rewritten: 0,
+            compacted_size: 0,
             limit,
         }
     }
@@ -93,135 +95,134 @@ impl<T> Writer<T> {
         cx.disk(MAIN, DiskOp::SyncDir);
     }
 
-    /// Whether the log has not been read yet, or what was read is not known to be durable.
+    /// Whether the log is not yet loaded and known to be durable.
     pub(crate) fn is_reading(&self) -> bool {
-        self.reading.is_some() || self.found.is_some() || self.cutting
+        self.reading.is_some() || self.loaded.is_some() || self.is_truncating
     }
 
     /// Whether the log is being rewritten, or is about to be.
     pub(crate) fn is_rewriting(&self) -> bool {
-        self.rewriting != Rewriting::No
+        self.rewriting != RewriteState::Idle
     }
 
-    /// Appends frames and syncs them; `then` follows.
-    pub(crate) fn log(&mut self, frames: EncodedFrames, then: T, cx: &mut Cx) {
+    /// Appends frames and syncs them. `after_sync` is returned once they are durable.
+    pub(crate) fn append_and_sync(&mut self, frames: EncodedFrames, after_sync: T, cx: &mut Cx) {
         if self.is_rewriting() {
-            return self.held.push((frames, then));
+            return self.deferred.push((frames, after_sync));
         }
-        self.note(frames, cx);
+        self.append(frames, cx);
         let ticket = cx.disk(MAIN, DiskOp::Sync { file: self.file.clone() });
-        // the disk does one thing after the other: what comes now is written after that
+        // The disk executes operations in order, so later appends follow this sync.
         self.unsynced = 0;
-        self.syncing.insert(ticket, then);
+        self.syncing.insert(ticket, after_sync);
     }
 
     /// Appends frames that need not be durable.
-    pub(crate) fn note(&mut self, frames: EncodedFrames, cx: &mut Cx) {
-        let EncodedFrames { mut bytes, values } = frames;
+    pub(crate) fn append(&mut self, frames: EncodedFrames, cx: &mut Cx) {
+        let EncodedFrames { mut bytes, value_bytes: values } = frames;
         // The first frame after a sync vouches for all before it, but a sync may still fail.
-        let doubtful = self.unsynced + self.syncing.len() as u64;
-        let (count, print) = seal(&mut bytes, self.bytes, Some(doubtful));
+        let unconfirmed = self.unsynced + self.syncing.len() as u64;
+        let (count, fingerprint) = seal(&mut bytes, self.bytes, Some(unconfirmed));
         self.unsynced += count;
         let (len, size) = (bytes.len() as u64, bytes.len() as u64 + values);
         (self.bytes, self.size) = (self.bytes + len, self.size + size);
-        let data = Payload::vouched(bytes, print).weighed(size);
+        let data = Payload::with_fingerprint(bytes, fingerprint).with_logical_size(size);
         cx.disk(MAIN, DiskOp::Append { file: self.file.clone(), data });
-        if self.rewriting == Rewriting::No && self.size >= self.limit.max(2 * self.rewritten) {
-            self.rewriting = Rewriting::Due;
+        if self.rewriting == RewriteState::Idle && self.size >= self.limit.max(2 * self.compacted_size) {
+            self.rewriting = RewriteState::Due;
         }
     }
 
-    /// Whether the time has come to [`Writer::rewrite`].
-    pub(crate) fn wants_rewriting(&self) -> bool {
-        self.rewriting == Rewriting::Due && self.syncing.is_empty()
+    /// Whether the caller should now call [`LogWriter::rewrite`].
+    pub(crate) fn is_rewrite_due(&self) -> bool {
+        self.rewriting == RewriteState::Due && self.syncing.is_empty()
     }
 
-    /// Replaces the log by frames that say all that still counts.
+    /// Replaces the log with frames that represent the whole current state.
     pub(crate) fn rewrite(&mut self, frames: &[Frame], cx: &mut Cx) {
-        // One more, which says nothing: the last one could not be told from a torn one.
-        let end = Frame::Shown { ids: Vec::new() };
+        // Add an empty frame, because corruption of the last frame looks like a torn write.
+        let end = Frame::CommitReported { ids: Vec::new() };
         let mut all = Frame::encode_all(frames);
         end.append_to(&mut all);
         seal(&mut all.bytes, 0, None);
         let data = Payload::new(all.bytes);
-        self.rewritten = data.size() + all.values;
-        self.replace(data.weighed(self.rewritten), cx);
+        self.compacted_size = data.size() + all.value_bytes;
+        self.replace(data.with_logical_size(self.compacted_size), cx);
     }
 
     fn replace(&mut self, data: Payload, cx: &mut Cx) {
         (self.bytes, self.size, self.unsynced) = (data.bytes().len() as u64, data.size(), 0);
         let (new, file) = (FileName::from("receiver/transactions.new"), self.file.clone());
         let disk = |op| cx.disk(MAIN, op);
-        let new = Replacement::begin(new, file, data, ReplacementProof::ReadBack, disk);
-        self.rewriting = Rewriting::UnderWay(new);
+        let new = FileReplacement::begin(new, file, data, ReplacementCheck::ReadBack, disk);
+        self.rewriting = RewriteState::InProgress(new);
     }
 
-    /// Whether a log whose end seems to be torn is there like that: what is misread looks torn,
-    /// too. If that is not known it is read again; another reading that differs is a failure.
-    pub(crate) fn is_sure(&mut self, log: &Payload, cx: &mut Cx) -> bool {
-        let look = Misread::look(self.torn.take(), log);
-        if let SecondReading::Again(misread) = look {
+    /// Whether a log's torn tail is really on disk, rather than the result of a bad read. If that
+    /// is not yet certain, reads the log again; a differing result is a failure.
+    pub(crate) fn confirm_torn_tail(&mut self, log: &Payload, cx: &mut Cx) -> bool {
+        let result = SuspectRead::check(self.torn.take(), log);
+        if let RereadResult::Retry(misread) = result {
             self.torn = Some(misread);
             self.reading = Some(cx.disk(MAIN, DiskOp::Read { file: self.file.clone() }));
             return false;
         }
-        look == SecondReading::Sure
+        result == RereadResult::Confirmed
     }
 
-    /// Cuts a torn frame off the log's end, behind which nothing would be found again; then the log
-    /// is read anew.
-    pub(crate) fn cut(&mut self, whole: &[u8], cx: &mut Cx) {
-        self.cutting = true;
-        self.replace(Payload::new(whole), cx);
+    /// Truncates a torn tail, which would hide any later frames, and then reads the log again.
+    pub(crate) fn truncate(&mut self, valid_prefix: &[u8], cx: &mut Cx) {
+        self.is_truncating = true;
+        self.replace(Payload::new(valid_prefix), cx);
     }
 
-    /// A disk operation is done.
-    pub(crate) fn done(
+    /// Handles a completed disk operation.
+    pub(crate) fn on_disk(
         &mut self,
         ticket: DiskTicket,
         result: Result<DiskReply, DiskError>,
         cx: &mut Cx,
-    ) -> Done<T> {
+    ) -> LogIoResult<T> {
         if self.reading == Some(ticket) {
             self.reading = None;
             return match result {
-                Ok(DiskReply::Data(data)) if self.torn.as_ref().is_none_or(|t| t.is(&data)) => {
+                Ok(DiskReply::Data(data)) if self.torn.as_ref().is_none_or(|t| t.matches(&data)) => {
                     (self.bytes, self.size) = (data.bytes().len() as u64, data.size());
                     if self.torn.is_some() {
-                        return Done::Read(Some(data));
+                        return LogIoResult::Read(Some(data));
                     }
                     cx.disk(MAIN, DiskOp::Sync { file: self.file.clone() });
-                    self.found = Some((cx.disk(MAIN, DiskOp::SyncDir), data));
-                    Done::Nothing
+                    self.loaded = Some((cx.disk(MAIN, DiskOp::SyncDir), data));
+                    LogIoResult::Nothing
                 }
-                Err(DiskError::NotFound) => Done::Read(None),
-                _ => Done::Failed,
+                Err(DiskError::NotFound) => LogIoResult::Read(None),
+                _ => LogIoResult::Failed,
             };
         }
-        let Ok(reply) = result else { return Done::Failed };
-        if let Some((_, log)) = self.found.take_if(|(of, _)| *of == ticket) {
-            return Done::Read(Some(log));
+        let Ok(reply) = result else { return LogIoResult::Failed };
+        if let Some((_, log)) = self.loaded.take_if(|(of, _)| *of == ticket) {
+            return LogIoResult::Read(Some(log));
         }
-        if let Rewriting::UnderWay(new) = &mut self.rewriting {
+        if let RewriteState::InProgress(new) = &mut self.rewriting {
             match new.on_disk(ticket, Ok(&reply), |op| cx.disk(MAIN, op)) {
-                ReplacementProgress::More => {}
-                ReplacementProgress::Failed => return Done::Failed,
-                ReplacementProgress::Done => return self.replaced(cx),
+                ReplacementProgress::Pending => {}
+                ReplacementProgress::Failed => return LogIoResult::Failed,
+                ReplacementProgress::Done => return self.on_replaced(cx),
             }
         }
-        self.syncing.remove(&ticket).map_or(Done::Nothing, Done::Durable)
+        self.syncing.remove(&ticket).map_or(LogIoResult::Nothing, LogIoResult::Durable)
     }
 
-    /// The log is the new file: it is read if it was cut, and what has waited is written.
-    fn replaced(&mut self, cx: &mut Cx) -> Done<T> {
-        self.rewriting = Rewriting::No;
-        if core::mem::take(&mut self.cutting) {
+    /// Finishes a rewrite: rereads the log after a truncation, or else appends the deferred writes.
+    fn on_replaced(&mut self, cx: &mut Cx) -> LogIoResult<T> {
+        self.rewriting = RewriteState::Idle;
+        if core::mem::take(&mut self.is_truncating) {
             self.reading = Some(cx.disk(MAIN, DiskOp::Read { file: self.file.clone() }));
-            return Done::Nothing;
+            return LogIoResult::Nothing;
         }
-        for (frames, then) in core::mem::take(&mut self.held) {
-            self.log(frames, then, cx);
+        for (frames, after_sync) in core::mem::take(&mut self.deferred) {
+            self.append_and_sync(frames, after_sync, cx);
         }
-        Done::Rewritten
+        LogIoResult::Rewritten
     }
 }

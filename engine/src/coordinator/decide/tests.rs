@@ -19,10 +19,10 @@ const SETTINGS: ControlSettings = ControlSettings {
     replacement: ReplacementSettings {
         tasks_stay: false,
         spares: 0,
-        failed_calls: 0,
-        deploy: Span::ZERO,
-        load: Span::ZERO,
-        restored: None,
+        heartbeat_failures: 0,
+        deploy_cpu: Span::ZERO,
+        first_deploy_cpu: Span::ZERO,
+        restore_rate: None,
     },
     scheduler: Scheduler::Even,
     load: LoadSettings::DEFAULT,
@@ -37,47 +37,47 @@ fn node(number: u16) -> NodeId {
 }
 
 /// A slot whose worker runs its part of the generation.
-fn well(number: u16) -> SlotFacts {
+fn healthy(number: u16) -> SlotFacts {
     SlotFacts {
         node: node(number),
         usable: true,
         ready: true,
         assigned: true,
-        same: true,
-        in_place: true,
+        same_incarnation: true,
+        runs_generation: true,
         suspected: None,
         supervised: true,
     }
 }
 /// A slot with a worker that has no tasks.
 fn spare(number: u16) -> SlotFacts {
-    SlotFacts { assigned: false, same: false, in_place: false, ..well(number) }
+    SlotFacts { assigned: false, same_incarnation: false, runs_generation: false, ..healthy(number) }
 }
-/// A slot that nobody was heard from.
+/// A slot without a registered worker.
 fn empty(number: u16) -> SlotFacts {
     SlotFacts { ready: false, ..spare(number) }
 }
-/// A slot whose worker is suspected since second 100, and gone.
+/// A slot whose worker is gone, and suspected since second 100.
 fn gone(number: u16, reason: Suspicion) -> SlotFacts {
-    SlotFacts { ready: false, suspected: Some((at(100), reason)), ..well(number) }
+    SlotFacts { ready: false, suspected: Some((at(100), reason)), ..healthy(number) }
 }
-/// The same, and a worker is back.
-fn back(number: u16, reason: Suspicion) -> SlotFacts {
+/// A slot that is suspected since second 100, and has a registered worker again.
+fn returned(number: u16, reason: Suspicion) -> SlotFacts {
     SlotFacts { ready: true, ..gone(number, reason) }
 }
 
 /// The facts `seconds` after second 100.
 fn facts(seconds: u64, stage: Stage, slots: &[SlotFacts]) -> JobFacts<'_> {
     let (now, settings) = (at(100 + seconds), &SETTINGS);
-    JobFacts { now, stage, slots, settings, rebalancing: None, failed: false, counts: false }
+    JobFacts { now, stage, slots, settings, rebalancing: None, checkpoints_failed: false, has_restart_strategy: false }
 }
 
-/// What is decided then.
-fn after(seconds: u64, stage: Stage, slots: &[SlotFacts]) -> Decision {
+/// Returns the decision `seconds` after second 100.
+fn decide_after(seconds: u64, stage: Stage, slots: &[SlotFacts]) -> Decision {
     decide(&facts(seconds, stage, slots))
 }
 
-fn on(numbers: &[u16]) -> Decision {
+fn reassign_to(numbers: &[u16]) -> Decision {
     Decision::Reassign(numbers.iter().map(|n| node(*n)).collect::<Vec<_>>())
 }
 
@@ -86,40 +86,40 @@ fn before_the_first_generation() {
     use Decision::Wait;
     let waiting = Stage::Waiting(at(100));
     let table = [
-        ("every slot has a worker", 0, [spare(1), spare(2)], on(&[1, 2])),
+        ("every slot has a worker", 0, [spare(1), spare(2)], reassign_to(&[1, 2])),
         ("one is missing, and may come", 9, [spare(1), empty(2)], Wait),
-        ("one is missing for too long", 10, [spare(1), empty(2)], on(&[1])),
+        ("one is missing for too long", 10, [spare(1), empty(2)], reassign_to(&[1])),
         ("nobody came at all", 99, [empty(1), empty(2)], Wait),
     ];
     for (situation, seconds, slots, decision) in table {
-        assert_eq!(after(seconds, waiting, &slots), decision, "{situation}");
+        assert_eq!(decide_after(seconds, waiting, &slots), decision, "{situation}");
     }
 }
 
 #[test]
 fn while_a_decision_is_replicated_nothing_else_is_decided() {
     let slots = [gone(1, Suspicion::HeartbeatTimeout), spare(2)];
-    assert_eq!(after(99, Stage::Deciding, &slots), Decision::Wait);
+    assert_eq!(decide_after(99, Stage::Deciding, &slots), Decision::Wait);
 }
 
 #[test]
 fn a_generation_that_an_earlier_coordinator_left() {
     use Decision::{Adopt, Wait};
     let inherited = Stage::Inherited(at(100));
-    let unheard = |n| SlotFacts { ready: false, same: false, in_place: false, ..well(n) };
-    let another = |n| SlotFacts { in_place: false, ..well(n) };
+    let unregistered = |n| SlotFacts { ready: false, same_incarnation: false, runs_generation: false, ..healthy(n) };
+    let not_running = |n| SlotFacts { runs_generation: false, ..healthy(n) };
     let table = [
-        ("all its workers run it", 0, [well(1), well(2)], Adopt),
-        ("its only worker runs it, another slot is empty", 0, [well(1), empty(2)], Adopt),
-        ("one has not been heard from yet", 4, [well(1), unheard(2)], Wait),
-        ("one stays silent", 5, [well(1), unheard(2)], on(&[1])),
-        ("one is there and does not run it", 0, [well(1), another(2)], on(&[1, 2])),
-        ("one does not run it, another has not been heard", 4, [another(1), unheard(2)], Wait),
-        ("all are silent and nobody is there", 99, [unheard(1), unheard(2)], Wait),
-        ("all are silent and a spare is there", 5, [unheard(1), spare(2)], on(&[2])),
+        ("all its workers run it", 0, [healthy(1), healthy(2)], Adopt),
+        ("its only worker runs it, another slot is empty", 0, [healthy(1), empty(2)], Adopt),
+        ("one has not been heard from yet", 4, [healthy(1), unregistered(2)], Wait),
+        ("one stays silent", 5, [healthy(1), unregistered(2)], reassign_to(&[1])),
+        ("one is there and does not run it", 0, [healthy(1), not_running(2)], reassign_to(&[1, 2])),
+        ("one does not run it, another has not been heard", 4, [not_running(1), unregistered(2)], Wait),
+        ("all are silent and nobody is there", 99, [unregistered(1), unregistered(2)], Wait),
+        ("all are silent and a spare is there", 5, [unregistered(1), spare(2)], reassign_to(&[2])),
     ];
     for (situation, seconds, slots, decision) in table {
-        assert_eq!(after(seconds, inherited, &slots), decision, "{situation}");
+        assert_eq!(decide_after(seconds, inherited, &slots), decision, "{situation}");
     }
 }
 
@@ -128,20 +128,20 @@ fn a_generation_that_is_placed() {
     use Decision::Wait;
     use Suspicion::{ConnectionLost, DeployTimeout, HeartbeatTimeout, Reincarnated, TaskFailed};
     let orphan = SlotFacts { supervised: false, ..gone(2, ConnectionLost) };
-    let stranger = SlotFacts { assigned: false, ..gone(2, HeartbeatTimeout) };
+    let unassigned = SlotFacts { assigned: false, ..gone(2, HeartbeatTimeout) };
     let table = [
-        ("all is well", 99, [well(1), well(2)], Wait),
-        ("who has no tasks does not matter", 99, [well(1), stranger], Wait),
-        ("a spare worker changes nothing", 99, [well(1), spare(2)], Wait),
-        ("one fell silent: not waited for", 0, [well(1), gone(2, HeartbeatTimeout)], on(&[1])),
-        ("one did not deploy: not waited for", 0, [well(1), gone(2, DeployTimeout)], on(&[1])),
-        ("one died and will be restarted", 9, [well(1), gone(2, ConnectionLost)], Wait),
-        ("one died and is not restarted", 10, [well(1), gone(2, ConnectionLost)], on(&[1])),
-        ("one died and so did its supervisor", 0, [well(1), orphan], on(&[1])),
-        ("one died and is back", 1, [well(1), back(2, ConnectionLost)], on(&[1, 2])),
-        ("a task failed, its worker is restarted", 9, [well(1), gone(2, TaskFailed)], Wait),
-        ("a task failed, its worker is back", 2, [well(1), back(2, TaskFailed)], on(&[1, 2])),
-        ("one was found to be new", 0, [well(1), back(2, Reincarnated)], on(&[1, 2])),
+        ("all is well", 99, [healthy(1), healthy(2)], Wait),
+        ("who has no tasks does not matter", 99, [healthy(1), unassigned], Wait),
+        ("a spare worker changes nothing", 99, [healthy(1), spare(2)], Wait),
+        ("one fell silent: not waited for", 0, [healthy(1), gone(2, HeartbeatTimeout)], reassign_to(&[1])),
+        ("one did not deploy: not waited for", 0, [healthy(1), gone(2, DeployTimeout)], reassign_to(&[1])),
+        ("one died and will be restarted", 9, [healthy(1), gone(2, ConnectionLost)], Wait),
+        ("one died and is not restarted", 10, [healthy(1), gone(2, ConnectionLost)], reassign_to(&[1])),
+        ("one died and so did its supervisor", 0, [healthy(1), orphan], reassign_to(&[1])),
+        ("one died and is back", 1, [healthy(1), returned(2, ConnectionLost)], reassign_to(&[1, 2])),
+        ("a task failed, its worker is restarted", 9, [healthy(1), gone(2, TaskFailed)], Wait),
+        ("a task failed, its worker is back", 2, [healthy(1), returned(2, TaskFailed)], reassign_to(&[1, 2])),
+        ("one was found to be new", 0, [healthy(1), returned(2, Reincarnated)], reassign_to(&[1, 2])),
         (
             "one fell silent while another may be back: waited for it",
             3,
@@ -151,33 +151,33 @@ fn a_generation_that_is_placed() {
         ("nobody is left", 99, [gone(1, HeartbeatTimeout), gone(2, HeartbeatTimeout)], Wait),
     ];
     for (situation, seconds, slots, decision) in table {
-        assert_eq!(after(seconds, Stage::Deploying, &slots), decision, "{situation}");
+        assert_eq!(decide_after(seconds, Stage::Deploying, &slots), decision, "{situation}");
     }
 }
 
 #[test]
 fn workers_are_taken_in_the_order_of_the_slots() {
-    let slots = [spare(3), well(1), gone(4, Suspicion::HeartbeatTimeout), spare(2)];
-    assert_eq!(after(0, Stage::Deploying, &slots), on(&[3, 1, 2]));
+    let slots = [spare(3), healthy(1), gone(4, Suspicion::HeartbeatTimeout), spare(2)];
+    assert_eq!(decide_after(0, Stage::Deploying, &slots), reassign_to(&[3, 1, 2]));
 }
 
 #[test]
 fn a_generation_that_does_not_follow_the_goal() {
     use Decision::{Prepare, Wait};
-    let left = |n| SlotFacts { usable: false, ..well(n) };
-    let staffing = Rebalance::Staffing { since: at(100) };
-    let covering = Rebalance::Covering { since: at(100) };
+    let departed = |n| SlotFacts { usable: false, ..healthy(n) };
+    let staffing = Rebalance::AwaitingWorkers { since: at(100) };
+    let covering = Rebalance::AwaitingCheckpoint { since: at(100) };
     let failed = gone(1, Suspicion::HeartbeatTimeout);
     let table = [
-        ("all who are to take part are there", 0, staffing, [well(1), spare(2)], Prepare),
-        ("a new one is not there yet", 9, staffing, [well(1), empty(2)], Wait),
-        ("a new one does not come", 10, staffing, [well(1), empty(2)], Prepare),
-        ("one has left, and runs on until then", 0, staffing, [well(1), left(2)], Prepare),
-        ("a checkpoint is on the way", 29, covering, [well(1), spare(2)], Wait),
-        ("a checkpoint takes too long", 30, covering, [well(1), spare(2)], on(&[1, 2])),
-        ("a checkpoint is complete", 0, Rebalance::Covered, [well(1), spare(2)], on(&[1, 2])),
-        ("who has left gets nothing", 0, Rebalance::Covered, [well(1), left(2)], on(&[1])),
-        ("a failure does not wait for the checkpoint", 0, covering, [failed, spare(2)], on(&[2])),
+        ("all who are to take part are there", 0, staffing, [healthy(1), spare(2)], Prepare),
+        ("a new one is not there yet", 9, staffing, [healthy(1), empty(2)], Wait),
+        ("a new one does not come", 10, staffing, [healthy(1), empty(2)], Prepare),
+        ("one has left, and runs on until then", 0, staffing, [healthy(1), departed(2)], Prepare),
+        ("a checkpoint is on the way", 29, covering, [healthy(1), spare(2)], Wait),
+        ("a checkpoint takes too long", 30, covering, [healthy(1), spare(2)], reassign_to(&[1, 2])),
+        ("a checkpoint is complete", 0, Rebalance::Checkpointed, [healthy(1), spare(2)], reassign_to(&[1, 2])),
+        ("who has left gets nothing", 0, Rebalance::Checkpointed, [healthy(1), departed(2)], reassign_to(&[1])),
+        ("a failure does not wait for the checkpoint", 0, covering, [failed, spare(2)], reassign_to(&[2])),
     ];
     for (situation, seconds, rebalancing, slots, decision) in table {
         let rebalancing = Some(rebalancing);
@@ -191,46 +191,46 @@ fn a_restart_strategy_is_asked_after_every_failure() {
     use Decision::{Adopt, Fail, Wait};
     use Suspicion::{ConnectionLost, HeartbeatTimeout, TaskFailed};
     let inherited = Stage::Inherited(at(100));
-    let reborn = SlotFacts { same: false, in_place: false, ..well(2) };
-    let silent = SlotFacts { ready: false, ..reborn };
-    let idle = SlotFacts { in_place: false, ..well(2) };
+    let restarted = SlotFacts { same_incarnation: false, runs_generation: false, ..healthy(2) };
+    let silent = SlotFacts { ready: false, ..restarted };
+    let idle = SlotFacts { runs_generation: false, ..healthy(2) };
     let table = [
         (
             "no worker comes at the start",
             10,
             Stage::Waiting(at(100)),
             [spare(1), empty(2)],
-            on(&[1]),
+            reassign_to(&[1]),
         ),
-        ("a worker falls silent", 0, Stage::Running, [well(1), gone(2, HeartbeatTimeout)], Fail),
-        ("one died and will return", 0, Stage::Running, [well(1), gone(2, ConnectionLost)], Fail),
-        ("a task failed", 0, Stage::Running, [well(1), back(2, TaskFailed)], Fail),
-        ("one dies early", 0, Stage::Deploying, [well(1), gone(2, ConnectionLost)], Fail),
-        ("one dies even earlier", 0, Stage::Fencing, [well(1), gone(2, ConnectionLost)], Fail),
-        ("a leader finds all well", 0, inherited, [well(1), well(2)], Adopt),
-        ("a leader finds a new worker", 0, inherited, [well(1), reborn], Fail),
-        ("a leader waits for a worker", 4, inherited, [well(1), silent], Wait),
-        ("a leader misses a worker", 5, inherited, [well(1), silent], Fail),
-        ("a leader was lost before the job ran", 0, inherited, [well(1), idle], on(&[1, 2])),
-        ("the delay is not over", 2, Stage::Failed(at(103)), [well(1), well(2)], Wait),
-        ("the delay is over", 3, Stage::Failed(at(103)), [well(1), well(2)], on(&[1, 2])),
+        ("a worker falls silent", 0, Stage::Running, [healthy(1), gone(2, HeartbeatTimeout)], Fail),
+        ("one died and will return", 0, Stage::Running, [healthy(1), gone(2, ConnectionLost)], Fail),
+        ("a task failed", 0, Stage::Running, [healthy(1), returned(2, TaskFailed)], Fail),
+        ("one dies early", 0, Stage::Deploying, [healthy(1), gone(2, ConnectionLost)], Fail),
+        ("one dies even earlier", 0, Stage::Fencing, [healthy(1), gone(2, ConnectionLost)], Fail),
+        ("a leader finds all well", 0, inherited, [healthy(1), healthy(2)], Adopt),
+        ("a leader finds a new worker", 0, inherited, [healthy(1), restarted], Fail),
+        ("a leader waits for a worker", 4, inherited, [healthy(1), silent], Wait),
+        ("a leader misses a worker", 5, inherited, [healthy(1), silent], Fail),
+        ("a leader was lost before the job ran", 0, inherited, [healthy(1), idle], reassign_to(&[1, 2])),
+        ("the delay is not over", 2, Stage::Failed(at(103)), [healthy(1), healthy(2)], Wait),
+        ("the delay is over", 3, Stage::Failed(at(103)), [healthy(1), healthy(2)], reassign_to(&[1, 2])),
         (
             "the delay is over, and one is still to return",
             3,
             Stage::Failed(at(103)),
-            [well(1), gone(2, ConnectionLost)],
+            [healthy(1), gone(2, ConnectionLost)],
             Wait,
         ),
     ];
     for (situation, seconds, stage, slots, decision) in table {
-        let facts = JobFacts { counts: true, ..facts(seconds, stage, &slots) };
+        let facts = JobFacts { has_restart_strategy: true, ..facts(seconds, stage, &slots) };
         assert_eq!(decide(&facts), decision, "{situation}");
     }
-    let slots = [well(1), well(2)];
-    let failed = JobFacts { failed: true, ..facts(0, Stage::Running, &slots) };
-    assert_eq!(decide(&failed), on(&[1, 2]));
-    assert_eq!(decide(&JobFacts { counts: true, ..failed }), Fail, "too many checkpoints failed");
-    let rebalancing = Some(Rebalance::Covered);
-    let planned = JobFacts { rebalancing, counts: true, ..facts(0, Stage::Running, &slots) };
-    assert_eq!(decide(&planned), on(&[1, 2]), "an operator's wish is no failure");
+    let slots = [healthy(1), healthy(2)];
+    let failed = JobFacts { checkpoints_failed: true, ..facts(0, Stage::Running, &slots) };
+    assert_eq!(decide(&failed), reassign_to(&[1, 2]));
+    assert_eq!(decide(&JobFacts { has_restart_strategy: true, ..failed }), Fail, "too many checkpoints failed");
+    let rebalancing = Some(Rebalance::Checkpointed);
+    let planned = JobFacts { rebalancing, has_restart_strategy: true, ..facts(0, Stage::Running, &slots) };
+    assert_eq!(decide(&planned), reassign_to(&[1, 2]), "an operator's wish is no failure");
 }

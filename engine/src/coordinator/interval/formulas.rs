@@ -1,17 +1,17 @@
-//! The best interval between checkpoints, by formula.
+//! Formulas for the optimal checkpoint interval.
 //!
-//! All times of a formula are in one unit, whichever. `cost` is for how long a checkpoint stops
-//! processing, `mtbf` the mean time between failures, `restart` how long a failure stops it. What
-//! the formulas give is `tau`, the *computing time* between two checkpoints; the *period*, from
-//! one trigger to the next, is `tau + cost`, and that is what settings call the interval.
+//! All times in a formula have the same, arbitrary unit. `cost` is the time for which a checkpoint
+//! pauses processing, `mtbf` the mean time between failures, and `restart` the downtime after a
+//! failure. The formulas return `tau`, the *computing time* between two checkpoints. The *period*
+//! from one trigger to the next is `tau + cost`, which the settings call the interval.
 //!
-//! They assume that failures are Poisson, that cost and restart are fixed and that there is always
-//! something to process.
+//! The formulas assume Poisson failures, fixed cost and restart times, and that there is always
+//! input to process.
 
-/// The branch point of Lambert's W: the least argument that has a real value.
-const BRANCH: f64 = -1.0 / core::f64::consts::E;
-/// Steps of Halley's iteration: three are enough from the first guess, anywhere.
-const STEPS: u32 = 6;
+/// Branch point of Lambert's W: the smallest argument with a real value.
+const BRANCH_POINT: f64 = -1.0 / core::f64::consts::E;
+/// Number of Halley steps; three suffice from the initial guess for any argument.
+const HALLEY_STEPS: u32 = 6;
 
 /// J. W. Young, "A first order approximation to the optimum checkpoint interval" (1974).
 pub fn young(cost: f64, mtbf: f64) -> f64 {
@@ -29,21 +29,21 @@ pub fn daly(cost: f64, mtbf: f64) -> f64 {
     if cost >= 2.0 * mtbf {
         return mtbf;
     }
-    let part = cost / (2.0 * mtbf);
-    young(cost, mtbf) * (1.0 + libm::sqrt(part) / 3.0 + part / 9.0) - cost
+    let ratio = cost / (2.0 * mtbf);
+    young(cost, mtbf) * (1.0 + libm::sqrt(ratio) / 3.0 + ratio / 9.0) - cost
 }
 
-/// The exact optimum: where [`useful_work`] has its maximum, whatever the restart takes
-/// (Jayasekara, Karunasekera and Harwood, 2019).
+/// The exact optimum, which maximizes [`useful_work`] for any restart time (Jayasekara,
+/// Karunasekera and Harwood, 2019).
 pub fn optimum(cost: f64, mtbf: f64) -> f64 {
     mtbf * (1.0 + lambert_w0(-libm::exp(-cost / mtbf - 1.0)))
 }
 
-/// The share of time that is spent on what is never done again, at a period from trigger to
-/// trigger. A failure stops processing for `restart`, which other failures may strike, too, and
-/// begin anew.
+/// Returns the fraction of time spent on work that is never redone, for a trigger-to-trigger
+/// `period`. A failure stops processing for `restart`, and another failure during the restart makes
+/// it start over.
 ///
-/// It is 0 where the period leaves no time beside the cost.
+/// Returns 0 if the period is not longer than the cost.
 pub fn useful_work(period: f64, cost: f64, mtbf: f64, restart: f64) -> f64 {
     if period <= cost {
         return 0.0;
@@ -51,22 +51,22 @@ pub fn useful_work(period: f64, cost: f64, mtbf: f64, restart: f64) -> f64 {
     (period - cost) / mtbf / (libm::exp(restart / mtbf) * libm::expm1(period / mtbf))
 }
 
-/// A restart that no failure strikes, as the one for [`useful_work`] that costs as much: who is
-/// down cannot fail again. Both have the same optimum.
-pub fn undisturbed(restart: f64, mtbf: f64) -> f64 {
+/// Converts a restart time during which no failure can occur into the equally costly `restart`
+/// argument of [`useful_work`]. Both models have the same optimum.
+pub fn equivalent_restart(restart: f64, mtbf: f64) -> f64 {
     mtbf * libm::log1p(restart / mtbf)
 }
 
-/// The principal branch of Lambert's W: the `w >= -1` with `w * exp(w) = x`. Below the branch point
-/// at `-1/e`, which an argument may miss by its last bit, it is -1.
+/// The principal branch of Lambert's W: the `w >= -1` with `w * exp(w) = x`. Returns -1 below the
+/// branch point `-1/e`, which an argument may miss through rounding.
 pub fn lambert_w0(x: f64) -> f64 {
-    if x <= BRANCH {
+    if x <= BRANCH_POINT {
         return -1.0;
     }
     // Corless et al., "On the Lambert W function" (1996), 4.22: the series about the branch point.
     let p = libm::sqrt((2.0 * (core::f64::consts::E * x + 1.0)).max(0.0));
     if p < 1e-3 {
-        // Halley's step would divide by nearly nothing here, and the series is exact.
+        // Halley's step would divide by almost zero here, and the series is accurate enough.
         return -1.0 + p * (1.0 + p * (-1.0 / 3.0 + p * (11.0 / 72.0 - p * 43.0 / 540.0)));
     }
     let mut w = if x < -0.2 {
@@ -76,10 +76,10 @@ pub fn lambert_w0(x: f64) -> f64 {
     } else {
         libm::log(x) - libm::log(libm::log(x))
     };
-    for _ in 0..STEPS {
+    for _ in 0..HALLEY_STEPS {
         let power = libm::exp(w);
-        let off = w * power - x;
-        w -= off / (power * (w + 1.0) - (w + 2.0) * off / (2.0 * w + 2.0));
+        let residual = w * power - x;
+        w -= residual / (power * (w + 1.0) - (w + 2.0) * residual / (2.0 * w + 2.0));
     }
     w
 }

@@ -1,50 +1,51 @@
-//! Storm's two schedulers, after `EvenScheduler` and `DefaultScheduler`.
+//! Storm's `EvenScheduler` and `DefaultScheduler`.
 
 use alloc::vec::Vec;
 
 use stormglass_sim::node::NodeId;
 
-use super::{ScheduleRequest, counts, integer_divided, interleaved};
+use super::{ScheduleRequest, executors_per_slot, integer_divided, interleaved};
 
-/// What is alive stays; the other executors, by their first task, go in turn to as many free slots
-/// as workers are missing.
+/// Keeps executors on live slots in place. Assigns the others round-robin, in task order, to one
+/// free slot per missing worker.
 ///
-/// More slots alive than workers wanted is nothing that Storm gets to (it rebalances from scratch):
-/// then nothing stays. Where no slot may be added, executors go round those in use.
+/// If more slots are in use than workers are wanted, all executors are placed from scratch. (Storm
+/// never gets there: it rebalances from scratch.) If no slot may be added, the executors are spread
+/// over the slots in use.
 pub(super) fn even(request: &ScheduleRequest<'_>, mut alive: Vec<Option<NodeId>>) -> Vec<NodeId> {
-    let workers = request.workers();
-    let mut used: Vec<NodeId> = counts(&alive).keys().copied().collect();
+    let workers = request.worker_count();
+    let mut used: Vec<NodeId> = executors_per_slot(&alive).keys().copied().collect();
     if used.len() > workers {
         alive.fill(None);
         used.clear();
     }
     let free: Vec<NodeId> =
         request.slots.iter().filter(|slot| !used.contains(slot)).copied().collect();
-    let mut open = interleaved(&free);
-    open.truncate(workers - used.len());
-    if open.is_empty() {
-        open = interleaved(&used);
+    let mut targets = interleaved(&free);
+    targets.truncate(workers - used.len());
+    if targets.is_empty() {
+        targets = interleaved(&used);
     }
-    let mut open = open.iter().cycle();
+    let mut open = targets.iter().cycle();
     let mut place = |slot: Option<NodeId>| slot.or_else(|| open.next().copied());
     alive.into_iter().map(|slot| place(slot).expect("a worker at least")).collect()
 }
 
-/// If executors are dead or the number of workers is another, slots stay whose number of executors
-/// occurs in an even division; all other slots are freed. Then as [`even`].
+/// Frees unbalanced slots, then continues as [`even`]. If an executor is dead or the number of
+/// workers differs, a slot is kept only if its executor count occurs in an even division.
 ///
-/// Storm looks at the slots in the order of a hash map; here it is that of their addresses. Storm
-/// does not look at all when there are too many workers; see [`even`].
+/// Storm visits the slots in hash map order; this visits them in address order. Storm skips the
+/// step if there are too many workers; see [`even`].
 pub(super) fn default(request: &ScheduleRequest<'_>) -> Vec<NodeId> {
-    let mut alive = request.alive();
-    let (used, workers) = (counts(&alive), request.workers());
-    let dead = alive.iter().any(Option::is_none);
-    if dead || used.len() != workers {
+    let mut alive = request.live_slots();
+    let (used, workers) = (executors_per_slot(&alive), request.worker_count());
+    let has_dead = alive.iter().any(Option::is_none);
+    if has_dead || used.len() != workers {
         let (size, larger) = integer_divided(request.executors.len(), workers);
-        let mut fitting = [(size, workers - larger), (size + 1, larger)];
+        let mut quotas = [(size, workers - larger), (size + 1, larger)];
         for (slot, count) in used {
-            let fits = fitting.iter_mut().find(|(size, left)| *size == count && *left > 0);
-            match fits {
+            let quota = quotas.iter_mut().find(|(size, left)| *size == count && *left > 0);
+            match quota {
                 Some((_, left)) => *left -= 1,
                 None => alive.iter_mut().filter(|at| **at == Some(slot)).for_each(|at| *at = None),
             }

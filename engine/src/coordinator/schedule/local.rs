@@ -1,10 +1,10 @@
-//! The locality-aware variant: the slots and the numbers of executors of the even scheduler, other
-//! executors on them.
+//! The locality-aware scheduler. Uses the same slots and executor counts as the even scheduler, but
+//! chooses which executors share a slot.
 //!
-//! Workers are filled one after the other, those of one machine in a row. A worker takes, until it
-//! is full, the executor that exchanges most with those it has; if that is equal, with those on its
-//! machine; if that is equal, the first. An edge's weight is spread evenly over its pairs of tasks.
-//! If the outcome keeps no more traffic local than the even scheduler's, the latter is used.
+//! Workers are filled one at a time, machine by machine. Until it is full, a worker takes the
+//! executor that exchanges the most traffic with its executors. Ties are broken by traffic with its
+//! machine, then by executor order. An edge's weight is spread evenly over its pairs of tasks. If
+//! the result keeps no more traffic local than the even schedule, the even schedule is used.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -16,45 +16,45 @@ use super::{Executor, ScheduleRequest, even};
 use crate::model::ids::TaskId;
 
 /// Traffic that stays within workers, and within machines.
-type Local = (u64, u64);
+type LocalTraffic = (u64, u64);
 
 pub(super) fn local(request: &ScheduleRequest<'_>) -> Vec<NodeId> {
     let even = even::even(request, vec![None; request.executors.len()]);
-    let grouped = grouped(request, &even);
-    let better = kept(request, &grouped) > kept(request, &even);
+    let grouped = place_greedily(request, &even);
+    let better = local_traffic(request, &grouped) > local_traffic(request, &even);
     if better { grouped } else { even }
 }
 
-/// What an assignment of executors keeps local.
-pub(super) fn kept(request: &ScheduleRequest<'_>, placed: &[NodeId]) -> Local {
+/// Returns the traffic that a placement of executors keeps local.
+pub(super) fn local_traffic(request: &ScheduleRequest<'_>, placed: &[NodeId]) -> LocalTraffic {
     let (mut worker, mut machine) = (0, 0);
-    for (one, at) in placed.iter().enumerate() {
-        for (other, there) in placed.iter().enumerate().skip(one + 1) {
-            if at.machine == there.machine {
-                let traffic = exchanged(request, one, other);
+    for (first, first_slot) in placed.iter().enumerate() {
+        for (second, second_slot) in placed.iter().enumerate().skip(first + 1) {
+            if first_slot.machine == second_slot.machine {
+                let traffic = traffic_between(request, first, second);
                 machine += traffic;
-                worker += if at == there { traffic } else { 0 };
+                worker += if first_slot == second_slot { traffic } else { 0 };
             }
         }
     }
     (worker, machine)
 }
 
-/// The greedy rule, with as many executors at each slot as in `even`.
-fn grouped(request: &ScheduleRequest<'_>, even: &[NodeId]) -> Vec<NodeId> {
+/// Places executors greedily, with the same number per slot as in `even`.
+fn place_greedily(request: &ScheduleRequest<'_>, even: &[NodeId]) -> Vec<NodeId> {
     let mut placed = vec![None; even.len()];
-    for (worker, room) in by_machine(even) {
-        // What each executor exchanges with those on this worker, and on its machine.
-        let mut pull: Vec<Local> = (0..even.len())
-            .map(|one| (0, pull_of(request, one, &placed, worker.machine)))
+    for (worker, capacity) in by_machine(even) {
+        // Traffic of each executor with the executors on this worker, and on this machine.
+        let mut affinity: Vec<LocalTraffic> = (0..even.len())
+            .map(|one| (0, machine_affinity(request, one, &placed, worker.machine)))
             .collect();
-        for _ in 0..room {
+        for _ in 0..capacity {
             let waiting = (0..even.len()).filter(|one| placed[*one].is_none());
-            let next = waiting.max_by_key(|one| (pull[*one], Reverse(*one)));
+            let next = waiting.max_by_key(|one| (affinity[*one], Reverse(*one)));
             let next = next.expect("as much room as executors");
             placed[next] = Some(worker);
-            for (one, pull) in pull.iter_mut().enumerate() {
-                let traffic = exchanged(request, one, next);
+            for (executor, pull) in affinity.iter_mut().enumerate() {
+                let traffic = traffic_between(request, executor, next);
                 *pull = (pull.0 + traffic, pull.1 + traffic);
             }
         }
@@ -62,27 +62,27 @@ fn grouped(request: &ScheduleRequest<'_>, even: &[NodeId]) -> Vec<NodeId> {
     placed.into_iter().map(|worker| worker.expect("as much room as executors")).collect()
 }
 
-/// What an executor exchanges with those already on a machine.
-fn pull_of(
+/// Returns the traffic between an executor and the executors already placed on `machine`.
+fn machine_affinity(
     request: &ScheduleRequest<'_>,
-    one: usize,
+    executor: usize,
     placed: &[Option<NodeId>],
     machine: MachineId,
 ) -> u64 {
     let there = placed.iter().enumerate();
     let there = there.filter(|(_, at)| at.is_some_and(|at| at.machine == machine));
-    there.map(|(other, _)| exchanged(request, one, other)).sum()
+    there.map(|(other, _)| traffic_between(request, executor, other)).sum()
 }
 
-/// The workers in use with their numbers of executors: in the order of their machines' first use,
-/// and in order of use within.
+/// Returns the workers in use with their executor counts, grouped by machine. Machines, and workers
+/// within a machine, are in order of first use.
 fn by_machine(even: &[NodeId]) -> Vec<(NodeId, usize)> {
     let mut workers: Vec<(NodeId, usize)> = Vec::new();
     for slot in even {
         match workers.iter_mut().find(|(worker, _)| worker == slot) {
-            Some((_, room)) => *room += 1,
+            Some((_, count)) => *count += 1,
             None => {
-                // Behind the others of its machine.
+                // Insert after the other workers of the same machine.
                 let last = workers.iter().rposition(|(at, _)| at.machine == slot.machine);
                 workers.insert(last.map_or(workers.len(), |at| at + 1), (*slot, 1));
             }
@@ -91,32 +91,33 @@ fn by_machine(even: &[NodeId]) -> Vec<(NodeId, usize)> {
     workers
 }
 
-/// What two executors exchange, both ways: each edge's weight (in 2^-16) by their share of its
-/// pairs of tasks. Nothing for an executor and itself.
-fn exchanged(request: &ScheduleRequest<'_>, one: usize, other: usize) -> u64 {
+/// Returns the traffic between two executors in both directions, in units of 2^-16. Each edge
+/// contributes its weight times the executors' share of its task pairs. Returns 0 for an executor
+/// and itself.
+fn traffic_between(request: &ScheduleRequest<'_>, one: usize, other: usize) -> u64 {
     if one == other {
         return 0;
     }
     let (one, other) = (request.executors[one], request.executors[other]);
-    let way = |from: Executor, to: Executor| {
+    let one_way = |from: Executor, to: Executor| {
         let shares = request.edges.iter().map(move |edge| {
             let pairs = overlap(from, edge.from) * overlap(to, edge.to);
-            let all = count(edge.from) * count(edge.to);
+            let all = task_count(edge.from) * task_count(edge.to);
             let share = (u128::from(edge.weight) << 16) * u128::from(pairs) / u128::from(all);
             // At most the weight, in 2^-16: 48 bits.
             share as u64
         });
         shares.sum::<u64>()
     };
-    way(one, other) + way(other, one)
+    one_way(one, other) + one_way(other, one)
 }
 
-fn count((first, last): (TaskId, TaskId)) -> u64 {
+fn task_count((first, last): (TaskId, TaskId)) -> u64 {
     assert!(first <= last, "an edge has tasks at both ends");
     u64::from(last.0 - first.0) + 1
 }
 
 fn overlap(executor: Executor, (first, last): (TaskId, TaskId)) -> u64 {
     let (from, to) = (executor.first.max(first), executor.last.min(last));
-    if from <= to { count((from, to)) } else { 0 }
+    if from <= to { task_count((from, to)) } else { 0 }
 }

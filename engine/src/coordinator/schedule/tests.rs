@@ -12,7 +12,7 @@ use crate::model::ids::TaskId;
 
 mod laws;
 
-/// Slots as `machine:port`, with spaces between.
+/// Parses space-separated `machine:port` slots.
 fn slots(text: &str) -> Vec<NodeId> {
     let slot = |text: &str| {
         let (machine, port) = text.split_once(':').expect("machine:port");
@@ -21,18 +21,18 @@ fn slots(text: &str) -> Vec<NodeId> {
     text.split_whitespace().map(slot).collect()
 }
 
-/// The other way round.
+/// Formats slots as space-separated `machine:port`.
 fn text(slots: &[NodeId]) -> String {
     let one = |slot: &NodeId| alloc::format!("{}:{}", slot.machine.0, slot.port);
     slots.iter().map(one).collect::<Vec<_>>().join(" ")
 }
 
-/// An executor for each of so many tasks.
+/// Returns one executor per task.
 fn singles(tasks: u16) -> Vec<Executor> {
     executors(&[(tasks, tasks)])
 }
 
-/// The rest of a request: nothing runs, nobody talks, nothing was measured.
+/// Defaults for a request: no running assignment, no edges, no loads.
 const SCRATCH: ScheduleRequest<'_> = ScheduleRequest {
     slots: &[],
     workers: 1,
@@ -42,10 +42,10 @@ const SCRATCH: ScheduleRequest<'_> = ScheduleRequest {
     loads: &[],
 };
 
-/// A situation, the slots, the workers wanted, what runs ("" for nothing), and what becomes of it.
+/// Description, slots, number of workers, running assignment ("" for none), expected assignment.
 type Row = (&'static str, &'static str, u16, &'static str, &'static str);
 
-/// Each of the outcome's tasks has an executor of its own.
+/// Checks each row of `table`, with one executor per task.
 fn check(scheduler: Scheduler, table: &[Row]) {
     for (situation, usable, workers, running, outcome) in table {
         let running = slots(running);
@@ -85,7 +85,7 @@ fn slots_are_interleaved_over_machines_those_with_more_first() {
         ("1:1 2:1 3:1", "1:1 2:1 3:1"),
         ("2:2 1:2 2:1 1:1", "1:1 2:1 1:2 2:2"),
         ("1:1 1:2 1:3 1:4 2:1 2:2 3:1 3:2 3:3", "1:1 3:1 2:1 1:2 3:2 2:2 1:3 3:3 1:4"),
-        // A machine whose first port is taken goes by its next; equal numbers by machine.
+        // Lower ports are used first; machines with equal slot counts are ordered by number.
         ("1:2 1:5 2:1 2:2", "1:2 2:1 1:5 2:2"),
         ("1:1 2:1 2:2 3:1 3:2", "2:1 3:1 1:1 2:2 3:2"),
         ("", ""),
@@ -248,7 +248,7 @@ fn executors_that_talk_are_put_together() {
         ),
         ("a worker each: at least on one machine", "1:1 1:2 2:1 2:2", &crossed, "1:1 2:1 2:2 1:2"),
         ("one pair: as good evenly, so even", "1:1 2:1", &apart[..1], "1:1 2:1 1:1 2:1"),
-        // The first worker takes task 1, 3 for its sake, then 5, which talks most with 3.
+        // The first worker takes task 1, then 3 (its subscriber), then 5 (most traffic with 3).
         ("a chain", "1:1 2:1", &chain, "1:1 2:1 1:1 2:1 1:1 2:1"),
     ];
     for (situation, usable, edges, outcome) in table {
@@ -266,7 +266,7 @@ fn executors_that_talk_are_put_together() {
 fn load_moves_the_fewest() {
     type Row = (&'static str, &'static str, u16, &'static str, &'static [u32], &'static str);
     let table: [Row; 13] = [
-        // 800 and 200: 500 and 500 are as good as can be.
+        // Loads of 800 and 200 become 500 and 500.
         (
             "one move balances",
             "1:1 2:1",

@@ -76,8 +76,7 @@ fn strings_have_ranges_too() {
 }
 
 proptest! {
-    /// A key reaches two tasks at most, and emitters balance: no task gets much more than its share
-    /// where keys are many.
+    /// A key reaches at most two tasks. With many keys, no task gets much more than its share.
     #[test]
     fn a_partial_key_is_at_two_tasks_and_balanced(
         tasks in 1u16..12,

@@ -17,7 +17,7 @@ fn refresh(ring: &mut Ring, percent: &[u32]) {
 
 fn counts(ring: &Ring) -> Vec<usize> {
     let of = |target: u16| ring.slots.iter().filter(|slot| **slot == target).count();
-    (0..ring.near.len() as u16).map(of).collect()
+    (0..ring.localities.len() as u16).map(of).collect()
 }
 
 /// `Arrays.hashCode(int[])` of the slots.
@@ -26,7 +26,8 @@ fn hash(ring: &Ring) -> i32 {
     ring.slots.iter().fold(1, step)
 }
 
-/// Golden vectors: the rule of SEMANTICS 1.1 as a Java program computes it, with `new Random(7)`.
+/// Golden vectors: the rule of Storm's `LoadAwareShuffleGrouping` as a Java program computes it,
+/// with `new Random(7)`.
 #[test]
 fn the_ring_is_storms() {
     let mut ring = ring(&[Rack; 3], 7);
@@ -38,10 +39,10 @@ fn the_ring_is_storms() {
         ([0, 50, 4], [100, 90, 100], [344, 312, 344], -369_938_899),
         ([0, 50, 6], [100, 80, 90], [370, 296, 334], 255_028_291),
     ];
-    for (loads, weights, slots, of_all) in golden {
+    for (loads, weights, slots, slots_hash) in golden {
         refresh(&mut ring, &loads);
         assert_eq!((&ring.weights[..], &counts(&ring)[..]), (&weights[..], &slots[..]));
-        assert_eq!(hash(&ring), of_all);
+        assert_eq!(hash(&ring), slots_hash);
     }
     assert_eq!(ring.slots[..12], [2, 2, 1, 0, 0, 0, 2, 0, 2, 2, 1, 0]);
 }
@@ -86,13 +87,14 @@ fn the_scope_widens_under_load_and_narrows_without() {
         counts(&ring)
     };
     assert_eq!(step([80, 0, 0], Worker), [1000, 0, 0]);
-    // Above 80 %: the machine, too. Weights start afresh; the loaded target loses at once.
+    // Above 80 % the scope widens to the machine. Weights are reset, and the loaded target loses
+    // weight at once.
     assert_eq!(step([81, 0, 0], Host), [473, 527, 0]);
-    // 100 % and 60 % are 80 % on average: it stays.
+    // 100 % and 60 % average to exactly 80 %, so the scope stays.
     step([100, 60, 0], Host);
     step([100, 62, 0], Rack);
     step([100, 100, 100], Everything);
-    // Exactly 20 % in the narrower scope are not below 20 %.
+    // An average of exactly 20 % in the narrower scope does not narrow it.
     step([60, 0, 0], Everything);
     step([59, 0, 0], Rack);
     step([59, 0, 0], Rack);
@@ -120,8 +122,8 @@ fn weights_stay_between_nothing_and_a_hundred() {
 }
 
 proptest! {
-    /// Slots are in proportion to weights, give or take what fills up; targets out of scope have
-    /// none, and some target always has one.
+    /// Slots are proportional to weights, apart from the remainder. Targets out of scope have no
+    /// slot, and at least one target has one.
     #[test]
     fn slots_follow_weights(
         near in prop::collection::vec(prop::sample::select(&[Worker, Host, Rack][..]), 1..30),

@@ -1,4 +1,4 @@
-//! The rules that depend on places, chance, load, or the user, as routers apply them.
+//! Tests of the groupings that depend on locality, randomness, load, or user code.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -15,7 +15,7 @@ use crate::model::ids::TaskId;
 
 const FAR: &dyn Fn(TaskId) -> Locality = &|_| Locality::Rack;
 
-/// The targets of so many tuples, one each.
+/// Routes `tuples` tuples and returns the single target of each.
 fn run(router: &mut Router, tuples: usize) -> Vec<u16> {
     let one = |router: &mut Router| match targets(router, &[Value::Null, Value::Null])[..] {
         [(target, 0)] => target,
@@ -48,12 +48,12 @@ fn local_or_shuffle_stays_in_the_worker_if_it_can() {
         5 => Locality::Host,
         _ => Locality::Rack,
     };
-    let unasked = &mut || panic!("it draws nothing");
-    // Local are the targets 1, 2 and 5; the order of a shuffle over three is theirs.
+    let no_rng = &mut || panic!("it draws nothing");
+    // Targets 1, 2 and 5 are local, and are visited in the order of a shuffle over three.
     let order = super::shuffle_order(3, super::Generation(1), TaskId(1), super::StreamId(0));
     let local = [1, 2, 5];
     let once: Vec<u16> = [1, 2, 0].map(|at| local[usize::from(order[at])]).to_vec();
-    let mut router = router_near(&topology, 1, &near, unasked);
+    let mut router = router_near(&topology, 1, &near, no_rng);
     assert_eq!(run(&mut router, 6), [once.clone(), once].concat());
 }
 
@@ -89,16 +89,16 @@ fn a_load_aware_shuffle_shuns_loaded_targets() {
 #[test]
 fn other_routers_do_not_care_for_load() {
     let topology = topology(3, 128, "shuffle");
-    let (mut told, mut untold) = (router(&topology, 1), router(&topology, 1));
-    assert!(!told.is_load_aware());
-    told.refresh_load(|_| panic!("it asks nobody"));
-    assert_eq!(run(&mut told, 7), run(&mut untold, 7));
+    let (mut refreshed, mut untouched) = (router(&topology, 1), router(&topology, 1));
+    assert!(!refreshed.is_load_aware());
+    refreshed.refresh_load(|_| panic!("it asks nobody"));
+    assert_eq!(run(&mut refreshed, 7), run(&mut untouched, 7));
 }
 
-/// Sends the n-th tuple to `n mod 3` and the last target, and says what it was told.
+/// Sends the n-th tuple to target `n mod 3` and to the last target, and checks its arguments.
 #[derive(Clone, Debug, Default)]
 struct Pairs {
-    told: Vec<TaskId>,
+    local_targets: Vec<TaskId>,
     targets: Vec<TaskId>,
     sent: usize,
 }
@@ -106,11 +106,11 @@ impl CustomStreamGrouping for Pairs {
     fn prepare(&mut self, context: &GroupingContext<'_>, stream: &str, targets: &[TaskId]) {
         assert_eq!((context.task, context.target, stream), (TaskId(1), "to", "default"));
         assert_eq!(context.fields.index_of("y"), Some(1));
-        self.told = context.local_targets.to_vec();
+        self.local_targets = context.local_targets.to_vec();
         self.targets = targets.to_vec();
     }
     fn choose_tasks(&mut self, task: TaskId, values: &[Value]) -> Vec<TaskId> {
-        assert_eq!((task, values.len(), &self.told[..]), (TaskId(1), 2, &[TaskId(4)][..]));
+        assert_eq!((task, values.len(), &self.local_targets[..]), (TaskId(1), 2, &[TaskId(4)][..]));
         self.sent += 1;
         vec![self.targets[self.sent % 3], *self.targets.last().expect("targets")]
     }
@@ -128,7 +128,7 @@ impl CustomStreamGrouping for Always {
 
 fn custom(grouping: impl CustomStreamGrouping + Clone + 'static) -> Topology {
     let mut builder = TopologyBuilder::new("custom");
-    builder.spout("from", super::From, 1);
+    builder.spout("from", super::Emitter, 1);
     builder.sink("to", 4).custom_grouping("from", "default", grouping);
     builder.build().expect("it is right")
 }
@@ -169,7 +169,7 @@ fn a_custom_grouping_has_to_choose() {
 }
 
 proptest! {
-    /// Whatever the rule, place and chance: the target is one of the targets.
+    /// For any grouping, locality and seed, the chosen task is one of the targets.
     #[test]
     fn every_target_is_a_target(
         by in prop::sample::select(&["none", "random", "local", "load", "partial", "range"][..]),
@@ -193,7 +193,7 @@ proptest! {
         }
     }
 
-    /// Draws reach everyone about equally often.
+    /// Random routing reaches all targets about equally often.
     #[test]
     fn draws_are_fair(tasks in 1u16..9, seed: u64) {
         let mut router = router_near(&topology(tasks, 300, "random"), 1, FAR, &mut || seed);

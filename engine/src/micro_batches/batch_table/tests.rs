@@ -54,9 +54,9 @@ fn what_a_failed_attempt_has_written_can_be_taken_back() {
     add(&mut table, 1, 'a', 1);
     add(&mut table, 2, 'a', 2);
     add(&mut table, 2, 'b', 2);
-    table.take_back(Txid(2));
+    table.roll_back(Txid(2));
     assert_eq!((value(&table, 'a'), value(&table, 'b')), (Some(1), None));
-    // The record of `a` comes with the next batch instead.
+    // The record of `a` moves to the next batch.
     add(&mut table, 2, 'b', 2);
     add(&mut table, 3, 'a', 2);
     assert_eq!((value(&table, 'a'), value(&table, 'b')), (Some(3), Some(2)));

@@ -20,7 +20,7 @@ fn a_rewritten_log_leads_to_the_same_rows() {
         let mut tables = SumTables::default();
         add(&mut tables, kind, 1, &[(1, 5), (2, 7)]);
         add(&mut tables, kind, 2, &[(1, 3), (3, 1)]);
-        // The third batch comes again, without one of its keys.
+        // The third batch is replayed without one of its keys.
         add(&mut tables, kind, 3, &[(1, 10), (2, 20)]);
         add(&mut tables, kind, 3, &[(1, 11)]);
         let mut found = SumTables::default();
@@ -29,12 +29,12 @@ fn a_rewritten_log_leads_to_the_same_rows() {
             found.add(&batch);
         }
         assert_eq!(rows(&found), rows(&tables), "{kind}");
-        // And so does the batch that comes again after that.
-        let of = |tables: &mut SumTables| {
+        // A further replay also produces the same rows.
+        let replay = |tables: &mut SumTables| {
             add(tables, kind, 3, &[(1, 12), (2, 20)]);
             rows(tables)
         };
-        assert_eq!(of(&mut found), of(&mut tables), "{kind}");
+        assert_eq!(replay(&mut found), replay(&mut tables), "{kind}");
     }
 }
 

@@ -1,4 +1,4 @@
-//! Each bolt on one task.
+//! Tests of each ready-made bolt on a single task.
 
 use alloc::format;
 use alloc::string::String;
@@ -14,11 +14,11 @@ fn rows(task: &mut BoltHarness) -> String {
 
 #[test]
 fn a_transformation_gives_any_number_of_tuples() {
-    let letters = |tuple: &Tuple<'_>| {
+    let split_words = |tuple: &Tuple<'_>| {
         let word = tuple.values[0].as_str().unwrap_or_default();
         word.split(' ').map(|word| vec![word.into()]).collect()
     };
-    let mut task = BoltHarness::new(Transform::flat_map(&["word"], letters), &["line"], &["line"]);
+    let mut task = BoltHarness::new(Transform::flat_map(&["word"], split_words), &["line"], &["line"]);
     task.execute(0, &["to be".into()]).unwrap();
     assert_eq!(rows(&mut task), r#"["to"] ["be"]"#);
     let length =

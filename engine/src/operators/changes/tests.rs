@@ -17,34 +17,34 @@ fn upserts() -> BoltHarness {
     BoltHarness::new(bolt, &["change", "category", "item"], &["category"])
 }
 
-/// There and back again, a stream of changes makes the same table.
+/// A round trip from upserts to retractions and back yields the same table.
 #[test]
 fn conversions_keep_the_table() {
     let view = ToRetract::new(&["category"], &["item"]);
     let mut view = BoltHarness::new(view, &["category", "item"], &["category"]);
     let mut upserts = upserts();
-    let (mut given, mut latest) = (BTreeMap::new(), BTreeMap::new());
-    let mut counted: BTreeMap<Vec<Value>, i64> = BTreeMap::new();
+    let (mut expected, mut latest) = (BTreeMap::new(), BTreeMap::new());
+    let mut row_counts: BTreeMap<Vec<Value>, i64> = BTreeMap::new();
     for n in 0..400i64 {
         let (key, item) = (Value::Int(n * n % 7), Value::Int(n * 31 % 5));
         let item = if item == Value::Int(0) { Value::Null } else { item };
-        given.insert(key.clone(), item.clone());
+        expected.insert(key.clone(), item.clone());
         view.execute(0, &[key, item]).unwrap();
         for change in rows(&mut view) {
-            let (by, row) = RowKind::count(&change);
-            let times = counted.entry(row.to_vec()).or_default();
-            *times += by;
+            let (delta, row) = RowKind::count(&change);
+            let times = row_counts.entry(row.to_vec()).or_default();
+            *times += delta;
             assert!((0..=1).contains(times), "{change:?}: a row is there once or not");
             upserts.execute(0, &change).unwrap();
             latest.extend(rows(&mut upserts).into_iter().map(pair));
         }
     }
-    given.retain(|_, item| *item != Value::Null);
+    expected.retain(|_, item| *item != Value::Null);
     latest.retain(|_, item| *item != Value::Null);
-    counted.retain(|_, times| *times > 0);
-    assert!(given.len() > 2);
-    assert_eq!(latest, given);
-    assert_eq!(counted.into_keys().map(pair).collect::<BTreeMap<_, _>>(), given);
+    row_counts.retain(|_, times| *times > 0);
+    assert!(expected.len() > 2);
+    assert_eq!(latest, expected);
+    assert_eq!(row_counts.into_keys().map(pair).collect::<BTreeMap<_, _>>(), expected);
 }
 
 #[test]

@@ -4,7 +4,7 @@ use alloc::vec;
 use super::*;
 use crate::api::harness::BoltHarness;
 
-/// A state that depends on the order of its events, and on none being left out or repeated.
+/// Folds an event into the state so that any reordered, lost or repeated event changes the result.
 fn apply(state: &Value, event: &Value) -> Value {
     let (state, event) = (state.as_int().unwrap_or(1), event.as_int().unwrap_or(0));
     Value::Int((state * 31 + event) % 1_000_003)
@@ -16,10 +16,10 @@ fn decide(state: &Value, command: &[Value]) -> Vec<Value> {
     (0..(state + command) % 3).map(Value::Int).collect()
 }
 
-/// With and without snapshots, the state is that of a replay of all events.
+/// The state equals a replay of all events, whatever the snapshot interval.
 #[test]
 fn snapshots_change_nothing() {
-    let mut all = Vec::new();
+    let mut runs = Vec::new();
     for every in [1, 3, 10, 1_000] {
         let bolt = EventSourced::new(&["key"], "state", decide, apply).snapshot_every(every);
         let mut task = BoltHarness::new(bolt, &["key", "command"], &["key"]);
@@ -45,7 +45,7 @@ fn snapshots_change_nothing() {
             }
         }
         assert!(states.len() > 100);
-        all.push(states);
+        runs.push(states);
     }
-    assert_eq!(all, vec![all[0].clone(); 4]);
+    assert_eq!(runs, vec![runs[0].clone(); 4]);
 }

@@ -1,10 +1,10 @@
-//! Joins with the row that a table had at a tuple's time. Rules after Flink's temporal joins in
-//! event time, but that a change of the table which comes too late is reported as such.
+//! Joins with the row that a table had at a tuple's time. Modeled on Flink's event-time temporal
+//! joins, except that a late change of the table is reported as late.
 
 use alloc::vec::Vec;
 
-use super::table::refuse;
-use super::{Join, Reader, insert, list, remove};
+use super::table::reject_join_kind;
+use super::{Join, InputReader, insert_sorted, list_items, drain_while};
 use crate::api::cell::{Cell, CellKind};
 use crate::api::component::{Bolt, BoltContext, Outcome};
 use crate::api::stream::Declarer;
@@ -17,62 +17,62 @@ use crate::planted::PlantedBug;
 /// Joins with the version of a row at a time, see [`Join::as_of`].
 #[derive(Clone, Debug)]
 pub struct VersionJoin {
-    reader: Reader,
+    reader: InputReader,
 }
 
-/// By side, time and fields in the order of their times: the tuples that wait for the watermark,
-/// and the versions of the row; of those that the watermark has reached only the newest.
-const TUPLES: [Cell; 2] =
+/// Buffers of time and fields, sorted by time. Left: tuples that wait for the watermark. Right:
+/// versions of the row; of the versions up to the watermark, only the newest is kept.
+const BUFFERS: [Cell; 2] =
     [Cell::new(0, "waiting", CellKind::Value), Cell::new(1, "versions", CellKind::Value)];
 
 impl VersionJoin {
     pub(super) fn new(join: Join) -> VersionJoin {
-        VersionJoin { reader: Reader::new(join) }
+        VersionJoin { reader: InputReader::new(join) }
     }
 }
 
 impl Bolt for VersionJoin {
     fn declare(&self, declarer: &mut Declarer) {
         self.reader.declare(declarer);
-        TUPLES.into_iter().for_each(|cell| _ = declarer.cell(cell));
+        BUFFERS.into_iter().for_each(|cell| _ = declarer.cell(cell));
         declarer.timers();
-        if self.reader.join.kind.keeps(1) {
-            refuse(self.reader.join.kind, declarer);
+        if self.reader.join.kind.is_outer(1) {
+            reject_join_kind(self.reader.join.kind, declarer);
         }
     }
 
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         for side in self.reader.join.sides(tuple) {
-            let one = self.reader.read(tuple, side)?;
-            if one.time <= cx.watermark() {
-                cx.emit_to(LATE, &self.reader.join.row(&one.key, &[one.time], one.alone(side)));
+            let input = self.reader.read(tuple, side)?;
+            if input.time <= cx.watermark() {
+                cx.emit_to(LATE, &self.reader.join.output_row(&input.key, &[input.time], input.unmatched(side)));
                 continue;
             }
-            let entry = [Value::Int(one.time), one.fields];
-            cx.update(&TUPLES[side], &mut |cell| insert(cell, entry.clone()));
-            cx.set_timer(one.time);
+            let entry = [Value::Int(input.time), input.fields];
+            cx.update(&BUFFERS[side], &mut |cell| insert_sorted(cell, entry.clone()));
+            cx.set_timer(input.time);
         }
         Ok(())
     }
 
     fn timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        let reached = |of: &[Value]| of[0] <= Value::Int(timer.at);
+        let is_due = |of: &[Value]| of[0] <= Value::Int(timer.at);
         let (mut due, mut version) = (Vec::new(), None);
-        cx.update(&TUPLES[0], &mut |cell| due = remove::<2>(cell, reached));
-        let newest = cx.bug(PlantedBug::NewestVersionJoined);
-        cx.update(&TUPLES[1], &mut |cell| {
+        cx.update(&BUFFERS[0], &mut |cell| due = drain_while::<2>(cell, is_due));
+        let use_newest = cx.bug(PlantedBug::NewestVersionJoined);
+        cx.update(&BUFFERS[1], &mut |cell| {
             let last =
-                list(cell).chunks(2).rfind(|of| newest || reached(of)).map(<[Value]>::to_vec);
+                list_items(cell).chunks(2).rfind(|of| use_newest || is_due(of)).map(<[Value]>::to_vec);
             let Some(last) = last else { return };
-            // A row that is gone needs no version.
-            let is_row = list(&last[1]).iter().any(|field| *field != Value::Null);
-            remove::<2>(cell, |of| reached(of) && (of[..] != last[..] || !is_row));
-            version = Some(last).filter(|_| is_row);
+            // A deleted row needs no version.
+            let has_values = list_items(&last[1]).iter().any(|field| *field != Value::Null);
+            drain_while::<2>(cell, |of| is_due(of) && (of[..] != last[..] || !has_values));
+            version = Some(last).filter(|_| has_values);
         });
-        for one in due.chunks(2) {
+        for entry in due.chunks(2) {
             let version = version.as_ref().map(|of| &of[1]);
-            if version.is_some() || self.reader.join.kind.keeps(0) {
-                let row = self.reader.join.row(timer.key, &[timer.at], [Some(&one[1]), version]);
+            if version.is_some() || self.reader.join.kind.is_outer(0) {
+                let row = self.reader.join.output_row(timer.key, &[timer.at], [Some(&entry[1]), version]);
                 cx.emit(&row);
             }
         }

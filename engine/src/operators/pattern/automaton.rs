@@ -1,8 +1,9 @@
-//! The automaton of a pattern: states with edges that an event may take.
+//! Nondeterministic finite automaton (NFA) of a pattern.
 //!
-//! It is built from the last stage to the first. Where a rule may surprise, it is Flink's: a
-//! greedy loop keeps what follows it from taking an event that the loop could take; an event that
-//! a `not_followed_by` forbids ends all that wait between its neighbours.
+//! The automaton is built from the last stage to the first. The surprising rules follow Flink: a
+//! greedy loop prevents the next stage from taking an event that the loop could take, and an event
+//! that a `not_followed_by` forbids discards all partial matches waiting between the adjacent
+//! stages.
 
 use alloc::boxed::Box;
 use alloc::vec;
@@ -10,40 +11,40 @@ use alloc::vec::Vec;
 
 use super::{Contiguity, Stage};
 
-/// What a state means for a partial match that has reached it.
+/// Kind of an automaton state (Flink's `State.StateType`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Kind {
-    /// It waits for events.
-    Waits,
-    /// It is complete.
-    Complete,
-    /// It is complete when its time is over.
-    CompleteInTime,
-    /// It cannot become a match any more.
-    Broken,
+pub(super) enum StateKind {
+    /// The partial match waits for events.
+    Normal,
+    /// The match is complete.
+    Final,
+    /// The match completes when its time limit expires.
+    Pending,
+    /// The partial match is discarded.
+    Stop,
 }
 
-/// What becomes of an event on an edge.
+/// Effect of an edge on the event (Flink's `StateTransitionAction`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Action {
-    /// It becomes a part of the match.
+    /// Adds the event to the match.
     Take,
-    /// The match waits on.
+    /// Skips the event; the match keeps waiting.
     Ignore,
-    /// The edges of the next state are tried, too.
+    /// Tries the edges of the target state too, without consuming the event.
     Proceed,
 }
 
-/// What an event must be for an edge.
+/// Condition that an event must satisfy to follow an edge.
 #[derive(Clone, Debug)]
 enum Guard {
     Any,
-    /// It fits a stage.
-    Fits(usize),
-    /// It ends the loop of a stage.
-    Ends(usize),
+    /// The event satisfies the condition of this stage.
+    Matches(usize),
+    /// The event satisfies the `until` condition of this stage.
+    Until(usize),
     Not(Box<Guard>),
-    Both(Box<(Guard, Guard)>),
+    And(Box<(Guard, Guard)>),
 }
 
 impl Guard {
@@ -51,16 +52,17 @@ impl Guard {
         Guard::Not(Box::new(self))
     }
     fn and(self, other: Guard) -> Guard {
-        Guard::Both(Box::new((self, other)))
+        Guard::And(Box::new((self, other)))
     }
-    /// `holds` tests the event for a stage: whether it fits, or with `true` whether it ends it.
-    fn allows(&self, holds: &dyn Fn(usize, bool) -> bool) -> bool {
+    /// Evaluates the guard. `holds(stage, false)` tests the stage's condition on the event, and
+    /// `holds(stage, true)` its `until` condition.
+    fn evaluate(&self, holds: &dyn Fn(usize, bool) -> bool) -> bool {
         match self {
             Guard::Any => true,
-            Guard::Fits(stage) => holds(*stage, false),
-            Guard::Ends(stage) => holds(*stage, true),
-            Guard::Not(guard) => !guard.allows(holds),
-            Guard::Both(both) => both.0.allows(holds) && both.1.allows(holds),
+            Guard::Matches(stage) => holds(*stage, false),
+            Guard::Until(stage) => holds(*stage, true),
+            Guard::Not(guard) => !guard.evaluate(holds),
+            Guard::And(both) => both.0.evaluate(holds) && both.1.evaluate(holds),
         }
     }
 }
@@ -74,10 +76,10 @@ struct Edge {
 
 #[derive(Clone, Debug)]
 struct State {
-    kind: Kind,
+    kind: StateKind,
     stage: usize,
-    /// A partial match waits here for this time at most after its last event.
-    limit: Option<i64>,
+    /// Maximum time that a partial match waits here after its last event, in milliseconds.
+    step_timeout: Option<i64>,
     edges: Vec<Edge>,
 }
 
@@ -85,60 +87,60 @@ struct State {
 #[derive(Clone, Debug)]
 pub(super) struct Automaton {
     states: Vec<State>,
-    /// Where every match begins.
+    /// Start state of every match.
     pub(super) start: usize,
-    /// A match must be complete in less than this time after its first event.
+    /// A match must complete in less than this many milliseconds after its first event.
     pub(super) within: Option<i64>,
 }
 
 impl Automaton {
     pub(super) fn new(stages: &[Stage]) -> Automaton {
-        let broken = vec![None; stages.len()];
-        let mut builder = Builder { stages, states: Vec::new(), broken, unguarded: None };
+        let stop_states = vec![None; stages.len()];
+        let mut builder = Builder { stages, states: Vec::new(), stop_states, until_copy: None };
         let last = stages.len() - 1;
-        let mut next = builder.state(Kind::Complete, last, false);
+        let mut next = builder.add_state(StateKind::Final, last, false);
         let mut within = stages[last].within;
         for at in (0..=last).rev() {
             within = within.into_iter().chain(stages[at].within).min();
             next = match stages[at].contiguity {
-                Contiguity::NotNext => builder.not_next(at, next),
+                Contiguity::NotNext => builder.add_not_next(at, next),
                 Contiguity::NotFollowedBy => {
-                    let ends = builder.states[next].kind == Kind::Complete;
-                    let limited = within.is_some() || stages[at].within_step.is_some();
-                    if ends && limited { builder.not_followed_by(at) } else { next }
+                    let is_last = builder.states[next].kind == StateKind::Final;
+                    let has_time_limit = within.is_some() || stages[at].within_step.is_some();
+                    if is_last && has_time_limit { builder.add_not_followed_by(at) } else { next }
                 }
-                _ => builder.positive(at, next),
+                _ => builder.add_positive_stage(at, next),
             };
         }
         Automaton { states: builder.states, start: next, within }
     }
 
-    pub(super) fn kind(&self, state: usize) -> Kind {
+    pub(super) fn kind(&self, state: usize) -> StateKind {
         self.states[state].kind
     }
 
-    pub(super) fn limit(&self, state: usize) -> Option<i64> {
-        self.states[state].limit
+    pub(super) fn step_timeout(&self, state: usize) -> Option<i64> {
+        self.states[state].step_timeout
     }
 
-    /// Where a partial match can go with an event, in order: the next state, and the stage that
-    /// takes the event, if one does.
-    pub(super) fn next(
+    /// Returns the transitions from a state for an event, in order: the next state, and the stage
+    /// that takes the event, if any.
+    pub(super) fn transitions(
         &self,
         from: usize,
         holds: &dyn Fn(usize, bool) -> bool,
     ) -> Vec<(usize, Option<usize>)> {
-        let (mut open, mut next) = (vec![from], Vec::new());
-        while let Some(at) = open.pop() {
-            for edge in self.states[at].edges.iter().filter(|edge| edge.guard.allows(holds)) {
+        let (mut stack, mut next) = (vec![from], Vec::new());
+        while let Some(at) = stack.pop() {
+            for edge in self.states[at].edges.iter().filter(|edge| edge.guard.evaluate(holds)) {
                 match edge.action {
-                    Action::Proceed => open.push(edge.to),
+                    Action::Proceed => stack.push(edge.to),
                     Action::Ignore if from == self.start => {}
                     Action::Ignore => next.push((edge.to, None)),
                     Action::Take => {
                         next.push((edge.to, Some(self.states[at].stage)));
-                        let complete = self.completes(edge.to, holds);
-                        next.extend(complete.map(|end| (end, Some(self.states[at].stage))));
+                        let final_state = self.reachable_final_state(edge.to, holds);
+                        next.extend(final_state.map(|end| (end, Some(self.states[at].stage))));
                     }
                 }
             }
@@ -146,17 +148,17 @@ impl Automaton {
         next
     }
 
-    /// The end, if it can be reached from a state without a further event.
-    fn completes(&self, from: usize, holds: &dyn Fn(usize, bool) -> bool) -> Option<usize> {
-        let mut open = vec![from];
-        while let Some(at) = open.pop() {
+    /// Returns the final state if it is reachable from `from` without another event.
+    fn reachable_final_state(&self, from: usize, holds: &dyn Fn(usize, bool) -> bool) -> Option<usize> {
+        let mut stack = vec![from];
+        while let Some(at) = stack.pop() {
             let edges = self.states[at].edges.iter();
             for edge in edges.filter(|edge| edge.action == Action::Proceed) {
-                if edge.guard.allows(holds) {
-                    if self.states[edge.to].kind == Kind::Complete {
+                if edge.guard.evaluate(holds) {
+                    if self.states[edge.to].kind == StateKind::Final {
                         return Some(edge.to);
                     }
-                    open.push(edge.to);
+                    stack.push(edge.to);
                 }
             }
         }
@@ -167,214 +169,215 @@ impl Automaton {
 struct Builder<'a> {
     stages: &'a [Stage],
     states: Vec<State>,
-    /// By stage that forbids something: where its events lead.
-    broken: Vec<Option<usize>>,
-    /// The state behind the last greedy loop with an end, and its copy for the event that ends it.
-    unguarded: Option<(usize, usize)>,
+    /// Stop state of each negated stage, created on first use.
+    stop_states: Vec<Option<usize>>,
+    /// State after the most recent greedy loop with `until`, and a copy of it without the greedy
+    /// guards, for the event that ends the loop.
+    until_copy: Option<(usize, usize)>,
 }
 
 impl Builder<'_> {
-    /// Adds a state. One that is `limited` obeys the stage's `within_step`.
-    fn state(&mut self, kind: Kind, stage: usize, limited: bool) -> usize {
-        // A loop has no such limit, in Flink neither.
-        let of = &self.stages[stage];
-        let limit = of.within_step.filter(|_| limited && of.times.is_none());
-        self.states.push(State { kind, stage, limit, edges: Vec::new() });
+    /// Adds a state. With `limited`, the state obeys the stage's `within_step`.
+    fn add_state(&mut self, kind: StateKind, stage: usize, limited: bool) -> usize {
+        // As in Flink, a loop has no step timeout.
+        let definition = &self.stages[stage];
+        let step_timeout = definition.within_step.filter(|_| limited && definition.times.is_none());
+        self.states.push(State { kind, stage, step_timeout, edges: Vec::new() });
         self.states.len() - 1
     }
 
-    fn edge(&mut self, from: usize, action: Action, to: usize, guard: Guard) {
+    fn add_edge(&mut self, from: usize, action: Action, to: usize, guard: Guard) {
         self.states[from].edges.push(Edge { action, to, guard });
     }
 
-    /// An event that a stage forbids leads from this state to the end of the partial match.
-    fn forbid(&mut self, from: usize, stage: usize) {
-        let broken = match self.broken[stage] {
+    /// Adds an edge from `from` to the stop state, for events that the negated `stage` forbids.
+    fn add_stop_edge(&mut self, from: usize, stage: usize) {
+        let stop_state = match self.stop_states[stage] {
             Some(state) => state,
             None => {
-                let state = self.state(Kind::Broken, stage, false);
-                self.edge(state, Action::Take, state, Guard::Fits(stage));
-                self.broken[stage] = Some(state);
+                let state = self.add_state(StateKind::Stop, stage, false);
+                self.add_edge(state, Action::Take, state, Guard::Matches(stage));
+                self.stop_states[stage] = Some(state);
                 state
             }
         };
-        self.edge(from, Action::Proceed, broken, Guard::Fits(stage));
+        self.add_edge(from, Action::Proceed, stop_state, Guard::Matches(stage));
     }
 
-    /// The `not_followed_by` stages that hold between a stage and the one that it follows.
-    fn forbidden_before(&self, at: usize) -> Vec<usize> {
-        let is_not = |stage: &Stage| stage.contiguity == Contiguity::NotFollowedBy;
-        let skipped = |at: &usize| self.stages[*at].optional || is_not(&self.stages[*at]);
-        let all = (0..at).rev().take_while(skipped);
-        all.filter(|at| is_not(&self.stages[*at])).collect()
+    /// Returns the `not_followed_by` stages between stage `at` and the previous mandatory stage.
+    fn negations_before(&self, at: usize) -> Vec<usize> {
+        let is_negation = |stage: &Stage| stage.contiguity == Contiguity::NotFollowedBy;
+        let is_skippable = |at: &usize| self.stages[*at].optional || is_negation(&self.stages[*at]);
+        let preceding = (0..at).rev().take_while(is_skippable);
+        preceding.filter(|at| is_negation(&self.stages[*at])).collect()
     }
 
-    fn forbid_before(&mut self, state: usize, at: usize) {
-        self.forbidden_before(at).into_iter().for_each(|not| self.forbid(state, not));
+    fn add_stops_before(&mut self, state: usize, at: usize) {
+        self.negations_before(at).into_iter().for_each(|not| self.add_stop_edge(state, not));
     }
 
-    /// What the stage behind a loop forbids ends the loop, too.
-    fn forbid_behind(&mut self, state: usize, at: usize) {
-        let behind = self.stages.get(at + 1).map(|stage| stage.contiguity);
-        if behind == Some(Contiguity::NotFollowedBy) {
-            self.forbid(state, at + 1);
+    /// Adds a stop edge to a loop state if the next stage is a `not_followed_by`.
+    fn add_stop_after(&mut self, state: usize, at: usize) {
+        let following = self.stages.get(at + 1).map(|stage| stage.contiguity);
+        if following == Some(Contiguity::NotFollowedBy) {
+            self.add_stop_edge(state, at + 1);
         }
     }
 
-    fn not_next(&mut self, at: usize, next: usize) -> usize {
-        let state = self.state(Kind::Waits, at, true);
-        let allowed = Guard::Fits(at).not();
+    fn add_not_next(&mut self, at: usize, next: usize) -> usize {
+        let state = self.add_state(StateKind::Normal, at, true);
+        let allowed = Guard::Matches(at).not();
         match self.states[next].kind {
-            Kind::Complete => self.edge(state, Action::Ignore, next, allowed),
-            _ => self.edge(state, Action::Proceed, next, allowed),
+            StateKind::Final => self.add_edge(state, Action::Ignore, next, allowed),
+            _ => self.add_edge(state, Action::Proceed, next, allowed),
         }
-        self.forbid(state, at);
+        self.add_stop_edge(state, at);
         state
     }
 
-    fn not_followed_by(&mut self, at: usize) -> usize {
-        let state = self.state(Kind::CompleteInTime, at, true);
-        self.forbid(state, at);
-        self.edge(state, Action::Ignore, state, Guard::Fits(at).not());
+    fn add_not_followed_by(&mut self, at: usize) -> usize {
+        let state = self.add_state(StateKind::Pending, at, true);
+        self.add_stop_edge(state, at);
+        self.add_edge(state, Action::Ignore, state, Guard::Matches(at).not());
         state
     }
 
-    /// A stage that takes events.
-    fn positive(&mut self, at: usize, next: usize) -> usize {
+    /// Adds the states of a stage that takes events. Returns the entry state.
+    fn add_positive_stage(&mut self, at: usize, next: usize) -> usize {
         let stage = &self.stages[at];
-        let open = |guard: Guard| match stage.until {
-            Some(_) => Guard::Ends(at).not().and(guard),
+        let with_until = |guard: Guard| match stage.until {
+            Some(_) => Guard::Until(at).not().and(guard),
             None => guard,
         };
-        let take = open(Guard::Fits(at));
+        let take = with_until(Guard::Matches(at));
         let ignore = |contiguity| match contiguity {
-            Contiguity::FollowedBy => Some(Guard::Fits(at).not()),
+            Contiguity::FollowedBy => Some(Guard::Matches(at).not()),
             Contiguity::FollowedByAny => Some(Guard::Any),
             _ => None,
         };
         let outer = ignore(stage.contiguity);
-        let Some((least, most)) = stage.times else {
-            let guards = (Guard::Fits(at), outer);
-            let state = self.one(at, (next, next), guards, stage.optional);
-            self.forbid_before(state, at);
+        let Some((min, max)) = stage.times else {
+            let guards = (Guard::Matches(at), outer);
+            let state = self.add_singleton(at, (next, next), guards, stage.optional);
+            self.add_stops_before(state, at);
             return state;
         };
-        let inner = ignore(stage.inner).map(open);
+        let inner = ignore(stage.inner_contiguity).map(with_until);
         let mut last = next;
-        if most.is_none() {
-            let behind = self.allow(at, next);
-            last = self.repeat(at, behind, (take.clone(), inner.clone()));
-        } else if stage.greedy && most != Some(least) {
-            self.yield_to(next, &take);
+        if max.is_none() {
+            let exit = self.without_negations(at, next);
+            last = self.add_loop(at, exit, (take.clone(), inner.clone()));
+        } else if stage.greedy && max != Some(min) {
+            self.exclude_greedy(next, &take);
         }
-        for _ in least..most.unwrap_or(least) {
-            last = self.one(at, (last, next), (take.clone(), inner.clone()), true);
-            self.forbid_behind(last, at);
+        for _ in min..max.unwrap_or(min) {
+            last = self.add_singleton(at, (last, next), (take.clone(), inner.clone()), true);
+            self.add_stop_after(last, at);
         }
-        for _ in 1..least {
-            last = self.one(at, (last, next), (take.clone(), inner.clone()), false);
-            self.forbid_behind(last, at);
+        for _ in 1..min {
+            last = self.add_singleton(at, (last, next), (take.clone(), inner.clone()), false);
+            self.add_stop_after(last, at);
         }
-        let state = self.one(at, (last, next), (take, outer), stage.optional);
-        self.forbid_before(state, at);
+        let state = self.add_singleton(at, (last, next), (take, outer), stage.optional);
+        self.add_stops_before(state, at);
         state
     }
 
-    /// A state that takes one event, and is then at `after`. If it may be left out, it leads to
-    /// `past`, too.
-    fn one(
+    /// Adds a state that takes one event and moves to `after`. If `optional`, the state also
+    /// proceeds to `skip_to` without an event.
+    fn add_singleton(
         &mut self,
         at: usize,
-        (after, past): (usize, usize),
+        (after, skip_to): (usize, usize),
         (take, ignore): (Guard, Option<Guard>),
         optional: bool,
     ) -> usize {
-        let state = self.state(Kind::Waits, at, true);
-        let after = self.allow(at, after);
-        self.edge(state, Action::Take, after, take.clone());
+        let state = self.add_state(StateKind::Normal, at, true);
+        let after = self.without_negations(at, after);
+        self.add_edge(state, Action::Take, after, take.clone());
         if optional {
-            self.leave(state, at, past);
+            self.add_proceed_edges(state, at, skip_to);
         }
         if let Some(ignore) = ignore {
-            let mut waits = state;
+            let mut ignore_state = state;
             if optional {
-                // Who waits for this stage does not leave it out any more.
-                waits = self.state(Kind::Waits, at, false);
-                self.edge(waits, Action::Take, after, take);
-                self.edge(waits, Action::Ignore, waits, ignore.clone());
-                self.forbid_before(waits, at);
+                // A match that waits for this stage can no longer skip it.
+                ignore_state = self.add_state(StateKind::Normal, at, false);
+                self.add_edge(ignore_state, Action::Take, after, take);
+                self.add_edge(ignore_state, Action::Ignore, ignore_state, ignore.clone());
+                self.add_stops_before(ignore_state, at);
             }
-            self.edge(state, Action::Ignore, waits, ignore);
+            self.add_edge(state, Action::Ignore, ignore_state, ignore);
         }
         state
     }
 
-    /// A state that takes any number of events.
-    fn repeat(&mut self, at: usize, next: usize, (take, ignore): (Guard, Option<Guard>)) -> usize {
-        let state = self.state(Kind::Waits, at, true);
+    /// Adds a state that takes any number of events.
+    fn add_loop(&mut self, at: usize, next: usize, (take, ignore): (Guard, Option<Guard>)) -> usize {
+        let state = self.add_state(StateKind::Normal, at, true);
         if self.stages[at].greedy && self.stages[at].until.is_some() {
-            self.unguarded = Some((next, self.copy(next)));
+            self.until_copy = Some((next, self.copy_state(next)));
         }
-        self.leave(state, at, next);
+        self.add_proceed_edges(state, at, next);
         if self.stages[at].greedy {
-            self.yield_to(next, &Guard::Fits(at));
+            self.exclude_greedy(next, &Guard::Matches(at));
         }
-        self.edge(state, Action::Take, state, take.clone());
-        self.forbid_behind(state, at);
+        self.add_edge(state, Action::Take, state, take.clone());
+        self.add_stop_after(state, at);
         if let Some(ignore) = ignore {
-            let waits = self.state(Kind::Waits, at, false);
-            self.edge(waits, Action::Take, state, take);
-            self.edge(waits, Action::Ignore, waits, ignore.clone());
-            self.edge(state, Action::Ignore, waits, ignore);
-            self.forbid_behind(waits, at);
+            let ignore_state = self.add_state(StateKind::Normal, at, false);
+            self.add_edge(ignore_state, Action::Take, state, take);
+            self.add_edge(ignore_state, Action::Ignore, ignore_state, ignore.clone());
+            self.add_edge(state, Action::Ignore, ignore_state, ignore);
+            self.add_stop_after(ignore_state, at);
         }
         state
     }
 
-    /// Leads from a stage to what is behind it without an event. The event that ends a greedy loop
-    /// is for the next stage, whatever it is.
-    fn leave(&mut self, state: usize, at: usize, next: usize) {
-        match self.unguarded.filter(|(of, _)| *of == next && self.stages[at].greedy) {
+    /// Adds the edges that leave stage `at` without consuming an event. The event that ends a
+    /// greedy loop is offered to the next stage even if the loop could take it.
+    fn add_proceed_edges(&mut self, state: usize, at: usize, next: usize) {
+        match self.until_copy.filter(|(of, _)| *of == next && self.stages[at].greedy) {
             Some((_, copy)) => {
-                self.edge(state, Action::Proceed, copy, Guard::Ends(at));
-                self.edge(state, Action::Proceed, next, Guard::Ends(at).not());
+                self.add_edge(state, Action::Proceed, copy, Guard::Until(at));
+                self.add_edge(state, Action::Proceed, next, Guard::Until(at).not());
             }
-            None => self.edge(state, Action::Proceed, next, Guard::Any),
+            None => self.add_edge(state, Action::Proceed, next, Guard::Any),
         }
     }
 
-    /// No edge of a state is for an event that a greedy stage before it can take.
-    fn yield_to(&mut self, state: usize, take: &Guard) {
+    /// Restricts all edges of a state to events that the preceding greedy stage cannot `take`.
+    fn exclude_greedy(&mut self, state: usize, take: &Guard) {
         for edge in &mut self.states[state].edges {
             let guard = core::mem::replace(&mut edge.guard, Guard::Any);
             edge.guard = guard.and(take.clone().not());
         }
     }
 
-    /// A state with the same edges; those to itself lead to the copy.
-    fn copy(&mut self, of: usize) -> usize {
-        let (kind, stage) = (self.states[of].kind, self.states[of].stage);
-        let copy = self.state(kind, stage, false);
-        let mut edges = self.states[of].edges.clone();
-        edges.iter_mut().filter(|edge| edge.to == of).for_each(|edge| edge.to = copy);
+    /// Copies a state with its edges; self-loops lead to the copy.
+    fn copy_state(&mut self, original: usize) -> usize {
+        let (kind, stage) = (self.states[original].kind, self.states[original].stage);
+        let copy = self.add_state(kind, stage, false);
+        let mut edges = self.states[original].edges.clone();
+        edges.iter_mut().filter(|edge| edge.to == original).for_each(|edge| edge.to = copy);
         self.states[copy].edges = edges;
         copy
     }
 
-    /// The state behind an optional stage that has taken an event: what is forbidden before that
-    /// stage is allowed from there on.
-    fn allow(&mut self, at: usize, next: usize) -> usize {
-        let before = self.forbidden_before(at);
-        if before.is_empty() || !self.stages[at].optional {
+    /// Returns the state to enter after optional stage `at` has taken an event: `next`, or a copy
+    /// without the stop edges of the negations before that stage.
+    fn without_negations(&mut self, at: usize, next: usize) -> usize {
+        let negations = self.negations_before(at);
+        if negations.is_empty() || !self.stages[at].optional {
             return next;
         }
-        let copy = self.copy(next);
-        let broken: Vec<usize> = before.iter().filter_map(|not| self.broken[*not]).collect();
+        let copy = self.copy_state(next);
+        let stop_states: Vec<usize> = negations.iter().filter_map(|not| self.stop_states[*not]).collect();
         let mut edges = core::mem::take(&mut self.states[copy].edges);
-        edges.retain(|edge| edge.action != Action::Proceed || !broken.contains(&edge.to));
+        edges.retain(|edge| edge.action != Action::Proceed || !stop_states.contains(&edge.to));
         for edge in edges.iter_mut().filter(|edge| edge.action == Action::Proceed) {
-            if self.states[edge.to].kind != Kind::Broken {
-                edge.to = self.allow(at, edge.to);
+            if self.states[edge.to].kind != StateKind::Stop {
+                edge.to = self.without_negations(at, edge.to);
             }
         }
         self.states[copy].edges = edges;

@@ -1,4 +1,4 @@
-//! The bolt that looks for a pattern: it keeps events until the watermark has reached them.
+//! Pattern detection bolt: buffers events until the watermark reaches them.
 
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -6,26 +6,26 @@ use alloc::vec::Vec;
 
 use smol_str::SmolStr;
 
-use super::matcher::{Found, Matcher, list};
-use super::{Contiguity, Plan, TIMED_OUT};
+use super::matcher::{MatchResult, Matcher, list_items};
+use super::{Contiguity, CompiledPattern, TIMED_OUT};
 use crate::api::cell::{Cell, CellKind};
 use crate::api::component::{Bolt, BoltContext, Outcome};
 use crate::api::stream::Declarer;
 use crate::api::time::Timer;
 use crate::api::tuple::Tuple;
 use crate::api::value::Value;
-use crate::operators::window::{LATE, event_time, place};
+use crate::operators::window::{LATE, event_time, field_position};
 use crate::planted::PlantedBug;
 
-/// A bolt that looks for a pattern, see [`Pattern::detect`](super::Pattern::detect).
+/// A bolt that detects a pattern, see [`Pattern::detect`](super::Pattern::detect).
 #[derive(Clone, Debug)]
 pub struct PatternBolt {
-    plan: Arc<Plan>,
-    mistake: Option<String>,
+    plan: Arc<CompiledPattern>,
+    error: Option<String>,
     keys: Vec<SmolStr>,
     time: SmolStr,
-    /// Where key, time and fields are in the tuples, by input; looked up at its first one.
-    places: Vec<Vec<usize>>,
+    /// Positions of key, time and fields, per input; resolved at the input's first tuple.
+    positions: Vec<Vec<usize>>,
 }
 
 /// Events of a key that the watermark has not reached: time and fields of each, by time.
@@ -35,36 +35,36 @@ const MATCHES: Cell = Cell::new(1, "matches", CellKind::Value);
 
 impl PatternBolt {
     pub(super) fn new(
-        plan: Arc<Plan>,
-        mistake: Option<String>,
+        plan: Arc<CompiledPattern>,
+        error: Option<String>,
         keys: &[&str],
         time: &str,
     ) -> PatternBolt {
         let keys = keys.iter().map(SmolStr::new).collect();
-        PatternBolt { plan, mistake, keys, time: SmolStr::new(time), places: Vec::new() }
+        PatternBolt { plan, error, keys, time: SmolStr::new(time), positions: Vec::new() }
     }
 
-    /// The stages that take events.
-    fn taking(&self) -> impl Iterator<Item = usize> {
-        let not = [Contiguity::NotNext, Contiguity::NotFollowedBy];
+    /// Returns the indexes of the stages that take events, which excludes negations.
+    fn positive_stages(&self) -> impl Iterator<Item = usize> {
+        let negations = [Contiguity::NotNext, Contiguity::NotFollowedBy];
         let stages = self.plan.stages.iter().enumerate();
-        stages.filter(move |(_, stage)| !not.contains(&stage.contiguity)).map(|(at, _)| at)
+        stages.filter(move |(_, stage)| !negations.contains(&stage.contiguity)).map(|(at, _)| at)
     }
 
-    fn emit(&self, found: Vec<Found>, time: i64, key: &[Value], cx: &mut dyn BoltContext) {
-        for one in found {
-            let event = |row: &Value| match list(row) {
+    fn emit(&self, matches: Vec<MatchResult>, time: i64, key: &[Value], cx: &mut dyn BoltContext) {
+        for matched in matches {
+            let event = |row: &Value| match list_items(row) {
                 [field] => field.clone(),
                 _ => row.clone(),
             };
             let stage = |at: usize| {
-                let events = one.events.iter().filter(|(of, _)| *of == at);
+                let events = matched.events.iter().filter(|(of, _)| *of == at);
                 Value::List(Arc::new(events.map(|(_, row)| event(row)).collect()))
             };
-            let time = Value::Int(one.timed_out.unwrap_or(time));
+            let time = Value::Int(matched.timed_out.unwrap_or(time));
             let row: Vec<Value> =
-                key.iter().cloned().chain([time]).chain(self.taking().map(stage)).collect();
-            match one.timed_out {
+                key.iter().cloned().chain([time]).chain(self.positive_stages().map(stage)).collect();
+            match matched.timed_out {
                 Some(_) => cx.emit_to(TIMED_OUT, &row),
                 None => cx.emit(&row),
             }
@@ -74,27 +74,27 @@ impl PatternBolt {
 
 impl Bolt for PatternBolt {
     fn declare(&self, declarer: &mut Declarer) {
-        self.mistake.iter().for_each(|mistake| _ = declarer.refuse(mistake.as_str()));
+        self.error.iter().for_each(|mistake| _ = declarer.refuse(mistake.as_str()));
         let keys: Vec<&str> = self.keys.iter().map(SmolStr::as_str).collect();
-        let stages = self.taking().map(|at| self.plan.stages[at].name.as_str());
-        let found: Vec<&str> = keys.iter().copied().chain(["match_time"]).chain(stages).collect();
+        let stages = self.positive_stages().map(|at| self.plan.stages[at].name.as_str());
+        let match_fields: Vec<&str> = keys.iter().copied().chain(["match_time"]).chain(stages).collect();
         let fields = self.plan.fields.iter().map(SmolStr::as_str);
-        let late: Vec<&str> = keys.iter().copied().chain(["time"]).chain(fields).collect();
-        declarer.stream(&found).named_stream(TIMED_OUT, &found).named_stream(LATE, &late);
+        let late_fields: Vec<&str> = keys.iter().copied().chain(["time"]).chain(fields).collect();
+        declarer.stream(&match_fields).named_stream(TIMED_OUT, &match_fields).named_stream(LATE, &late_fields);
         declarer.cell(WAITING).cell(MATCHES).timers();
         declarer.input_key(.., &self.keys).input_fields(.., &[&self.time]);
         declarer.input_fields(.., &self.plan.fields);
     }
 
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        self.places.resize(self.places.len().max(tuple.input + 1), Vec::new());
-        let places = &mut self.places[tuple.input];
-        if places.is_empty() {
+        self.positions.resize(self.positions.len().max(tuple.input + 1), Vec::new());
+        let positions = &mut self.positions[tuple.input];
+        if positions.is_empty() {
             let names = self.keys.iter().chain([&self.time]).chain(&self.plan.fields);
-            *places = names.map(|name| place(tuple.fields, name)).collect::<Result<_, _>>()?;
+            *positions = names.map(|name| field_position(tuple.fields, name)).collect::<Result<_, _>>()?;
         }
         let value = |at: &usize| tuple.values[*at].clone();
-        let (keys, places) = places.split_at(self.keys.len());
+        let (keys, places) = positions.split_at(self.keys.len());
         let time = event_time(&tuple.values[places[0]], &self.time)?;
         if time <= cx.watermark() {
             let late: Vec<Value> = keys.iter().chain(places).map(value).collect();
@@ -107,14 +107,14 @@ impl Bolt for PatternBolt {
             if *cell == Value::Null {
                 *cell = Value::List(Arc::default());
             }
-            let Value::List(all) = cell else { return };
+            let Value::List(buffer) = cell else { return };
             let comes_before = |other: &[Value]| {
                 let (other, row) = ((&other[0], &other[1]), (&Value::Int(time), &row));
                 unsorted || if self.plan.sorted { other <= row } else { other.0 <= row.0 }
             };
-            let after = all.chunks(2).rev().take_while(|other| !comes_before(other)).count();
-            let at = all.len() - 2 * after;
-            Arc::make_mut(all).splice(at..at, [Value::Int(time), row.clone()]);
+            let after = buffer.chunks(2).rev().take_while(|other| !comes_before(other)).count();
+            let at = buffer.len() - 2 * after;
+            Arc::make_mut(buffer).splice(at..at, [Value::Int(time), row.clone()]);
         });
         cx.set_timer(time);
         Ok(())
@@ -124,32 +124,32 @@ impl Bolt for PatternBolt {
         let (now, plan) = (cx.watermark(), Arc::clone(&self.plan));
         let mut due = Vec::new();
         cx.update(&WAITING, &mut |cell| {
-            let Value::List(all) = cell else { return };
-            let reached = |of: &&[Value]| of[0].as_int().is_some_and(|time| time <= now);
-            let count = all.chunks(2).take_while(reached).count();
-            due = Arc::make_mut(all).drain(..2 * count).collect();
-            if all.is_empty() {
+            let Value::List(buffer) = cell else { return };
+            let is_due = |of: &&[Value]| of[0].as_int().is_some_and(|time| time <= now);
+            let count = buffer.chunks(2).take_while(is_due).count();
+            due = Arc::make_mut(buffer).drain(..2 * count).collect();
+            if buffer.is_empty() {
                 *cell = Value::Null;
             }
         });
         let before = cx.cell(&MATCHES).cloned().unwrap_or(Value::Null);
-        let mut matcher = Matcher::read(&before, &plan.automaton);
-        let (mut last, mut begins) = (None, false);
+        let mut matcher = Matcher::from_value(&before, &plan.automaton);
+        let (mut last_time, mut any_started) = (None, false);
         for event in due.chunks(2) {
             let time = event[0].as_int().unwrap_or(now);
-            if last != Some(time) && !cx.bug(PlantedBug::PatternOutlivesItsTime) {
-                self.emit(matcher.advance(&plan, time), time, timer.key, cx);
+            if last_time != Some(time) && !cx.bug(PlantedBug::PatternOutlivesItsTime) {
+                self.emit(matcher.advance_time(&plan, time), time, timer.key, cx);
             }
-            last = Some(time);
-            let (found, begun) = matcher.take(&plan, time, &event[1])?;
-            begins |= begun;
-            if let Some(within) = plan.automaton.within.filter(|_| begins) {
+            last_time = Some(time);
+            let (matches, started) = matcher.on_event(&plan, time, &event[1])?;
+            any_started |= started;
+            if let Some(within) = plan.automaton.within.filter(|_| any_started) {
                 cx.set_timer(time.saturating_add(within));
             }
-            self.emit(found, time, timer.key, cx);
+            self.emit(matches, time, timer.key, cx);
         }
-        self.emit(matcher.advance(&plan, now), now, timer.key, cx);
-        let after = matcher.value();
+        self.emit(matcher.advance_time(&plan, now), now, timer.key, cx);
+        let after = matcher.to_value();
         if after != before {
             cx.update(&MATCHES, &mut |cell| *cell = after.clone());
         }

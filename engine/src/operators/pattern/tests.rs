@@ -1,4 +1,4 @@
-//! What recordings of Flink do not cover.
+//! Pattern tests for cases that the Flink recordings do not cover.
 
 use alloc::format;
 use alloc::string::ToString;
@@ -12,7 +12,7 @@ use crate::api::time::WatermarkStrategy;
 
 const FIELDS: [&str; 3] = ["card", "time", "amount"];
 
-fn is(amount: i64) -> impl Fn(&Candidate<'_>) -> bool + Send + Sync + 'static {
+fn amount_is(amount: i64) -> impl Fn(&Candidate<'_>) -> bool + Send + Sync + 'static {
     move |event| event.int("amount") == amount
 }
 
@@ -43,7 +43,7 @@ fn a_condition_sees_what_the_match_has_taken() {
 
 #[test]
 fn a_match_survives_a_restart_and_then_leaves_nothing_behind() {
-    let pattern = Pattern::begin("one", is(1)).followed_by("two", is(2)).within(Span::secs(1));
+    let pattern = Pattern::begin("one", amount_is(1)).followed_by("two", amount_is(2)).within(Span::secs(1));
     let mut task = task(pattern, &[(100, 1), (300, 3), (1_200, 1)]);
     task.watermark((0, 0), 400).unwrap();
     task.restore(&task.snapshot(), true);
@@ -61,7 +61,7 @@ fn a_match_survives_a_restart_and_then_leaves_nothing_behind() {
 
 #[test]
 fn sorted_events_make_the_same_matches_in_any_order() {
-    let pattern = || Pattern::begin("one", is(1)).next("two", is(2));
+    let pattern = || Pattern::begin("one", amount_is(1)).next("two", amount_is(2));
     let found = |pattern, events: &[(i64, i64)]| {
         let mut task = task(pattern, events);
         task.watermark((0, 0), 10).unwrap();
@@ -86,25 +86,25 @@ impl Spout for Payments {
 
 #[test]
 fn an_impossible_pattern_is_refused() {
-    let one = || Pattern::begin("one", is(1));
-    let mistakes = [
-        (one().next("one", is(2)), "has the name of another one"),
-        (one().optional().not_next("two", is(2)), "`two` of its pattern forbids an event after"),
-        (one().not_next("two", is(2)).optional(), "`two` of its pattern stands for no event"),
-        (one().one_or_more().greedy().next("two", is(2)).optional(), "after a greedy one"),
+    let one = || Pattern::begin("one", amount_is(1));
+    let cases = [
+        (one().next("one", amount_is(2)), "has the name of another one"),
+        (one().optional().not_next("two", amount_is(2)), "`two` of its pattern forbids an event after"),
+        (one().not_next("two", amount_is(2)).optional(), "`two` of its pattern stands for no event"),
+        (one().one_or_more().greedy().next("two", amount_is(2)).optional(), "after a greedy one"),
         (one().times_between(3, 2), "`one` of its pattern takes no event"),
         (one().greedy(), "only a repeated one can be greedy"),
-        (one().times(2).until(is(3)), "or have an end"),
-        (one().not_followed_by("two", is(2)), "the absence of `two`, which has no end"),
-        (one().next("two", is(2)).skip(Skip::ToFirst("three".into())), "stages are one, two"),
+        (one().times(2).until(amount_is(3)), "or have an end"),
+        (one().not_followed_by("two", amount_is(2)), "the absence of `two`, which has no end"),
+        (one().next("two", amount_is(2)).skip(Skip::ToFirst("three".into())), "stages are one, two"),
     ];
-    for (pattern, says) in mistakes {
+    for (pattern, expected) in cases {
         let mut builder = TopologyBuilder::new("payments");
         let strategy = WatermarkStrategy::bounded(Span::secs(1));
         builder.spout("payments", Payments, 1).watermarks("time", strategy);
         let bolt = pattern.detect(&["card"], "time", &["amount"]);
         builder.bolt("fraud", bolt, 1).fields("payments", &["card"]);
-        let mistake = builder.build().unwrap_err().to_string();
-        assert!(mistake.contains(says), "{mistake}");
+        let error = builder.build().unwrap_err().to_string();
+        assert!(error.contains(expected), "{error}");
     }
 }

@@ -1,4 +1,4 @@
-//! What windows are aggregated to most often.
+//! Built-in aggregates.
 
 use alloc::sync::Arc;
 
@@ -8,14 +8,15 @@ use crate::api::value::Value;
 
 /// The number of tuples.
 pub const COUNT: &dyn Aggregate = &Count;
-/// The sum of numbers; nulls are left out. It is an integer if all numbers are and the sum fits,
-/// otherwise the float nearest to the exact sum. So it does not depend on the order of additions.
+/// The sum of numbers, ignoring nulls. The result is an integer if all inputs are integers and the
+/// sum fits, otherwise the float nearest to the exact sum. It does not depend on the order of
+/// additions.
 pub const SUM: &dyn Aggregate = &Sum;
-/// The mean of numbers, a float; nulls are left out, and the mean of none is null.
+/// The mean of numbers as a float, ignoring nulls. Null if there are no numbers.
 pub const AVERAGE: &dyn Aggregate = &Average;
-/// All values, in the order in which they came.
+/// All values, in order of arrival.
 pub const COLLECT: &dyn Aggregate = &Collect;
-/// The number of different values. Null is one of them.
+/// The number of distinct values. Null counts as a value.
 pub const DISTINCT: &dyn Aggregate = &Distinct;
 
 fn is_number(item: &Value) -> bool {
@@ -64,7 +65,7 @@ impl Aggregate for Sum {
     }
 }
 
-/// Sum and number of the values.
+/// The accumulator is `[sum, count]`.
 #[derive(Debug)]
 struct Average;
 
@@ -72,26 +73,26 @@ impl Aggregate for Average {
     fn create(&self) -> Value {
         Value::List(Arc::new([SUM.create(), COUNT.create()].into()))
     }
-    fn add(&self, both: &mut Value, item: &Value) {
-        if let Value::List(both) = both
+    fn add(&self, accumulator: &mut Value, item: &Value) {
+        if let Value::List(pair) = accumulator
             && *item != Value::Null
-            && let [sum, count] = &mut Arc::make_mut(both)[..]
+            && let [sum, count] = &mut Arc::make_mut(pair)[..]
         {
             SUM.add(sum, item);
             COUNT.add(count, item);
         }
     }
-    fn merge(&self, both: &mut Value, other: &Value) {
-        if let (Value::List(both), Value::List(other)) = (both, other)
-            && let ([sum, count], [more, times]) = (&mut Arc::make_mut(both)[..], &other[..])
+    fn merge(&self, accumulator: &mut Value, other: &Value) {
+        if let (Value::List(pair), Value::List(other)) = (accumulator, other)
+            && let ([sum, count], [other_sum, other_count]) = (&mut Arc::make_mut(pair)[..], &other[..])
         {
-            SUM.merge(sum, more);
-            COUNT.merge(count, times);
+            SUM.merge(sum, other_sum);
+            COUNT.merge(count, other_count);
         }
     }
-    fn result(&self, both: &Value) -> Value {
-        let Value::List(both) = both else { return Value::Null };
-        match (sum::result(&both[0]), both[1].as_int().unwrap_or(0)) {
+    fn result(&self, accumulator: &Value) -> Value {
+        let Value::List(pair) = accumulator else { return Value::Null };
+        match (sum::result(&pair[0]), pair[1].as_int().unwrap_or(0)) {
             (_, 0) => Value::Null,
             (Value::Int(sum), count) => Value::Float(sum as f64 / count as f64),
             (sum, count) => Value::Float(sum.as_float().unwrap_or(f64::NAN) / count as f64),
@@ -124,7 +125,7 @@ impl Aggregate for Collect {
     }
 }
 
-/// The values in order, each once.
+/// The accumulator is the sorted list of distinct values.
 #[derive(Debug)]
 struct Distinct;
 
@@ -134,9 +135,9 @@ impl Aggregate for Distinct {
     }
     fn add(&self, all: &mut Value, item: &Value) {
         if let Value::List(all) = all
-            && let Err(place) = all.binary_search(item)
+            && let Err(index) = all.binary_search(item)
         {
-            Arc::make_mut(all).insert(place, item.clone());
+            Arc::make_mut(all).insert(index, item.clone());
         }
     }
     fn merge(&self, all: &mut Value, other: &Value) {

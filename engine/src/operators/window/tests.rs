@@ -1,4 +1,4 @@
-//! What recordings of Flink do not cover.
+//! Window tests for cases that the Flink recordings do not cover.
 
 use super::*;
 use crate::api::harness::BoltHarness;
@@ -26,8 +26,8 @@ fn windows_leave_nothing_behind() {
     assert_eq!(task.keys(), 0);
 }
 
-/// Counts before and after a restart over which event time is lost.
-fn reopened(window: Window) -> Vec<Value> {
+/// Returns the counts that a closed window emits after a restart that resets event time.
+fn counts_after_reset(window: Window) -> Vec<Value> {
     let mut task = views(window);
     task.execute(0, &["home".into(), 500.into()]).unwrap();
     task.watermark((0, 0), 1_200).unwrap();
@@ -47,10 +47,10 @@ fn reopened(window: Window) -> Vec<Value> {
 #[test]
 fn a_closed_window_opens_again_when_event_time_is_lost() {
     let second = Window::tumbling(Span::secs(1));
-    assert_eq!(reopened(second.clone()), [2.into()]);
-    let kept = second.retention(Span::secs(1));
-    assert_eq!(reopened(kept.clone()), [], "it has given out its result");
-    assert_eq!(reopened(kept.trigger(WindowTrigger::Count(1))), [2.into(), 3.into()]);
+    assert_eq!(counts_after_reset(second.clone()), [2.into()]);
+    let retained = second.retention(Span::secs(1));
+    assert_eq!(counts_after_reset(retained.clone()), [], "it has given out its result");
+    assert_eq!(counts_after_reset(retained.trigger(WindowTrigger::Count(1))), [2.into(), 3.into()]);
 }
 
 fn sum_of(numbers: impl IntoIterator<Item = Value>) -> Value {
@@ -68,7 +68,7 @@ fn a_sum_is_exact_and_rounded_once() {
         (&[(-0.1).into(), (-0.2).into()], (-0.1 - 0.2).into()),
         (&[0.5.into(), (-0.5).into()], 0.0.into()),
         (&[tiny.into(), tiny.into()], (2.0 * tiny).into()),
-        // Half of the last bit, and a little more, far below it.
+        // Slightly more than half a unit in the last place, so it must round up.
         (&[1.0.into(), (f64::EPSILON / 2.0).into(), tiny.into()], (1.0 + f64::EPSILON).into()),
         (&[max.into(), max.into(), (-max).into()], max.into()),
         (&[max.into(), max.into()], f64::INFINITY.into()),

@@ -1,11 +1,11 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::super::{Body, Membership};
+use super::super::{EntryBody, Membership};
 use super::*;
 
 fn entry(index: u64, term: u32) -> Entry {
-    Entry { index: Index(index), term: Term(term), body: Body::Blank }
+    Entry { index: Index(index), term: Term(term), body: EntryBody::Blank }
 }
 
 fn log(terms: &[u32]) -> Log {
@@ -92,11 +92,11 @@ fn logs_may_match_no_further_than_terms_allow() {
         (6, 0, (0, 0)),
         (0, 9, (0, 0)),
     ] {
-        let (at, found) = log.may_match(Index(index), Term(term));
+        let (at, found) = log.last_possible_match(Index(index), Term(term));
         assert_eq!((at.0, found.0), agrees, "up to {index} of term {term}");
     }
     let mut short = log.clone();
     short.compact(snapshot(4, 4));
-    assert_eq!(short.may_match(Index(6), Term(3)), (Index(4), Term(4)), "the snapshot is settled");
-    assert_eq!(short.may_match(Index(2), Term(9)), (Index(2), Term(0)), "before it, all may be");
+    assert_eq!(short.last_possible_match(Index(6), Term(3)), (Index(4), Term(4)), "the snapshot is settled");
+    assert_eq!(short.last_possible_match(Index(2), Term(9)), (Index(2), Term(0)), "before it, all may be");
 }

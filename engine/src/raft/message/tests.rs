@@ -3,22 +3,22 @@ use alloc::vec::Vec;
 
 use stormglass_sim::hash::Mixer;
 
-use super::super::{Body, ReplicaId};
+use super::super::{EntryBody, ReplicaId};
 use super::*;
 
-/// Each kind, with every field as `n` says.
+/// Returns one message of each kind, with every field derived from `n`.
 fn kinds(n: u64) -> Vec<MessageKind> {
     let (index, term, flag) = (Index(n), Term(n as u32), n % 2 == 1);
     let membership = Arc::new(Membership::new(vec![ReplicaId(n as u16)], vec![]));
     let data: Arc<[u8]> = Arc::from(&[n as u8; 3][..]);
     let entries = vec![
-        Entry { index, term, body: Body::Blank },
-        Entry { index, term, body: Body::Command(data.clone()) },
-        Entry { index, term, body: Body::Membership(membership.clone()) },
+        Entry { index, term, body: EntryBody::Blank },
+        Entry { index, term, body: EntryBody::Command(data.clone()) },
+        Entry { index, term, body: EntryBody::Membership(membership.clone()) },
     ];
     vec![
-        MessageKind::PreVote { next: term, last: index, last_term: term },
-        MessageKind::PreVoteReply { next: term, granted: flag },
+        MessageKind::PreVote { next_term: term, last: index, last_term: term },
+        MessageKind::PreVoteReply { next_term: term, granted: flag },
         MessageKind::Vote { last: index, last_term: term, transfer: flag },
         MessageKind::VoteReply { granted: flag },
         MessageKind::Append { prev: index, prev_term: term, entries, commit: index },
@@ -27,7 +27,7 @@ fn kinds(n: u64) -> Vec<MessageKind> {
         MessageKind::Heartbeat { round: n, commit: index },
         MessageKind::HeartbeatReply { round: n },
         MessageKind::Chunk { index, last_term: term, membership, offset: n, total: n, data },
-        MessageKind::ChunkReply { index, arrived: n },
+        MessageKind::ChunkReply { index, received: n },
         MessageKind::TimeoutNow,
         MessageKind::Stale,
     ]
@@ -45,7 +45,7 @@ fn digests_tell_messages_apart() {
     for (term, n) in [(1, 1), (1, 2), (2, 1)] {
         all.extend(kinds(n).into_iter().map(|kind| digest(term, kind)));
     }
-    // The two that say nothing but their kind are the same in the second round.
+    // The two kinds without fields have the same digests for both values of `n`.
     let count = all.len();
     all.sort_unstable();
     all.dedup();

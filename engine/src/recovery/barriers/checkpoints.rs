@@ -1,13 +1,16 @@
-//! The checkpoint coordinator's books: what is asked for, under way and given up.
+//! Bookkeeping of the checkpoint coordinator: requested, pending and aborted checkpoints.
 //!
-//! Rules after Flink (SEMANTICS 1.6). Requests (`CheckpointRequestDecider`): an id is asked for at
-//! a time; savepoints come first, then what is wanted at once, then the periodic ones; the pause
-//! counts from the last completion. Checkpoints under way (`PendingCheckpoint`): an acknowledgement
-//! counts for exactly one (checkpoint, task, attempt); a completion subsumes the older ones.
-//! Failures (`CheckpointFailureManager`): see [`failures`].
+//! The rules follow Flink.
 //!
-//! Unlike in Flink nothing begins while a savepoint is under way, and its completion subsumes
-//! older checkpoints too: so checkpoints complete with rising ids, always.
+//! * Requests (`CheckpointRequestDecider`): one id is reserved at a time. Savepoints come first,
+//!   then immediate checkpoints, then periodic ones. The minimum pause starts at the last
+//!   completion.
+//! * Pending checkpoints (`PendingCheckpoint`): an acknowledgement counts for exactly one
+//!   (checkpoint, task, attempt). A completed checkpoint subsumes older ones.
+//! * Failures (`CheckpointFailureManager`): see [`failures`].
+//!
+//! Unlike in Flink, no checkpoint starts while a savepoint is pending, and a completed savepoint
+//! also subsumes older checkpoints. Checkpoints therefore always complete in order of their ids.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -18,134 +21,131 @@ use stormglass_sim::time::{Instant, Span};
 
 use crate::cluster::CheckpointSettings;
 use crate::model::assignment::Assignment;
-use crate::model::checkpoint::{Barrier, CheckpointKind, Completed, Pace};
-use crate::model::command::Asker;
-use crate::model::files::{FileId, FileRef, Part};
+use crate::model::checkpoint::{Barrier, CheckpointKind, CompletedCheckpoint, BarrierAlignment};
+use crate::model::command::ClientRequestId;
+use crate::model::files::{FileId, FileRef, SnapshotHandle};
 use crate::model::ids::{Attempt, CheckpointId, Generation};
 use crate::observation::AbortReason;
 
 pub mod failures;
 
-use failures::Failures;
+use failures::CheckpointFailureManager;
 
-/// The most requests that wait (Flink's `MAX_QUEUED_REQUESTS`).
-const MOST_REQUESTS: usize = 1_000;
+/// Maximum number of queued requests, as in Flink.
+const MAX_QUEUED_REQUESTS: usize = 1_000;
 
-/// The books.
+/// Tracks the requested and pending checkpoints of a job.
 #[derive(Clone, Debug, Default)]
-pub struct Checkpoints {
-    /// Under way, with rising ids.
-    pending: Vec<Pending>,
-    /// Waiting, in order of precedence.
+pub struct CheckpointRegistry {
+    /// Pending checkpoints, ordered by id.
+    pending: Vec<PendingCheckpoint>,
+    /// Queued requests, in order of precedence.
     queue: Vec<CheckpointRequest>,
-    /// An id is being asked for.
+    /// Request for which a checkpoint id is being reserved.
     reserving: Option<CheckpointRequest>,
     last_trigger: Instant,
     last_completion: Option<Instant>,
-    failures: Failures,
-    /// A planted bug's: by the file of a task that it follows, the first one that was acknowledged.
-    reused: Option<SortedMap<FileId, FileRef>>,
+    failures: CheckpointFailureManager,
+    /// Planted bug only: the first acknowledged increment for each predecessor file.
+    reused_files: Option<SortedMap<FileId, FileRef>>,
 }
 
-/// A wish for a checkpoint. In order of precedence.
+/// A request to trigger a checkpoint. The variants are in order of precedence.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum CheckpointRequest {
-    /// An operator wants one. It begins however many are under way.
-    Savepoint(CheckpointKind, Asker),
-    /// The generation is about to be replaced: without pause, as soon as there is room.
-    Hurried,
-    /// The interval is over.
+    /// An operator requested a savepoint. Ignores the limit on concurrent checkpoints.
+    Savepoint(CheckpointKind, ClientRequestId),
+    /// The generation is about to be replaced. Ignores the minimum pause, but not the limit on
+    /// concurrent checkpoints.
+    Immediate,
+    /// The checkpoint interval has elapsed.
     Periodic,
 }
 
-/// A checkpoint under way.
 #[derive(Clone, Debug)]
-struct Pending {
+struct PendingCheckpoint {
     barrier: Barrier,
     generation: Generation,
     attempt: Attempt,
-    asker: Option<Asker>,
-    /// The checkpoint that tasks may build on.
-    base: Option<Arc<Completed>>,
-    /// Each task's part; none until it is acknowledged. The first entry is task 1's.
-    parts: Vec<Option<Arc<Part>>>,
-    /// Completion has been proposed.
+    requester: Option<ClientRequestId>,
+    /// Checkpoint on which incremental snapshots may build.
+    base: Option<Arc<CompletedCheckpoint>>,
+    /// Snapshot of each task, starting with task 1; `None` until acknowledged.
+    parts: Vec<Option<Arc<SnapshotHandle>>>,
+    /// Whether completion has been proposed.
     completing: bool,
 }
 
-/// A task's word that its part is durable.
+/// A task's report that its snapshot for a checkpoint is durable.
 #[derive(Clone, Debug)]
-pub struct PartAcked {
-    /// The checkpoint.
+pub struct CheckpointAck {
     pub checkpoint: CheckpointId,
-    /// The generation of the task.
     pub generation: Generation,
-    /// Its execution attempt.
     pub attempt: Attempt,
-    /// The part.
-    pub part: Arc<Part>,
+    /// The task's snapshot.
+    pub part: Arc<SnapshotHandle>,
 }
 
-/// What an acknowledgement did (Flink's `TaskAcknowledgeResult`).
+/// Result of an acknowledgement (Flink's `TaskAcknowledgeResult`).
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Acknowledged {
-    /// The checkpoint is not under way, or not any more.
+pub enum AcknowledgeResult {
+    /// The checkpoint is not pending.
     Discarded,
-    /// It is of another generation or attempt than the one that takes the checkpoint.
+    /// The task is unknown, or its generation or attempt is not the checkpoint's.
     Unknown,
-    /// It came twice.
+    /// The task has already acknowledged the checkpoint.
     Duplicate,
-    /// The part names a file that may be gone: decline the checkpoint.
-    Baseless,
-    /// It counts; others are missing.
-    Counted,
-    /// It was the last one: propose completion, in the name of whoever asked.
-    Last(Completed, Option<Asker>),
+    /// The snapshot refers to a shared file that may be deleted, so the checkpoint must be
+    /// declined.
+    MissingBase,
+    /// Accepted; other tasks have yet to acknowledge.
+    Accepted,
+    /// Accepted as the last acknowledgement: propose completion on behalf of the requester, if any.
+    Last(CompletedCheckpoint, Option<ClientRequestId>),
 }
 
-impl Acknowledged {
-    /// Whether it counts.
+impl AcknowledgeResult {
     #[must_use]
-    pub const fn counts(&self) -> bool {
-        matches!(self, Acknowledged::Counted | Acknowledged::Last(..))
+    pub const fn is_accepted(&self) -> bool {
+        matches!(self, AcknowledgeResult::Accepted | AcknowledgeResult::Last(..))
     }
 }
 
-/// A checkpoint that is under way no more, though it is not complete.
+/// A checkpoint that ended without completing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct GivenUp {
-    /// The checkpoint.
+pub struct AbortedCheckpoint {
     pub checkpoint: CheckpointId,
-    /// The generation that took it.
+    /// Generation that triggered the checkpoint.
     pub generation: Generation,
-    /// Who waits for it.
-    pub asker: Option<Asker>,
-    /// Why.
+    /// Client that waits for this savepoint, if any.
+    pub requester: Option<ClientRequestId>,
     pub reason: AbortReason,
-    /// It was one failure too many, or sources stand still for it: the job has to fail over.
+    /// Whether the job must fail over: too many checkpoints have failed, or the sources have
+    /// stopped for this savepoint.
     pub fails_job: bool,
 }
 
-impl Checkpoints {
-    /// A new generation runs since `now`, or the present one goes on under a new coordinator.
-    /// Returns what is given up for it. Operators ask again.
-    pub fn restart(&mut self, now: Instant) -> Vec<GivenUp> {
+impl CheckpointRegistry {
+    /// Resets the registry for a new generation, or for a new coordinator of the current one.
+    /// Returns the checkpoints that this aborts. Queued requests are dropped; operators retry them.
+    pub fn restart(&mut self, now: Instant) -> Vec<AbortedCheckpoint> {
         let pending = core::mem::take(&mut self.pending);
         let failures = core::mem::take(&mut self.failures);
-        let reused = self.reused.take();
-        *self = Checkpoints { last_trigger: now, failures, reused, ..Checkpoints::default() };
-        pending.iter().map(|pending| pending.given_up(AbortReason::Superseded, false)).collect()
+        let reused_files = self.reused_files.take();
+        *self = CheckpointRegistry { last_trigger: now, failures, reused_files, ..CheckpointRegistry::default() };
+        pending.iter().map(|pending| pending.to_aborted(AbortReason::Superseded, false)).collect()
     }
 
-    /// A planted bug: what is pending goes on in a new generation.
+    /// Planted bug: moves the pending checkpoints into a new generation.
     pub fn carry_over(&mut self, assignment: &Assignment) {
         for pending in &mut self.pending {
             (pending.generation, pending.attempt) = (assignment.generation, assignment.attempt);
         }
     }
 
-    /// When the next checkpoint may be triggered; none while others are in its way.
-    pub fn due(&self, settings: &CheckpointSettings) -> Option<Instant> {
+    /// Returns the earliest time for the next checkpoint, or `None` while other checkpoints block
+    /// it.
+    pub fn next_trigger_time(&self, settings: &CheckpointSettings) -> Option<Instant> {
         let full = self.pending.len() >= usize::from(settings.max_concurrent);
         let exclusive = self.pending.iter().any(|pending| pending.barrier.kind.is_savepoint());
         if self.reserving.is_some() || exclusive {
@@ -168,77 +168,78 @@ impl Checkpoints {
         !self.pending.is_empty()
     }
 
-    /// The next checkpoint is wanted at once.
-    pub fn hurry(&mut self) {
-        let asked = self.queue.contains(&CheckpointRequest::Hurried)
-            || self.reserving == Some(CheckpointRequest::Hurried);
-        if !asked {
-            self.enqueue(CheckpointRequest::Hurried);
+    /// Requests a checkpoint as soon as possible.
+    pub fn request_immediate(&mut self) {
+        let is_requested = self.queue.contains(&CheckpointRequest::Immediate)
+            || self.reserving == Some(CheckpointRequest::Immediate);
+        if !is_requested {
+            self.enqueue(CheckpointRequest::Immediate);
         }
     }
 
-    /// An operator wants a savepoint; a retry changes nothing. False if too many wait.
+    /// Queues an operator's savepoint request; a retry has no effect. Returns false if the queue is
+    /// full.
     #[must_use]
-    pub fn ask(&mut self, kind: CheckpointKind, asker: Asker) -> bool {
+    pub fn request_savepoint(&mut self, kind: CheckpointKind, requester: ClientRequestId) -> bool {
         assert!(kind.is_savepoint(), "nobody asks for a plain checkpoint");
-        let of_asker = |request: &CheckpointRequest| match request {
-            CheckpointRequest::Savepoint(_, by) => *by == asker,
-            CheckpointRequest::Hurried | CheckpointRequest::Periodic => false,
+        let is_from_requester = |request: &CheckpointRequest| match request {
+            CheckpointRequest::Savepoint(_, by) => *by == requester,
+            CheckpointRequest::Immediate | CheckpointRequest::Periodic => false,
         };
-        let known = self.queue.iter().chain(&self.reserving).any(of_asker)
-            || self.pending.iter().any(|pending| pending.asker == Some(asker));
-        if !known && self.queue.len() >= MOST_REQUESTS {
+        let is_retry = self.queue.iter().chain(&self.reserving).any(is_from_requester)
+            || self.pending.iter().any(|pending| pending.requester == Some(requester));
+        if !is_retry && self.queue.len() >= MAX_QUEUED_REQUESTS {
             return false;
         }
-        if !known {
-            self.enqueue(CheckpointRequest::Savepoint(kind, asker));
+        if !is_retry {
+            self.enqueue(CheckpointRequest::Savepoint(kind, requester));
         }
         true
     }
 
-    /// Those of the same precedence keep their order.
+    /// Inserts a request after all others of the same or a higher precedence.
     fn enqueue(&mut self, request: CheckpointRequest) {
         let rank = |request: &CheckpointRequest| match request {
             CheckpointRequest::Savepoint(..) => 0,
-            CheckpointRequest::Hurried => 1,
+            CheckpointRequest::Immediate => 1,
             CheckpointRequest::Periodic => 2,
         };
         let at = self.queue.partition_point(|other| rank(other) <= rank(&request));
         self.queue.insert(at, request);
     }
 
-    /// Takes up the next request if it may begin now: an id has to be asked for.
+    /// Returns the next request if it is due. The caller must then reserve a checkpoint id.
     #[must_use]
     pub fn reserve(
         &mut self,
         settings: &CheckpointSettings,
         now: Instant,
     ) -> Option<CheckpointRequest> {
-        self.due(settings).filter(|due| *due <= now)?;
+        self.next_trigger_time(settings).filter(|due| *due <= now)?;
         let queued = !self.queue.is_empty();
         let request = if queued { self.queue.remove(0) } else { CheckpointRequest::Periodic };
         self.reserving = Some(request);
         self.reserving
     }
 
-    /// The id was refused: the generation is over.
-    pub fn reservation_refused(&mut self) {
+    /// Drops the request whose id was refused because the generation has ended.
+    pub fn on_reservation_refused(&mut self) {
         self.reserving = None;
     }
 
-    /// The id is there: the checkpoint begins. `base` is the latest complete one that is no
-    /// savepoint.
+    /// Starts a checkpoint with the reserved id and returns its barrier. `base` is the latest
+    /// completed checkpoint that is not a savepoint.
     pub fn begin(
         &mut self,
         checkpoint: CheckpointId,
         assignment: &Assignment,
-        base: Option<Arc<Completed>>,
+        base: Option<Arc<CompletedCheckpoint>>,
         now: Instant,
     ) -> Barrier {
         let request = self.reserving.take().expect("an id is asked for before it is there");
-        let (kind, asker) = match request {
+        let (kind, requester) = match request {
             CheckpointRequest::Savepoint(kind, asker) => (kind, Some(asker)),
-            CheckpointRequest::Hurried | CheckpointRequest::Periodic => {
+            CheckpointRequest::Immediate | CheckpointRequest::Periodic => {
                 (CheckpointKind::Checkpoint, None)
             }
         };
@@ -246,14 +247,14 @@ impl Checkpoints {
             self.last_trigger = now;
         }
         let base_id = base.as_ref().map(|base| base.checkpoint);
-        let barrier = Barrier { checkpoint, kind, base: base_id, pace: Pace::Waits };
+        let barrier = Barrier { checkpoint, kind, base: base_id, alignment: BarrierAlignment::Aligned };
         let newest = self.pending.last().map(|pending| pending.barrier.checkpoint);
         assert!(newest < Some(checkpoint), "ids rise");
-        self.pending.push(Pending {
+        self.pending.push(PendingCheckpoint {
             barrier,
             generation: assignment.generation,
             attempt: assignment.attempt,
-            asker,
+            requester,
             base,
             parts: alloc::vec![None; assignment.tasks.len()],
             completing: false,
@@ -261,52 +262,53 @@ impl Checkpoints {
         barrier
     }
 
-    /// What a checkpoint is for; none if it is not under way.
-    pub fn pending(&self, checkpoint: CheckpointId) -> Option<CheckpointKind> {
+    /// Returns the kind of a checkpoint, or `None` if it is not pending.
+    pub fn pending_kind(&self, checkpoint: CheckpointId) -> Option<CheckpointKind> {
         self.position(checkpoint).map(|at| self.pending[at].barrier.kind)
     }
 
-    /// A task says that its part is durable; these checkpoints are retained. A planted bug takes it
-    /// of any attempt.
+    /// Records a task's acknowledgement. `retained` lists the retained checkpoints. `any_attempt`
+    /// is a planted bug that accepts acknowledgements from any attempt.
     pub fn acknowledge(
         &mut self,
-        ack: PartAcked,
-        retained: &[Arc<Completed>],
+        ack: CheckpointAck,
+        retained: &[Arc<CompletedCheckpoint>],
         any_attempt: bool,
-    ) -> Acknowledged {
-        let PartAcked { checkpoint, generation, attempt, part } = ack;
-        let Some(at) = self.position(checkpoint) else { return Acknowledged::Discarded };
+    ) -> AcknowledgeResult {
+        let CheckpointAck { checkpoint, generation, attempt, part } = ack;
+        let Some(at) = self.position(checkpoint) else { return AcknowledgeResult::Discarded };
         let task = usize::from(part.task.0).wrapping_sub(1);
         let pending = &self.pending[at];
-        let whose = (pending.generation, pending.attempt) == (generation, attempt) || any_attempt;
-        let Some(slot) = pending.parts.get(task).filter(|_| whose) else {
-            return Acknowledged::Unknown;
+        let is_current = (pending.generation, pending.attempt) == (generation, attempt) || any_attempt;
+        let Some(slot) = pending.parts.get(task).filter(|_| is_current) else {
+            return AcknowledgeResult::Unknown;
         };
         if slot.is_some() {
-            return Acknowledged::Duplicate;
+            return AcknowledgeResult::Duplicate;
         }
-        let part = self.under_its_names(part);
-        if !self.are_kept(checkpoint, &part, retained) {
-            return Acknowledged::Baseless;
+        let part = self.resolve_reused_names(part);
+        if !self.has_live_base(checkpoint, &part, retained) {
+            return AcknowledgeResult::MissingBase;
         }
         let pending = &mut self.pending[at];
         pending.parts[task] = Some(part);
         if pending.parts.iter().any(Option::is_none) {
-            return Acknowledged::Counted;
+            return AcknowledgeResult::Accepted;
         }
         pending.completing = true;
-        Acknowledged::Last(pending.completed(), pending.asker)
+        AcknowledgeResult::Last(pending.to_completed(), pending.requester)
     }
 
-    /// The newest checkpoint whose completion has been proposed and not applied.
+    /// Returns the newest checkpoint whose completion is proposed but not yet applied.
     pub fn completing(&self) -> Option<CheckpointId> {
         let completing = self.pending.iter().rev().find(|pending| pending.completing);
         completing.map(|pending| pending.barrier.checkpoint)
     }
 
-    /// Whether the files that a part shares with other checkpoints are still needed by those.
-    fn are_kept(&self, checkpoint: CheckpointId, part: &Part, retained: &[Arc<Completed>]) -> bool {
-        // As a rule they are those of the task's part of the last one.
+    /// Whether all files that a snapshot shares with other checkpoints are still protected from
+    /// deletion.
+    fn has_live_base(&self, checkpoint: CheckpointId, part: &SnapshotHandle, retained: &[Arc<CompletedCheckpoint>]) -> bool {
+        // Fast path: the shared files usually belong to the task's snapshot in the last checkpoint.
         let last = retained.last().and_then(|last| last.parts.get(usize::from(part.task.0) - 1));
         let last = last.map_or(&[][..], |last| &last.files);
         let unknown = |file: &&FileRef| {
@@ -316,24 +318,24 @@ impl Checkpoints {
         if unknown.peek().is_none() {
             return true;
         }
-        let needed = self.needed(retained);
+        let needed = self.referenced_files(retained);
         unknown.all(|file| needed.contains(&file.id))
     }
 
-    /// The files that must not be deleted: of what is retained, of what has been acknowledged, and
-    /// of what tasks that are at work may build on.
-    pub fn needed(&self, retained: &[Arc<Completed>]) -> BTreeSet<FileId> {
-        let mut needed = self.acknowledged_files();
+    /// Returns the files that must not be deleted: those of retained checkpoints, of acknowledged
+    /// snapshots, and of the bases of pending checkpoints.
+    pub fn referenced_files(&self, retained: &[Arc<CompletedCheckpoint>]) -> BTreeSet<FileId> {
+        let mut files = self.acknowledged_files();
         let bases = self.pending.iter().filter_map(|pending| pending.base.as_ref());
-        retained.iter().chain(bases).for_each(|completed| needed.extend(completed.files()));
-        if let Some(reused) = &self.reused {
-            needed.extend(reused.values().map(|file| file.id));
+        retained.iter().chain(bases).for_each(|completed| files.extend(completed.files()));
+        if let Some(reused) = &self.reused_files {
+            files.extend(reused.values().map(|file| file.id));
         }
-        needed
+        files
     }
 
-    /// The files that are needed only because tasks that are at work may build on them.
-    pub fn only_bases(&self, retained: &[Arc<Completed>]) -> BTreeSet<FileId> {
+    /// Returns the files that are referenced only by the bases of pending checkpoints.
+    pub fn base_only_files(&self, retained: &[Arc<CompletedCheckpoint>]) -> BTreeSet<FileId> {
         let bases = self.pending.iter().filter_map(|pending| pending.base.as_ref());
         let mut only: BTreeSet<FileId> = bases.flat_map(|base| base.files()).collect();
         if !only.is_empty() {
@@ -344,7 +346,7 @@ impl Checkpoints {
         only
     }
 
-    /// All files that acknowledged parts of what is under way name.
+    /// Returns the files of all acknowledged snapshots of pending checkpoints.
     pub fn acknowledged_files(&self) -> BTreeSet<FileId> {
         let mut files = BTreeSet::new();
         for part in self.pending.iter().flat_map(|pending| pending.parts.iter().flatten()) {
@@ -353,15 +355,15 @@ impl Checkpoints {
         files
     }
 
-    /// A planted bug: from now on the name of an increment says only which file it follows, not
-    /// which attempt has written it; of several with one name the first is kept.
+    /// Planted bug: from now on, an increment is identified only by its predecessor file, not by
+    /// the attempt that wrote it. Of several increments with one name, the first is kept.
     pub fn reuse_names(&mut self) {
-        self.reused.get_or_insert_default();
+        self.reused_files.get_or_insert_default();
     }
 
-    /// A part, with what is kept under the names of its files.
-    fn under_its_names(&mut self, mut part: Arc<Part>) -> Arc<Part> {
-        let Some(reused) = self.reused.as_mut().filter(|_| part.files.len() > 1) else {
+    /// Planted bug: replaces a snapshot's increments with the files first stored under their names.
+    fn resolve_reused_names(&mut self, mut part: Arc<SnapshotHandle>) -> Arc<SnapshotHandle> {
+        let Some(reused) = self.reused_files.as_mut().filter(|_| part.files.len() > 1) else {
             return part;
         };
         let files = &mut Arc::make_mut(&mut part).files;
@@ -377,25 +379,25 @@ impl Checkpoints {
         part
     }
 
-    /// Completion was applied. Returns the older ones, which it subsumes.
-    pub fn complete(&mut self, checkpoint: CheckpointId, now: Instant) -> Vec<GivenUp> {
+    /// Records that a completion was applied. Returns the older checkpoints that it subsumes.
+    pub fn complete(&mut self, checkpoint: CheckpointId, now: Instant) -> Vec<AbortedCheckpoint> {
         let Some(at) = self.position(checkpoint) else { return Vec::new() };
         self.last_completion = Some(now);
-        self.failures.succeeded(checkpoint);
-        let older: Vec<Pending> = self.pending.drain(..=at).collect();
-        let subsumed = |pending: &Pending| pending.given_up(AbortReason::Subsumed, false);
+        self.failures.on_success(checkpoint);
+        let older: Vec<PendingCheckpoint> = self.pending.drain(..=at).collect();
+        let subsumed = |pending: &PendingCheckpoint| pending.to_aborted(AbortReason::Subsumed, false);
         older[..at].iter().map(subsumed).collect()
     }
 
-    /// Gives a checkpoint up, unless its completion has been proposed. A planted bug lets any
-    /// reason count against the job.
+    /// Aborts a pending checkpoint. Once completion is proposed, only `AbortReason::Finalize`
+    /// aborts it. `any_reason` is a planted bug that counts every reason as a failure.
     pub fn abort(
         &mut self,
         checkpoint: CheckpointId,
         reason: AbortReason,
         tolerated: Option<u32>,
         any_reason: bool,
-    ) -> Option<GivenUp> {
+    ) -> Option<AbortedCheckpoint> {
         let at = self.position(checkpoint)?;
         let refused = reason == AbortReason::Finalize;
         if self.pending[at].completing && !refused {
@@ -403,9 +405,9 @@ impl Checkpoints {
         }
         let pending = self.pending.remove(at);
         let kind = pending.barrier.kind;
-        let counts = any_reason || failures::counts(reason, kind);
-        let too_many = counts && self.failures.failed(checkpoint, tolerated);
-        Some(pending.given_up(reason, too_many || kind.stops()))
+        let counts = any_reason || failures::counts_as_failure(reason, kind);
+        let too_many = counts && self.failures.on_failure(checkpoint, tolerated);
+        Some(pending.to_aborted(reason, too_many || kind.stops_job()))
     }
 
     fn position(&self, checkpoint: CheckpointId) -> Option<usize> {
@@ -413,20 +415,20 @@ impl Checkpoints {
     }
 }
 
-impl Pending {
-    fn given_up(&self, reason: AbortReason, fails_job: bool) -> GivenUp {
+impl PendingCheckpoint {
+    fn to_aborted(&self, reason: AbortReason, fails_job: bool) -> AbortedCheckpoint {
         let (checkpoint, generation) = (self.barrier.checkpoint, self.generation);
-        GivenUp { checkpoint, generation, asker: self.asker, reason, fails_job }
+        AbortedCheckpoint { checkpoint, generation, requester: self.requester, reason, fails_job }
     }
 
-    fn completed(&self) -> Completed {
-        Completed {
+    fn to_completed(&self) -> CompletedCheckpoint {
+        CompletedCheckpoint {
             checkpoint: self.barrier.checkpoint,
             kind: self.barrier.kind,
             generation: self.generation,
             attempt: self.attempt,
             parts: self.parts.iter().flatten().cloned().collect(),
-            ran: Span::ZERO,
+            running_time: Span::ZERO,
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Checkpoint rounds: trigger, acknowledgements, completion, notification.
+//! Checkpoint coordinator: triggers checkpoints, collects acknowledgements, completes and notifies.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -6,183 +6,185 @@ use alloc::vec::Vec;
 use stormglass_sim::sorted::SortedSet;
 use stormglass_sim::time::{Instant, Span};
 
-use super::checkpoints::{Acknowledged, Checkpoints, GivenUp, PartAcked, failures};
+use super::checkpoints::{AcknowledgeResult, CheckpointRegistry, AbortedCheckpoint, CheckpointAck, failures};
 use crate::api::topology::ComponentKind;
 use crate::coordinator::env::{Env, TimerKind};
-use crate::coordinator::metadata::{Applied, Metadata};
+use crate::coordinator::metadata::{ApplyResult, Metadata};
 use crate::message::{Message, not_to};
 use crate::model::assignment::Assignment;
-use crate::model::checkpoint::{CheckpointKind, Completed};
-use crate::model::command::{Asker, Command, Request};
+use crate::model::checkpoint::{CheckpointKind, CompletedCheckpoint};
+use crate::model::command::{ClientRequestId, Command, Request};
 use crate::model::files::FileId;
 use crate::model::ids::{Attempt, CheckpointId, Generation, TaskId};
 use crate::model::permit::CommitPermit;
 use crate::names::Probe;
 use crate::observation::{AbortReason, Observation, Resource};
 use crate::planted::{PlantedBug, RareEvent};
-use crate::recovery::interface::{Coordination, Then};
+use crate::recovery::interface::{CoordinatorRecovery, CoordinatorAction};
 
-const DUE: u64 = TimerKind::CheckpointDue.token();
-const TIMEOUT: u64 = TimerKind::CheckpointTimeout.token();
+const TRIGGER_TIMER: u64 = TimerKind::CheckpointDue.token();
+const TIMEOUT_TIMER: u64 = TimerKind::CheckpointTimeout.token();
 
-/// The checkpoints of the current generation.
+/// Coordinator half of barrier checkpoints, for the current generation.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Rounds {
-    checkpoints: Checkpoints,
-    /// Sink tasks that have nothing left to commit of the savepoint that the job ends with.
-    finished: SortedSet<TaskId>,
+pub(crate) struct CheckpointCoordinator {
+    checkpoints: CheckpointRegistry,
+    /// Sink tasks that have committed everything up to the job's final savepoint.
+    finished_sinks: SortedSet<TaskId>,
 }
 
-impl Coordination for Rounds {
-    fn copy(&self) -> Box<dyn Coordination> {
+impl CoordinatorRecovery for CheckpointCoordinator {
+    fn clone_box(&self) -> Box<dyn CoordinatorRecovery> {
         Box::new(self.clone())
     }
 
-    fn replaced(&mut self, assignment: &Assignment, env: &mut Env) {
+    fn on_generation_replaced(&mut self, assignment: &Assignment, env: &mut Env) {
         if env.cx.bug(PlantedBug::AcknowledgedByAnyAttempt) {
             self.checkpoints.carry_over(assignment);
         } else {
             self.discard_late(env);
-            let given_up = self.checkpoints.restart(env.cx.now());
-            given_up.iter().for_each(|given_up| observe(given_up, env));
+            let aborted = self.checkpoints.restart(env.cx.now());
+            aborted.iter().for_each(|given_up| observe_aborted(given_up, env));
         }
-        self.finished = SortedSet::new();
+        self.finished_sinks = SortedSet::new();
     }
 
-    fn started(&mut self, env: &mut Env) {
-        // An interval is computing time and the cost of one checkpoint, and the first has none
-        // before it.
+    fn on_generation_started(&mut self, env: &mut Env) {
+        // An interval covers processing plus the cost of the previous checkpoint. The first
+        // interval has no previous checkpoint, so it is shorter by that cost.
         let cost = env.metadata().experience().cost;
         let now = env.cx.now().nanos();
         self.checkpoints.restart(Instant(now.saturating_sub(cost.as_nanos())));
-        self.look(env);
+        self.on_monitor_tick(env);
         self.schedule(env);
     }
 
-    fn hurry(&mut self, env: &mut Env) {
-        self.checkpoints.hurry();
+    fn request_checkpoint(&mut self, env: &mut Env) {
+        self.checkpoints.request_immediate();
         self.schedule(env);
     }
 
-    fn resume(&mut self, then: Then, env: &mut Env) {
-        if then == Then::Covered {
-            self.look(env);
+    fn resume(&mut self, action: CoordinatorAction, env: &mut Env) {
+        if action == CoordinatorAction::CheckpointCompleted {
+            self.on_monitor_tick(env);
         }
-        // Where the generation could not be replaced it continues.
-        if then == Then::FailOver || env.is_running() {
+        // A generation that could not be replaced continues.
+        if action == CoordinatorAction::FailOver || env.is_running() {
             self.schedule(env);
         }
     }
 
-    /// If the job is to end and runs: notifies the sinks again, until all have committed.
-    fn look(&mut self, env: &mut Env) {
-        let Some(ending) = env.metadata().ending().cloned() else { return };
-        if env.is_running() && !env.job.failed {
-            notify(&ending, env);
+    /// While the job is stopping, notifies the sinks again until all have committed.
+    fn on_monitor_tick(&mut self, env: &mut Env) {
+        let Some(ending) = env.metadata().final_savepoint().cloned() else { return };
+        if env.is_running() && !env.job.checkpoints_failed {
+            notify_complete(&ending, env);
             self.stop_if_finished(&ending, env);
         }
     }
 
-    fn message(&mut self, message: Message, env: &mut Env) -> Then {
+    fn on_message(&mut self, message: Message, env: &mut Env) -> CoordinatorAction {
         match message {
             Message::Acknowledge { checkpoint, generation, attempt, part } => {
-                self.acknowledge(PartAcked { checkpoint, generation, attempt, part }, env)
+                self.on_acknowledge(CheckpointAck { checkpoint, generation, attempt, part }, env)
             }
             Message::Decline { checkpoint, generation, attempt, reason, .. } => {
-                self.declined(checkpoint, (generation, attempt), reason, env)
+                self.on_decline(checkpoint, (generation, attempt), reason, env)
             }
-            Message::Finished { checkpoint, generation, task } => {
-                self.finish(checkpoint, generation, task, env);
-                Then::Nothing
+            Message::SinkFinished { checkpoint, generation, task } => {
+                self.on_sink_finished(checkpoint, generation, task, env);
+                CoordinatorAction::Nothing
             }
-            not_to!(barriers_coordinator) => Then::Nothing,
+            not_to!(barriers_coordinator) => CoordinatorAction::Nothing,
         }
     }
 
-    fn timer(&mut self, token: u64, env: &mut Env) -> Then {
+    fn on_timer(&mut self, token: u64, env: &mut Env) -> CoordinatorAction {
         match token & !u64::from(u32::MAX) {
-            DUE => {
+            TRIGGER_TIMER => {
                 self.trigger_if_due(env);
-                Then::Nothing
+                CoordinatorAction::Nothing
             }
-            TIMEOUT => {
-                let (any, then) = self.abort(CheckpointId(token as u32), AbortReason::Expired, env);
-                if any {
+            TIMEOUT_TIMER => {
+                let (was_aborted, action) = self.abort(CheckpointId(token as u32), AbortReason::Expired, env);
+                if was_aborted {
                     env.cx.probe(Probe::CheckpointExpired);
                 }
-                then
+                action
             }
-            _ => Then::Nothing,
+            _ => CoordinatorAction::Nothing,
         }
     }
 
-    fn applied(&mut self, request: &Request, applied: &Applied, env: &mut Env) -> Then {
+    fn on_applied(&mut self, request: &Request, applied: &ApplyResult, env: &mut Env) -> CoordinatorAction {
         match (applied, &request.command) {
-            (Applied::Reserved(checkpoint), _) => self.begin(*checkpoint, env),
-            (Applied::Completed(completed), _) => return self.complete(completed, env),
-            (Applied::Refused, Command::Reserve { .. }) => self.checkpoints.reservation_refused(),
-            (Applied::Refused, Command::Complete(completed)) => {
+            (ApplyResult::Reserved(checkpoint), _) => self.begin(*checkpoint, env),
+            (ApplyResult::Completed(completed), _) => return self.on_completed(completed, env),
+            (ApplyResult::Refused, Command::Reserve { .. }) => self.checkpoints.on_reservation_refused(),
+            (ApplyResult::Refused, Command::Complete(completed)) => {
                 env.cx.probe(Probe::CompletionOvertaken);
                 return self.abort(completed.checkpoint, AbortReason::Finalize, env).1;
             }
-            // Its operator has asked for something else since.
-            (Applied::Again(_), Command::Complete(completed)) => {
+            // The operator has sent a newer request since.
+            (ApplyResult::Duplicate(_), Command::Complete(completed)) => {
                 return self.abort(completed.checkpoint, AbortReason::Finalize, env).1;
             }
             _ => {}
         }
-        Then::Nothing
+        CoordinatorAction::Nothing
     }
 
-    /// If no savepoint can begin, the request is ignored: the operator asks again.
-    fn savepoint(&mut self, kind: CheckpointKind, asker: Asker, env: &mut Env) {
-        let ends = env.metadata().ending().is_some();
-        if ends || env.is_running() && !self.checkpoints.ask(kind, asker) {
+    /// Refuses the request if the job is stopping or the queue is full. Ignores it while the job is
+    /// not running; the operator retries.
+    fn on_savepoint_request(&mut self, kind: CheckpointKind, asker: ClientRequestId, env: &mut Env) {
+        let is_stopping = env.metadata().final_savepoint().is_some();
+        if is_stopping || env.is_running() && !self.checkpoints.request_savepoint(kind, asker) {
             return env.refuse(asker);
         }
         self.trigger_if_due(env);
     }
 
-    fn needed(&self, metadata: &Metadata) -> Vec<FileId> {
-        let mut keep = self.checkpoints.needed(metadata.retained());
+    fn referenced_files(&self, metadata: &Metadata) -> Vec<FileId> {
+        let mut keep = self.checkpoints.referenced_files(metadata.retained());
         keep.extend(metadata.savepoints().iter().flat_map(|savepoint| savepoint.files()));
         keep.into_iter().collect()
     }
 
-    /// The outcome of a proposed completion is unknown, so nothing is deleted for it. A planted bug
-    /// takes it for a failure.
-    fn resign(&mut self, env: &mut Env) {
+    /// Deletes nothing, because the outcome of a proposed completion is unknown. A planted bug
+    /// treats it as a failure.
+    fn on_leadership_lost(&mut self, env: &mut Env) {
         if let Some(checkpoint) = self.checkpoints.completing()
             && env.cx.bug(PlantedBug::UnknownOutcomeDeleted)
         {
             let retained = env.metadata().retained().iter();
             let known = retained.flat_map(|completed| completed.files()).collect();
-            env.keep_only(known, checkpoint);
+            env.discard_files_except(known, checkpoint);
         }
     }
 }
 
-impl Rounds {
+impl CheckpointCoordinator {
     /// Sets the timer for the next checkpoint, if it may begin.
     fn schedule(&mut self, env: &mut Env) {
-        let due = self.checkpoints.due(&env.checkpoint_settings());
+        let due = self.checkpoints.next_trigger_time(&env.checkpoint_settings());
         if let Some(due) = due.filter(|_| !self.awaits_batch(env)) {
-            env.timer(due.since(env.cx.now()), DUE);
+            env.set_timer(due.since(env.cx.now()), TRIGGER_TIMER);
         }
     }
 
-    /// Whether the only micro-batch that may be in progress is. Even a savepoint waits then: its
-    /// barrier would add records to that batch, which a restart from the batch would count again.
+    /// Whether micro-batches run one at a time and one is in progress. Even a savepoint then waits:
+    /// its barrier would add records to that batch, which a restart from the batch would count
+    /// again.
     fn awaits_batch(&self, env: &Env) -> bool {
         let cluster = env.cluster();
         let is_serial =
-            cluster.recovery.batches().is_some() && cluster.checkpoint.max_concurrent == 1;
+            cluster.recovery.micro_batches().is_some() && cluster.checkpoint.max_concurrent == 1;
         is_serial && self.checkpoints.has_pending()
     }
 
-    /// Asks for an id if a checkpoint is due now.
+    /// Reserves a checkpoint id if a checkpoint is due.
     fn trigger_if_due(&mut self, env: &mut Env) {
-        if !env.is_running() || env.metadata().ending().is_some() || self.awaits_batch(env) {
+        if !env.is_running() || env.metadata().final_savepoint().is_some() || self.awaits_batch(env) {
             return;
         }
         if self.checkpoints.reserve(&env.checkpoint_settings(), env.cx.now()).is_some() {
@@ -190,7 +192,7 @@ impl Rounds {
         }
     }
 
-    /// The id is durable: triggers the sources.
+    /// Triggers a checkpoint at the sources, once its id is durable.
     fn begin(&mut self, checkpoint: CheckpointId, env: &mut Env) {
         let metadata = env.metadata();
         let assignment = metadata.assignment().expect("ids are for generations").clone();
@@ -199,92 +201,92 @@ impl Rounds {
         let kind = barrier.kind;
         env.cx.observe(Observation::CheckpointTriggered { checkpoint, kind, generation });
         let trigger = Message::Trigger { barrier, generation, task: TaskId::BROKER };
-        env.tell_tasks(|kind| matches!(kind, ComponentKind::Spout(_)), &trigger);
+        env.send_to_tasks(|kind| matches!(kind, ComponentKind::Spout(_)), &trigger);
         clean_up_early(env);
         let tenths = if env.cx.rare(RareEvent::CheckpointHurried) { 1 } else { 10 };
         let timeout: Span = env.cluster().checkpoint.timeout.scale(tenths, 10);
-        env.timer(timeout, TIMEOUT | u64::from(checkpoint.0));
+        env.set_timer(timeout, TIMEOUT_TIMER | u64::from(checkpoint.0));
         self.schedule(env);
     }
 
-    /// A task's part is durable.
-    fn acknowledge(&mut self, ack: PartAcked, env: &mut Env) -> Then {
-        let PartAcked { checkpoint, generation, attempt, .. } = ack;
-        let (task, bytes, resource) = (ack.part.task, ack.part.state, Resource::Checkpoints);
+    /// Handles a task's report that its snapshot is durable.
+    fn on_acknowledge(&mut self, ack: CheckpointAck, env: &mut Env) -> CoordinatorAction {
+        let CheckpointAck { checkpoint, generation, attempt, .. } = ack;
+        let (task, bytes, resource) = (ack.part.task, ack.part.state_size, Resource::Checkpoints);
         let current = env.metadata().assignment().map(|a| (a.generation, a.attempt));
-        let stale = self.checkpoints.pending(checkpoint).is_some()
+        let stale = self.checkpoints.pending_kind(checkpoint).is_some()
             && current != Some((generation, attempt));
-        let any = stale && env.cx.bug(PlantedBug::AcknowledgedByAnyAttempt);
+        let any_attempt = stale && env.cx.bug(PlantedBug::AcknowledgedByAnyAttempt);
         if ack.part.files.len() > 1 && env.cx.bug(PlantedBug::FileNameReused) {
             self.checkpoints.reuse_names();
         }
-        let done = self.checkpoints.acknowledge(ack, env.metadata().retained(), any);
-        if done.counts() {
+        let result = self.checkpoints.acknowledge(ack, env.metadata().retained(), any_attempt);
+        if result.is_accepted() {
             env.cx.observe(Observation::CheckpointAcked { checkpoint, task, attempt, bytes });
             env.cx.observe(Observation::Accepted { resource, generation, task });
         }
-        match done {
-            Acknowledged::Counted => {}
-            Acknowledged::Last(completed, asker) => {
-                let completed = Completed { ran: env.account(env.cx.now()), ..completed };
+        match result {
+            AcknowledgeResult::Accepted => {}
+            AcknowledgeResult::Last(completed, asker) => {
+                let completed = CompletedCheckpoint { running_time: env.take_running_time(env.cx.now()), ..completed };
                 env.propose_for(asker, Command::Complete(completed));
             }
-            Acknowledged::Baseless => {
+            AcknowledgeResult::MissingBase => {
                 let reason = AbortReason::Declined;
-                return self.declined(checkpoint, (generation, attempt), reason, env);
+                return self.on_decline(checkpoint, (generation, attempt), reason, env);
             }
-            Acknowledged::Discarded | Acknowledged::Unknown | Acknowledged::Duplicate => {
+            AcknowledgeResult::Discarded | AcknowledgeResult::Unknown | AcknowledgeResult::Duplicate => {
                 env.cx.probe(Probe::LateAcknowledgement);
                 if generation < env.generation() {
                     env.cx.observe(Observation::Refused { resource, generation, task });
                 }
             }
         }
-        Then::Nothing
+        CoordinatorAction::Nothing
     }
 
-    /// Completion is applied: mints the permit, notifies the tasks, discards what is not needed.
-    fn complete(&mut self, completed: &Completed, env: &mut Env) -> Then {
+    /// Handles an applied completion: notifies the sinks and discards unreferenced files.
+    fn on_completed(&mut self, completed: &CompletedCheckpoint, env: &mut Env) -> CoordinatorAction {
         let subsumed = self.checkpoints.complete(completed.checkpoint, env.cx.now());
         env.adapt_interval();
-        if completed.kind.publishes() || env.cx.bug(PlantedBug::SavepointNotRestored) {
-            notify(completed, env);
+        if completed.kind.notifies_tasks() || env.cx.bug(PlantedBug::SavepointNotRestored) {
+            notify_complete(completed, env);
         }
-        for given_up in subsumed {
+        for aborted in subsumed {
             env.cx.probe(Probe::CheckpointSubsumed);
-            give_up(given_up, env);
+            notify_aborted(aborted, env);
         }
-        self.discard(completed.checkpoint, env);
+        self.discard_unreferenced(completed.checkpoint, env);
         if env.cx.rare(RareEvent::LeadershipPassedOn) {
-            // Who is alone, or has begun to do so, stays.
-            let _ = env.ledger.replica.transfer(env.cx);
+            // No transfer if this is the only voter or one is in progress.
+            let _ = env.log.replica.transfer(env.cx);
         }
-        Then::Covered
+        CoordinatorAction::CheckpointCompleted
     }
 
-    /// Tells the stores which files are still needed of all checkpoints up to a completed one. A
-    /// planted bug: after a savepoint those of savepoints alone, though tasks build on others.
-    fn discard(&self, up_to: CheckpointId, env: &mut Env) {
+    /// Sends the stores the files to keep of all checkpoints up to `up_to`. A planted bug keeps
+    /// only savepoint files after a savepoint, although tasks build on other files.
+    fn discard_unreferenced(&self, up_to: CheckpointId, env: &mut Env) {
         let newest = env.metadata().latest().map(|latest| latest.kind);
         let after_savepoint = newest.is_some_and(CheckpointKind::is_savepoint);
         let mut keep = if after_savepoint && env.cx.bug(PlantedBug::SavepointSubsumes) {
             env.metadata().savepoints().iter().flat_map(|savepoint| savepoint.files()).collect()
         } else {
-            self.needed(env.metadata())
+            self.referenced_files(env.metadata())
         };
-        // The bases matter to the planted bug alone.
-        let matter = env.cx.bugs_are_watched() || env.cx.bug_is_on(PlantedBug::PendingBaseDeleted);
-        if matter && env.cluster().state.incremental {
-            let bases = self.checkpoints.only_bases(env.metadata().retained());
+        // Only the planted bug needs the base files.
+        let needs_bases = env.cx.bugs_are_watched() || env.cx.bug_is_on(PlantedBug::PendingBaseDeleted);
+        if needs_bases && env.cluster().state.incremental {
+            let bases = self.checkpoints.base_only_files(env.metadata().retained());
             if !bases.is_empty() && env.cx.bug(PlantedBug::PendingBaseDeleted) {
                 keep.retain(|file| !bases.contains(file));
             }
         }
-        env.keep_only(keep, up_to);
+        env.discard_files_except(keep, up_to);
     }
 
-    /// A planted bug: what is given up with its generation gives its references back when the next
-    /// one counts them already, so that they are missing there.
+    /// Planted bug: checkpoints aborted with their generation release their file references late,
+    /// so that files which the next generation uses are deleted.
     fn discard_late(&self, env: &mut Env) {
         let referred = self.checkpoints.acknowledged_files();
         let latest = env.metadata().latest().map(|latest| latest.checkpoint);
@@ -292,123 +294,124 @@ impl Rounds {
             && !referred.is_empty()
             && env.cx.bug(PlantedBug::DiscardOutlivesRestart)
         {
-            let mut keep = self.needed(env.metadata());
+            let mut keep = self.referenced_files(env.metadata());
             keep.retain(|file| !referred.contains(file));
-            env.keep_only(keep, latest);
+            env.discard_files_except(keep, latest);
         }
     }
 
-    /// A task cannot take its part.
-    fn declined(
+    /// Handles a task's report that it cannot take its snapshot.
+    fn on_decline(
         &mut self,
         checkpoint: CheckpointId,
-        of: (Generation, Attempt),
+        sender: (Generation, Attempt),
         reason: AbortReason,
         env: &mut Env,
-    ) -> Then {
+    ) -> CoordinatorAction {
         let current = env.metadata().assignment().map(|a| (a.generation, a.attempt));
-        if current != Some(of) {
-            return Then::Nothing;
+        if current != Some(sender) {
+            return CoordinatorAction::Nothing;
         }
-        let (any, then) = self.abort(checkpoint, reason, env);
-        if any {
+        let (was_aborted, action) = self.abort(checkpoint, reason, env);
+        if was_aborted {
             env.cx.probe(Probe::CheckpointDeclined);
         }
-        then
+        action
     }
 
-    /// Gives a checkpoint up, if it is in progress. True if it was.
+    /// Aborts a pending checkpoint. Returns whether it was aborted, and the coordinator's next
+    /// action.
     fn abort(
         &mut self,
         checkpoint: CheckpointId,
         reason: AbortReason,
         env: &mut Env,
-    ) -> (bool, Then) {
+    ) -> (bool, CoordinatorAction) {
         let tolerated = env.cluster().checkpoint.tolerated_failures;
-        let Some(kind) = self.checkpoints.pending(checkpoint) else {
-            return (false, Then::Nothing);
+        let Some(kind) = self.checkpoints.pending_kind(checkpoint) else {
+            return (false, CoordinatorAction::Nothing);
         };
-        let any = !failures::counts(reason, kind) && env.cx.bug(PlantedBug::AnyReasonCounts);
-        let given_up = self.checkpoints.abort(checkpoint, reason, tolerated, any);
-        let Some(mut given_up) = given_up else { return (false, Then::Nothing) };
-        if kind.stops() && env.cx.bug(PlantedBug::StopFailureIgnored) {
+        let any_reason = !failures::counts_as_failure(reason, kind) && env.cx.bug(PlantedBug::AnyReasonCounts);
+        let aborted = self.checkpoints.abort(checkpoint, reason, tolerated, any_reason);
+        let Some(mut given_up) = aborted else { return (false, CoordinatorAction::Nothing) };
+        if kind.stops_job() && env.cx.bug(PlantedBug::StopFailureIgnored) {
             given_up.fails_job = false;
         }
-        let then = give_up(given_up, env);
-        if then == Then::Nothing {
+        let action = notify_aborted(given_up, env);
+        if action == CoordinatorAction::Nothing {
             self.schedule(env);
         }
-        (true, then)
+        (true, action)
     }
 
-    /// A sink task has nothing left to commit.
-    fn finish(
+    /// Handles a sink task's report that it has nothing left to commit.
+    fn on_sink_finished(
         &mut self,
         checkpoint: CheckpointId,
         generation: Generation,
         task: TaskId,
         env: &mut Env,
     ) {
-        let Some(ending) = env.metadata().ending().cloned() else { return };
-        let due = (ending.checkpoint, env.generation());
-        if (checkpoint, generation) == due && self.finished.insert(task) {
+        let Some(ending) = env.metadata().final_savepoint().cloned() else { return };
+        let expected = (ending.checkpoint, env.generation());
+        if (checkpoint, generation) == expected && self.finished_sinks.insert(task) {
             self.stop_if_finished(&ending, env);
         }
     }
 
-    fn stop_if_finished(&self, ending: &Completed, env: &mut Env) {
+    fn stop_if_finished(&self, ending: &CompletedCheckpoint, env: &mut Env) {
         let topology = &env.cluster().topology;
         let sinks =
             topology.components().iter().filter(|c| matches!(c.kind, ComponentKind::Sink(_)));
         let mut sinks = sinks.flat_map(|component| component.tasks());
-        if sinks.all(|task| self.finished.contains(&task)) {
+        if sinks.all(|task| self.finished_sinks.contains(&task)) {
             let (generation, checkpoint) = (env.generation(), ending.checkpoint);
             env.propose(Command::Stop { generation, checkpoint });
         }
     }
 }
 
-/// A planted bug: a batch that begins replaces the last checkpoint, which is still needed.
+/// Planted bug: a new micro-batch discards the last checkpoint, which is still needed.
 fn clean_up_early(env: &mut Env) {
-    let in_batches = env.cluster().recovery.batches().is_some();
+    let in_batches = env.cluster().recovery.micro_batches().is_some();
     let Some(latest) = env.metadata().latest().filter(|_| in_batches) else { return };
     let latest = latest.checkpoint;
     if env.cx.bug(PlantedBug::CleanedBeforeBatch) {
         let savepoints = env.metadata().savepoints().iter();
         let keep = savepoints.flat_map(|savepoint| savepoint.files()).collect();
-        env.keep_only(keep, latest);
+        env.discard_files_except(keep, latest);
     }
 }
 
 /// Notifies the sinks that a checkpoint is complete.
-fn notify(completed: &Completed, env: &mut Env) {
-    let Completed { checkpoint, generation, attempt, .. } = *completed;
+fn notify_complete(completed: &CompletedCheckpoint, env: &mut Env) {
+    let CompletedCheckpoint { checkpoint, generation, attempt, .. } = *completed;
     let permit = CommitPermit::mint(checkpoint, generation, attempt);
     for _ in 0..if env.cx.rare(RareEvent::NoticeTwice) { 2 } else { 1 } {
         let complete = Message::Complete { permit, task: TaskId::BROKER };
-        env.tell_tasks(|kind| matches!(kind, ComponentKind::Sink(_)), &complete);
+        env.send_to_tasks(|kind| matches!(kind, ComponentKind::Sink(_)), &complete);
     }
 }
 
-/// A checkpoint is given up: tasks and operator are told, and nothing is deleted.
-fn give_up(given_up: GivenUp, env: &mut Env) -> Then {
-    let GivenUp { checkpoint, generation, reason, .. } = given_up;
-    observe(&given_up, env);
+/// Reports an aborted checkpoint to the tasks and the requester. Deletes no files.
+fn notify_aborted(aborted: AbortedCheckpoint, env: &mut Env) -> CoordinatorAction {
+    let AbortedCheckpoint { checkpoint, generation, reason, .. } = aborted;
+    observe_aborted(&aborted, env);
     let latest = env.metadata().latest().map(|latest| latest.checkpoint);
     let task = TaskId::BROKER;
-    env.tell_workers(&Message::AbortCheckpoint { checkpoint, latest, generation, task });
-    if let Some(asker) = given_up.asker {
+    env.send_to_workers(&Message::AbortCheckpoint { checkpoint, latest, generation, task });
+    if let Some(asker) = aborted.requester {
         env.refuse(asker);
     }
-    if given_up.fails_job && env.is_running() {
+    if aborted.fails_job && env.is_running() {
         env.cx.probe(Probe::FailuresNotTolerated);
         env.cx.observe(Observation::JobFailed { generation, checkpoint, reason });
-        return Then::FailOver;
+        return CoordinatorAction::FailOver;
     }
-    Then::Nothing
+    CoordinatorAction::Nothing
 }
 
-fn observe(given_up: &GivenUp, env: &mut Env) {
-    let GivenUp { checkpoint, generation, reason, .. } = *given_up;
+fn observe_aborted(aborted: &AbortedCheckpoint, env: &mut Env) {
+    let AbortedCheckpoint { checkpoint, generation, reason, .. } = *aborted;
     env.cx.observe(Observation::CheckpointAborted { checkpoint, generation, reason });
 }

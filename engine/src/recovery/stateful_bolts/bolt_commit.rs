@@ -1,14 +1,13 @@
-//! Bolts and sinks where acking takes the place of barriers: trees are acked, checkpoint tuples are
-//! passed on, and a keyed bolt's state is prepared, committed and rolled back.
+//! Bolts and sinks with acking instead of barriers: they ack tuples and forward checkpoint tuples,
+//! and keyed bolts prepare, commit and roll back their state.
 //!
-//! Rules after Storm's `BaseStatefulBoltExecutor`, `StatefulBoltExecutor` and
-//! `CheckpointTupleForwarder` (SEMANTICS 1.4): a task acts on a step when it has come from all
-//! tasks of all its inputs; nothing is blocked meanwhile, so that what overtakes is counted twice
-//! after a rollback; a stateful bolt acks what it has executed when it is committed, and not
-//! before.
+//! Follows Storm's `BaseStatefulBoltExecutor`, `StatefulBoltExecutor` and
+//! `CheckpointTupleForwarder`. A task executes a step once it has arrived from every upstream task.
+//! Inputs are not blocked meanwhile, so tuples that overtake the step count twice after a rollback.
+//! A stateful bolt acks executed tuples only when their transaction commits.
 //!
-//! In reading order: [`txids`], which transaction may follow which; [`versions`], the states of a
-//! keyed task; here, what a task does with them.
+//! [`txids`] checks the order of transactions, [`versions`] holds the state versions of a keyed
+//! task, and this file applies both to a task.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -17,141 +16,141 @@ use alloc::vec::Vec;
 
 use stormglass_sim::sorted::{SortedMap, ascending};
 
-use crate::acker::{Outgoing, edge};
+use crate::acker::{AckBuffer, edge_id};
 use crate::api::topology::{Component, ComponentKind, Topology};
 use crate::api::tuple::Head;
 use crate::message::acking::{Ack, Acks, CheckpointTuple, Emission};
 use crate::message::{Data, Message};
-use crate::model::checkpoint::{Barrier, CheckpointKind, Pace};
+use crate::model::checkpoint::{Barrier, CheckpointKind, BarrierAlignment};
 use crate::model::ids::{CheckpointId, TaskId, Tree, Txid};
-use crate::model::state_transaction::{Action, TxState};
+use crate::model::state_transaction::{CheckpointAction, TxState};
 use crate::names::Probe;
 use crate::observation::Observation;
-use crate::observation::acking::{Acking, Versioning};
+use crate::observation::acking::{AckingEvent, StateVersionChange};
 use crate::planted::PlantedBug;
 use crate::state::snapshot::Snapshot;
-use crate::task::links::{Env, Place};
+use crate::task::links::{Env, TaskLocation};
 use crate::task::outbox::Outbox;
-use crate::task::snapshot_upload::Parts;
+use crate::task::snapshot_upload::SnapshotUploads;
 use crate::task::states::States;
 use crate::task::timer_tokens;
 
 mod txids;
 pub mod versions;
 
-use versions::Versions;
+use versions::StateVersions;
 
-/// What a bolt or sink task keeps of trees and transactions.
+/// Acking and transaction state of a bolt or sink task.
 #[derive(Clone, Debug)]
-pub(crate) struct Stepping {
+pub(crate) struct StepExecutor {
     task: TaskId,
-    /// Whether the checkpoint spout sends to it: it reads from a spout.
-    pub(crate) is_first: bool,
-    /// In how many copies a step comes.
-    copies: usize,
-    /// Copies of steps that have not all come.
+    /// Whether the task reads from a spout, and so receives steps directly from the checkpoint
+    /// spout.
+    pub(crate) follows_spout: bool,
+    /// Number of copies of each step that the task receives.
+    expected_copies: usize,
+    /// Number of copies received of each incomplete step.
     arrived: SortedMap<Emission, usize>,
-    last: Txid,
-    outgoing: Outgoing,
+    last_txid: Txid,
+    outgoing: AckBuffer,
     timer_set: bool,
-    /// For a keyed bolt.
-    versions: Option<Box<Versions<States, Ack>>>,
-    /// For a sink: deliveries that are not visible yet, and what to ack then.
-    delivering: VecDeque<(u32, Vec<Ack>)>,
-    delivery: u32,
+    /// State versions; only for a keyed bolt.
+    versions: Option<Box<StateVersions<States, Ack>>>,
+    /// A sink's writes that are not visible yet, each with the acks to send when it is.
+    pending_writes: VecDeque<(u32, Vec<Ack>)>,
+    write_count: u32,
 }
 
-impl Stepping {
-    /// Those of a task; none for a source.
+impl StepExecutor {
     pub(crate) fn new(topology: &Topology, component: &Component, task: TaskId) -> Self {
         let inputs = ascending(component.inputs.iter().map(|input| input.from));
-        let of = |id| topology.component(id);
-        let is_spout = |id: &_| matches!(of(*id).kind, ComponentKind::Spout(_));
-        let is_first = inputs.iter().any(is_spout);
+        let lookup = |id| topology.component(id);
+        let is_spout = |id: &_| matches!(lookup(*id).kind, ComponentKind::Spout(_));
+        let follows_spout = inputs.iter().any(is_spout);
         let bolts = inputs.iter().filter(|id| !is_spout(id));
-        let tasks: usize = bolts.map(|id| usize::from(of(*id).parallelism)).sum();
-        Stepping {
+        let tasks: usize = bolts.map(|id| usize::from(lookup(*id).parallelism)).sum();
+        StepExecutor {
             task,
-            is_first,
-            copies: tasks + usize::from(is_first),
+            follows_spout,
+            expected_copies: tasks + usize::from(follows_spout),
             arrived: SortedMap::new(),
-            last: Txid(0),
-            outgoing: Outgoing::default(),
+            last_txid: Txid(0),
+            outgoing: AckBuffer::default(),
             timer_set: false,
             versions: None,
-            delivering: VecDeque::new(),
-            delivery: 0,
+            pending_writes: VecDeque::new(),
+            write_count: 0,
         }
     }
 
-    /// A keyed task has its state: what was prepared last where that is to be committed, what was
-    /// committed last otherwise.
-    pub(crate) fn restored(
+    /// Records a keyed task's restored state: the last prepared version if it is to be committed,
+    /// and otherwise the last committed one.
+    pub(crate) fn on_restored(
         &mut self,
         states: &mut States,
         version: Option<CheckpointId>,
-        at: TxState,
+        tx_state: TxState,
         env: &mut Env,
     ) {
-        self.last = at.decided();
-        let versions = Versions::restored(states.clone(), version, at);
+        self.last_txid = tx_state.decided();
+        let versions = StateVersions::restored(states.clone(), version, tx_state);
         self.versions = Some(Box::new(versions));
-        self.tell(version, Versioning::Restored, states, env);
+        self.observe_version(version, StateVersionChange::Restored, states, env);
     }
 
-    fn tell(
+    fn observe_version(
         &self,
         version: Option<CheckpointId>,
-        how: Versioning,
+        change: StateVersionChange,
         states: &mut States,
         env: &mut Env,
     ) {
-        // A watermark that a restore forgets is no part of a version.
-        let clock = env.cluster.topology.component_of(self.task).timing.clock;
-        let print = states.print(clock.filter(|_| !env.cluster.checkpoint.event_time));
+        // Exclude the watermark from the fingerprint if a restore forgets it.
+        let clock = env.cluster.topology.component_of(self.task).timing.watermark_slot;
+        let print = states.fingerprint(clock.filter(|_| !env.cluster.checkpoint.event_time));
         let (task, generation) = (self.task, env.generation);
-        let told = Acking::Versioned { task, generation, version, how, print };
-        env.cx.observe(Observation::Acking(told));
+        let event = AckingEvent::Versioned { task, generation, version, how: change, print };
+        env.cx.observe(Observation::Acking(event));
     }
 
-    /// Whether tuples may be executed: a keyed bolt waits until its state is initialised.
+    /// Whether tuples may be executed. A keyed bolt waits until its state is initialized.
     pub(crate) fn may_execute(&self) -> bool {
         self.versions.as_ref().is_none_or(|versions| versions.is_initialised())
     }
 
-    /// A tuple was acked or has failed. A keyed bolt's acks wait for the commit.
-    pub(crate) fn executed(&mut self, ack: Ack) {
+    /// Queues the ack or failure of an executed tuple. A keyed bolt's acks wait for the commit.
+    pub(crate) fn on_executed(&mut self, ack: Ack) {
         match &mut self.versions {
-            Some(versions) if ack.edges.is_some() => versions.executed(ack),
+            Some(versions) if ack.edges.is_some() => versions.on_executed(ack),
             _ => self.outgoing.push(ack),
         }
     }
 
-    /// A sink has written a batch, which it acks when the receiver has it: returns the number by
-    /// which it asks for that.
-    pub(crate) fn written(&mut self, data: &Data) -> CheckpointId {
+    /// Holds the acks for a batch that a sink has written until the receiver confirms it. Returns
+    /// the number under which to request the confirmation.
+    pub(crate) fn on_written(&mut self, data: &Data) -> CheckpointId {
         let (from, to) = (data.from, self.task);
         let ack = |head: &Head| {
             let Head { root, tree, child, .. } = *head;
-            Ack { root, tree, edges: Some(edge(root, tree, child, from, to)) }
+            Ack { root, tree, edges: Some(edge_id(root, tree, child, from, to)) }
         };
-        let followed = data.batch.heads().filter(|(head, _)| head.tree != Tree::NONE);
-        let acks = followed.map(|(head, _)| ack(head)).collect();
-        self.delivery += 1;
-        self.delivering.push_back((self.delivery, acks));
-        CheckpointId(self.delivery)
+        let tracked = data.batch.heads().filter(|(head, _)| head.tree != Tree::NONE);
+        let acks = tracked.map(|(head, _)| ack(head)).collect();
+        self.write_count += 1;
+        self.pending_writes.push_back((self.write_count, acks));
+        CheckpointId(self.write_count)
     }
 
-    /// The receiver has all that a sink wrote up to a number, and shows it.
-    pub(crate) fn confirmed(&mut self, up_to: CheckpointId, env: &mut Env) {
-        while let Some((_, acks)) = self.delivering.pop_front_if(|(n, _)| *n <= up_to.0) {
+    /// Releases the acks of all writes up to `up_to`, which the receiver has made visible.
+    pub(crate) fn on_confirmed(&mut self, up_to: CheckpointId, env: &mut Env) {
+        while let Some((_, acks)) = self.pending_writes.pop_front_if(|(n, _)| *n <= up_to.0) {
             acks.into_iter().for_each(|ack| self.outgoing.push(ack));
         }
-        self.settle(env);
+        self.schedule_flush(env);
     }
 
-    /// After a handler that may have acked: sees to it that the ackers hear of it in time.
-    pub(crate) fn settle(&mut self, env: &mut Env) {
+    /// Sets the flush timer if acks are buffered.
+    pub(crate) fn schedule_flush(&mut self, env: &mut Env) {
         if !self.outgoing.is_empty() && !self.timer_set {
             self.timer_set = true;
             let token = timer_tokens::acks(self.task, env.generation);
@@ -159,135 +158,136 @@ impl Stepping {
         }
     }
 
-    /// The timer fired.
+    /// Sends the buffered acks to their ackers.
     pub(crate) fn flush(&mut self, env: &mut Env) {
         self.timer_set = false;
         for (to, acks) in self.outgoing.take() {
             let (generation, lane) = (env.generation, env.lane(to));
             let message = Message::Acks(Arc::new(Acks { generation, to, lane, acks }));
-            match env.place(to) {
-                Place::Here => env.cx.post(lane, message),
-                Place::Peer(peer) => env.send(peer, self.task, message),
+            match env.location(to) {
+                TaskLocation::Local => env.cx.post(lane, message),
+                TaskLocation::Peer(peer) => env.send(peer, self.task, message),
             }
         }
     }
 
-    /// A copy of a checkpoint tuple came. True if the task may execute now and might not before.
-    pub(crate) fn step(
+    /// Handles one copy of a checkpoint tuple. Returns true if this unblocks the execution of
+    /// tuples.
+    pub(crate) fn on_checkpoint_tuple(
         &mut self,
         step: CheckpointTuple,
         states: Option<&mut States>,
-        parts: &mut Parts,
+        parts: &mut SnapshotUploads,
         outbox: &mut Outbox,
         env: &mut Env,
     ) -> bool {
         let arrived = self.arrived.entry(step.emission).or_default();
         *arrived += 1;
-        if *arrived < self.copies {
+        if *arrived < self.expected_copies {
             return false;
         }
-        // Older ones were given up.
+        // Older emissions were abandoned.
         self.arrived.retain(|emission, _| *emission > step.emission);
-        if step.txid < self.last {
+        if step.txid < self.last_txid {
             self.report(&step, true, env);
             return false;
         }
-        let could = self.may_execute();
+        let could_execute = self.may_execute();
         match states {
             None => {
-                self.pass_on(&step, outbox, env);
+                self.forward(&step, outbox, env);
                 self.report(&step, true, env);
             }
-            Some(states) => self.act(step, states, parts, outbox, env),
+            Some(states) => self.execute_step(step, states, parts, outbox, env),
         }
-        self.last = match step.action {
-            Action::Rollback if !env.cx.bug(PlantedBug::RollbackKeepsTxid) => Txid(step.txid.0 - 1),
+        self.last_txid = match step.action {
+            CheckpointAction::Rollback if !env.cx.bug(PlantedBug::RollbackKeepsTxid) => Txid(step.txid.0 - 1),
             _ => step.txid,
         };
-        !could && self.may_execute()
+        !could_execute && self.may_execute()
     }
 
-    /// A keyed task does a step.
-    fn act(
+    /// Executes a step on a keyed task's state.
+    fn execute_step(
         &mut self,
         step: CheckpointTuple,
         states: &mut States,
-        parts: &mut Parts,
+        parts: &mut SnapshotUploads,
         outbox: &mut Outbox,
         env: &mut Env,
     ) {
         let CheckpointTuple { action, txid, version, .. } = step;
         let versions = self.versions.as_mut().expect("it was restored before it runs");
         let done = match action {
-            Action::Prepare => {
-                // Encoded before it is shared, so that the copy need not be again.
-                states.print(None);
+            CheckpointAction::Prepare => {
+                // Encode before the state is cloned, so that the clone need not be encoded again.
+                states.fingerprint(None);
                 if !versions.prepare(txid, version, states) {
                     return self.report(&step, false, env);
                 }
                 if env.cx.bug(PlantedBug::AckOnPrepare) {
                     let acks = versions.take_prepared();
                     acks.into_iter().for_each(|ack| self.outgoing.push(ack));
-                    self.settle(env);
+                    self.schedule_flush(env);
                 }
-                self.tell(Some(version), Versioning::Prepared, states, env);
+                self.observe_version(Some(version), StateVersionChange::Prepared, states, env);
                 let mut snapshot = Snapshot::default();
-                states.cut(self.task, version, &mut snapshot, env);
-                // The coordinator hears of it when it is durable.
+                states.snapshot_state(self.task, version, &mut snapshot, env);
+                // The task acknowledges the step when the upload is durable.
                 let (kind, base) = (CheckpointKind::Checkpoint, None);
-                let barrier = Barrier { checkpoint: version, kind, base, pace: Pace::Waits };
+                let barrier = Barrier { checkpoint: version, kind, base, alignment: BarrierAlignment::Aligned };
                 parts.upload(barrier, &snapshot, None, env);
-                return self.pass_on(&step, outbox, env);
+                return self.forward(&step, outbox, env);
             }
-            Action::Commit => {
+            CheckpointAction::Commit => {
                 let acks = versions.commit(txid);
                 let done = acks.is_some();
                 acks.into_iter().flatten().for_each(|ack| self.outgoing.push(ack));
                 done
             }
-            Action::Rollback => {
-                let keeps =
+            CheckpointAction::Rollback => {
+                let keeps_prepared =
                     versions.has_prepared() && env.cx.bug(PlantedBug::RollbackKeepsPrepared);
-                // Their updates are undone, too.
+                // The rollback also undoes the updates of held tuples.
                 outbox.fail_held();
                 outbox.take_acks().for_each(|ack| self.outgoing.push(ack));
-                let (back, lost) = versions.roll_back(states, keeps);
-                let acks = !lost.is_empty() && env.cx.bug(PlantedBug::RollbackAcksInputs);
+                let (restored, lost) = versions.roll_back(states, keeps_prepared);
+                let acks_lost = !lost.is_empty() && env.cx.bug(PlantedBug::RollbackAcksInputs);
                 for ack in lost {
-                    self.outgoing.push(if acks { ack } else { Ack { edges: None, ..ack } });
+                    self.outgoing.push(if acks_lost { ack } else { Ack { edges: None, ..ack } });
                 }
-                parts.forget(version, env);
+                parts.abort(version, env);
                 env.cx.probe(Probe::RolledBack);
-                self.tell(back, Versioning::RolledBack, states, env);
+                self.observe_version(restored, StateVersionChange::RolledBack, states, env);
                 true
             }
-            Action::InitState => {
+            CheckpointAction::InitState => {
                 versions.initialise();
                 true
             }
         };
         self.flush(env);
         if done {
-            self.pass_on(&step, outbox, env);
+            self.forward(&step, outbox, env);
         }
         self.report(&step, done, env);
     }
 
-    /// A step is done here: all who read from this task are next.
-    fn pass_on(&self, step: &CheckpointTuple, outbox: &mut Outbox, env: &mut Env) {
+    /// Forwards a completed step to all downstream tasks.
+    fn forward(&self, step: &CheckpointTuple, outbox: &mut Outbox, env: &mut Env) {
         outbox.flush_now(env);
         for to in outbox.targets() {
             let (from, lane) = (self.task, env.lane(to));
             let message = Message::Step(CheckpointTuple { from, to, lane, ..*step });
-            match env.place(to) {
-                Place::Here => env.cx.post(lane, message),
-                Place::Peer(peer) => env.send(peer, self.task, message),
+            match env.location(to) {
+                TaskLocation::Local => env.cx.post(lane, message),
+                TaskLocation::Peer(peer) => env.send(peer, self.task, message),
             }
         }
     }
 
     fn report(&self, step: &CheckpointTuple, done: bool, env: &mut Env) {
         let (emission, generation, task) = (step.emission, env.generation, self.task);
-        env.tell_coordinator(Message::Stepped { emission, generation, task, done });
+        env.send_to_coordinator(Message::StepDone { emission, generation, task, done });
     }
 }

@@ -1,17 +1,17 @@
 //! The checkpoint spout: Storm's commit of stateful bolts in three phases.
 //!
-//! Rules after Storm's `CheckpointSpout` and `CheckPointState` (SEMANTICS 1.4). What it stands at,
-//! (txid, phase), is persisted before each step is emitted. It begins in recovery, and any failure
-//! of a step leads back into it:
+//! Follows Storm's `CheckpointSpout` and `CheckPointState`. The state, (txid, phase), is persisted
+//! before each step is emitted. The spout starts in recovery, and returns to it whenever a step
+//! fails:
 //!
-//! | stands at | normal | recovering | once acked, normal | recovering |
+//! | state | normal | recovering | once acked, normal | recovering |
 //! |---|---|---|---|---|
 //! | preparing n | prepare | rollback | committing n | committed n-1 |
 //! | committing n | commit | commit | committed n | committed n |
 //! | committed n | when due: preparing n+1 | init-state | - | recovery is over |
 //!
-//! An emission of a step has a number of its own, so that an answer to one that was given up counts
-//! for no other.
+//! Each emission of a step has its own number, so a reply to an abandoned emission counts for no
+//! other.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -19,157 +19,159 @@ use alloc::vec::Vec;
 use stormglass_sim::sorted::SortedSet;
 use stormglass_sim::time::{Instant, Span};
 
-use crate::model::files::Part;
+use crate::model::files::SnapshotHandle;
 use crate::model::ids::TaskId;
-use crate::model::state_transaction::{Action, TransactionPhase, TxState};
+use crate::model::state_transaction::{CheckpointAction, TransactionPhase, TxState};
 
-/// The spout, for as long as one coordinator leads one generation.
+/// State machine of the checkpoint spout, for one coordinator term and one generation.
 #[derive(Clone, Debug)]
 pub struct CheckpointSpout {
     recovering: bool,
-    step: Step,
+    step: StepState,
     emissions: u32,
-    /// The last transaction was begun, or the generation began to run.
-    last_begun: Instant,
-    /// The next one is due at once.
-    hurried: bool,
+    /// Time at which the last transaction or the generation started.
+    last_start: Instant,
+    /// Whether the next transaction is due immediately.
+    is_requested: bool,
 }
 
-/// What is being waited for.
+/// Progress of the current step.
 #[derive(Clone, PartialEq, Eq, Debug)]
-enum Step {
-    Nothing,
-    /// A state is being replicated.
+enum StepState {
+    Idle,
+    /// A transaction state is being replicated.
     Persisting,
-    /// These tasks have not answered an emission.
+    /// The step was emitted, and the tasks in `missing` have not replied.
     Emitted {
         emission: u32,
         missing: SortedSet<TaskId>,
-        parts: Vec<Arc<Part>>,
+        parts: Vec<Arc<SnapshotHandle>>,
     },
-    /// All have; this is what they prepared.
-    Acked(Vec<Arc<Part>>),
+    /// All tasks have replied. Holds the snapshots that they prepared.
+    Acked(Vec<Arc<SnapshotHandle>>),
 }
 
-/// What to do next.
+/// Next action of the checkpoint spout.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum SpoutDecision {
-    /// Something is under way.
+    /// Wait for the step in progress.
     Wait,
     /// Nothing is due before this instant.
     WaitUntil(Instant),
-    /// Persist this, with what the tasks have prepared.
-    Persist(TxState, Vec<Arc<Part>>),
+    /// Persist this state, with the snapshots that the tasks have prepared.
+    Persist(TxState, Vec<Arc<SnapshotHandle>>),
     /// Emit this step.
-    Emit(Action),
+    Emit(CheckpointAction),
 }
 
 impl CheckpointSpout {
-    /// A spout that has just been opened: it recovers first.
+    /// Creates a spout that starts in recovery.
     pub const fn new(now: Instant) -> Self {
         CheckpointSpout {
             recovering: true,
-            step: Step::Nothing,
+            step: StepState::Idle,
             emissions: 0,
-            last_begun: now,
-            hurried: false,
+            last_start: now,
+            is_requested: false,
         }
     }
 
-    /// A new generation runs. Emissions are counted on, so that no timer of an old one is mistaken.
+    /// Resets the spout for a new generation. Emission numbers continue, so that old timers match
+    /// no new emission.
     pub fn reopen(&mut self, now: Instant) {
         *self = CheckpointSpout { emissions: self.emissions, ..CheckpointSpout::new(now) };
     }
 
-    /// The next transaction is due at once.
-    pub fn hurry(&mut self) {
-        self.hurried = true;
+    /// Makes the next transaction due immediately.
+    pub fn request_immediate(&mut self) {
+        self.is_requested = true;
     }
 
-    /// Decides what to do at what is persisted.
-    pub fn decide(&mut self, at: TxState, now: Instant, interval: Span) -> SpoutDecision {
-        if let Step::Acked(parts) = &mut self.step {
-            let (next, parts) = (at.next(self.recovering), core::mem::take(parts));
-            if next != at {
-                self.step = Step::Persisting;
+    /// Returns the next action, given the persisted transaction state.
+    pub fn decide(&mut self, state: TxState, now: Instant, interval: Span) -> SpoutDecision {
+        if let StepState::Acked(parts) = &mut self.step {
+            let (next, parts) = (state.next(self.recovering), core::mem::take(parts));
+            if next != state {
+                self.step = StepState::Persisting;
                 return SpoutDecision::Persist(next, parts);
             }
-            (self.recovering, self.step) = (false, Step::Nothing);
+            (self.recovering, self.step) = (false, StepState::Idle);
         }
-        if self.step != Step::Nothing {
+        if self.step != StepState::Idle {
             return SpoutDecision::Wait;
         }
-        if self.recovering || at.phase != TransactionPhase::Committed {
-            return SpoutDecision::Emit(at.action(self.recovering));
+        if self.recovering || state.phase != TransactionPhase::Committed {
+            return SpoutDecision::Emit(state.action(self.recovering));
         }
-        let due = self.last_begun + interval;
-        if now < due && !self.hurried {
+        let due = self.last_start + interval;
+        if now < due && !self.is_requested {
             return SpoutDecision::WaitUntil(due);
         }
-        (self.last_begun, self.hurried, self.step) = (now, false, Step::Persisting);
-        SpoutDecision::Persist(at.next(false), Vec::new())
+        (self.last_start, self.is_requested, self.step) = (now, false, StepState::Persisting);
+        SpoutDecision::Persist(state.next(false), Vec::new())
     }
 
-    /// What was to be persisted is.
-    pub fn persisted(&mut self) {
-        self.step = Step::Nothing;
+    /// Records that the requested state is persisted.
+    pub fn on_persisted(&mut self) {
+        self.step = StepState::Idle;
     }
 
-    /// A step is emitted to these tasks; returns the emission's number.
+    /// Records that a step is emitted to these tasks. Returns the emission's number.
     pub fn emit(&mut self, to: SortedSet<TaskId>) -> u32 {
         self.emissions += 1;
         let parts = Vec::new();
         self.step = match to.is_empty() {
-            true => Step::Acked(parts),
-            false => Step::Emitted { emission: self.emissions, missing: to, parts },
+            true => StepState::Acked(parts),
+            false => StepState::Emitted { emission: self.emissions, missing: to, parts },
         };
         self.emissions
     }
 
-    /// A task has done a step. True if it was the last one.
-    pub fn ack(&mut self, of: u32, task: TaskId) -> bool {
-        self.take(Some(of), task, None)
+    /// Records a task's ack of an emission. Returns true if it was the last missing one.
+    pub fn ack(&mut self, number: u32, task: TaskId) -> bool {
+        self.record_reply(Some(number), task, None)
     }
 
-    /// What a task prepares is durable; `at` is the very transaction that it is for. True if it was
-    /// the last one.
-    pub fn prepared(&mut self, at: TxState, part: Arc<Part>) -> bool {
-        let awaited = at.action(self.recovering) == Action::Prepare;
-        awaited && self.take(None, part.task, Some(part))
+    /// Records that a task's snapshot for the transaction in `state` is durable. Returns true if it
+    /// was the last missing one.
+    pub fn on_prepared(&mut self, state: TxState, part: Arc<SnapshotHandle>) -> bool {
+        let awaited = state.action(self.recovering) == CheckpointAction::Prepare;
+        awaited && self.record_reply(None, part.task, Some(part))
     }
 
-    /// Whether some tasks have prepared their parts, and others have not.
-    pub(crate) fn awaits_parts(&self) -> bool {
-        matches!(&self.step, Step::Emitted { parts, .. } if !parts.is_empty())
+    /// Whether some, but not all, tasks have prepared their snapshots.
+    pub(crate) fn is_partly_prepared(&self) -> bool {
+        matches!(&self.step, StepState::Emitted { parts, .. } if !parts.is_empty())
     }
 
-    /// The step that is under way is taken for done.
-    pub(crate) fn await_no_more(&mut self) {
-        if let Step::Emitted { parts, .. } = &mut self.step {
-            self.step = Step::Acked(core::mem::take(parts));
+    /// Treats the current step as acked by all tasks.
+    pub(crate) fn force_acked(&mut self) {
+        if let StepState::Emitted { parts, .. } = &mut self.step {
+            self.step = StepState::Acked(core::mem::take(parts));
         }
     }
 
-    fn take(&mut self, of: Option<u32>, task: TaskId, part: Option<Arc<Part>>) -> bool {
-        let Step::Emitted { emission, missing, parts } = &mut self.step else { return false };
-        if of.is_some_and(|of| *emission != of) || !missing.remove(&task) {
+    fn record_reply(&mut self, number: Option<u32>, task: TaskId, part: Option<Arc<SnapshotHandle>>) -> bool {
+        let StepState::Emitted { emission, missing, parts } = &mut self.step else { return false };
+        if number.is_some_and(|of| *emission != of) || !missing.remove(&task) {
             return false;
         }
         parts.extend(part);
         if !missing.is_empty() {
             return false;
         }
-        self.step = Step::Acked(core::mem::take(parts));
+        self.step = StepState::Acked(core::mem::take(parts));
         true
     }
 
-    /// A step failed at some task, or was not acked in time. True if that is news.
-    pub fn fail(&mut self, of: u32) -> bool {
-        let news = matches!(&self.step, Step::Emitted { emission, .. } if *emission == of);
-        if news {
-            (self.recovering, self.step) = (true, Step::Nothing);
+    /// Enters recovery because an emission failed or timed out. Returns false if it is not the
+    /// current emission.
+    pub fn fail(&mut self, number: u32) -> bool {
+        let is_current = matches!(&self.step, StepState::Emitted { emission, .. } if *emission == number);
+        if is_current {
+            (self.recovering, self.step) = (true, StepState::Idle);
         }
-        news
+        is_current
     }
 }
 

@@ -1,4 +1,5 @@
-//! The steps of the checkpoint spout: persisted, emitted, done by every bolt and sink.
+//! Executes the steps of the checkpoint spout: persists each, emits it, and awaits every bolt and
+//! sink.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -12,87 +13,87 @@ use super::checkpoint_spout::{CheckpointSpout, SpoutDecision};
 use crate::api::topology::ComponentKind;
 use crate::cluster::AckingSettings;
 use crate::coordinator::env::{Env, TimerKind};
-use crate::coordinator::metadata::Applied;
+use crate::coordinator::metadata::ApplyResult;
 use crate::message::acking::{CheckpointTuple, Emission};
 use crate::message::{Message, not_to};
 use crate::model::assignment::Assignment;
 use crate::model::checkpoint::CheckpointKind;
 use crate::model::command::{Command, Request, TransactionProgress};
-use crate::model::files::Part;
+use crate::model::files::SnapshotHandle;
 use crate::model::ids::{Attempt, CheckpointId, Generation, TaskId};
 use crate::model::state_transaction::TransactionPhase;
 use crate::names::Probe;
 use crate::observation::{AbortReason, Observation};
 use crate::planted::PlantedBug;
-use crate::recovery::interface::{Coordination, Then};
+use crate::recovery::interface::{CoordinatorRecovery, CoordinatorAction};
 
-const DUE: u64 = TimerKind::StepDue.token();
-const TIMEOUT: u64 = TimerKind::StepTimeout.token();
+const STEP_TIMER: u64 = TimerKind::StepDue.token();
+const TIMEOUT_TIMER: u64 = TimerKind::StepTimeout.token();
 
-/// The transactions of the current generation.
+/// Coordinator half of stateful bolts, for the current generation.
 #[derive(Clone, Debug)]
-pub(crate) struct Commits {
+pub(crate) struct CommitCoordinator {
     spout: CheckpointSpout,
-    /// Each step has to be done within this time.
+    /// Time limit for each step.
     timeout: Span,
 }
 
-impl Commits {
+impl CommitCoordinator {
     pub(crate) fn new(acking: AckingSettings, now: Instant) -> Self {
-        Commits { spout: CheckpointSpout::new(now), timeout: acking.message_timeout }
+        CommitCoordinator { spout: CheckpointSpout::new(now), timeout: acking.message_timeout }
     }
 }
 
-impl Coordination for Commits {
-    fn copy(&self) -> Box<dyn Coordination> {
+impl CoordinatorRecovery for CommitCoordinator {
+    fn clone_box(&self) -> Box<dyn CoordinatorRecovery> {
         Box::new(self.clone())
     }
 
-    fn replaced(&mut self, _: &Assignment, _: &mut Env) {}
+    fn on_generation_replaced(&mut self, _: &Assignment, _: &mut Env) {}
 
-    /// The checkpoint spout is opened, and recovers first.
-    fn started(&mut self, env: &mut Env) {
+    /// Reopens the checkpoint spout, which starts in recovery.
+    fn on_generation_started(&mut self, env: &mut Env) {
         self.spout.reopen(env.cx.now());
         self.advance(env);
     }
 
-    fn hurry(&mut self, env: &mut Env) {
-        self.spout.hurry();
+    fn request_checkpoint(&mut self, env: &mut Env) {
+        self.spout.request_immediate();
         self.advance(env);
     }
 
-    fn resume(&mut self, _: Then, env: &mut Env) {
+    fn resume(&mut self, _: CoordinatorAction, env: &mut Env) {
         self.advance(env);
     }
 
-    fn message(&mut self, message: Message, env: &mut Env) -> Then {
+    fn on_message(&mut self, message: Message, env: &mut Env) -> CoordinatorAction {
         match message {
             Message::Acknowledge { checkpoint, generation, attempt, part } => {
-                self.prepared((checkpoint, generation, attempt), part, env);
+                self.on_prepared((checkpoint, generation, attempt), part, env);
             }
-            Message::Stepped { emission, generation, task, done } => {
-                self.stepped((emission, generation, task), done, env);
+            Message::StepDone { emission, generation, task, done } => {
+                self.on_step_reply((emission, generation, task), done, env);
             }
             not_to!(bolts_coordinator) => {}
         }
-        Then::Nothing
+        CoordinatorAction::Nothing
     }
 
-    fn timer(&mut self, token: u64, env: &mut Env) -> Then {
+    fn on_timer(&mut self, token: u64, env: &mut Env) -> CoordinatorAction {
         match token & !u64::from(u32::MAX) {
-            DUE => self.advance(env),
-            TIMEOUT => self.failed(token as u32, AbortReason::Expired, env),
+            STEP_TIMER => self.advance(env),
+            TIMEOUT_TIMER => self.on_step_failed(token as u32, AbortReason::Expired, env),
             _ => {}
         }
-        Then::Nothing
+        CoordinatorAction::Nothing
     }
 
-    /// The checkpoint spout has a new state.
-    fn applied(&mut self, _: &Request, applied: &Applied, env: &mut Env) -> Then {
-        let Applied::Stepped(TransactionProgress { state, version }) = *applied else {
-            return Then::Nothing;
+    /// Continues after the checkpoint spout's new state is persisted.
+    fn on_applied(&mut self, _: &Request, applied: &ApplyResult, env: &mut Env) -> CoordinatorAction {
+        let ApplyResult::Stepped(TransactionProgress { state, version }) = *applied else {
+            return CoordinatorAction::Nothing;
         };
-        self.spout.persisted();
+        self.spout.on_persisted();
         match state.phase {
             TransactionPhase::Preparing => {
                 let (checkpoint, generation) = (version, env.generation());
@@ -101,18 +102,18 @@ impl Coordination for Commits {
             }
             TransactionPhase::Committing => env.adapt_interval(),
             TransactionPhase::Committed => {
-                let keep = self.needed(env.metadata());
-                env.keep_only(keep, version);
-                return Then::Covered;
+                let keep = self.referenced_files(env.metadata());
+                env.discard_files_except(keep, version);
+                return CoordinatorAction::CheckpointCompleted;
             }
         }
         self.advance(env);
-        Then::Nothing
+        CoordinatorAction::Nothing
     }
 }
 
-impl Commits {
-    /// Does what is next.
+impl CommitCoordinator {
+    /// Executes the checkpoint spout's next decision.
     fn advance(&mut self, env: &mut Env) {
         if !env.is_running() {
             return;
@@ -123,52 +124,52 @@ impl Commits {
         match self.spout.decide(state, env.cx.now(), interval) {
             SpoutDecision::Wait => {}
             SpoutDecision::WaitUntil(due) => {
-                env.timer(due.since(env.cx.now()), DUE);
+                env.set_timer(due.since(env.cx.now()), STEP_TIMER);
             }
             SpoutDecision::Persist(to, parts) => {
                 let parts = if to.phase == TransactionPhase::Committing {
-                    whole(parts, env)
+                    pad_snapshots(parts, env)
                 } else {
                     parts
                 };
                 env.propose(Command::Step { generation, to, parts });
             }
             SpoutDecision::Emit(action) => {
-                let number = self.spout.emit(committing(env));
-                let emission = Emission { term: env.ledger.replica.term(), number };
+                let number = self.spout.emit(participants(env));
+                let emission = Emission { term: env.log.replica.term(), number };
                 let (from, to, lane) = (TaskId::BROKER, TaskId::BROKER, Lane(0));
                 let txid = state.txid;
                 let step =
                     CheckpointTuple { generation, from, to, lane, emission, action, txid, version };
-                env.tell_workers(&Message::Step(step));
-                env.timer(self.timeout, TIMEOUT | u64::from(number));
+                env.send_to_workers(&Message::Step(step));
+                env.set_timer(self.timeout, TIMEOUT_TIMER | u64::from(number));
             }
         }
     }
 
-    /// A task has done a step, or could not.
-    fn stepped(
+    /// Handles a task's report that it has completed or failed a step.
+    fn on_step_reply(
         &mut self,
         (emission, generation, task): (Emission, Generation, TaskId),
         done: bool,
         env: &mut Env,
     ) {
-        if (emission.term, generation) != (env.ledger.replica.term(), env.generation()) {
+        if (emission.term, generation) != (env.log.replica.term(), env.generation()) {
             return env.cx.probe(Probe::LateAcknowledgement);
         }
         if !done {
-            return self.failed(emission.number, AbortReason::Declined, env);
+            return self.on_step_failed(emission.number, AbortReason::Declined, env);
         }
         if self.spout.ack(emission.number, task) {
             self.advance(env);
         }
     }
 
-    /// What a task prepares is durable.
-    fn prepared(
+    /// Handles a task's report that its prepared snapshot is durable.
+    fn on_prepared(
         &mut self,
         (version, generation, attempt): (CheckpointId, Generation, Attempt),
-        part: Arc<Part>,
+        part: Arc<SnapshotHandle>,
         env: &mut Env,
     ) {
         let (progress, task) = (env.metadata().progress(), part.task);
@@ -176,17 +177,17 @@ impl Commits {
         if progress.version != version || current != Some((generation, attempt)) {
             return env.cx.probe(Probe::LateAcknowledgement);
         }
-        let (checkpoint, bytes) = (version, part.state);
+        let (checkpoint, bytes) = (version, part.state_size);
         env.cx.observe(Observation::CheckpointAcked { checkpoint, task, attempt, bytes });
-        let by_all = self.spout.prepared(progress.state, part);
-        if by_all || self.spout.awaits_parts() && env.cx.bug(PlantedBug::PreparedByOne) {
-            self.spout.await_no_more();
+        let all_prepared = self.spout.on_prepared(progress.state, part);
+        if all_prepared || self.spout.is_partly_prepared() && env.cx.bug(PlantedBug::PreparedByOne) {
+            self.spout.force_acked();
             self.advance(env);
         }
     }
 
-    /// A step was not done in time, or could not be done.
-    fn failed(&mut self, number: u32, reason: AbortReason, env: &mut Env) {
+    /// Handles a step that timed out or was declined.
+    fn on_step_failed(&mut self, number: u32, reason: AbortReason, env: &mut Env) {
         if !self.spout.fail(number) {
             return;
         }
@@ -200,19 +201,19 @@ impl Commits {
     }
 }
 
-/// The tasks that take checkpoint tuples.
-fn committing(env: &Env) -> SortedSet<TaskId> {
+/// Returns the tasks that receive checkpoint tuples: all bolts and sinks.
+fn participants(env: &Env) -> SortedSet<TaskId> {
     let components = env.cluster().topology.components().iter();
     let bolts = components.filter(|component| !matches!(component.kind, ComponentKind::Spout(_)));
     bolts.flat_map(|component| component.tasks()).collect()
 }
 
-/// What all tasks keep: most have prepared nothing.
-fn whole(prepared: Vec<Arc<Part>>, env: &Env) -> Vec<Arc<Part>> {
-    let of = |task| {
+/// Returns one snapshot per task, with an empty one for each task that prepared nothing.
+fn pad_snapshots(prepared: Vec<Arc<SnapshotHandle>>, env: &Env) -> Vec<Arc<SnapshotHandle>> {
+    let snapshot_of = |task| {
         let prepared = prepared.iter().find(|part| part.task == task).cloned();
         let (state, inline, files, stopped) = (0, None, Vec::new(), Span::ZERO);
-        prepared.unwrap_or_else(|| Arc::new(Part { task, state, inline, files, stopped }))
+        prepared.unwrap_or_else(|| Arc::new(SnapshotHandle { task, state_size: state, inline, files, pause: stopped }))
     };
-    env.cluster().tasks().map(of).collect()
+    env.cluster().tasks().map(snapshot_of).collect()
 }

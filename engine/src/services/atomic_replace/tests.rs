@@ -1,21 +1,22 @@
-//! A new file gets its name when it is durable, and counts when its name is.
+//! Tests that a new file is renamed only when durable, and is done only when its name is durable.
 
 use alloc::string::{String, ToString};
 
 use super::*;
 
-/// What comes back, and what follows: operations, `-` for none, or how it ends.
-type Case = (&'static str, ReplacementProof, &'static [(&'static str, &'static str)]);
+/// A description, a check, and pairs of a disk reply and the expected reaction: operations, `-` for
+/// none, or the final status.
+type Case = (&'static str, ReplacementCheck, &'static [(&'static str, &'static str)]);
 
 const CASES: [Case; 12] = [
     (
         "each step follows the one before",
-        ReplacementProof::Synced,
+        ReplacementCheck::Synced,
         &[("write ok", "-"), ("sync ok", "rename names"), ("rename ok", "-"), ("names ok", "Done")],
     ),
     (
         "what is read back is what was written",
-        ReplacementProof::ReadBack,
+        ReplacementCheck::ReadBack,
         &[
             ("write ok", "-"),
             ("sync ok", "read"),
@@ -26,42 +27,42 @@ const CASES: [Case; 12] = [
     ),
     (
         "what was not written gets no name, though its sync succeeds",
-        ReplacementProof::Synced,
+        ReplacementCheck::Synced,
         &[("write fails", "Failed"), ("sync ok", "-")],
     ),
     (
         "a name does not come before the content, whatever comes back first",
-        ReplacementProof::Synced,
+        ReplacementCheck::Synced,
         &[("sync ok", "-"), ("write fails", "Failed")],
     ),
     (
         "what was not synced gets no name",
-        ReplacementProof::Synced,
+        ReplacementCheck::Synced,
         &[("write ok", "-"), ("sync fails", "Failed"), ("sync ok", "-")],
     ),
     (
         "what was not synced is not read back",
-        ReplacementProof::ReadBack,
+        ReplacementCheck::ReadBack,
         &[("write ok", "-"), ("sync fails", "Failed"), ("sync ok", "-")],
     ),
     (
         "what differs when it is read back gets no name",
-        ReplacementProof::ReadBack,
+        ReplacementCheck::ReadBack,
         &[("write ok", "-"), ("sync ok", "read"), ("read other", "Failed"), ("read same", "-")],
     ),
     (
         "what cannot be read back gets no name",
-        ReplacementProof::ReadBack,
+        ReplacementCheck::ReadBack,
         &[("write ok", "-"), ("sync ok", "read"), ("read fails", "Failed"), ("read same", "-")],
     ),
     (
         "what comes back from a reading is data",
-        ReplacementProof::ReadBack,
+        ReplacementCheck::ReadBack,
         &[("write ok", "-"), ("sync ok", "read"), ("read ok", "Failed")],
     ),
     (
         "without the name it is not done, though the names are synced",
-        ReplacementProof::Synced,
+        ReplacementCheck::Synced,
         &[
             ("write ok", "-"),
             ("sync ok", "rename names"),
@@ -71,7 +72,7 @@ const CASES: [Case; 12] = [
     ),
     (
         "a name that is not durable is not enough",
-        ReplacementProof::Synced,
+        ReplacementCheck::Synced,
         &[
             ("write ok", "-"),
             ("sync ok", "rename names"),
@@ -82,7 +83,7 @@ const CASES: [Case; 12] = [
     ),
     (
         "what is not its own changes nothing",
-        ReplacementProof::ReadBack,
+        ReplacementCheck::ReadBack,
         &[
             ("foreign fails", "-"),
             ("write ok", "-"),
@@ -104,12 +105,12 @@ fn data() -> Payload {
     Payload::new([1, 2, 3])
 }
 
-/// What was asked for, in the order of the tickets; a ticket that is not there is foreign.
+/// Submitted operations in ticket order. Any other ticket is foreign.
 #[derive(Default)]
-struct Asked(Vec<&'static str>);
+struct FakeDisk(Vec<&'static str>);
 
-impl Asked {
-    fn take(&mut self, op: DiskOp) -> DiskTicket {
+impl FakeDisk {
+    fn submit(&mut self, op: DiskOp) -> DiskTicket {
         let (new, file) = (FileName::from("log.new"), FileName::from("log"));
         let name = match op {
             DiskOp::Write { file, data: of } if (&file, &of) == (&new, &data()) => "write",
@@ -128,8 +129,8 @@ impl Asked {
     }
 }
 
-/// What follows a reply.
-fn follows(of: &mut Replacement, reply: &str, asked: &mut Asked) -> String {
+/// Feeds a reply to the replacement and describes its reaction.
+fn react(replacement: &mut FileReplacement, reply: &str, disk: &mut FakeDisk) -> String {
     let (op, result) = reply.split_once(' ').expect("an operation and its result");
     let result = match result {
         "ok" => Ok(DiskReply::Done),
@@ -138,10 +139,10 @@ fn follows(of: &mut Replacement, reply: &str, asked: &mut Asked) -> String {
         "fails" => Err(DiskError::Io),
         other => panic!("{other} is no result"),
     };
-    let (ticket, before) = (asked.ticket(op), asked.0.len());
-    match of.on_disk(ticket, result.as_ref(), |op| asked.take(op)) {
-        ReplacementProgress::More if asked.0.len() == before => "-".to_string(),
-        ReplacementProgress::More => asked.0[before..].join(" "),
+    let (ticket, before) = (disk.ticket(op), disk.0.len());
+    match replacement.on_disk(ticket, result.as_ref(), |op| disk.submit(op)) {
+        ReplacementProgress::Pending if disk.0.len() == before => "-".to_string(),
+        ReplacementProgress::Pending => disk.0[before..].join(" "),
         ReplacementProgress::Done => "Done".to_string(),
         ReplacementProgress::Failed => "Failed".to_string(),
     }
@@ -149,13 +150,13 @@ fn follows(of: &mut Replacement, reply: &str, asked: &mut Asked) -> String {
 
 #[test]
 fn a_file_gets_its_name_when_it_is_durable() {
-    for (story, proof, steps) in CASES {
-        let mut asked = Asked::default();
+    for (description, check, steps) in CASES {
+        let mut disk = FakeDisk::default();
         let (new, file) = (FileName::from("log.new"), FileName::from("log"));
-        let mut of = Replacement::begin(new, file, data(), proof, |op| asked.take(op));
-        assert_eq!(asked.0, ["write", "sync"], "{story}");
-        for (reply, then) in steps {
-            assert_eq!(follows(&mut of, reply, &mut asked), *then, "{story}: {reply}");
+        let mut replacement = FileReplacement::begin(new, file, data(), check, |op| disk.submit(op));
+        assert_eq!(disk.0, ["write", "sync"], "{description}");
+        for (reply, expected) in steps {
+            assert_eq!(react(&mut replacement, reply, &mut disk), *expected, "{description}: {reply}");
         }
     }
 }

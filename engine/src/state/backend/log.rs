@@ -1,13 +1,12 @@
 //! The log-and-snapshot store: a file of frames on the local disk, for one attempt of one task.
 //!
-//! The first frame holds the state with which the file began; each later one holds the changes of
-//! one executed batch, or marks the cut of a checkpoint. [Frames](Frames) are appended and nobody
-//! waits for them: one that the disk has lost or torn ends the log there, however many good ones
-//! follow.
+//! The first frame holds the initial state. Each later frame holds the changes of one executed
+//! batch or a checkpoint marker. [Frames](Frames) are appended without waiting for the disk. A lost
+//! or torn frame ends the log, even if valid frames follow.
 //!
-//! A checkpoint can be restored from a log that marks its cut: the state is what the frames up to
-//! the mark make. What is behind the mark never happened. When the changes outweigh the state, a
-//! new file takes the place of the log: written beside it, synced, and renamed.
+//! A checkpoint can be restored from a log that contains its marker: the frames up to the marker
+//! are replayed, and later ones are ignored. When the changes outgrow the state, the log is
+//! compacted: a new file is written next to it, synced, and renamed.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -15,105 +14,105 @@ use alloc::vec::Vec;
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::payload::Payload;
 
-use super::{CutMark, EntryChange, StoredEntry};
+use super::{CheckpointMarker, EntryChange, StoredEntry};
 use crate::model::codec::{Decode, Encode};
-use crate::model::frame::{Frames, frame};
+use crate::model::frame::{FrameEncoder, read_frame};
 
 #[cfg(test)]
 mod tests;
 
-/// A checkpoint's cut, and what else belongs to it.
-pub type Cut = (CutMark, Vec<u8>);
+/// A checkpoint marker and the opaque bytes that are stored with it.
+pub type MarkerRecord = (CheckpointMarker, Vec<u8>);
 
-/// What a frame holds.
 #[derive(Encode, Decode)]
-enum Body {
-    /// The state that the file begins with, and of which cut it is.
-    Base(Option<Cut>, Vec<StoredEntry>),
+enum FrameBody {
+    /// Initial state of the file, and the checkpoint that it belongs to, if any.
+    Base(Option<MarkerRecord>, Vec<StoredEntry>),
     Changes(Vec<EntryChange>),
-    Mark(Cut),
+    Mark(MarkerRecord),
 }
 
 /// Writes the frames of one file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Log {
-    frames: Frames,
-    /// Logical bytes of the first frame, and of those behind it.
-    base: u64,
-    changed: u64,
+    frames: FrameEncoder,
+    /// Logical bytes of the first frame.
+    base_bytes: u64,
+    /// Logical bytes of all frames of changes.
+    changed_bytes: u64,
 }
 
 impl Log {
-    /// Begins a file of this name with the state of a cut, or that a task starts with if there is
-    /// none. It weighs `state` logical bytes. Gives the file's first contents.
+    /// Starts a log in `file` and returns it with the file's first frame. `entries` are the state
+    /// at `marker`, or the task's initial state if that is `None`. `state_size` is their size in
+    /// logical bytes.
     pub fn begin(
         file: &str,
-        cut: Option<Cut>,
+        marker: Option<MarkerRecord>,
         entries: Vec<StoredEntry>,
-        state: u64,
+        state_size: u64,
     ) -> (Self, Payload) {
-        let frames = Frames { file: fingerprint(file.as_bytes()), at: 0 };
-        let mut log = Log { frames, base: 0, changed: 0 };
-        let frame = log.frame(&Body::Base(cut, entries), state);
-        log.base = frame.size();
+        let frames = FrameEncoder { file: fingerprint(file.as_bytes()), offset: 0 };
+        let mut log = Log { frames, base_bytes: 0, changed_bytes: 0 };
+        let frame = log.frame(&FrameBody::Base(marker, entries), state_size);
+        log.base_bytes = frame.size();
         (log, frame)
     }
 
-    /// The frame of what a batch changed, which weighs `changed` logical bytes, to be appended.
-    pub fn changes(&mut self, changes: Vec<EntryChange>, changed: u64) -> Payload {
-        let frame = self.frame(&Body::Changes(changes), changed);
-        self.changed += frame.size();
+    /// Returns the frame to append for the changes of a batch, which have `size` logical bytes.
+    pub fn changes_frame(&mut self, changes: Vec<EntryChange>, size: u64) -> Payload {
+        let frame = self.frame(&FrameBody::Changes(changes), size);
+        self.changed_bytes += frame.size();
         frame
     }
 
     /// Length of the file in bytes.
     pub fn bytes(&self) -> u64 {
-        self.frames.at
+        self.frames.offset
     }
 
-    /// The frame of a checkpoint's cut, to be appended.
-    pub fn mark(&mut self, cut: Cut) -> Payload {
-        self.frame(&Body::Mark(cut), 0)
+    /// Returns the frame to append for a checkpoint marker.
+    pub fn marker_frame(&mut self, marker: MarkerRecord) -> Payload {
+        self.frame(&FrameBody::Mark(marker), 0)
     }
 
-    /// Whether it is time to begin anew: the changes outweigh what the file began with, and are
-    /// more than a few.
-    pub fn is_long(&self) -> bool {
-        const FEW: u64 = 64 * 1024;
-        self.changed > self.base.max(FEW)
+    /// Whether the changes exceed both the initial state and a minimum size.
+    pub fn needs_compaction(&self) -> bool {
+        const MIN_BYTES: u64 = 64 * 1024;
+        self.changed_bytes > self.base_bytes.max(MIN_BYTES)
     }
 
-    /// A frame; it weighs its bytes or `weight`, whichever is more.
-    fn frame(&mut self, body: &Body, weight: u64) -> Payload {
-        let out = self.frames.next(0, |out| body.put(out));
+    /// Encodes a frame. The logical size is the larger of its length and `weight`.
+    fn frame(&mut self, body: &FrameBody, weight: u64) -> Payload {
+        let out = self.frames.next_frame(0, |out| body.put(out));
         let weight = weight.max(out.len() as u64);
-        Payload::weighing(out, weight)
+        Payload::with_size(out, weight)
     }
 }
 
-/// Which state a log is asked for.
+/// Point up to which a log is replayed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Wanted {
-    /// That of a checkpoint's cut.
-    At(CutMark),
-    /// Whatever its last good frame left: nothing that any checkpoint holds.
+pub enum ReplayTarget {
+    /// The marker of this checkpoint.
+    At(CheckpointMarker),
+    /// The last valid frame. The resulting state need not match any checkpoint.
     Newest,
 }
 
-/// Reads the state in a file of this name from its contents, in the order of the keys' bytes, and
-/// what the last mark before that holds. None if it never was what is wanted.
-pub fn recover(file: &str, contents: &[u8], wanted: Wanted) -> Option<(Vec<StoredEntry>, Vec<u8>)> {
+/// Replays the contents of `file` up to `target`. Returns the entries in key order and the bytes
+/// stored with the last marker replayed, or `None` if the log does not reach `target`.
+pub fn recover(file: &str, contents: &[u8], target: ReplayTarget) -> Option<(Vec<StoredEntry>, Vec<u8>)> {
     let file = fingerprint(file.as_bytes());
-    let (mut at, mut state, mut rest) = (0, BTreeMap::new(), Vec::new());
-    while let Some((place, body, end)) = frame(file, contents, at)
-        && place == at as u64
+    let (mut at, mut state, mut marker_data) = (0, BTreeMap::new(), Vec::new());
+    while let Some((offset, body, end)) = read_frame(file, contents, at)
+        && offset == at as u64
     {
-        let cut = match Body::decode(body)? {
-            Body::Base(cut, entries) if at == 0 => {
+        let marker = match FrameBody::decode(body)? {
+            FrameBody::Base(cut, entries) if at == 0 => {
                 state.extend(entries);
                 cut
             }
-            Body::Changes(changes) if at > 0 => {
+            FrameBody::Changes(changes) if at > 0 => {
                 for EntryChange { key, value } in changes {
                     match value {
                         Some(value) => state.insert(key, value),
@@ -122,16 +121,16 @@ pub fn recover(file: &str, contents: &[u8], wanted: Wanted) -> Option<(Vec<Store
                 }
                 None
             }
-            Body::Mark(cut) if at > 0 => Some(cut),
+            FrameBody::Mark(cut) if at > 0 => Some(cut),
             _ => return None,
         };
-        if let Some((mark, with)) = cut {
-            rest = with;
-            if wanted == Wanted::At(mark) {
-                return Some((state.into_iter().collect(), rest));
+        if let Some((mark, data)) = marker {
+            marker_data = data;
+            if target == ReplayTarget::At(mark) {
+                return Some((state.into_iter().collect(), marker_data));
             }
         }
         at = end;
     }
-    (wanted == Wanted::Newest && at > 0).then(|| (state.into_iter().collect(), rest))
+    (target == ReplayTarget::Newest && at > 0).then(|| (state.into_iter().collect(), marker_data))
 }

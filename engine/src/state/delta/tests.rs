@@ -1,4 +1,4 @@
-//! Increments over a base are the state, and so are the entries of a local store.
+//! A base plus its increments equals the state, and so do the entries of a local store.
 
 use std::collections::BTreeMap;
 use std::vec::Vec;
@@ -15,21 +15,21 @@ fn empty() -> KeyedState {
     KeyedState::new(0..GROUPS, KeyGroups::plain(GROUPS), 2)
 }
 
-/// What is done to a key: a cell is set, or the row is cleared.
+/// A key and an operation on it: set a cell, or clear the row (`None`).
 type Step = (u8, Option<(u16, i64)>);
 
-fn apply(state: &mut KeyedState, (key, what): Step) {
+fn apply(state: &mut KeyedState, (key, write): Step) {
     let key = [Value::Int(i64::from(key) % 23)];
     state.select(java::deep_hash_code(key.iter()), &key);
-    match what {
+    match write {
         Some((slot, value)) => state.put(slot % 2, Value::Int(value)),
         None => state.clear(),
     }
 }
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
-    let what = prop::option::weighted(0.7, (any::<u16>(), any::<i64>()));
-    prop::collection::vec((any::<u8>(), what), 0..60)
+    let write = prop::option::weighted(0.7, (any::<u16>(), any::<i64>()));
+    prop::collection::vec((any::<u8>(), write), 0..60)
 }
 
 proptest! {
@@ -37,7 +37,7 @@ proptest! {
     fn increments_over_a_base_are_the_state(rounds in prop::collection::vec(steps(), 1..5)) {
         let mut state = empty();
         state.track_changes();
-        let (mut layers, mut store) = (Layers::default(), BTreeMap::new());
+        let (mut layers, mut store) = (GroupMerger::default(), BTreeMap::new());
         let mut replica = empty();
         for (number, steps) in rounds.into_iter().enumerate() {
             steps.into_iter().for_each(|step| apply(&mut state, step));
@@ -49,17 +49,17 @@ proptest! {
                 }
             }
             if number == 0 {
-                layers.lay(&state.snapshot()).expect("it is an encoding");
+                layers.apply_groups(&state.snapshot()).expect("it is an encoding");
             } else {
-                layers.lay_changes(&state.delta(&keys)).expect("it is an encoding");
+                layers.apply_deltas(&state.delta(&keys)).expect("it is an encoding");
             }
             prop_assert_eq!(layers.clone().finish(), state.snapshot().to_vec());
-            prop_assert!(replica.take_delta(&state.delta(&keys)));
+            prop_assert!(replica.apply_delta(&state.delta(&keys)));
             prop_assert_eq!(replica.snapshot(), state.snapshot());
             let entries: Vec<StoredEntry> = store.clone().into_iter().collect();
             prop_assert_eq!(&entries, &state.entries().0);
-            let mut stored = Layers::default();
-            stored.lay_entries(&entries).expect("they are rows");
+            let mut stored = GroupMerger::default();
+            stored.apply_entries(&entries).expect("they are rows");
             prop_assert_eq!(stored.finish(), state.snapshot().to_vec());
         }
     }
@@ -68,9 +68,9 @@ proptest! {
     fn what_is_no_encoding_is_refused(bytes in prop::collection::vec(any::<u8>(), 0..40)) {
         let data = Payload::new(bytes);
         let group = GroupSnapshot { group: KeyGroup(0), keys: 0, data };
-        // It must not panic; most of it is refused.
-        let _ = Layers::default().lay_changes(core::slice::from_ref(&group));
-        let _ = Layers::default().lay_entries(&[(group.data.bytes().to_vec(), Vec::new())]);
+        // Must not panic. Most inputs are rejected.
+        let _ = GroupMerger::default().apply_deltas(core::slice::from_ref(&group));
+        let _ = GroupMerger::default().apply_entries(&[(group.data.bytes().to_vec(), Vec::new())]);
     }
 }
 

@@ -14,7 +14,7 @@ fn put(state: &mut KeyedState, key: i64, value: i64) {
     state.put(0, Value::Int(value));
 }
 
-fn name(state: &KeyedState, key: i64) -> KeyName {
+fn grouped_key(state: &KeyedState, key: i64) -> GroupedKey {
     let key = vec![Value::Int(key)];
     (state.group_of(java::deep_hash_code(key.iter())), key)
 }
@@ -26,20 +26,20 @@ fn a_file_gives_its_rows_by_key() {
     put(&mut state, 1, 10);
     put(&mut state, 2, 20);
     let whole = Snapshot { groups: state.snapshot(), ..Snapshot::default() };
-    let rows = FileRows::of(&whole.encode()).unwrap();
-    let one = rows.find(&name(&state, 1)).unwrap().unwrap();
+    let rows = FileRows::parse(&whole.encode()).unwrap();
+    let one = rows.find(&grouped_key(&state, 1)).unwrap().unwrap();
     assert_eq!(decode_row(one.bytes()), Some(vec![Value::Int(10)]));
-    assert!(rows.find(&name(&state, 3)).is_none());
+    assert!(rows.find(&grouped_key(&state, 3)).is_none());
 
     state.take_changes();
-    let gone = name(&state, 2);
+    let gone = grouped_key(&state, 2);
     state.select(java::deep_hash_code(gone.1.iter()), &gone.1);
     state.clear();
     let changed = state.delta(&state.clone().take_changes());
     let increment = Some(Increment { changed, ..Increment::default() });
-    let rows = FileRows::of(&Snapshot { increment, ..Snapshot::default() }.encode()).unwrap();
+    let rows = FileRows::parse(&Snapshot { increment, ..Snapshot::default() }.encode()).unwrap();
     assert_eq!(rows.find(&gone), Some(None));
-    assert!(rows.find(&name(&state, 1)).is_none());
+    assert!(rows.find(&grouped_key(&state, 1)).is_none());
 }
 
 #[test]

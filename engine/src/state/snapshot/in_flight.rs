@@ -1,4 +1,4 @@
-//! What was on its way between two tasks when a barrier overtook it (Flink's channel state).
+//! In-flight tuples that an unaligned barrier overtook (Flink's channel state).
 
 use stormglass_sim::hash::Mixer;
 
@@ -6,8 +6,8 @@ use crate::api::tuple::Batch;
 use crate::model::codec::{Decode, Encode};
 use crate::model::ids::{Child, Root, TaskId};
 
-/// A piece of a channel. The task that keeps it is the receiving one, if it had arrived, or the
-/// emitting one, if it waited for credit.
+/// In-flight tuples of one channel. The receiver stores them if they had arrived, and the sender if
+/// they were waiting for credit.
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
 pub struct InFlight {
     /// The emitting task.
@@ -18,25 +18,23 @@ pub struct InFlight {
     pub batch: Batch,
 }
 
-/// A fingerprint over the names of tuples, in order.
+/// Order-sensitive fingerprint of a sequence of tuple ids.
 #[derive(Clone, Copy, Default, Debug)]
-pub struct TupleNames {
+pub struct TupleIdHasher {
     mixer: Mixer,
     tuples: u32,
 }
 
-impl TupleNames {
-    /// Adds a tuple.
+impl TupleIdHasher {
     pub fn add(&mut self, root: Root, child: Child) {
         self.mixer.pair(root.0, child.0.into());
         self.tuples += 1;
     }
-    /// How many were added.
+    /// Returns the number of tuples added.
     pub fn tuples(&self) -> u32 {
         self.tuples
     }
-    /// The fingerprint.
-    pub fn print(&self) -> u64 {
+    pub fn fingerprint(&self) -> u64 {
         self.mixer.finish64()
     }
 }

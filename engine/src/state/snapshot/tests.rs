@@ -11,7 +11,7 @@ use crate::model::ids::{
     Attempt, CheckpointId, Child, Generation, KeyGroup, Partition, Root, StreamId, TaskId, Tree,
 };
 use crate::state::GroupSnapshot;
-use crate::state::schema::StateName;
+use crate::state::schema::StateSchema;
 use crate::state::snapshot::in_flight::InFlight;
 use crate::state::snapshot::{Increment, Snapshot};
 
@@ -33,8 +33,8 @@ prop_compose! {
         kind in prop::sample::select(CellKind::ALL),
         version in any::<u16>(),
         expires in any::<bool>(),
-    ) -> StateName {
-        StateName { name: name.into(), kind, version, expires }
+    ) -> StateSchema {
+        StateSchema { name: name.into(), kind, version, has_ttl: expires }
     }
 }
 
@@ -99,7 +99,7 @@ fn the_file_format_is_pinned() {
         positions: [Root::new(Partition(1), 2)].into(),
         groups: [GroupSnapshot { group: KeyGroup(3), keys: 4, data: Payload::new([5, 6]) }].into(),
         transactions: Vec::new(),
-        states: [StateName { name: "n".into(), kind: CellKind::List, version: 7, expires: true }]
+        states: [StateSchema { name: "n".into(), kind: CellKind::List, version: 7, has_ttl: true }]
             .into(),
         operator: Some(Payload::new([8])),
         increment: None,
@@ -114,7 +114,7 @@ fn the_file_format_is_pinned() {
         // States; operator state.
         &[1, 0, 0, 0, 1, 0, 0, 0, b'n', 1, 7, 0, 1],
         &[1, 1, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 8],
-        // What was in flight: a channel, a tuple's head, its values. No increment.
+        // In-flight data: a channel, a tuple's head, its values. No increment.
         &[1, 0, 0, 0, 1, 0, 2, 0, 1, 0, 0, 0],
         &[9, 0, 0, 0, 0, 0, 0, 0, 8, 0, 0, 0, 7, 0, 0, 0, 6, 0, 1, 0, 0, 0, 0, 0, 1, 1],
         &[0],
@@ -124,12 +124,12 @@ fn the_file_format_is_pinned() {
     assert_eq!(Snapshot::decode(&Payload::empty()), None);
 }
 
-/// The state in a file weighs what it is said to, what is around it its bytes.
+/// A file's size is the logical size of its state plus the encoded size of the rest.
 #[test]
 fn a_file_weighs_its_state() {
-    let data = Payload::weighing(alloc::vec![1; 50], 4_000_000);
+    let data = Payload::with_size(alloc::vec![1; 50], 4_000_000);
     let group = GroupSnapshot { group: KeyGroup(0), keys: 2, data };
-    let operator = Some(Payload::weighing([1, 2, 3], 1));
+    let operator = Some(Payload::with_size([1, 2, 3], 1));
     let snapshot = Snapshot { groups: [group].into(), operator, ..Snapshot::default() };
     let file = snapshot.encode();
     assert_eq!(snapshot.state_size(), 4_000_001);
@@ -144,7 +144,7 @@ proptest! {
         prop_assert_eq!(Snapshot::decode(&snapshot.encode()), Some(snapshot));
     }
 
-    /// Every truncation, every flipped bit and every byte too many is noticed.
+    /// Every truncation, flipped bit and trailing byte is detected.
     #[test]
     fn a_damaged_file_is_no_snapshot(snapshot in snapshot(), more in any::<u8>()) {
         let file = snapshot.encode();
@@ -153,9 +153,9 @@ proptest! {
             prop_assert_eq!(Snapshot::decode(&Payload::new(&bytes[..len])), None, "cut at {}", len);
         }
         for bit in 0..bytes.len() * 8 {
-            let mut rotten = bytes.to_vec();
-            rotten[bit / 8] ^= 1 << (bit % 8);
-            prop_assert_eq!(Snapshot::decode(&Payload::new(rotten)), None, "bit {}", bit);
+            let mut corrupted = bytes.to_vec();
+            corrupted[bit / 8] ^= 1 << (bit % 8);
+            prop_assert_eq!(Snapshot::decode(&Payload::new(corrupted)), None, "bit {}", bit);
         }
         let longer = [bytes, &[more]].concat();
         prop_assert_eq!(Snapshot::decode(&Payload::new(longer)), None);

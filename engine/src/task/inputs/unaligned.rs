@@ -1,10 +1,11 @@
-//! Where barriers may overtake data, a task keeps what arrives and takes it batch by batch.
+//! Unaligned checkpoints on the receiving side: a task queues all input and executes it batch by
+//! batch.
 //!
-//! Rules after Flink's unaligned checkpoints (SEMANTICS 1.6): a barrier is noticed when it arrives,
-//! wherever its channel's data waits; the first one that overtakes makes the task take its part; of
-//! each channel the part holds what had arrived before the barrier and was not executed, and what
-//! arrives until the barrier does. Data that a restore put back is like any other that waits: the
-//! next checkpoint persists what is left of it.
+//! Follows Flink's unaligned checkpoints (FLIP-76). A barrier is noticed on arrival, even if data
+//! of its channel is queued. The first overtaking barrier triggers the task's snapshot. For each
+//! channel, the snapshot includes all unexecuted data that precedes the barrier, even if it arrives
+//! later. Restored in-flight data is queued like any other, so the next checkpoint persists the
+//! remainder.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -13,7 +14,7 @@ use stormglass_sim::time::{Instant, Span};
 
 use super::Inputs;
 use crate::message::Data;
-use crate::model::checkpoint::{Barrier, Pace};
+use crate::model::checkpoint::{Barrier, BarrierAlignment};
 use crate::model::ids::{CheckpointId, Generation};
 use crate::names::Probe;
 use crate::observation::CheckpointStep;
@@ -21,63 +22,61 @@ use crate::planted::PlantedBug;
 use crate::state::snapshot::in_flight::InFlight;
 use crate::task::links::Env;
 
-/// Data of an older generation that a restore put back.
+/// Generation that marks in-flight data restored from a checkpoint.
 const RESTORED: Generation = Generation(0);
 
-/// A checkpoint of which a barrier has arrived.
+/// A checkpoint that may become unaligned, and for which a barrier has arrived.
 #[derive(Clone, Debug)]
-pub(crate) struct Overtaking {
-    /// The first that arrived.
+pub(crate) struct UnalignedCheckpoint {
+    /// First barrier that arrived.
     barrier: Barrier,
-    /// How many channels have delivered it.
+    /// Number of channels that have delivered the barrier.
     arrived: usize,
     stage: Stage,
 }
 
 #[derive(Clone, Debug)]
 enum Stage {
-    /// Barriers wait for the data before them; for a while only, if something is said of that.
-    Aligning(Option<Wait>),
-    /// Barriers overtake data: the task has to take its part.
+    /// Barriers wait behind data. Contains the elapsed time if an alignment timeout applies.
+    Aligning(Option<CheckpointAge>),
+    /// Barriers overtake data: the task must take its snapshot.
     Due,
-    /// The task has taken its part, but for what is still to arrive before the barriers; of that
-    /// these have arrived.
+    /// The snapshot is taken, and in-flight data is collected until all barriers have arrived.
     Collecting(Vec<InFlight>),
 }
 
-/// How long a checkpoint has lasted.
+/// Age of a checkpoint, for the alignment timeout.
 #[derive(Clone, Copy, Debug)]
-struct Wait {
-    /// When its first barrier arrived, on this process's clock.
+struct CheckpointAge {
+    /// Arrival time of the first barrier, on this process's clock.
     since: Instant,
-    /// How long it had lasted then.
-    lasted: Span,
+    /// Age of the checkpoint at that time.
+    elapsed: Span,
 }
 
-/// How far the part of a checkpoint is collected.
-pub(crate) enum Collected {
-    /// Every barrier has arrived; this came before them.
-    All(Vec<InFlight>),
-    /// Barriers are still to come.
+/// Progress of collecting a checkpoint's in-flight data.
+pub(crate) enum InFlightCollection {
+    /// All barriers have arrived. Contains the data that preceded them.
+    Complete(Vec<InFlight>),
+    /// Some barriers have not arrived.
     Waiting,
-    /// The checkpoint is given up.
-    GivenUp,
+    Aborted,
 }
 
-impl Overtaking {
+impl UnalignedCheckpoint {
     pub(crate) fn checkpoint(&self) -> CheckpointId {
         self.barrier.checkpoint
     }
 }
 
 impl Inputs {
-    /// Puts a channel's data back that was in flight in the restored checkpoint. False if there is
-    /// no such channel.
+    /// Queues in-flight data from the restored checkpoint. Returns false if its channel does not
+    /// exist.
     #[must_use]
-    pub(crate) fn refill(&mut self, flying: InFlight, env: &Env) -> bool {
-        let InFlight { from, to, batch } = flying;
-        let known = self.channel_from.get(usize::from(from.0).wrapping_sub(1));
-        if to != self.task || known.is_none_or(|at| *at == super::NONE) {
+    pub(crate) fn restore_in_flight(&mut self, in_flight: InFlight, env: &Env) -> bool {
+        let InFlight { from, to, batch } = in_flight;
+        let channel = self.channel_from.get(usize::from(from.0).wrapping_sub(1));
+        if to != self.task || channel.is_none_or(|at| *at == super::NO_CHANNEL) {
             return false;
         }
         let (lane, credits) = (env.data_lane(to), Vec::new());
@@ -86,156 +85,159 @@ impl Inputs {
         true
     }
 
-    /// A batch arrived, with or without a barrier.
-    pub(crate) fn keep(&mut self, data: Arc<Data>, env: &mut Env) {
-        let at = self.at(data.from);
+    /// Queues an arriving batch, and handles its barrier, if any.
+    pub(crate) fn receive_unaligned(&mut self, data: Arc<Data>, env: &mut Env) {
+        let at = self.channel_index(data.from);
         let (from, to, barrier) = (data.from, data.to, data.barrier);
         let delivered = self.channels[at].barrier.map(|(checkpoint, _)| checkpoint);
-        if let Some(Overtaking { barrier: of, stage: Stage::Collecting(pieces), .. }) =
-            &mut self.newest
-            && delivered != Some(of.checkpoint)
+        if let Some(UnalignedCheckpoint { barrier: pending, stage: Stage::Collecting(pieces), .. }) =
+            &mut self.unaligned
+            && delivered != Some(pending.checkpoint)
             && !data.batch.is_empty()
         {
             pieces.push(InFlight { from, to, batch: data.batch.clone() });
         }
-        let overtakes = barrier.is_some_and(|of| of.pace == Pace::Overtakes);
+        let overtakes = barrier.is_some_and(|of| of.alignment == BarrierAlignment::Unaligned);
         if !data.batch.is_empty() || !overtakes {
             self.push(data);
         }
         if let Some(barrier) = barrier {
-            self.arrived(at, barrier, env);
+            self.on_unaligned_barrier(at, barrier, env);
         }
     }
 
-    /// A barrier arrived on a channel.
-    fn arrived(&mut self, at: usize, barrier: Barrier, env: &mut Env) {
-        let Barrier { checkpoint, pace, .. } = barrier;
-        let newest = self.newest.as_ref().map(Overtaking::checkpoint);
+    /// Handles a barrier that arrived on channel `at`.
+    fn on_unaligned_barrier(&mut self, at: usize, barrier: Barrier, env: &mut Env) {
+        let Barrier { checkpoint, alignment: pace, .. } = barrier;
+        let newest = self.unaligned.as_ref().map(UnalignedCheckpoint::checkpoint);
         let is_new = newest != Some(checkpoint);
-        let over = checkpoint <= self.settled || self.aborted.contains(&checkpoint);
-        if is_new && (over || newest.is_some_and(|of| of > checkpoint)) {
-            self.late(at, newest, env);
+        let is_finished = checkpoint <= self.last_finished || self.aborted.contains(&checkpoint);
+        if is_new && (is_finished || newest.is_some_and(|of| of > checkpoint)) {
+            self.on_late_barrier(at, newest, env);
             return;
         }
         if is_new {
             if let Some(older) = newest {
                 env.cx.probe(Probe::BarrierOvertook);
-                self.settle(older);
+                self.finish_checkpoint(older);
             }
-            if self.waiting.iter().any(|(_, data)| data.generation == RESTORED) {
+            if self.queue.iter().any(|(_, data)| data.generation == RESTORED) {
                 env.cx.probe(Probe::BarrierWhileRefilled);
             }
             let stage = Stage::Aligning(match pace {
-                Pace::Lasts(lasted) => Some(Wait { since: env.cx.now(), lasted }),
-                Pace::Waits | Pace::Overtakes => None,
+                BarrierAlignment::Timed(lasted) => Some(CheckpointAge { since: env.cx.now(), elapsed: lasted }),
+                BarrierAlignment::Aligned | BarrierAlignment::Unaligned => None,
             });
-            self.newest = Some(Overtaking { barrier, arrived: 0, stage });
+            self.unaligned = Some(UnalignedCheckpoint { barrier, arrived: 0, stage });
         }
-        self.channels[at].barrier = Some((checkpoint, self.kept));
-        let newest = self.newest.as_mut().expect("it is this one");
+        self.channels[at].barrier = Some((checkpoint, self.next_sequence));
+        let newest = self.unaligned.as_mut().expect("it is this one");
         newest.arrived += 1;
-        if pace == Pace::Overtakes && matches!(newest.stage, Stage::Aligning(_)) {
+        if pace == BarrierAlignment::Unaligned && matches!(newest.stage, Stage::Aligning(_)) {
             newest.stage = Stage::Due;
         }
     }
 
-    /// A barrier of a checkpoint that is taken, given up or obsolete: nothing rests on it.
-    fn late(&mut self, at: usize, newest: Option<CheckpointId>, env: &mut Env) {
+    /// Ignores a barrier of a checkpoint that is taken, aborted or obsolete, except under a planted
+    /// bug.
+    fn on_late_barrier(&mut self, at: usize, newest: Option<CheckpointId>, env: &mut Env) {
         let Some(newest) = newest else { return };
         let awaited = self.channels[at].barrier.is_none_or(|(of, _)| of != newest);
         if awaited && env.cx.bug(PlantedBug::LateBarrierEndsPersisting) {
-            self.channels[at].barrier = Some((newest, self.kept));
+            self.channels[at].barrier = Some((newest, self.next_sequence));
         }
     }
 
-    /// The checkpoint of which the task has to take its part now, whatever waits.
-    pub(crate) fn due(&self) -> Option<Barrier> {
-        let newest = self.newest.as_ref()?;
+    /// Returns the barrier for which the task must take its snapshot now, ahead of queued data.
+    pub(crate) fn due_barrier(&self) -> Option<Barrier> {
+        let newest = self.unaligned.as_ref()?;
         matches!(newest.stage, Stage::Due).then_some(newest.barrier)
     }
 
-    /// When the barriers of a checkpoint will have waited long enough.
-    pub(crate) fn patience(&self, timeout: Span) -> Option<(CheckpointId, Instant)> {
-        let newest = self.newest.as_ref()?;
-        let Stage::Aligning(Some(Wait { since, lasted })) = newest.stage else { return None };
+    /// Returns the checkpoint being aligned, and the time at which its alignment times out.
+    pub(crate) fn alignment_deadline(&self, timeout: Span) -> Option<(CheckpointId, Instant)> {
+        let newest = self.unaligned.as_ref()?;
+        let Stage::Aligning(Some(CheckpointAge { since, elapsed: lasted })) = newest.stage else { return None };
         let left = if lasted < timeout { timeout - lasted } else { Span::ZERO };
         Some((newest.checkpoint(), since + left))
     }
 
-    /// They have: they overtake data from now on. None if they do not wait here.
-    pub(crate) fn lose_patience(&mut self, checkpoint: CheckpointId) -> Option<Barrier> {
-        let waiting = |of: &&mut Overtaking| {
+    /// Switches a checkpoint to unaligned after its timeout. Returns `None` if it is not being
+    /// aligned here.
+    pub(crate) fn time_out_alignment(&mut self, checkpoint: CheckpointId) -> Option<Barrier> {
+        let is_aligning = |of: &&mut UnalignedCheckpoint| {
             of.checkpoint() == checkpoint && matches!(of.stage, Stage::Aligning(_))
         };
-        let newest = self.newest.as_mut().filter(waiting)?;
+        let newest = self.unaligned.as_mut().filter(is_aligning)?;
         newest.stage = Stage::Due;
         Some(newest.barrier)
     }
 
-    /// How a barrier of the checkpoint that is being aligned goes on.
-    pub(crate) fn pace(&self, now: Instant) -> Pace {
-        match self.newest.as_ref().map(|newest| &newest.stage) {
-            Some(Stage::Aligning(Some(wait))) => Pace::Lasts(wait.lasted + now.since(wait.since)),
-            _ => Pace::Waits,
+    /// Returns the pace with which to forward the barrier of the checkpoint being aligned.
+    pub(crate) fn pace(&self, now: Instant) -> BarrierAlignment {
+        match self.unaligned.as_ref().map(|newest| &newest.stage) {
+            Some(Stage::Aligning(Some(wait))) => BarrierAlignment::Timed(wait.elapsed + now.since(wait.since)),
+            _ => BarrierAlignment::Aligned,
         }
     }
 
-    /// The task takes its part of the checkpoint that is due: what has arrived before the barriers
-    /// and waits.
-    pub(crate) fn overtake(&mut self, env: &mut Env) -> Vec<InFlight> {
-        let Some(Barrier { checkpoint, .. }) = self.due() else { return Vec::new() };
-        let before = |(number, data): &&(u64, Arc<Data>)| {
-            let barrier = self.channels[self.at(data.from)].barrier;
-            let passed = barrier.filter(|(of, _)| *of == checkpoint);
-            passed.is_none_or(|(_, kept)| *number < kept) && !data.batch.is_empty()
+    /// Starts collecting for the due checkpoint, and returns the queued data that precedes its
+    /// barriers.
+    pub(crate) fn snapshot_in_flight(&mut self, env: &mut Env) -> Vec<InFlight> {
+        let Some(Barrier { checkpoint, .. }) = self.due_barrier() else { return Vec::new() };
+        let precedes_barrier = |(number, data): &&(u64, Arc<Data>)| {
+            let barrier = self.channels[self.channel_index(data.from)].barrier;
+            let delivered = barrier.filter(|(of, _)| *of == checkpoint);
+            delivered.is_none_or(|(_, sequence)| *number < sequence) && !data.batch.is_empty()
         };
         let mut pieces = Vec::new();
-        for (_, data) in self.waiting.iter().filter(before) {
+        for (_, data) in self.queue.iter().filter(precedes_barrier) {
             if !env.cx.bug(PlantedBug::InFlightNotPersisted) {
                 let (from, to, batch) = (data.from, data.to, data.batch.clone());
                 pieces.push(InFlight { from, to, batch });
             }
         }
-        let mut newest = self.newest.take();
-        self.settle(checkpoint);
+        let mut newest = self.unaligned.take();
+        self.finish_checkpoint(checkpoint);
         if let Some(newest) = &mut newest {
             newest.stage = Stage::Collecting(Vec::new());
             if newest.arrived < self.channels.len() {
-                env.stepped(CheckpointStep::Aligning, self.task, checkpoint);
+                env.observe_step(CheckpointStep::Aligning, self.task, checkpoint);
             }
         }
-        self.newest = newest;
+        self.unaligned = newest;
         pieces
     }
 
-    /// What arrived since before the last barriers of a checkpoint whose part is taken.
-    pub(crate) fn collected(&mut self, checkpoint: CheckpointId) -> Collected {
-        let Some(newest) = &mut self.newest else { return Collected::GivenUp };
+    /// Takes the data that arrived between the task's snapshot and the last barriers, once all have
+    /// arrived.
+    pub(crate) fn take_collected(&mut self, checkpoint: CheckpointId) -> InFlightCollection {
+        let Some(newest) = &mut self.unaligned else { return InFlightCollection::Aborted };
         match &mut newest.stage {
             Stage::Collecting(pieces) if newest.barrier.checkpoint == checkpoint => {
                 if newest.arrived < self.channels.len() {
-                    return Collected::Waiting;
+                    return InFlightCollection::Waiting;
                 }
                 let pieces = core::mem::take(pieces);
-                self.newest = None;
-                Collected::All(pieces)
+                self.unaligned = None;
+                InFlightCollection::Complete(pieces)
             }
-            _ => Collected::GivenUp,
+            _ => InFlightCollection::Aborted,
         }
     }
 
-    /// The next batch to execute: the first whose channel is not blocked.
+    /// Dequeues the first batch whose channel is not blocked.
     pub(crate) fn next(&mut self, env: &mut Env) -> Option<Arc<Data>> {
-        let ready = |(_, data): &(u64, Arc<Data>)| !self.channels[self.at(data.from)].blocked;
-        let at = self.waiting.iter().position(ready)?;
-        let new = |kept: &(u64, Arc<Data>)| kept.1.generation != RESTORED && ready(kept);
-        let newer = self.waiting.iter().position(new).filter(|newer| *newer > at);
+        let ready = |(_, data): &(u64, Arc<Data>)| !self.channels[self.channel_index(data.from)].is_blocked;
+        let at = self.queue.iter().position(ready)?;
+        let is_new_data = |entry: &(u64, Arc<Data>)| entry.1.generation != RESTORED && ready(entry);
+        let newer = self.queue.iter().position(is_new_data).filter(|newer| *newer > at);
         let at = newer.filter(|_| env.cx.bug(PlantedBug::InFlightBehind)).unwrap_or(at);
         self.remove(at, env)
     }
 
-    /// Whether there is one.
+    /// Whether any queued batch is on an unblocked channel.
     pub(crate) fn has_next(&self) -> bool {
-        self.waiting.iter().any(|(_, data)| !self.channels[self.at(data.from)].blocked)
+        self.queue.iter().any(|(_, data)| !self.channels[self.channel_index(data.from)].is_blocked)
     }
 }

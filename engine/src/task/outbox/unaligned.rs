@@ -1,32 +1,31 @@
-//! Barriers that overtake what waits for credit.
+//! Unaligned checkpoints on the sending side: barriers overtake batches that wait for credit.
 //!
-//! Of each channel the queue becomes part of the checkpoint, and goes on waiting all the same; the
-//! barrier needs no credit and leaves at once. A restore puts the queue back, and it leaves before
-//! anything new.
+//! Each channel's queue is copied into the checkpoint and stays queued. The barrier needs no credit
+//! and is sent immediately. A restore refills the queue, which is sent before any new data.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_sim::time::{Instant, Span};
 
-use super::{Channel, NONE, Outbox};
+use super::{Channel, NO_CHANNEL, Outbox};
 use crate::api::tuple::Batch;
 use crate::message::Data;
-use crate::model::checkpoint::{Barrier, Pace};
+use crate::model::checkpoint::{Barrier, BarrierAlignment};
 use crate::model::ids::{CheckpointId, TaskId};
 use crate::names::Probe;
 use crate::observation::CheckpointStep;
 use crate::planted::PlantedBug;
 use crate::state::snapshot::in_flight::InFlight;
-use crate::task::links::{Env, Place};
+use crate::task::links::{Env, TaskLocation};
 
 impl Outbox {
-    /// Sends a barrier on every channel, ahead of what waits there; returns what it overtook.
+    /// Sends a barrier on every channel ahead of its queue, and returns the overtaken data.
     pub(crate) fn overtake(&mut self, barrier: Barrier, env: &mut Env) -> Vec<InFlight> {
         let mut overtaken = Vec::new();
         for at in 0..self.channels.len() {
-            let filling = !self.channels[at].open.is_empty();
-            if filling && !env.cx.bug(PlantedBug::OpenBatchLeftBehind) {
+            let has_open_batch = !self.channels[at].open.is_empty();
+            if has_open_batch && !env.cx.bug(PlantedBug::OpenBatchLeftBehind) {
                 self.dispatch(at, None, env);
             }
             let channel = &mut self.channels[at];
@@ -34,14 +33,14 @@ impl Outbox {
             channel.send_ahead(self.task, barrier, env);
         }
         if !self.channels.is_empty() {
-            env.stepped(CheckpointStep::BarrierSent, self.task, barrier.checkpoint);
+            env.observe_step(CheckpointStep::BarrierSent, self.task, barrier.checkpoint);
         }
         self.cancel_flush(env);
         overtaken
     }
 
-    /// Barriers of a checkpoint that wait behind data, though not for ever, overtake it now;
-    /// returns that data.
+    /// Lets a checkpoint's queued barriers that have an alignment timeout overtake now, and returns
+    /// the overtaken data.
     pub(crate) fn overtake_queued(
         &mut self,
         checkpoint: CheckpointId,
@@ -49,7 +48,7 @@ impl Outbox {
     ) -> Vec<InFlight> {
         let mut overtaken = Vec::new();
         for channel in &mut self.channels {
-            let Some(at) = channel.waits(checkpoint) else { continue };
+            let Some(at) = channel.barrier_index(checkpoint) else { continue };
             channel.persist(at + 1, &mut overtaken, env);
             let barrier = Arc::make_mut(&mut channel.queue[at]).barrier.take();
             barrier.into_iter().for_each(|barrier| channel.send_ahead(self.task, barrier, env));
@@ -57,33 +56,33 @@ impl Outbox {
         overtaken
     }
 
-    /// Whether a barrier of a checkpoint waits behind data, though not for ever.
-    pub(crate) fn holds(&self, checkpoint: CheckpointId) -> bool {
-        self.channels.iter().any(|channel| channel.waits(checkpoint).is_some())
+    /// Whether a barrier of this checkpoint with an alignment timeout is queued behind data.
+    pub(crate) fn has_queued_barrier(&self, checkpoint: CheckpointId) -> bool {
+        self.channels.iter().any(|channel| channel.barrier_index(checkpoint).is_some())
     }
 
-    /// When such a barrier will have waited long enough.
-    pub(crate) fn patience(&self, checkpoint: CheckpointId, timeout: Span) -> Option<Instant> {
+    /// Returns the time at which a queued barrier of this checkpoint times out.
+    pub(crate) fn alignment_deadline(&self, checkpoint: CheckpointId, timeout: Span) -> Option<Instant> {
         let waiting = self.channels.iter().find_map(|channel| {
-            let at = channel.waits(checkpoint)?;
+            let at = channel.barrier_index(checkpoint)?;
             channel.queue[at].barrier
         })?;
-        let Pace::Lasts(lasted) = waiting.pace else { return None };
-        let left = if lasted < timeout { timeout - lasted } else { Span::ZERO };
+        let BarrierAlignment::Timed(elapsed) = waiting.alignment else { return None };
+        let left = if elapsed < timeout { timeout - elapsed } else { Span::ZERO };
         Some(self.barrier_at + left)
     }
 
-    /// Puts a channel's queue back that was in flight in the restored checkpoint. False if there is
-    /// no such channel.
+    /// Queues in-flight data from the restored checkpoint. Returns false if its channel does not
+    /// exist.
     #[must_use]
-    pub(crate) fn refill(&mut self, flying: InFlight, env: &Env) -> bool {
-        let InFlight { from, to, batch } = flying;
-        let at = self.channel_to.get(usize::from(to.0).wrapping_sub(1)).copied().unwrap_or(NONE);
-        if from != self.task || at == NONE {
+    pub(crate) fn restore_in_flight(&mut self, in_flight: InFlight, env: &Env) -> bool {
+        let InFlight { from, to, batch } = in_flight;
+        let at = self.channel_to.get(usize::from(to.0).wrapping_sub(1)).copied().unwrap_or(NO_CHANNEL);
+        if from != self.task || at == NO_CHANNEL {
             return false;
         }
         let channel = &mut self.channels[usize::from(at)];
-        self.stalled += u16::from(channel.queue.is_empty());
+        self.stalled_channels += u16::from(channel.queue.is_empty());
         let (generation, lane, credits) = (self.generation, env.data_lane(to), Vec::new());
         let data = Data { generation, from, to, batch, barrier: None, credits, lane };
         channel.queue.push_back(Arc::new(data));
@@ -91,26 +90,26 @@ impl Outbox {
     }
 }
 
-/// The barrier of a batch has waited for credit, and its checkpoint has lasted longer.
-pub(crate) fn let_last(data: &mut Arc<Data>, longer: Span) {
-    if let Some(Barrier { pace: Pace::Lasts(lasted), .. }) = data.barrier
+/// Adds the time that a batch has waited for credit to the age of its barrier.
+pub(crate) fn add_barrier_age(data: &mut Arc<Data>, waited: Span) {
+    if let Some(Barrier { alignment: BarrierAlignment::Timed(lasted), .. }) = data.barrier
         && let Some(barrier) = &mut Arc::make_mut(data).barrier
     {
-        barrier.pace = Pace::Lasts(lasted + longer);
+        barrier.alignment = BarrierAlignment::Timed(lasted + waited);
     }
 }
 
 impl Channel {
-    /// Where in the queue a barrier waits, though not for ever.
-    fn waits(&self, checkpoint: CheckpointId) -> Option<usize> {
+    /// Returns the queue index of this checkpoint's barrier, if it has an alignment timeout.
+    fn barrier_index(&self, checkpoint: CheckpointId) -> Option<usize> {
         self.queue.iter().position(|data| {
             data.barrier.is_some_and(|barrier| {
-                barrier.checkpoint == checkpoint && matches!(barrier.pace, Pace::Lasts(_))
+                barrier.checkpoint == checkpoint && matches!(barrier.alignment, BarrierAlignment::Timed(_))
             })
         })
     }
 
-    /// The first batches of the queue are in flight.
+    /// Copies the first `batches` batches of the queue into the checkpoint's in-flight data.
     fn persist(&self, batches: usize, into: &mut Vec<InFlight>, env: &mut Env) {
         let waiting = self.queue.iter().take(batches).filter(|data| !data.batch.is_empty());
         let before = into.len();
@@ -126,11 +125,11 @@ impl Channel {
     /// Sends a barrier ahead of the queue.
     fn send_ahead(&mut self, from: TaskId, barrier: Barrier, env: &mut Env) {
         let (to, generation, lane) = (self.to, env.generation, env.data_lane(self.to));
-        let credits = match env.place(to) {
-            Place::Peer(peer) => core::mem::take(&mut env.links.peers[usize::from(peer)].riding),
-            Place::Here => Vec::new(),
+        let credits = match env.location(to) {
+            TaskLocation::Peer(peer) => core::mem::take(&mut env.links.peers[usize::from(peer)].pending_credits),
+            TaskLocation::Local => Vec::new(),
         };
-        let barrier = Some(Barrier { pace: Pace::Overtakes, ..barrier });
+        let barrier = Some(Barrier { alignment: BarrierAlignment::Unaligned, ..barrier });
         let batch = Batch::default();
         self.send(Arc::new(Data { generation, from, to, batch, barrier, credits, lane }), env);
     }

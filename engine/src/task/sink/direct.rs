@@ -1,11 +1,11 @@
-//! The sinks without transactions: what they write is visible as soon as the receiver has it.
+//! Sinks without transactions, whose writes are visible as soon as the receiver has them.
 //!
-//! A plain sink adds its records to what is there; after a restore they come again. An idempotent
-//! one writes each under its key, so that a replay writes again what is there already: in the end
-//! the last write of each key stands, as if every record had come once. An aggregating one writes
-//! when a checkpoint ends its batch (see [`sums`](crate::micro_batches::aggregating_sink)). All have the receiver
-//! confirm everything that came before a cut before they acknowledge their part, as Flink's sinks
-//! flush in `snapshotState`: nothing that a completed checkpoint covers can be lost.
+//! A plain sink appends its records, so a restore causes duplicates. An idempotent sink upserts by
+//! key, so a replay overwrites existing rows and the final result is as if each record had been
+//! written once. An aggregating sink writes when a checkpoint ends its batch (see
+//! [`sums`](super::sums)). Before acknowledging a checkpoint, all of them wait for the receiver to
+//! confirm the earlier writes, as Flink's sinks flush in `snapshotState`. No write covered by a
+//! completed checkpoint can therefore be lost.
 //!
 //! If the cluster has a distributed [`client`], idempotent sinks write there, and the receiver hears
 //! nothing of it.
@@ -19,7 +19,7 @@ use crate::api::topology::{Component, Delivery, Grouping, Topology};
 use crate::api::value::{self, Value};
 use crate::connectors::cassandra::client;
 use crate::connectors::rabbitmq::publisher::Publisher;
-use crate::message::{Data, Transaction};
+use crate::message::{Data, ReceiverRequest};
 use crate::micro_batches::aggregating_sink::Sums;
 use crate::model::checkpoint::Barrier;
 use crate::model::files::TransactionId;
@@ -29,52 +29,52 @@ use crate::task::links::Env;
 
 /// The writes of one sink task in one attempt.
 #[derive(Clone, Debug)]
-pub(crate) struct Direct {
+pub(crate) struct DirectWriter {
     task: TaskId,
-    keyed: bool,
-    /// What it adds up, if it is aggregating.
+    is_keyed: bool,
+    /// Sums of the current batch, if the sink aggregates.
     sums: Option<Box<Sums>>,
-    /// What a queue has not confirmed, if it publishes to one.
+    /// Unconfirmed messages, if the sink publishes to a queue.
     publisher: Option<Publisher>,
-    /// Counts this attempt's records.
+    /// Number of records written by this attempt.
     sequence: u32,
-    /// Something was written since the last cut.
-    written: bool,
-    /// The newest cut before which something was written.
-    asked: CheckpointId,
-    /// The receiver has confirmed everything up to this checkpoint.
+    /// Whether anything was written since the last flush request.
+    has_unflushed: bool,
+    /// Checkpoint of the newest flush request.
+    flush_requested: CheckpointId,
+    /// Checkpoint up to which the receiver has confirmed all writes.
     confirmed: CheckpointId,
 }
 
-impl Direct {
+impl DirectWriter {
     pub(crate) fn new(task: TaskId, delivery: Delivery, publishes: bool) -> Self {
         let (asked, confirmed) = (CheckpointId(0), CheckpointId(0));
         let sums = (delivery == Delivery::Aggregating).then(Box::default);
         let keyed = delivery.is_keyed();
         let publisher = publishes.then(Publisher::default);
-        Direct { task, keyed, sums, publisher, sequence: 0, written: false, asked, confirmed }
+        DirectWriter { task, is_keyed: keyed, sums, publisher, sequence: 0, has_unflushed: false, flush_requested: asked, confirmed }
     }
 
-    fn send(&mut self, transaction: Transaction, env: &mut Env) {
+    fn send(&mut self, transaction: ReceiverRequest, env: &mut Env) {
         match &mut self.publisher {
             Some(publisher) => publisher.publish(transaction, env),
             None => send(transaction, env),
         }
     }
 
-    fn writer(&self, env: &Env) -> TransactionId {
+    fn current_id(&self, env: &Env) -> TransactionId {
         let (task, generation, attempt) = (self.task, env.generation, env.attempt);
         TransactionId { task, generation, attempt, number: self.sequence }
     }
 
-    /// Writes a batch. Returns how many records it sent.
+    /// Writes a batch. Returns the number of records sent.
     pub(crate) fn execute(&mut self, data: &Arc<Data>, env: &mut Env) -> u32 {
-        let (first, data) = (self.writer(env), data.clone());
+        let (first, data) = (self.current_id(env), data.clone());
         self.sequence += data.batch.len() as u32;
-        self.written = true;
+        self.has_unflushed = true;
         let sent = data.batch.len() as u32;
-        if !self.keyed {
-            self.send(Transaction::Append { first, data }, env);
+        if !self.is_keyed {
+            self.send(ReceiverRequest::Append { first, data }, env);
             return sent;
         }
         let topology = &env.cluster.topology;
@@ -86,61 +86,62 @@ impl Direct {
         }
         match env.cluster.table {
             Some(_) => client::write(first, table, &keys, &data, env),
-            None => self.send(Transaction::Upsert { first, table, keys, data }, env),
+            None => self.send(ReceiverRequest::Upsert { first, table, keys, data }, env),
         }
         sent
     }
 
-    /// A barrier has come. The receiver hears of an empty batch, too: an earlier attempt may have
-    /// written something.
+    /// Writes the sums at a barrier. An empty batch is written too, because an earlier attempt may
+    /// have written something.
     pub(crate) fn end_batch(&mut self, barrier: &Barrier, env: &mut Env) {
-        let writer = self.writer(env);
+        let writer = self.current_id(env);
         if let Some(sums) = &mut self.sums {
-            self.written = true;
-            let transaction = sums.end(barrier, writer, env);
+            self.has_unflushed = true;
+            let transaction = sums.end_batch(barrier, writer, env);
             send(transaction, env);
         }
     }
 
-    /// Asks the receiver to confirm what was written. Some if it has not confirmed everything.
-    pub(crate) fn cut(&mut self, checkpoint: CheckpointId, env: &mut Env) -> Option<CheckpointId> {
-        if self.written {
-            (self.written, self.asked) = (false, checkpoint);
-            let writer = self.writer(env);
-            match env.cluster.table.is_some() && self.keyed && self.sums.is_none() {
+    /// Asks the receiver to confirm all writes. Returns the checkpoint whose confirmation is
+    /// outstanding, if any.
+    pub(crate) fn flush(&mut self, checkpoint: CheckpointId, env: &mut Env) -> Option<CheckpointId> {
+        if self.has_unflushed {
+            (self.has_unflushed, self.flush_requested) = (false, checkpoint);
+            let writer = self.current_id(env);
+            match env.cluster.table.is_some() && self.is_keyed && self.sums.is_none() {
                 true => client::flush(writer, checkpoint, env),
-                false => self.send(Transaction::Flush { writer, checkpoint }, env),
+                false => self.send(ReceiverRequest::Flush { writer, checkpoint }, env),
             }
         }
-        let open = self.asked > self.confirmed && !env.cx.bug(PlantedBug::FlushNotAwaited);
-        open.then_some(self.asked)
+        let is_outstanding = self.flush_requested > self.confirmed && !env.cx.bug(PlantedBug::FlushNotAwaited);
+        is_outstanding.then_some(self.flush_requested)
     }
 
-    /// The receiver has everything up to a checkpoint.
-    pub(crate) fn flushed(&mut self, checkpoint: CheckpointId) {
+    /// Handles the receiver's confirmation of all writes up to a checkpoint.
+    pub(crate) fn on_flushed(&mut self, checkpoint: CheckpointId) {
         self.confirmed = self.confirmed.max(checkpoint);
-        self.publisher.iter_mut().for_each(|publisher| publisher.confirmed(checkpoint));
+        self.publisher.iter_mut().for_each(|publisher| publisher.on_confirmed(checkpoint));
     }
 
-    /// The connection to the receiver is open again. Returns how many records it sent.
-    pub(crate) fn publish_again(&mut self, env: &mut Env) -> u32 {
-        self.publisher.as_mut().map_or(0, |publisher| publisher.publish_again(env))
+    /// Republishes the unconfirmed messages after a reconnect. Returns the number of records sent.
+    pub(crate) fn republish(&mut self, env: &mut Env) -> u32 {
+        self.publisher.as_mut().map_or(0, |publisher| publisher.republish(env))
     }
 }
 
-/// The key of each tuple: the fingerprint of the fields by which it reached the sink.
+/// Returns the key of each tuple: the fingerprint of its grouping fields.
 fn keys(topology: &Topology, component: &Component, data: &Data) -> Vec<u64> {
     let emitter = topology.component_of(data.from).id;
     let mut key: Vec<Value> = Vec::new();
-    let of_tuple = data.batch.iter().map(|(head, values)| {
+    let fingerprints = data.batch.iter().map(|(head, values)| {
         let mut inputs = component.inputs.iter();
-        let by = inputs.find(|input| input.from == emitter && input.stream == head.stream);
-        let Some(Grouping::Fields(fields)) = by.map(|input| &input.grouping) else {
+        let subscription = inputs.find(|input| input.from == emitter && input.stream == head.stream);
+        let Some(Grouping::Fields(fields)) = subscription.map(|input| &input.grouping) else {
             unreachable!("the builder checks that inputs of keyed sinks are fields-grouped")
         };
         key.clear();
         key.extend(fields.iter().map(|at| values[usize::from(*at)].clone()));
         value::fingerprint(&key)
     });
-    of_tuple.collect()
+    fingerprints.collect()
 }

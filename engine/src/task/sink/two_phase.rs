@@ -1,17 +1,18 @@
 //! The transactional sink: two-phase commit, driven by checkpoints.
 //!
-//! Rules after Flink's `TwoPhaseCommitSinkFunction` (SEMANTICS 1.6): a cut pre-commits the current
-//! transaction and begins the next; a completion commits every pending transaction up to it, until
-//! the receiver has answered; a checkpoint that is given up leaves its transaction pending, to be
-//! committed with a later one; a restore commits what the snapshot covers and aborts the rest.
-//! Completions may be lost, repeated, or out of order: each stands for all before it.
+//! Follows Flink's `TwoPhaseCommitSinkFunction`. A snapshot pre-commits the current transaction and
+//! begins the next. A completed checkpoint commits every pending transaction up to it, with retries
+//! until the receiver replies. An aborted checkpoint leaves its transaction pending, to be
+//! committed with a later one. A restore commits the transactions in the snapshot and aborts the
+//! rest. Completion notifications may be lost, duplicated or reordered: each subsumes all earlier
+//! ones.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_sim::time::Span;
 
-use crate::message::{Data, Gone, Message, Transaction};
+use crate::message::{Data, ExpiredTransaction, Message, ReceiverRequest};
 use crate::model::files::TransactionId;
 use crate::model::ids::{CheckpointId, TaskId};
 use crate::model::permit::CommitPermit;
@@ -22,33 +23,34 @@ use crate::state::snapshot::Snapshot;
 use crate::task::links::{Env, Failed};
 use crate::task::timer_tokens;
 
-/// Tuples after which the current transaction's records are sent before its end.
-pub(crate) const WRITE_AFTER: usize = 2_000;
-/// How long a sink waits before it asks a busy receiver again.
-const RETRY: Span = Span::millis(100);
+/// Number of buffered tuples at which the current transaction's records are sent before its
+/// pre-commit.
+pub(crate) const WRITE_THRESHOLD: usize = 2_000;
+/// Delay before retrying a commit at a busy receiver.
+const RETRY_DELAY: Span = Span::millis(100);
 
 /// The transactions of one sink task in one attempt.
 #[derive(Clone, Debug)]
-pub(crate) struct TwoPhase {
+pub(crate) struct TwoPhaseWriter {
     task: TaskId,
     /// Records of the current transaction that have not been sent.
     unsent: Vec<Arc<Data>>,
     unsent_tuples: usize,
-    /// The current transaction has records at the receiver.
-    begun: bool,
-    /// Counts this attempt's transactions.
+    /// Whether the current transaction has records at the receiver.
+    has_begun: bool,
+    /// Number of the current transaction within this attempt.
     number: u32,
     /// Pre-committed and not known to be committed, oldest first.
     pending: Vec<(TransactionId, CheckpointId)>,
-    /// The receiver has confirmed every pre-commit up to this checkpoint.
+    /// Checkpoint up to which the receiver has confirmed every pre-commit.
     confirmed: CheckpointId,
-    /// The newest completion that it was told of.
+    /// Permit of the newest completed checkpoint that the sink was notified of.
     permit: Option<CommitPermit>,
-    /// The receiver was busy: it will be asked again.
-    retrying: bool,
+    /// Whether the timer to retry a commit is set.
+    is_retry_scheduled: bool,
 }
 
-/// Commits what a restored checkpoint covers and throws away what older generations left.
+/// Commits the transactions in a restored checkpoint, and aborts the others of older generations.
 pub(crate) fn recover(
     task: TaskId,
     snapshot: &Snapshot,
@@ -60,77 +62,79 @@ pub(crate) fn recover(
     if ids.len() > 1 && env.cx.bug(PlantedBug::NewestTransactionRecovered) {
         ids.drain(..ids.len() - 1);
     }
-    send(Transaction::Recover { task, generation, ids, permit }, env);
+    send(ReceiverRequest::Recover { task, generation, ids, permit }, env);
 }
 
-pub(crate) fn send(transaction: Transaction, env: &mut Env) {
+pub(crate) fn send(transaction: ReceiverRequest, env: &mut Env) {
     env.links.receiver.send(Message::Transaction(Arc::new(transaction)), env.cx);
 }
 
-impl TwoPhase {
+impl TwoPhaseWriter {
     pub(crate) fn new(task: TaskId) -> Self {
-        TwoPhase {
+        TwoPhaseWriter {
             task,
             unsent: Vec::new(),
             unsent_tuples: 0,
-            begun: false,
+            has_begun: false,
             number: 0,
             pending: Vec::new(),
             confirmed: CheckpointId(0),
             permit: None,
-            retrying: false,
+            is_retry_scheduled: false,
         }
     }
 
-    fn current(&self, env: &Env) -> TransactionId {
+    fn current_id(&self, env: &Env) -> TransactionId {
         let (task, generation, attempt) = (self.task, env.generation, env.attempt);
         TransactionId { task, generation, attempt, number: self.number }
     }
 
-    /// Takes a batch into the current transaction, which begins with it at the receiver if it is
-    /// the first. Returns how many records it sent for that.
+    /// Adds a batch to the current transaction. The first batch is sent immediately, to begin the
+    /// transaction at the receiver. Returns the number of records sent.
     pub(crate) fn execute(&mut self, data: &Arc<Data>, env: &mut Env) -> u32 {
         self.unsent.push(data.clone());
         self.unsent_tuples += data.batch.len();
-        if self.begun && self.unsent_tuples < WRITE_AFTER {
+        if self.has_begun && self.unsent_tuples < WRITE_THRESHOLD {
             return 0;
         }
         let sent = self.unsent_tuples as u32;
         let batches = core::mem::take(&mut self.unsent);
-        (self.unsent_tuples, self.begun) = (0, true);
-        let id = self.current(env);
-        send(Transaction::Write { id, batches }, env);
+        (self.unsent_tuples, self.has_begun) = (0, true);
+        let id = self.current_id(env);
+        send(ReceiverRequest::Write { id, batches }, env);
         sent
     }
 
-    /// Pre-commits the current transaction. Some if the receiver has to confirm what the snapshot
-    /// names: up to which checkpoint. That may be one that was given up.
-    pub(crate) fn cut(
+    /// Pre-commits the current transaction, and records all pending ones in `snapshot`. Returns the
+    /// checkpoint up to which the receiver must still confirm them, if any. That checkpoint may be
+    /// an aborted one.
+    pub(crate) fn pre_commit(
         &mut self,
         checkpoint: CheckpointId,
         snapshot: &mut Snapshot,
         env: &mut Env,
     ) -> Option<CheckpointId> {
-        let has_records = self.begun || !self.unsent.is_empty();
+        let has_records = self.has_begun || !self.unsent.is_empty();
         if has_records {
-            let id = self.current(env);
+            let id = self.current_id(env);
             let batches = core::mem::take(&mut self.unsent);
             self.pending.push((id, checkpoint));
-            (self.unsent_tuples, self.begun) = (0, false);
+            (self.unsent_tuples, self.has_begun) = (0, false);
             self.number += 1;
-            send(Transaction::PreCommit { id, checkpoint, batches }, env);
+            send(ReceiverRequest::PreCommit { id, checkpoint, batches }, env);
         }
         snapshot.transactions.clone_from(&self.pending);
         let newest = self.pending.last().map(|(_, ends)| *ends);
         newest.filter(|ends| *ends > self.confirmed)
     }
 
-    /// The receiver has confirmed a pre-commit, and with it all earlier ones: its log is in order.
-    pub(crate) fn pre_committed(&mut self, checkpoint: CheckpointId) {
+    /// Handles the confirmation of a pre-commit, which covers all earlier ones because the
+    /// receiver's log is ordered.
+    pub(crate) fn on_pre_committed(&mut self, checkpoint: CheckpointId) {
         self.confirmed = self.confirmed.max(checkpoint);
     }
 
-    /// A checkpoint is complete: everything up to it becomes visible.
+    /// Commits all transactions up to a completed checkpoint.
     pub(crate) fn commit(&mut self, permit: CommitPermit, env: &mut Env) -> Result<(), Failed> {
         let newer = |known: &CommitPermit| known.checkpoint() > permit.checkpoint();
         self.permit = self.permit.filter(newer).or(Some(permit));
@@ -142,73 +146,75 @@ impl TwoPhase {
         Ok(())
     }
 
-    /// Asks for a commit of all that a permit covers. False if that is nothing.
+    /// Requests the commit of all transactions that a permit covers. Returns false if there are
+    /// none.
     fn commit_covered(&self, permit: CommitPermit, env: &mut Env) -> bool {
         let covered = self.pending.iter().filter(|(_, ends)| *ends <= permit.checkpoint());
         let ids: Vec<TransactionId> = covered.map(|(id, _)| *id).collect();
         let any = !ids.is_empty();
         if any {
             let (task, generation) = (self.task, env.generation);
-            send(Transaction::Commit { task, generation, ids, permit }, env);
+            send(ReceiverRequest::Commit { task, generation, ids, permit }, env);
         }
         any
     }
 
-    /// The receiver has made everything up to a checkpoint visible.
-    pub(crate) fn committed(&mut self, checkpoint: CheckpointId) {
+    /// Drops the transactions up to a checkpoint, which the receiver has committed.
+    pub(crate) fn on_committed(&mut self, checkpoint: CheckpointId) {
         self.pending.retain(|(_, ends)| *ends > checkpoint);
     }
 
-    /// Whether nothing is left to commit.
-    pub(crate) fn is_settled(&self) -> bool {
+    pub(crate) fn is_fully_committed(&self) -> bool {
         self.pending.is_empty()
     }
 
-    /// A checkpoint is given up: nothing happens to its transaction.
-    pub(crate) fn abandoned(&mut self, checkpoint: CheckpointId, env: &mut Env) {
-        let of_it = |(_, ends): &(TransactionId, CheckpointId)| *ends == checkpoint;
-        if self.pending.iter().any(of_it) && env.cx.bug(PlantedBug::AbortedWithCheckpoint) {
-            self.pending.retain(|pending| !of_it(pending));
+    /// Handles an aborted checkpoint, whose transaction must stay pending.
+    pub(crate) fn on_checkpoint_aborted(&mut self, checkpoint: CheckpointId, env: &mut Env) {
+        let is_aborted = |(_, ends): &(TransactionId, CheckpointId)| *ends == checkpoint;
+        if self.pending.iter().any(is_aborted) && env.cx.bug(PlantedBug::AbortedWithCheckpoint) {
+            self.pending.retain(|pending| !is_aborted(pending));
         }
     }
 
-    /// The receiver cannot commit at this moment: it is asked again until it has answered.
-    pub(crate) fn busy(&mut self, env: &mut Env) {
+    /// Schedules a retry after the receiver replied that it cannot commit right now.
+    pub(crate) fn on_busy(&mut self, env: &mut Env) {
         env.cx.probe(Probe::CommitRetried);
         let Some(permit) = self.permit else { return };
         if env.cx.bug(PlantedBug::CommittableForgotten) {
-            return self.committed(permit.checkpoint());
+            return self.on_committed(permit.checkpoint());
         }
-        if !self.retrying {
-            self.retrying = true;
+        if !self.is_retry_scheduled {
+            self.is_retry_scheduled = true;
             let lane = env.lane(self.task);
-            env.cx.set_timer(lane, RETRY, timer_tokens::retry(self.task, env.generation));
+            env.cx.set_timer(lane, RETRY_DELAY, timer_tokens::retry_commit(self.task, env.generation));
         }
     }
 
-    /// Asks again for what the receiver was too busy to commit.
-    pub(crate) fn retry(&mut self, env: &mut Env) {
-        self.retrying = false;
+    /// Resends the commit that the receiver was too busy for.
+    pub(crate) fn retry_commit(&mut self, env: &mut Env) {
+        self.is_retry_scheduled = false;
         if let Some(permit) = self.permit {
             self.commit_covered(permit, env);
         }
     }
 
-    /// A transaction timed out at the receiver. If it was pre-committed its records are lost, and
-    /// all that can be done is to say so; the job goes on. If not, no checkpoint may cover it: a
-    /// new generation writes its records again. Until then nothing that the receiver says counts,
-    /// for a later transaction that it confirms would stand for this one, too.
-    pub(crate) fn gone(&mut self, gone: &Gone, env: &mut Env) {
+    /// Handles a transaction that timed out at the receiver.
+    ///
+    /// If it was pre-committed, its records are lost: the loss is reported and the job continues.
+    /// Otherwise no checkpoint may cover it, and a new generation must rewrite its records. The
+    /// connection is closed until then, because the confirmation of a later transaction would also
+    /// cover this one.
+    pub(crate) fn on_transaction_expired(&mut self, gone: &ExpiredTransaction, env: &mut Env) {
         let Some(checkpoint) = gone.checkpoint else {
             if env.cx.bug(PlantedBug::FencedSinkContinues) {
                 return;
             }
             env.links.receiver.close(env.cx);
             let receiver = env.links.receiver.node;
-            return env.broken(receiver, None);
+            return env.report_broken(receiver, None);
         };
         self.pending.retain(|(id, _)| *id != gone.id);
-        let Gone { id: TransactionId { task, generation, .. }, records, age, .. } = *gone;
+        let ExpiredTransaction { id: TransactionId { task, generation, .. }, records, age, .. } = *gone;
         let lost = Observation::TransactionLost { task, generation, checkpoint, records, age };
         env.cx.observe(lost);
     }

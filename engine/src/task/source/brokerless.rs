@@ -1,4 +1,4 @@
-//! Sources that need no broker for their records: their spout makes them, or they lie in files.
+//! Sources without a broker, whose records are generated or read from files.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -13,56 +13,57 @@ use crate::checkpoint_store::path_of;
 use crate::message::Message;
 use crate::message::fetch::{FETCH_WAIT, Fetch, Records};
 use crate::message::files::FileBlocks;
-use crate::model::files::{FileId, FileRef, Flaw};
+use crate::model::files::{FileId, FileRef, FileReadError};
 use crate::model::ids::Partition;
 use crate::model::input_files::InputMedium;
 use crate::task::links::Env;
-use crate::task::restore::{Read, Reading};
+use crate::task::restore::{DownloadStatus, FileDownload};
 use crate::task::timer_tokens;
 
-/// How far a source has come without a broker.
+/// State of a source that reads without a broker.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Alone {
-    /// It has waited for the next record.
-    waited: bool,
-    /// The file of each partition whose contents are here.
-    open: SortedMap<Partition, FileId>,
-    /// The file that stores are asked for.
-    reading: Option<Box<(Partition, Reading)>>,
+pub(super) struct Brokerless {
+    /// Whether the current fetch has already waited for a record.
+    has_waited: bool,
+    /// Loaded file of each partition.
+    open_files: SortedMap<Partition, FileId>,
+    /// File being downloaded from the stores, and its partition.
+    download: Option<Box<(Partition, FileDownload)>>,
 }
 
 impl Source {
-    /// Takes records at once if some are due, else when the next ones are. Like a broker it says
-    /// after a while that there is nothing.
-    pub(super) fn read_alone(&mut self, fetch: &Fetch, env: &mut Env) {
+    /// Serves a fetch locally: immediately if records are available, and otherwise when the next
+    /// ones are. Like a broker, replies with no records after a maximum wait.
+    pub(super) fn fetch_brokerless(&mut self, fetch: &Fetch, env: &mut Env) {
         let medium = &env.cluster.medium;
         let &Fetch { task, generation, ref from, limit, lane } = fetch;
         let now = env.cx.elapsed();
         let due = |&(partition, from): &(Partition, u64)| {
-            let end = medium.readable(partition, from, now).min(from + u64::from(limit));
+            let end = medium.readable_end(partition, from, now).min(from + u64::from(limit));
             (from < end).then_some((partition, from, end))
         };
         let ranges: Vec<_> = from.iter().filter_map(due).collect();
-        if ranges.is_empty() && !self.alone.waited {
-            (self.alone.waited, self.resting) = (true, true);
-            let after = medium.next(from, now).map_or(FETCH_WAIT, |next| next.min(FETCH_WAIT));
+        if ranges.is_empty() && !self.brokerless.has_waited {
+            (self.brokerless.has_waited, self.is_poll_timer_set) = (true, true);
+            let after = medium.time_to_next(from, now).map_or(FETCH_WAIT, |next| next.min(FETCH_WAIT));
             env.cx.set_timer(lane, after, timer_tokens::poll(task, generation));
             return;
         }
         for &(partition, from, _) in &ranges {
-            if !self.open(partition, from, medium, env) {
+            if !self.open_file(partition, from, medium, env) {
                 return;
             }
         }
-        (self.alone.waited, self.fetching) = (false, true);
+        (self.brokerless.has_waited, self.is_fetching) = (false, true);
         let log = medium.log().expect("without a broker somebody has the records").clone();
         let gone = Vec::new();
-        let records = Records { task, generation, log, ranges, gone, lane };
+        let records = Records { task, generation, log, ranges, trimmed: gone, lane };
         env.cx.post(lane, Message::Records(Arc::new(records)));
     }
 
-    /// Whether the file that has a record is here. If not, it is asked for, or tried again later.
-    fn open(
+    /// Returns whether the file that contains a record is loaded. If not, starts a download or
+    /// schedules a retry.
+    fn open_file(
         &mut self,
         partition: Partition,
         from: u64,
@@ -71,70 +72,71 @@ impl Source {
     ) -> bool {
         let Some(files) = medium.files() else { return true };
         let (file, data) = files.file(partition, from);
-        if self.alone.open.get(&partition) == Some(&file.id) {
+        if self.brokerless.open_files.get(&partition) == Some(&file.id) {
             return true;
         }
         if let InputMedium::StoredFiles(_) = medium {
-            self.fetching = true;
-            let reading = Reading::begin(self.task, core::slice::from_ref(file), env);
-            self.alone.reading = Some(Box::new((partition, reading)));
+            self.is_fetching = true;
+            let reading = FileDownload::begin(self.task, core::slice::from_ref(file), env);
+            self.brokerless.download = Some(Box::new((partition, reading)));
             return false;
         }
-        let is_here = load(file, data, env.lane(self.task), env);
-        if is_here {
-            self.alone.open.insert(partition, file.id);
+        let is_loaded = read_local_file(file, data, env.lane(self.task), env);
+        if is_loaded {
+            self.brokerless.open_files.insert(partition, file.id);
         } else {
-            self.rest(env);
+            self.set_poll_timer(env);
         }
-        is_here
+        is_loaded
     }
 
-    /// The name node says where the next records lie. A block that is not here is read first, and
-    /// then the name node is asked again.
-    pub(crate) fn located(&mut self, found: &FileBlocks, env: &mut Env) {
-        let open = &self.alone.open;
-        let closed = found.blocks.iter().find(|(of, file)| open.get(of) != Some(&file.id));
-        if let Some((partition, file)) = closed {
-            let reading = Reading::begin(self.task, core::slice::from_ref(file), env);
-            self.alone.reading = Some(Box::new((*partition, reading)));
+    /// Handles the name node's reply with the locations of the next records. A block that is not
+    /// loaded is downloaded first, and then the name node is asked again.
+    pub(crate) fn on_blocks_located(&mut self, reply: &FileBlocks, env: &mut Env) {
+        let open = &self.brokerless.open_files;
+        let unloaded = reply.blocks.iter().find(|(of, file)| open.get(of) != Some(&file.id));
+        if let Some((partition, file)) = unloaded {
+            let reading = FileDownload::begin(self.task, core::slice::from_ref(file), env);
+            self.brokerless.download = Some(Box::new((*partition, reading)));
         } else {
-            env.cx.post(found.records.lane, Message::Records(Arc::clone(&found.records)));
+            env.cx.post(reply.records.lane, Message::Records(Arc::clone(&reply.records)));
         }
     }
 
-    /// What stores are asked for now.
-    pub(crate) fn reading(&mut self) -> Option<&mut Reading> {
-        self.alone.reading.as_mut().map(|reading| &mut reading.1)
+    /// Returns the download in progress, if any.
+    pub(crate) fn download(&mut self) -> Option<&mut FileDownload> {
+        self.brokerless.download.as_mut().map(|reading| &mut reading.1)
     }
 
-    /// A packet of a file came, or the answer that there is none. True if more can be read now.
-    pub(crate) fn file_read(
+    /// Handles a packet of an input file, or the store's error. Returns whether the file is now
+    /// loaded.
+    pub(crate) fn on_file_packet(
         &mut self,
         id: FileId,
         packets: (u32, u32),
-        data: Result<Payload, Flaw>,
+        data: Result<Payload, FileReadError>,
         env: &mut Env,
     ) -> bool {
-        let Some(reading) = &mut self.alone.reading else { return false };
+        let Some(reading) = &mut self.brokerless.download else { return false };
         let (partition, reading) = &mut **reading;
-        let is_whole = match reading.take(id, packets, data, env) {
-            Read::More => return false,
-            Read::Whole(_) => true,
-            Read::Unreadable => false,
+        let is_complete = match reading.on_packet(id, packets, data, env) {
+            DownloadStatus::InProgress => return false,
+            DownloadStatus::Complete(_) => true,
+            DownloadStatus::Unreadable => false,
         };
-        if is_whole {
-            self.alone.open.insert(*partition, id);
+        if is_complete {
+            self.brokerless.open_files.insert(*partition, id);
         } else {
-            self.rest(env);
+            self.set_poll_timer(env);
         }
-        (self.alone.reading, self.fetching) = (None, false);
-        is_whole
+        (self.brokerless.download, self.is_fetching) = (None, false);
+        is_complete
     }
 }
 
-/// Reads a file from the machine's own disk. False if that fails, or gives something else.
-fn load(file: &FileRef, data: &Payload, lane: Lane, env: &mut Env) -> bool {
-    let mut found = alloc::vec![0; data.bytes().len()];
-    let read = env.cx.blocking_disk(lane).read_at(&path_of(file.id), 0, &mut found);
-    read.is_ok() && found == data.bytes()
+/// Reads a file from the local disk. Returns false if the read fails or the contents differ.
+fn read_local_file(file: &FileRef, data: &Payload, lane: Lane, env: &mut Env) -> bool {
+    let mut contents = alloc::vec![0; data.bytes().len()];
+    let read = env.cx.blocking_disk(lane).read_at(&path_of(file.id), 0, &mut contents);
+    read.is_ok() && contents == data.bytes()
 }

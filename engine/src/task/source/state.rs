@@ -1,4 +1,4 @@
-//! What a source keeps in a checkpoint beside its positions.
+//! Checkpointed state of a source, other than its positions.
 
 use alloc::vec::Vec;
 
@@ -13,29 +13,29 @@ use crate::model::codec::{Decode, Encode, Reader};
 use crate::model::ids::{Partition, Root};
 use crate::state::{decode_values, encode_values};
 
-/// The spout's state of each partition, how far event time has come, and where the next batch ends.
-/// All belong to partitions, and go with them to the task that reads them next.
+/// Spout state, event-time progress and batch ends. All are per partition, and move with their
+/// partition on a rescale.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SourceState {
-    /// Of partitions that have one.
+    /// Spout state of the partitions that have any.
     pub(crate) partitions: SortedMap<Partition, Value>,
     pub(crate) time: SourceProgress,
-    /// Of a transactional spout: where the batch after the checkpoint ends.
-    pub(crate) ends: Vec<Root>,
+    /// For a transactional spout: the end of the batch after the checkpoint.
+    pub(crate) batch_ends: Vec<Root>,
 }
 
 impl SourceState {
-    /// As it lies in a checkpoint; none if the component keeps nothing.
+    /// Encodes the state for a checkpoint. Returns `None` if the component has no such state.
     pub(crate) fn encode(&self, component: &Component, recovery: &Recovery) -> Option<Payload> {
         let mut out = Vec::new();
         if recovery.repeats_batches() {
-            self.ends.put(&mut out);
+            self.batch_ends.put(&mut out);
         }
-        if component.remembers {
-            let both = |(partition, value): (&Partition, &Value)| {
+        if component.has_partition_state {
+            let to_pair = |(partition, value): (&Partition, &Value)| {
                 [Value::Int(partition.0.into()), value.clone()]
             };
-            encode_values(&self.partitions.iter().flat_map(both).collect::<Vec<_>>(), &mut out);
+            encode_values(&self.partitions.iter().flat_map(to_pair).collect::<Vec<_>>(), &mut out);
         }
         if component.timing.source.is_some() {
             self.time.put(&mut out);
@@ -43,7 +43,7 @@ impl SourceState {
         (!out.is_empty()).then(|| Payload::new(out))
     }
 
-    /// Reads it back; the default if there is nothing of the kind.
+    /// Decodes the state. Missing or malformed parts get their defaults.
     pub(crate) fn decode(
         component: &Component,
         recovery: &Recovery,
@@ -53,16 +53,16 @@ impl SourceState {
         let Some(mut bytes) = data.map(Payload::bytes) else { return state };
         if recovery.repeats_batches() {
             let mut reader = Reader(bytes);
-            state.ends = Vec::take(&mut reader).unwrap_or_default();
+            state.batch_ends = Vec::take(&mut reader).unwrap_or_default();
             bytes = reader.0;
         }
-        if component.remembers {
+        if component.has_partition_state {
             let values = decode_values(&mut bytes).unwrap_or_default();
-            let both = values.chunks(2).filter_map(|both| match both {
+            let pairs = values.chunks(2).filter_map(|both| match both {
                 [Value::Int(partition), value] => Some((Partition(*partition as u16), value)),
                 _ => None,
             });
-            state.partitions = both.map(|(partition, value)| (partition, value.clone())).collect();
+            state.partitions = pairs.map(|(partition, value)| (partition, value.clone())).collect();
         }
         if component.timing.source.is_some() {
             state.time = SourceProgress::decode(bytes).unwrap_or_default();
@@ -70,11 +70,11 @@ impl SourceState {
         state
     }
 
-    /// Gives a new task's share what belongs to the partitions that it reads.
-    pub(crate) fn share(self, into: &mut SourceState, reads: impl Fn(Partition) -> bool) {
-        let mine = self.partitions.iter().filter(|(partition, _)| reads(**partition));
-        mine.for_each(|(partition, value)| drop(into.partitions.insert(*partition, value.clone())));
-        into.ends.extend(self.ends.iter().filter(|end| reads(end.partition())));
-        self.time.share(&mut into.time, reads);
+    /// Adds the state of the partitions for which `reads` is true to `into`.
+    pub(crate) fn merge_into(self, into: &mut SourceState, reads: impl Fn(Partition) -> bool) {
+        let owned = self.partitions.iter().filter(|(partition, _)| reads(**partition));
+        owned.for_each(|(partition, value)| drop(into.partitions.insert(*partition, value.clone())));
+        into.batch_ends.extend(self.batch_ends.iter().filter(|end| reads(end.partition())));
+        self.time.redistribute(&mut into.time, reads);
     }
 }

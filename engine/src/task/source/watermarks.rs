@@ -1,4 +1,4 @@
-//! The event time of a source task: what it says of it, and when.
+//! Watermark generation in a source task.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -22,64 +22,67 @@ use crate::task::links::Env;
 pub(super) struct SourceTime {
     strategy: WatermarkStrategy,
     pub(super) progress: SourceProgress,
-    /// What the broker has, once it has answered.
+    /// The broker's log, known after the first reply.
     log: Option<InputLog>,
-    /// When each partition gave a record last.
-    heard: Vec<(Partition, Instant)>,
-    /// How far the slowest source has come, and when this one told of itself last.
+    /// Time at which each partition last delivered a record.
+    last_record_at: Vec<(Partition, Instant)>,
+    /// Event time of the slowest source.
     pub(super) slowest: i64,
-    told: Option<Instant>,
+    /// Time at which this source last reported its event time.
+    last_report_at: Option<Instant>,
 }
 
-/// How often a source says how far it has come, if others wait for it (Flink's
-/// `pipeline.watermark-alignment` update interval, there 1 s).
-const ALIGNMENT: Span = Span::millis(500);
+/// Interval at which a source reports its event time for watermark alignment. Flink's
+/// `pipeline.watermark-alignment` update interval is 1 s.
+const ALIGNMENT_INTERVAL: Span = Span::millis(500);
 
 impl SourceTime {
-    /// None unless the component makes watermarks.
+    /// Returns `None` unless the component generates watermarks.
     pub(super) fn new(component: &Component) -> Option<Box<Self>> {
         let (_, _, strategy) = component.timing.source?;
         let (progress, log, heard) = (SourceProgress::default(), None, Vec::new());
         let (slowest, told) = (END, None);
-        Some(Box::new(SourceTime { strategy, progress, log, heard, slowest, told }))
+        Some(Box::new(SourceTime { strategy, progress, log, last_record_at: heard, slowest, last_report_at: told }))
     }
 
-    /// Whether sources wait for slower ones.
-    pub(super) fn may_wait(&self) -> bool {
+    /// Whether watermark alignment is enabled.
+    pub(super) fn is_aligned(&self) -> bool {
         self.strategy.drift.is_some()
     }
 
-    /// Event time in the partition of a position, if it has to wait for others or they for it.
-    pub(super) fn aligned(&self, next: Root) -> Option<AlignedPartition> {
-        let mut awake = self.progress.partitions.iter().filter(|of| !of.idle);
-        let time = awake.find(|of| of.partition == next.partition())?;
+    /// Returns the event time of the partition of `next`, if it is active and watermarks are
+    /// aligned.
+    pub(super) fn aligned_partition(&self, next: Root) -> Option<AlignedPartition> {
+        let mut active = self.progress.partitions.iter().filter(|of| !of.is_idle);
+        let time = active.find(|of| of.partition == next.partition())?;
         let watermark = time.watermark(self.strategy.disorder.as_millis());
         Some(AlignedPartition { next, watermark, drift: self.strategy.drift? })
     }
 
-    /// Leaves out partitions that have to wait for slower ones, here or elsewhere.
+    /// Removes from `from` the partitions that are too far ahead of the slowest one, local or
+    /// remote.
     pub(super) fn align(&mut self, from: &mut Vec<Root>, task: TaskId, env: &mut Env) {
         let Some(drift) = self.strategy.drift else { return };
         let disorder = self.strategy.disorder.as_millis();
-        let here = self.progress.slowest(disorder);
-        if self.told.is_none_or(|told| env.cx.now().since(told) >= ALIGNMENT) {
-            self.told = Some(env.cx.now());
-            let (generation, time) = (env.generation, here);
-            env.tell_coordinator(Message::SourceTime { generation, task, time });
+        let local_slowest = self.progress.min_watermark(disorder);
+        if self.last_report_at.is_none_or(|told| env.cx.now().since(told) >= ALIGNMENT_INTERVAL) {
+            self.last_report_at = Some(env.cx.now());
+            let (generation, time) = (env.generation, local_slowest);
+            env.send_to_coordinator(Message::SourceTime { generation, task, time });
         }
-        let latest = here.min(self.slowest).saturating_add(drift.as_millis());
-        from.retain(|next| !self.progress.is_beyond(next.partition(), latest, disorder));
+        let latest = local_slowest.min(self.slowest).saturating_add(drift.as_millis());
+        from.retain(|next| !self.progress.is_ahead_of(next.partition(), latest, disorder));
     }
 
     fn is_end(&self, next: Root) -> bool {
         let partition = usize::from(next.partition().0);
-        let log = self.log.as_ref().filter(|log| !log.endless);
+        let log = self.log.as_ref().filter(|log| !log.is_unbounded);
         log.is_some_and(|log| next.offset() >= log.partitions[partition].len())
     }
 
-    /// The broker answered. Some if that has to be told before anything is read: a partition at its
-    /// end, or one that has become idle.
-    pub(super) fn answered(
+    /// Handles a fetch reply. Returns the position of a partition whose end or idleness must be
+    /// announced before any record is read.
+    pub(super) fn on_fetch_reply(
         &mut self,
         records: &Records,
         positions: &[Root],
@@ -88,57 +91,57 @@ impl SourceTime {
         let now = cx.env.cx.now();
         if self.log.is_none() {
             self.log = Some(records.log.clone());
-            self.heard = positions.iter().map(|next| (next.partition(), now)).collect();
+            self.last_record_at = positions.iter().map(|next| (next.partition(), now)).collect();
             let mut progress = core::mem::take(&mut self.progress);
-            progress.begin(positions, |next| self.is_end(next));
+            progress.init_partitions(positions, |next| self.is_end(next));
             self.progress = progress;
-            let all_ended = self.progress.partitions.iter().all(|of| of.ended);
-            return positions.first().copied().filter(|_| all_ended && !self.progress.is_told());
+            let all_ended = self.progress.partitions.iter().all(|of| of.has_ended);
+            return positions.first().copied().filter(|_| all_ended && !self.progress.has_sent_end());
         }
-        for (partition, heard) in &mut self.heard {
+        for (partition, last_record_at) in &mut self.last_record_at {
             if records.ranges.iter().any(|(of, ..)| of == partition) {
-                *heard = now;
+                *last_record_at = now;
             }
         }
         let idle = self.strategy.idle?;
-        let rests = |next: &&Root| {
-            let of = self.heard.iter().find(|(of, _)| *of == next.partition());
-            of.is_some_and(|(_, heard)| now.since(*heard) >= idle)
-                && self.progress.is_awake(next.partition())
+        let has_become_idle = |next: &&Root| {
+            let entry = self.last_record_at.iter().find(|(of, _)| *of == next.partition());
+            entry.is_some_and(|(_, heard)| now.since(*heard) >= idle)
+                && self.progress.is_active(next.partition())
         };
-        positions.iter().find(rests).copied()
+        positions.iter().find(has_become_idle).copied()
     }
 
-    /// Says something of event time without a record.
+    /// Marks the partition of `next` as idle, and emits the resulting marks without a record.
     pub(super) fn tick(&mut self, next: Root, task: TaskId, cx: &mut Emitter) {
         self.progress.ticks += 1;
         let (generation, from, group) = (cx.env.generation, TaskId::BROKER, None);
         let (root, child) = (next, Child::tick(self.progress.ticks));
-        cx.env.note(Observation::Executed { task, from, generation, root, child, group });
+        cx.env.buffer_observation(Observation::Executed { task, from, generation, root, child, group });
         cx.begin(root, child, false);
         // No record is read, so no acker expects these marks.
-        cx.outbox.follow(Tree::NONE);
-        self.progress.rest(next.partition());
-        self.tell(cx);
+        cx.outbox.begin_tree(Tree::NONE);
+        self.progress.mark_idle(next.partition());
+        self.emit_marks(cx);
     }
 
-    /// A record is about to be read.
-    pub(super) fn before(&mut self, record: Root, cx: &mut Emitter) {
-        if let Some(mark) = self.progress.wake(record.partition()) {
-            cx.mark(mark);
+    /// Reactivates the record's partition if it was idle.
+    pub(super) fn before_record(&mut self, record: Root, cx: &mut Emitter) {
+        if let Some(mark) = self.progress.mark_active(record.partition()) {
+            cx.emit_mark(mark);
         }
     }
 
-    /// A record was read.
-    pub(super) fn after(&mut self, record: Root, cx: &mut Emitter) {
+    /// Advances event time after a record, and emits the resulting marks.
+    pub(super) fn after_record(&mut self, record: Root, cx: &mut Emitter) {
         let next = Root::new(record.partition(), record.offset() + 1);
         let is_last = self.is_end(next) && !cx.env.cx.bug(PlantedBug::EndOfInputMissed);
-        self.progress.read(record.partition(), cx.take_highest(), is_last);
-        self.tell(cx);
+        self.progress.on_record(record.partition(), cx.take_max_time(), is_last);
+        self.emit_marks(cx);
     }
 
-    fn tell(&mut self, cx: &mut Emitter) {
-        let news = self.progress.news(&self.strategy, |bug| cx.env.cx.bug(bug));
-        news.into_iter().flatten().for_each(|mark| cx.mark(mark));
+    fn emit_marks(&mut self, cx: &mut Emitter) {
+        let marks = self.progress.poll_events(&self.strategy, |bug| cx.env.cx.bug(bug));
+        marks.into_iter().flatten().for_each(|mark| cx.emit_mark(mark));
     }
 }

@@ -1,4 +1,4 @@
-//! What a task keeps of its state on its machine's disk.
+//! Task-local copy of state on the machine's disk, for local recovery.
 
 use alloc::format;
 use alloc::sync::Arc;
@@ -8,28 +8,28 @@ use stormglass_sim::hash::fingerprint;
 use stormglass_sim::node::{DiskError, DiskOp, FileName, Lane};
 use stormglass_sim::payload::Payload;
 
-use crate::model::checkpoint::Completed;
+use crate::model::checkpoint::CompletedCheckpoint;
 use crate::model::codec::Decode;
 use crate::model::ids::{Generation, KeyGroup, TaskId};
 use crate::names::Probe;
 use crate::planted::{PlantedBug, RareEvent};
-use crate::state::backend::log::{Log, Wanted, recover};
-use crate::state::backend::{Backend, CutMark, EntryChange, KeyRange, StorageError, StoredEntry};
-use crate::state::delta::{Keys, Layers, range_of};
+use crate::state::backend::log::{Log, ReplayTarget, recover};
+use crate::state::backend::{Backend, CheckpointMarker, EntryChange, KeyRange, StorageError, StoredEntry};
+use crate::state::delta::{Keys, GroupMerger, range_of};
 use crate::state::snapshot::Snapshot;
 use crate::state::{GroupSnapshot, KeyedState, insert_group};
 use crate::task::links::Env;
 
-/// Under this key the embedded store keeps which cut it holds, and what else was cut. It comes
-/// behind every row.
-const CUT: [u8; 4] = [0xff; 4];
+/// Key under which the embedded store keeps its checkpoint marker and the rest of the snapshot.
+/// Sorts after every row.
+const MARKER_KEY: [u8; 4] = [0xff; 4];
 
-/// The stores of so many generations are looked into.
-const GENERATIONS_MOST: usize = 8;
+/// Maximum number of past generations whose local stores are searched.
+const MAX_GENERATIONS: usize = 8;
 
 /// A local store of one attempt.
 #[derive(Clone, Debug)]
-pub(crate) struct Local {
+pub(crate) struct LocalStore {
     task: TaskId,
     file: FileName,
     kind: Kind,
@@ -38,13 +38,13 @@ pub(crate) struct Local {
 #[derive(Clone, Debug)]
 enum Kind {
     Log(Log),
-    /// What it holds about its last cut.
+    /// Contains the value last written under `MARKER_KEY`.
     Embedded(Vec<u8>),
-    /// It failed: nothing is written to it any more, and nothing will be read.
+    /// The store has failed, and is neither written nor read any more.
     Broken,
 }
 
-/// Where a task of a generation keeps its state.
+/// Returns the path of a task's local store in a generation.
 fn file_name(task: TaskId, generation: Generation, env: &mut Env) -> FileName {
     let component = env.cluster.topology.component_of(task).id;
     let directory = &env.cluster.directory;
@@ -54,44 +54,45 @@ fn file_name(task: TaskId, generation: Generation, env: &mut Env) -> FileName {
     format!("{directory}state/{component}-{task}/{generation}").into()
 }
 
-/// A group and its rows, whatever they weigh.
+/// Returns a key group's id and bytes, ignoring its logical size.
 fn content(group: &GroupSnapshot) -> (KeyGroup, &[u8]) {
     (group.group, group.data.bytes())
 }
 
-/// What belongs to a cut besides its groups.
-fn head(snapshot: &Snapshot) -> Snapshot {
+/// Returns a snapshot without its key groups.
+fn without_groups(snapshot: &Snapshot) -> Snapshot {
     Snapshot { groups: Arc::default(), ..snapshot.clone() }
 }
 
-/// Which file's and which cut it is, and what belongs to it besides its groups.
-fn encode_cut(file: &str, mark: CutMark, head: &Snapshot) -> Vec<u8> {
+/// Encodes the file's identity, the checkpoint marker, and the snapshot without key groups.
+fn encode_marker(file: &str, mark: CheckpointMarker, head: &Snapshot) -> Vec<u8> {
     ((fingerprint(file.as_bytes()), mark), head.encode().bytes().to_vec()).encode()
 }
 
-/// None if it is another file's.
-fn decode_cut(file: &str, bytes: &[u8]) -> Option<(CutMark, Snapshot)> {
-    let ((of, mark), head) = <((u64, CutMark), Vec<u8>)>::decode(bytes)?;
+/// Decodes a marker entry. Returns `None` if it is malformed or belongs to another file.
+fn decode_marker(file: &str, bytes: &[u8]) -> Option<(CheckpointMarker, Snapshot)> {
+    let ((file_hash, mark), head) = <((u64, CheckpointMarker), Vec<u8>)>::decode(bytes)?;
     let head = Snapshot::decode(&Payload::new(head))?;
-    (of == fingerprint(file.as_bytes())).then_some((mark, head))
+    (file_hash == fingerprint(file.as_bytes())).then_some((mark, head))
 }
 
-/// Takes a task's part of a checkpoint from its machine's disk, if it is there: from the store of
-/// the generation that made the cut, or of a later one that began with it. What is found there is
-/// removed: whatever is restored from now on, the task's next store has it, or none.
-pub(crate) fn take(task: TaskId, completed: &Completed, env: &mut Env) -> Option<Snapshot> {
+/// Restores a task's snapshot from the local disk, if possible. Searches the stores of the
+/// checkpoint's generation and of later ones, which may have started from it. Removes every store
+/// found, because the task creates a new one.
+pub(crate) fn take_snapshot(task: TaskId, completed: &CompletedCheckpoint, env: &mut Env) -> Option<Snapshot> {
     if !env.cluster.state.backend.is_local() {
         return None;
     }
-    // What barriers have overtaken is part of a cut, and comes after the store has been told of it.
+    // In-flight data is part of an unaligned snapshot, but arrives after the local store is
+    // written.
     if env.cluster.barriers.may_overtake() || env.cx.rare(RareEvent::LocalStateForgotten) {
         return None;
     }
-    let later = (completed.generation.0..env.generation.0).rev().take(GENERATIONS_MOST);
+    let generations = (completed.generation.0..env.generation.0).rev().take(MAX_GENERATIONS);
     let (mut found, mut taken) = (false, None);
-    for generation in later.map(Generation) {
+    for generation in generations.map(Generation) {
         let file = file_name(task, generation, env);
-        match take_from(task, &file, CutMark::of(completed), env) {
+        match read_store(task, &file, CheckpointMarker::of(completed), env) {
             Err(StorageError::Missing) => continue,
             Ok(snapshot) => taken = taken.or(snapshot),
             Err(_) => {}
@@ -107,11 +108,11 @@ pub(crate) fn take(task: TaskId, completed: &Completed, env: &mut Env) -> Option
     taken
 }
 
-/// What a store has of a cut; none if it has something else.
-fn take_from(
+/// Reads the snapshot `wanted` from one local store. Returns `None` if the store holds another.
+fn read_store(
     task: TaskId,
     file: &str,
-    wanted: CutMark,
+    wanted: CheckpointMarker,
     env: &mut Env,
 ) -> Result<Option<Snapshot>, StorageError> {
     let unchecked = env.cx.bug(PlantedBug::LocalStateUnchecked);
@@ -119,79 +120,79 @@ fn take_from(
     let found = match env.cluster.state.backend.clone() {
         Backend::Embedded(engine) => {
             let everything = Vec::new()..Vec::from([0xff; 5]);
-            let mut all = engine.scan(env.cx.blocking_disk(lane), file, &everything)?;
-            let cut = all.pop().filter(|(key, _)| *key == CUT);
-            let cut = cut.and_then(|(_, cut)| decode_cut(file, &cut));
-            cut.filter(|(mark, _)| unchecked || *mark == wanted).map(|(_, head)| (all, head))
+            let mut entries = engine.scan(env.cx.blocking_disk(lane), file, &everything)?;
+            let marker_entry = entries.pop().filter(|(key, _)| *key == MARKER_KEY);
+            let marker = marker_entry.and_then(|(_, cut)| decode_marker(file, &cut));
+            marker.filter(|(mark, _)| unchecked || *mark == wanted).map(|(_, head)| (entries, head))
         }
         _ => {
-            let bytes = read(file, lane, env)?;
-            let wanted = if unchecked { Wanted::Newest } else { Wanted::At(wanted) };
+            let bytes = read_file(file, lane, env)?;
+            let wanted = if unchecked { ReplayTarget::Newest } else { ReplayTarget::At(wanted) };
             let found = recover(file, &bytes, wanted);
             found.and_then(|(all, head)| Some((all, Snapshot::decode(&Payload::new(head))?)))
         }
     };
     Ok(found.and_then(|(entries, head)| {
-        let mut layers = Layers::default();
-        layers.lay_entries(&entries)?;
-        Some(Snapshot { groups: layers.finish().into(), ..head })
+        let mut merger = GroupMerger::default();
+        merger.apply_entries(&entries)?;
+        Some(Snapshot { groups: merger.finish().into(), ..head })
     }))
 }
 
-fn read(file: &str, lane: Lane, env: &mut Env) -> Result<Vec<u8>, StorageError> {
-    let failed = |error| match error {
+fn read_file(file: &str, lane: Lane, env: &mut Env) -> Result<Vec<u8>, StorageError> {
+    let to_storage_error = |error| match error {
         DiskError::NotFound => StorageError::Missing,
-        other => StorageError::Unknown(other),
+        other => StorageError::Disk(other),
     };
     let disk = env.cx.blocking_disk(lane);
-    let len = disk.len(file).map_err(failed)?;
-    let mut bytes = alloc::vec![0; usize::try_from(len).map_err(|_| failed(DiskError::Io))?];
-    disk.read_at(file, 0, &mut bytes).map_err(failed)?;
+    let len = disk.len(file).map_err(to_storage_error)?;
+    let mut bytes = alloc::vec![0; usize::try_from(len).map_err(|_| to_storage_error(DiskError::Io))?];
+    disk.read_at(file, 0, &mut bytes).map_err(to_storage_error)?;
     Ok(bytes)
 }
 
-impl Local {
-    /// Begins the store of a task that starts with this state: that of a cut, or none. None if the
-    /// backend keeps nothing on the machine's disk.
-    pub(crate) fn begin(
+impl LocalStore {
+    /// Creates the local store with the task's initial state, which is that of `checkpoint` if
+    /// given. Returns `None` if the backend does not use the local disk.
+    pub(crate) fn create(
         task: TaskId,
         state: &KeyedState,
-        cut: Option<(CutMark, &Snapshot)>,
+        checkpoint: Option<(CheckpointMarker, &Snapshot)>,
         env: &mut Env,
     ) -> Option<Self> {
         if !env.cluster.state.backend.is_local() {
             return None;
         }
         let file = file_name(task, env.generation, env);
-        let mut local = Local { task, file, kind: Kind::Broken };
-        let cut = cut.map(|(mark, snapshot)| (mark, head(snapshot)));
-        local.make(state, cut.as_ref().map(|(mark, head)| (*mark, head)), env);
+        let mut local = LocalStore { task, file, kind: Kind::Broken };
+        let cut = checkpoint.map(|(mark, snapshot)| (mark, without_groups(snapshot)));
+        local.rewrite(state, cut.as_ref().map(|(mark, head)| (*mark, head)), env);
         Some(local)
     }
 
-    /// Makes the store, in the place of any that has its name.
-    fn make(&mut self, state: &KeyedState, cut: Option<(CutMark, &Snapshot)>, env: &mut Env) {
+    /// Writes the full state, replacing any store with the same name.
+    fn rewrite(&mut self, state: &KeyedState, checkpoint: Option<(CheckpointMarker, &Snapshot)>, env: &mut Env) {
         let (mut entries, weight) = state.entries();
         let lane = env.lane(self.task);
         match env.cluster.state.backend.clone() {
             Backend::Embedded(engine) => {
-                let (mark, head) = cut.unzip();
+                let (mark, head) = checkpoint.unzip();
                 let (mark, empty) = (mark.unwrap_or_default(), Snapshot::default());
-                let cut = encode_cut(&self.file, mark, head.unwrap_or(&empty));
-                entries.push((CUT.to_vec(), cut.clone()));
+                let marker = encode_marker(&self.file, mark, head.unwrap_or(&empty));
+                entries.push((MARKER_KEY.to_vec(), marker.clone()));
                 match engine.create(env.cx.blocking_disk(lane), &self.file, &entries) {
-                    Ok(()) => self.kind = Kind::Embedded(cut),
+                    Ok(()) => self.kind = Kind::Embedded(marker),
                     Err(_) => self.fail(env),
                 }
             }
             _ => {
-                let cut = cut.map(|(mark, head)| (mark, head.encode().bytes().to_vec()));
-                let (log, data) = Log::begin(&self.file, cut, entries, weight);
+                let marker = checkpoint.map(|(mark, head)| (mark, head.encode().bytes().to_vec()));
+                let (log, data) = Log::begin(&self.file, marker, entries, weight);
                 self.kind = Kind::Log(log);
                 let new = FileName::from(format!("{}.new", self.file));
                 let (from, to) = (new.clone(), self.file.clone());
-                // Nobody waits and nothing is promised on it: one that is not whole is refused
-                // when it is read, and the state comes from the stores.
+                // Nothing waits for these writes. An incomplete file is rejected when it is read,
+                // and the state is then downloaded from the stores.
                 env.cx.disk(lane, DiskOp::Write { file: new.clone(), data });
                 env.cx.disk(lane, DiskOp::Sync { file: new });
                 env.cx.disk(lane, DiskOp::Rename { from, to });
@@ -200,13 +201,13 @@ impl Local {
         }
     }
 
-    /// Whether every batch is written to it at once.
+    /// Whether the store is a log, to which every batch is appended.
     pub(crate) fn is_log(&self) -> bool {
         matches!(self.kind, Kind::Log(_))
     }
 
-    /// Reads a row of this size.
-    pub(crate) fn read(&mut self, bytes: u64, env: &mut Env) {
+    /// Simulates the disk read of a row of `bytes` bytes.
+    pub(crate) fn read_row(&mut self, bytes: u64, env: &mut Env) {
         let Kind::Log(log) = &self.kind else { return };
         let mut row = alloc::vec![0; bytes.min(log.bytes()) as usize];
         let disk = env.cx.blocking_disk(env.lane(self.task));
@@ -215,31 +216,31 @@ impl Local {
         }
     }
 
-    /// A batch was executed, and these rows have changed.
-    pub(crate) fn executed(&mut self, keys: &Keys, state: &KeyedState, env: &mut Env) {
+    /// Appends the rows that a batch changed, if the store is a log.
+    pub(crate) fn append_changes(&mut self, keys: &Keys, state: &KeyedState, env: &mut Env) {
         let Kind::Log(log) = &mut self.kind else { return };
         let (changes, weight) = state.changed_entries(keys);
-        let data = log.changes(changes, weight);
+        let data = log.changes_frame(changes, weight);
         env.cx.disk(env.lane(self.task), DiskOp::Append { file: self.file.clone(), data });
     }
 
-    /// A checkpoint cuts the state, of which these rows have changed since the last cut. What an
-    /// embedded store has of their groups takes the place of what the heap has; true if that was
-    /// something else.
-    pub(crate) fn cut(
+    /// Records a checkpoint in the store. `keys` are the rows changed since the last one. The key
+    /// groups that an embedded store reads back replace those in `snapshot`. Returns whether they
+    /// differed.
+    pub(crate) fn checkpoint(
         &mut self,
-        mark: CutMark,
+        mark: CheckpointMarker,
         keys: &Keys,
         state: &KeyedState,
         snapshot: &mut Snapshot,
         env: &mut Env,
     ) -> bool {
-        let head = head(snapshot);
+        let head = without_groups(snapshot);
         match &mut self.kind {
-            Kind::Log(log) if log.is_long() => self.make(state, Some((mark, &head)), env),
+            Kind::Log(log) if log.needs_compaction() => self.rewrite(state, Some((mark, &head)), env),
             Kind::Log(log) => {
                 let (lane, file) = (env.lane(self.task), self.file.clone());
-                let data = log.mark((mark, head.encode().bytes().to_vec()));
+                let data = log.marker_frame((mark, head.encode().bytes().to_vec()));
                 env.cx.disk(lane, DiskOp::Append { file: file.clone(), data });
                 env.cx.disk(lane, DiskOp::Sync { file });
             }
@@ -252,36 +253,36 @@ impl Local {
         false
     }
 
-    /// Commits a cut to the embedded store, and puts what it reads back in the place of what is
-    /// something else; true if there was any.
+    /// Commits a checkpoint to the embedded store, and reads the changed key groups back. If they
+    /// differ from those in `snapshot`, replaces them and returns true.
     fn commit(
         &mut self,
-        mark: CutMark,
+        mark: CheckpointMarker,
         head: &Snapshot,
         keys: &Keys,
         state: &KeyedState,
         snapshot: &mut Snapshot,
         env: &mut Env,
     ) -> Result<bool, StorageError> {
-        let (Backend::Embedded(engine), Kind::Embedded(held)) =
+        let (Backend::Embedded(engine), Kind::Embedded(last_marker)) =
             (env.cluster.state.backend.clone(), &mut self.kind)
         else {
             return Ok(false);
         };
-        let cut = encode_cut(&self.file, mark, head);
-        let held = (CUT.to_vec(), core::mem::replace(held, cut.clone()));
+        let marker = encode_marker(&self.file, mark, head);
+        let expected = (MARKER_KEY.to_vec(), core::mem::replace(last_marker, marker.clone()));
         let (mut changes, _) = state.changed_entries(keys);
-        changes.push(EntryChange { key: CUT.to_vec(), value: Some(cut) });
+        changes.push(EntryChange { key: MARKER_KEY.to_vec(), value: Some(marker) });
         let mut groups: Vec<_> = keys.iter().map(|(group, _)| *group).collect();
         groups.dedup();
         let ranges: Vec<KeyRange> = groups.iter().map(|group| range_of(*group)).collect();
         let disk = env.cx.blocking_disk(env.lane(self.task));
-        let stored: Vec<StoredEntry> = engine.commit(disk, &self.file, &held, &changes, &ranges)?;
-        let mut layers = Layers::default();
-        layers.lay_entries(&stored).ok_or(StorageError::Refused)?;
-        let stored = layers.finish();
-        let cut = snapshot.groups.iter().filter(|of| groups.contains(&of.group));
-        if cut.map(content).eq(stored.iter().map(content)) {
+        let stored: Vec<StoredEntry> = engine.commit(disk, &self.file, &expected, &changes, &ranges)?;
+        let mut merger = GroupMerger::default();
+        merger.apply_entries(&stored).ok_or(StorageError::Corrupt)?;
+        let stored = merger.finish();
+        let on_heap = snapshot.groups.iter().filter(|of| groups.contains(&of.group));
+        if on_heap.map(content).eq(stored.iter().map(content)) {
             return Ok(false);
         }
         let mut all = snapshot.groups.to_vec();
@@ -291,12 +292,12 @@ impl Local {
         Ok(true)
     }
 
-    /// Whether a change happened is not known, or the store is broken: only a new attempt, with a
-    /// store that is made of a checkpoint, can mend that.
+    /// Fails the task, because the store is corrupt or the outcome of a write is unknown. Only a
+    /// new attempt, with a store rebuilt from a checkpoint, can recover.
     fn fail(&mut self, env: &mut Env) {
         self.kind = Kind::Broken;
         env.cx.probe(Probe::LocalStoreFailed);
         let me = env.cx.me();
-        env.broken(me, Some(self.task));
+        env.report_broken(me, Some(self.task));
     }
 }

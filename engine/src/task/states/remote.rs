@@ -1,16 +1,15 @@
-//! Keyed state that lies in the stores, after the disaggregated state of Flink 2 (ForSt).
+//! Keyed state in the durable store, modelled on the disaggregated state of Flink 2 (ForSt).
 //!
-//! A task has the rows of some keys in memory. When a batch arrives it is looked at: what is not
-//! here of its keys is asked for, and the batch waits in the queue of its channel. So tuples are
-//! executed in the order of their channel, and no channel waits for rows that another one needs.
+//! A task caches the rows of some keys. When a batch arrives, its missing rows are requested and
+//! the batch stays queued. Tuples are therefore executed in channel order, and no channel waits for
+//! the rows of another.
 //!
-//! A checkpoint saves the rows that have changed since the last complete one; these stay in memory,
-//! however many they are. All others may be dropped, because the stores have them: they are read
-//! from the task's newest part of a checkpoint. A task that starts again has no rows, and asks for
-//! them when they are needed.
+//! A checkpoint saves the rows changed since the last completed one. These dirty rows stay in
+//! memory, without limit. Clean rows may be evicted, and are read back from the task's newest
+//! durable snapshot. A restarted task has no rows and fetches them on demand.
 //!
-//! **Exceptions:** a row that has timers is never dropped, for nobody would notice when they are
-//! due. So a bolt with timers, or with operator state, reads all of its state when it starts.
+//! **Exceptions:** a row with timers is never evicted, because its timers would not fire. A bolt
+//! with timers or operator state reads all of its state when it starts.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -19,8 +18,8 @@ use alloc::vec::Vec;
 
 use crate::api::value;
 use crate::grouping::java;
-use crate::message::lookup::Looked;
-use crate::model::checkpoint::{Barrier, Completed};
+use crate::message::lookup::LookupResponse;
+use crate::model::checkpoint::{Barrier, CompletedCheckpoint};
 use crate::model::files::FileRef;
 use crate::model::ids::{CheckpointId, TaskId};
 use crate::names::Probe;
@@ -28,74 +27,75 @@ use crate::observation::Observation;
 use crate::planted::PlantedBug;
 use crate::state::KeyedState;
 use crate::state::delta::Keys;
-use crate::state::rows::KeyName;
+use crate::state::rows::GroupedKey;
 use crate::state::snapshot::{Increment, Snapshot};
 use crate::task::links::Env;
-use crate::task::snapshot_upload::Parts;
-use crate::task::states::saving::FILES_MOST;
+use crate::task::snapshot_upload::SnapshotUploads;
+use crate::task::states::saving::MAX_CHAIN_FILES;
 
 mod lookups;
 pub(crate) mod merges;
 
-use lookups::Questions;
+use lookups::RowLookups;
 use merges::Merges;
 
-/// Maximum number of rows that are dropped after a batch.
-const DROPPED_MOST: usize = 1_000;
+/// Maximum number of rows evicted after one batch.
+const MAX_EVICTIONS: usize = 1_000;
 
-/// What a task knows of its rows.
+/// Remote state backend of a task: tracks which rows are cached, dirty or requested.
 #[derive(Clone, Debug)]
-pub(crate) struct Remote {
+pub(crate) struct RemoteState {
     task: TaskId,
-    /// The keys whose rows are here, or that have none for certain.
-    held: BTreeMap<KeyName, Held>,
-    /// Those of them that may be dropped, in the order in which they were used last.
-    spare: BTreeMap<u64, KeyName>,
-    /// Number of keys that were ever spare.
-    spared: u64,
-    /// Whether the stores may have rows that are not here.
-    partial: bool,
-    /// The batches that wait, by their numbers.
-    batches: BTreeMap<u64, Expected>,
-    /// The number of the next batch to look at.
-    next: u64,
+    /// Keys whose rows are in memory, or that are known to have no row.
+    cached: BTreeMap<GroupedKey, CacheEntry>,
+    /// Cached keys that may be evicted, least recently used first.
+    evictable: BTreeMap<u64, GroupedKey>,
+    /// Last sequence number used in `evictable`.
+    eviction_sequence: u64,
+    /// Whether the stores may have rows that are not cached.
+    is_partial: bool,
+    /// Queued batches, by sequence number.
+    batches: BTreeMap<u64, BatchKeys>,
+    /// Sequence number of the next batch to inspect.
+    next_batch: u64,
     /// The checkpoint that the task started from, and its files.
     origin: Option<(CheckpointId, Vec<FileRef>)>,
-    /// By cut that no complete checkpoint covers, the keys that had changed since the one before.
+    /// For each snapshot that no completed checkpoint covers, the keys changed since the previous
+    /// snapshot.
     changes: Vec<(CheckpointId, Keys)>,
-    /// What has changed since the last cut.
-    since: Keys,
-    questions: Questions,
+    /// Keys changed since the last snapshot.
+    recent_changes: Keys,
+    lookups: RowLookups,
     pub(crate) merges: Merges,
 }
 
-/// What there is to know of a key whose row is here.
+/// Bookkeeping for a cached key.
 #[derive(Clone, Debug, Default)]
-struct Held {
-    /// Number of batches that wait and have it.
-    wanted: u32,
-    /// No complete checkpoint has its row as it is.
-    changed: bool,
-    /// Its place among the spare ones; 0 if it is none.
-    spare: u64,
+struct CacheEntry {
+    /// Number of queued batches that need the row.
+    pins: u32,
+    /// Whether the row has changes that no completed checkpoint contains.
+    is_dirty: bool,
+    /// Key of the entry in `evictable`; 0 if it is not evictable.
+    eviction_rank: u64,
 }
 
-/// A batch that waits.
+/// Keys that a queued batch needs.
 #[derive(Clone, Debug)]
-struct Expected {
-    /// Its keys, each once.
-    names: Vec<KeyName>,
-    /// Those whose rows are not here.
-    missing: BTreeSet<KeyName>,
+struct BatchKeys {
+    /// Distinct keys of the batch.
+    keys: Vec<GroupedKey>,
+    /// Keys whose rows have not arrived.
+    missing: BTreeSet<GroupedKey>,
 }
 
-impl Remote {
-    /// That of a task that starts with this state: none, or that of a checkpoint. If the state is
-    /// empty, the rows of the checkpoint are still to be asked for.
-    pub(crate) fn begin(
+impl RemoteState {
+    /// Creates the backend of a task that starts without state or from a checkpoint. If the
+    /// restored snapshot has no key groups, the checkpoint's rows are fetched on demand.
+    pub(crate) fn new(
         task: TaskId,
         state: &mut KeyedState,
-        restored: Option<(&Completed, &Snapshot)>,
+        restored: Option<(&CompletedCheckpoint, &Snapshot)>,
     ) -> Box<Self> {
         state.track_changes();
         let origin = restored.map(|(completed, _)| {
@@ -103,202 +103,200 @@ impl Remote {
             (completed.checkpoint, part.files.clone())
         });
         let files = origin.as_ref().map_or(&[][..], |(_, files)| files);
-        let mut remote = Remote {
+        let mut remote = RemoteState {
             task,
-            held: BTreeMap::new(),
-            spare: BTreeMap::new(),
-            spared: 0,
-            partial: restored.is_some_and(|(_, snapshot)| snapshot.groups.is_empty()),
+            cached: BTreeMap::new(),
+            evictable: BTreeMap::new(),
+            eviction_sequence: 0,
+            is_partial: restored.is_some_and(|(_, snapshot)| snapshot.groups.is_empty()),
             batches: BTreeMap::new(),
-            next: 0,
-            questions: Questions::new(task, files),
+            next_batch: 0,
+            lookups: RowLookups::new(task, files),
             origin,
             changes: Vec::new(),
-            since: Keys::new(),
+            recent_changes: Keys::new(),
             merges: Merges::new(task),
         };
-        let names: Keys = state.names().collect();
+        let keys: Keys = state.grouped_keys().collect();
         if remote.origin.is_none() {
-            // The stores have none of them yet.
-            remote.changed(names);
+            // The stores have none of these rows yet.
+            remote.mark_dirty(keys);
         } else {
-            for name in names {
-                remote.held.insert(name.clone(), Held::default());
-                remote.spare(name);
+            for key in keys {
+                remote.cached.insert(key.clone(), CacheEntry::default());
+                remote.try_mark_evictable(key);
             }
         }
         Box::new(remote)
     }
 
-    /// The number of the next batch to look at.
-    pub(crate) fn next(&self) -> u64 {
-        self.next
+    /// Returns the sequence number of the next batch to inspect.
+    pub(crate) fn next_batch(&self) -> u64 {
+        self.next_batch
     }
 
-    /// Looks at a batch that waits and has these keys.
-    pub(crate) fn expect(&mut self, number: u64, mut names: Vec<KeyName>) {
-        names.sort_unstable();
-        names.dedup();
+    /// Registers a queued batch: pins its cached rows, and queues lookups for the others.
+    pub(crate) fn register_batch(&mut self, number: u64, mut keys: Vec<GroupedKey>) {
+        keys.sort_unstable();
+        keys.dedup();
         let mut missing = BTreeSet::new();
-        for name in &names {
-            if self.lacks(name) {
-                missing.insert(name.clone());
-                self.questions.want(name);
+        for key in &keys {
+            if self.needs_fetch(key) {
+                missing.insert(key.clone());
+                self.lookups.enqueue(key);
                 continue;
             }
-            let held = self.held.entry(name.clone()).or_default();
-            held.wanted += 1;
-            self.spare.remove(&core::mem::take(&mut held.spare));
+            let entry = self.cached.entry(key.clone()).or_default();
+            entry.pins += 1;
+            self.evictable.remove(&core::mem::take(&mut entry.eviction_rank));
         }
-        self.batches.insert(number, Expected { names, missing });
-        self.next = number + 1;
+        self.batches.insert(number, BatchKeys { keys, missing });
+        self.next_batch = number + 1;
     }
 
-    /// Whether the stores may have a row that is not here.
-    pub(crate) fn lacks(&self, name: &KeyName) -> bool {
-        self.partial && !self.held.contains_key(name)
+    /// Whether the key is not cached and the stores may have a row for it.
+    pub(crate) fn needs_fetch(&self, key: &GroupedKey) -> bool {
+        self.is_partial && !self.cached.contains_key(key)
     }
 
-    /// A row is wanted for which no batch waits.
-    pub(crate) fn want(&mut self, name: &KeyName) {
-        self.questions.want(name);
+    /// Queues a lookup for a row that no batch is waiting for.
+    pub(crate) fn queue_lookup(&mut self, key: &GroupedKey) {
+        self.lookups.enqueue(key);
     }
 
-    /// Asks for the rows that are missing.
-    pub(crate) fn ask(&mut self, parts: &Parts, env: &mut Env) {
-        self.questions.follow(parts.newest(), env);
-        self.questions.ask(env);
+    /// Sends the queued lookups.
+    pub(crate) fn send_lookups(&mut self, uploads: &SnapshotUploads, env: &mut Env) {
+        self.lookups.update_files(uploads.newest_files(), env);
+        self.lookups.send(env);
     }
 
-    /// Stores that could not say are asked again.
-    pub(crate) fn ask_again(&mut self, env: &mut Env) {
-        self.questions.ask_again(env);
+    /// Retries lookups at stores that had disk errors.
+    pub(crate) fn retry_lookups(&mut self, env: &mut Env) {
+        self.lookups.retry(env);
     }
 
-    /// A store cannot be reached any more: others are asked.
-    pub(crate) fn store_lost(&mut self, store: u16, env: &mut Env) {
-        self.questions.store_lost(store);
-        self.questions.ask(env);
+    /// Redirects lookups away from an unreachable store.
+    pub(crate) fn on_store_lost(&mut self, store: u16, env: &mut Env) {
+        self.lookups.on_store_lost(store);
+        self.lookups.send(env);
     }
 
-    /// A store has answered. These are the parts that this attempt has made.
-    pub(crate) fn looked(
+    /// Handles a store's reply to a lookup, and caches the row.
+    pub(crate) fn on_state_reply(
         &mut self,
-        looked: &Looked,
-        parts: &Parts,
+        reply: &LookupResponse,
+        uploads: &SnapshotUploads,
         state: &mut KeyedState,
         env: &mut Env,
     ) {
-        self.questions.follow(parts.newest(), env);
-        let Some(row) = self.questions.looked(looked, env) else { return };
-        let name = &looked.name;
+        self.lookups.update_files(uploads.newest_files(), env);
+        let Some(row) = self.lookups.on_reply(reply, env) else { return };
+        let key = &reply.key;
         if let Some(row) = row {
-            state.load(&name.1, row);
+            state.load(&key.1, row);
         }
-        let mut wanted = 0;
+        let mut pins = 0;
         for batch in self.batches.values_mut() {
-            wanted += u32::from(batch.missing.remove(name));
+            pins += u32::from(batch.missing.remove(key));
         }
-        self.held.insert(name.clone(), Held { wanted, ..Held::default() });
-        self.spare(name.clone());
+        self.cached.insert(key.clone(), CacheEntry { pins, ..CacheEntry::default() });
+        self.try_mark_evictable(key.clone());
     }
 
-    /// Whether what it must read is known to be gone, and is of the checkpoint that it started
-    /// from.
-    pub(crate) fn is_lost(&self) -> bool {
+    /// Whether a file of the checkpoint that the task started from is known to be lost.
+    pub(crate) fn is_origin_lost(&self) -> bool {
         let origin = self.origin.as_ref().map_or(&[][..], |(_, files)| files);
-        self.questions.is_lost() && self.questions.reads(origin)
+        self.lookups.is_lost() && self.lookups.uses_files(origin)
     }
 
-    /// Whether rows are known to be gone.
-    pub(crate) fn has_lost(&self) -> bool {
-        self.questions.is_lost()
+    /// Whether any state file is known to be lost.
+    pub(crate) fn has_lost_file(&self) -> bool {
+        self.lookups.is_lost()
     }
 
-    /// Whether the rows of all keys of a batch are here.
+    /// Whether all rows of a batch are cached.
     pub(crate) fn is_ready(&self, number: u64) -> bool {
         self.batches.get(&number).is_some_and(|batch| batch.missing.is_empty())
     }
 
-    /// A batch is executed now.
-    pub(crate) fn begun(&mut self, number: u64) {
-        for name in self.batches.remove(&number).into_iter().flat_map(|batch| batch.names) {
-            if let Some(held) = self.held.get_mut(&name) {
-                held.wanted -= 1;
-                self.spare(name);
+    /// Unpins the rows of a batch that is about to be executed.
+    pub(crate) fn unpin_batch(&mut self, number: u64) {
+        for key in self.batches.remove(&number).into_iter().flat_map(|batch| batch.keys) {
+            if let Some(entry) = self.cached.get_mut(&key) {
+                entry.pins -= 1;
+                self.try_mark_evictable(key);
             }
         }
     }
 
-    /// A key may be dropped, if nothing is against it.
-    fn spare(&mut self, name: KeyName) {
-        let Some(held) = self.held.get_mut(&name) else { return };
-        if held.wanted == 0 && !held.changed && held.spare == 0 {
-            self.spared += 1;
-            held.spare = self.spared;
-            self.spare.insert(self.spared, name);
+    /// Makes a key evictable, if it is neither pinned nor dirty.
+    fn try_mark_evictable(&mut self, key: GroupedKey) {
+        let Some(entry) = self.cached.get_mut(&key) else { return };
+        if entry.pins == 0 && !entry.is_dirty && entry.eviction_rank == 0 {
+            self.eviction_sequence += 1;
+            entry.eviction_rank = self.eviction_sequence;
+            self.evictable.insert(self.eviction_sequence, key);
         }
     }
 
-    /// These rows have changed.
-    fn changed(&mut self, names: Keys) {
-        for name in &names {
-            let held = self.held.entry(name.clone()).or_default();
-            held.changed = true;
-            self.spare.remove(&core::mem::take(&mut held.spare));
+    fn mark_dirty(&mut self, keys: Keys) {
+        for key in &keys {
+            let entry = self.cached.entry(key.clone()).or_default();
+            entry.is_dirty = true;
+            self.evictable.remove(&core::mem::take(&mut entry.eviction_rank));
         }
-        self.since.extend(names);
+        self.recent_changes.extend(keys);
     }
 
-    /// A batch was executed: drops rows if there are too many.
-    pub(crate) fn executed(&mut self, state: &mut KeyedState, env: &mut Env) {
-        self.changed(state.take_changes());
+    /// Marks the rows that a batch changed as dirty, and evicts rows beyond the cache limit.
+    pub(crate) fn after_batch(&mut self, state: &mut KeyedState, env: &mut Env) {
+        self.mark_dirty(state.take_changes());
         let Some(cache) = env.cluster.state.cache else { return };
-        if self.questions.reads(&[]) {
+        if self.lookups.uses_files(&[]) {
             return;
         }
-        let excess = self.held.len().saturating_sub(cache as usize);
-        for _ in 0..excess.min(DROPPED_MOST) {
-            let Some((_, name)) = self.spare.pop_first() else {
+        let excess = self.cached.len().saturating_sub(cache as usize);
+        for _ in 0..excess.min(MAX_EVICTIONS) {
+            let Some((_, key)) = self.evictable.pop_first() else {
                 if env.cx.bug(PlantedBug::ChangedRowsDropped) {
-                    self.drop_changed(state);
+                    self.evict_dirty(state);
                 }
                 return;
             };
-            if state.unload(&name.1) {
-                self.held.remove(&name);
-                self.partial = true;
-            } else if let Some(held) = self.held.get_mut(&name) {
-                held.spare = 0;
-                self.spare(name);
+            if state.unload(&key.1) {
+                self.cached.remove(&key);
+                self.is_partial = true;
+            } else if let Some(entry) = self.cached.get_mut(&key) {
+                entry.eviction_rank = 0;
+                self.try_mark_evictable(key);
             }
         }
     }
 
-    /// A planted bug: drops a row though it has changed.
-    fn drop_changed(&mut self, state: &mut KeyedState) {
-        let all = self.changes.iter().flat_map(|(_, keys)| keys).chain(&self.since);
-        let unused = |name: &&KeyName| self.held.get(*name).is_some_and(|held| held.wanted == 0);
-        if let Some(name) = all.cloned().collect::<Vec<_>>().iter().find(unused)
-            && state.unload(&name.1)
+    /// Planted bug: evicts a dirty row.
+    fn evict_dirty(&mut self, state: &mut KeyedState) {
+        let all = self.changes.iter().flat_map(|(_, keys)| keys).chain(&self.recent_changes);
+        let unused = |name: &&GroupedKey| self.cached.get(*name).is_some_and(|held| held.pins == 0);
+        if let Some(key) = all.cloned().collect::<Vec<_>>().iter().find(unused)
+            && state.unload(&key.1)
         {
-            self.held.remove(name);
-            self.partial = true;
+            self.cached.remove(key);
+            self.is_partial = true;
         }
     }
 
-    /// Puts the groups that a checkpoint cuts into its snapshot, if all rows are here; else only
-    /// tells of those that have changed since the last cut.
-    pub(crate) fn cut(
+    /// Writes all key groups into `snapshot` if every row is cached. Otherwise only reports the
+    /// rows changed since the last snapshot to the checkers.
+    pub(crate) fn snapshot_state(
         &mut self,
         checkpoint: CheckpointId,
         state: &mut KeyedState,
         snapshot: &mut Snapshot,
         env: &mut Env,
     ) {
-        self.changed(state.take_changes());
-        let keys = core::mem::take(&mut self.since);
-        if self.partial {
+        self.mark_dirty(state.take_changes());
+        let keys = core::mem::take(&mut self.recent_changes);
+        if self.is_partial {
             let (task, generation) = (self.task, env.generation);
             for (_, key) in &keys {
                 let (hash, row) = (java::deep_hash_code(key.iter()), state.row(key));
@@ -311,52 +309,51 @@ impl Remote {
         self.changes.push((checkpoint, keys));
     }
 
-    /// Leaves in a snapshot what has changed since the last complete checkpoint, of which this
-    /// attempt may have made the files. If it has to be whole and not all rows are here, the stores
-    /// are asked for the rest.
-    pub(crate) fn reduce(
+    /// Reduces `snapshot` to the changes since the last completed checkpoint. If a full snapshot is
+    /// required and not all rows are cached, marks the increment for a merge with its base files.
+    pub(crate) fn make_incremental(
         &mut self,
         barrier: &Barrier,
-        parts: &Parts,
+        uploads: &SnapshotUploads,
         state: &KeyedState,
         snapshot: &mut Snapshot,
         env: &mut Env,
     ) {
         let origin = self.origin.as_ref();
         let base = barrier.base.and_then(|base| {
-            let started = origin.filter(|(of, _)| *of == base).map(|(_, files)| &files[..]);
-            Some((base, parts.files_of(base).or(started)?.to_vec()))
+            let origin_files = origin.filter(|(of, _)| *of == base).map(|(_, files)| &files[..]);
+            Some((base, uploads.files_of(base).or(origin_files)?.to_vec()))
         });
-        // A savepoint's files are not for others.
+        // A savepoint must not share files with other checkpoints.
         let unshared = origin.map(|(_, files)| files.clone()).unwrap_or_default();
-        let shares = base.is_some() && !barrier.kind.is_savepoint();
+        let can_share_files = base.is_some() && !barrier.kind.is_savepoint();
         if let Some((base, _)) = &base {
-            self.release(*base);
+            self.mark_clean(*base);
         }
         let files = base.map_or(unshared, |(_, files)| files);
-        let is_long = files.len() >= FILES_MOST;
-        if !self.partial && (!shares || is_long) {
+        let has_many_files = files.len() >= MAX_CHAIN_FILES;
+        if !self.is_partial && (!can_share_files || has_many_files) {
             return;
         }
         let keys: Keys = self.changes.iter().flat_map(|(_, keys)| keys.iter().cloned()).collect();
         let changed = state.delta(&keys);
-        let new: u64 = changed.iter().map(|group| group.data.size()).sum();
-        let size = new + files.iter().map(|file| file.bytes).sum::<u64>();
-        let merges = !shares || is_long && self.merges.is_empty();
+        let delta_size: u64 = changed.iter().map(|group| group.data.size()).sum();
+        let size = delta_size + files.iter().map(|file| file.bytes).sum::<u64>();
+        let merges = !can_share_files || has_many_files && self.merges.is_empty();
         env.cx.probe(Probe::IncrementTaken);
         snapshot.groups = Arc::default();
-        snapshot.increment = Some(Increment { base: files, size, changed, merges });
+        snapshot.increment = Some(Increment { base: files, size, changed, needs_merge: merges });
     }
 
-    /// A checkpoint is complete: what has not changed since may be dropped.
-    fn release(&mut self, base: CheckpointId) {
+    /// Marks the rows that have not changed since the completed checkpoint `base` as clean.
+    fn mark_clean(&mut self, base: CheckpointId) {
         let later = self.changes.partition_point(|(of, _)| *of <= base);
         let covered: Vec<_> = self.changes.drain(..later).collect();
-        for name in covered.into_iter().flat_map(|(_, keys)| keys) {
-            let again = self.changes.iter().any(|(_, keys)| keys.contains(&name));
-            if !again && let Some(held) = self.held.get_mut(&name) {
-                held.changed = false;
-                self.spare(name);
+        for key in covered.into_iter().flat_map(|(_, keys)| keys) {
+            let changed_again = self.changes.iter().any(|(_, keys)| keys.contains(&key));
+            if !changed_again && let Some(entry) = self.cached.get_mut(&key) {
+                entry.is_dirty = false;
+                self.try_mark_evictable(key);
             }
         }
     }

@@ -1,46 +1,46 @@
-//! With a log on the machine's disk and a limit on the rows in memory: what the others cost.
+//! LRU model of the row cache in front of a local log, which determines the cost of cache misses.
 //!
-//! The heap has all rows, for the simulator has memory enough. So only the time counts that the
-//! disk takes to read one, and where in the file it lies is of no matter.
+//! All rows really stay on the heap. Only the disk time of a miss is simulated, so the position of
+//! a row in the file does not matter.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::state::KeyedState;
-use crate::state::rows::KeyName;
+use crate::state::rows::GroupedKey;
 
-/// The keys whose rows are in memory.
+/// Keys whose rows count as cached.
 #[derive(Clone, Debug)]
-pub(super) struct Recent {
-    most: usize,
-    /// By key, its last use; and the other way round.
-    uses: BTreeMap<KeyName, u64>,
-    keys: BTreeMap<u64, KeyName>,
-    used: u64,
+pub(super) struct RowCache {
+    capacity: usize,
+    /// Time of each key's last use. `keys_by_use` is the inverse.
+    last_use: BTreeMap<GroupedKey, u64>,
+    keys_by_use: BTreeMap<u64, GroupedKey>,
+    use_count: u64,
 }
 
-impl Recent {
-    pub(super) fn new(most: u32) -> Self {
+impl RowCache {
+    pub(super) fn new(capacity: u32) -> Self {
         let (uses, keys) = (BTreeMap::new(), BTreeMap::new());
-        Recent { most: most as usize, uses, keys, used: 0 }
+        RowCache { capacity: capacity as usize, last_use: uses, keys_by_use: keys, use_count: 0 }
     }
 
-    /// Tuples of these keys are executed next: the sizes of the rows that have to be read for them.
-    pub(super) fn read(&mut self, names: Vec<KeyName>, state: &KeyedState) -> Vec<u64> {
-        let mut read = Vec::new();
-        for name in names {
-            self.used += 1;
-            match self.uses.insert(name.clone(), self.used) {
-                Some(before) => drop(self.keys.remove(&before)),
-                None => read.extend(state.row(&name.1).map(|row| state.weight(row))),
+    /// Marks keys as used, and returns the sizes of the rows that miss the cache.
+    pub(super) fn touch(&mut self, keys: Vec<GroupedKey>, state: &KeyedState) -> Vec<u64> {
+        let mut misses = Vec::new();
+        for key in keys {
+            self.use_count += 1;
+            match self.last_use.insert(key.clone(), self.use_count) {
+                Some(before) => drop(self.keys_by_use.remove(&before)),
+                None => misses.extend(state.row(&key.1).map(|row| state.weight(row))),
             }
-            self.keys.insert(self.used, name);
-            if self.keys.len() > self.most
-                && let Some((_, oldest)) = self.keys.pop_first()
+            self.keys_by_use.insert(self.use_count, key);
+            if self.keys_by_use.len() > self.capacity
+                && let Some((_, oldest)) = self.keys_by_use.pop_first()
             {
-                self.uses.remove(&oldest);
+                self.last_use.remove(&oldest);
             }
         }
-        read
+        misses
     }
 }

@@ -1,74 +1,75 @@
-//! How a task of a keyed bolt keeps and saves its state, besides the heap.
+//! Storage of a task's keyed state outside the heap, and incremental snapshots.
 //!
-//! *Incremental checkpoints* build on the files of the one that their barrier names, which is
-//! complete (Flink's rule): a file of any other may be missing, or be deleted at any time. So an
-//! increment holds what has changed since that one's cut, and a checkpoint that failed costs
-//! nothing but that the next increment is longer.
+//! *Incremental checkpoints* build on the files of the completed checkpoint that their barrier
+//! names, as in Flink. Files of any other checkpoint may be missing or be deleted at any time. An
+//! increment holds the changes since that base, so a failed checkpoint only makes the next
+//! increment larger.
 //!
-//! *Local recovery*: what lies on the machine's disk is taken only if it is of the very cut that is
-//! to be restored. The name of a local store says which component, task and generation made it;
-//! each attempt begins one of its own.
+//! *Local recovery* uses the copy on the local disk only if it is exactly the snapshot to restore.
+//! The name of a local store includes its component, task and generation, and each attempt creates
+//! a new one.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::local::Local;
-use super::remote::Remote;
-use super::row_cache::Recent;
-use crate::model::checkpoint::Completed;
+use super::local::LocalStore;
+use super::remote::RemoteState;
+use super::row_cache::RowCache;
+use crate::model::checkpoint::CompletedCheckpoint;
 use crate::model::files::FileRef;
 use crate::model::ids::{CheckpointId, TaskId};
 use crate::names::Probe;
 use crate::planted::PlantedBug;
 use crate::state::KeyedState;
-use crate::state::backend::{Backend, CutMark};
+use crate::state::backend::{Backend, CheckpointMarker};
 use crate::state::delta::Keys;
-use crate::state::rows::KeyName;
+use crate::state::rows::GroupedKey;
 use crate::state::snapshot::{Increment, Snapshot};
 use crate::task::links::Env;
 
-/// An increment builds on so many files at most: a restore has to read them all.
-pub(super) const FILES_MOST: usize = 10;
+/// Maximum number of files in a chain of increments, all of which a restore must read.
+pub(super) const MAX_CHAIN_FILES: usize = 10;
 
-/// Besides the heap.
+/// Storage of keyed state outside the heap.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Backing {
-    local: Option<Local>,
+    local: Option<LocalStore>,
     increments: Option<Increments>,
-    /// The local store has given back something else than the heap has: what it has is saved whole.
-    deviates: bool,
-    pub(super) remote: Option<Box<Remote>>,
-    /// Which rows are in memory, if the local store has some that are not.
-    recent: Option<Recent>,
+    /// Whether the local store has returned data that differs from the heap. Snapshots are then
+    /// always full.
+    has_diverged: bool,
+    pub(super) remote: Option<Box<RemoteState>>,
+    /// Model of the row cache, if its size is limited.
+    cache: Option<RowCache>,
 }
 
-/// What increments are made of.
+/// Change tracking for incremental snapshots.
 #[derive(Clone, Debug, Default)]
 struct Increments {
     /// The checkpoint that the task started from, and its files.
     origin: Option<(CheckpointId, Vec<FileRef>)>,
-    /// By later cut, the keys that had changed since the one before it.
+    /// For each later snapshot, the keys changed since the previous one.
     changed: Vec<(CheckpointId, Keys)>,
-    /// What has changed since the last cut.
-    since: Keys,
+    /// Keys changed since the last snapshot.
+    recent_changes: Keys,
 }
 
 impl Backing {
-    /// That of a task that starts with this state: none, or that of a checkpoint.
-    pub(crate) fn begin(
+    /// Creates the backing of a task that starts without state or from a checkpoint.
+    pub(crate) fn new(
         task: TaskId,
         state: &mut KeyedState,
-        restored: Option<(&Completed, &Snapshot)>,
+        restored: Option<(&CompletedCheckpoint, &Snapshot)>,
         env: &mut Env,
     ) -> Self {
         if matches!(env.cluster.state.backend, Backend::Remote) {
-            let remote = Some(Remote::begin(task, state, restored));
+            let remote = Some(RemoteState::new(task, state, restored));
             return Backing { remote, ..Backing::default() };
         }
         let incremental = env.cluster.state.incremental;
-        let mark = restored.map(|(completed, snapshot)| (CutMark::of(completed), snapshot));
-        let local = Local::begin(task, state, mark, env);
+        let mark = restored.map(|(completed, snapshot)| (CheckpointMarker::of(completed), snapshot));
+        let local = LocalStore::create(task, state, mark, env);
         if local.is_some() || incremental {
             state.track_changes();
         }
@@ -79,43 +80,43 @@ impl Backing {
             });
             Increments { origin, ..Increments::default() }
         });
-        let recent = env.cluster.state.cache.map(Recent::new);
-        Backing { local, increments, recent, ..Backing::default() }
+        let cache = env.cluster.state.cache.map(RowCache::new);
+        Backing { local, increments, cache, ..Backing::default() }
     }
 
-    /// Reads the rows that tuples need which are executed next, if they are not in memory.
+    /// Charges the local disk reads for the uncached rows of the tuples about to be executed.
     #[inline]
-    pub(crate) fn read(
+    pub(crate) fn load_rows(
         &mut self,
-        names: impl FnOnce() -> Vec<KeyName>,
+        keys: impl FnOnce() -> Vec<GroupedKey>,
         state: &KeyedState,
         env: &mut Env,
     ) {
-        if let (Some(recent), Some(local)) = (&mut self.recent, &mut self.local) {
-            recent.read(names(), state).into_iter().for_each(|bytes| local.read(bytes, env));
+        if let (Some(cache), Some(local)) = (&mut self.cache, &mut self.local) {
+            cache.touch(keys(), state).into_iter().for_each(|bytes| local.read_row(bytes, env));
         }
     }
 
-    /// A batch was executed.
+    /// Passes the changes of an executed batch to the remote backend or the local log.
     #[inline]
-    pub(crate) fn executed(&mut self, state: &mut KeyedState, env: &mut Env) {
+    pub(crate) fn after_batch(&mut self, state: &mut KeyedState, env: &mut Env) {
         if let Some(remote) = &mut self.remote {
-            return remote.executed(state, env);
+            return remote.after_batch(state, env);
         }
         if let Some(local) = self.local.as_mut().filter(|local| local.is_log()) {
             let keys = state.take_changes();
             if !keys.is_empty() {
-                local.executed(&keys, state, env);
+                local.append_changes(&keys, state, env);
                 if let Some(increments) = &mut self.increments {
-                    increments.since.extend(keys);
+                    increments.recent_changes.extend(keys);
                 }
             }
         }
     }
 
-    /// Puts the groups that a checkpoint cuts into its snapshot, the rest of which is there: as
-    /// they are where they lie.
-    pub(crate) fn cut(
+    /// Writes the key groups into `snapshot`, whose other fields must be set, and records the
+    /// checkpoint in the local store.
+    pub(crate) fn snapshot_state(
         &mut self,
         checkpoint: CheckpointId,
         state: &mut KeyedState,
@@ -123,23 +124,23 @@ impl Backing {
         env: &mut Env,
     ) {
         if let Some(remote) = &mut self.remote {
-            return remote.cut(checkpoint, state, snapshot, env);
+            return remote.snapshot_state(checkpoint, state, snapshot, env);
         }
         let mut keys = state.take_changes();
-        let mark = CutMark { checkpoint, generation: env.generation, attempt: env.attempt };
+        let mark = CheckpointMarker { checkpoint, generation: env.generation, attempt: env.attempt };
         snapshot.groups = state.snapshot();
         if let Some(local) = &mut self.local {
-            self.deviates |= local.cut(mark, &keys, state, snapshot, env);
+            self.has_diverged |= local.checkpoint(mark, &keys, state, snapshot, env);
         }
         if let Some(increments) = &mut self.increments {
-            keys.append(&mut increments.since);
+            keys.append(&mut increments.recent_changes);
             increments.changed.push((checkpoint, keys));
         }
     }
 
-    /// Leaves only what has changed since a complete checkpoint in a snapshot, if its files are
-    /// known: those that this attempt has made of it, or started from.
-    pub(crate) fn reduce(
+    /// Reduces `snapshot` to the changes since the completed checkpoint `base`, if this attempt
+    /// wrote or restored that checkpoint's files.
+    pub(crate) fn make_incremental(
         &mut self,
         base: CheckpointId,
         files: Option<&[FileRef]>,
@@ -151,7 +152,7 @@ impl Backing {
         changed.retain(|(of, _)| *of > base);
         let origin = origin.as_ref().filter(|(of, _)| *of == base);
         let Some(files) = files.or(origin.map(|(_, files)| &files[..])) else { return };
-        if self.deviates || files.is_empty() || files.len() >= FILES_MOST {
+        if self.has_diverged || files.is_empty() || files.len() >= MAX_CHAIN_FILES {
             return;
         }
         if changed.len() > 1 && env.cx.bug(PlantedBug::IncrementAfterFailure) {
@@ -160,13 +161,13 @@ impl Backing {
         let size = snapshot.groups.iter().map(|group| group.data.size()).sum();
         let keys: Keys = changed.iter().flat_map(|(_, keys)| keys.iter().cloned()).collect();
         let changed = state.delta(&keys);
-        let deltas: u64 = files[1..].iter().map(|file| file.bytes).sum();
-        let new: u64 = changed.iter().map(|group| group.data.size()).sum();
-        if deltas + new > size / 2 {
-            return; // A whole one is as good, and shorter to read.
+        let earlier_deltas: u64 = files[1..].iter().map(|file| file.bytes).sum();
+        let delta_size: u64 = changed.iter().map(|group| group.data.size()).sum();
+        if earlier_deltas + delta_size > size / 2 {
+            return; // A full snapshot costs about as much, and is faster to restore.
         }
         env.cx.probe(Probe::IncrementTaken);
         snapshot.groups = Arc::default();
-        snapshot.increment = Some(Increment { base: files.to_vec(), size, changed, merges: false });
+        snapshot.increment = Some(Increment { base: files.to_vec(), size, changed, needs_merge: false });
     }
 }

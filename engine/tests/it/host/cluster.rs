@@ -25,8 +25,8 @@ use stormglass_engine::coordinator::Coordinator;
 use stormglass_engine::coordinator::detector::Detector;
 use stormglass_engine::coordinator::restart::RestartStrategy;
 use stormglass_engine::coordinator::schedule::Scheduler;
-use stormglass_engine::message::Asked;
-use stormglass_engine::model::checkpoint::Barriers;
+use stormglass_engine::message::ClientOperation;
+use stormglass_engine::model::checkpoint::BarrierMode;
 use stormglass_engine::model::log::InputLog;
 use stormglass_engine::node::Node;
 use stormglass_engine::raft;
@@ -59,7 +59,7 @@ pub(crate) const NAMES: [(&str, NodeId); 17] = [
     ("broker-3", NodeId::new(13, 0)),
 ];
 
-/// The address with a name.
+/// Returns the address of a named process.
 pub(crate) fn address(name: &str) -> NodeId {
     let found = NAMES.iter().find(|(known, _)| *known == name);
     found.unwrap_or_else(|| panic!("no process is called `{name}`")).1
@@ -101,7 +101,7 @@ impl Bolt for Count {
     }
 }
 
-/// What runs.
+/// Builds the topology of the dialogues.
 pub(crate) fn topology(delivery: Delivery) -> Topology {
     let mut builder = TopologyBuilder::new("dialogue");
     builder.spout("words", Words, 2);
@@ -120,41 +120,39 @@ pub(crate) fn log() -> InputLog {
     InputLog::new(vec![(0..6).map(record).collect(), (0..6).map(record).collect()])
 }
 
-/// How a dialogue's cluster differs from others.
+/// Cluster settings that a dialogue can override.
 #[derive(Clone, Debug)]
 pub(crate) struct Variant {
     /// Credits of a channel.
     pub(crate) credits: u32,
-    /// How many coordinators there are.
+    /// Number of coordinators.
     pub(crate) coordinators: usize,
-    /// Who gets which task.
     pub(crate) scheduler: Scheduler,
-    /// The log is cut behind so many entries.
+    /// Number of Raft log entries after which a snapshot is taken.
     pub(crate) snapshot_after: u32,
-    /// When a supervisor begins.
-    pub(crate) begins: Instant,
-    /// How the sink hands its records over.
+    /// Start time of a supervisor.
+    pub(crate) supervisor_starts_at: Instant,
+    /// Delivery mode of the sink.
     pub(crate) delivery: Delivery,
-    /// How the receiver is tuned.
     pub(crate) receiver: receiver::ReceiverSettings,
-    /// How many checkpoints may be under way.
+    /// Maximum number of concurrent checkpoints.
     pub(crate) max_concurrent: u16,
-    /// How many may fail in a row.
+    /// Maximum number of consecutive checkpoint failures.
     pub(crate) tolerated_failures: Option<u32>,
     /// Whether and when the job restarts after a failure.
     pub(crate) restart: Option<RestartStrategy>,
-    /// What tasks do with barriers.
-    pub(crate) barriers: Barriers,
-    /// How many stores there are, and how many have each file.
+    /// Barrier mode of the tasks.
+    pub(crate) barriers: BarrierMode,
+    /// Number of stores, and replication factor.
     pub(crate) stores: (usize, u16),
-    /// Bytes of a file in one message.
+    /// Bytes of a file per message.
     pub(crate) packet: u64,
-    /// How many brokers have a copy of the log.
+    /// Number of brokers that replicate the log.
     pub(crate) brokers: usize,
-    /// Whether the broker keeps positions.
-    pub(crate) positions: bool,
-    /// What a client asks.
-    pub(crate) script: Vec<Asked>,
+    /// Whether the broker stores committed offsets.
+    pub(crate) stores_offsets: bool,
+    /// Requests that a client sends.
+    pub(crate) script: Vec<ClientOperation>,
 }
 
 impl Default for Variant {
@@ -164,17 +162,17 @@ impl Default for Variant {
             coordinators: 1,
             scheduler: Scheduler::Even,
             snapshot_after: 200,
-            begins: Instant::ZERO,
+            supervisor_starts_at: Instant::ZERO,
             delivery: Delivery::Transactional,
             receiver: receiver::ReceiverSettings::default(),
             max_concurrent: 1,
             tolerated_failures: None,
             restart: None,
-            barriers: Barriers::Aligned,
+            barriers: BarrierMode::Aligned,
             stores: (1, 1),
             packet: 1 << 16,
             brokers: 1,
-            positions: false,
+            stores_offsets: false,
             script: Vec::new(),
         }
     }
@@ -182,7 +180,7 @@ impl Default for Variant {
 
 const BROKERS: [&str; 3] = ["broker", "broker-2", "broker-3"];
 
-/// Who is where, and how it is tuned.
+/// Builds the cluster configuration for a variant.
 fn cluster(variant: &Variant) -> Arc<Cluster> {
     let coordinators = ["coordinator", "coordinator-2", "coordinator-3"];
     let stores = ["store", "store-2", "store-3"];
@@ -195,7 +193,7 @@ fn cluster(variant: &Variant) -> Arc<Cluster> {
         brokers: BROKERS[..variant.brokers].iter().map(|name| address(name)).collect(),
         stores: stores[..variant.stores.0].iter().map(|name| address(name)).collect(),
         receiver: address("receiver"),
-        publishes: false,
+        receiver_is_queue: false,
         supervisors: vec![address("supervisor-1"), address("supervisor-2")],
         slots: 1,
         raft: RaftSettings {
@@ -255,22 +253,22 @@ fn cluster(variant: &Variant) -> Arc<Cluster> {
         wire: WireSettings::default(),
         wire_key: [0; 32],
         recovery: Recovery::Checkpoints,
-        database: false,
+        receiver_is_database: false,
         table: None,
         restart: variant.restart,
     })
 }
 
-/// The pristine image of a process.
+/// Builds the initial image of a named process.
 pub(crate) fn image(name: &str, variant: &Variant) -> Node {
     let cluster = cluster(variant);
     match name.split('-').next().expect("a name") {
         "coordinator" => Node::Coordinator(Box::new(Coordinator::new(cluster))),
         "broker" => {
             let broker = Broker::new(log());
-            let broker = if variant.positions { broker.with_offsets() } else { broker };
-            let place = BROKERS.iter().position(|broker| *broker == name).expect("a broker");
-            Node::Broker(Box::new(broker.among(&cluster, place)))
+            let broker = if variant.stores_offsets { broker.with_offsets() } else { broker };
+            let index = BROKERS.iter().position(|broker| *broker == name).expect("a broker");
+            Node::Broker(Box::new(broker.in_cluster(&cluster, index)))
         }
         "store" => Node::Store(Box::new(Store::new(cluster))),
         "receiver" => {
@@ -281,12 +279,12 @@ pub(crate) fn image(name: &str, variant: &Variant) -> Node {
             };
             Node::Receiver(Box::new(receiver))
         }
-        "supervisor" => Node::Supervisor(Supervisor::new(cluster, variant.begins)),
+        "supervisor" => Node::Supervisor(Supervisor::new(cluster, variant.supervisor_starts_at)),
         "client" => {
-            let step = |asked: &Asked| ClientStep {
+            let step = |asked: &ClientOperation| ClientStep {
                 at: Instant::ZERO,
-                asked: asked.clone(),
-                patience: None,
+                request: asked.clone(),
+                timeout: None,
             };
             let steps = variant.script.iter().map(step);
             Node::Client(Client::new(cluster, Workload::Script(steps.collect())))

@@ -1,4 +1,4 @@
-//! Permits for tests, minted where all are: by a coordinator that completes a checkpoint.
+//! Commit permits for tests. Only a coordinator can create one, by completing a checkpoint.
 
 use stormglass_engine::message::Message;
 use stormglass_engine::model::ids::{Attempt, CheckpointId, Generation, TaskId};
@@ -7,13 +7,13 @@ use stormglass_sim::time::{Instant, Span};
 
 use super::{Host, cluster, speech};
 
-/// The permit of a checkpoint that a generation completed.
+/// Drives a coordinator until `generation` completes `checkpoint`, and returns the permit.
 pub(crate) fn permit(checkpoint: CheckpointId, generation: Generation) -> CommitPermit {
     let image = cluster::image("coordinator", &cluster::Variant::default());
     let mut host = Host::new(image, cluster::address("coordinator"));
     host.event(Default::default(), stormglass_sim::node::Event::Start);
     settle(&mut host);
-    // It is alone: it elects itself at once.
+    // A single coordinator elects itself at once.
     host.wait(Span::millis(1));
     settle(&mut host);
     for name in ["broker", "store", "receiver"] {
@@ -23,7 +23,7 @@ pub(crate) fn permit(checkpoint: CheckpointId, generation: Generation) -> Commit
     }
     for incarnation in 1..=generation.0 {
         let current = Generation(incarnation);
-        // Each later generation begins because one worker was started again.
+        // Each later generation is triggered by the restart of one worker.
         let started: &[&str] =
             if incarnation == 1 { &["worker-1", "worker-2"] } else { &["worker-1"] };
         for name in started {
@@ -43,10 +43,10 @@ pub(crate) fn permit(checkpoint: CheckpointId, generation: Generation) -> Commit
     }
     let attempt = Attempt(generation.0);
     for _ in 0..=checkpoint.0 {
-        host.hands.written.clear();
+        host.context.written.clear();
         host.wait(Span::secs(2));
         settle(&mut host);
-        let triggered = host.hands.written.iter().find_map(|(_, message)| match message {
+        let triggered = host.context.written.iter().find_map(|(_, message)| match message {
             Message::Trigger { barrier, .. } => Some(barrier.checkpoint),
             _ => None,
         });
@@ -59,7 +59,7 @@ pub(crate) fn permit(checkpoint: CheckpointId, generation: Generation) -> Commit
             host.receive(conn, ack);
         }
         settle(&mut host);
-        let completed = host.hands.written.iter().find_map(|(_, message)| match message {
+        let completed = host.context.written.iter().find_map(|(_, message)| match message {
             Message::Complete { permit, .. } => Some(*permit),
             _ => None,
         });

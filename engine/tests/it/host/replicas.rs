@@ -1,4 +1,4 @@
-//! What replicas and clients say, as words, both ways.
+//! Formatting and parsing of Raft and client messages in dialogues.
 //!
 //! ```text
 //! COORDINATOR sends raft 2 KIND            of term 2; KIND is one of:
@@ -7,7 +7,7 @@
 //!     append 7 2 6 [blank]                 after entry 7 of term 2; 6 is committed
 //!     matched 8, heartbeat 4 6, heard 4    4 is the round, 6 is committed
 //!     stale
-//! client sends ask 1.2 WHAT                the second operation of its first life
+//! client sends ask 1.2 WHAT                operation 2 of the client's incarnation 1
 //!     read 5, set 5 70, add 5 1            register 5
 //!     transfer, members 0 1                leadership, who votes
 //!     leave supervisor-2, spread 1         commands: the workers to use
@@ -16,37 +16,37 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::message::{Ask, Asked, Message};
+use stormglass_engine::message::{ClientRequest, ClientOperation, Message};
 use stormglass_engine::model::checkpoint::CheckpointKind;
 use stormglass_engine::model::command::Command;
-use stormglass_engine::observation::Call;
-use stormglass_engine::raft::{self, Body, Entry, Index, MessageKind, RaftPoint, ReplicaId, Term};
+use stormglass_engine::observation::RegisterOp;
+use stormglass_engine::raft::{self, EntryBody, Entry, Index, MessageKind, RaftPoint, ReplicaId, Term};
 
 use super::cluster::address;
-use super::speech::{WordsOf, node, number};
+use super::speech::{LineTokens, node, number};
 
-/// A client's number of an operation: its life, and how many it began in it.
+/// Formats an operation number as `incarnation.sequence`.
 fn operation(number: u32) -> String {
     format!("{}.{}", number >> 24, number & 0xff_ffff)
 }
 
 fn parse_operation(word: &str) -> u32 {
-    let (life, count) = word.split_once('.').expect("life.number");
-    number(life) << 24 | number(count)
+    let (incarnation, count) = word.split_once('.').expect("life.number");
+    number(incarnation) << 24 | number(count)
 }
 
-/// What a client or a replica says; none if it is somebody else's message.
-pub(crate) fn say(message: &Message) -> Option<String> {
+/// Formats a Raft or client message. Returns `None` for other messages.
+pub(crate) fn format_message(message: &Message) -> Option<String> {
     Some(match message {
         Message::Raft(message) => format!("raft t{} {}", message.term.0, kind(&message.kind)),
-        Message::Ask(ask) => format!("ask {} {:?}", operation(ask.number), ask.what),
+        Message::ClientRequest(ask) => format!("ask {} {:?}", operation(ask.number), ask.operation),
         Message::Answer { number, answer: Some(answer) } => {
             format!("answer {} {answer}", operation(*number))
         }
         Message::Answer { number, answer: None } => {
             format!("answer {} refused", operation(*number))
         }
-        Message::Elsewhere { number, leader } => {
+        Message::NotLeader { number, leader } => {
             let leader = leader.map_or("who knows".to_string(), node);
             format!("elsewhere {} {leader}", operation(*number))
         }
@@ -56,10 +56,10 @@ pub(crate) fn say(message: &Message) -> Option<String> {
 
 fn kind(kind: &MessageKind) -> String {
     match kind {
-        MessageKind::PreVote { next, last, last_term } => {
+        MessageKind::PreVote { next_term: next, last, last_term } => {
             format!("would you vote in t{}? last {}/t{}", next.0, last.0, last_term.0)
         }
-        MessageKind::PreVoteReply { next, granted } => {
+        MessageKind::PreVoteReply { next_term: next, granted } => {
             format!("{} vote in t{}", if *granted { "would" } else { "would not" }, next.0)
         }
         MessageKind::Vote { last, last_term, transfer } => {
@@ -84,9 +84,9 @@ fn kind(kind: &MessageKind) -> String {
 
 fn entry(entry: &Entry) -> String {
     let body = match &entry.body {
-        Body::Blank => "blank".to_string(),
-        Body::Command(bytes) => format!("{} bytes", bytes.len()),
-        Body::Membership(membership) => {
+        EntryBody::Blank => "blank".to_string(),
+        EntryBody::Command(bytes) => format!("{} bytes", bytes.len()),
+        EntryBody::Membership(membership) => {
             let list = |ids: &[ReplicaId]| {
                 ids.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")
             };
@@ -100,7 +100,7 @@ fn entry(entry: &Entry) -> String {
     format!("{}/t{} {body}", entry.index.0, entry.term.0)
 }
 
-/// A point of the protocol, in words.
+/// Formats a Raft protocol point.
 pub(crate) fn point(point: &RaftPoint) -> String {
     match *point {
         RaftPoint::Recovered { term, last } => format!("recovered t{}, log to {}", term.0, last.0),
@@ -122,29 +122,29 @@ pub(crate) fn point(point: &RaftPoint) -> String {
     }
 }
 
-/// A replica's message.
-pub(crate) fn parse_raft(words: &mut WordsOf<'_>) -> Message {
+/// Parses a Raft message.
+pub(crate) fn parse_raft(words: &mut LineTokens<'_>) -> Message {
     let term = words.term();
     let kind = match words.word() {
         "would?" => MessageKind::PreVote {
-            next: words.term(),
+            next_term: words.term(),
             last: words.index(),
             last_term: words.term(),
         },
-        "would" => MessageKind::PreVoteReply { next: words.term(), granted: true },
-        "would-not" => MessageKind::PreVoteReply { next: words.term(), granted: false },
+        "would" => MessageKind::PreVoteReply { next_term: words.term(), granted: true },
+        "would-not" => MessageKind::PreVoteReply { next_term: words.term(), granted: false },
         "vote?" => {
             let (last, last_term) = (words.index(), words.term());
-            MessageKind::Vote { last, last_term, transfer: words.takes("transfer") }
+            MessageKind::Vote { last, last_term, transfer: words.accept("transfer") }
         }
         "vote" => MessageKind::VoteReply { granted: true },
         "no-vote" => MessageKind::VoteReply { granted: false },
         "append" => {
             let (prev, prev_term, commit) = (words.index(), words.term(), words.index());
             let mut entries = Vec::new();
-            while words.takes("blank") {
+            while words.accept("blank") {
                 let index = Index(prev.0 + 1 + entries.len() as u64);
-                entries.push(Entry { index, term, body: Body::Blank });
+                entries.push(Entry { index, term, body: EntryBody::Blank });
             }
             MessageKind::Append { prev, prev_term, entries, commit }
         }
@@ -157,48 +157,48 @@ pub(crate) fn parse_raft(words: &mut WordsOf<'_>) -> Message {
     Message::Raft(Arc::new(raft::RaftMessage { term, kind }))
 }
 
-/// A client's question.
-pub(crate) fn parse_ask(words: &mut WordsOf<'_>) -> Message {
+/// Parses a client request.
+pub(crate) fn parse_ask(words: &mut LineTokens<'_>) -> Message {
     let number = parse_operation(words.word());
-    Message::Ask(Arc::new(Ask { number, what: parse_asked(words) }))
+    Message::ClientRequest(Arc::new(ClientRequest { number, operation: parse_asked(words) }))
 }
 
-/// What is asked.
-pub(crate) fn parse_asked(words: &mut WordsOf<'_>) -> Asked {
+/// Parses the operation of a client request.
+pub(crate) fn parse_asked(words: &mut LineTokens<'_>) -> ClientOperation {
     match words.word() {
-        "read" => Asked::Call(words.index().0 as u16, Call::Read),
-        "set" => Asked::Call(words.index().0 as u16, Call::Set(words.index().0)),
-        "add" => Asked::Call(words.index().0 as u16, Call::Add(words.index().0)),
-        "transfer" => Asked::Transfer,
-        "savepoint" => Asked::Savepoint(CheckpointKind::Savepoint),
-        "stop" => Asked::Savepoint(CheckpointKind::StopWithSavepoint),
+        "read" => ClientOperation::Call(words.index().0 as u16, RegisterOp::Read),
+        "set" => ClientOperation::Call(words.index().0 as u16, RegisterOp::Set(words.index().0)),
+        "add" => ClientOperation::Call(words.index().0 as u16, RegisterOp::Add(words.index().0)),
+        "transfer" => ClientOperation::Transfer,
+        "savepoint" => ClientOperation::Savepoint(CheckpointKind::Savepoint),
+        "stop" => ClientOperation::Savepoint(CheckpointKind::StopWithSavepoint),
         "members" => {
             let voters = words.0.by_ref().map(|id| ReplicaId(number(id) as u16)).collect();
-            Asked::Membership { voters, learners: Vec::new() }
+            ClientOperation::Membership { voters, learners: Vec::new() }
         }
-        "leave" => Asked::Command(Command::Leave { supervisor: address(words.word()) }),
+        "leave" => ClientOperation::Command(Command::Leave { supervisor: address(words.word()) }),
         "spread" => {
             let workers = Some(words.index().0 as u16);
-            Asked::Command(Command::Rebalance { workers, executors: Vec::new() })
+            ClientOperation::Command(Command::Rebalance { workers, executors: Vec::new() })
         }
         other => panic!("nobody asks `{other}`"),
     }
 }
 
-/// A coordinator's answer to a client.
-pub(crate) fn parse_answer(words: &mut WordsOf<'_>) -> Message {
+/// Parses a coordinator's reply to a client.
+pub(crate) fn parse_answer(words: &mut LineTokens<'_>) -> Message {
     let operation = parse_operation(words.word());
     let answer = words.0.next().map(|value| number(value).into());
     Message::Answer { number: operation, answer }
 }
 
-/// A coordinator sends a client away.
-pub(crate) fn parse_elsewhere(words: &mut WordsOf<'_>) -> Message {
+/// Parses a coordinator's redirect of a client to the leader.
+pub(crate) fn parse_elsewhere(words: &mut LineTokens<'_>) -> Message {
     let number = parse_operation(words.word());
-    Message::Elsewhere { number, leader: words.0.next().map(address) }
+    Message::NotLeader { number, leader: words.0.next().map(address) }
 }
 
-impl WordsOf<'_> {
+impl LineTokens<'_> {
     fn term(&mut self) -> Term {
         Term(number(self.word()))
     }

@@ -1,19 +1,19 @@
-//! Messages as words, both ways.
+//! Formatting and parsing of messages in dialogues.
 
 use std::sync::Arc;
 
 use stormglass_engine::api::tuple::{Batch, Head, OpenBatch};
 use stormglass_engine::api::value::{Value, fingerprint};
-use stormglass_engine::checkpoint_store::pipeline::Put;
+use stormglass_engine::checkpoint_store::pipeline::PutPacket;
 use stormglass_engine::connectors::cassandra::model::rows::RowKey;
 use stormglass_engine::grouping::java;
 use stormglass_engine::message::acking::{Offsets, OffsetsRequest};
-use stormglass_engine::message::fetch::{Fetch, Records, Replicated, ReplicatedRange};
+use stormglass_engine::message::fetch::{Fetch, Records, ReplicationBatch, ReplicatedRange};
 use stormglass_engine::message::table::{TableCall, TableRequest, TableRequestId};
-use stormglass_engine::message::{Credit, Data, Deployment, Get, Gone, Message, Transaction};
-use stormglass_engine::model::assignment::{Assignment, Load, TaskLoad};
-use stormglass_engine::model::checkpoint::{Barrier, CheckpointKind, Completed, Pace};
-use stormglass_engine::model::files::{Discard, FileId, FileRef, Part, Replicas, TransactionId};
+use stormglass_engine::message::{Credit, Data, Deployment, Get, ExpiredTransaction, Message, ReceiverRequest};
+use stormglass_engine::model::assignment::{Assignment, LoadReport, TaskLoad};
+use stormglass_engine::model::checkpoint::{Barrier, CheckpointKind, CompletedCheckpoint, BarrierAlignment};
+use stormglass_engine::model::files::{Discard, FileId, FileRef, SnapshotHandle, Replicas, TransactionId};
 use stormglass_engine::model::ids::{
     Attempt, CheckpointId, Child, ComponentId, Generation, Partition, Root, StreamId, TaskId, Tree,
 };
@@ -29,13 +29,13 @@ use super::cluster::{NAMES, address, log};
 use super::permits::permit;
 use super::{files, replicas, topics};
 
-/// A process as the dialogues name it.
+/// Returns the name that dialogues use for a process.
 pub(crate) fn node(node: NodeId) -> String {
     let known = NAMES.iter().find(|(_, at)| *at == node);
     known.map_or_else(|| node.to_string(), |(name, _)| (*name).to_string())
 }
 
-/// A disk operation in words.
+/// Formats a disk operation.
 pub(crate) fn disk(op: &DiskOp) -> String {
     match op {
         DiskOp::Read { file } => format!("read {file}"),
@@ -49,7 +49,7 @@ pub(crate) fn disk(op: &DiskOp) -> String {
     }
 }
 
-/// An observation in words.
+/// Formats an observation.
 pub(crate) fn observation(observation: &Observation) -> String {
     match observation {
         Observation::Executed { task, from, root, .. } if *from == TaskId::BROKER => {
@@ -83,15 +83,15 @@ fn credits(credits: &[Credit]) -> String {
 }
 
 fn data(data: &Data) -> String {
-    let mut said =
+    let mut text =
         format!("Data {} {}>{}: {}", data.generation, data.from, data.to, tuples(&data.batch));
     if let Some(barrier) = data.barrier {
-        said += &format!(", barrier {barrier:?}");
+        text += &format!(", barrier {barrier:?}");
     }
     if !data.credits.is_empty() {
-        said += &format!(", credit {}", credits(&data.credits));
+        text += &format!(", credit {}", credits(&data.credits));
     }
-    said
+    text
 }
 
 fn batches(batches: &[Arc<Data>]) -> String {
@@ -110,19 +110,18 @@ fn ids(ids: &[TransactionId]) -> String {
 pub(crate) fn snapshot(data: &Payload) -> String {
     let Some(part) = Snapshot::decode(data) else { return "unreadable".to_string() };
     let keys: u32 = part.groups.iter().map(|group| group.keys).sum();
-    let mut said: Vec<String> = part.positions.iter().map(ToString::to_string).collect();
+    let mut fields: Vec<String> = part.positions.iter().map(ToString::to_string).collect();
     if keys > 0 {
-        said.push(format!("{keys} keys"));
+        fields.push(format!("{keys} keys"));
     }
-    said.extend(part.transactions.iter().map(|(of, ends)| format!("{} ends {ends}", id(of))));
-    said.extend(part.in_flight.iter().map(|flying| {
+    fields.extend(part.transactions.iter().map(|(of, ends)| format!("{} ends {ends}", id(of))));
+    fields.extend(part.in_flight.iter().map(|flying| {
         format!("in flight {}>{} {}", flying.from, flying.to, tuples(&flying.batch))
     }));
-    if said.is_empty() { "empty".to_string() } else { said.join(", ") }
+    if fields.is_empty() { "empty".to_string() } else { fields.join(", ") }
 }
 
-/// A message in words.
-pub(crate) fn say(message: &Message) -> String {
+pub(crate) fn format_message(message: &Message) -> String {
     match message {
         Message::Deploy(deployment) => {
             let Deployment { assignment, restore, .. } = &**deployment;
@@ -140,7 +139,7 @@ pub(crate) fn say(message: &Message) -> String {
                 let ReplicatedRange { partition, from, to, committed, .. } = range;
                 format!("{partition}@{from}..{to}+{committed}")
             };
-            let ranges: Vec<String> = of.parts.iter().map(range).collect();
+            let ranges: Vec<String> = of.ranges.iter().map(range).collect();
             format!("Replicated {}", ranges.join(" "))
         }
         Message::Fetch(fetch) => {
@@ -150,15 +149,15 @@ pub(crate) fn say(message: &Message) -> String {
         Message::Records(records) => {
             let range = |(p, from, to): &(Partition, u64, u64)| format!("{p}@{from}..{to}");
             let ranges: Vec<String> = records.ranges.iter().map(range).collect();
-            let said = if ranges.is_empty() { "nothing".to_string() } else { ranges.join(" ") };
-            format!("Records {} {}: {said}", records.generation, records.task)
+            let text = if ranges.is_empty() { "nothing".to_string() } else { ranges.join(" ") };
+            format!("Records {} {}: {text}", records.generation, records.task)
         }
         Message::Offsets(of) => {
             let at: Vec<String> = of.positions.iter().map(|(p, at)| format!("{p}@{at}")).collect();
             let at = if at.is_empty() { "nothing".to_string() } else { at.join(" ") };
             let commits = of.request == OffsetsRequest::Commit;
-            let kept = if commits { "Kept" } else { "Positions" };
-            format!("{kept} {} {}: {at}", of.generation, of.task)
+            let label = if commits { "Kept" } else { "Positions" };
+            format!("{label} {} {}: {at}", of.generation, of.task)
         }
         Message::Put(put) => files::put(put),
         Message::Get(get) => {
@@ -166,7 +165,7 @@ pub(crate) fn say(message: &Message) -> String {
             format!("Get {id} for {generation}")
         }
         Message::Acknowledge { checkpoint, generation, attempt, part } => {
-            let Part { task, state, .. } = &**part;
+            let SnapshotHandle { task, state_size: state, .. } = &**part;
             format!("Acknowledge {checkpoint} {generation} {attempt} {task}: {state} bytes")
         }
         Message::Discard(discard) => {
@@ -175,42 +174,42 @@ pub(crate) fn say(message: &Message) -> String {
             format!("Discard up to {up_to} in {generation}, but for {}", keep.join(", "))
         }
         Message::Transaction(of) => match &**of {
-            Transaction::Write { id: which, batches: of } => {
+            ReceiverRequest::Write { id: which, batches: of } => {
                 format!("Write {}: {}", id(which), batches(of))
             }
-            Transaction::PreCommit { id: which, checkpoint, batches: of } => {
+            ReceiverRequest::PreCommit { id: which, checkpoint, batches: of } => {
                 format!("PreCommit {} ends {checkpoint}: {}", id(which), batches(of))
             }
-            Transaction::Commit { task, generation, ids: of, permit } => {
+            ReceiverRequest::Commit { task, generation, ids: of, permit } => {
                 format!("Commit {task} {generation}: {} by {}", ids(of), permit.checkpoint())
             }
-            Transaction::Recover { task, generation, ids: of, permit } => {
+            ReceiverRequest::Recover { task, generation, ids: of, permit } => {
                 let by = permit.map_or("nothing".to_string(), |p| p.checkpoint().to_string());
                 format!("Recover {task} {generation}: {} by {by}", ids(of))
             }
-            Transaction::Append { first, data } => {
+            ReceiverRequest::Append { first, data } => {
                 format!("Append {}: {}", id(first), tuples(&data.batch))
             }
-            Transaction::Upsert { first, keys, data, .. } => {
+            ReceiverRequest::Upsert { first, keys, data, .. } => {
                 format!("Upsert {}, {} keys: {}", id(first), keys.len(), tuples(&data.batch))
             }
-            Transaction::Flush { writer, checkpoint } => {
+            ReceiverRequest::Flush { writer, checkpoint } => {
                 format!("Flush {} for {checkpoint}", id(writer))
             }
-            Transaction::Aggregate { writer, batch, .. } => {
+            ReceiverRequest::Aggregate { writer, batch, .. } => {
                 format!("Aggregate {} of {}: {} sums", id(writer), batch.batch, batch.sums.len())
             }
-            Transaction::Task { .. } | Transaction::Subscribe { .. } | Transaction::More { .. } => {
+            ReceiverRequest::CommitTask { .. } | ReceiverRequest::Subscribe { .. } | ReceiverRequest::ChunkReceived { .. } => {
                 topics::transaction(of)
             }
         },
         Message::Topic(read) => topics::read(read),
-        Message::Gone(gone) => {
-            let Gone { id: of, asked_in, checkpoint, records, age } = &**gone;
+        Message::TransactionExpired(gone) => {
+            let ExpiredTransaction { id: of, requested_in: asked_in, checkpoint, records, age } = &**gone;
             let ends = checkpoint.map_or(String::new(), |chk| format!(" ends {chk}"));
             format!("Gone {}{ends} for {asked_in}: {records} records, {age} old", id(of))
         }
-        Message::Broken { generation, peer, task } => {
+        Message::FailureReport { generation, peer, task } => {
             format!(
                 "Broken {generation}: {} {}",
                 node(*peer),
@@ -221,30 +220,29 @@ pub(crate) fn say(message: &Message) -> String {
             let task = |load: &TaskLoad| format!("{} {} tuples", load.task, load.executed);
             let tasks: Vec<String> = load.tasks.iter().map(task).collect();
             let tasks = if tasks.is_empty() { "nothing".to_string() } else { tasks.join(", ") };
-            let Load { generation, number, over, .. } = &**load;
+            let LoadReport { generation, number, duration: over, .. } = &**load;
             format!("Load {generation}, number {number}, over {over}: {tasks}")
         }
         other => {
-            let said = replicas::say(other).or_else(|| files::say(other));
-            said.unwrap_or_else(|| format!("{other:?}"))
+            let text = replicas::format_message(other).or_else(|| files::format_message(other));
+            text.unwrap_or_else(|| format!("{other:?}"))
         }
     }
 }
 
-/// Words of a dialogue, taken one by one.
-pub(crate) struct WordsOf<'a>(pub(crate) std::iter::Peekable<std::str::SplitWhitespace<'a>>);
+/// Tokenizer over the words of a dialogue line.
+pub(crate) struct LineTokens<'a>(pub(crate) std::iter::Peekable<std::str::SplitWhitespace<'a>>);
 
-impl<'a> WordsOf<'a> {
-    /// Those of a line.
+impl<'a> LineTokens<'a> {
     pub(crate) fn new(line: &'a str) -> Self {
-        WordsOf(line.split_whitespace().peekable())
+        LineTokens(line.split_whitespace().peekable())
     }
-    /// The next word.
+    /// Returns the next word. Panics at the end of the line.
     pub(crate) fn word(&mut self) -> &'a str {
         self.0.next().expect("another word")
     }
-    /// Whether the next word is this one; it is then taken.
-    pub(crate) fn takes(&mut self, word: &str) -> bool {
+    /// Consumes the next word if it equals `word`, and returns whether it did.
+    pub(crate) fn accept(&mut self, word: &str) -> bool {
         self.0.next_if(|next| *next == word).is_some()
     }
     pub(crate) fn number(&mut self) -> u32 {
@@ -259,34 +257,34 @@ impl<'a> WordsOf<'a> {
     pub(crate) fn task(&mut self) -> TaskId {
         TaskId(self.number() as u16)
     }
-    /// `p0@3 p1@5`, as many as there are.
-    fn places(&mut self) -> Vec<(Partition, u64)> {
+    /// Parses the rest of the line as partition offsets: `p0@3 p1@5`.
+    fn offsets(&mut self) -> Vec<(Partition, u64)> {
         let at = |word: &str| {
             let (partition, offset) = word.split_once('@').expect("partition@offset");
             (Partition(number(partition) as u16), u64::from(number(offset)))
         };
         self.0.by_ref().map(at).collect()
     }
-    /// `t2/g1#0`: the attempt is the generation's.
+    /// Parses a transaction id such as `t2/g1#0`. The attempt equals the generation.
     fn transaction(&mut self) -> TransactionId {
         transaction(self.word())
     }
-    /// `chk1 g1 t3`: the first file of a task, by the attempt of the generation.
+    /// Parses `chk1 g1 t3` as the id of the task's first file. The attempt equals the generation.
     pub(crate) fn file(&mut self) -> FileId {
         let (checkpoint, generation) = (self.checkpoint(), self.generation());
         let (attempt, task) = (Attempt(generation.0), self.task());
         FileId { checkpoint, generation, attempt, task, number: 0 }
     }
-    /// A checkpoint and its kind, which is plain unless a word says so.
+    /// Parses a checkpoint id, an optional kind, and an optional `lasting N` or `overtaking`.
     fn barrier(&mut self) -> Barrier {
         let checkpoint = self.checkpoint();
-        let named = CheckpointKind::ALL.iter().find(|kind| self.takes(kind.name()));
+        let named = CheckpointKind::ALL.iter().find(|kind| self.accept(kind.name()));
         let pace = match self.0.next_if(|word| ["lasting", "overtaking"].contains(word)) {
-            Some("lasting") => Pace::Lasts(Span::millis(self.number().into())),
-            Some(_) => Pace::Overtakes,
-            None => Pace::Waits,
+            Some("lasting") => BarrierAlignment::Timed(Span::millis(self.number().into())),
+            Some(_) => BarrierAlignment::Unaligned,
+            None => BarrierAlignment::Aligned,
         };
-        Barrier { checkpoint, kind: named.copied().unwrap_or_default(), base: None, pace }
+        Barrier { checkpoint, kind: named.copied().unwrap_or_default(), base: None, alignment: pace }
     }
     fn permit(&mut self) -> stormglass_engine::model::permit::CommitPermit {
         let checkpoint = self.checkpoint();
@@ -294,22 +292,22 @@ impl<'a> WordsOf<'a> {
     }
 }
 
-/// A task's part of a checkpoint, taken by the attempt of its generation: one file.
+/// Returns a task's snapshot metadata with one file. The attempt equals the generation.
 pub(crate) fn part(
     checkpoint: CheckpointId,
     generation: Generation,
     task: TaskId,
-    saved: &[Arc<Put>],
-) -> Arc<Part> {
+    saved: &[Arc<PutPacket>],
+) -> Arc<SnapshotHandle> {
     let attempt = Attempt(generation.0);
     let id = FileId { checkpoint, generation, attempt, task, number: 0 };
-    let print = saved.iter().find(|put| put.id == id).map_or(0, |put| put.print);
-    let file = FileRef { id, bytes: 10, print, replicas: Replicas::one(0) };
+    let checksum = saved.iter().find(|put| put.id == id).map_or(0, |put| put.checksum);
+    let file = FileRef { id, bytes: 10, checksum, replicas: Replicas::one(0) };
     let (state, stopped) = (10, Span::ZERO);
-    Arc::new(Part { task, state, stopped, inline: None, files: vec![file] })
+    Arc::new(SnapshotHandle { task, state_size: state, pause: stopped, inline: None, files: vec![file] })
 }
 
-/// The number at the end of a name such as `g7` or `chk2`.
+/// Parses the number at the end of a name such as `g7` or `chk2`.
 pub(crate) fn number(name: &str) -> u32 {
     let digits = name.trim_start_matches(|c: char| c.is_ascii_alphabetic());
     digits.parse().unwrap_or_else(|_| panic!("`{name}` is not a number"))
@@ -333,8 +331,9 @@ fn credit(generation: Generation, word: &str) -> Credit {
     Credit { generation, from, to, tuples: number(tuples) }
 }
 
-/// A message that carries words as tuples: `ant`, or `ant=2`; `x*3` is three times `x`.
-pub(crate) fn parse_data(words: &mut WordsOf<'_>, offset: &mut u64) -> Data {
+/// Parses a data message. Each word is a tuple (`ant` or `ant=2`), and `x*3` repeats `x` three
+/// times.
+pub(crate) fn parse_data(words: &mut LineTokens<'_>, offset: &mut u64) -> Data {
     let generation = words.generation();
     let (from, to) = channel(words.word());
     let mut batch = OpenBatch::default();
@@ -364,32 +363,32 @@ pub(crate) fn parse_data(words: &mut WordsOf<'_>, offset: &mut u64) -> Data {
     Data { generation, from, to, batch: batch.close(false), barrier, credits, lane: Lane(to.0) }
 }
 
-/// The message that words say; `saved` are the files that were put so far.
-pub(crate) fn parse(words: &mut WordsOf<'_>, offset: &mut u64, saved: &[Arc<Put>]) -> Message {
+/// Parses a message. `saved` holds the packets uploaded so far.
+pub(crate) fn parse(words: &mut LineTokens<'_>, offset: &mut u64, saved: &[Arc<PutPacket>]) -> Message {
     match words.word() {
         "register" => {
             let incarnation = words.number();
             let generation = words.0.next_if(|w| w.starts_with('g')).map_or(0, number);
-            let (generation, running) = (Generation(generation), words.takes("running"));
+            let (generation, running) = (Generation(generation), words.accept("running"));
             Message::Register { incarnation, generation, running }
         }
         "standing" => {
             let generation = words.generation();
-            Message::Standing { generation, assigned: words.takes("assigned") }
+            Message::CurrentGeneration { generation, assigned: words.accept("assigned") }
         }
         "heartbeat" => {
             let generation = words.0.next_if(|w| w.starts_with('g')).map_or(0, number);
             let (generation, dismissed) = (Generation(generation), Generation(0));
             Message::Heartbeat { generation, dismissed, sent: Instant::ZERO }
         }
-        "supervising" => Message::Supervising { sent: Instant::ZERO },
+        "supervising" => Message::SupervisorHeartbeat { sent: Instant::ZERO },
         "leads" => Message::Leader { term: Term(words.number()) },
         "load" => load(words),
         "look-up" => {
-            let request = TableRequestId { life: 1, number: words.number() };
+            let request = TableRequestId { epoch: 1, number: words.number() };
             let key = fingerprint(&[Value::from(words.word())]);
             let what = TableRequest::Read(RowKey { table: ComponentId(1), key });
-            Message::TableCall(Arc::new(TableCall { request, what }))
+            Message::TableCall(Arc::new(TableCall { request, operation: what }))
         }
         "raft" => replicas::parse_raft(words),
         "ask" => replicas::parse_ask(words),
@@ -401,15 +400,15 @@ pub(crate) fn parse(words: &mut WordsOf<'_>, offset: &mut u64, saved: &[Arc<Put>
             while let Some(name) = words.0.next_if(|word| *word != "restore") {
                 deployment.push(address(name));
             }
-            let restore = words.takes("restore").then(|| {
+            let restore = words.accept("restore").then(|| {
                 let permit = words.permit();
                 let (checkpoint, generation) = (permit.checkpoint(), permit.generation());
                 let attempt = permit.attempt();
                 let tasks = (1..=deployment.len() as u16).map(TaskId);
                 let parts = tasks.map(|task| part(checkpoint, generation, task, saved)).collect();
                 let (kind, ran) = (CheckpointKind::Checkpoint, Span::ZERO);
-                let of = Completed { checkpoint, kind, generation, attempt, parts, ran };
-                (Arc::new(of), permit)
+                let completed = CompletedCheckpoint { checkpoint, kind, generation, attempt, parts, running_time: ran };
+                (Arc::new(completed), permit)
             });
             let mut workers: Vec<(NodeId, u32)> = deployment.iter().map(|at| (*at, 1)).collect();
             workers.sort();
@@ -418,7 +417,7 @@ pub(crate) fn parse(words: &mut WordsOf<'_>, offset: &mut u64, saved: &[Arc<Put>
             let assignment = Arc::new(Assignment {
                 generation,
                 attempt,
-                basis: 0,
+                goal_version: 0,
                 workers,
                 executors: (1..=deployment.len() as u16).map(TaskId).collect(),
                 tasks: deployment,
@@ -428,11 +427,11 @@ pub(crate) fn parse(words: &mut WordsOf<'_>, offset: &mut u64, saved: &[Arc<Put>
         }
         "deployed" => Message::Deployed { generation: words.generation() },
         "restoring" => Message::Restoring { generation: words.generation() },
-        "go" => Message::Go { generation: words.generation() },
+        "go" => Message::StartSources { generation: words.generation() },
         "broken" => {
             let (generation, peer) = (words.generation(), address(words.word()));
             let task = words.0.next().map(|task| TaskId(number(task) as u16));
-            Message::Broken { generation, peer, task }
+            Message::FailureReport { generation, peer, task }
         }
         "cancel" => Message::Cancel { generation: words.generation() },
         "trigger" => {
@@ -451,7 +450,7 @@ pub(crate) fn parse(words: &mut WordsOf<'_>, offset: &mut u64, saved: &[Arc<Put>
         }
         "finished" => {
             let (checkpoint, generation) = (words.checkpoint(), words.generation());
-            Message::Finished { checkpoint, generation, task: words.task() }
+            Message::SinkFinished { checkpoint, generation, task: words.task() }
         }
         "complete" => Message::Complete { permit: words.permit(), task: TaskId::BROKER },
         "ack" => {
@@ -463,7 +462,7 @@ pub(crate) fn parse(words: &mut WordsOf<'_>, offset: &mut u64, saved: &[Arc<Put>
         }
         "fence" => Message::Fence { generation: words.generation() },
         "raised" => Message::FenceRaised { generation: words.generation() },
-        "stale" => Message::Stale { generation: words.generation() },
+        "stale" => Message::StaleGeneration { generation: words.generation() },
         "data" => Message::Data(Arc::new(parse_data(words, offset))),
         "credit" => {
             let generation = words.generation();
@@ -477,19 +476,19 @@ pub(crate) fn parse(words: &mut WordsOf<'_>, offset: &mut u64, saved: &[Arc<Put>
                 let (from, to) = range.split_once("..").expect("from..to");
                 let [from, to, committed] = [from, to, committed].map(|n| number(n).into());
                 let partition = Partition(number(partition) as u16);
-                ReplicatedRange { partition, word: 0, from, to, committed }
+                ReplicatedRange { partition, leader_and_isr: 0, from, to, committed }
             };
             let parts = words.0.by_ref().map(range).collect();
-            Message::Replicated(Arc::new(Replicated { from, size: 0, parts }))
+            Message::Replicated(Arc::new(ReplicationBatch { from, size: 0, ranges: parts }))
         }
         "fetch" => {
             let (generation, task) = (words.generation(), words.task());
-            let from = words.places();
+            let from = words.offsets();
             Message::Fetch(Arc::new(Fetch { task, generation, from, limit: 3, lane: Lane(task.0) }))
         }
         verb @ ("keep" | "positions") => {
             let (generation, task) = (words.generation(), words.task());
-            let positions = words.places();
+            let positions = words.offsets();
             let request = match verb {
                 "keep" => OffsetsRequest::Commit,
                 _ => OffsetsRequest::Committed,
@@ -512,7 +511,7 @@ pub(crate) fn parse(words: &mut WordsOf<'_>, offset: &mut u64, saved: &[Arc<Put>
                 generation,
                 log: log(),
                 ranges,
-                gone: Vec::new(),
+                trimmed: Vec::new(),
                 lane: Lane(task.0),
             }))
         }
@@ -522,7 +521,7 @@ pub(crate) fn parse(words: &mut WordsOf<'_>, offset: &mut u64, saved: &[Arc<Put>
         "discard" => {
             let (up_to, generation) = (words.checkpoint(), words.generation());
             let mut keep = Vec::new();
-            while words.takes("keep") {
+            while words.accept("keep") {
                 keep.push(words.file());
             }
             Message::Discard(Arc::new(Discard { up_to, keep, generation }))
@@ -539,19 +538,19 @@ pub(crate) fn parse(words: &mut WordsOf<'_>, offset: &mut u64, saved: &[Arc<Put>
             let (task, generation) = (words.task(), words.generation());
             Message::Recovered { task, generation }
         }
-        "busy" => Message::Busy { task: words.task(), generation: words.generation() },
+        "busy" => Message::CommitBusy { task: words.task(), generation: words.generation() },
         "gone" => {
             let id = words.transaction();
             let checkpoint = words.0.next().map(|name| CheckpointId(number(name)));
             let (asked_in, records, age) = (id.generation, 3, Span::secs(20));
-            Message::Gone(Arc::new(Gone { id, asked_in, checkpoint, records, age }))
+            Message::TransactionExpired(Arc::new(ExpiredTransaction { id, requested_in: asked_in, checkpoint, records, age }))
         }
         verb => parse_transaction(verb, words, offset),
     }
 }
 
-/// `load g1 2 t1:300 t3:50`: the second report, over 5 s, with milliseconds of each task.
-fn load(words: &mut WordsOf<'_>) -> Message {
+/// Parses `load g1 2 t1:300 t3:50`: report number 2, over 5 s, with each task's CPU milliseconds.
+fn load(words: &mut LineTokens<'_>) -> Message {
     let (generation, count) = (words.generation(), words.number());
     let task = |word: &str| {
         let (task, cpu) = word.split_once(':').expect("task:milliseconds");
@@ -559,15 +558,15 @@ fn load(words: &mut WordsOf<'_>) -> Message {
         TaskLoad { task: TaskId(number(task) as u16), executed: 1, cpu }
     };
     let tasks = words.0.by_ref().map(task).collect();
-    Message::Load(Arc::new(Load { generation, number: count, over: Span::secs(5), tasks }))
+    Message::Load(Arc::new(LoadReport { generation, number: count, duration: Span::secs(5), tasks }))
 }
 
-fn parse_transaction(verb: &str, words: &mut WordsOf<'_>, offset: &mut u64) -> Message {
-    let records = |words: &mut WordsOf<'_>, id: TransactionId, offset: &mut u64| {
+fn parse_transaction(verb: &str, words: &mut LineTokens<'_>, offset: &mut u64) -> Message {
+    let records = |words: &mut LineTokens<'_>, id: TransactionId, offset: &mut u64| {
         let line = format!("{} t1>{} {}", id.generation, id.task, rest(words));
-        vec![Arc::new(parse_data(&mut WordsOf::new(&line), offset))]
+        vec![Arc::new(parse_data(&mut LineTokens::new(&line), offset))]
     };
-    let listed = |words: &mut WordsOf<'_>| {
+    let listed = |words: &mut LineTokens<'_>| {
         let mut ids = Vec::new();
         while let Some(name) = words.0.next_if(|word| *word != "by") {
             ids.push(transaction(name));
@@ -577,41 +576,41 @@ fn parse_transaction(verb: &str, words: &mut WordsOf<'_>, offset: &mut u64) -> M
     Message::Transaction(Arc::new(match verb {
         "write" => {
             let id = words.transaction();
-            Transaction::Write { id, batches: records(words, id, offset) }
+            ReceiverRequest::Write { id, batches: records(words, id, offset) }
         }
         "precommit" => {
             let (id, checkpoint) = (words.transaction(), words.checkpoint());
-            Transaction::PreCommit { id, checkpoint, batches: records(words, id, offset) }
+            ReceiverRequest::PreCommit { id, checkpoint, batches: records(words, id, offset) }
         }
         "append" => {
             let first = words.transaction();
-            Transaction::Append { first, data: records(words, first, offset).remove(0) }
+            ReceiverRequest::Append { first, data: records(words, first, offset).remove(0) }
         }
         "upsert" => {
             let first = words.transaction();
             let data = records(words, first, offset).remove(0);
             let key = |(_, values): (&Head, &[Value])| fingerprint(&values[..1]);
             let (table, keys) = (ComponentId(1), data.batch.iter().map(key).collect());
-            Transaction::Upsert { first, table, keys, data }
+            ReceiverRequest::Upsert { first, table, keys, data }
         }
         "flush" => {
             let (writer, checkpoint) = (words.transaction(), words.checkpoint());
-            Transaction::Flush { writer, checkpoint }
+            ReceiverRequest::Flush { writer, checkpoint }
         }
         "commit" => {
             let (task, generation, ids) = (words.task(), words.generation(), listed(words));
-            assert!(words.takes("by"), "a commit takes a permit");
-            Transaction::Commit { task, generation, ids, permit: words.permit() }
+            assert!(words.accept("by"), "a commit takes a permit");
+            ReceiverRequest::Commit { task, generation, ids, permit: words.permit() }
         }
         "recover" => {
             let (task, generation, ids) = (words.task(), words.generation(), listed(words));
-            let permit = words.takes("by").then(|| words.permit());
-            Transaction::Recover { task, generation, ids, permit }
+            let permit = words.accept("by").then(|| words.permit());
+            ReceiverRequest::Recover { task, generation, ids, permit }
         }
         _ => panic!("no message is called `{verb}`"),
     }))
 }
 
-pub(crate) fn rest(words: &mut WordsOf<'_>) -> String {
+pub(crate) fn rest(words: &mut LineTokens<'_>) -> String {
     words.0.by_ref().collect::<Vec<_>>().join(" ")
 }

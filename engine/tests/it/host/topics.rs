@@ -1,22 +1,22 @@
-//! What tasks and the receiver say about topics, where tasks recover from changelogs.
+//! Formatting and parsing of the topic messages of changelog-based recovery.
 
 use std::sync::Arc;
 
-use stormglass_engine::connectors::receiver::log::{Output, TransactionRecords};
-use stormglass_engine::message::topics::{Come, Held, TaskLife, TaskTransaction, TopicRead};
-use stormglass_engine::message::{Message, Transaction};
+use stormglass_engine::connectors::receiver::log::{SinkOutput, TransactionRecords};
+use stormglass_engine::message::topics::{InboxOffset, RetainedTaskState, TaskIncarnation, TaskTransaction, TopicRead};
+use stormglass_engine::message::{Message, ReceiverRequest};
 use stormglass_engine::model::ids::ComponentId;
 use stormglass_engine::state::snapshot::{Increment, Snapshot};
 use stormglass_sim::node::Lane;
 
 use super::cluster::address;
-use super::speech::{WordsOf, parse_data, rest, tuples};
+use super::speech::{LineTokens, parse_data, rest, tuples};
 
-/// `Topic g1 t2: 3 durable, begins after 2 batches; batches from 2: ant=1`.
+/// Formats a topic read, e.g. `Topic g1 t2: 3 durable, begins after 2 batches; from 2: ant=1`.
 pub(crate) fn read(read: &TopicRead) -> String {
-    let TopicRead { task, generation, durable, piece, state, missed, first, batches, .. } = read;
+    let TopicRead { task, generation, durable, chunk_size: piece, state, missed, first_batch: first, batches, .. } = read;
     let state = match state {
-        Some(state) => format!(", begins after {} batches", state.come.batches),
+        Some(state) => format!(", begins after {} batches", state.inbox_offset.batches),
         None if *piece > 0 => format!(", {piece} bytes of its state"),
         None => String::new(),
     };
@@ -29,10 +29,10 @@ pub(crate) fn read(read: &TopicRead) -> String {
     format!("Topic {generation} {task}: {durable} durable{state}{missed}; from {first}: {batches}")
 }
 
-pub(crate) fn transaction(transaction: &Transaction) -> String {
+pub(crate) fn transaction(transaction: &ReceiverRequest) -> String {
     match transaction {
-        Transaction::Task { generation, transaction } => {
-            let TaskTransaction { task, number, come, emitted, records, .. } = &**transaction;
+        ReceiverRequest::CommitTask { generation, transaction } => {
+            let TaskTransaction { task, number, inbox_offset: come, emitted, records, .. } = &**transaction;
             let emitted: Vec<String> = emitted
                 .iter()
                 .map(|data| format!("; for {}: {}", data.to, tuples(&data.batch)))
@@ -45,8 +45,8 @@ pub(crate) fn transaction(transaction: &Transaction) -> String {
             let emitted = emitted.concat();
             format!("Did {task} {generation} #{number} after {batches} batches{emitted}{published}")
         }
-        Transaction::Subscribe { task, generation, held, standby, .. } => {
-            let held = held.map_or(String::new(), |held| format!(" from {}", held.next));
+        ReceiverRequest::Subscribe { task, generation, retained: held, standby, .. } => {
+            let held = held.map_or(String::new(), |held| format!(" from {}", held.next_batch));
             let standby = if *standby { " as standby" } else { "" };
             format!("Subscribe {task} {generation}{held}{standby}")
         }
@@ -54,23 +54,26 @@ pub(crate) fn transaction(transaction: &Transaction) -> String {
     }
 }
 
-/// `subscribe t2 g1 [on worker-2] [since 1] [from 3]`: a task reads its topics, as far as it has
-/// come; `follow`: a standby replica does. `did t1 g1 0 2 t2 ant=1`: its transaction 0, after two
-/// batches, with a tuple for another task; `t0` in its place publishes the tuple.
-pub(crate) fn parse(verb: &str, words: &mut WordsOf<'_>, offset: &mut u64) -> Message {
+/// Parses one of these messages:
+///
+/// * `subscribe t2 g1 [on worker-2] [since 1] [from 3]`: a task reads its topics from its offset.
+/// * `follow ...`: like `subscribe`, for a standby replica.
+/// * `did t1 g1 0 2 t2 ant=1`: transaction 0 of t1, after two batches, with a tuple for t2. The
+///   target `t0` publishes the tuple instead.
+pub(crate) fn parse(verb: &str, words: &mut LineTokens<'_>, offset: &mut u64) -> Message {
     let (task, generation) = (words.task(), words.generation());
-    let node = if words.takes("on") { words.word() } else { "worker-1" };
-    let before = if words.takes("since") { words.number().into() } else { 0 };
-    let life = TaskLife { node: Some(address(node)), before };
+    let node = if words.accept("on") { words.word() } else { "worker-1" };
+    let before = if words.accept("since") { words.number().into() } else { 0 };
+    let life = TaskIncarnation { node: Some(address(node)), first_transaction: before };
     let transaction = if verb == "did" {
         let (number, batches) = (words.number().into(), words.number().into());
         let mut emitted = Vec::new();
         let mut records = TransactionRecords::default();
         if words.0.peek().is_some() {
             let line = format!("{generation} {task}>{}", rest(words));
-            let data = parse_data(&mut WordsOf::new(&line), offset);
+            let data = parse_data(&mut LineTokens::new(&line), offset);
             if data.to.0 == 0 {
-                records.outputs.extend(data.batch.heads().map(Output::new));
+                records.outputs.extend(data.batch.heads().map(SinkOutput::new));
             } else {
                 emitted.push(Arc::new(data));
             }
@@ -80,21 +83,21 @@ pub(crate) fn parse(verb: &str, words: &mut WordsOf<'_>, offset: &mut u64) -> Me
             task,
             component: ComponentId(0),
             number,
-            life,
-            come: Come { batches, tuples: batches },
+            incarnation: life,
+            inbox_offset: InboxOffset { batches, tuples: batches },
             emitted,
             records,
             changes: Snapshot { increment, ..Snapshot::default() },
             key_weight: None,
         };
-        Transaction::Task { generation, transaction: Arc::new(transaction) }
+        ReceiverRequest::CommitTask { generation, transaction: Arc::new(transaction) }
     } else {
-        let held = words.takes("from").then(|| {
+        let held = words.accept("from").then(|| {
             let next = words.number().into();
-            Held { life, transactions: next, next }
+            RetainedTaskState { incarnation: life, transactions: next, next_batch: next }
         });
         let (lane, standby) = (Lane(task.0), verb == "follow");
-        Transaction::Subscribe { task, generation, lane, held, standby, local: false }
+        ReceiverRequest::Subscribe { task, generation, lane, retained: held, standby, local: false }
     };
     Message::Transaction(Arc::new(transaction))
 }

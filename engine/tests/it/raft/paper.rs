@@ -1,13 +1,13 @@
-//! The paper, sentence by sentence: each test quotes what it checks, with the section of the
-//! dissertation. The dialogues show the longer stories.
+//! Tests of individual statements of the Raft thesis. Each test cites its section. The dialogues
+//! cover longer sequences.
 
 use stormglass_engine::raft::{
-    Body, Durable, Entry, Index, Membership, MessageKind, PersistId, Raft, RaftMessage, RaftOutput,
-    RaftPoint, RaftRole, Refusal, ReplicaId, Term, Write,
+    EntryBody, RaftDurableState, Entry, Index, Membership, MessageKind, PersistId, Raft, RaftMessage, RaftOutput,
+    RaftPoint, RaftRole, RaftRefusal, ReplicaId, Term, RaftWrite,
 };
 use stormglass_sim::time::Span;
 
-use super::lab::{Lab, SETTINGS, Told, disk};
+use super::lab::{Lab, SETTINGS, LabEvent, disk};
 
 fn message(term: u32, kind: MessageKind) -> RaftMessage {
     RaftMessage { term: Term(term), kind }
@@ -17,7 +17,7 @@ fn append(term: u32, prev: (u64, u32), terms: &[u32], commit: u64) -> RaftMessag
     let (prev, prev_term) = (Index(prev.0), Term(prev.1));
     let entry = |(index, term): (u64, &u32)| {
         let (index, term) = (Index(index), Term(*term));
-        Entry { index, term, body: Body::Blank }
+        Entry { index, term, body: EntryBody::Blank }
     };
     let entries = (prev.0 + 1..).zip(terms).map(entry).collect();
     message(term, MessageKind::Append { prev, prev_term, entries, commit: Index(commit) })
@@ -28,23 +28,23 @@ fn vote(term: u32, last: u64, last_term: u32) -> RaftMessage {
     message(term, MessageKind::Vote { last, last_term, transfer: false })
 }
 
-/// One replica of three, with this on its disk; the others are played by the test.
-fn one(durable: &Durable) -> Lab {
+/// Starts replica 0 of three from `durable`. The test plays the other two.
+fn single_replica(durable: &RaftDurableState) -> Lab {
     let mut lab = Lab::new(&[0, 1, 2]);
     lab.format(0, durable);
     lab.start(0);
-    lab.told.clear();
+    lab.trace.clear();
     lab
 }
 
-/// What it answers to a message.
-fn answers(lab: &mut Lab, from: u16, message: RaftMessage) -> Vec<MessageKind> {
+/// Delivers a message to replica 0 and returns its replies to the sender.
+fn replies(lab: &mut Lab, from: u16, message: RaftMessage) -> Vec<MessageKind> {
     lab.call(0, |raft, now, out| raft.receive(ReplicaId(from), message, now, out));
     lab.net.drain(..).filter(|(_, to, _)| *to == from).map(|(.., message)| message.kind).collect()
 }
 
 fn granted(lab: &mut Lab, from: u16, message: RaftMessage) -> bool {
-    answers(lab, from, message) == [MessageKind::VoteReply { granted: true }]
+    replies(lab, from, message) == [MessageKind::VoteReply { granted: true }]
 }
 
 /// "If a candidate or leader discovers that its term is out of date, it immediately reverts to
@@ -60,14 +60,14 @@ fn a_later_term_ends_any_role() {
             match step {
                 RaftRole::Follower => lab.time_out(0),
                 RaftRole::PreCandidate => {
-                    let yes = MessageKind::PreVoteReply { next: Term(1), granted: true };
-                    answers(&mut lab, 1, message(0, yes));
+                    let yes = MessageKind::PreVoteReply { next_term: Term(1), granted: true };
+                    replies(&mut lab, 1, message(0, yes));
                 }
-                _ => _ = answers(&mut lab, 1, message(1, MessageKind::VoteReply { granted: true })),
+                _ => _ = replies(&mut lab, 1, message(1, MessageKind::VoteReply { granted: true })),
             }
         }
         assert_eq!(lab.raft(0).role(), role);
-        answers(&mut lab, 2, append(9, (0, 0), &[9], 0));
+        replies(&mut lab, 2, append(9, (0, 0), &[9], 0));
         assert_eq!((lab.raft(0).role(), lab.raft(0).term()), (RaftRole::Follower, Term(9)));
         assert_eq!(lab.raft(0).leader(), Some(ReplicaId(2)));
     }
@@ -76,8 +76,8 @@ fn a_later_term_ends_any_role() {
 /// "If a server receives a request with a stale term number, it rejects the request" (3.3).
 #[test]
 fn a_stale_term_is_refused_and_changes_nothing() {
-    let mut lab = one(&disk(5, &[1, 5]));
-    assert_eq!(answers(&mut lab, 1, append(4, (2, 5), &[4], 2)), [MessageKind::Stale]);
+    let mut lab = single_replica(&disk(5, &[1, 5]));
+    assert_eq!(replies(&mut lab, 1, append(4, (2, 5), &[4], 2)), [MessageKind::Stale]);
     assert_eq!(lab.terms(0), [1, 5]);
     assert_eq!(lab.raft(0).commit(), Index(0));
     assert!(!granted(&mut lab, 1, vote(4, 9, 4)));
@@ -88,7 +88,7 @@ fn a_stale_term_is_refused_and_changes_nothing() {
 /// basis" (3.4).
 #[test]
 fn one_vote_a_term() {
-    let mut lab = one(&disk(1, &[1]));
+    let mut lab = single_replica(&disk(1, &[1]));
     assert!(granted(&mut lab, 1, vote(2, 1, 1)));
     assert!(!granted(&mut lab, 2, vote(2, 1, 1)));
     assert!(granted(&mut lab, 1, vote(2, 1, 1)), "the same answer to the same request");
@@ -106,18 +106,18 @@ fn only_a_log_that_is_as_current_gets_the_vote() {
         [(3, 3, true), (4, 3, true), (1, 4, true), (2, 3, false), (9, 2, false), (0, 0, false)]
     {
         assert_eq!(
-            granted(&mut one(&own), 1, vote(4, last, last_term)),
+            granted(&mut single_replica(&own), 1, vote(4, last, last_term)),
             wins,
             "{last}/{last_term}"
         );
         let (next, last, last_term) = (Term(4), Index(last), Term(last_term));
-        let ask = message(3, MessageKind::PreVote { next, last, last_term });
-        let answer = MessageKind::PreVoteReply { next, granted: wins };
-        assert_eq!(answers(&mut one(&own), 1, ask), [answer]);
+        let ask = message(3, MessageKind::PreVote { next_term: next, last, last_term });
+        let answer = MessageKind::PreVoteReply { next_term: next, granted: wins };
+        assert_eq!(replies(&mut single_replica(&own), 1, ask), [answer]);
     }
 }
 
-/// "Election timeouts are chosen randomly from a fixed interval" (3.4), and anew for each election.
+/// "Election timeouts are chosen randomly from a fixed interval" (3.4), once for each election.
 #[test]
 fn election_timeouts_are_drawn_anew_within_their_bounds() {
     let mut lab = Lab::started(3);
@@ -143,13 +143,13 @@ fn more_than_half_elect() {
         lab.start(0);
         lab.time_out(0);
         for from in 1..needed {
-            let yes = MessageKind::PreVoteReply { next: Term(1), granted: true };
+            let yes = MessageKind::PreVoteReply { next_term: Term(1), granted: true };
             assert_eq!(lab.raft(0).role(), RaftRole::PreCandidate, "{voters} voters");
-            answers(&mut lab, from, message(0, yes));
+            replies(&mut lab, from, message(0, yes));
         }
         for from in 1..needed {
             assert_eq!(lab.raft(0).role(), RaftRole::Candidate, "{voters} voters");
-            answers(&mut lab, from, message(1, MessageKind::VoteReply { granted: true }));
+            replies(&mut lab, from, message(1, MessageKind::VoteReply { granted: true }));
         }
         assert_eq!(lab.raft(0).role(), RaftRole::Leader, "{voters} voters");
     }
@@ -161,10 +161,10 @@ fn more_than_half_elect() {
 fn a_candidate_follows_the_leader_of_its_term() {
     let mut lab = Lab::started(3);
     lab.time_out(0);
-    let yes = MessageKind::PreVoteReply { next: Term(1), granted: true };
-    answers(&mut lab, 1, message(0, yes));
+    let yes = MessageKind::PreVoteReply { next_term: Term(1), granted: true };
+    replies(&mut lab, 1, message(0, yes));
     assert_eq!(lab.raft(0).role(), RaftRole::Candidate);
-    answers(&mut lab, 2, message(1, MessageKind::Heartbeat { round: 1, commit: Index(0) }));
+    replies(&mut lab, 2, message(1, MessageKind::Heartbeat { round: 1, commit: Index(0) }));
     assert_eq!(lab.raft(0).role(), RaftRole::Follower);
     assert_eq!(lab.raft(0).leader(), Some(ReplicaId(2)));
     assert_eq!(lab.on_disk(0).vote, Some(ReplicaId(0)), "the vote stands");
@@ -174,15 +174,15 @@ fn a_candidate_follows_the_leader_of_its_term() {
 /// the new entries" (3.5).
 #[test]
 fn entries_are_taken_only_where_the_logs_agree() {
-    let mut lab = one(&disk(2, &[1, 2]));
+    let mut lab = single_replica(&disk(2, &[1, 2]));
     let refused = |prev, hint, hint_term| {
         let (prev, hint, hint_term) = (Index(prev), Index(hint), Term(hint_term));
         vec![MessageKind::AppendReject { prev, hint, hint_term }]
     };
-    assert_eq!(answers(&mut lab, 1, append(3, (3, 2), &[3], 0)), refused(3, 2, 2));
-    assert_eq!(answers(&mut lab, 1, append(3, (2, 1), &[3], 0)), refused(2, 1, 1));
+    assert_eq!(replies(&mut lab, 1, append(3, (3, 2), &[3], 0)), refused(3, 2, 2));
+    assert_eq!(replies(&mut lab, 1, append(3, (2, 1), &[3], 0)), refused(2, 1, 1));
     assert_eq!(lab.terms(0), [1, 2]);
-    let taken = answers(&mut lab, 1, append(3, (2, 2), &[3], 0));
+    let taken = replies(&mut lab, 1, append(3, (2, 2), &[3], 0));
     assert_eq!(taken, [MessageKind::AppendReply { matched: Index(3) }]);
     assert_eq!(lab.terms(0), [1, 2, 3]);
 }
@@ -199,8 +199,8 @@ fn only_a_conflict_cuts_the_log() {
         (append(4, (1, 1), &[1, 2, 2, 4], 0), vec![1, 1, 2, 2, 4]),
         (append(4, (0, 0), &[4], 0), vec![4]),
     ] {
-        let mut lab = one(&disk(3, &[1, 1, 2, 2]));
-        answers(&mut lab, 1, offer);
+        let mut lab = single_replica(&disk(3, &[1, 1, 2, 2]));
+        replies(&mut lab, 1, offer);
         assert_eq!(lab.terms(0), left);
         let on_disk: Vec<u32> = lab.on_disk(0).entries.iter().map(|entry| entry.term.0).collect();
         assert_eq!(on_disk, left, "and so does its file");
@@ -208,23 +208,23 @@ fn only_a_conflict_cuts_the_log() {
 }
 
 /// "If leaderCommit > commitIndex, set commitIndex = min(leaderCommit, index of last new entry)"
-/// (figure 3.1): what lies behind may still be cut off.
+/// (figure 3.1). Later entries may still be truncated.
 #[test]
 fn a_follower_commits_no_further_than_it_matched() {
-    let mut lab = one(&disk(3, &[1, 1, 2, 2]));
-    answers(&mut lab, 1, append(4, (1, 1), &[1], 4));
+    let mut lab = single_replica(&disk(3, &[1, 1, 2, 2]));
+    replies(&mut lab, 1, append(4, (1, 1), &[1], 4));
     assert_eq!(lab.raft(0).commit(), Index(2));
-    answers(&mut lab, 1, append(4, (1, 1), &[], 4));
+    replies(&mut lab, 1, append(4, (1, 1), &[], 4));
     assert_eq!(lab.raft(0).commit(), Index(2), "it never goes back");
 }
 
 /// Term, vote and log are "updated on stable storage before responding to RPCs" (figure 3.1).
 #[test]
 fn nothing_is_promised_before_it_is_durable() {
-    let mut lab = one(&disk(1, &[1]));
-    lab.seats.get_mut(&0).expect("a seat").slow = true;
-    assert_eq!(answers(&mut lab, 1, append(2, (1, 1), &[2, 2], 0)), []);
-    assert_eq!(answers(&mut lab, 1, append(2, (3, 2), &[2], 0)), []);
+    let mut lab = single_replica(&disk(1, &[1]));
+    lab.replicas.get_mut(&0).expect("a seat").slow = true;
+    assert_eq!(replies(&mut lab, 1, append(2, (1, 1), &[2, 2], 0)), []);
+    assert_eq!(replies(&mut lab, 1, append(2, (3, 2), &[2], 0)), []);
     let answered = |lab: &mut Lab| {
         let kinds: Vec<MessageKind> = lab.net.drain(..).map(|(.., message)| message.kind).collect();
         kinds
@@ -235,18 +235,18 @@ fn nothing_is_promised_before_it_is_durable() {
     assert_eq!(answered(&mut lab), [MessageKind::AppendReply { matched: Index(3) }]);
     lab.persist(0, 1);
     assert_eq!(answered(&mut lab), [MessageKind::AppendReply { matched: Index(4) }]);
-    // A heartbeat promises the term and nothing of the log.
-    answers(&mut lab, 1, append(2, (4, 2), &[2], 0));
+    // A heartbeat reply waits for the term to be durable, but not for the log.
+    replies(&mut lab, 1, append(2, (4, 2), &[2], 0));
     let heartbeat = message(2, MessageKind::Heartbeat { round: 7, commit: Index(0) });
-    assert_eq!(answers(&mut lab, 1, heartbeat), [MessageKind::HeartbeatReply { round: 7 }]);
+    assert_eq!(replies(&mut lab, 1, heartbeat), [MessageKind::HeartbeatReply { round: 7 }]);
     assert!(lab.is_writing(0));
 }
 
-/// A vote goes out only when it is durable, and a candidate's own counts only then (3.8).
+/// A vote is sent only once it is durable, and a candidate's own vote counts only then (3.8).
 #[test]
-fn nobody_votes_in_memory() {
+fn a_vote_counts_only_when_durable() {
     let mut lab = Lab::started(1);
-    lab.seats.get_mut(&0).expect("a seat").slow = true;
+    lab.replicas.get_mut(&0).expect("a seat").slow = true;
     lab.time_out(0);
     assert_eq!(lab.raft(0).role(), RaftRole::Candidate);
     lab.persist(0, 1);
@@ -256,39 +256,39 @@ fn nobody_votes_in_memory() {
     assert_eq!(lab.raft(0).commit(), Index(1));
 }
 
-/// What was cut off while it was being written is not taken for durable when that write is done.
+/// Entries that were truncated during their write do not count as durable when the write completes.
 #[test]
 fn a_write_that_was_overtaken_makes_nothing_durable() {
-    let mut lab = one(&disk(1, &[1]));
-    lab.seats.get_mut(&0).expect("a seat").slow = true;
-    answers(&mut lab, 1, append(2, (1, 1), &[2, 2, 2], 0));
-    answers(&mut lab, 2, append(3, (2, 2), &[3], 0));
-    lab.told.clear();
+    let mut lab = single_replica(&disk(1, &[1]));
+    lab.replicas.get_mut(&0).expect("a seat").slow = true;
+    replies(&mut lab, 1, append(2, (1, 1), &[2, 2, 2], 0));
+    replies(&mut lab, 2, append(3, (2, 2), &[3], 0));
+    lab.trace.clear();
     lab.persist(0, 2);
     assert_eq!(lab.points(0), [RaftPoint::Persisted { last: Index(2) }], "entry 3 is another now");
     assert!(lab.net.is_empty(), "the leader of term 2 does not count it");
     lab.persist(0, 2);
     let reply = MessageKind::AppendReply { matched: Index(3) };
-    assert_eq!(lab.on_the_way(0, 2), [&message(3, reply)]);
+    assert_eq!(lab.in_flight(0, 2), [&message(3, reply)]);
 }
 
 /// "A leader never overwrites or deletes entries in its log; it only appends new entries" (figure
 /// 3.2), and "Raft never commits log entries from previous terms by counting replicas" (3.6.2).
 #[test]
 fn older_terms_are_committed_with_an_entry_of_the_own() {
-    let mut lab = one(&disk(2, &[1, 2, 2]));
+    let mut lab = single_replica(&disk(2, &[1, 2, 2]));
     lab.time_out(0);
-    answers(&mut lab, 1, message(2, MessageKind::PreVoteReply { next: Term(3), granted: true }));
-    answers(&mut lab, 1, message(3, MessageKind::VoteReply { granted: true }));
+    replies(&mut lab, 1, message(2, MessageKind::PreVoteReply { next_term: Term(3), granted: true }));
+    replies(&mut lab, 1, message(3, MessageKind::VoteReply { granted: true }));
     assert_eq!(lab.terms(0), [1, 2, 2, 3]);
-    answers(&mut lab, 1, message(3, MessageKind::AppendReply { matched: Index(3) }));
+    replies(&mut lab, 1, message(3, MessageKind::AppendReply { matched: Index(3) }));
     assert_eq!(lab.raft(0).commit(), Index(0));
-    answers(&mut lab, 1, message(3, MessageKind::AppendReply { matched: Index(4) }));
+    replies(&mut lab, 1, message(3, MessageKind::AppendReply { matched: Index(4) }));
     assert_eq!(lab.raft(0).commit(), Index(4));
-    assert!(lab.raft(0).may_lead());
+    assert!(lab.raft(0).is_ready_leader());
 }
 
-/// Answers that are late, doubled, or about what the leader does not have change nothing.
+/// Replies that are late, duplicated, or refer to entries that the leader lacks change nothing.
 #[test]
 fn stale_answers_do_no_harm() {
     let mut lab = Lab::started(3);
@@ -308,31 +308,30 @@ fn stale_answers_do_no_harm() {
         reject(2, 1),
         reject(u64::MAX, u64::MAX),
         MessageKind::HeartbeatReply { round: u64::MAX },
-        MessageKind::ChunkReply { index: Index(3), arrived: u64::MAX },
+        MessageKind::ChunkReply { index: Index(3), received: u64::MAX },
         MessageKind::VoteReply { granted: true },
         MessageKind::TimeoutNow,
     ] {
-        assert_eq!(answers(&mut lab, 1, message(1, kind.clone())), [], "{kind:?}");
+        assert_eq!(replies(&mut lab, 1, message(1, kind.clone())), [], "{kind:?}");
         assert_eq!(lab.raft(0).role(), RaftRole::Leader);
     }
     lab.propose(0, "d");
-    let sent = lab.on_the_way(0, 1);
+    let sent = lab.in_flight(0, 1);
     assert!(matches!(
         &sent[..],
         [RaftMessage { kind: MessageKind::Append { prev: Index(4), .. }, .. }]
     ));
 }
 
-/// A term begins only once the candidate would win (9.6): an election that cannot be won leaves the
-/// term alone.
+/// With pre-vote, a candidate increments its term only if it could win (9.6).
 #[test]
 fn a_pre_vote_changes_no_term() {
     let mut lab = Lab::started(3);
     for _ in 0..5 {
         lab.time_out(0);
-        let no = MessageKind::PreVoteReply { next: Term(1), granted: false };
-        answers(&mut lab, 1, message(0, no.clone()));
-        answers(&mut lab, 2, message(0, no));
+        let no = MessageKind::PreVoteReply { next_term: Term(1), granted: false };
+        replies(&mut lab, 1, message(0, no.clone()));
+        replies(&mut lab, 2, message(0, no));
         assert_eq!(lab.raft(0).role(), RaftRole::Follower);
     }
     assert_eq!(lab.raft(0).term(), Term(0));
@@ -342,11 +341,11 @@ fn a_pre_vote_changes_no_term() {
 /// a current leader, it does not update its term or grant its vote" (4.2.3), unless the leader
 /// itself asked for the election (3.10).
 #[test]
-fn who_hears_a_leader_does_not_vote() {
-    let mut lab = one(&disk(1, &[1]));
-    answers(&mut lab, 1, message(1, MessageKind::Heartbeat { round: 1, commit: Index(1) }));
+fn a_follower_with_a_live_leader_does_not_vote() {
+    let mut lab = single_replica(&disk(1, &[1]));
+    replies(&mut lab, 1, message(1, MessageKind::Heartbeat { round: 1, commit: Index(1) }));
     lab.now += Span::millis(99);
-    assert_eq!(answers(&mut lab, 2, vote(2, 1, 1)), []);
+    assert_eq!(replies(&mut lab, 2, vote(2, 1, 1)), []);
     assert_eq!(lab.raft(0).term(), Term(1));
     let asked = MessageKind::Vote { last: Index(1), last_term: Term(1), transfer: true };
     assert!(granted(&mut lab.clone(), 2, message(2, asked)));
@@ -372,8 +371,8 @@ fn a_leader_needs_to_hear_a_quorum_of_voters() {
     }
 }
 
-/// Somebody has to vote, nobody is voter and learner, and changes come one after the other, from a
-/// leader that has committed in its term (4.1, 4.3).
+/// A membership needs at least one voter, and no replica may be both voter and learner. Changes
+/// happen one at a time, and only after the leader has committed in its term (4.1, 4.3).
 #[test]
 fn memberships_that_make_no_sense_are_refused() {
     let mut lab = Lab::started(3);
@@ -383,7 +382,7 @@ fn memberships_that_make_no_sense_are_refused() {
         lab.call(0, |raft, now, out| raft.change_membership(voters, learners, now, out))
             .expect("it runs")
     };
-    assert_eq!(change(&mut lab, &[0], &[]), Err(Refusal::NotLeader(None)));
+    assert_eq!(change(&mut lab, &[0], &[]), Err(RaftRefusal::NotLeader(None)));
     lab.now += Span::millis(200);
     lab.time_out(0);
     while lab.raft(0).role() != RaftRole::Leader {
@@ -391,14 +390,14 @@ fn memberships_that_make_no_sense_are_refused() {
     }
     assert_eq!(
         change(&mut lab, &[0, 1], &[]),
-        Err(Refusal::ChangePending),
+        Err(RaftRefusal::ChangePending),
         "nothing committed yet"
     );
     lab.settle();
-    assert_eq!(change(&mut lab, &[], &[0]), Err(Refusal::BadMembership));
-    assert_eq!(change(&mut lab, &[0, 1], &[1]), Err(Refusal::BadMembership));
+    assert_eq!(change(&mut lab, &[], &[0]), Err(RaftRefusal::BadMembership));
+    assert_eq!(change(&mut lab, &[0, 1], &[1]), Err(RaftRefusal::BadMembership));
     assert_eq!(change(&mut lab, &[1, 0, 1], &[]), Ok(Index(2)));
-    assert_eq!(change(&mut lab, &[0, 1, 2], &[]), Err(Refusal::ChangePending));
+    assert_eq!(change(&mut lab, &[0, 1, 2], &[]), Err(RaftRefusal::ChangePending));
     lab.settle();
     assert_eq!(
         *lab.raft(0).membership(),
@@ -406,51 +405,51 @@ fn memberships_that_make_no_sense_are_refused() {
     );
 }
 
-/// A snapshot of its own takes the place of the log up to there (section 5); the file that the
-/// driver rewrites holds it and what is behind.
+/// A replica's own snapshot replaces the log up to its index (chapter 5). The rewritten file holds
+/// the snapshot and the later entries.
 #[test]
 fn a_snapshot_replaces_the_log_before_it() {
     let mut lab = Lab::started(1);
     lab.elect(0);
     lab.propose(0, "a");
     lab.propose(0, "b");
-    lab.told.clear();
+    lab.trace.clear();
     lab.call(0, |raft, _, out| raft.compact(Index(2), b"a"[..].into(), out));
     assert_eq!(lab.points(0)[0], RaftPoint::Compacted { index: Index(2) });
-    let wrote = lab.told.iter().any(|told| match told {
-        Told::Did(0, RaftOutput::Persist(_, Write::Snapshot(s))) => s.index == Index(2),
+    let wrote = lab.trace.iter().any(|told| match told {
+        LabEvent::Output(0, RaftOutput::Persist(_, RaftWrite::Snapshot(s))) => s.index == Index(2),
         _ => false,
     });
     assert!(wrote);
     assert_eq!(lab.terms(0), [1]);
-    assert_eq!(lab.raft(0).durable(), lab.on_disk(0));
+    assert_eq!(lab.raft(0).state_to_persist(), lab.on_disk(0));
     lab.call(0, |raft, _, out| raft.compact(Index(1), b""[..].into(), out));
-    assert_eq!(lab.raft(0).durable(), lab.on_disk(0), "an older one is ignored");
+    assert_eq!(lab.raft(0).state_to_persist(), lab.on_disk(0), "an older one is ignored");
     lab.crash(0);
     lab.start(0);
     lab.elect(0);
-    assert_eq!(lab.seats[&0].machine, b"ab");
+    assert_eq!(lab.replicas[&0].state_machine, b"ab");
 }
 
-/// What is confirmed twice, or in one go, is the same as what is confirmed one by one.
+/// Confirming writes twice or all at once has the same effect as confirming them one by one.
 #[test]
 fn confirmations_may_be_joined_and_repeated() {
-    let (mut out, mut lab) = (Vec::new(), one(&disk(1, &[1])));
-    lab.seats.get_mut(&0).expect("a seat").slow = true;
-    answers(&mut lab, 1, append(2, (1, 1), &[2], 0));
-    answers(&mut lab, 1, append(2, (2, 2), &[2], 0));
+    let (mut out, mut lab) = (Vec::new(), single_replica(&disk(1, &[1])));
+    lab.replicas.get_mut(&0).expect("a seat").slow = true;
+    replies(&mut lab, 1, append(2, (1, 1), &[2], 0));
+    replies(&mut lab, 1, append(2, (2, 2), &[2], 0));
     let mut raft: Raft = lab.raft(0).clone();
-    raft.persisted(PersistId(3), lab.now, &mut out);
+    raft.on_persisted(PersistId(3), lab.now, &mut out);
     let sent = out.iter().filter(|output| matches!(output, RaftOutput::Send(..))).count();
     assert_eq!(sent, 2);
     out.clear();
-    raft.persisted(PersistId(3), lab.now, &mut out);
-    raft.persisted(PersistId(1), lab.now, &mut out);
+    raft.on_persisted(PersistId(3), lab.now, &mut out);
+    raft.on_persisted(PersistId(1), lab.now, &mut out);
     assert!(out.is_empty());
 }
 
-/// Messages "may be reordered" by the network (3.1): a pipeline whose messages overtake each other
-/// loses none of them, and is not sent again from the start.
+/// Messages "may be reordered" by the network (3.1). A follower buffers pipelined appends that
+/// arrive out of order, so the leader need not resend them.
 #[test]
 fn reordered_messages_are_put_in_order() {
     let mut lab = Lab::started(2);
@@ -460,22 +459,22 @@ fn reordered_messages_are_put_in_order() {
     lab.net.reverse();
     (0..sent).for_each(|_| lab.deliver(0));
     assert_eq!(lab.raft(1).last_index(), lab.raft(0).last_index());
-    // What was kept belongs to its leader: another term forgets it.
-    let mut lab = one(&disk(2, &[1, 2]));
-    answers(&mut lab, 1, append(2, (3, 2), &[2], 0));
-    answers(&mut lab, 2, append(3, (2, 2), &[3], 0));
+    // Buffered appends belong to their leader and are dropped in a new term.
+    let mut lab = single_replica(&disk(2, &[1, 2]));
+    replies(&mut lab, 1, append(2, (3, 2), &[2], 0));
+    replies(&mut lab, 2, append(3, (2, 2), &[3], 0));
     assert_eq!(lab.terms(0), [1, 2, 3]);
-    // Nor is anything kept while it is not sure that the logs agree.
-    let mut lab = one(&disk(2, &[1, 1]));
-    answers(&mut lab, 1, append(2, (3, 2), &[2], 0));
-    answers(&mut lab, 1, append(2, (2, 1), &[2], 0));
+    // Nothing is buffered until the logs are known to agree.
+    let mut lab = single_replica(&disk(2, &[1, 1]));
+    replies(&mut lab, 1, append(2, (3, 2), &[2], 0));
+    replies(&mut lab, 1, append(2, (2, 1), &[2], 0));
     assert_eq!(lab.terms(0), [1, 1, 2]);
-    // Nobody keeps more than a leader has under way.
-    let mut lab = one(&disk(2, &[2]));
+    // The buffer is bounded by the leader's in-flight limit.
+    let mut lab = single_replica(&disk(2, &[2]));
     for index in 2..1_000 {
-        answers(&mut lab, 1, append(2, (index, 2), &[2], 0));
+        replies(&mut lab, 1, append(2, (index, 2), &[2], 0));
     }
-    answers(&mut lab, 1, append(2, (1, 2), &[2], 0));
+    replies(&mut lab, 1, append(2, (1, 2), &[2], 0));
     assert!(lab.raft(0).last_index() > Index(100));
     let most = u64::from(SETTINGS.inflight_bytes) / 17 + 3;
     assert!(lab.raft(0).last_index().0 <= most);

@@ -1,128 +1,128 @@
-//! Dialogues: what happens to a few replicas, and what they do.
+//! Raft dialogues: text files that list the inputs of a few replicas and their expected effects.
 //!
-//! A file of `raft/dialogues/` opens with the situation in prose. Then come commands, each after
-//! `> `, with what follows from it, one thing a line:
+//! A file in `raft/dialogues/` begins with a prose description. Each command follows on a line that
+//! starts with `> `, and is followed by its effects, one per line:
 //!
 //! ```text
-//! > voters r0 r1 r2             who votes at first
-//! > lease 100                   the bound on clocks in millionths
-//! > limit append 1              bytes in a message, inflight, or in a chunk: before the start
-//! > disk r1 t6 vote r2 log 1 4  what is on a disk before the start: terms of the entries
-//! > start r0 r1 r2              they start from their disks
-//! > plant raft-self-ack         a bug, before the start
-//! > timeout r0                  time passes until r0's deadline, and r0 notices
-//! > wait 50ms, tick r0          time passes; r0 notices
-//! > beats r0 5                  five times: r0's deadline, and everything arrives
-//! > net                         what is on the way
-//! > deliver                     everything arrives, and what comes of it, until nothing is left
-//! > deliver r0->r1 [2]          what is on that way now arrives, or the first two of it
-//! > drop [r0->r1 [2]]           it is lost instead
-//! > double r0->r1, turn r0->r1  the first is there twice; the last overtakes the others
-//! > cut r0 [r0->r1], heal       nothing arrives from or at r0
-//! > slow r0, persist r0 [2]     its writes wait; the first two are done
+//! > voters r0 r1 r2             the initial voters
+//! > lease 100                   the bound on clock drift, in ppm
+//! > limit append 1              byte limit for append, inflight or chunk; before the start
+//! > disk r1 t6 vote r2 log 1 4  initial disk: term, vote, and the terms of the entries
+//! > start r0 r1 r2              starts replicas from their disks
+//! > plant raft-self-ack         enables a planted bug; before the start
+//! > timeout r0                  advances time to r0's deadline and ticks r0
+//! > wait 50ms, tick r0          advances time; ticks r0
+//! > beats r0 5                  five times: `timeout r0`, then `deliver`
+//! > net                         lists the messages in flight
+//! > deliver                     delivers messages until none is left
+//! > deliver r0->r1 [2]          delivers the messages now on that link [the first two]
+//! > drop [r0->r1 [2]]           drops them instead
+//! > double r0->r1, turn r0->r1  duplicates the first; moves the last to the front
+//! > cut r0 [r0->r1], heal       cuts all links of r0 [one link]; heals all links
+//! > slow r0, persist r0 [2]     holds r0's writes; completes them [the first two]
 //! > propose r0 x y, read r0 7, snapshot r0, transfer r0 r1, crash r0
 //! > change r0 r0 r1 [learners r2]
-//! > state                       a line for each replica
-//! > quietly COMMAND             without telling
+//! > state                       prints a line for each replica
+//! > quietly COMMAND             runs a command without listing its effects
 //! ```
 //!
-//! Writes and what is durable are told of slow disks only: the others are done at once.
+//! Writes and their completion are listed only for slow disks. Other disks complete at once.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
 
 use stormglass_engine::planted::PlantedBug;
 use stormglass_engine::raft::{
-    Body, ClockBound, Entry, MessageKind, Raft, RaftMessage, RaftOutput, RaftPoint, Refusal,
-    ReplicaId, Write,
+    EntryBody, ClockBound, Entry, MessageKind, Raft, RaftMessage, RaftOutput, RaftPoint, RaftRefusal,
+    ReplicaId, RaftWrite,
 };
 use stormglass_sim::time::{Instant, Span};
 
-use super::lab::{Lab, Told, disk};
+use super::lab::{Lab, LabEvent, disk};
 
-/// Runs a dialogue; gives back its text with what really happened.
+/// Runs a dialogue and returns its text with the actual effects.
 pub(crate) fn play(text: &str) -> String {
     let mut lab = Lab::new(&[]);
     let prose = text.find("\n> ").map_or(text.len(), |at| at + 1);
-    let mut told = text[..prose].to_string();
+    let mut actual = text[..prose].to_string();
     let commands = text[prose..].lines().filter_map(|line| line.strip_prefix("> "));
     for (at, command) in commands.enumerate() {
         if at > 0 {
-            told.push('\n');
+            actual.push('\n');
         }
-        writeln!(told, "> {command}").expect("strings take all");
-        for line in obey(&mut lab, command) {
-            writeln!(told, "{line}").expect("strings take all");
+        writeln!(actual, "> {command}").expect("strings take all");
+        for line in run_command(&mut lab, command) {
+            writeln!(actual, "{line}").expect("strings take all");
         }
     }
-    told
+    actual
 }
 
-fn number(word: &str) -> u16 {
+fn replica_number(word: &str) -> u16 {
     let digits = word.strip_prefix('r').unwrap_or_else(|| panic!("{word} is no replica"));
     digits.parse().unwrap_or_else(|_| panic!("{word} is no replica"))
 }
 
-fn numbers(words: &[&str]) -> Vec<ReplicaId> {
-    words.iter().map(|word| ReplicaId(number(word))).collect()
+fn replica_ids(words: &[&str]) -> Vec<ReplicaId> {
+    words.iter().map(|word| ReplicaId(replica_number(word))).collect()
 }
 
-/// The places in the net of what goes from one to another, at most as many as the last word says.
-fn on_the_way(lab: &Lab, words: &[&str]) -> Vec<usize> {
+/// Returns the queue indices of the messages selected by `[r0->r1 [COUNT]]`.
+fn select_messages(lab: &Lab, words: &[&str]) -> Vec<usize> {
     let Some((from, to)) = words.first().and_then(|way| way.split_once("->")) else {
         return (0..lab.net.len()).collect();
     };
-    let way = (number(from), number(to));
-    let most = words.get(1).map_or(usize::MAX, |count| count.parse().expect("a number"));
-    let places = (0..lab.net.len()).filter(|at| (lab.net[*at].0, lab.net[*at].1) == way);
-    places.take(most).collect()
+    let link = (replica_number(from), replica_number(to));
+    let limit = words.get(1).map_or(usize::MAX, |count| count.parse().expect("a number"));
+    let indices = (0..lab.net.len()).filter(|at| (lab.net[*at].0, lab.net[*at].1) == link);
+    indices.take(limit).collect()
 }
 
-fn obey(lab: &mut Lab, command: &str) -> Vec<String> {
+fn run_command(lab: &mut Lab, command: &str) -> Vec<String> {
     let words: Vec<&str> = command.split(' ').collect();
     let (verb, rest) = (words[0], &words[1..]);
-    let mut said = Vec::new();
+    let mut lines = Vec::new();
     match verb {
         "quietly" => {
-            obey(lab, &rest.join(" "));
+            run_command(lab, &rest.join(" "));
             return Vec::new();
         }
         "net" => {
             let line = |(from, to, message): &(u16, u16, RaftMessage)| {
-                format!("r{from}->r{to} {}", message_words(message))
+                format!("r{from}->r{to} {}", format_message(message))
             };
-            said.extend(lab.net.iter().map(line));
+            lines.extend(lab.net.iter().map(line));
         }
-        "state" => said.extend(lab.seats.keys().map(|id| state(lab, *id))),
+        "state" => lines.extend(lab.replicas.keys().map(|id| state(lab, *id))),
         "deliver" if rest.is_empty() => lab.settle(),
         "deliver" | "drop" => {
-            let places = on_the_way(lab, rest);
-            for (gone, at) in places.into_iter().enumerate() {
+            let indices = select_messages(lab, rest);
+            for (removed, at) in indices.into_iter().enumerate() {
                 if verb == "drop" {
-                    lab.net.remove(at - gone);
+                    lab.net.remove(at - removed);
                 } else {
-                    lab.deliver(at - gone);
+                    lab.deliver(at - removed);
                 }
             }
         }
         "double" | "turn" => {
-            let places = on_the_way(lab, rest);
+            let indices = select_messages(lab, rest);
             if verb == "double" {
-                let again = lab.net[places[0]].clone();
+                let again = lab.net[indices[0]].clone();
                 lab.net.push(again);
             } else {
-                let last = lab.net.remove(*places.last().expect("something is on that way"));
-                lab.net.insert(places[0], last);
+                let last = lab.net.remove(*indices.last().expect("something is on that way"));
+                lab.net.insert(indices[0], last);
             }
         }
         "voters" | "lease" | "limit" | "disk" | "plant" => prepare(lab, verb, rest),
-        "cut" | "heal" => part(lab, verb, rest),
+        "cut" | "heal" => change_links(lab, verb, rest),
         "wait" => lab.now += millis(rest[0]),
-        _ => said.extend(ask(lab, verb, rest)),
+        _ => lines.extend(replica_command(lab, verb, rest)),
     }
-    let told = std::mem::take(&mut lab.told);
-    said.extend(told.iter().filter_map(|told| line(lab, told)));
-    said
+    let trace = std::mem::take(&mut lab.trace);
+    lines.extend(trace.iter().filter_map(|told| format_event(lab, told)));
+    lines
 }
 
 fn millis(word: &str) -> Span {
@@ -132,7 +132,7 @@ fn millis(word: &str) -> Span {
 
 fn prepare(lab: &mut Lab, verb: &str, rest: &[&str]) {
     match verb {
-        "voters" => lab.bootstrap.voters = numbers(rest),
+        "voters" => lab.bootstrap.voters = replica_ids(rest),
         "lease" => {
             let drift_ppm = rest[0].parse().expect("millionths");
             lab.settings.lease = Some(ClockBound { drift_ppm });
@@ -156,31 +156,31 @@ fn prepare(lab: &mut Lab, verb: &str, rest: &[&str]) {
                 rest[log + 1..].iter().map(|term| term.parse().expect("a term")).collect();
             let term = rest[1].strip_prefix('t').and_then(|term| term.parse().ok());
             let mut durable = disk(term.expect("a term"), &terms);
-            durable.vote = (rest[2] == "vote").then(|| ReplicaId(number(rest[3])));
-            lab.format(number(rest[0]), &durable);
+            durable.vote = (rest[2] == "vote").then(|| ReplicaId(replica_number(rest[3])));
+            lab.format(replica_number(rest[0]), &durable);
         }
     }
 }
 
-fn part(lab: &mut Lab, verb: &str, rest: &[&str]) {
+fn change_links(lab: &mut Lab, verb: &str, rest: &[&str]) {
     match rest.first().map(|word| word.split_once("->")) {
         _ if verb == "heal" => lab.cut.clear(),
-        Some(Some((from, to))) => lab.cut.push((number(from), number(to))),
+        Some(Some((from, to))) => lab.cut.push((replica_number(from), replica_number(to))),
         _ => {
-            let one = number(rest[0]);
-            let others: Vec<u16> = lab.seats.keys().copied().filter(|id| *id != one).collect();
+            let one = replica_number(rest[0]);
+            let others: Vec<u16> = lab.replicas.keys().copied().filter(|id| *id != one).collect();
             lab.cut.extend(others.iter().flat_map(|other| [(one, *other), (*other, one)]));
         }
     }
 }
 
-/// Asks one replica for something. What it refuses is told.
-fn ask(lab: &mut Lab, verb: &str, rest: &[&str]) -> Option<String> {
+/// Runs a command on one replica. Returns the text of its refusal, if any.
+fn replica_command(lab: &mut Lab, verb: &str, rest: &[&str]) -> Option<String> {
     if verb == "start" {
-        rest.iter().for_each(|id| lab.start(number(id)));
+        rest.iter().for_each(|id| lab.start(replica_number(id)));
         return None;
     }
-    let (id, rest) = (number(rest[0]), &rest[1..]);
+    let (id, rest) = (replica_number(rest[0]), &rest[1..]);
     let refused = match verb {
         "timeout" => {
             lab.time_out(id);
@@ -198,7 +198,7 @@ fn ask(lab: &mut Lab, verb: &str, rest: &[&str]) -> Option<String> {
             None
         }
         "slow" => {
-            lab.seats.get_mut(&id).expect("it has a seat").slow = true;
+            lab.replicas.get_mut(&id).expect("it has a seat").slow = true;
             None
         }
         "persist" => {
@@ -224,11 +224,11 @@ fn ask(lab: &mut Lab, verb: &str, rest: &[&str]) -> Option<String> {
             lab.call(id, |raft, now, out| raft.read(request, now, out))?.err()
         }
         "transfer" => {
-            let to = ReplicaId(number(rest[0]));
+            let to = ReplicaId(replica_number(rest[0]));
             lab.call(id, |raft, now, out| raft.transfer(to, now, out))?.err()
         }
         "change" => {
-            let mut halves = rest.split(|word| *word == "learners").map(numbers);
+            let mut halves = rest.split(|word| *word == "learners").map(replica_ids);
             let voters = halves.next().unwrap_or_default();
             let learners = halves.next().unwrap_or_default();
             let change = |raft: &mut Raft, now: Instant, out: &mut Vec<RaftOutput>| {
@@ -238,29 +238,29 @@ fn ask(lab: &mut Lab, verb: &str, rest: &[&str]) -> Option<String> {
         }
         _ => panic!("{verb} is no command"),
     };
-    refused.map(|refusal| format!("r{id} refuses: {}", refusal_words(refusal)))
+    refused.map(|refusal| format!("r{id} refuses: {}", format_refusal(refusal)))
 }
 
-fn refusal_words(refusal: Refusal) -> String {
+fn format_refusal(refusal: RaftRefusal) -> String {
     match refusal {
-        Refusal::NotLeader(Some(leader)) => format!("{leader} leads"),
-        Refusal::NotLeader(None) => "nobody leads".into(),
-        Refusal::Transferring => "leadership is being handed over".into(),
-        Refusal::ChangePending => "the membership is not settled".into(),
-        Refusal::BadMembership => "no such membership".into(),
+        RaftRefusal::NotLeader(Some(leader)) => format!("{leader} leads"),
+        RaftRefusal::NotLeader(None) => "nobody leads".into(),
+        RaftRefusal::Transferring => "leadership is being handed over".into(),
+        RaftRefusal::ChangePending => "the membership is not settled".into(),
+        RaftRefusal::BadMembership => "no such membership".into(),
     }
 }
 
 fn state(lab: &Lab, id: u16) -> String {
-    if !lab.runs(id) {
+    if !lab.is_running(id) {
         return format!("r{id} is down");
     }
     let raft = lab.raft(id);
-    let durable = raft.durable();
+    let durable = raft.state_to_persist();
     let role = format!("{:?}", raft.role()).to_lowercase();
     let log: Vec<String> = durable.entries.iter().map(|e| e.term.0.to_string()).collect();
     let snapshot = durable.snapshot.map_or(String::new(), |s| format!("[..{}] ", s.index.0));
-    let machine = String::from_utf8_lossy(&lab.seats[&id].machine);
+    let machine = String::from_utf8_lossy(&lab.replicas[&id].state_machine);
     format!(
         "r{id} {role} t{}, log {snapshot}{}, commit {}, applied \"{}\"",
         raft.term().0,
@@ -270,41 +270,41 @@ fn state(lab: &Lab, id: u16) -> String {
     )
 }
 
-/// What is told of something, if anything.
-fn line(lab: &Lab, told: &Told) -> Option<String> {
-    let (id, output) = match told {
-        Told::Heard(from, to, message) => {
-            return Some(format!("r{from}->r{to} {}", message_words(message)));
+/// Formats a trace event. Returns `None` for events that dialogues omit.
+fn format_event(lab: &Lab, event: &LabEvent) -> Option<String> {
+    let (id, output) = match event {
+        LabEvent::Received(from, to, message) => {
+            return Some(format!("r{from}->r{to} {}", format_message(message)));
         }
-        Told::Did(id, output) => (*id, output),
+        LabEvent::Output(id, output) => (*id, output),
     };
-    let slow = lab.seats[&id].slow;
+    let slow = lab.replicas[&id].slow;
     let words = match output {
         RaftOutput::Send(..) => return None,
         RaftOutput::Persist(..) | RaftOutput::Point(RaftPoint::Persisted { .. }) if !slow => {
             return None;
         }
-        RaftOutput::Persist(number, write) => format!("w{} {}", number.0, write_words(write)),
-        RaftOutput::Point(point) => point_words(*point),
-        RaftOutput::Apply(entry) => format!("applies {}", entry_words(entry)),
+        RaftOutput::Persist(number, write) => format!("w{} {}", number.0, format_write(write)),
+        RaftOutput::Point(point) => format_point(*point),
+        RaftOutput::Apply(entry) => format!("applies {}", format_entry(entry)),
         RaftOutput::Restore(snapshot) => format!("restores the snapshot at {}", snapshot.index.0),
         RaftOutput::ReadReady { request, index } => format!("read {request} ready at {}", index.0),
         RaftOutput::ReadLost { request } => format!("read {request} lost"),
-        RaftOutput::Reached(bug) => format!("REACHED {}", bug.name()),
+        RaftOutput::BugReached(bug) => format!("REACHED {}", bug.name()),
     };
     Some(format!("  r{id} {words}"))
 }
 
-fn write_words(write: &Write) -> String {
+fn format_write(write: &RaftWrite) -> String {
     match write {
-        Write::HardState { term, vote: Some(vote) } => format!("writes t{}, vote {vote}", term.0),
-        Write::HardState { term, vote: None } => format!("writes t{}, no vote", term.0),
-        Write::Entries(entries) => format!("writes {}", entries_words(entries)),
-        Write::Snapshot(snapshot) => format!("writes the snapshot at {}", snapshot.index.0),
+        RaftWrite::HardState { term, vote: Some(vote) } => format!("writes t{}, vote {vote}", term.0),
+        RaftWrite::HardState { term, vote: None } => format!("writes t{}, no vote", term.0),
+        RaftWrite::Entries(entries) => format!("writes {}", format_entries(entries)),
+        RaftWrite::Snapshot(snapshot) => format!("writes the snapshot at {}", snapshot.index.0),
     }
 }
 
-fn point_words(point: RaftPoint) -> String {
+fn format_point(point: RaftPoint) -> String {
     match point {
         RaftPoint::Recovered { term, last } => format!("recovered t{}, log to {}", term.0, last.0),
         RaftPoint::Campaigned { term } => format!("stands in t{}", term.0),
@@ -328,11 +328,11 @@ fn point_words(point: RaftPoint) -> String {
     }
 }
 
-fn entry_words(entry: &Entry) -> String {
+fn format_entry(entry: &Entry) -> String {
     let body = match &entry.body {
-        Body::Blank => "blank".into(),
-        Body::Command(bytes) => format!("\"{}\"", String::from_utf8_lossy(bytes).trim_end()),
-        Body::Membership(membership) => {
+        EntryBody::Blank => "blank".into(),
+        EntryBody::Command(bytes) => format!("\"{}\"", String::from_utf8_lossy(bytes).trim_end()),
+        EntryBody::Membership(membership) => {
             let list = |ids: &[ReplicaId]| {
                 ids.iter().map(|id| format!(" {id}")).collect::<Vec<_>>().concat()
             };
@@ -349,17 +349,17 @@ fn entry_words(entry: &Entry) -> String {
     format!("{}/t{} {body}", entry.index.0, entry.term.0)
 }
 
-fn entries_words(entries: &[Entry]) -> String {
-    let all: Vec<String> = entries.iter().map(entry_words).collect();
+fn format_entries(entries: &[Entry]) -> String {
+    let all: Vec<String> = entries.iter().map(format_entry).collect();
     format!("[{}]", all.join("; "))
 }
 
-fn message_words(RaftMessage { term, kind }: &RaftMessage) -> String {
+fn format_message(RaftMessage { term, kind }: &RaftMessage) -> String {
     let words = match kind {
-        MessageKind::PreVote { next, last, last_term } => {
+        MessageKind::PreVote { next_term: next, last, last_term } => {
             format!("would you vote in t{}? last {}/t{}", next.0, last.0, last_term.0)
         }
-        MessageKind::PreVoteReply { next, granted } => {
+        MessageKind::PreVoteReply { next_term: next, granted } => {
             format!("{} vote in t{}", if *granted { "would" } else { "would not" }, next.0)
         }
         MessageKind::Vote { last, last_term, transfer } => {
@@ -368,7 +368,7 @@ fn message_words(RaftMessage { term, kind }: &RaftMessage) -> String {
         }
         MessageKind::VoteReply { granted } => (if *granted { "vote" } else { "no vote" }).into(),
         MessageKind::Append { prev, prev_term, entries, commit } => {
-            let entries = entries_words(entries);
+            let entries = format_entries(entries);
             format!("after {}/t{} {entries}, commit {}", prev.0, prev_term.0, commit.0)
         }
         MessageKind::AppendReply { matched } => format!("matched {}", matched.0),
@@ -383,7 +383,7 @@ fn message_words(RaftMessage { term, kind }: &RaftMessage) -> String {
             let end = offset + data.len() as u64;
             format!("snapshot at {}: bytes {offset}..{end} of {total}", index.0)
         }
-        MessageKind::ChunkReply { index, arrived } => {
+        MessageKind::ChunkReply { index, received: arrived } => {
             format!("snapshot at {}: {arrived} bytes here", index.0)
         }
         MessageKind::TimeoutNow => "stand now".into(),

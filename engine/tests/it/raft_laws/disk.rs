@@ -1,77 +1,76 @@
-//! A replica's disk: a file of frames, and the one that is on its way there.
+//! A replica's disk: a file of frames, and the frame being written.
 //!
-//! One frame at a time, as the file asks for: what is to be written meanwhile waits, and goes into
-//! the next one together.
+//! The file format allows one frame in flight at a time. Writes that arrive meanwhile are batched
+//! into the next frame.
 
-use stormglass_engine::model::frame::Frames;
-use stormglass_engine::planted::{PlantedBug, Switches};
+use stormglass_engine::model::frame::FrameEncoder;
+use stormglass_engine::planted::{PlantedBug, BugSwitches};
 use stormglass_engine::raft::storage::{recover, rewrite};
-use stormglass_engine::raft::{Durable, Entry, PersistId, Raft, ReplicaId, Term, Write};
+use stormglass_engine::raft::{RaftDurableState, Entry, PersistId, Raft, ReplicaId, Term, RaftWrite};
 
-use super::chance::Chance;
+use super::chance::TestRng;
 
-/// What a frame changes once it is durable.
+/// Change that a frame makes once it is durable.
 #[derive(Clone, Debug)]
 pub(crate) enum Change {
     /// Term and vote.
     HardState(Term, Option<ReplicaId>),
-    /// Entries from the first one's index on.
+    /// Entries that replace the log from the first entry's index on.
     Entries(Vec<Entry>),
-    /// Everything: the file was written anew.
-    File(Durable),
+    /// Entire contents of a rewritten file.
+    File(RaftDurableState),
 }
 
 #[derive(Clone, Debug)]
-struct Flight {
+struct PendingFrame {
     through: PersistId,
     bytes: Vec<u8>,
-    /// Whether it takes the place of the whole file, at once or not at all.
-    anew: bool,
+    /// Whether the frame replaces the whole file atomically.
+    replaces_file: bool,
     changes: Vec<Change>,
 }
 
-/// The disk of one replica.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Disk {
     file: Vec<u8>,
-    waiting: Vec<(PersistId, Write)>,
-    flight: Option<Flight>,
+    waiting: Vec<(PersistId, RaftWrite)>,
+    in_flight: Option<PendingFrame>,
 }
 
 impl Disk {
-    /// Asks for a write.
-    pub(crate) fn write(&mut self, id: PersistId, write: Write) {
+    /// Queues a write.
+    pub(crate) fn write(&mut self, id: PersistId, write: RaftWrite) {
         self.waiting.push((id, write));
     }
 
-    /// Begins the next frame with all that waits, if none is under way. True if it did.
+    /// Starts a frame with all queued writes, unless one is in flight. Returns whether it did.
     pub(crate) fn begin(
         &mut self,
         raft: &Raft,
-        switches: Switches,
+        switches: BugSwitches,
         reached: impl FnMut(PlantedBug),
     ) -> bool {
-        let Some((through, _)) = self.waiting.last().filter(|_| self.flight.is_none()) else {
+        let Some((through, _)) = self.waiting.last().filter(|_| self.in_flight.is_none()) else {
             return false;
         };
         let through = *through;
-        let writes: Vec<Write> = self.waiting.drain(..).map(|(_, write)| write).collect();
-        let shorter = writes.iter().any(|write| matches!(write, Write::Snapshot(_)));
-        let anew = shorter || self.file.is_empty();
-        let (bytes, changes) = if shorter {
-            let held = raft.durable();
-            (rewrite(&held, switches, reached), vec![Change::File(held)])
+        let writes: Vec<RaftWrite> = self.waiting.drain(..).map(|(_, write)| write).collect();
+        let has_snapshot = writes.iter().any(|write| matches!(write, RaftWrite::Snapshot(_)));
+        let replaces_file = has_snapshot || self.file.is_empty();
+        let (bytes, changes) = if has_snapshot {
+            let durable = raft.state_to_persist();
+            (rewrite(&durable, switches, reached), vec![Change::File(durable)])
         } else {
-            let bytes = Frames::after(self.file.len()).encode(&writes);
+            let bytes = FrameEncoder::after(self.file.len()).encode(&writes);
             (bytes, writes.into_iter().map(change).collect())
         };
-        self.flight = Some(Flight { through, bytes, anew, changes });
+        self.in_flight = Some(PendingFrame { through, bytes, replaces_file, changes });
         true
     }
 
-    /// The frame under way is durable.
-    pub(crate) fn done(&mut self) -> Option<(PersistId, Vec<Change>)> {
-        let Flight { through, bytes, anew, changes } = self.flight.take()?;
+    /// Makes the frame in flight durable, and returns its last write id and its changes.
+    pub(crate) fn complete(&mut self) -> Option<(PersistId, Vec<Change>)> {
+        let PendingFrame { through, bytes, replaces_file: anew, changes } = self.in_flight.take()?;
         if anew {
             self.file.clear();
         }
@@ -79,17 +78,18 @@ impl Disk {
         Some((through, changes))
     }
 
-    /// The power fails: the frame under way may be there all the same, or a part of it.
+    /// Simulates a power loss. The frame in flight survives entirely, in part or not at all, as
+    /// drawn from the seed `keep`.
     pub(crate) fn crash(&mut self, keep: u64) -> Vec<Change> {
-        let mut chance = Chance::new(keep, 0);
+        let mut rng = TestRng::new(keep, 0);
         self.waiting.clear();
-        if chance.percent(30) {
-            return self.done().map_or(Vec::new(), |(_, changes)| changes);
+        if rng.percent(30) {
+            return self.complete().map_or(Vec::new(), |(_, changes)| changes);
         }
-        if let Some(torn) = self.flight.take().filter(|flight| !flight.anew)
-            && chance.percent(50)
+        if let Some(torn) = self.in_flight.take().filter(|flight| !flight.replaces_file)
+            && rng.percent(50)
         {
-            let part = chance.below(torn.bytes.len() as u64) as usize;
+            let part = rng.below(torn.bytes.len() as u64) as usize;
             self.file.extend(&torn.bytes[..part]);
         }
         Vec::new()
@@ -98,18 +98,18 @@ impl Disk {
     /// Reads the disk when a replica starts.
     ///
     /// # Errors
-    /// If it is rotten.
-    pub(crate) fn recover(&mut self) -> Result<Durable, String> {
-        let (durable, whole) = recover(&self.file).map_err(|rotten| rotten.to_string())?;
-        self.file.truncate(whole);
+    /// If the file is corrupt.
+    pub(crate) fn recover(&mut self) -> Result<RaftDurableState, String> {
+        let (durable, valid_len) = recover(&self.file).map_err(|rotten| rotten.to_string())?;
+        self.file.truncate(valid_len);
         Ok(durable)
     }
 }
 
-fn change(write: Write) -> Change {
+fn change(write: RaftWrite) -> Change {
     match write {
-        Write::HardState { term, vote } => Change::HardState(term, vote),
-        Write::Entries(entries) => Change::Entries(entries),
-        Write::Snapshot(_) => unreachable!("the file is written anew"),
+        RaftWrite::HardState { term, vote } => Change::HardState(term, vote),
+        RaftWrite::Entries(entries) => Change::Entries(entries),
+        RaftWrite::Snapshot(_) => unreachable!("the file is written anew"),
     }
 }

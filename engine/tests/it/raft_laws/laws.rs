@@ -1,18 +1,18 @@
-//! The laws: what must hold after every step, whatever was lost, cut, delayed or crashed.
+//! Checker of the Raft invariants, which must hold after every step under any faults.
 //!
-//! Verifies: the five properties of the paper's figure 3.2, that votes and commits rest on quorums
-//! of the membership in the log and on what is really durable, that one change of membership is
-//! under way at a time, that a disk gives back what it was given, and that reads are linearizable.
-//! It reads points, writes and messages as they happen and keeps logs of its own.
+//! Verifies: the five properties of figure 3.2 of the Raft thesis; that votes and commits rest on
+//! durable state and on quorums of the membership in the log; that only one membership change is
+//! pending at a time; that a disk returns what was written; and that reads are linearizable. The
+//! checker observes protocol points, writes and messages, and keeps its own copy of each log.
 //!
-//! Does not verify: progress, which is the cluster's to ask for once faults have stopped; clocks.
+//! Does not verify: progress, which the cluster checks once faults have stopped; clocks.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
 use stormglass_engine::raft::{
-    Body, Durable, Entry, Index, Membership, RaftPoint, RaftSnapshot, ReplicaId, Term, print,
+    EntryBody, RaftDurableState, Entry, Index, Membership, RaftPoint, RaftSnapshot, ReplicaId, Term, fingerprint,
 };
 use stormglass_sim::hash::Mixer;
 
@@ -20,108 +20,107 @@ mod commits;
 #[cfg(test)]
 mod tests;
 
-/// A law's name.
+/// Invariant of Raft. The numbers are sections of the Raft thesis.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) enum Law {
-    /// At most one leader a term (3.4).
+pub(crate) enum RaftInvariant {
+    /// At most one leader is elected per term (3.4).
     ElectionSafety,
-    /// A leader was voted for by a quorum of each half of the membership in its log (3.4, 4.3).
+    /// A leader has the votes of a quorum of each half of the membership in its log (3.4, 4.3).
     ElectionQuorum,
-    /// A replica tells one vote a term, in all its lives (3.4, 3.8).
+    /// A replica casts at most one vote per term, across restarts (3.4, 3.8).
     OneVote,
     /// A leader neither overwrites nor deletes entries of its log (3.5).
     LeaderAppendOnly,
-    /// Logs with an entry of the same index and term are the same up to there (3.5).
+    /// Logs that have an entry with the same index and term are identical up to that entry (3.5).
     LogMatching,
-    /// What was committed in a term is in the log of every leader of a later term (3.6.3).
+    /// An entry committed in a term is in the log of every leader of a later term (3.6.3).
     LeaderCompleteness,
-    /// Nobody applies another entry at an index, or leaves one out (3.6.3).
+    /// All replicas apply the same entry at each index, and skip none (3.6.3).
     StateMachineSafety,
-    /// What is committed is durable on a quorum of each half of the membership, for ever (3.8).
+    /// A committed entry stays durable on a quorum of each half of the membership (3.8).
     DurableQuorum,
-    /// A membership is appended only when the one before and an entry of the leader's own term are
-    /// committed (4.1, 4.3).
+    /// A membership is appended only after the previous one and an entry of the leader's own term
+    /// are committed (4.1, 4.3).
     OneChange,
-    /// What was durable before a crash is found after it, and nothing else (3.8).
+    /// A restart recovers exactly the state that was durable before the crash (3.8).
     Recovery,
-    /// A read sees every write that was acknowledged before it was asked for (6.4).
+    /// A read sees every write that was acknowledged before the read began (6.4).
     LinearizableReads,
     /// Once faults have stopped, new entries are committed, and reach every member (3.9).
     Progress,
-    /// The replica held itself to be broken.
+    /// No assertion in the replica fails.
     Assertion,
 }
 
-impl Law {
-    /// Laws about what everything rests on. Breaking one of them does no harm by itself; it is a
-    /// matter of luck then whether one of the others is broken.
-    fn is_about_causes(self) -> bool {
-        use Law::{DurableQuorum, ElectionQuorum, OneChange, OneVote, Recovery};
+impl RaftInvariant {
+    /// Returns whether the invariant is internal: a violation is harmless by itself, and only
+    /// sometimes leads to the violation of another invariant.
+    fn is_internal(self) -> bool {
+        use RaftInvariant::{DurableQuorum, ElectionQuorum, OneChange, OneVote, Recovery};
         matches!(self, OneVote | ElectionQuorum | DurableQuorum | OneChange | Recovery)
     }
 }
 
-/// Which laws are asked.
+/// Set of invariants to check.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Asked {
-    /// All of them: a bug is found where it begins.
+pub(crate) enum CheckScope {
+    /// All invariants, so that a bug is caught at its first effect.
     All,
-    /// Only those about what comes of it in the end.
+    /// Only the invariants that are not internal.
     Harm,
 }
 
-/// A law was broken.
+/// Violation of an invariant.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Violation {
-    /// Which one.
-    pub(crate) law: Law,
-    /// How.
+    pub(crate) invariant: RaftInvariant,
     pub(crate) text: String,
 }
 
-/// What a law says to a step.
-pub(crate) type Judged = Result<(), Violation>;
+/// Result of checking one step.
+pub(crate) type StepResult = Result<(), Violation>;
 
 impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?}: {}", self.law, self.text)
+        write!(f, "{:?}: {}", self.invariant, self.text)
     }
 }
 
-/// Says that a law is broken.
-pub(crate) fn broken<T>(law: Law, text: String) -> Result<T, Violation> {
-    Err(Violation { law, text })
+/// Returns a violation as an error.
+pub(crate) fn violated<T>(invariant: RaftInvariant, text: String) -> Result<T, Violation> {
+    Err(Violation { invariant, text })
 }
 
-/// An entry as the laws know it: its term, and the fingerprint of its body.
-type Mark = (Term, u64);
+/// Term of a log entry and the fingerprint of its body.
+type EntryMark = (Term, u64);
 
 /// A committed entry.
 #[derive(Clone, Debug)]
 struct Committed {
-    mark: Mark,
-    /// The term of the first who knew that it is committed. Not the entry's own.
-    within: Term,
-    /// The membership that it was committed by.
-    by: Arc<Membership>,
-    /// The state after it.
+    mark: EntryMark,
+    /// Term of the replica that first reported the commit. May be later than the entry's own term.
+    commit_term: Term,
+    /// Membership under which the entry was committed.
+    membership: Arc<Membership>,
+    /// Digest of the state machine after this entry.
     state: u64,
 }
 
-/// A replica as the laws know it.
+/// The checker's model of a replica.
 #[derive(Clone, Debug, Default)]
 struct Replica {
-    /// Its whole log, as its points tell it; what a snapshot covers is what was committed.
-    log: Vec<Mark>,
-    /// The same of its disk, as the writes that reached it tell.
-    disk: Vec<Mark>,
-    /// Term and vote on its disk.
-    hard: (Term, Option<ReplicaId>),
-    /// The term that it leads.
-    leads: Option<Term>,
-    /// Up to where it has said that the log is committed, in this life.
+    /// Whole log, as reported by protocol points. The prefix under a snapshot is filled in from the
+    /// committed entries.
+    log: Vec<EntryMark>,
+    /// Log on disk, as reported by completed writes.
+    disk: Vec<EntryMark>,
+    /// Term and vote on disk.
+    hard_state: (Term, Option<ReplicaId>),
+    /// Term in which the replica is currently leader.
+    leader_term: Option<Term>,
+    /// Highest commit index reported in this incarnation.
     commit: usize,
-    /// The last entry that it applied in this life.
+    /// Last index applied in this incarnation.
     applied: u64,
 }
 
@@ -130,47 +129,48 @@ struct Replica {
 struct Election {
     term: Term,
     leader: ReplicaId,
-    log: Vec<Mark>,
+    log: Vec<EntryMark>,
 }
 
-/// All that the laws remember of a cluster.
+/// Checker of the invariants of one cluster.
 #[derive(Clone, Debug)]
-pub(crate) struct Laws {
-    asked: Asked,
+pub(crate) struct RaftChecker {
+    scope: CheckScope,
     bootstrap: Arc<Membership>,
     memberships: BTreeMap<u64, Arc<Membership>>,
-    /// The fingerprint of each entry that was ever in a log, and the term of the one before it.
+    /// For each index and term ever appended: the entry's fingerprint and the previous entry's
+    /// term.
     entries: BTreeMap<(u64, Term), (u64, Term)>,
     committed: Vec<Committed>,
     elections: Vec<Election>,
-    /// Votes that somebody else was told of.
+    /// Votes that were sent to other replicas, by voter and term.
     votes: BTreeMap<(ReplicaId, Term), ReplicaId>,
     replicas: Vec<Replica>,
-    /// What a read that begins now has to see.
-    floor: u64,
+    /// Lowest index that a read starting now must see.
+    read_floor: u64,
     reads: BTreeMap<u64, u64>,
 }
 
-/// The state of the machine after one more entry: a chain of fingerprints.
-pub(crate) fn chained(state: u64, term: Term, print: u64) -> u64 {
+/// Returns the state digest after one more entry. The digest is a hash chain over the entries.
+pub(crate) fn next_state(state: u64, term: Term, fingerprint: u64) -> u64 {
     let mut mixer = Mixer::new();
     mixer.pair(state, term.0.into());
-    mixer.word(print);
+    mixer.word(fingerprint);
     mixer.finish64()
 }
 
-/// Whether those for whom `with` holds are a majority of each half.
-pub(crate) fn is_quorum(membership: &Membership, with: impl Fn(ReplicaId) -> bool) -> bool {
+/// Returns whether the replicas for which `agrees` holds are a majority of each half.
+pub(crate) fn is_quorum(membership: &Membership, agrees: impl Fn(ReplicaId) -> bool) -> bool {
     [&membership.voters, &membership.outgoing].into_iter().all(|half| {
-        half.is_empty() || half.iter().filter(|voter| with(**voter)).count() > half.len() / 2
+        half.is_empty() || half.iter().filter(|voter| agrees(**voter)).count() > half.len() / 2
     })
 }
 
-impl Laws {
-    /// Those of a cluster of so many replicas that begins with a membership.
-    pub(crate) fn new(replicas: u16, bootstrap: Membership, asked: Asked) -> Self {
-        Laws {
-            asked,
+impl RaftChecker {
+    /// Creates a checker for a cluster with the initial membership `bootstrap`.
+    pub(crate) fn new(replicas: u16, bootstrap: Membership, scope: CheckScope) -> Self {
+        RaftChecker {
+            scope,
             bootstrap: Arc::new(bootstrap),
             memberships: BTreeMap::new(),
             entries: BTreeMap::new(),
@@ -178,60 +178,61 @@ impl Laws {
             elections: Vec::new(),
             votes: BTreeMap::new(),
             replicas: vec![Replica::default(); usize::from(replicas)],
-            floor: 0,
+            read_floor: 0,
             reads: BTreeMap::new(),
         }
     }
 
-    /// The last index that anybody knows to be committed.
+    /// Returns the highest index that any replica has reported as committed.
     pub(crate) fn last_committed(&self) -> u64 {
         self.committed.len() as u64
     }
 
-    /// How many elections were won.
+    /// Returns the number of elections won.
     pub(crate) fn elections(&self) -> usize {
         self.elections.len()
     }
 
-    /// Says that a law is broken, if it is asked.
-    fn broken(&self, law: Law, text: String) -> Judged {
-        if self.asked == Asked::Harm && law.is_about_causes() { Ok(()) } else { broken(law, text) }
+    /// Returns a violation, unless the invariant is outside the scope.
+    fn violated(&self, invariant: RaftInvariant, text: String) -> StepResult {
+        if self.scope == CheckScope::Harm && invariant.is_internal() { Ok(()) } else { violated(invariant, text) }
     }
 
     fn replica(&mut self, id: ReplicaId) -> &mut Replica {
         &mut self.replicas[usize::from(id.0)]
     }
 
-    fn membership(&self, log: &[Mark]) -> Arc<Membership> {
+    fn membership(&self, log: &[EntryMark]) -> Arc<Membership> {
         let found = log.iter().rev().find_map(|(_, print)| self.memberships.get(print));
         Arc::clone(found.unwrap_or(&self.bootstrap))
     }
 
-    /// A replica starts with what it found on its disk.
-    pub(crate) fn life(&mut self, id: ReplicaId, found: &Durable) -> Judged {
-        let log = self.history(id, found)?;
+    /// Checks the state that a replica recovered from its disk at startup.
+    pub(crate) fn on_start(&mut self, id: ReplicaId, recovered: &RaftDurableState) -> StepResult {
+        let log = self.full_log(id, recovered)?;
         let replica = self.replica(id);
-        if (found.term, found.vote) != replica.hard || log != replica.disk {
-            let (term, vote) = replica.hard;
+        if (recovered.term, recovered.vote) != replica.hard_state || log != replica.disk {
+            let (term, vote) = replica.hard_state;
             let text = format!(
                 "{id} found {} with vote {:?} and {} entries, but {} with vote {vote:?} and {} \
                  entries were durable",
-                found.term.0,
-                found.vote,
+                recovered.term.0,
+                recovered.vote,
                 log.len(),
                 term.0,
                 replica.disk.len()
             );
-            self.broken(Law::Recovery, text)?;
+            self.violated(RaftInvariant::Recovery, text)?;
         }
-        let (disk, hard) = (log.clone(), (found.term, found.vote));
+        let (disk, hard) = (log.clone(), (recovered.term, recovered.vote));
         let replica = self.replica(id);
-        *replica = Replica { log, disk, hard, ..Replica::default() };
+        *replica = Replica { log, disk, hard_state: hard, ..Replica::default() };
         Ok(())
     }
 
-    /// The whole log that a durable state stands for.
-    fn history(&self, id: ReplicaId, durable: &Durable) -> Result<Vec<Mark>, Violation> {
+    /// Returns the whole log that a durable state represents, including the prefix under its
+    /// snapshot.
+    fn full_log(&self, id: ReplicaId, durable: &RaftDurableState) -> Result<Vec<EntryMark>, Violation> {
         let mut log = Vec::new();
         if let Some(snapshot) = &durable.snapshot {
             self.check_snapshot(id, snapshot.index, snapshot.term)?;
@@ -241,214 +242,215 @@ impl Laws {
         for entry in &durable.entries {
             if entry.index.0 != log.len() as u64 + 1 {
                 let text = format!("{id} has a gap before {} on its disk", entry.index.0);
-                return broken(Law::Recovery, text);
+                return violated(RaftInvariant::Recovery, text);
             }
-            log.push((entry.term, print(&entry.body)));
+            log.push((entry.term, fingerprint(&entry.body)));
         }
         Ok(log)
     }
 
-    fn check_snapshot(&self, id: ReplicaId, index: Index, term: Term) -> Judged {
+    fn check_snapshot(&self, id: ReplicaId, index: Index, term: Term) -> StepResult {
         match self.committed.get((index.0 as usize).wrapping_sub(1)) {
             Some(entry) if entry.mark.0 == term => Ok(()),
-            _ => broken(
-                Law::StateMachineSafety,
+            _ => violated(
+                RaftInvariant::StateMachineSafety,
                 format!("{id} has a snapshot of {} in term {}, not committed", index.0, term.0),
             ),
         }
     }
 
-    /// A replica passes a point.
-    pub(crate) fn point(&mut self, id: ReplicaId, point: RaftPoint) -> Judged {
+    /// Checks a protocol point that a replica has passed.
+    pub(crate) fn on_point(&mut self, id: ReplicaId, point: RaftPoint) -> StepResult {
         match point {
-            RaftPoint::Elected { term } => self.elected(id, term),
+            RaftPoint::Elected { term } => self.on_elected(id, term),
             RaftPoint::SteppedDown { .. } => {
-                self.replica(id).leads = None;
+                self.replica(id).leader_term = None;
                 Ok(())
             }
-            RaftPoint::Appended { index, term, print } => self.appended(id, index, (term, print)),
-            RaftPoint::Truncated { from } => self.truncated(id, from),
+            RaftPoint::Appended { index, term, print } => self.on_appended(id, index, (term, print)),
+            RaftPoint::Truncated { from } => self.on_truncated(id, from),
             RaftPoint::Persisted { last } => {
                 let replica = self.replica(id);
                 let at = last.0 as usize;
                 if replica.disk.get(..at) == replica.log.get(..at) {
                     return Ok(());
                 }
-                self.broken(Law::Recovery, format!("{id} takes its log to be durable up to {at}"))
+                self.violated(RaftInvariant::Recovery, format!("{id} takes its log to be durable up to {at}"))
             }
-            RaftPoint::Committed { index, term } => self.claimed(id, index, term),
-            RaftPoint::Compacted { index } if index.0 > self.replica(id).applied => broken(
-                Law::StateMachineSafety,
+            RaftPoint::Committed { index, term } => self.on_committed(id, index, term),
+            RaftPoint::Compacted { index } if index.0 > self.replica(id).applied => violated(
+                RaftInvariant::StateMachineSafety,
                 format!("{id} compacts up to {}, which it has not applied", index.0),
             ),
-            RaftPoint::SnapshotInstalled { index, term } => self.installed(id, index, term),
+            RaftPoint::SnapshotInstalled { index, term } => self.on_snapshot_installed(id, index, term),
             _ => Ok(()),
         }
     }
 
-    fn elected(&mut self, id: ReplicaId, term: Term) -> Judged {
+    fn on_elected(&mut self, id: ReplicaId, term: Term) -> StepResult {
         if let Some(other) = self.elections.iter().find(|election| election.term == term) {
             let text = format!("{id} and {} were elected in term {}", other.leader, term.0);
-            return broken(Law::ElectionSafety, text);
+            return violated(RaftInvariant::ElectionSafety, text);
         }
         let replica = &self.replicas[usize::from(id.0)];
         let log = replica.log.clone();
         let membership = self.membership(&log);
         let voted = |voter: ReplicaId| {
-            let own = voter == id && replica.hard == (term, Some(id));
+            let own = voter == id && replica.hard_state == (term, Some(id));
             own || self.votes.get(&(voter, term)) == Some(&id)
         };
         if !is_quorum(&membership, voted) {
             let text = format!("{id} leads term {} without a quorum of {membership:?}", term.0);
-            self.broken(Law::ElectionQuorum, text)?;
+            self.violated(RaftInvariant::ElectionQuorum, text)?;
         }
         for (at, entry) in self.committed.iter().enumerate() {
-            if entry.within < term && log.get(at) != Some(&entry.mark) {
+            if entry.commit_term < term && log.get(at) != Some(&entry.mark) {
                 let text = format!(
                     "{id} leads term {} without entry {}, committed in term {}",
                     term.0,
                     at + 1,
-                    entry.within.0
+                    entry.commit_term.0
                 );
-                return broken(Law::LeaderCompleteness, text);
+                return violated(RaftInvariant::LeaderCompleteness, text);
             }
         }
         self.elections.push(Election { term, leader: id, log });
-        self.replica(id).leads = Some(term);
+        self.replica(id).leader_term = Some(term);
         Ok(())
     }
 
-    fn appended(&mut self, id: ReplicaId, index: Index, mark: Mark) -> Judged {
+    fn on_appended(&mut self, id: ReplicaId, index: Index, mark: EntryMark) -> StepResult {
         let log = &mut self.replicas[usize::from(id.0)].log;
         if index.0 != log.len() as u64 + 1 {
             let text = format!("{id} appends {} behind {}", index.0, log.len());
-            return broken(Law::LogMatching, text);
+            return violated(RaftInvariant::LogMatching, text);
         }
         let before = log.last().map_or(Term(0), |last| last.0);
         log.push(mark);
         let known = self.entries.entry((index.0, mark.0)).or_insert((mark.1, before));
         if *known != (mark.1, before) {
             let text = format!("{id} has another entry {} of term {}", index.0, mark.0.0);
-            return broken(Law::LogMatching, text);
+            return violated(RaftInvariant::LogMatching, text);
         }
         Ok(())
     }
 
-    fn truncated(&mut self, id: ReplicaId, from: Index) -> Judged {
+    fn on_truncated(&mut self, id: ReplicaId, from: Index) -> StepResult {
         let replica = self.replica(id);
-        if let Some(term) = replica.leads {
+        if let Some(term) = replica.leader_term {
             let text = format!("{id} leads term {} and cuts its log at {}", term.0, from.0);
-            return broken(Law::LeaderAppendOnly, text);
+            return violated(RaftInvariant::LeaderAppendOnly, text);
         }
         if from.0 <= replica.applied {
             let text = format!("{id} cuts its log at {}, which it has applied", from.0);
-            return broken(Law::StateMachineSafety, text);
+            return violated(RaftInvariant::StateMachineSafety, text);
         }
         replica.log.truncate(from.0 as usize - 1);
         Ok(())
     }
 
-    fn installed(&mut self, id: ReplicaId, index: Index, term: Term) -> Judged {
+    fn on_snapshot_installed(&mut self, id: ReplicaId, index: Index, term: Term) -> StepResult {
         self.check_snapshot(id, index, term)?;
         let covered = self.committed[..index.0 as usize].iter().map(|entry| entry.mark).collect();
         let replica = self.replica(id);
-        if replica.leads.is_some() {
-            return broken(Law::LeaderAppendOnly, format!("{id} leads and installs a snapshot"));
+        if replica.leader_term.is_some() {
+            return violated(RaftInvariant::LeaderAppendOnly, format!("{id} leads and installs a snapshot"));
         }
         replica.log = covered;
         replica.commit = replica.commit.max(index.0 as usize);
         Ok(())
     }
 
-    /// A replica tells another that it has its vote, or asks it for its own.
-    pub(crate) fn told_vote(&mut self, voter: ReplicaId, term: Term, to: ReplicaId) -> Judged {
-        let told = *self.votes.entry((voter, term)).or_insert(to);
-        if told != to {
-            let text = format!("{voter} votes for {told} and for {to} in term {}", term.0);
-            self.broken(Law::OneVote, text)?;
+    /// Checks a vote that a replica sends. A vote request counts as a vote for the sender.
+    pub(crate) fn on_vote_sent(&mut self, voter: ReplicaId, term: Term, to: ReplicaId) -> StepResult {
+        let first_vote = *self.votes.entry((voter, term)).or_insert(to);
+        if first_vote != to {
+            let text = format!("{voter} votes for {first_vote} and for {to} in term {}", term.0);
+            self.violated(RaftInvariant::OneVote, text)?;
         }
         Ok(())
     }
 
-    /// A replica wants entries written: memberships among them become known.
-    pub(crate) fn writes(&mut self, id: ReplicaId, entries: &[Entry]) -> Judged {
-        self.learn(entries);
-        for entry in entries.iter().filter(|entry| matches!(entry.body, Body::Membership(_))) {
-            if self.replica(id).leads == Some(entry.term) {
-                self.one_change(id, entry)?;
+    /// Records the memberships among entries about to be written, and checks those that a leader
+    /// appends.
+    pub(crate) fn on_write(&mut self, id: ReplicaId, entries: &[Entry]) -> StepResult {
+        self.record_memberships(entries);
+        for entry in entries.iter().filter(|entry| matches!(entry.body, EntryBody::Membership(_))) {
+            if self.replica(id).leader_term == Some(entry.term) {
+                self.check_one_change(id, entry)?;
             }
         }
         Ok(())
     }
 
-    /// Learns which fingerprints are memberships.
-    fn learn(&mut self, entries: &[Entry]) {
+    /// Records the membership entries by fingerprint.
+    fn record_memberships(&mut self, entries: &[Entry]) {
         for entry in entries {
-            if let Body::Membership(membership) = &entry.body {
-                self.memberships.insert(print(&entry.body), Arc::clone(membership));
+            if let EntryBody::Membership(membership) = &entry.body {
+                self.memberships.insert(fingerprint(&entry.body), Arc::clone(membership));
             }
         }
     }
 
-    /// A replica applies an entry.
-    pub(crate) fn applied(&mut self, id: ReplicaId, entry: &Entry) -> Judged {
-        let (index, mark) = (entry.index.0, (entry.term, print(&entry.body)));
+    /// Checks an entry that a replica applies.
+    pub(crate) fn on_apply(&mut self, id: ReplicaId, entry: &Entry) -> StepResult {
+        let (index, mark) = (entry.index.0, (entry.term, fingerprint(&entry.body)));
         let known = self.committed.get(index as usize - 1).map(|known| known.mark);
         let replica = self.replica(id);
         if index != replica.applied + 1 {
             let text = format!("{id} applies {index} after {}", replica.applied);
-            return broken(Law::StateMachineSafety, text);
+            return violated(RaftInvariant::StateMachineSafety, text);
         }
         if known != Some(mark) || index as usize > replica.commit {
             let text = format!("{id} applies {index} of term {}, not committed", entry.term.0);
-            return broken(Law::StateMachineSafety, text);
+            return violated(RaftInvariant::StateMachineSafety, text);
         }
         replica.applied = index;
         Ok(())
     }
 
-    /// A replica takes its state from a snapshot; `state` is what it holds.
-    pub(crate) fn restored(
+    /// Checks a snapshot that a replica restores. `state` is the digest in the snapshot.
+    pub(crate) fn on_restore(
         &mut self,
         id: ReplicaId,
         snapshot: &RaftSnapshot,
         state: u64,
-    ) -> Judged {
+    ) -> StepResult {
         self.check_snapshot(id, snapshot.index, snapshot.term)?;
         let at = snapshot.index.0 as usize;
-        let right = self.committed[at - 1].state;
-        let log: Vec<Mark> = self.committed[..at].iter().map(|entry| entry.mark).collect();
+        let expected = self.committed[at - 1].state;
+        let log: Vec<EntryMark> = self.committed[..at].iter().map(|entry| entry.mark).collect();
         let membership = self.membership(&log);
         let replica = self.replica(id);
-        let back = snapshot.index.0 <= replica.applied;
+        let is_rollback = snapshot.index.0 <= replica.applied;
         replica.applied = snapshot.index.0;
         replica.commit = replica.commit.max(at);
-        if back || state != right || *membership != snapshot.membership {
+        if is_rollback || state != expected || *membership != snapshot.membership {
             let text = format!("{id} restores a snapshot of {at} that is not what was applied");
-            return broken(Law::StateMachineSafety, text);
+            return violated(RaftInvariant::StateMachineSafety, text);
         }
         Ok(())
     }
 
-    /// A client learns that what it proposed is committed, or reads the state at an index.
-    pub(crate) fn acknowledged(&mut self, index: u64) {
-        self.floor = self.floor.max(index);
+    /// Records that a client has seen `index`, through an acknowledged proposal or a read.
+    pub(crate) fn on_acknowledged(&mut self, index: u64) {
+        self.read_floor = self.read_floor.max(index);
     }
 
-    /// A client asks for a read.
-    pub(crate) fn read_begins(&mut self, request: u64) {
-        self.reads.insert(request, self.floor);
+    /// Records the start of a read.
+    pub(crate) fn on_read_start(&mut self, request: u64) {
+        self.reads.insert(request, self.read_floor);
     }
 
-    /// A replica is willing to serve a read at an index.
-    pub(crate) fn read_ready(&mut self, id: ReplicaId, request: u64, index: u64) -> Judged {
+    /// Checks the index at which a replica offers to serve a read.
+    pub(crate) fn on_read_ready(&mut self, id: ReplicaId, request: u64, index: u64) -> StepResult {
         let Some(floor) = self.reads.remove(&request) else {
             let text = format!("{id} answers read {request}, which nobody waits for");
-            return broken(Law::LinearizableReads, text);
+            return violated(RaftInvariant::LinearizableReads, text);
         };
         if index < floor {
             let text = format!("{id} serves a read at {index}, {floor} was acknowledged before");
-            return broken(Law::LinearizableReads, text);
+            return violated(RaftInvariant::LinearizableReads, text);
         }
         Ok(())
     }

@@ -1,34 +1,34 @@
-//! A plan: a cluster and what is done to it when, as plain data that can be printed and cut down.
+//! Plans: a cluster configuration and timed actions, as plain data that can be printed and shrunk.
 
 use stormglass_engine::raft::{Membership, RaftPoint, ReplicaSettings};
 use stormglass_sim::time::{Instant, Span};
 
-/// A replica, chosen when the action happens.
+/// Target replica, resolved when the action runs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Who {
-    /// Who leads the highest term.
+pub(crate) enum ReplicaTarget {
+    /// The leader with the highest term.
     Leader,
-    /// Who leads the lowest term, if several believe that they lead.
+    /// The leader with the lowest term, if several replicas consider themselves leader.
     OldLeader,
     /// A replica by its number.
     Replica(u16),
-    /// One of those that do not lead, by its number among them.
+    /// A replica other than the leader, by its position among those replicas.
     Other(u16),
 }
 
-/// Some replicas, chosen when the action happens.
+/// Set of target replicas, resolved when the action runs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Those {
-    /// A bit for each.
+pub(crate) struct ReplicaSet {
+    /// One bit per replica.
     pub(crate) mask: u8,
-    /// Whether the leader is one of them, whatever its bit says.
+    /// If set, includes or excludes the leader regardless of its bit.
     pub(crate) leader: Option<bool>,
 }
 
-/// Points at which a crash can be aimed.
+/// Protocol point at which a fault can fire.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum At {
-    /// The next point, whichever.
+pub(crate) enum FaultPoint {
+    /// Any [`RaftPoint`].
     Any,
     /// [`RaftPoint::Campaigned`].
     Campaigned,
@@ -50,108 +50,106 @@ pub(crate) enum At {
     Snapshot,
     /// [`RaftPoint::TransferBegan`].
     TransferBegan,
-    /// It asked another for its vote.
-    VoteAsked,
-    /// It told another that it has its vote.
-    VoteTold,
-    /// It acknowledged entries.
+    /// The replica has sent a vote request.
+    VoteRequested,
+    /// The replica has sent a reply that grants its vote.
+    VoteSent,
+    /// The replica has acknowledged entries.
     Acknowledged,
 }
 
-impl At {
-    /// Whether a point is such a one.
-    pub(crate) fn is(self, point: &RaftPoint) -> bool {
+impl FaultPoint {
+    pub(crate) fn matches(self, point: &RaftPoint) -> bool {
         match point {
-            _ if self == At::Any => true,
-            RaftPoint::Campaigned { .. } => self == At::Campaigned,
-            RaftPoint::VoteGranted { .. } => self == At::VoteGranted,
-            RaftPoint::Elected { .. } => self == At::Elected,
-            RaftPoint::Appended { .. } => self == At::Appended,
-            RaftPoint::Truncated { .. } => self == At::Truncated,
-            RaftPoint::Persisted { .. } => self == At::Persisted,
-            RaftPoint::Committed { .. } => self == At::Committed,
-            RaftPoint::MembershipChanged { .. } => self == At::MembershipChanged,
+            _ if self == FaultPoint::Any => true,
+            RaftPoint::Campaigned { .. } => self == FaultPoint::Campaigned,
+            RaftPoint::VoteGranted { .. } => self == FaultPoint::VoteGranted,
+            RaftPoint::Elected { .. } => self == FaultPoint::Elected,
+            RaftPoint::Appended { .. } => self == FaultPoint::Appended,
+            RaftPoint::Truncated { .. } => self == FaultPoint::Truncated,
+            RaftPoint::Persisted { .. } => self == FaultPoint::Persisted,
+            RaftPoint::Committed { .. } => self == FaultPoint::Committed,
+            RaftPoint::MembershipChanged { .. } => self == FaultPoint::MembershipChanged,
             RaftPoint::Compacted { .. } | RaftPoint::SnapshotInstalled { .. } => {
-                self == At::Snapshot
+                self == FaultPoint::Snapshot
             }
-            RaftPoint::TransferBegan { .. } => self == At::TransferBegan,
+            RaftPoint::TransferBegan { .. } => self == FaultPoint::TransferBegan,
             _ => false,
         }
     }
 }
 
-/// What is done to a cluster at an instant.
+/// Fault or request that a plan applies to a cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Action {
-    /// A client proposes commands of so many bytes.
-    Propose { to: Who, commands: u8, bytes: u16 },
-    /// A client reads; or asks `again` for the last read that it asked of this replica.
-    Read { from: Who, again: bool },
-    /// An operator asks for a membership of these voters and learners.
-    Change { at: Who, voters: u8, learners: u8 },
-    /// An operator asks a leader to hand over.
-    Transfer { at: Who, to: Who },
-    /// A replica makes a snapshot of its state, of so many bytes.
-    Compact { who: Who, bytes: u16 },
-    /// A replica loses its power, and comes back later. `keep` draws what its disk keeps.
-    Crash { who: Who, keep: u64, down: Span },
-    /// The same at the `nth` such point from now on.
-    CrashAt { who: Who, at: At, nth: u8, keep: u64, down: Span },
-    /// A replica is cut off from all others at the `nth` such point from now on.
-    IsolateAt { who: Who, at: At, nth: u8, during: Span },
-    /// A replica stands still.
-    Pause { who: Who, during: Span },
-    /// Its disk takes longer.
-    SlowDisk { who: Who, during: Span },
-    /// Nothing passes from some to the others, nor back if `both`.
-    Cut { from: Those, both: bool, during: Span },
-    /// Nothing passes from one to another.
-    CutLink { from: Who, to: Who, during: Span },
-    /// The network drops and delays nothing beyond its usual measure, and nothing is cut.
+    /// A client proposes commands of `bytes` bytes each.
+    Propose { to: ReplicaTarget, commands: u8, bytes: u16 },
+    /// A client reads. With `again`, it retries its last read from this replica.
+    Read { from: ReplicaTarget, again: bool },
+    /// An operator requests a membership change. Voters and learners are bit masks.
+    Change { at: ReplicaTarget, voters: u8, learners: u8 },
+    /// An operator requests a leadership transfer.
+    Transfer { at: ReplicaTarget, to: ReplicaTarget },
+    /// A replica takes a snapshot, padded with `bytes` bytes.
+    Compact { target: ReplicaTarget, bytes: u16 },
+    /// A replica loses power and restarts after `down`. The seed `keep` decides which pending
+    /// writes survive.
+    Crash { target: ReplicaTarget, keep: u64, down: Span },
+    /// A replica crashes when it passes point `at` for the `nth` time from now.
+    CrashAt { target: ReplicaTarget, at: FaultPoint, nth: u8, keep: u64, down: Span },
+    /// A replica is isolated when it passes point `at` for the `nth` time from now.
+    IsolateAt { target: ReplicaTarget, at: FaultPoint, nth: u8, during: Span },
+    /// A replica is paused.
+    Pause { target: ReplicaTarget, during: Span },
+    /// A replica's disk is slowed down.
+    SlowDisk { target: ReplicaTarget, during: Span },
+    /// Cuts the links from a set of replicas to the others, and the reverse links if `both`.
+    Cut { from: ReplicaSet, both: bool, during: Span },
+    /// Cuts the link from one replica to another.
+    CutLink { from: ReplicaTarget, to: ReplicaTarget, during: Span },
+    /// Heals all cuts.
     Heal,
 }
 
-/// What the network does by itself.
+/// Background delay and faults of the network.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Weather {
-    /// Time from one replica to another.
+pub(crate) struct NetworkModel {
+    /// Range of the one-way latency.
     pub(crate) delay: (Span, Span),
-    /// Messages that are lost, in millionths.
+    /// Probability that a message is lost.
     pub(crate) loss_ppm: u32,
-    /// Messages that arrive twice, in millionths.
+    /// Probability that a message arrives twice.
     pub(crate) duplicate_ppm: u32,
-    /// Messages that are held back, in millionths.
+    /// Probability that a message is held back.
     pub(crate) late_ppm: u32,
-    /// For how long those are held back at most.
+    /// Maximum extra delay of a message that is held back.
     pub(crate) late: Span,
 }
 
-/// A cluster and its fate.
+/// Cluster configuration and the actions to run on it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Plan {
-    /// What everything left open is drawn from.
+    /// Seed of all random decisions during the run.
     pub(crate) seed: u64,
-    /// How many replicas there are, members or not.
+    /// Number of replicas, including non-members.
     pub(crate) replicas: u16,
-    /// The membership that the log begins with.
+    /// Initial membership.
     pub(crate) bootstrap: Membership,
-    /// How they are tuned.
     pub(crate) settings: ReplicaSettings,
-    /// The network.
-    pub(crate) weather: Weather,
-    /// How long a write takes to be durable.
+    pub(crate) network: NetworkModel,
+    /// Range of the time that a write takes to become durable.
     pub(crate) disk: (Span, Span),
-    /// How fast each clock runs: millionths of true time.
+    /// Rate of each replica's clock, in millionths of true time.
     pub(crate) clocks: Vec<u64>,
-    /// What is done, in order.
+    /// Actions in order of time.
     pub(crate) actions: Vec<(Instant, Action)>,
-    /// When it is over.
+    /// End of the fault phase.
     pub(crate) end: Instant,
 }
 
 impl Plan {
-    /// A shorter plan that fails in the same way: actions are left out by halves, quarters and so
-    /// on as long as `fails` agrees.
+    /// Returns a shorter plan that still fails. Removes halves of the actions, then quarters and so
+    /// on, whenever `fails` still holds.
     pub(crate) fn shrink(mut self, mut fails: impl FnMut(&Plan) -> bool) -> Plan {
         let mut size = self.actions.len().div_ceil(2);
         while size > 0 {
@@ -170,7 +168,7 @@ impl Plan {
         self
     }
 
-    /// The plan for people.
+    /// Formats the plan for a failure report.
     pub(crate) fn describe(&self) -> String {
         let mut text = format!(
             "seed {}: {} replicas, voters {:?}, learners {:?}\n{:?}\n{:?}\n\
@@ -180,7 +178,7 @@ impl Plan {
             self.bootstrap.voters,
             self.bootstrap.learners,
             self.settings,
-            self.weather,
+            self.network,
             self.disk,
             self.clocks
         );

@@ -1,25 +1,26 @@
-//! Every planted bug breaks the law that it is about, and the sound core passes the same plans.
+//! Tests that every planted bug violates its expected invariant, and that the correct
+//! implementation passes the same plans.
 
 use stormglass_engine::planted::PlantedBug;
 
-use super::cluster::{Tally, harm};
-use super::laws::{Law, Violation};
+use super::cluster::{RunStats, run_harm_only};
+use super::laws::{RaftInvariant, Violation};
 use super::plan::Plan;
 use super::profile::Profile;
-use super::{number, run};
+use super::{env_number, run};
 
-/// A bug, the laws that tell of it, and the profiles that are asked in turn.
+/// A bug, the invariants that detect it, and the profiles to try in turn.
 struct Planted {
     bug: PlantedBug,
-    laws: &'static [Law],
+    invariants: &'static [RaftInvariant],
     profiles: &'static [Profile],
 }
 
-const fn row(bug: PlantedBug, laws: &'static [Law], profiles: &'static [Profile]) -> Planted {
-    Planted { bug, laws, profiles }
+const fn row(bug: PlantedBug, invariants: &'static [RaftInvariant], profiles: &'static [Profile]) -> Planted {
+    Planted { bug, invariants, profiles }
 }
 
-use Law::*;
+use RaftInvariant::*;
 use Profile::{Flow, Isolation, Lease, Membership, Points, Reads, Snapshots, Swarm, Votes};
 
 const PLANTED: &[Planted] = &[
@@ -46,30 +47,31 @@ const PLANTED: &[Planted] = &[
     row(PlantedBug::RaftTransferNeverEnds, &[Progress], &[Reads]),
 ];
 
-/// The first plan that breaks one of the bug's laws, the law, and how many plans were tried.
-fn hunt(
+/// Searches for a plan that violates one of the bug's invariants. Returns the invariant, the
+/// profile and the number of plans tried.
+fn find_violation(
     planted: &Planted,
-    most: u64,
-    run: fn(&Plan, PlantedBug) -> Result<Tally, Violation>,
-) -> Option<(Law, Profile, u64)> {
-    (0..most).find_map(|tried| {
+    max_plans: u64,
+    run: fn(&Plan, PlantedBug) -> Result<RunStats, Violation>,
+) -> Option<(RaftInvariant, Profile, u64)> {
+    (0..max_plans).find_map(|tried| {
         let profiles = planted.profiles;
         let profile = profiles[tried as usize % profiles.len()];
         let seed = tried / profiles.len() as u64;
         let violation = run(&profile.plan(seed), planted.bug).err()?;
-        planted.laws.contains(&violation.law).then_some((violation.law, profile, tried + 1))
+        planted.invariants.contains(&violation.invariant).then_some((violation.invariant, profile, tried + 1))
     })
 }
 
 #[test]
-fn every_planted_bug_breaks_its_law() {
-    let most = number("RAFT_LAWS_PLANTED", 1500);
+fn every_planted_bug_breaks_its_invariant() {
+    let max_plans = env_number("RAFT_LAWS_PLANTED", 1500);
     let mut missed = Vec::new();
     for planted in PLANTED {
         let name = planted.bug.name();
-        match hunt(planted, most, |plan, bug| run(plan, Some(bug))) {
-            Some((law, profile, tried)) => {
-                println!("{name:<30} {law:?} in plan {tried} ({profile:?})");
+        match find_violation(planted, max_plans, |plan, bug| run(plan, Some(bug))) {
+            Some((invariant, profile, tried)) => {
+                println!("{name:<30} {invariant:?} in plan {tried} ({profile:?})");
                 for tried in 0..tried {
                     let profiles = planted.profiles;
                     let profile = profiles[tried as usize % profiles.len()];
@@ -80,12 +82,12 @@ fn every_planted_bug_breaks_its_law() {
             None => missed.push(name),
         }
     }
-    assert!(missed.is_empty(), "not found in {most} plans each: {missed:?}");
+    assert!(missed.is_empty(), "not found in {max_plans} plans each: {missed:?}");
 }
 
-/// Bugs that in the end break a law that clients can see, and that law. Not among them: the two
-/// that only stop progress; and a membership that is used late or by a candidate only, for a joint
-/// membership forgives both as long as one change is under way at a time.
+/// Bugs that eventually violate a client-visible invariant, with those invariants. Not listed are
+/// bugs that only stop progress, and those that use a membership late or only in a candidate: joint
+/// consensus tolerates both while only one change is pending.
 const HARM: &[Planted] = &[
     row(PlantedBug::RaftVoteUnchecked, &[LeaderCompleteness, StateMachineSafety], &[Points]),
     row(PlantedBug::RaftVoteNotSynced, &[ElectionSafety], &[Votes]),
@@ -107,13 +109,13 @@ const HARM: &[Planted] = &[
 
 #[test]
 fn bugs_that_are_caught_where_they_begin_do_harm_in_the_end() {
-    let most = number("RAFT_LAWS_HARM", 3000);
+    let max_plans = env_number("RAFT_LAWS_HARM", 3000);
     for planted in HARM {
         let name = planted.bug.name();
-        let Some((law, profile, tried)) = hunt(planted, most, harm) else {
-            panic!("{name} breaks none of {:?} in {most} plans", planted.laws);
+        let Some((invariant, profile, tried)) = find_violation(planted, max_plans, run_harm_only) else {
+            panic!("{name} breaks none of {:?} in {max_plans} plans", planted.invariants);
         };
-        println!("{name:<30} {law:?} in plan {tried} ({profile:?})");
+        println!("{name:<30} {invariant:?} in plan {tried} ({profile:?})");
     }
 }
 

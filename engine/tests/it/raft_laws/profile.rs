@@ -1,42 +1,41 @@
-//! Profiles: where plans come from. Each plan first draws which faults exist at all, then scenes.
+//! Profiles: generators of plans. A plan first draws which faults it may contain, then its scenes.
 //!
-//! A scene is a few actions that belong together: "cut the leader off, and let both sides take
-//! proposals". Random faults alone hardly ever meet in the way that a subtle bug needs; a profile
-//! says which scenes are likely.
+//! A scene is a few related actions, such as "isolate the leader, and propose on both sides".
+//! Independent random faults rarely coincide in the way that a subtle bug needs. A profile sets the
+//! weight of each scene.
 
 use stormglass_engine::raft::{ClockBound, Membership, ReplicaSettings};
 use stormglass_sim::time::{Instant, Span};
 
-use super::chance::Chance;
-use super::plan::{Action, At, Plan, Those, Weather, Who};
+use super::chance::TestRng;
+use super::plan::{Action, FaultPoint, Plan, ReplicaSet, NetworkModel, ReplicaTarget};
 
 mod scenes;
 
 /// A kind of plan.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Profile {
-    /// All faults, each plan with a part of them.
+    /// All faults. Each plan enables a random subset.
     Swarm,
-    /// Crashes at points of the protocol, one entry a message.
+    /// Crashes at protocol points, with one entry per message.
     Points,
-    /// Leaders that are cut off and come back, one entry a message.
+    /// Leaders that are isolated and return, with one entry per message.
     Isolation,
-    /// Memberships that change while links are cut, leaders crash and leadership is handed over.
+    /// Membership changes during link cuts, leader crashes and leadership transfers.
     Membership,
-    /// Reads at leaders that stand still or are cut off.
+    /// Reads from paused or isolated leaders.
     Reads,
-    /// Reads under a lease, with clocks as far apart as the bound allows.
+    /// Lease reads, with the maximum allowed clock drift.
     Lease,
-    /// Snapshots all the time, in small pieces, over a bad network.
+    /// Frequent snapshots, sent in small chunks over a lossy network.
     Snapshots,
-    /// Votes: replicas crash as they vote, and are back at once.
+    /// Replicas that crash as they vote and restart at once.
     Votes,
-    /// Many entries over a bad network with little room under way.
+    /// Many entries over a lossy network, with a small in-flight limit.
     Flow,
 }
 
 impl Profile {
-    /// All of them.
     pub(crate) const ALL: &[Profile] = &[
         Profile::Swarm,
         Profile::Points,
@@ -49,29 +48,29 @@ impl Profile {
         Profile::Flow,
     ];
 
-    /// The plan of a seed.
+    /// Generates the plan for a seed.
     pub(crate) fn plan(self, seed: u64) -> Plan {
-        let mut chance = Chance::new(seed, 100 + self as u64);
-        let replicas = self.replicas(&mut chance);
+        let mut rng = TestRng::new(seed, 100 + self as u64);
+        let replicas = self.replicas(&mut rng);
         let mut draft =
-            Draft { replicas, actions: Vec::new(), now: Instant(chance.millis(0, 700).0), chance };
+            Draft { replicas, actions: Vec::new(), now: Instant(rng.millis(0, 700).0), rng };
         let plan = Plan {
             seed,
             replicas,
             bootstrap: self.bootstrap(&mut draft),
-            settings: self.settings(&mut draft.chance),
-            weather: self.weather(&mut draft.chance),
-            disk: draft.chance.pick(&[
+            settings: self.settings(&mut draft.rng),
+            network: self.network(&mut draft.rng),
+            disk: draft.rng.pick(&[
                 (Span::micros(50), Span::micros(200)),
                 (Span::micros(500), Span::millis(4)),
                 (Span::millis(1), Span::millis(30)),
             ]),
-            clocks: self.clocks(replicas, &mut draft.chance),
+            clocks: self.clocks(replicas, &mut draft.rng),
             actions: Vec::new(),
             end: Instant::ZERO,
         };
-        let weights = self.weights(&mut draft.chance);
-        let end = draft.now + draft.chance.millis(1500, 4000);
+        let weights = self.weights(&mut draft.rng);
+        let end = draft.now + draft.rng.millis(1500, 4000);
         while draft.now < end {
             let scene = draft.weighted(&weights);
             scene(&mut draft);
@@ -81,67 +80,68 @@ impl Profile {
         Plan { actions: draft.actions, end, ..plan }
     }
 
-    fn replicas(self, chance: &mut Chance) -> u16 {
+    fn replicas(self, rng: &mut TestRng) -> u16 {
         match self {
-            Profile::Swarm => chance.within(1, 7) as u16,
-            Profile::Membership => chance.within(4, 7) as u16,
-            Profile::Votes => chance.pick(&[3, 3, 4]),
-            Profile::Points | Profile::Isolation => chance.pick(&[3, 4, 5, 5]),
-            _ => chance.within(2, 5) as u16,
+            Profile::Swarm => rng.within(1, 7) as u16,
+            Profile::Membership => rng.within(4, 7) as u16,
+            Profile::Votes => rng.pick(&[3, 3, 4]),
+            Profile::Points | Profile::Isolation => rng.pick(&[3, 4, 5, 5]),
+            _ => rng.within(2, 5) as u16,
         }
     }
 
-    /// Mostly all vote; sometimes some only listen, or are not yet members.
+    /// Draws the initial membership. Usually all replicas vote; sometimes some are learners or
+    /// non-members.
     fn bootstrap(self, draft: &mut Draft) -> Membership {
-        let (replicas, chance) = (u64::from(draft.replicas), &mut draft.chance);
-        let part = match self {
+        let (replicas, rng) = (u64::from(draft.replicas), &mut draft.rng);
+        let partial_percent = match self {
             Profile::Membership => 70,
             Profile::Swarm => 30,
             _ => 0,
         };
-        let voters = if chance.percent(part) { chance.within(1, replicas) } else { replicas };
-        let learners = chance.below(replicas - voters + 1);
-        let some = |from: u64, to: u64| {
+        let voters = if rng.percent(partial_percent) { rng.within(1, replicas) } else { replicas };
+        let learners = rng.below(replicas - voters + 1);
+        let ids = |from: u64, to: u64| {
             (from as u16..to as u16).map(stormglass_engine::raft::ReplicaId).collect()
         };
         Membership {
-            voters: some(0, voters),
+            voters: ids(0, voters),
             outgoing: Vec::new(),
-            learners: some(voters, voters + learners),
+            learners: ids(voters, voters + learners),
         }
     }
 
-    fn settings(self, chance: &mut Chance) -> ReplicaSettings {
-        let single = matches!(self, Profile::Points | Profile::Isolation) || chance.percent(30);
-        let append_bytes = if single { 1 } else { chance.pick(&[64, 300, 4096]) };
+    fn settings(self, rng: &mut TestRng) -> ReplicaSettings {
+        let single = matches!(self, Profile::Points | Profile::Isolation) || rng.percent(30);
+        let append_bytes = if single { 1 } else { rng.pick(&[64, 300, 4096]) };
         let lease = match self {
             Profile::Lease => true,
-            Profile::Swarm => chance.percent(25),
+            Profile::Swarm => rng.percent(25),
             _ => false,
         };
         ReplicaSettings {
             election_timeout: (Span::millis(150), Span::millis(300)),
-            heartbeat: chance.pick(&[Span::millis(30), Span::millis(60)]),
+            heartbeat: rng.pick(&[Span::millis(30), Span::millis(60)]),
             append_bytes,
             inflight_bytes: match self {
-                Profile::Flow => chance.pick(&[64, 200]),
-                _ => chance.pick(&[64, 1000, 100_000]),
+                Profile::Flow => rng.pick(&[64, 200]),
+                _ => rng.pick(&[64, 1000, 100_000]),
             },
-            chunk_bytes: chance.pick(&[16, 100, 2000]),
+            chunk_bytes: rng.pick(&[16, 100, 2000]),
             lease: lease.then_some(ClockBound { drift_ppm: DRIFT_PPM }),
         }
     }
 
-    fn weather(self, chance: &mut Chance) -> Weather {
-        let bad = chance.percent(match self {
+    fn network(self, rng: &mut TestRng) -> NetworkModel {
+        let bad = rng.percent(match self {
             Profile::Flow | Profile::Snapshots => 90,
             Profile::Swarm => 50,
             _ => 20,
         });
-        let mut some = |most: u64| if bad { chance.below(most) as u32 } else { 0 };
-        let (loss_ppm, duplicate_ppm, late_ppm) = (some(150_000), some(100_000), some(100_000));
-        Weather {
-            delay: chance.pick(&[
+        let mut rate = |max: u64| if bad { rng.below(max) as u32 } else { 0 };
+        let (loss_ppm, duplicate_ppm, late_ppm) = (rate(150_000), rate(100_000), rate(100_000));
+        NetworkModel {
+            delay: rng.pick(&[
                 (Span::micros(200), Span::millis(1)),
                 (Span::millis(1), Span::millis(5)),
                 (Span::millis(1), Span::millis(20)),
@@ -149,42 +149,42 @@ impl Profile {
             loss_ppm,
             duplicate_ppm,
             late_ppm,
-            // Some come when nobody remembers them.
-            late: chance.pick(&[Span::millis(20), Span::millis(400), Span::secs(3)]),
+            // Some messages arrive many terms late.
+            late: rng.pick(&[Span::millis(20), Span::millis(400), Span::secs(3)]),
         }
     }
 
-    /// Clocks may differ by any measure unless a lease rests on them.
-    fn clocks(self, replicas: u16, chance: &mut Chance) -> Vec<u64> {
-        let apart = match self {
+    /// Draws the clock rates. They differ by at most `DRIFT_PPM`, the bound that leases rely on.
+    fn clocks(self, replicas: u16, rng: &mut TestRng) -> Vec<u64> {
+        let has_drift = match self {
             Profile::Lease => true,
-            _ => chance.percent(30),
+            _ => rng.percent(30),
         };
         let extremes = [1_000_000, 1_000_000 + u64::from(DRIFT_PPM)];
-        let first_is_slow = chance.percent(50);
-        let mut one = |id: u16| {
-            let between = extremes[0] + chance.below(u64::from(DRIFT_PPM));
-            match (apart, first_is_slow) {
+        let first_is_slow = rng.percent(50);
+        let mut rate = |id: u16| {
+            let between = extremes[0] + rng.below(u64::from(DRIFT_PPM));
+            match (has_drift, first_is_slow) {
                 (false, _) => extremes[0],
                 (true, true) => extremes[usize::from(id > 0)],
-                (true, false) if chance.percent(70) => chance.pick(&extremes),
+                (true, false) if rng.percent(70) => rng.pick(&extremes),
                 (true, false) => between,
             }
         };
-        (0..replicas).map(&mut one).collect()
+        (0..replicas).map(&mut rate).collect()
     }
 }
 
-/// How much faster one clock may run than another, where a lease rests on it.
+/// Maximum rate difference between two clocks, which leases rely on.
 const DRIFT_PPM: u32 = 400_000;
 
-/// Something that adds actions to a plan.
+/// Function that appends related actions to a plan.
 type Scene = fn(&mut Draft);
 
-/// A plan in the making.
+/// Plan under construction.
 struct Draft {
     replicas: u16,
-    chance: Chance,
+    rng: TestRng,
     now: Instant,
     actions: Vec<(Instant, Action)>,
 }
@@ -192,7 +192,7 @@ struct Draft {
 impl Draft {
     fn weighted(&mut self, weights: &[(u64, Scene)]) -> Scene {
         let all: u64 = weights.iter().map(|(weight, _)| weight).sum();
-        let mut drawn = self.chance.below(all);
+        let mut drawn = self.rng.below(all);
         for (weight, scene) in weights {
             if drawn < *weight {
                 return *scene;
@@ -204,38 +204,38 @@ impl Draft {
     fn act(&mut self, action: Action) {
         self.actions.push((self.now, action));
     }
-    fn crash(&mut self, who: Who, down: Span) {
-        let keep = self.chance.word();
-        self.act(Action::Crash { who, keep, down });
+    fn crash(&mut self, target: ReplicaTarget, down: Span) {
+        let keep = self.rng.next_u64();
+        self.act(Action::Crash { target, keep, down });
     }
-    fn isolate_at(&mut self, who: Who, at: At, during: Span) {
-        self.act(Action::IsolateAt { who, at, nth: 1, during });
+    fn isolate_at(&mut self, target: ReplicaTarget, at: FaultPoint, during: Span) {
+        self.act(Action::IsolateAt { target, at, nth: 1, during });
     }
-    fn crash_at(&mut self, who: Who, at: At, nth: u8, down: Span) {
-        let keep = self.chance.word();
-        self.act(Action::CrashAt { who, at, nth, keep, down });
+    fn crash_at(&mut self, target: ReplicaTarget, at: FaultPoint, nth: u8, down: Span) {
+        let keep = self.rng.next_u64();
+        self.act(Action::CrashAt { target, at, nth, keep, down });
     }
     fn wait(&mut self, from: u64, to: u64) {
-        self.now += self.chance.millis(from, to);
+        self.now += self.rng.millis(from, to);
     }
     fn replica(&mut self) -> u16 {
-        self.chance.below(self.replicas.into()) as u16
+        self.rng.below(self.replicas.into()) as u16
     }
     fn mask(&mut self) -> u8 {
-        self.chance.below(1 << self.replicas) as u8
+        self.rng.below(1 << self.replicas) as u8
     }
-    /// Anybody, but often the leader.
-    fn anyone(&mut self) -> Who {
-        match self.chance.below(4) {
-            0 | 1 => Who::Leader,
-            2 => Who::Other(self.replica()),
-            _ => Who::Replica(self.replica()),
+    /// Draws a target. Half of the draws select the leader.
+    fn any_target(&mut self) -> ReplicaTarget {
+        match self.rng.below(4) {
+            0 | 1 => ReplicaTarget::Leader,
+            2 => ReplicaTarget::Other(self.replica()),
+            _ => ReplicaTarget::Replica(self.replica()),
         }
     }
-    /// The leader, with at most so many others.
-    fn leader_with(&mut self, most: u64) -> Those {
-        let others = self.chance.below(most + 1);
+    /// Draws a set of the leader and at most `max_others` other replicas.
+    fn leader_with(&mut self, max_others: u64) -> ReplicaSet {
+        let others = self.rng.below(max_others + 1);
         let mask = (0..others).fold(0, |mask, _| mask | 1 << self.replica());
-        Those { mask, leader: Some(true) }
+        ReplicaSet { mask, leader: Some(true) }
     }
 }

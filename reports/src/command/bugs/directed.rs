@@ -1,13 +1,13 @@
-//! `bugs --directed`: searches for each bug in the scenario that reaches it soon.
+//! `bugs --directed`: searches for each bug in the scenario that is designed to reach it.
 
 use stormglass_format::catalog;
-use stormglass_format::problem::Problem;
+use stormglass_format::problem::Diagnostic;
 use stormglass_scenarios::campaign::SharedLoader;
 use stormglass_scenarios::studies::planted_bugs::hunt::{CleanRuns, Hunt, HuntResult};
-use stormglass_scenarios::studies::planted_bugs::{Bug, Checker};
+use stormglass_scenarios::studies::planted_bugs::{Bug, ExpectedCheck};
 
-use super::super::progress::Status;
-use super::{BugsArgs, chosen};
+use super::super::progress::StatusLine;
+use super::{BugsArgs, select_bugs};
 use crate::cli::{CommandResult, ExitStatus};
 use crate::page::{Align, Style, Table, Terminal, labelled};
 use crate::text;
@@ -17,37 +17,37 @@ use crate::words::plural;
 ///
 /// # Errors
 /// If a bug does not exist.
-pub(super) fn directed(args: &BugsArgs) -> Result<CommandResult, Problem> {
-    let jobs = super::super::jobs(args.jobs);
+pub(super) fn directed(args: &BugsArgs) -> Result<CommandResult, Diagnostic> {
+    let jobs = super::super::job_count(args.jobs);
     let loader: &SharedLoader<'_> = &|name| catalog::file(name);
-    let status = Status::new();
+    let status = StatusLine::new();
     let (mut hunts, mut clean) = (Vec::new(), CleanRuns::default());
-    for bug in chosen(&args.bugs)? {
+    for bug in select_bugs(&args.bugs)? {
         status.show(&format!("searching for {}", bug.name));
-        let hunt = bug.hunt(args.seeds.clone(), jobs, loader, &text::noticed, &mut clean)?;
+        let hunt = bug.hunt(args.seeds.clone(), jobs, loader, &text::describe_detection, &mut clean)?;
         hunts.push((bug, hunt));
     }
     drop(status);
-    let well = hunts.iter().all(|(bug, hunt)| is_well(bug, hunt));
-    let exit = if well { ExitStatus::Holds } else { ExitStatus::Broken };
+    let all_passed = hunts.iter().all(|(bug, hunt)| is_success(bug, hunt));
+    let exit = if all_passed { ExitStatus::Holds } else { ExitStatus::Broken };
     if args.json {
         let hunts: Vec<&Hunt> = hunts.iter().map(|(_, hunt)| hunt).collect();
-        return Ok(CommandResult::new(super::super::json(&hunts), exit));
+        return Ok(CommandResult::new(super::super::to_json(&hunts), exit));
     }
-    Ok(CommandResult::new(matrix(&hunts, Terminal::of_stdout()), exit))
+    Ok(CommandResult::new(render_report(&hunts, Terminal::of_stdout()), exit))
 }
 
 /// Whether the expected checker caught the bug, and the unmodified engine passes.
-fn is_well(bug: &Bug, hunt: &Hunt) -> bool {
-    let noticed = match hunt.result {
+fn is_success(bug: &Bug, hunt: &Hunt) -> bool {
+    let as_expected = match hunt.result {
         HuntResult::Caught { .. } => true,
         HuntResult::Missed => bug.harmless.is_some(),
         HuntResult::CaughtByAnother { .. } | HuntResult::NotReached => false,
     };
-    noticed && hunt.clean_passes
+    as_expected && hunt.clean_passes
 }
 
-fn matrix(hunts: &[(&Bug, Hunt)], terminal: Terminal) -> String {
+fn render_report(hunts: &[(&Bug, Hunt)], terminal: Terminal) -> String {
     let mut table = Table::new(&[
         ("planted bug", Align::Left),
         ("caught by", Align::Left),
@@ -62,7 +62,7 @@ fn matrix(hunts: &[(&Bug, Hunt)], terminal: Terminal) -> String {
         };
         table.styled_row([
             (bug.name.to_string(), Style::Plain),
-            result(bug, hunt),
+            caught_by_cell(bug, hunt),
             (hunt.seeds.to_string(), Style::Plain),
             (hunt.reached.to_string(), Style::Plain),
             (clean.0.to_string(), clean.1),
@@ -70,19 +70,20 @@ fn matrix(hunts: &[(&Bug, Hunt)], terminal: Terminal) -> String {
     }
     let mut out = table.render(0, terminal);
     out.push('\n');
-    out.push_str(&sum(hunts));
+    out.push_str(&summary_line(hunts));
     for (bug, hunt) in hunts {
         out.push('\n');
-        let name = terminal.text(Style::Bold, bug.name);
+        let name = terminal.styled(Style::Bold, bug.name);
         out.push_str(&format!("{name}, {}\n", bug.source));
-        out.push_str(&labelled("", bug.story, 2, 0, terminal));
+        out.push_str(&labelled("", bug.description, 2, 0, terminal));
         out.push_str(&detail(bug, hunt, terminal));
     }
     out
 }
 
-/// The checker that caught the bug; in red if it is not the expected one.
-fn result(bug: &Bug, hunt: &Hunt) -> (String, Style) {
+/// Returns the table cell that names the checker that caught the bug, in red if it is not the
+/// expected one.
+fn caught_by_cell(bug: &Bug, hunt: &Hunt) -> (String, Style) {
     match &hunt.result {
         HuntResult::Caught { by, .. } => (by.clone(), Style::Green),
         HuntResult::CaughtByAnother { by, .. } => (format!("another: {by}"), Style::Red),
@@ -92,51 +93,51 @@ fn result(bug: &Bug, hunt: &Hunt) -> (String, Style) {
     }
 }
 
-/// The number of bugs that were caught.
-fn sum(hunts: &[(&Bug, Hunt)]) -> String {
+/// Returns the summary line with the numbers of caught, harmless and missed bugs.
+fn summary_line(hunts: &[(&Bug, Hunt)]) -> String {
     let count = |is: fn(&Bug, &Hunt) -> bool| hunts.iter().filter(|(b, h)| is(b, h)).count();
     let caught = count(|_, hunt| matches!(hunt.result, HuntResult::Caught { .. }));
     let harmless =
         count(|bug, hunt| bug.harmless.is_some() && matches!(hunt.result, HuntResult::Missed));
-    let others = hunts.len() - caught - harmless;
+    let missed = hunts.len() - caught - harmless;
     let clean = match count(|_, hunt| !hunt.clean_passes) {
         0 => "the unmodified engine passes the same seeds".to_string(),
         fails => format!("the unmodified engine fails the seeds of {fails}"),
     };
     format!(
-        "{}: {caught} caught, {harmless} harmless, {others} missed; {clean}\n",
+        "{}: {caught} caught, {harmless} harmless, {missed} missed; {clean}\n",
         plural(hunts.len() as u64, "planted bug")
     )
 }
 
-/// The violation, and where it occurred.
+/// Describes the violation, with its scenario and seed.
 fn detail(bug: &Bug, hunt: &Hunt, terminal: Terminal) -> String {
-    let place = match bug.settings {
+    let scenario = match bug.settings {
         [] => bug.scenario.to_string(),
         settings => format!("{} with {}", bug.scenario, settings.join(" ")),
     };
     let (label, text) = match &hunt.result {
         HuntResult::Caught { by, seed, sentence } => {
-            (by.as_str(), format!("in seed {seed} of {place}: {sentence}"))
+            (by.as_str(), format!("in seed {seed} of {scenario}: {sentence}"))
         }
         HuntResult::CaughtByAnother { by, seed, sentence } => {
-            let due = expected(bug);
-            (by.as_str(), format!("(not {due}) in seed {seed} of {place}: {sentence}"))
+            let expected_names = expected_invariants(bug);
+            (by.as_str(), format!("(not {expected_names}) in seed {seed} of {scenario}: {sentence}"))
         }
         HuntResult::Missed => {
             let why = bug.harmless.map_or(String::new(), |why| format!(": {why}"));
-            let noticed = format!("{} holds in {} seeds of {place}", expected(bug), hunt.seeds);
-            ("not caught", format!("{noticed}{why}"))
+            let outcome = format!("{} holds in {} seeds of {scenario}", expected_invariants(bug), hunt.seeds);
+            ("not caught", format!("{outcome}{why}"))
         }
-        HuntResult::NotReached => ("not reached", format!("in {} seeds of {place}", hunt.seeds)),
+        HuntResult::NotReached => ("not reached", format!("in {} seeds of {scenario}", hunt.seeds)),
     };
     labelled(label, &text, 2, label.len() + 2, terminal)
 }
 
-/// The invariants that are expected to break.
-pub(super) fn expected(bug: &Bug) -> String {
+/// Returns the names of the invariants that the bug is expected to break.
+pub(super) fn expected_invariants(bug: &Bug) -> String {
     match bug.checker {
-        Checker::Invariants(laws) => laws.iter().map(|l| l.name()).collect::<Vec<_>>().join(" or "),
-        Checker::CheckFork => "check-fork".to_string(),
+        ExpectedCheck::Invariants(invariants) => invariants.iter().map(|l| l.name()).collect::<Vec<_>>().join(" or "),
+        ExpectedCheck::CheckFork => "check-fork".to_string(),
     }
 }

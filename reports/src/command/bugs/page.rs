@@ -1,73 +1,75 @@
 //! The results of `bugs` as text and as JSON.
 
 use serde::Serialize;
-use stormglass_scenarios::studies::planted_bugs::canaries::{Canary, Due};
-use stormglass_scenarios::studies::planted_bugs::search::{Catch, Standing};
-use stormglass_scenarios::studies::planted_bugs::worlds::Source;
-use stormglass_scenarios::studies::planted_bugs::{Bug, Plant, canaries};
+use stormglass_scenarios::studies::planted_bugs::canaries::{Canary, SearchVerdict};
+use stormglass_scenarios::studies::planted_bugs::search::{BugCatch, BugProgress};
+use stormglass_scenarios::studies::planted_bugs::worlds::CorpusKind;
+use stormglass_scenarios::studies::planted_bugs::{Bug, BugSite, canaries};
 
-use super::directed::expected;
+use super::directed::expected_invariants;
 use super::general::Block;
 use super::prove::{self, Proof};
 use crate::page::{Align, Style, Table, Terminal, labelled};
 use crate::shell;
 use crate::words::plural;
 
-/// All results.
-pub(super) struct Found {
+/// Results of the search for all selected bugs.
+pub(super) struct SearchResults {
     pub(super) bugs: Vec<&'static Bug>,
     pub(super) blocks: Vec<Block>,
-    /// None unless requested.
+    /// `None` without `--prove`.
     pub(super) proofs: Option<Vec<Proof>>,
 }
 
-/// The results of one source for one bug.
+/// Results for one bug from one source of runs: random seeds or enumerated plans.
 #[derive(Serialize)]
-struct Cell {
-    end: Due,
-    /// Number of starting points from which it was caught.
+struct SourceResult {
+    end: SearchVerdict,
+    /// Number of starting points from which the bug was caught.
     caught: usize,
+    /// Total number of starting points.
     of: usize,
-    /// Runs until then, from each starting point; none where it was not caught.
+    /// Number of runs until the bug was caught, per starting point; `None` if it was not caught.
     worlds: Vec<Option<u64>>,
     median: Option<u64>,
     worst: Option<u64>,
-    /// Runs in which the bug could act.
+    /// Number of runs that reached the bug's code.
     reached: u64,
-    /// Simulator events until it was caught or given up, from each starting point.
+    /// Number of simulator events until the bug was caught or the search ended, per starting point.
     events: Vec<u64>,
     /// The invariant that broke most often.
     by: Option<String>,
     /// An unexpected invariant that broke, if one did.
     other: Option<String>,
-    /// The command that repeats it.
+    /// Command that reproduces the detection.
     command: Option<String>,
     sentence: Option<String>,
-    /// In seconds, in the median block. Never compared.
+    /// Median CPU time of the blocks, in seconds. Not serialized, because it depends on the
+    /// machine.
     #[serde(skip)]
     cpu: f64,
 }
 
-impl Found {
-    fn cell(&self, source: Source, bug: &Bug) -> Option<Cell> {
-        let blocks = self.blocks.iter().filter(|block| block.source == source && block.worlds > 0);
-        let of_it = |block: &'_ Block| {
+impl SearchResults {
+    fn source_result(&self, source: CorpusKind, bug: &Bug) -> Option<SourceResult> {
+        let blocks = self.blocks.iter().filter(|block| block.source == source && block.run_count > 0);
+        let standing_of = |block: &'_ Block| {
             let found = block.standings.iter().find(|standing| standing.bug.name == bug.name);
             found.cloned()
         };
-        let all: Vec<Standing> = blocks.filter_map(of_it).collect();
+        let all: Vec<BugProgress> = blocks.filter_map(standing_of).collect();
         let worlds: Vec<Option<u64>> =
-            all.iter().map(|s| s.caught.as_ref().map(|catch| catch.worlds)).collect();
-        let caught: Vec<&Catch> = all.iter().filter_map(|s| s.caught.as_ref()).collect();
-        let others: Vec<&Catch> = all.iter().filter_map(|s| s.other.as_ref()).collect();
-        let ends = all.iter().map(Standing::end);
+            all.iter().map(|s| s.caught.as_ref().map(|catch| catch.seeds_tried)).collect();
+        let caught: Vec<&BugCatch> = all.iter().filter_map(|s| s.caught.as_ref()).collect();
+        let others: Vec<&BugCatch> = all.iter().filter_map(|s| s.caught_by_other.as_ref()).collect();
+        let ends = all.iter().map(BugProgress::verdict);
         let shown = caught.first().or(others.first());
-        // None comes after all numbers.
+        // Sort `None` after all numbers.
         let mut sorted = worlds.clone();
         sorted.sort_by_key(|worlds| worlds.unwrap_or(u64::MAX));
         let mut cpu: Vec<u64> = all.iter().map(|standing| standing.cpu).collect();
         cpu.sort_unstable();
-        Some(Cell {
+        Some(SourceResult {
             end: ends.min_by_key(|end| *end as u8)?,
             caught: caught.len(),
             of: all.len(),
@@ -76,103 +78,101 @@ impl Found {
             worlds,
             reached: all.iter().map(|standing| standing.reached).sum(),
             events: all.iter().map(|standing| standing.events).collect(),
-            by: most_frequent(caught.iter().map(|catch| catch.law.as_str())),
-            other: most_frequent(others.iter().map(|catch| catch.law.as_str())),
-            command: shown.map(|catch| command(bug, catch)),
-            sentence: shown.map(|catch| catch.sentence.clone()),
+            by: most_frequent(caught.iter().map(|catch| catch.invariant.as_str())),
+            other: most_frequent(others.iter().map(|catch| catch.invariant.as_str())),
+            command: shown.map(|catch| repro_command(bug, catch)),
+            sentence: shown.map(|catch| catch.description.clone()),
             cpu: cpu[cpu.len() / 2] as f64 / 1e9,
         })
     }
 
-    /// Whether every bug was caught or is harmless, every canary came out as it must, and the clean
-    /// engine broke no law.
-    pub(super) fn is_well(&self) -> bool {
-        let well = |bug: &&Bug| {
-            let ends: Vec<Due> = [Source::Random, Source::Aimed]
+    /// Whether every bug was caught or is harmless, all proofs and canaries succeeded, and the
+    /// unmodified engine broke no invariant.
+    pub(super) fn is_success(&self) -> bool {
+        let as_expected = |bug: &&Bug| {
+            let ends: Vec<SearchVerdict> = [CorpusKind::Random, CorpusKind::Aimed]
                 .iter()
-                .filter_map(|source| Some(self.cell(*source, bug)?.end))
+                .filter_map(|source| Some(self.source_result(*source, bug)?.end))
                 .collect();
             match bug.harmless {
-                Some(_) => ends.iter().all(|end| matches!(end, Due::Missed | Due::NotReached)),
-                None => ends.contains(&Due::Caught),
+                Some(_) => ends.iter().all(|end| matches!(end, SearchVerdict::Missed | SearchVerdict::NotReached)),
+                None => ends.contains(&SearchVerdict::Caught),
             }
         };
-        self.bugs.iter().all(well)
-            && self.proofs.iter().flatten().all(Proof::is_well)
+        self.bugs.iter().all(as_expected)
+            && self.proofs.iter().flatten().all(Proof::is_success)
             && self.blocks.iter().all(|block| block.broken.is_empty())
-            && canaries::ALL.iter().all(|canary| self.is_as_it_must(canary))
+            && canaries::ALL.iter().all(|canary| self.canary_passed(canary))
     }
 
-    /// A canary that was not looked at is none.
-    fn is_as_it_must(&self, canary: &Canary) -> bool {
-        self.cell(Source::Random, &canary.bug).is_some_and(|cell| cell.end == canary.due)
+    /// Whether the canary had its expected result. A canary that was not run counts as failed.
+    fn canary_passed(&self, canary: &Canary) -> bool {
+        self.source_result(CorpusKind::Random, &canary.bug).is_some_and(|cell| cell.end == canary.expected)
     }
 }
 
 fn most_frequent<'a>(all: impl Iterator<Item = &'a str> + Clone) -> Option<String> {
-    let times = |law: &str| all.clone().filter(|other| *other == law).count();
-    // Of equally frequent ones the first.
+    let count = |name: &str| all.clone().filter(|other| *other == name).count();
+    // Ties go to the first.
     let mut best: Option<&str> = None;
-    for law in all.clone() {
-        best = if best.is_none_or(|best| times(law) > times(best)) { Some(law) } else { best };
+    for name in all.clone() {
+        best = if best.is_none_or(|best| count(name) > count(best)) { Some(name) } else { best };
     }
     best.map(str::to_string)
 }
 
-/// The command that shows a catch.
-fn command(bug: &Bug, catch: &Catch) -> String {
-    let Plant::Bug(planted) = bug.plant else { return String::new() };
-    let seed = catch.number.to_string();
+/// Returns the command that reproduces a detection.
+fn repro_command(bug: &Bug, catch: &BugCatch) -> String {
+    let BugSite::Bug(planted) = bug.site else { return String::new() };
+    let seed = catch.seed.to_string();
     let words = ["run", &catch.scenario, "--seed", &seed, "--bug", planted.name()];
     shell::command(&words.map(str::to_string))
 }
 
-/// The name of a source.
-pub(super) fn source(source: Source) -> &'static str {
+pub(super) fn source_name(source: CorpusKind) -> &'static str {
     match source {
-        Source::Random => "random",
-        Source::Aimed => "aimed",
+        CorpusKind::Random => "random",
+        CorpusKind::Aimed => "aimed",
     }
 }
 
-/// The results as JSON; nothing in them depends on the machine.
+/// JSON output of `bugs`. Contains nothing that depends on the machine.
 #[derive(Serialize)]
-pub(super) struct Data {
-    bugs: Vec<Line>,
+pub(super) struct BugsJson {
+    bugs: Vec<BugJson>,
     /// Runs in which the unmodified engine broke an invariant: number, scenario, invariant.
     clean_engine_broken: Vec<(u64, String, String)>,
     canaries: Vec<(&'static str, bool)>,
 }
 
 #[derive(Serialize)]
-struct Line {
+struct BugJson {
     bug: &'static str,
     due: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     harmless: Option<&'static str>,
-    random: Option<Cell>,
-    aimed: Option<Cell>,
+    random: Option<SourceResult>,
+    aimed: Option<SourceResult>,
 }
 
-/// See [`Data`].
-pub(super) fn data(found: &Found) -> Data {
-    let line = |bug: &&'static Bug| Line {
+pub(super) fn json_report(results: &SearchResults) -> BugsJson {
+    let line = |bug: &&'static Bug| BugJson {
         bug: bug.name,
-        due: expected(bug),
+        due: expected_invariants(bug),
         harmless: bug.harmless,
-        random: found.cell(Source::Random, bug),
-        aimed: found.cell(Source::Aimed, bug),
+        random: results.source_result(CorpusKind::Random, bug),
+        aimed: results.source_result(CorpusKind::Aimed, bug),
     };
-    let canary = |canary: &Canary| (canary.bug.name, found.is_as_it_must(canary));
-    Data {
-        bugs: found.bugs.iter().map(line).collect(),
-        clean_engine_broken: found.blocks.iter().flat_map(|b| b.broken.clone()).collect(),
+    let canary = |canary: &Canary| (canary.bug.name, results.canary_passed(canary));
+    BugsJson {
+        bugs: results.bugs.iter().map(line).collect(),
+        clean_engine_broken: results.blocks.iter().flat_map(|b| b.broken.clone()).collect(),
         canaries: canaries::ALL.iter().map(canary).collect(),
     }
 }
 
-/// The results as text.
-pub(super) fn page(found: &Found, terminal: Terminal) -> String {
+/// Renders the results as text.
+pub(super) fn page(results: &SearchResults, terminal: Terminal) -> String {
     let mut table = Table::new(&[
         ("planted bug", Align::Left),
         ("caught by", Align::Left),
@@ -182,10 +182,10 @@ pub(super) fn page(found: &Found, terminal: Terminal) -> String {
         ("aimed", Align::Right),
         ("CPU s", Align::Right),
     ]);
-    for bug in &found.bugs {
-        let random = found.cell(Source::Random, bug);
-        let aimed = found.cell(Source::Aimed, bug);
-        let (by, style) = by(bug, random.as_ref(), aimed.as_ref());
+    for bug in &results.bugs {
+        let random = results.source_result(CorpusKind::Random, bug);
+        let aimed = results.source_result(CorpusKind::Aimed, bug);
+        let (by, style) = caught_by_cell(bug, random.as_ref(), aimed.as_ref());
         let mut cells = vec![(bug.name.to_string(), Style::Plain), (by, style)];
         let plain = |text: String| (text, Style::Plain);
         match &random {
@@ -208,45 +208,46 @@ pub(super) fn page(found: &Found, terminal: Terminal) -> String {
     }
     let mut out = table.render(0, terminal);
     out.push('\n');
-    out.push_str(&sums(found, terminal));
-    for bug in &found.bugs {
-        out.push_str(&detail(found, bug, terminal));
+    out.push_str(&summary(results, terminal));
+    for bug in &results.bugs {
+        out.push_str(&detail(results, bug, terminal));
     }
     out
 }
 
-/// The checker that caught the bug; in red if it is not the expected one.
-fn by(bug: &Bug, random: Option<&Cell>, aimed: Option<&Cell>) -> (String, Style) {
+/// Returns the table cell that names the checker that caught the bug, in red if it is not the
+/// expected one.
+fn caught_by_cell(bug: &Bug, random: Option<&SourceResult>, aimed: Option<&SourceResult>) -> (String, Style) {
     let cells = [random, aimed].into_iter().flatten();
     let best = cells.min_by_key(|cell| cell.end as u8);
     match best.map(|cell| (cell.end, cell)) {
-        Some((Due::Caught, cell)) => (cell.by.clone().unwrap_or_default(), Style::Green),
-        Some((Due::Missed, _)) if bug.harmless.is_some() => ("harmless".into(), Style::Yellow),
-        Some((Due::CaughtByAnother, cell)) => {
+        Some((SearchVerdict::Caught, cell)) => (cell.by.clone().unwrap_or_default(), Style::Green),
+        Some((SearchVerdict::Missed, _)) if bug.harmless.is_some() => ("harmless".into(), Style::Yellow),
+        Some((SearchVerdict::CaughtByAnother, cell)) => {
             (format!("another: {}", cell.other.clone().unwrap_or_default()), Style::Red)
         }
-        Some((Due::Missed, _)) => ("missed".into(), Style::Red),
-        Some((Due::NotReached, _)) => ("not reached".into(), Style::Red),
+        Some((SearchVerdict::Missed, _)) => ("missed".into(), Style::Red),
+        Some((SearchVerdict::NotReached, _)) => ("not reached".into(), Style::Red),
         None => ("not searched".into(), Style::Yellow),
     }
 }
 
-/// The number of bugs that were caught, and the checks of the search itself.
-fn sums(found: &Found, terminal: Terminal) -> String {
-    let guilty: Vec<&&Bug> = found.bugs.iter().filter(|bug| bug.harmless.is_none()).collect();
-    let of = guilty.len();
-    let harmless = found.bugs.len() - of;
-    let cells: Vec<Cell> =
-        guilty.iter().filter_map(|bug| found.cell(Source::Random, bug)).collect();
+/// Summarizes the numbers of caught bugs and the self-checks of the search.
+fn summary(results: &SearchResults, terminal: Terminal) -> String {
+    let harmful: Vec<&&Bug> = results.bugs.iter().filter(|bug| bug.harmless.is_none()).collect();
+    let total = harmful.len();
+    let harmless = results.bugs.len() - total;
+    let cells: Vec<SourceResult> =
+        harmful.iter().filter_map(|bug| results.source_result(CorpusKind::Random, bug)).collect();
     let in_most = cells.iter().filter(|cell| cell.median.is_some()).count();
     let in_all = cells.iter().filter(|cell| cell.worst.is_some()).count();
     let mut medians: Vec<u64> = cells.iter().map(|c| c.median.unwrap_or(u64::MAX)).collect();
     medians.sort_unstable();
-    let blocks = found.blocks.iter().filter(|block| block.source == Source::Random);
-    let worlds = blocks.clone().map(|block| block.worlds).max().unwrap_or_default();
-    let percent = in_most * 100 / of.max(1);
+    let blocks = results.blocks.iter().filter(|block| block.source == CorpusKind::Random);
+    let worlds = blocks.clone().map(|block| block.run_count).max().unwrap_or_default();
+    let percent = in_most * 100 / total.max(1);
     let mut out = format!(
-        "random     {in_most} of {of} bugs ({percent}%) within {worlds} seeds from most of {} \
+        "random     {in_most} of {total} bugs ({percent}%) within {worlds} seeds from most of {} \
          starting points, {in_all} from all of them",
         blocks.count()
     );
@@ -254,56 +255,56 @@ fn sums(found: &Found, terminal: Terminal) -> String {
         out.push_str(&format!("; median {}", plural(*median, "seed")));
     }
     out.push('\n');
-    let aimed = guilty.iter().filter_map(|bug| found.cell(Source::Aimed, bug));
+    let aimed = harmful.iter().filter_map(|bug| results.source_result(CorpusKind::Aimed, bug));
     let aimed = aimed.filter(|cell| cell.worst.is_some()).count();
-    out.push_str(&format!("enumerated {aimed} of {of}\n"));
-    if let Some(proofs) = &found.proofs {
-        let few = proofs.iter().filter(|proof| proof.after <= prove::FEW).count();
+    out.push_str(&format!("enumerated {aimed} of {total}\n"));
+    if let Some(proofs) = &results.proofs {
+        let small = proofs.iter().filter(|proof| proof.after <= prove::MAX_PROOF_FAULTS).count();
         let replay = proofs.iter().filter(|proof| proof.replays).count();
         out.push_str(&format!(
-            "proved     of {} failures, {few} shrink to at most {} faults and {replay} replay to \
+            "proved     of {} failures, {small} shrink to at most {} faults and {replay} replay to \
              the byte\n",
             proofs.len(),
-            prove::FEW
+            prove::MAX_PROOF_FAULTS
         ));
     }
     if harmless > 0 {
         out.push_str(&format!("harmless   {harmless} (no checker is expected to report them)\n"));
     }
-    let broken: Vec<_> = found.blocks.iter().flat_map(|block| &block.broken).collect();
+    let broken: Vec<_> = results.blocks.iter().flat_map(|block| &block.broken).collect();
     let clean = match broken.first() {
         None => "all invariants hold without a planted bug".to_string(),
-        Some((seed, scenario, law)) => {
-            let text = format!("broken in {}: {law} in {scenario}, seed {seed}", broken.len());
-            terminal.text(Style::Red, &text)
+        Some((seed, scenario, invariant)) => {
+            let text = format!("broken in {}: {invariant} in {scenario}, seed {seed}", broken.len());
+            terminal.styled(Style::Red, &text)
         }
     };
     out.push_str(&format!("clean      {clean}\n"));
-    let wrong = canaries::ALL.iter().filter(|canary| !found.is_as_it_must(canary));
-    let wrong: Vec<&str> = wrong.map(|canary| canary.bug.name).collect();
+    let failed = canaries::ALL.iter().filter(|canary| !results.canary_passed(canary));
+    let wrong: Vec<&str> = failed.map(|canary| canary.bug.name).collect();
     let canaries = match wrong.len() {
         0 => "all behave as expected".to_string(),
-        _ => terminal.text(Style::Red, &format!("unexpected: {}", wrong.join(", "))),
+        _ => terminal.styled(Style::Red, &format!("unexpected: {}", wrong.join(", "))),
     };
     out.push_str(&format!("canaries   {canaries}\n"));
     out
 }
 
-/// The violation that a bug causes, and the command that repeats it.
-fn detail(found: &Found, bug: &Bug, terminal: Terminal) -> String {
-    let name = terminal.text(Style::Bold, bug.name);
+/// Describes the violation that a bug causes, with the command that reproduces it.
+fn detail(results: &SearchResults, bug: &Bug, terminal: Terminal) -> String {
+    let name = terminal.styled(Style::Bold, bug.name);
     let mut out = format!("\n{name}, {}\n", bug.source);
-    out.push_str(&labelled("", bug.story, 2, 0, terminal));
-    for one in [Source::Random, Source::Aimed] {
-        let Some(cell) = found.cell(one, bug) else { continue };
-        let label = source(one);
+    out.push_str(&labelled("", bug.description, 2, 0, terminal));
+    for run_source in [CorpusKind::Random, CorpusKind::Aimed] {
+        let Some(cell) = results.source_result(run_source, bug) else { continue };
+        let label = source_name(run_source);
         let text = match (cell.end, &cell.sentence) {
-            (Due::Caught, Some(sentence)) => sentence.clone(),
-            (Due::CaughtByAnother, Some(sentence)) => {
+            (SearchVerdict::Caught, Some(sentence)) => sentence.clone(),
+            (SearchVerdict::CaughtByAnother, Some(sentence)) => {
                 let other = cell.other.clone().unwrap_or_default();
-                format!("{other} instead of {}: {sentence}", expected(bug))
+                format!("{other} instead of {}: {sentence}", expected_invariants(bug))
             }
-            (Due::NotReached, _) => "no run reached it".to_string(),
+            (SearchVerdict::NotReached, _) => "no run reached it".to_string(),
             _ => {
                 let why = bug.harmless.map_or(String::new(), |why| format!(": {why}"));
                 format!("reached in {}, not caught{why}", plural(cell.reached, "run"))
@@ -314,10 +315,10 @@ fn detail(found: &Found, bug: &Bug, terminal: Terminal) -> String {
             out.push_str(&format!("          {command}\n"));
         }
     }
-    let proof = found.proofs.iter().flatten().find(|proof| proof.bug == bug.name);
+    let proof = results.proofs.iter().flatten().find(|proof| proof.bug == bug.name);
     if let Some(Proof { before, after, replays, command, .. }) = proof {
-        let how = if *replays { "" } else { "; it does not replay" };
-        out.push_str(&format!("  shrunk  from {before} to {after} faults{how}\n"));
+        let caveat = if *replays { "" } else { "; it does not replay" };
+        out.push_str(&format!("  shrunk  from {before} to {after} faults{caveat}\n"));
         out.push_str(&format!("          {command}\n"));
     }
     out

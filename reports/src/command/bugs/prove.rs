@@ -7,92 +7,93 @@ use stormglass_format::catalog;
 use stormglass_scenarios::campaign::Next;
 use stormglass_scenarios::failure::case::Case;
 use stormglass_scenarios::failure::shrink;
-use stormglass_scenarios::failure::shrink::Budget;
+use stormglass_scenarios::failure::shrink::ShrinkBudget;
 use stormglass_scenarios::run::Setup;
-use stormglass_scenarios::studies::planted_bugs::worlds::{Source, Worlds};
-use stormglass_scenarios::studies::planted_bugs::{Bug, Plant};
+use stormglass_scenarios::studies::planted_bugs::worlds::{CorpusKind, SearchCorpus};
+use stormglass_scenarios::studies::planted_bugs::{Bug, BugSite};
 use stormglass_topologies::Registry;
 
-use super::page::Found;
+use super::page::SearchResults;
 use crate::cli::Error;
 use crate::stderr::note;
 use crate::{files, shell};
 
 /// Maximum number of faults of a case that counts as small.
-pub(super) const FEW: u64 = 5;
+pub(super) const MAX_PROOF_FAULTS: u64 = 5;
 
-/// The result for one bug.
+/// Result of shrinking and replaying the run that caught one bug.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Proof {
     pub(super) bug: &'static str,
     /// Number of faults before shrinking.
     pub(super) before: u64,
-    /// Number of faults afterwards.
+    /// Number of faults after shrinking.
     pub(super) after: u64,
     /// Whether the case replays to the byte and breaks the same invariant.
     pub(super) replays: bool,
-    /// The command that replays it.
+    /// Command that replays the case.
     pub(super) command: String,
 }
 
 impl Proof {
-    pub(super) fn is_well(&self) -> bool {
-        self.replays && self.after <= FEW
+    pub(super) fn is_success(&self) -> bool {
+        self.replays && self.after <= MAX_PROOF_FAULTS
     }
 }
 
-/// Proves the first catch of each bug, from random seeds or else from enumerated plans.
+/// Shrinks and replays the first run that caught each bug, preferring random seeds to enumerated
+/// plans.
 ///
 /// # Errors
 /// If a case cannot be shrunk or written.
 pub(super) fn prove(
-    found: &Found,
-    both: [&Worlds; 2],
-    budget: Budget,
+    results: &SearchResults,
+    sources: [&SearchCorpus; 2],
+    budget: ShrinkBudget,
     out: Option<&Path>,
 ) -> Result<Vec<Proof>, Error> {
-    let folder = out.map_or(PathBuf::from(files::RUNS), |out| out.join("cases"));
+    let folder = out.map_or(PathBuf::from(files::RUNS_DIR), |out| out.join("cases"));
     let mut proofs = Vec::new();
-    for bug in &found.bugs {
-        let Plant::Bug(planted) = bug.plant else { continue };
-        let Some((worlds, number)) = first(found, bug, both) else { continue };
+    for bug in &results.bugs {
+        let BugSite::Bug(planted) = bug.site else { continue };
+        let Some((worlds, number)) = first_catch(results, bug, sources) else { continue };
         let setup = Setup { bugs: vec![planted], ..worlds.setup(number)? };
         let scenario = setup.scenario.clone();
         let case = Case::new(&scenario, &setup.run())?;
         let path = folder.join(format!("{}.case.json", bug.name));
-        let proof = one(bug, &case, budget, &path)?;
-        let verdict = if proof.is_well() { "proved" } else { "NOT PROVED" };
+        let proof = prove_case(bug, &case, budget, &path)?;
+        let verdict = if proof.is_success() { "proved" } else { "NOT PROVED" };
         note!("{}: {} faults of {}, {verdict}", bug.name, proof.after, proof.before);
         proofs.push(proof);
     }
     Ok(proofs)
 }
 
-/// The first run that caught a bug.
-fn first<'w>(found: &Found, bug: &Bug, both: [&'w Worlds; 2]) -> Option<(&'w Worlds, u64)> {
-    let catch = |source: Source| {
-        let blocks = found.blocks.iter().filter(move |block| block.source == source);
+/// Returns the source and number of the first run that caught the bug.
+fn first_catch<'w>(results: &SearchResults, bug: &Bug, sources: [&'w SearchCorpus; 2]) -> Option<(&'w SearchCorpus, u64)> {
+    let catch = |source: CorpusKind| {
+        let blocks = results.blocks.iter().filter(move |block| block.source == source);
         let mut all = blocks.flat_map(|block| &block.standings);
-        all.find_map(|s| s.caught.as_ref().filter(|_| s.bug.name == bug.name)).map(|c| c.number)
+        all.find_map(|s| s.caught.as_ref().filter(|_| s.bug.name == bug.name)).map(|c| c.seed)
     };
-    let [random, aimed] = both;
-    let in_random = catch(Source::Random).map(|number| (random, number));
-    in_random.or_else(|| catch(Source::Aimed).map(|number| (aimed, number)))
+    let [random, aimed] = sources;
+    let in_random = catch(CorpusKind::Random).map(|number| (random, number));
+    in_random.or_else(|| catch(CorpusKind::Aimed).map(|number| (aimed, number)))
 }
 
-fn one(bug: &Bug, case: &Case, budget: Budget, path: &Path) -> Result<Proof, Error> {
+fn prove_case(bug: &Bug, case: &Case, budget: ShrinkBudget, path: &Path) -> Result<Proof, Error> {
     let registry = Registry::default();
     let load = |name: &str| catalog::file(name);
     let shrunk = shrink::shrink(case, &registry, &load, budget, &mut |_| Next::Continue)?;
     files::write_case(&shrunk.case, path).map_err(Error::unwritable)?;
-    let read = files::case(path)?;
-    let again = read.setup(&registry, &load)?.run();
-    let law = again.violations().first().map(|violation| violation.invariant().name());
+    let read = files::read_case(path)?;
+    let replayed = read.setup(&registry, &load)?.run();
+    let invariant = replayed.violations().first().map(|violation| violation.invariant().name());
     Ok(Proof {
         bug: bug.name,
         before: shrunk.shrinkage.before.faults,
         after: shrunk.shrinkage.after.faults,
-        replays: again.digest.to_string() == read.digest && law == case.law.as_deref(),
+        replays: replayed.digest.to_string() == read.digest && invariant == case.law.as_deref(),
         command: shell::replay(path),
     })
 }

@@ -1,62 +1,63 @@
-//! The failures of a campaign: the smallest run of each kind is repeated, shrunk and saved as a
-//! case; then those that turn out to be the same are counted as one.
+//! Post-processing of a campaign's failures. The smallest run of each kind is repeated, shrunk and
+//! saved as a case. Kinds that are identical after shrinking are merged.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use stormglass_engine::planted::PlantedBug;
-use stormglass_format::problem::Problem;
+use stormglass_format::problem::Diagnostic;
 use stormglass_scenarios::failure::case::Case;
-use stormglass_scenarios::failure::shrink::Budget;
+use stormglass_scenarios::failure::shrink::ShrinkBudget;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
 use stormglass_topologies::Registry;
 
-use super::row::Row;
-use super::tally::Failure;
-use super::{Done, Of};
+use super::row::RunRow;
+use super::tally::FailureGroup;
+use super::{ScenarioResults, RunContext};
 use crate::files::{self, Files};
 use crate::shell;
 use crate::stderr::note;
 
 /// Maximum number of runs for shrinking one failure.
-const MOST_RUNS: u64 = 200;
-/// Maximum number of runs for shrinking all failures, so that a campaign ends in which all fail.
-const ALL_RUNS: u64 = 1_000;
+const MAX_RUNS_PER_FAILURE: u64 = 200;
+/// Maximum number of runs for shrinking all failures. Bounds the time of a campaign in which every
+/// run fails.
+const MAX_TOTAL_RUNS: u64 = 1_000;
 
-/// The budget of a campaign for shrinking.
-pub(super) fn budget(no_shrink: bool, jobs: Option<usize>) -> Budget {
-    Budget { runs: if no_shrink { 0 } else { ALL_RUNS }, jobs: crate::command::jobs(jobs) }
+/// Returns the budget for shrinking all failures of a campaign.
+pub(super) fn budget(no_shrink: bool, jobs: Option<usize>) -> ShrinkBudget {
+    ShrinkBudget { runs: if no_shrink { 0 } else { MAX_TOTAL_RUNS }, jobs: crate::command::job_count(jobs) }
 }
 
-/// Repeats runs of a campaign.
+/// Repeats, shrinks and saves runs of a campaign.
 pub(super) struct Explainer<'a> {
     pub(super) registry: &'a Registry,
     pub(super) bugs: &'a [PlantedBug],
-    /// The run folder, where cases go.
+    /// Run folder to which cases are written.
     pub(super) folder: Option<&'a Path>,
-    pub(super) budget: Budget,
+    pub(super) budget: ShrinkBudget,
 }
 
 impl Explainer<'_> {
-    /// Runs a seed again; also returns what it is a run of.
-    fn again(&self, done: &Done, seed: u64) -> Result<(Of, RunOutcome), Problem> {
-        let load = |name: &str| done.files.load(name);
-        let mut setup = Setup::new(&done.scenario, self.registry, &load, seed)?;
+    /// Runs a seed again. Also returns the scenario and topology of that run.
+    fn rerun(&self, results: &ScenarioResults, seed: u64) -> Result<(RunContext, RunOutcome), Diagnostic> {
+        let load = |name: &str| results.files.load(name);
+        let mut setup = Setup::new(&results.scenario, self.registry, &load, seed)?;
         setup.bugs = self.bugs.to_vec();
-        let of = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
-        Ok((of, setup.run()))
+        let context = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
+        Ok((context, setup.run()))
     }
 
     /// Checks that the last recorded run still has the same result: rows of different versions of
     /// the code must not be mixed.
     ///
     /// # Errors
-    /// If it has another result.
-    pub(super) fn is_as_it_was(&self, done: &Done) -> Result<(), Problem> {
-        let (Some(last), Some(topology)) = (&done.last, &done.topology) else { return Ok(()) };
-        let (_, now) = self.again(done, last.seed)?;
-        if Row::of(&now, &done.scenario, topology) == *last {
+    /// If the result has changed.
+    pub(super) fn verify_last_row(&self, results: &ScenarioResults) -> Result<(), Diagnostic> {
+        let (Some(last), Some(topology)) = (&results.last_row, &results.topology) else { return Ok(()) };
+        let (_, outcome) = self.rerun(results, last.seed)?;
+        if RunRow::from_outcome(&outcome, &results.scenario, topology) == *last {
             return Ok(());
         }
         let message = format!(
@@ -64,71 +65,72 @@ impl Explainer<'_> {
              has changed since the campaign began",
             last.scenario, last.seed
         );
-        Err(Problem::new("", message).help("start a new campaign in another folder"))
+        Err(Diagnostic::new("", message).help("start a new campaign in another folder"))
     }
 
-    /// Explains the failures of a scenario. No outcome is kept until then, so memory does not grow
-    /// with the number of runs. Once `stop` says so, nothing more is run.
-    pub(super) fn explain(&mut self, done: &mut Done, stop: &dyn Fn() -> bool) {
-        let mut failures = std::mem::take(&mut done.tally.failures);
+    /// Repeats, saves and shrinks the failures of a scenario. The campaign keeps no outcomes, so
+    /// that its memory does not grow with the number of runs. Starts no more runs once `stop`
+    /// returns true.
+    pub(super) fn explain(&mut self, results: &mut ScenarioResults, stop: &dyn Fn() -> bool) {
+        let mut failures = std::mem::take(&mut results.tally.failures);
         for failure in &mut failures {
-            failure.replay = self.command(done, failure.seed);
+            failure.replay = self.run_command(results, failure.seed);
             if stop() {
                 continue;
             }
-            match self.again(done, failure.seed) {
+            match self.rerun(results, failure.seed) {
                 Ok((_, outcome)) if outcome.digest.to_string() != failure.digest => note!(
                     "{}: seed {} had another result when it was run again",
-                    done.scenario.name,
+                    results.scenario.name,
                     failure.seed
                 ),
-                Ok((of, outcome)) => {
-                    failure.of = Some(of);
-                    if let Some(path) = self.keep(done, &outcome) {
+                Ok((context, outcome)) => {
+                    failure.context = Some(context);
+                    if let Some(path) = self.save_case(results, &outcome) {
                         failure.replay = shell::replay(&path);
-                        self.shrink(done, failure, &outcome, &path);
+                        self.shrink(results, failure, &outcome, &path);
                     }
                     failure.outcome.get_or_insert(outcome);
                 }
                 Err(problem) => note!("{problem}"),
             }
         }
-        let _ = crate::cli::last_panic();
-        done.tally.failures = grouped(failures);
+        let _ = crate::cli::take_last_panic();
+        results.tally.failures = merge_by_name(failures);
     }
 
-    /// Shrinks a failure, and writes the small case beside the one at `path`.
-    fn shrink(&mut self, done: &Done, failure: &mut Failure, outcome: &RunOutcome, path: &Path) {
-        let Budget { runs, jobs } = self.budget;
-        let runs = runs.min(MOST_RUNS);
+    /// Shrinks a failure, and writes the shrunk case next to the original at `path`.
+    fn shrink(&mut self, results: &ScenarioResults, failure: &mut FailureGroup, outcome: &RunOutcome, path: &Path) {
+        let ShrinkBudget { runs, jobs } = self.budget;
+        let runs = runs.min(MAX_RUNS_PER_FAILURE);
         if runs == 0 {
             return;
         }
-        let small = files::small(path);
-        let shrunk = Case::new(&done.scenario, outcome)
+        let shrunk_path = files::shrunk_case_path(path);
+        let shrunk = Case::new(&results.scenario, outcome)
             .and_then(|case| {
-                crate::command::shrink::smallest(&case, self.registry, Budget { runs, jobs })
+                crate::command::shrink::shrink_with_progress(&case, self.registry, ShrinkBudget { runs, jobs })
             })
-            .and_then(|shrunk| files::write_case(&shrunk.case, &small).map(|()| shrunk));
+            .and_then(|shrunk| files::write_case(&shrunk.case, &shrunk_path).map(|()| shrunk));
         match shrunk {
             Ok(shrunk) => {
                 self.budget.runs -= shrunk.shrinkage.runs;
-                failure.replay = shell::replay(&small);
+                failure.replay = shell::replay(&shrunk_path);
                 failure.shrunk = Some(shrunk.shrinkage);
                 failure.outcome = Some(shrunk.outcome);
-                failure.of = Some((shrunk.scenario, shrunk.topology));
+                failure.context = Some((shrunk.scenario, shrunk.topology));
             }
             Err(problem) => note!("{problem}"),
         }
     }
 
-    /// Writes the case of a failure; its path.
-    fn keep(&self, done: &Done, outcome: &RunOutcome) -> Option<PathBuf> {
+    /// Writes the case of a failure and returns its path. Reports errors on standard error.
+    fn save_case(&self, results: &ScenarioResults, outcome: &RunOutcome) -> Option<PathBuf> {
         let path: PathBuf = match self.folder {
             Some(folder) => folder.join(files::case_path(outcome).file_name()?),
             None => files::case_path(outcome),
         };
-        let case = Case::new(&done.scenario, outcome);
+        let case = Case::new(&results.scenario, outcome);
         match case.and_then(|case| files::write_case(&case, &path)) {
             Ok(()) => Some(path),
             Err(problem) => {
@@ -138,30 +140,31 @@ impl Explainer<'_> {
         }
     }
 
-    /// The command that runs a seed.
-    fn command(&self, done: &Done, seed: u64) -> String {
-        let source = done.scenario.origin.source();
-        let name = match done.files {
+    /// Returns the command that runs one seed.
+    fn run_command(&self, results: &ScenarioResults, seed: u64) -> String {
+        let source = results.scenario.origin.source();
+        let name = match results.files {
             Files::Shipped => source.strip_suffix(".toml").unwrap_or(source),
-            Files::Beside(_) | Files::Below(_) => source,
+            Files::Folder(_) | Files::Confined(_) => source,
         };
         let mut words = ["run", name, "--seed", &seed.to_string()].map(str::to_string).to_vec();
-        let settings = done.scenario.origin.written().map_or(&[][..], |(_, settings)| settings);
+        let settings = results.scenario.origin.text_and_settings().map_or(&[][..], |(_, settings)| settings);
         words.extend(settings.iter().flat_map(|s| ["--set".to_string(), s.clone()]));
         words.extend(self.bugs.iter().flat_map(|b| ["--bug".to_string(), b.name().to_string()]));
         shell::command(&words)
     }
 }
 
-/// Failures of the same name as one: the smallest of them, with the seeds of all.
-fn grouped(failures: Vec<Failure>) -> Vec<Failure> {
-    let mut groups: Vec<Failure> = Vec::new();
+/// Merges failures with the same name. Keeps the smallest of each group, and sums their numbers of
+/// seeds.
+fn merge_by_name(failures: Vec<FailureGroup>) -> Vec<FailureGroup> {
+    let mut groups: Vec<FailureGroup> = Vec::new();
     for failure in failures {
         let name = failure.name();
         match groups.iter_mut().find(|group| group.name() == name) {
             Some(group) => {
                 let seeds = group.seeds + failure.seeds;
-                if size(&failure) < size(group) {
+                if size_key(&failure) < size_key(group) {
                     *group = failure;
                 }
                 group.seeds = seeds;
@@ -172,8 +175,8 @@ fn grouped(failures: Vec<Failure>) -> Vec<Failure> {
     groups
 }
 
-/// By what the smallest of several failures is chosen.
-fn size(failure: &Failure) -> (u64, u64, u64) {
+/// Returns the key by which the smallest failure is chosen: faults, then records, then seed.
+fn size_key(failure: &FailureGroup) -> (u64, u64, u64) {
     let size =
         failure.shrunk.map_or((failure.faults, u64::MAX), |s| (s.after.faults, s.after.records));
     (size.0, size.1, failure.seed)

@@ -1,105 +1,106 @@
-//! When a campaign ends before all seeds have run, and how it says so.
+//! Conditions that stop a campaign before all seeds have run.
 
 use std::time::{Duration, Instant};
 
-use stormglass_format::problem::Problem;
+use stormglass_format::problem::Diagnostic;
 
-use super::Done;
-use super::row::Row;
+use super::ScenarioResults;
+use super::row::RunRow;
 use crate::cli::{CampaignArgs, CommandResult, Error};
-use crate::command::folder::End;
+use crate::command::folder::CommandEnd;
 use crate::command::signals::Signals;
 use crate::words::plural;
 
-/// See the module's documentation.
+/// Tracks the time limit, the failure limit, signals and write errors of a campaign.
 pub(super) struct Limits {
-    until: Option<Instant>,
-    /// The end of the current scenario's share of the time.
-    now_until: Option<Instant>,
+    deadline: Option<Instant>,
+    /// End of the current scenario's share of the time limit.
+    scenario_deadline: Option<Instant>,
     max_fail: Option<u64>,
     failures: u64,
-    late: bool,
+    timed_out: bool,
     signals: Signals,
-    /// The first thing that could not be written to the run folder.
-    unwritable: Option<Problem>,
+    /// First error in writing to the run folder.
+    write_error: Option<Diagnostic>,
 }
 
 impl Limits {
-    pub(super) fn new(args: &CampaignArgs, done: &[Done]) -> Limits {
+    pub(super) fn new(args: &CampaignArgs, scenarios: &[ScenarioResults]) -> Limits {
         Limits {
-            until: args.time_limit.map(|time| Instant::now() + time),
-            now_until: None,
+            deadline: args.time_limit.map(|time| Instant::now() + time),
+            scenario_deadline: None,
             max_fail: args.max_fail,
-            failures: done.iter().map(|done| done.tally.broken).sum(),
-            late: false,
+            failures: scenarios.iter().map(|done| done.tally.broken).sum(),
+            timed_out: false,
             signals: Signals::listen(),
-            unwritable: None,
+            write_error: None,
         }
     }
 
-    /// Gives the next of the remaining scenarios its share of the remaining time.
-    pub(super) fn share(&mut self, scenarios: usize) {
+    /// Divides the remaining time equally among the remaining `scenarios`, and sets the deadline of
+    /// the next one.
+    pub(super) fn start_scenario(&mut self, scenarios: usize) {
         let now = Instant::now();
-        self.now_until = self.until.map(|until| {
+        self.scenario_deadline = self.deadline.map(|until| {
             let left: Duration = until.saturating_duration_since(now);
             now + left / scenarios.max(1) as u32
         });
     }
 
-    pub(super) fn step(&mut self, row: &Row) {
+    pub(super) fn on_row(&mut self, row: &RunRow) {
         self.failures += u64::from(row.failure().is_some());
     }
 
-    /// Keeps the first error of the run folder, which ends the campaign.
-    pub(super) fn unwritable(&mut self, written: Result<(), Error>) {
-        if let (Err(error), None) = (written, &self.unwritable) {
-            self.unwritable = Some(*error.problem);
+    /// Records the first write error, which stops the campaign.
+    pub(super) fn record_write_error(&mut self, result: Result<(), Error>) {
+        if let (Err(error), None) = (result, &self.write_error) {
+            self.write_error = Some(*error.problem);
         }
     }
 
-    /// Whether runs that are still in progress do not count.
-    pub(super) fn is_over(&self) -> bool {
-        self.unwritable.is_some() || self.max_fail.is_some_and(|most| self.failures >= most)
+    /// Whether the results of runs that are still in progress must be discarded.
+    pub(super) fn should_discard_runs(&self) -> bool {
+        self.write_error.is_some() || self.max_fail.is_some_and(|most| self.failures >= most)
     }
 
-    /// Whether the campaign was ended from outside, and can be continued.
-    pub(super) fn is_cut_short(&self) -> bool {
-        self.unwritable.is_some() || self.signals.exit().is_some()
+    /// Whether a signal or a write error stopped the campaign, which can then be resumed.
+    pub(super) fn is_interrupted(&self) -> bool {
+        self.write_error.is_some() || self.signals.exit_status().is_some()
     }
 
     /// Whether no more runs of this scenario may start.
-    pub(super) fn reached(&mut self) -> bool {
-        let late = self.now_until.is_some_and(|until| Instant::now() >= until);
-        self.late |= late;
-        late || self.is_over() || self.is_cut_short()
+    pub(super) fn should_stop(&mut self) -> bool {
+        let timed_out = self.scenario_deadline.is_some_and(|until| Instant::now() >= until);
+        self.timed_out |= timed_out;
+        timed_out || self.should_discard_runs() || self.is_interrupted()
     }
 
-    /// How the campaign has ended by itself; none if it was cut short.
-    pub(super) fn end(&self) -> Option<End> {
-        match (self.is_cut_short(), self.is_over(), self.late) {
+    /// Returns how the campaign ended; `None` if it was interrupted.
+    pub(super) fn end(&self) -> Option<CommandEnd> {
+        match (self.is_interrupted(), self.should_discard_runs(), self.timed_out) {
             (true, ..) => None,
-            (false, true, _) => Some(End::MaxFail),
-            (false, false, true) => Some(End::TimeLimit),
-            (false, false, false) => Some(End::Complete),
+            (false, true, _) => Some(CommandEnd::MaxFail),
+            (false, false, true) => Some(CommandEnd::TimeLimit),
+            (false, false, false) => Some(CommandEnd::Complete),
         }
     }
 
-    /// Why not all seeds ran.
-    pub(super) fn words(&self) -> Option<String> {
+    /// Returns the reason why not all seeds ran, if any.
+    pub(super) fn stop_reason(&self) -> Option<String> {
         match self.end() {
-            Some(End::Complete) => None,
-            Some(End::TimeLimit) => Some("stopped by the time limit".to_string()),
-            Some(End::MaxFail) => {
+            Some(CommandEnd::Complete) => None,
+            Some(CommandEnd::TimeLimit) => Some("stopped by the time limit".to_string()),
+            Some(CommandEnd::MaxFail) => {
                 Some(format!("stopped after {}", plural(self.failures, "broken run")))
             }
-            None if self.unwritable.is_some() => Some("stopped by an error".to_string()),
+            None if self.write_error.is_some() => Some("stopped by an error".to_string()),
             None => Some("interrupted".to_string()),
         }
     }
 
-    /// Reports an end from outside.
-    pub(super) fn finish(&self, answer: &mut CommandResult) {
-        answer.unwritten(self.unwritable.clone().map_or(Ok(()), Err));
-        answer.exit = self.signals.exit().unwrap_or(answer.exit);
+    /// Adds a write error or a signal to the command's notes and exit status.
+    pub(super) fn apply_to(&self, result: &mut CommandResult) {
+        result.record_write_error(self.write_error.clone().map_or(Ok(()), Err));
+        result.exit = self.signals.exit_status().unwrap_or(result.exit);
     }
 }

@@ -1,4 +1,4 @@
-//! The counts of a campaign.
+//! Aggregated results of a campaign.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,11 +9,11 @@ use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::failure::shrink::Shrinkage;
 use stormglass_scenarios::failure::signature::Signature;
 use stormglass_scenarios::outcome::{Cause, RunOutcome};
-use stormglass_scenarios::run::placement::Places;
+use stormglass_scenarios::run::placement::ClusterLayout;
 
-use super::Of;
-use super::row::{Row, Said};
-use crate::text::json::Judged;
+use super::RunContext;
+use super::row::{RunRow, RowVerdict};
+use crate::text::json::OutcomeJson;
 use crate::words::{Names, count, plural};
 
 mod coverage;
@@ -22,118 +22,121 @@ mod spread;
 mod tests;
 
 pub(super) use coverage::Coverage;
-pub(super) use spread::Spread;
+pub(super) use spread::RunDistribution;
 
-/// The counts of one scenario.
+/// Aggregated results of one scenario.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Tally {
     pub(super) scenario: String,
-    /// Written as text: JSON has no 64-bit integers.
+    /// Requested seed ranges, such as `0..100`.
     pub(super) seeds: String,
     /// Number of seeds that were requested.
     pub(super) wanted: u64,
-    /// Seeds that a killed shard has not run, as ranges.
+    /// Ranges of seeds that an interrupted or absent shard did not run.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub(super) missing: String,
-    /// How long the runs took, in the time of the machine. Never compared.
+    /// Wall-clock time of the runs. Not serialized, because it depends on the machine.
     #[serde(skip)]
     pub(super) time: Duration,
     pub(super) runs: u64,
     pub(super) holds: u64,
     pub(super) broken: u64,
     pub(super) could_not_judge: u64,
-    /// Of these: more was lost than a cluster must survive.
+    /// Runs without a verdict because more was lost than a cluster must survive.
     pub(super) out_of_budget: u64,
-    /// Of these: no fault took effect.
+    /// Runs without a verdict because no fault took effect.
     pub(super) vacuous: u64,
     /// Runs in which at least one fault took effect.
     pub(super) disturbed: u64,
-    /// Runs in which something took effect more than once.
+    /// Runs in which a state update or output was duplicated.
     pub(super) with_duplicates: u64,
-    /// Runs in which something was lost, as their guarantee allows.
+    /// Runs in which data was lost, as their guarantee allows.
     pub(super) with_losses: u64,
     /// Number of runs by number of coordinators.
     pub(super) coordinators: BTreeMap<u16, u64>,
-    /// Results by what the seeds drew of the scenario's alternatives: by name and label.
-    pub(super) drew: BTreeMap<String, BTreeMap<String, Fared>>,
-    /// Checkpoints that a run aborted, and restores.
-    pub(super) aborted_checkpoints: Spread,
-    pub(super) restored_checkpoints: Spread,
-    /// Faults of a run that took effect.
-    pub(super) effective_faults: Spread,
-    /// Leader changes of the coordinators in a run.
-    pub(super) leader_changes: Spread,
-    /// Median time without a leader, of runs that lost one.
-    pub(super) leaderless_ns: Spread,
-    /// Suspicions of workers in all runs, and those of workers that were alive and reachable.
+    /// Results for each alternative that the seeds drew, by name and label.
+    pub(super) drew: BTreeMap<String, BTreeMap<String, AlternativeCounts>>,
+    /// Number of aborted checkpoints per run.
+    pub(super) aborted_checkpoints: RunDistribution,
+    /// Number of restored checkpoints per run.
+    pub(super) restored_checkpoints: RunDistribution,
+    /// Number of faults per run that took effect.
+    pub(super) effective_faults: RunDistribution,
+    /// Number of coordinator leader changes per run.
+    pub(super) leader_changes: RunDistribution,
+    /// Median time without a leader, for each run that lost one.
+    pub(super) leaderless_ns: RunDistribution,
+    /// Total number of times that a worker was suspected.
     pub(super) suspicions: u64,
+    /// Total number of suspicions of workers that were alive and reachable.
     pub(super) wrong_suspicions: u64,
-    /// Median time to detect a failed worker, of runs that had one.
-    pub(super) detection_ns: Spread,
-    /// Operations of clients on the metadata that were answered, of those asked.
+    /// Median time to detect a failed worker, for each run that detected one.
+    pub(super) detection_ns: RunDistribution,
+    /// Total number of metadata operations that received a reply.
     pub(super) answered: u64,
+    /// Total number of metadata operations that clients requested.
     pub(super) asked: u64,
     /// Planted bugs, by name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub(super) planted: BTreeMap<String, Planted>,
-    /// Each kind of fault, by name.
-    pub(super) faults: BTreeMap<String, Strikes>,
+    pub(super) planted: BTreeMap<String, PlantedBugCounts>,
+    /// Run counts for each kind of fault, by name.
+    pub(super) faults: BTreeMap<String, FaultCounts>,
     /// Faults by action, target and protocol phase.
     pub(super) coverage: Coverage,
     /// Rare events that the scenario can cause.
     pub(super) within_reach: Vec<&'static str>,
-    /// Runs in which each rare event was seen.
+    /// Number of runs in which each rare event occurred.
     pub(super) rare_events: BTreeMap<String, u64>,
-    /// Why runs were not judged, each kind of reason once.
-    pub(super) unjudged: Vec<Doubt>,
+    /// Reasons why runs were not judged, one entry per kind.
+    pub(super) unjudged: Vec<UnjudgedGroup>,
     /// Warnings of runs that hold, by name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub(super) warnings: BTreeMap<String, Warned>,
-    pub(super) failures: Vec<Failure>,
+    pub(super) warnings: BTreeMap<String, WarningCount>,
+    pub(super) failures: Vec<FailureGroup>,
 }
 
 /// Runs with one kind of warning.
 #[derive(Clone, Debug, Serialize)]
-pub(super) struct Warned {
+pub(super) struct WarningCount {
     pub(super) seeds: u64,
-    /// Written as text: JSON has no 64-bit integers.
+    /// Serialized as a string, because JSON has no 64-bit integers.
     #[serde(serialize_with = "as_text")]
     pub(super) first_seed: u64,
-    /// The warning of that seed.
+    /// Warning text of `first_seed`.
     pub(super) sentence: String,
 }
 
-/// Runs in which a planted bug could act.
+/// Numbers of runs that reached and caught a planted bug.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-pub(super) struct Planted {
+pub(super) struct PlantedBugCounts {
     pub(super) reached: u64,
-    /// Of these: an invariant broke.
+    /// Runs that reached the bug and broke an invariant.
     pub(super) caught: u64,
 }
 
-/// Number of runs with a kind of fault.
+/// Numbers of runs in which a kind of fault was planned and took effect.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-pub(super) struct Strikes {
+pub(super) struct FaultCounts {
     pub(super) planned: u64,
-    /// It took effect at least once.
+    /// Runs in which such a fault took effect at least once.
     pub(super) effective: u64,
 }
 
-/// Results of runs that have something in common.
+/// Results of the runs that drew one alternative.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-pub(super) struct Fared {
+pub(super) struct AlternativeCounts {
     pub(super) runs: u64,
     pub(super) holds: u64,
     pub(super) disturbed: u64,
 }
 
-/// A reason why runs were not judged.
+/// A reason why runs were not judged, with the number of such runs.
 #[derive(Clone, Debug, Serialize)]
-pub(super) struct Doubt {
-    /// Its name.
+pub(super) struct UnjudgedGroup {
+    /// Machine-readable name of the reason.
     pub(super) reason: String,
     pub(super) seeds: u64,
-    /// Written as text: JSON has no 64-bit integers.
+    /// Serialized as a string, because JSON has no 64-bit integers.
     #[serde(serialize_with = "as_text")]
     pub(super) first_seed: u64,
     pub(super) cause: Cause,
@@ -142,36 +145,36 @@ pub(super) struct Doubt {
     pub(super) proofs: Vec<String>,
 }
 
-/// A kind of failure.
+/// Failed runs with the same signature, represented by the smallest of them.
 #[derive(Clone, Debug)]
-pub(super) struct Failure {
+pub(super) struct FailureGroup {
     pub(super) signature: Signature,
-    /// Number of seeds that failed like this.
+    /// Number of seeds that failed with this signature.
     pub(super) seeds: u64,
-    /// The seed with the fewest effective faults; the lowest of several.
+    /// Seed with the fewest effective faults. Ties go to the lowest seed.
     pub(super) seed: u64,
-    /// Number of faults that took effect.
+    /// Number of faults that took effect with `seed`.
     pub(super) faults: u64,
     pub(super) digest: String,
     pub(super) sentence: String,
-    /// The command that repeats it.
+    /// Command that reproduces the failure.
     pub(super) replay: String,
-    /// How far it was shrunk, if it was.
+    /// Sizes before and after shrinking, if the failure was shrunk.
     pub(super) shrunk: Option<Shrinkage>,
-    /// The run, shrunk or repeated; none if it cannot be run here.
+    /// Outcome of the shrunk or repeated run; `None` if the run could not be repeated.
     pub(super) outcome: Option<RunOutcome>,
-    /// What that is a run of.
-    pub(super) of: Option<Of>,
+    /// Scenario and topology of `outcome`.
+    pub(super) context: Option<RunContext>,
 }
 
-impl Serialize for Failure {
-    fn serialize<S: serde::Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+impl Serialize for FailureGroup {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         #[derive(Serialize)]
-        struct Told<'a> {
+        struct FailureJson<'a> {
             #[serde(flatten)]
             signature: &'a Signature,
             seeds: u64,
-            /// JSON has no 64-bit integers.
+            /// A string, because JSON has no 64-bit integers.
             seed: String,
             faults: u64,
             digest: &'a str,
@@ -180,13 +183,13 @@ impl Serialize for Failure {
             #[serde(skip_serializing_if = "Option::is_none")]
             shrunk: Option<Shrinkage>,
             #[serde(skip_serializing_if = "Option::is_none")]
-            outcome: Option<Judged<'a>>,
+            outcome: Option<OutcomeJson<'a>>,
         }
-        let outcome = self.outcome.as_ref().zip(self.of.as_ref());
+        let outcome = self.outcome.as_ref().zip(self.context.as_ref());
         let outcome = outcome.map(|(outcome, (scenario, topology))| {
-            Judged::new(outcome, &Names { places: Places::new(scenario), topology })
+            OutcomeJson::new(outcome, &Names { places: ClusterLayout::new(scenario), topology })
         });
-        let told = Told {
+        let json = FailureJson {
             signature: &self.signature,
             seeds: self.seeds,
             seed: self.seed.to_string(),
@@ -197,7 +200,7 @@ impl Serialize for Failure {
             shrunk: self.shrunk,
             outcome,
         };
-        told.serialize(to)
+        json.serialize(serializer)
     }
 }
 
@@ -220,20 +223,20 @@ impl Tally {
             with_losses: 0,
             coordinators: BTreeMap::new(),
             drew: BTreeMap::new(),
-            aborted_checkpoints: Spread::default(),
-            restored_checkpoints: Spread::default(),
-            effective_faults: Spread::default(),
-            leader_changes: Spread::default(),
-            leaderless_ns: Spread::default(),
+            aborted_checkpoints: RunDistribution::default(),
+            restored_checkpoints: RunDistribution::default(),
+            effective_faults: RunDistribution::default(),
+            leader_changes: RunDistribution::default(),
+            leaderless_ns: RunDistribution::default(),
             suspicions: 0,
             wrong_suspicions: 0,
-            detection_ns: Spread::default(),
+            detection_ns: RunDistribution::default(),
             answered: 0,
             asked: 0,
             planted: BTreeMap::new(),
             faults: BTreeMap::new(),
             coverage: Coverage::default(),
-            within_reach: stormglass_scenarios::campaign::coverage::within_reach(scenario)
+            within_reach: stormglass_scenarios::campaign::coverage::reachable_probes(scenario)
                 .iter()
                 .map(|p| p.name())
                 .collect(),
@@ -244,7 +247,7 @@ impl Tally {
         }
     }
 
-    pub(super) fn add(&mut self, row: &Row) {
+    pub(super) fn add(&mut self, row: &RunRow) {
         self.runs += 1;
         self.disturbed += u64::from(row.effective_faults > 0);
         self.effective_faults.add(row.effective_faults);
@@ -253,11 +256,11 @@ impl Tally {
         *self.coordinators.entry(row.coordinators).or_default() += 1;
         self.aborted_checkpoints.add(row.aborted_checkpoints);
         self.restored_checkpoints.add(row.restored_checkpoints);
-        self.fared(row);
+        self.count_alternatives(row);
         for (kind, took_effect) in &row.faults {
-            let strikes = self.faults.entry(kind.clone()).or_default();
-            strikes.planned += 1;
-            strikes.effective += u64::from(*took_effect);
+            let counts = self.faults.entry(kind.clone()).or_default();
+            counts.planned += 1;
+            counts.effective += u64::from(*took_effect);
         }
         for (bug, times) in &row.reached {
             let planted = self.planted.entry(bug.clone()).or_default();
@@ -265,24 +268,24 @@ impl Tally {
             planted.caught += u64::from(*times > 0 && row.failure().is_some());
         }
         for (name, sentence) in &row.warnings {
-            let first = || Warned { seeds: 0, first_seed: row.seed, sentence: sentence.clone() };
+            let first = || WarningCount { seeds: 0, first_seed: row.seed, sentence: sentence.clone() };
             self.warnings.entry(name.clone()).or_insert_with(first).seeds += 1;
         }
         self.coverage.add(&row.struck);
-        self.control(row);
+        self.count_control_plane(row);
         for name in &row.seen {
             *self.rare_events.entry(name.clone()).or_default() += 1;
         }
         match &row.said {
-            Said::Holds => self.holds += 1,
-            Said::CouldNotJudge { cause, reason, why, proofs } => {
+            RowVerdict::Holds => self.holds += 1,
+            RowVerdict::CouldNotJudge { cause, reason, why, proofs } => {
                 self.could_not_judge += 1;
                 self.out_of_budget += u64::from(*cause == Cause::OutOfBudget);
                 self.vacuous += u64::from(*cause == Cause::Vacuous);
-                let alike = |d: &&mut Doubt| (d.cause, &d.reason) == (*cause, reason);
-                match self.unjudged.iter_mut().find(alike) {
-                    Some(doubt) => doubt.seeds += 1,
-                    None => self.unjudged.push(Doubt {
+                let same_reason = |d: &&mut UnjudgedGroup| (d.cause, &d.reason) == (*cause, reason);
+                match self.unjudged.iter_mut().find(same_reason) {
+                    Some(group) => group.seeds += 1,
+                    None => self.unjudged.push(UnjudgedGroup {
                         reason: reason.clone(),
                         seeds: 1,
                         first_seed: row.seed,
@@ -292,15 +295,15 @@ impl Tally {
                     }),
                 }
             }
-            Said::Broken { signature, sentence } => {
+            RowVerdict::Broken { signature, sentence } => {
                 self.broken += 1;
-                self.failed(signature, sentence, row);
+                self.count_failure(signature, sentence, row);
             }
         }
     }
 
     /// Counts leader changes and suspicions.
-    fn control(&mut self, row: &Row) {
+    fn count_control_plane(&mut self, row: &RunRow) {
         self.leader_changes.add(row.leader_changes);
         self.answered += row.answered;
         self.asked += row.asked;
@@ -310,18 +313,18 @@ impl Tally {
         row.detection_ns.into_iter().for_each(|n| self.detection_ns.add(n));
     }
 
-    /// Counts the run with those that drew the same.
-    fn fared(&mut self, row: &Row) {
+    /// Counts the run under each alternative that it drew.
+    fn count_alternatives(&mut self, row: &RunRow) {
         for (name, label) in &row.drew {
-            let fared = self.drew.entry(name.clone()).or_default();
-            let fared = fared.entry(label.clone()).or_default();
-            fared.runs += 1;
-            fared.holds += u64::from(row.said == Said::Holds);
-            fared.disturbed += u64::from(row.effective_faults > 0);
+            let by_label = self.drew.entry(name.clone()).or_default();
+            let counts = by_label.entry(label.clone()).or_default();
+            counts.runs += 1;
+            counts.holds += u64::from(row.said == RowVerdict::Holds);
+            counts.disturbed += u64::from(row.effective_faults > 0);
         }
     }
 
-    fn failed(&mut self, signature: &Signature, sentence: &str, row: &Row) {
+    fn count_failure(&mut self, signature: &Signature, sentence: &str, row: &RunRow) {
         match self.failures.iter_mut().find(|failure| failure.signature == *signature) {
             Some(failure) => {
                 failure.seeds += 1;
@@ -331,7 +334,7 @@ impl Tally {
                     failure.sentence = sentence.to_string();
                 }
             }
-            None => self.failures.push(Failure {
+            None => self.failures.push(FailureGroup {
                 signature: signature.clone(),
                 seeds: 1,
                 seed: row.seed,
@@ -341,42 +344,43 @@ impl Tally {
                 replay: String::new(),
                 shrunk: None,
                 outcome: None,
-                of: None,
+                context: None,
             }),
         }
     }
 
-    /// Rare events that occurred, each with its number of runs.
-    pub(super) fn seen(&self) -> String {
+    /// Formats the rare events that occurred, each with its number of runs.
+    pub(super) fn format_seen_events(&self) -> String {
         let seen = self.rare_events.iter().filter(|(_, runs)| **runs > 0);
-        listed(seen.map(|(name, runs)| format!("{name} {}", count(*runs))))
+        join_or_none(seen.map(|(name, runs)| format!("{name} {}", count(*runs))))
     }
 
-    /// Rare events that the scenario can cause but that never occurred, and the number of others.
-    pub(super) fn never_seen(&self) -> String {
-        let never = |within: bool| {
+    /// Formats the reachable rare events that never occurred, and the number of unreachable ones.
+    pub(super) fn format_unseen_events(&self) -> String {
+        let unseen_names = |reachable: bool| {
             let unseen = self.rare_events.iter().filter(|(_, runs)| **runs == 0);
             let names = unseen.map(|(name, _)| name.as_str());
-            names.filter(move |n| self.within_reach.contains(n) == within)
+            names.filter(move |n| self.within_reach.contains(n) == reachable)
         };
-        let names = listed(never(true).map(str::to_string));
-        match never(false).count() {
+        let names = join_or_none(unseen_names(true).map(str::to_string));
+        match unseen_names(false).count() {
             0 => names,
             others => format!("{names}; {others} not applicable to this scenario"),
         }
     }
 }
 
-impl Failure {
-    /// The kind of failure: invariant, component and, once it is shrunk, the kinds of faults that
-    /// it needs. It is the same in all campaigns that find it.
+impl FailureGroup {
+    /// Returns the name of the failure: its invariant, its component and, after shrinking, the
+    /// kinds of faults that it needs. The name is the same in every campaign that finds the
+    /// failure.
     pub(super) fn name(&self) -> String {
         let (Some(outcome), Some(shrunk)) = (&self.outcome, self.shrunk) else {
             return self.signature.to_string();
         };
         let Signature { law, component, .. } = &self.signature;
         if shrunk.ended_early {
-            // Some of the faults are not needed.
+            // Shrinking was incomplete, so some faults may be unnecessary.
             return format!("{law} of {component}");
         }
         let effective = outcome.faults.iter().filter(|fault| fault.took_effect);
@@ -389,17 +393,17 @@ impl Failure {
         format!("{law} of {component} {faults}")
     }
 
-    /// The number of runs that failed like this.
-    pub(super) fn runs(&self, of: &Tally) -> String {
-        format!("{} of {}", count(self.seeds), plural(of.runs, "run"))
+    /// Formats the number of runs with this failure, such as `3 of 100 runs`.
+    pub(super) fn format_runs(&self, tally: &Tally) -> String {
+        format!("{} of {}", count(self.seeds), plural(tally.runs, "run"))
     }
 }
 
-fn as_text<S: serde::Serializer>(n: &u64, to: S) -> Result<S::Ok, S::Error> {
-    to.serialize_str(&n.to_string())
+fn as_text<S: serde::Serializer>(n: &u64, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_str(&n.to_string())
 }
 
-fn listed(texts: impl Iterator<Item = String>) -> String {
+fn join_or_none(texts: impl Iterator<Item = String>) -> String {
     let all = texts.collect::<Vec<_>>().join(", ");
     if all.is_empty() { "none".to_string() } else { all }
 }

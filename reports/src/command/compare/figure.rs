@@ -1,22 +1,22 @@
-//! The figure of a comparison. Its title is the answer, found from the data.
+//! Figure of a comparison. The title states the conclusion that the data supports.
 
-use stormglass_scenarios::studies::compare::{ASPECTS, Aspect};
+use stormglass_scenarios::studies::compare::{COMPARISON_METRICS, ComparisonMetric};
 use stormglass_scenarios::studies::sweep::grid::Unit;
 
-use super::page::scope;
+use super::page::describe_scope;
 use super::results::Results;
-use crate::figure::titles::capital;
-use crate::plot::{Axis, Layer, Look, Panel, Plot, quantity};
+use crate::figure::titles::capitalize;
+use crate::plot::{Axis, Layer, SeriesStyle, Panel, Plot, quantity};
 use crate::words::{count, plural};
 
-/// Aspects that the title is about, and what it says of the least.
-const MATTERS: [(&str, &str); 2] =
+/// Metrics that the title can mention, each with the phrase for the best variant.
+const HEADLINE_METRICS: [(&str, &str); 2] =
     [("recovery-time", "the job is back to normal soonest"), ("latency-p50", "latency is lowest")];
 
-/// Fewer pairs have no confidence interval.
-pub(super) const FEWEST: u64 = 6;
+/// Minimum number of pairs for a confidence interval.
+pub(super) const MIN_PAIRS: u64 = 6;
 
-/// A panel for each aspect, in which each variant has a mark.
+/// Plots one panel per metric, with a mark for each variant.
 pub(super) fn plot(results: &Results) -> Plot {
     let labels = (0..results.verdicts.len()).map(|variant| results.label(variant).to_string());
     let guarantees = results.verdicts.iter().map(|of| of.guarantee);
@@ -30,13 +30,13 @@ pub(super) fn plot(results: &Results) -> Plot {
         subtitle: format!(
             "Scenario {}, under the same faults, by {}. Marks: median and 5th to 95th percentile \
              of all seeds.",
-            scope(results),
+            describe_scope(results),
             results.runs.grid.axes[0].name
         ),
         legend: legend
-            .map(|(at, (label, guarantee))| (Look::of(at), format!("{label} ({guarantee})")))
+            .map(|(at, (label, guarantee))| (SeriesStyle::nth(at), format!("{label} ({guarantee})")))
             .collect(),
-        panels: ASPECTS.iter().map(|aspect| panel(results, aspect)).collect(),
+        panels: COMPARISON_METRICS.iter().map(|aspect| panel(results, aspect)).collect(),
         columns: 3,
         notes: vec![format!(
             "Scenario {}{settings}. Seeds {}..{}. Stormglass {}. {}",
@@ -49,68 +49,70 @@ pub(super) fn plot(results: &Results) -> Plot {
     }
 }
 
-fn panel(results: &Results, aspect: &Aspect) -> Panel {
+fn panel(results: &Results, metric: &ComparisonMetric) -> Panel {
     let all =
-        (0..results.verdicts.len()).map(|variant| (variant, results.summary(aspect, variant)));
+        (0..results.verdicts.len()).map(|variant| (variant, results.summary(metric, variant)));
     let layers: Vec<Layer> = all
         .filter(|(_, summary)| summary.samples > 0)
-        .map(|(variant, of)| Layer::Marks {
-            points: vec![(variant as f64, of.p50, of.p5, of.p95)],
-            look: Look::of(variant),
+        .map(|(variant, summary)| Layer::Marks {
+            points: vec![(variant as f64, summary.p50, summary.p5, summary.p95)],
+            look: SeriesStyle::nth(variant),
             label: String::new(),
         })
         .collect();
-    let heights = layers.iter().flat_map(Layer::heights);
-    let y = Axis::around(aspect.label, aspect.measure.unit(), false, heights);
+    let heights = layers.iter().flat_map(Layer::y_values);
+    let y = Axis::covering(metric.label, metric.measure.unit(), false, heights);
     let (label, unit, log) = (String::new(), Unit::Number, false);
     let x = Axis { label, unit, log, from: -0.5, to: results.verdicts.len() as f64 - 0.5 };
     Panel { title: String::new(), x, y, layers }
 }
 
-/// Who breaks its guarantee, or else who is best at what matters most.
+/// Returns a title that names the variants that break their guarantee or, if none does, the best
+/// variants in recovery time and latency.
 pub(super) fn title(results: &Results) -> String {
     let broken = results.verdicts.iter().enumerate().filter(|(_, of)| of.broken > 0);
     let broken: Vec<String> = broken
-        .map(|(variant, of)| {
-            let (label, runs) = (results.label(variant), plural(of.runs, "run"));
-            format!("{} is broken in {} of {runs} with {label}", of.guarantee, count(of.broken))
+        .map(|(variant, verdicts)| {
+            let (label, runs) = (results.label(variant), plural(verdicts.runs, "run"));
+            format!("{} is broken in {} of {runs} with {label}", verdicts.guarantee, count(verdicts.broken))
         })
         .collect();
     if !broken.is_empty() {
-        return capital(&broken.join(", "));
+        return capitalize(&broken.join(", "));
     }
-    // What is fast may be so because it guarantees less.
-    let same = results.verdicts.iter().all(|of| of.guarantee == results.verdicts[0].guarantee);
-    let called =
+    // Show the guarantees if they differ, because a variant may be faster only by guaranteeing
+    // less.
+    let same_guarantee = results.verdicts.iter().all(|of| of.guarantee == results.verdicts[0].guarantee);
+    let display_name =
         |variant: usize| match (results.label(variant), results.verdicts[variant].guarantee) {
-            (label, _) if same => label.to_string(),
+            (label, _) if same_guarantee => label.to_string(),
             (label, guarantee) => format!("{label} ({guarantee})"),
         };
-    let best = MATTERS.iter().filter_map(|(name, says)| {
-        let aspect = ASPECTS.iter().find(|aspect| aspect.name == *name)?;
-        let best = (0..results.verdicts.len()).find(|one| leads(results, aspect, *one))?;
-        let value = results.summary(aspect, best).p50;
-        if value == 0.0 && aspect.measure.phases().is_some() {
-            return Some((called(best), "faults delay no output".to_string()));
+    let best = HEADLINE_METRICS.iter().filter_map(|(name, phrase)| {
+        let metric = COMPARISON_METRICS.iter().find(|aspect| aspect.name == *name)?;
+        let best = (0..results.verdicts.len()).find(|one| is_best(results, metric, *one))?;
+        let value = results.summary(metric, best).p50;
+        if value == 0.0 && metric.measure.phases().is_some() {
+            return Some((display_name(best), "faults delay no output".to_string()));
         }
-        let value = quantity(value, aspect.measure.unit());
-        Some((called(best), format!("{says} ({value})")))
+        let value = quantity(value, metric.measure.unit());
+        Some((display_name(best), format!("{phrase} ({value})")))
     });
     match &best.collect::<Vec<_>>()[..] {
         [(one, says), (other, also)] if one == other => format!("With {one} {says} and {also}"),
         [(one, says), (other, also)] => format!("With {one} {says}, with {other} {also}"),
         [(one, says), ..] => format!("With {one} {says}"),
-        [] if results.verdicts[0].runs < FEWEST => {
-            format!("Fewer than {FEWEST} seeds do not tell the variants apart")
+        [] if results.verdicts[0].runs < MIN_PAIRS => {
+            format!("Fewer than {MIN_PAIRS} seeds do not tell the variants apart")
         }
         [] => "No variant is clearly best in recovery time or latency".to_string(),
     }
 }
 
-/// Whether a variant has less than any other, beyond chance.
-fn leads(results: &Results, aspect: &Aspect, one: usize) -> bool {
-    let others = (0..results.verdicts.len()).filter(|other| *other != one);
+/// Whether the metric is significantly lower for `variant` than for all others.
+fn is_best(results: &Results, metric: &ComparisonMetric, variant: usize) -> bool {
+    let others = (0..results.verdicts.len()).filter(|other| *other != variant);
     others
-        .map(|other| results.difference(aspect, other, one))
-        .all(|difference| difference.is_beyond_chance() && difference.median > 0.0)
+        .map(|other| results.difference(metric, other, variant))
+        .all(|difference| difference.is_significant() && difference.median > 0.0)
 }

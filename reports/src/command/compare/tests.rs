@@ -11,11 +11,11 @@ fn args(words: &[&str]) -> CompareArgs {
 fn read(words: &[&str]) -> Result<Variants, String> {
     variants::read(&args(words), &Registry::default()).map_err(|problem| problem.to_string())
 }
-/// In what the variants differ, and their labels.
+/// Returns the name of the varied dimension, followed by the variant labels.
 fn labels(words: &[&str]) -> Vec<String> {
     let read = read(words).unwrap_or_else(|problem| panic!("{problem}"));
     let labels = read.comparison.variants.iter().map(|variant| variant.label.clone());
-    [read.by].into_iter().chain(labels).collect()
+    [read.dimension].into_iter().chain(labels).collect()
 }
 
 #[test]
@@ -75,7 +75,7 @@ fn mistakes_have_a_remedy() {
     }
 }
 
-/// Results do not depend on the number of threads, and the command repeats them.
+/// Results do not depend on the number of threads, and the recorded command repeats them.
 #[test]
 fn the_same_comparison_gives_the_same_bytes() {
     let small = ["word-count", "--recovery=checkpoints,stateful-bolts", "--seeds=3"];
@@ -93,7 +93,7 @@ fn the_same_comparison_gives_the_same_bytes() {
     assert!(one.command.ends_with(&format!("compare {words} --seeds 0..3")), "{}", one.command);
 }
 
-/// Long names stand above the table, so that it is not wider than a page.
+/// Long variant names are listed above the table, so that the table fits the page width.
 #[test]
 fn variants_with_long_names_have_numbers() {
     let others = ["--against=cluster.workers=3", "--against=checkpoint.interval=1s"];

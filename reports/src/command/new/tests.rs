@@ -1,10 +1,10 @@
-use super::{FILES, check_name, files};
+use super::{FILES, check_name, crate_files};
 
-/// The manifest, and what differs from the example, which is compiled and tested as it is.
+/// Snapshots only the manifest and the lines that differ from the example, which has its own tests.
 #[test]
 fn a_new_crate_is_the_example_under_another_name() {
     let mut written = String::new();
-    for (path, text) in files("lost-luggage", "path = \"../stormglass/reports\"") {
+    for (path, text) in crate_files("lost-luggage", "path = \"../stormglass/reports\"") {
         written += &format!("== {path}\n");
         let example = FILES.iter().find(|(name, _)| *name == path).map_or("", |(_, text)| text);
         let mut lines = example.lines();
@@ -19,7 +19,7 @@ fn a_name_that_cargo_refuses_is_answered_with_a_valid_one() {
     for name in ["parcels", "lost-luggage", "a1_b"] {
         check_name(name).expect(name);
     }
-    let near = [
+    let suggestions = [
         ("Lost Luggage!", "lost-luggage"),
         ("../parcels", "parcels"),
         ("3rd", "my-3rd"),
@@ -27,7 +27,7 @@ fn a_name_that_cargo_refuses_is_answered_with_a_valid_one() {
         ("stormglass", "my-stormglass"),
         ("", "my-topology"),
     ];
-    for (name, valid) in near {
+    for (name, valid) in suggestions {
         let problem = check_name(name).expect_err(name);
         assert_eq!(problem.help, Some(format!("stormglass new {valid}")));
         check_name(valid).expect(valid);

@@ -1,35 +1,35 @@
-//! `merge` of sweeps: the run folders of a sweep that ran in shards, as one.
+//! `merge` for sweeps: combines the run folders of the shards into one.
 
 use std::collections::BTreeMap;
 
-use stormglass_format::problem::Problem;
+use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
-use stormglass_scenarios::studies::sweep::Row;
+use stormglass_scenarios::studies::sweep::SweepRow;
 
 use super::{Manifest, show};
 use crate::cli::{CommandResult, Error, MergeArgs};
 use crate::command::folder::{self, Folder, Manifest as _};
 
-/// Whether the first folder is of a sweep.
+/// Whether the first folder belongs to a sweep.
 pub(in crate::command) fn is_sweep(args: &MergeArgs) -> bool {
     args.folders.first().is_some_and(|folder| folder.join("sweep.json").exists())
 }
 
-/// Merges folders.
+/// Merges the folders of a sweep's shards.
 ///
 /// # Errors
-/// If they are not of one sweep, do not agree on a run, or cannot be read or written.
+/// If the folders belong to different sweeps, disagree on a run, or cannot be read or written.
 pub(in crate::command) fn merge(args: &MergeArgs) -> Result<CommandResult, Error> {
     let mut manifest: Option<Manifest> = None;
-    let mut rows: BTreeMap<(usize, u64), (Row, String)> = BTreeMap::new();
+    let mut rows: BTreeMap<(usize, u64), (SweepRow, String)> = BTreeMap::new();
     for path in &args.folders {
-        let problem = |message: String| Problem::new(&path.display().to_string(), message);
-        let mut its = Manifest::read(path)?;
-        its.shard = "1/1".to_string();
-        if let Some(differs) = manifest.as_ref().and_then(|first| its.differs_from(first)) {
-            return Err(problem(format!("not of the same sweep as the first: {differs}")).into());
+        let problem = |message: String| Diagnostic::new(&path.display().to_string(), message);
+        let mut shard_manifest = Manifest::read(path)?;
+        shard_manifest.shard = "1/1".to_string();
+        if let Some(difference) = manifest.as_ref().and_then(|first| shard_manifest.differs_from(first)) {
+            return Err(problem(format!("not of the same sweep as the first: {difference}")).into());
         }
-        folder::read(path, |row: Row, line| {
+        folder::read_rows(path, |row: SweepRow, line| {
             let key = (row.cell, row.seed);
             match rows.get(&key) {
                 Some((_, known)) if known != line => {
@@ -44,17 +44,17 @@ pub(in crate::command) fn merge(args: &MergeArgs) -> Result<CommandResult, Error
                 }
             }
         })?;
-        manifest.get_or_insert(its);
+        manifest.get_or_insert(shard_manifest);
     }
     let manifest = manifest.expect("the command line requires a folder");
-    let mut merged = Folder::begin(&args.out, &manifest)?;
-    let mut all = Vec::new();
+    let mut merged = Folder::create(&args.out, &manifest)?;
+    let mut merged_rows = Vec::new();
     for (row, line) in rows.into_values() {
-        merged.write(&line)?;
-        all.push(row);
+        merged.append_lines(&line)?;
+        merged_rows.push(row);
     }
-    manifest.fits(&all, &args.out)?;
+    manifest.check_rows(&merged_rows, &args.out)?;
     let written = &manifest.scenario;
     let scenario = Scenario::parse_with(&written.text, &written.source, &written.settings)?;
-    show::answer(&manifest, &scenario, all, &args.out, args.json)
+    show::write_results(&manifest, &scenario, merged_rows, &args.out, args.json)
 }

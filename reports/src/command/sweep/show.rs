@@ -1,4 +1,4 @@
-//! The results of a sweep: files in its folder, and a summary.
+//! Output of a sweep: the files in its folder, and a summary.
 
 use std::path::Path;
 
@@ -7,68 +7,68 @@ use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::studies::sweep::facts::Measure;
 use stormglass_scenarios::studies::sweep::grid::Grid;
 use stormglass_scenarios::studies::sweep::statistics::Summary;
-use stormglass_scenarios::studies::sweep::{Row, Swept};
+use stormglass_scenarios::studies::sweep::{SweepRow, SweepResults};
 
-use super::{Manifest, swept};
+use super::{Manifest, group_rows};
 use crate::cli::{CommandResult, Error, ExitStatus};
-use crate::figure::{self, Drawing, Seen, page, table, work};
+use crate::figure::{self, Drawing, FigureInput, page, table, work};
 use crate::page::{self as text_page, Style, Terminal};
 use crate::plot::{Plot, png, quantity, svg};
 use crate::{files as disk, words};
 
-/// The files of a figure, with their names; nothing in them depends on the machine.
-pub(super) struct Files {
+/// A figure and its output files. The contents do not depend on the machine.
+pub(super) struct FigureFiles {
     pub(super) plot: Plot,
     pub(super) work: Option<work::MeasuredWork>,
     pub(super) files: Vec<(&'static str, Vec<u8>)>,
 }
 
-/// The shipped figures.
-pub(super) fn list() -> String {
-    let all = figure::presets();
-    let widest = all.iter().map(|preset| preset.name.len()).max().unwrap_or(0);
+/// Lists the shipped figures.
+pub(super) fn list_figures() -> String {
+    let presets = figure::presets();
+    let widest = presets.iter().map(|preset| preset.name.len()).max().unwrap_or(0);
     let mut out = format!("{:widest$}  question\n", "figure");
-    for preset in all {
+    for preset in presets {
         out += &format!("{:widest$}  {}\n", preset.name, preset.asks);
     }
     out
 }
 
-/// Writes the files, and summarises them.
-pub(super) fn answer(
+/// Writes the figure's files and returns a summary. Writes nothing if runs are still missing.
+pub(super) fn write_results(
     manifest: &Manifest,
     scenario: &Scenario,
-    rows: Vec<Row>,
+    rows: Vec<SweepRow>,
     path: &Path,
     json: bool,
 ) -> Result<CommandResult, Error> {
-    let swept = swept(&manifest.grid, rows);
-    let missing = manifest.runs() - swept.runs();
+    let swept = group_rows(&manifest.grid, rows);
+    let missing = manifest.total_runs() - swept.runs();
     if missing > 0 {
         let text = format!(
             "{} of {} runs are in {}; the figure needs all of them: continue with --resume, or \
              `merge` the shards\n",
             words::count(swept.runs()),
-            words::count(manifest.runs()),
+            words::count(manifest.total_runs()),
             path.display()
         );
-        return Ok(CommandResult::new(text, exit(&swept)));
+        return Ok(CommandResult::new(text, exit_status(&swept)));
     }
-    let Files { plot, work, files } = files(manifest, scenario, &swept);
+    let FigureFiles { plot, work, files } = render_files(manifest, scenario, &swept);
     let written = files.iter().try_for_each(|(name, bytes)| disk::write(&path.join(name), bytes));
     let text = match json {
         true => files
             .iter()
             .find(|(name, _)| *name == "figure.json")
             .map_or(String::new(), |f| String::from_utf8_lossy(&f.1).into_owned()),
-        false => text(manifest, &swept, &plot, work.as_ref(), path),
+        false => terminal_summary(manifest, &swept, &plot, work.as_ref(), path),
     };
-    let mut answer = CommandResult::new(text, exit(&swept));
-    answer.unwritten(written);
-    Ok(answer)
+    let mut result = CommandResult::new(text, exit_status(&swept));
+    result.record_write_error(written);
+    Ok(result)
 }
 
-fn exit(swept: &Swept) -> ExitStatus {
+fn exit_status(swept: &SweepResults) -> ExitStatus {
     let mut runs = swept.points.iter().flat_map(|point| &point.runs);
     match runs.any(|run| run.facts.verdict == "broken") {
         true => ExitStatus::Broken,
@@ -76,37 +76,37 @@ fn exit(swept: &Swept) -> ExitStatus {
     }
 }
 
-/// Everything that is written.
-pub(super) fn files(manifest: &Manifest, scenario: &Scenario, swept: &Swept) -> Files {
-    let notes = notes(manifest, scenario, swept);
-    let seen = Seen { swept, scenario, notes: &notes };
-    let plot = manifest.drawing.plot(&seen);
+/// Renders the figure and all its output files.
+pub(super) fn render_files(manifest: &Manifest, scenario: &Scenario, swept: &SweepResults) -> FigureFiles {
+    let notes = footnotes(manifest, scenario, swept);
+    let input = FigureInput { swept, scenario, notes: &notes };
+    let plot = manifest.drawing.plot(&input);
     let work = match manifest.drawing {
-        Drawing::Work => work::found(&seen),
+        Drawing::Work => work::analyse(&input),
         _ => None,
     };
     let preset = manifest.figure.as_ref().and_then(|name| figure::find(name).ok());
-    let says = work.as_ref().map_or(String::new(), |work| work.page());
+    let formula_comparison = work.as_ref().map_or(String::new(), |work| work.page());
     let page = page::Page {
-        asks: preset.as_ref().map(|preset| preset.asks.as_str()),
+        question: preset.as_ref().map(|preset| preset.asks.as_str()),
         plot: &plot,
         swept,
         measures: &measures(&manifest.drawing),
-        says: &says,
+        formula_comparison: &formula_comparison,
         command: &manifest.command,
     };
     let files = vec![
-        ("runs.csv", table::runs(swept).into_bytes()),
-        ("points.csv", table::points(swept).into_bytes()),
-        ("figure.json", json(manifest, swept, &plot, work.as_ref()).into_bytes()),
+        ("runs.csv", table::runs_csv(swept).into_bytes()),
+        ("points.csv", table::points_csv(swept).into_bytes()),
+        ("figure.json", figure_json(manifest, swept, &plot, work.as_ref()).into_bytes()),
         ("figure.svg", svg(&plot).into_bytes()),
         ("figure.png", png(&plot)),
         ("index.html", page::html(&page).into_bytes()),
     ];
-    Files { plot, work, files }
+    FigureFiles { plot, work, files }
 }
 
-/// The measures in the table of a figure.
+/// Returns the measures that the figure's table shows.
 pub(super) fn measures(drawing: &Drawing) -> Vec<Measure> {
     match drawing {
         Drawing::Work => vec![Measure::UsefulWork, Measure::CheckpointDuration],
@@ -122,14 +122,14 @@ pub(super) fn measures(drawing: &Drawing) -> Vec<Measure> {
     }
 }
 
-/// The small print.
-fn notes(manifest: &Manifest, scenario: &Scenario, swept: &Swept) -> Vec<String> {
+/// Returns the footnotes of the figure.
+fn footnotes(manifest: &Manifest, scenario: &Scenario, swept: &SweepResults) -> Vec<String> {
     let failed: usize = swept.points.iter().map(|point| point.failed()).sum();
-    let held = match failed {
+    let verdicts = match failed {
         0 => "all of which hold".to_string(),
         failed => format!("{failed} of which did not hold"),
     };
-    let set = match &manifest.scenario.settings[..] {
+    let settings_text = match &manifest.scenario.settings[..] {
         [] => String::new(),
         settings => format!(" with {}", settings.join(", ")),
     };
@@ -139,28 +139,28 @@ fn notes(manifest: &Manifest, scenario: &Scenario, swept: &Swept) -> Vec<String>
     });
     let mut notes = vec![
         format!(
-            "Scenario {}{set}. Seeds {}: {} runs, {held}. {}.",
+            "Scenario {}{settings_text}. Seeds {}: {} runs, {verdicts}. {}.",
             manifest.scenario.name,
             manifest.seeds,
             words::count(swept.runs()),
             manifest.program
         ),
-        format!("{}. {}", varied.collect::<Vec<_>>().join("; "), figure::calibration(scenario)),
+        format!("{}. {}", varied.collect::<Vec<_>>().join("; "), figure::calibration_note(scenario)),
     ];
-    notes.extend(unknown(swept));
+    notes.extend(unknown_recovery_note(swept));
     notes
 }
 
-/// A sentence about the runs whose recovery time is unknown, if there are any.
-fn unknown(swept: &Swept) -> Option<String> {
-    let each = swept.points.iter().filter_map(|point| point.unknown_recoveries());
-    let all = each.reduce(|(runs, first), (more, _)| (runs + more, first))?;
-    Some(format!("The {}.", crate::text::recovery::unknown_in(all, swept.runs())))
+/// Describes the runs with an unknown recovery time, if there are any.
+fn unknown_recovery_note(swept: &SweepResults) -> Option<String> {
+    let per_cell = swept.points.iter().filter_map(|point| point.unknown_recoveries());
+    let total = per_cell.reduce(|(runs, first), (more, _)| (runs + more, first))?;
+    Some(format!("The {}.", crate::text::recovery::unknown_runs_note(total, swept.runs())))
 }
 
-/// `figure.json`.
+/// Contents of `figure.json`.
 #[derive(Serialize)]
-struct WorkFacts<'a> {
+struct FigureJson<'a> {
     title: &'a str,
     subtitle: &'a str,
     figure: Option<&'a str>,
@@ -170,35 +170,35 @@ struct WorkFacts<'a> {
     runs: u64,
     command: &'a str,
     grid: &'a Grid,
-    points: Vec<ToldPoint>,
+    points: Vec<PointJson>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    work: Option<work::WorkFacts>,
+    work: Option<work::UsefulWorkJson>,
 }
 
 #[derive(Serialize)]
-struct ToldPoint {
+struct PointJson {
     at: Vec<String>,
     runs: usize,
     failed: usize,
     measures: std::collections::BTreeMap<&'static str, Summary>,
 }
 
-fn json(
+fn figure_json(
     manifest: &Manifest,
-    swept: &Swept,
+    swept: &SweepResults,
     plot: &Plot,
     work: Option<&work::MeasuredWork>,
 ) -> String {
     let points = swept.points.iter().enumerate().map(|(cell, point)| {
         let summaries = Measure::ALL.iter().map(|of| (of.name(), point.summary(*of)));
-        ToldPoint {
+        PointJson {
             at: swept.grid.labels(cell),
             runs: point.runs.len(),
             failed: point.failed(),
             measures: summaries.filter(|(_, summary)| summary.samples > 0).collect(),
         }
     });
-    crate::command::json(&WorkFacts {
+    crate::command::to_json(&FigureJson {
         title: &plot.title,
         subtitle: &plot.subtitle,
         figure: manifest.figure.as_deref(),
@@ -209,29 +209,28 @@ fn json(
         command: &manifest.command,
         grid: &manifest.grid,
         points: points.collect(),
-        work: work.map(work::MeasuredWork::told),
+        work: work.map(work::MeasuredWork::to_json),
     })
 }
 
-/// The summary for the terminal.
-fn text(
+fn terminal_summary(
     manifest: &Manifest,
-    swept: &Swept,
+    swept: &SweepResults,
     plot: &Plot,
     work: Option<&work::MeasuredWork>,
     path: &Path,
 ) -> String {
     let terminal = Terminal::of_stdout();
-    let mut out = terminal.text(Style::Bold, &plot.title) + "\n\n";
+    let mut out = terminal.styled(Style::Bold, &plot.title) + "\n\n";
     match work {
         Some(work) => out += &work.page(),
-        None => out += &table(swept, &measures(&manifest.drawing)),
+        None => out += &median_table(swept, &measures(&manifest.drawing)),
     }
     let failed: usize = swept.points.iter().map(|point| point.failed()).sum();
     if failed > 0 {
         out += &format!("\n{}\n", words::plural(failed as u64, "run") + " did not hold");
     }
-    out.extend(unknown(swept).map(|sentence| format!("\n{sentence}\n")));
+    out.extend(unknown_recovery_note(swept).map(|sentence| format!("\n{sentence}\n")));
     out += &format!(
         "\n{} runs; figure.svg, figure.png, index.html, points.csv, runs.csv and figure.json are \
          in {}\n",
@@ -245,12 +244,12 @@ fn text(
     lines.collect::<Vec<_>>().join("\n") + "\n"
 }
 
-/// Medians, cell by cell.
-fn table(swept: &Swept, measures: &[Measure]) -> String {
+/// Renders the median of each measure, one row per cell.
+fn median_table(swept: &SweepResults, measures: &[Measure]) -> String {
     let names = swept.grid.axes.iter().map(|axis| axis.name.clone());
-    let head: Vec<String> =
+    let header: Vec<String> =
         names.chain(measures.iter().map(|measure| measure.name().to_string())).collect();
-    let mut rows = vec![head];
+    let mut rows = vec![header];
     for (cell, point) in swept.points.iter().enumerate() {
         let values = measures.iter().map(|measure| {
             let summary = point.summary(*measure);

@@ -12,7 +12,7 @@ fn args(words: &[&str]) -> SweepArgs {
     }
 }
 fn manifest(words: &[&str]) -> Manifest {
-    Manifest::new(&asked(&args(words)).unwrap(), Shard::WHOLE).unwrap()
+    Manifest::new(&parse_request(&args(words)).unwrap(), Shard::WHOLE).unwrap()
 }
 
 const TINY: [&str; 7] = [
@@ -45,13 +45,13 @@ fn the_command_asks_for_the_same_again() {
 }
 
 #[test]
-fn what_differs_is_told() {
+fn differences_between_manifests_are_described() {
     let ours = manifest(&TINY);
-    assert_eq!(ours.differs_at_all(&manifest(&TINY)), None);
+    assert_eq!(ours.resume_conflict(&manifest(&TINY)), None);
     let other = |change: fn(&mut Vec<&str>)| {
         let mut words = TINY.to_vec();
         change(&mut words);
-        ours.differs_at_all(&manifest(&words)).unwrap_or_default()
+        ours.resume_conflict(&manifest(&words)).unwrap_or_default()
     };
     assert_eq!(other(|words| words[6] = "3"), "its seeds are 0..2, not 0..3");
     assert_eq!(
@@ -62,29 +62,29 @@ fn what_differs_is_told() {
         other(|words| words[4] = "input.words.count=500"),
         "it sets input.words.count=400, not input.words.count=500"
     );
-    // How it is drawn makes no other rows.
+    // The choice of plot does not affect the rows.
     assert_eq!(other(|words| words.extend(["--measure", "useful-work"])), "");
     let unmeasured = manifest(&[&TINY[..], &["--measure", "useful-work"]].concat());
-    let differs = unmeasured.differs_at_all(&ours).unwrap_or_default();
+    let differs = unmeasured.resume_conflict(&ours).unwrap_or_default();
     assert_eq!(differs, "its runs have not measured the recovery time");
 }
 
-/// A tiny sweep: the files are the same however many threads there were, and its columns stay.
+/// The output files do not depend on the number of threads, and the CSV columns are stable.
 #[test]
 fn the_same_sweep_gives_the_same_bytes() {
     let args = args(&TINY);
-    let asked = asked(&args).unwrap();
+    let asked = parse_request(&args).unwrap();
     let manifest = Manifest::new(&asked, Shard::WHOLE).unwrap();
     let sweep = Sweep::new(&asked.scenario, asked.grid.clone(), asked.seeds.clone()).unwrap();
     let files = |jobs: usize| {
         let mut rows = Vec::new();
         let load = |name: &str| asked.files.load(name);
-        let each = |row| {
+        let on_row = |row| {
             rows.push(row);
             Next::Continue
         };
-        sweep.run(&Registry::default(), &load, jobs, &|_| true, each).unwrap();
-        show::files(&manifest, &asked.scenario, &swept(&asked.grid, rows)).files
+        sweep.run(&Registry::default(), &load, jobs, &|_| true, on_row).unwrap();
+        show::render_files(&manifest, &asked.scenario, &group_rows(&asked.grid, rows)).files
     };
     let one = files(1);
     assert_eq!(one, files(3));
@@ -98,7 +98,7 @@ fn the_same_sweep_gives_the_same_bytes() {
     assert_eq!(text("runs.csv").lines().count(), 1 + 4);
     let page = text("index.html");
     assert!(page.contains("<svg ") && page.contains(&manifest.command));
-    // It needs nothing else: no script, no style sheet, no picture.
+    // The page is self-contained: no script, style sheet or image.
     for outside in ["<script", "<link", "<img", "src=", "url("] {
         assert!(!page.contains(outside), "{outside}");
     }

@@ -1,112 +1,109 @@
-//! Arrows: from a batch to the batches that it caused, and from a barrier to the tasks that it
-//! reached. Each is found from its end, by following the causes of simulator events.
+//! Flow arrows: from a batch to the batches that it caused, and from a barrier to the tasks that it
+//! reached. Each arrow is found by following event causes back from its end.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use stormglass_engine::model::ids::{CheckpointId, TaskId};
 use stormglass_engine::observation::{CheckpointStep, Observation, Resource};
-use stormglass_sim::past::Past;
+use stormglass_sim::past::CausalLog;
 use stormglass_sim::watch::Stamp;
 
-/// Maximum number of causes between two ends: a batch waits for a timer, a message for a busy lane.
-const FAR: usize = 8;
+/// Maximum number of causes followed between the ends of an arrow. Timers and busy lanes add events
+/// in between.
+const MAX_CAUSE_DEPTH: usize = 8;
 
-/// An end of an arrow: a simulator event, and the observation in it.
+/// One end of an arrow: a simulator event number, and the observation within that event.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-enum Place {
-    /// A task executed a batch; the broker served one.
+enum FlowEndpoint {
+    /// A task executed a batch, or the broker served one.
     Batch(u64, TaskId),
-    /// A task sent the barriers of a checkpoint.
-    Sent(u64, TaskId, CheckpointId),
-    /// A barrier reached a task.
-    Reached(u64, TaskId, CheckpointId),
+    BarrierSent(u64, TaskId, CheckpointId),
+    BarrierReceived(u64, TaskId, CheckpointId),
 }
 
-/// Arrows of an observation, by number.
+/// IDs of the arrows that start or end at one observation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Arrows {
-    /// Those that begin there.
-    pub(super) from: Vec<u64>,
-    /// Those that end there.
-    pub(super) to: Vec<u64>,
+    pub(super) outgoing: Vec<u64>,
+    pub(super) incoming: Vec<u64>,
 }
 
-/// All arrows of a window, by numbers from 1.
+/// All arrows in a time window, with IDs from 1.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Flows {
-    arrows: BTreeMap<Place, Arrows>,
+    arrows: BTreeMap<FlowEndpoint, Arrows>,
 }
 
 impl Flows {
-    pub(super) fn new(past: &Past, told: &[(Stamp, Observation)]) -> Flows {
-        let begins: BTreeSet<Place> =
-            told.iter().filter_map(|(at, what)| begin(at.event, what)).collect();
-        let mut pairs: BTreeSet<(Place, Place)> = BTreeSet::new();
-        for (at, what) in told {
-            if let Some(end) = end(at.event, what) {
-                pairs.extend(source(past, at.event, what, &begins).map(|begin| (begin, end)));
+    pub(super) fn new(past: &CausalLog, observations: &[(Stamp, Observation)]) -> Flows {
+        let starts: BTreeSet<FlowEndpoint> =
+            observations.iter().filter_map(|(at, what)| start_point(at.event, what)).collect();
+        let mut pairs: BTreeSet<(FlowEndpoint, FlowEndpoint)> = BTreeSet::new();
+        for (stamp, observation) in observations {
+            if let Some(end) = end_point(stamp.event, observation) {
+                pairs.extend(find_start(past, stamp.event, observation, &starts).map(|begin| (begin, end)));
             }
         }
         let mut flows = Flows::default();
-        for (number, (begin, end)) in (1..).zip(pairs) {
-            flows.arrows.entry(begin).or_default().from.push(number);
-            flows.arrows.entry(end).or_default().to.push(number);
+        for (id, (begin, end)) in (1..).zip(pairs) {
+            flows.arrows.entry(begin).or_default().outgoing.push(id);
+            flows.arrows.entry(end).or_default().incoming.push(id);
         }
         flows
     }
 
-    /// The arrows of an observation.
-    pub(super) fn of(&self, event: u64, what: &Observation) -> Arrows {
-        let places = BTreeSet::from([begin(event, what), end(event, what)]);
+    /// Returns the arrows that start or end at an observation.
+    pub(super) fn arrows_at(&self, event: u64, observation: &Observation) -> Arrows {
+        let endpoints = BTreeSet::from([start_point(event, observation), end_point(event, observation)]);
         let mut all = Arrows::default();
-        for place in places.into_iter().flatten() {
-            if let Some(arrows) = self.arrows.get(&place) {
-                all.from.extend(&arrows.from);
-                all.to.extend(&arrows.to);
+        for endpoint in endpoints.into_iter().flatten() {
+            if let Some(arrows) = self.arrows.get(&endpoint) {
+                all.outgoing.extend(&arrows.outgoing);
+                all.incoming.extend(&arrows.incoming);
             }
         }
         all
     }
 }
 
-/// Whether arrows may begin at an observation.
-fn begin(event: u64, what: &Observation) -> Option<Place> {
-    match *what {
-        Observation::Executed { task, .. } => Some(Place::Batch(event, task)),
+/// Returns the endpoint of an observation at which arrows can start.
+fn start_point(event: u64, observation: &Observation) -> Option<FlowEndpoint> {
+    match *observation {
+        Observation::Executed { task, .. } => Some(FlowEndpoint::Batch(event, task)),
         Observation::Accepted { resource: Resource::Broker, .. } => {
-            Some(Place::Batch(event, TaskId::BROKER))
+            Some(FlowEndpoint::Batch(event, TaskId::BROKER))
         }
         Observation::Stepped { step: CheckpointStep::BarrierSent, task, checkpoint, .. } => {
-            Some(Place::Sent(event, task, checkpoint))
+            Some(FlowEndpoint::BarrierSent(event, task, checkpoint))
         }
         _ => None,
     }
 }
 
-/// Whether arrows may end at an observation.
-fn end(event: u64, what: &Observation) -> Option<Place> {
-    match *what {
-        Observation::Executed { task, .. } => Some(Place::Batch(event, task)),
+/// Returns the endpoint of an observation at which arrows can end.
+fn end_point(event: u64, observation: &Observation) -> Option<FlowEndpoint> {
+    match *observation {
+        Observation::Executed { task, .. } => Some(FlowEndpoint::Batch(event, task)),
         Observation::Cut { task, checkpoint, .. }
         | Observation::Stepped { step: CheckpointStep::Aligning, task, checkpoint, .. } => {
-            Some(Place::Reached(event, task, checkpoint))
+            Some(FlowEndpoint::BarrierReceived(event, task, checkpoint))
         }
         _ => None,
     }
 }
 
-/// The start of the arrow that ends at an observation.
-fn source(past: &Past, event: u64, what: &Observation, begins: &BTreeSet<Place>) -> Option<Place> {
+/// Finds the start of the arrow that ends at an observation.
+fn find_start(past: &CausalLog, event: u64, observation: &Observation, starts: &BTreeSet<FlowEndpoint>) -> Option<FlowEndpoint> {
     let mut event = event;
-    for _ in 0..FAR {
+    for _ in 0..MAX_CAUSE_DEPTH {
         event = past.get(event)?.cause?;
-        let found = match *what {
-            Observation::Executed { from, .. } => begins.get(&Place::Batch(event, from)),
+        let found = match *observation {
+            Observation::Executed { from, .. } => starts.get(&FlowEndpoint::Batch(event, from)),
             Observation::Cut { checkpoint, .. } | Observation::Stepped { checkpoint, .. } => {
                 let sent =
-                    |task, checkpoint| Place::Sent(event, TaskId(task), CheckpointId(checkpoint));
-                let mut all = begins.range(sent(0, 0)..=sent(u16::MAX, u32::MAX));
-                all.find(|place| matches!(place, Place::Sent(_, _, of) if *of == checkpoint))
+                    |task, checkpoint| FlowEndpoint::BarrierSent(event, TaskId(task), CheckpointId(checkpoint));
+                let mut barriers = starts.range(sent(0, 0)..=sent(u16::MAX, u32::MAX));
+                barriers.find(|place| matches!(place, FlowEndpoint::BarrierSent(_, _, of) if *of == checkpoint))
             }
             _ => None,
         };

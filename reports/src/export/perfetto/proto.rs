@@ -1,10 +1,10 @@
 //! The parts of protobuf's wire format and of Perfetto's published trace schema that a trace needs.
 //!
-//! A message is a sequence of fields, each a varint of `number << 3 | type` and a value: type 0 is
-//! a varint, 1 is eight bytes, 2 is a length and as many bytes. Field numbers are those of
-//! `protos/perfetto/trace/*.proto`.
+//! A message is a sequence of fields. Each field is a varint of `number << 3 | type`, followed by a
+//! value: type 0 is a varint, type 1 is eight bytes, type 2 is length-delimited. Field numbers come
+//! from `protos/perfetto/trace/*.proto`.
 
-/// A message that is being written.
+/// Builder for a protobuf message.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Message(Vec<u8>);
 
@@ -17,21 +17,21 @@ impl Message {
         self.0.push(n as u8);
     }
 
-    /// A number.
+    /// Appends a varint field.
     pub(super) fn number(mut self, field: u32, value: u64) -> Self {
         self.varint(u64::from(field) << 3);
         self.varint(value);
         self
     }
 
-    /// Eight bytes, little-endian.
-    pub(super) fn fixed(mut self, field: u32, value: u64) -> Self {
+    /// Appends a `fixed64` field (little-endian).
+    pub(super) fn fixed64(mut self, field: u32, value: u64) -> Self {
         self.varint(u64::from(field) << 3 | 1);
         self.0.extend(value.to_le_bytes());
         self
     }
 
-    /// Bytes: a text, or a message.
+    /// Appends a length-delimited field.
     pub(super) fn bytes(mut self, field: u32, value: &[u8]) -> Self {
         self.varint(u64::from(field) << 3 | 2);
         self.varint(value.len() as u64);
@@ -39,28 +39,27 @@ impl Message {
         self
     }
 
-    /// A text.
+    /// Appends a string field.
     pub(super) fn text(self, field: u32, value: &str) -> Self {
         self.bytes(field, value.as_bytes())
     }
 
-    /// A message inside.
-    pub(super) fn message(self, field: u32, inside: &Message) -> Self {
-        self.bytes(field, &inside.0)
+    /// Appends a nested message.
+    pub(super) fn message(self, field: u32, nested: &Message) -> Self {
+        self.bytes(field, &nested.0)
     }
 
-    /// The bytes of the message.
     pub(super) fn into_bytes(self) -> Vec<u8> {
         self.0
     }
 }
 
-/// `Trace`.
+/// Field numbers of `Trace`.
 pub(super) mod trace {
     pub(in super::super) const PACKET: u32 = 1;
 }
 
-/// `TracePacket`.
+/// Field numbers of `TracePacket`.
 pub(super) mod packet {
     pub(in super::super) const TIMESTAMP: u32 = 8;
     pub(in super::super) const SEQUENCE: u32 = 10;
@@ -68,7 +67,7 @@ pub(super) mod packet {
     pub(in super::super) const TRACK_DESCRIPTOR: u32 = 60;
 }
 
-/// `TrackDescriptor`.
+/// Field numbers of `TrackDescriptor`.
 pub(super) mod track {
     pub(in super::super) const UUID: u32 = 1;
     pub(in super::super) const NAME: u32 = 2;
@@ -81,18 +80,18 @@ pub(super) mod track {
     pub(in super::super) const EXPLICIT: u64 = 3;
 }
 
-/// `ProcessDescriptor`.
+/// Field numbers of `ProcessDescriptor`.
 pub(super) mod process {
     pub(in super::super) const PID: u32 = 1;
     pub(in super::super) const NAME: u32 = 6;
 }
 
-/// `CounterDescriptor`.
+/// Field numbers of `CounterDescriptor`.
 pub(super) mod counter {
     pub(in super::super) const UNIT_NAME: u32 = 6;
 }
 
-/// `TrackEvent`.
+/// Field numbers and type values of `TrackEvent`.
 pub(super) mod event {
     pub(in super::super) const ANNOTATION: u32 = 4;
     pub(in super::super) const TYPE: u32 = 9;
@@ -108,7 +107,7 @@ pub(super) mod event {
     pub(in super::super) const COUNTER: u64 = 4;
 }
 
-/// `DebugAnnotation`.
+/// Field numbers of `DebugAnnotation`.
 pub(super) mod annotation {
     pub(in super::super) const BOOL: u32 = 2;
     pub(in super::super) const UINT: u32 = 3;

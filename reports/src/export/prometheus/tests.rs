@@ -1,25 +1,25 @@
-//! The format, by the rules that Prometheus publishes.
+//! Tests against the published Prometheus exposition format.
 
 use stormglass_scenarios::outcome::{ComponentFacts, LoadFacts, Quantiles};
 use stormglass_sim::time::Span;
 
-use super::{Page, nanos, pairs};
+use super::{MetricsWriter, nanos_as_seconds, format_labels};
 
 #[test]
 fn seconds_are_exact() {
-    let texts = [0, 1, 1_500_000_000, 12_000_000_000, 1_000_000_001].map(nanos);
+    let texts = [0, 1, 1_500_000_000, 12_000_000_000, 1_000_000_001].map(nanos_as_seconds);
     assert_eq!(texts, ["0", "0.000000001", "1.5", "12", "1.000000001"]);
 }
 
 #[test]
 fn labels_are_escaped() {
-    assert_eq!(pairs(&[("a", "1"), ("b", "x\"y\\z\n")]), r#"a="1",b="x\"y\\z\n""#);
+    assert_eq!(format_labels(&[("a", "1"), ("b", "x\"y\\z\n")]), r#"a="1",b="x\"y\\z\n""#);
 }
 
 #[test]
 fn a_summary_without_samples_has_no_quantiles() {
     let page = |quantiles| {
-        let mut page = Page { text: String::new(), labels: "seed=\"7\"".to_string() };
+        let mut page = MetricsWriter { text: String::new(), common_labels: "seed=\"7\"".to_string() };
         page.summary("latency_seconds", "How long.", &quantiles);
         page.text
     };
@@ -46,8 +46,8 @@ fn each_task_has_its_load() {
     let all = LoadFacts { busy: 500_000, ..LoadFacts::default() };
     let (component, by_task) = ("count".to_string(), by_task.to_vec());
     let count = ComponentFacts { component, tasks: 2, all, busiest: 900_000, by_task };
-    let mut page = Page { text: String::new(), labels: "seed=\"7\"".to_string() };
-    page.load(&[count]);
+    let mut page = MetricsWriter { text: String::new(), common_labels: "seed=\"7\"".to_string() };
+    page.write_load(&[count]);
     let lines = page.text.lines().filter(|line| line.contains("_bus") && !line.starts_with('#'));
     insta::assert_snapshot!(lines.collect::<Vec<_>>().join("\n"), @r#"
     stormglass_component_busiest_task_ratio{seed="7",component="count"} 0.900000

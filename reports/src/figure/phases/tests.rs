@@ -1,9 +1,9 @@
 use super::*;
 
-fn recoveries(x: f64, phases: [f64; 5]) -> Recoveries {
-    let whole = phases.iter().sum();
-    let whole = Summary { samples: 9, mean: whole, p50: whole, ..Summary::default() };
-    Recoveries { x, phases, whole }
+fn recoveries(x: f64, phases: [f64; 5]) -> RecoveryBreakdown {
+    let total = phases.iter().sum();
+    let whole = Summary { samples: 9, mean: total, p50: total, ..Summary::default() };
+    RecoveryBreakdown { x, phases, total: whole }
 }
 fn axis() -> GridAxis {
     let mut axis = GridAxis::parse("checkpoint.interval=1s,10s").unwrap();

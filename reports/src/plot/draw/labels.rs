@@ -1,46 +1,46 @@
-//! Names of what is drawn, where nothing else stands.
+//! Places legends and labels so that they do not overlap.
 
 use plotters::style::Color;
 use plotters::style::text_anchor::{HPos, VPos};
 
-use super::{AXIS, At, LABEL, LINE, Pen, Spec, width};
+use super::{AXIS_COLOUR, PixelPos, LABEL_SIZE, LINE_HEIGHT, Pen, PanelProjection, text_width};
 use crate::plot::font::Weight;
-use crate::plot::{Layer, Look, Panel};
+use crate::plot::{Layer, SeriesStyle, Panel};
 
-/// Between the end of a line and its name.
-const AWAY: f64 = 12.0;
+/// Gap between the end of a line and its label, in pixels.
+const LABEL_GAP: f64 = 12.0;
 
-/// Lines of a legend are this far apart.
-pub(super) const KEY_LINE: f64 = 20.0;
-/// How long the line of a key is.
-const KEY: f64 = 30.0;
+/// Row height of the legend, in pixels.
+pub(super) const LEGEND_ROW_HEIGHT: f64 = 20.0;
+/// Length of the sample line in a legend entry, in pixels.
+const SAMPLE_LENGTH: f64 = 30.0;
 
-/// Row and place of each key of a legend.
-pub(super) fn legend(keys: &[(Look, String)], left: f64, right: f64) -> Vec<(usize, f64)> {
+/// Returns the row and the x position of each legend entry.
+pub(super) fn layout_legend(entries: &[(SeriesStyle, String)], left: f64, right: f64) -> Vec<(usize, f64)> {
     let (mut row, mut x) = (0, left);
-    let mut places = Vec::new();
-    for (_, label) in keys {
-        let wide = KEY + 8.0 + width(label, LABEL, Weight::Bold);
-        if x + wide > right && x > left {
+    let mut positions = Vec::new();
+    for (_, label) in entries {
+        let entry_width = SAMPLE_LENGTH + 8.0 + text_width(label, LABEL_SIZE, Weight::Bold);
+        if x + entry_width > right && x > left {
             (row, x) = (row + 1, left);
         }
-        places.push((row, x));
-        x += wide + 26.0;
+        positions.push((row, x));
+        x += entry_width + 26.0;
     }
-    places
+    positions
 }
 
-/// How much room the names at the right need.
-pub(super) fn room(panel: &Panel) -> f64 {
-    let widest = beside(panel).map(|(_, label, _)| width(label, LABEL, Weight::Bold));
+/// Returns the width that the labels right of a panel need, in pixels.
+pub(super) fn right_margin(panel: &Panel) -> f64 {
+    let widest = end_labels(panel).map(|(_, label, _)| text_width(label, LABEL_SIZE, Weight::Bold));
     match widest.fold(0.0, f64::max) {
         0.0 => 10.0,
-        widest => widest + AWAY + 6.0,
+        widest => widest + LABEL_GAP + 6.0,
     }
 }
 
-/// What has its name at its right end: where that is, the name and the look.
-fn beside(panel: &Panel) -> impl Iterator<Item = ((f64, f64), &str, Look)> {
+/// Returns the end point, label and style of each layer that is labelled at its right end.
+fn end_labels(panel: &Panel) -> impl Iterator<Item = ((f64, f64), &str, SeriesStyle)> {
     panel.layers.iter().filter_map(|layer| {
         let (end, label, look) = match layer {
             Layer::Line { points, look, label } => (*points.last()?, label, look),
@@ -52,101 +52,103 @@ fn beside(panel: &Panel) -> impl Iterator<Item = ((f64, f64), &str, Look)> {
                 let (x, low, high) = *points.last()?;
                 ((x, (low + high) / 2.0), label, look)
             }
-            Layer::Across { y, look, label } => ((panel.x.to, *y), label, look),
-            Layer::Band { .. } | Layer::Upright { .. } => return None,
+            Layer::Horizontal { y, look, label } => ((panel.x.to, *y), label, look),
+            Layer::Band { .. } | Layer::Vertical { .. } => return None,
         };
         (!label.is_empty()).then_some((end, label.as_str(), *look))
     })
 }
 
-/// Names above a panel, in rows in which none touches another.
-pub(super) struct Uprights {
+/// Labels of a panel's vertical lines, arranged in rows so that none overlap.
+pub(super) struct VerticalLabels {
     pub(super) rows: usize,
-    /// Place, name, row and look.
-    names: Vec<(f64, String, usize, Look)>,
+    /// Data x value, text, row and style of each label.
+    labels: Vec<(f64, String, usize, SeriesStyle)>,
 }
 
-/// Finds a row for each name; the axis is not laid out yet, but its ends are known.
-pub(super) fn uprights(panel: &Panel, left: f64, right: f64) -> Uprights {
-    let place = |x: f64| {
+/// Assigns a row to each vertical line's label. Needs only the axis ends, so it can run before the
+/// panel is laid out.
+pub(super) fn layout_vertical_labels(panel: &Panel, left: f64, right: f64) -> VerticalLabels {
+    let pixel_x = |x: f64| {
         let at = |value| super::position(&panel.x, value);
-        let part = (at(x) - at(panel.x.from)) / (at(panel.x.to) - at(panel.x.from));
-        left + part * (right - left)
+        let fraction = (at(x) - at(panel.x.from)) / (at(panel.x.to) - at(panel.x.from));
+        left + fraction * (right - left)
     };
-    let mut all: Vec<(f64, &str, Look)> = panel
+    let mut lines: Vec<(f64, &str, SeriesStyle)> = panel
         .layers
         .iter()
         .filter_map(|layer| match layer {
-            Layer::Upright { x, look, label } => Some((*x, label.as_str(), *look)),
+            Layer::Vertical { x, look, label } => Some((*x, label.as_str(), *look)),
             _ => None,
         })
         .collect();
-    all.sort_by(|a, b| b.0.total_cmp(&a.0));
-    // From the right: a name hangs to the right of its line, and what lies further left has to get
-    // past it.
-    let mut ends: Vec<f64> = Vec::new();
-    let mut names = Vec::new();
-    for (x, label, look) in all {
-        let end = place(x) + 8.0 + width(label, LABEL, Weight::Regular);
-        let free = ends.iter().position(|begin| end < *begin);
-        let row = free.unwrap_or(ends.len());
-        if row == ends.len() {
-            ends.push(0.0);
+    lines.sort_by(|a, b| b.0.total_cmp(&a.0));
+    // Go from right to left. A label extends to the right of its line, and must end before the
+    // previous label in its row starts.
+    let mut row_limits: Vec<f64> = Vec::new();
+    let mut labels = Vec::new();
+    for (x, label, look) in lines {
+        let end = pixel_x(x) + 8.0 + text_width(label, LABEL_SIZE, Weight::Regular);
+        let free = row_limits.iter().position(|begin| end < *begin);
+        let row = free.unwrap_or(row_limits.len());
+        if row == row_limits.len() {
+            row_limits.push(0.0);
         }
-        ends[row] = place(x) - 6.0;
-        names.push((x, label.to_string(), row, look));
+        row_limits[row] = pixel_x(x) - 6.0;
+        labels.push((x, label.to_string(), row, look));
     }
-    Uprights { rows: ends.len(), names }
+    VerticalLabels { rows: row_limits.len(), labels }
 }
 
 impl Pen<'_> {
-    /// A key of a legend.
-    pub(super) fn key(&self, (x, y): At, look: Look, label: &str) {
-        self.dashed(&[(x, y), (x + KEY, y)], 2.2, look);
-        self.mark((x + KEY / 2.0, y), look);
-        let (at, colour) = ((x + KEY + 8.0, y), look.colour.dark());
-        self.text(label, at, LABEL, Weight::Bold, colour, (HPos::Left, VPos::Center));
+    /// Draws one legend entry.
+    pub(super) fn legend_entry(&self, (x, y): PixelPos, style: SeriesStyle, label: &str) {
+        self.dashed(&[(x, y), (x + SAMPLE_LENGTH, y)], 2.2, style);
+        self.mark((x + SAMPLE_LENGTH / 2.0, y), style);
+        let (at, colour) = ((x + SAMPLE_LENGTH + 8.0, y), style.colour.dark());
+        self.text(label, at, LABEL_SIZE, Weight::Bold, colour, (HPos::Left, VPos::Center));
     }
 
-    pub(super) fn uprights(&self, uprights: &Uprights, spec: &Spec<'_>) {
-        for (x, label, row, look) in &uprights.names {
-            let x = spec.x(*x);
-            let y = spec.inner.top - 4.0 - (*row as f64 + 0.5) * LINE;
-            self.dashed(&[(x, y - 6.0), (x, spec.inner.bottom)], 1.4, *look);
+    pub(super) fn vertical_lines(&self, uprights: &VerticalLabels, projection: &PanelProjection<'_>) {
+        for (x, label, row, look) in &uprights.labels {
+            let x = projection.x(*x);
+            let y = projection.inner.top - 4.0 - (*row as f64 + 0.5) * LINE_HEIGHT;
+            self.dashed(&[(x, y - 6.0), (x, projection.inner.bottom)], 1.4, *look);
             let (at, colour) = ((x + 5.0, y), look.colour.dark());
-            self.text(label, at, LABEL, Weight::Regular, colour, (HPos::Left, VPos::Center));
+            self.text(label, at, LABEL_SIZE, Weight::Regular, colour, (HPos::Left, VPos::Center));
         }
     }
 
-    /// Names at the right ends, pushed apart where they would touch.
-    pub(super) fn beside(&self, panel: &Panel, spec: &Spec<'_>) {
-        let mut names: Vec<(At, &str, Look)> =
-            beside(panel).map(|(end, label, look)| (spec.at(end), label, look)).collect();
-        names.sort_by(|a, b| a.0.1.total_cmp(&b.0.1));
-        let wanted: Vec<f64> = names.iter().map(|(end, ..)| end.1).collect();
-        let places = apart(&wanted, spec.inner.top, spec.inner.bottom);
-        for ((end, label, look), y) in names.into_iter().zip(places) {
-            let x = spec.inner.right + AWAY;
+    /// Draws the labels at the right ends of the layers, moved apart where they would overlap.
+    pub(super) fn draw_end_labels(&self, panel: &Panel, projection: &PanelProjection<'_>) {
+        let mut labels: Vec<(PixelPos, &str, SeriesStyle)> =
+            end_labels(panel).map(|(end, label, look)| (projection.project(end), label, look)).collect();
+        labels.sort_by(|a, b| a.0.1.total_cmp(&b.0.1));
+        let wanted: Vec<f64> = labels.iter().map(|(end, ..)| end.1).collect();
+        let positions = spread_out(&wanted, projection.inner.top, projection.inner.bottom);
+        for ((end, label, look), y) in labels.into_iter().zip(positions) {
+            let x = projection.inner.right + LABEL_GAP;
             if (y - end.1).abs() > 3.0 {
-                self.line(&[(spec.inner.right + 1.0, end.1), (x - 3.0, y)], 0.8, AXIS.mix(0.8));
+                self.line(&[(projection.inner.right + 1.0, end.1), (x - 3.0, y)], 0.8, AXIS_COLOUR.mix(0.8));
             }
             let colour = look.colour.dark();
-            self.text(label, (x, y), LABEL, Weight::Bold, colour, (HPos::Left, VPos::Center));
+            self.text(label, (x, y), LABEL_SIZE, Weight::Bold, colour, (HPos::Left, VPos::Center));
         }
     }
 }
 
-/// Heights as near to those wanted as can be, a line apart at least. They come and stay sorted.
-fn apart(wanted: &[f64], top: f64, bottom: f64) -> Vec<f64> {
-    let mut places: Vec<f64> = Vec::with_capacity(wanted.len());
+/// Returns y positions close to `wanted` and at least one line height apart. Input and output are
+/// sorted.
+fn spread_out(wanted: &[f64], top: f64, bottom: f64) -> Vec<f64> {
+    let mut positions: Vec<f64> = Vec::with_capacity(wanted.len());
     for y in wanted {
-        let least = places.last().map_or(top, |above| above + LINE);
-        places.push(y.max(least));
+        let min_y = positions.last().map_or(top, |above| above + LINE_HEIGHT);
+        positions.push(y.max(min_y));
     }
-    let mut most = bottom;
-    for place in places.iter_mut().rev() {
-        *place = place.min(most);
-        most = *place - LINE;
+    let mut max_y = bottom;
+    for y in positions.iter_mut().rev() {
+        *y = y.min(max_y);
+        max_y = *y - LINE_HEIGHT;
     }
-    places
+    positions
 }

@@ -1,97 +1,97 @@
-//! Lines, bands, marks and bars.
+//! Draws lines, bands, marks and bars.
 
 use plotters::style::{Color, RGBAColor, WHITE};
 
-use super::{At, Frame, Pen, Spec};
-use crate::plot::{Dash, Hatch, Layer, Look, Mark};
+use super::{PixelPos, Frame, Pen, PanelProjection};
+use crate::plot::{Dash, Hatch, Layer, SeriesStyle, Mark};
 
-/// The width of a line, and the size of a mark.
-const STROKE: f64 = 2.2;
-const MARK: f64 = 4.0;
-/// Between the lines of a hatching.
-const HATCH: f64 = 6.0;
+/// Line width, in pixels.
+const STROKE_WIDTH: f64 = 2.2;
+const MARK_SIZE: f64 = 4.0;
+/// Spacing of hatch lines, in pixels.
+const HATCH_SPACING: f64 = 6.0;
 
 impl Pen<'_> {
-    pub(super) fn layer(&self, layer: &Layer, spec: &Spec<'_>, all: &[Layer]) {
+    pub(super) fn layer(&self, layer: &Layer, projection: &PanelProjection<'_>, layers: &[Layer]) {
         match layer {
             Layer::Line { points, look, .. } => {
-                let path: Vec<At> = points.iter().map(|point| spec.at(*point)).collect();
-                self.dashed(&path, STROKE, *look);
+                let path: Vec<PixelPos> = points.iter().map(|point| projection.project(*point)).collect();
+                self.dashed(&path, STROKE_WIDTH, *look);
                 path.iter().for_each(|at| self.mark(*at, *look));
             }
             Layer::Band { points, look } => {
-                let low = points.iter().map(|(x, low, _)| spec.at((*x, *low)));
-                let high = points.iter().rev().map(|(x, _, high)| spec.at((*x, *high)));
-                let outline: Vec<At> = low.chain(high).collect();
+                let low = points.iter().map(|(x, low, _)| projection.project((*x, *low)));
+                let high = points.iter().rev().map(|(x, _, high)| projection.project((*x, *high)));
+                let outline: Vec<PixelPos> = low.chain(high).collect();
                 self.polygon(&outline, look.colour.rgb().mix(0.15));
             }
             Layer::Marks { points, look, .. } => {
                 for (x, y, low, high) in points {
-                    self.whisker(spec.at((*x, *low)), spec.at((*x, *high)), *look);
-                    self.mark(spec.at((*x, *y)), *look);
+                    self.error_bar(projection.project((*x, *low)), projection.project((*x, *high)), *look);
+                    self.mark(projection.project((*x, *y)), *look);
                 }
             }
             Layer::Bars { points, look, .. } => {
-                let half = bar_width(all, spec) / 2.0;
+                let half = bar_width(layers, projection) / 2.0;
                 for (x, low, high) in points.iter().filter(|(_, low, high)| high > low) {
-                    let ((x, bottom), (_, top)) = (spec.at((*x, *low)), spec.at((*x, *high)));
+                    let ((x, bottom), (_, top)) = (projection.project((*x, *low)), projection.project((*x, *high)));
                     let bar = Frame { left: x - half, top, right: x + half, bottom };
-                    self.block(bar, look.colour.rgb().to_rgba());
+                    self.rectangle(bar, look.colour.rgb().to_rgba());
                     self.hatch(bar, look.hatch);
                 }
             }
-            Layer::Across { y, look, .. } => {
-                let y = spec.y(*y);
-                let path = [(spec.inner.left, y), (spec.inner.right, y)];
+            Layer::Horizontal { y, look, .. } => {
+                let y = projection.y(*y);
+                let path = [(projection.inner.left, y), (projection.inner.right, y)];
                 self.dashed(&path, 1.6, *look);
             }
-            // With their names, at last.
-            Layer::Upright { .. } => {}
+            // Drawn last, together with their labels.
+            Layer::Vertical { .. } => {}
         }
     }
 
-    /// A line, broken as it should be.
-    pub(super) fn dashed(&self, path: &[At], width: f64, look: Look) {
-        let colour = look.colour.rgb().to_rgba();
-        let (on, off) = match look.dash {
+    /// Draws a line with the dash pattern of its style.
+    pub(super) fn dashed(&self, path: &[PixelPos], width: f64, style: SeriesStyle) {
+        let colour = style.colour.rgb().to_rgba();
+        let (on, off) = match style.dash {
             Dash::Solid => return self.line(path, width, colour),
             Dash::Long => (10.0, 5.0),
             Dash::Short => (5.0, 4.0),
             Dash::Dots => (2.0, 3.5),
         };
-        pieces(path, on, off).iter().for_each(|piece| self.line(piece, width, colour));
+        split_dashes(path, on, off).iter().for_each(|piece| self.line(piece, width, colour));
     }
 
-    /// A mark with a white rim, so that lines behind it do not blur it.
-    pub(super) fn mark(&self, at: At, look: Look) {
-        let colour = look.colour.rgb().to_rgba();
+    /// Draws a mark with a white rim, which sets it off from lines behind it.
+    pub(super) fn mark(&self, at: PixelPos, style: SeriesStyle) {
+        let colour = style.colour.rgb().to_rgba();
         let rim = WHITE.to_rgba();
-        for (size, colour) in [(MARK + 1.2, rim), (MARK, colour)] {
-            let around = |corners: &[At]| -> Vec<At> {
+        for (size, colour) in [(MARK_SIZE + 1.2, rim), (MARK_SIZE, colour)] {
+            let scaled = |corners: &[PixelPos]| -> Vec<PixelPos> {
                 corners.iter().map(|(x, y)| (at.0 + x * size, at.1 + y * size)).collect()
             };
-            match look.mark {
+            match style.mark {
                 Mark::None => {}
                 Mark::Circle => self.disc(at, size, colour),
                 Mark::Square => {
                     let corner = 0.9;
                     let corners = [(-1.0, -1.0), (1.0, -1.0), (1.0, 1.0), (-1.0, 1.0)];
                     let corners = corners.map(|(x, y)| (x * corner, y * corner));
-                    self.polygon(&around(&corners), colour);
+                    self.polygon(&scaled(&corners), colour);
                 }
                 Mark::Triangle => {
-                    self.polygon(&around(&[(0.0, -1.2), (1.1, 0.8), (-1.1, 0.8)]), colour)
+                    self.polygon(&scaled(&[(0.0, -1.2), (1.1, 0.8), (-1.1, 0.8)]), colour)
                 }
                 Mark::Diamond => {
                     let corners = [(0.0, -1.3), (1.3, 0.0), (0.0, 1.3), (-1.3, 0.0)];
-                    self.polygon(&around(&corners), colour)
+                    self.polygon(&scaled(&corners), colour)
                 }
             }
         }
     }
 
-    fn whisker(&self, low: At, high: At, look: Look) {
-        let colour = look.colour.rgb().to_rgba();
+    fn error_bar(&self, low: PixelPos, high: PixelPos, style: SeriesStyle) {
+        let colour = style.colour.rgb().to_rgba();
         self.line(&[low, high], 1.3, colour);
         for (x, y) in [low, high] {
             self.line(&[(x - 3.5, y), (x + 3.5, y)], 1.3, colour);
@@ -106,44 +106,44 @@ impl Pen<'_> {
             _ => std::slice::from_ref(&hatch),
         };
         for kind in kinds {
-            hatching(bar, *kind).iter().for_each(|line| self.line(line, 1.1, colour));
+            hatch_lines(bar, *kind).iter().for_each(|line| self.line(line, 1.1, colour));
         }
-        // What lies on it is set off.
+        // A white line separates this bar from the one stacked on top.
         self.line(&[(bar.left, bar.top), (bar.right, bar.top)], 1.0, WHITE.to_rgba());
     }
 }
 
-/// The width of all bars of a panel: nearly as wide as they are close.
-fn bar_width(layers: &[Layer], spec: &Spec<'_>) -> f64 {
+/// Returns the common width of a panel's bars: a fraction of the smallest distance between them.
+fn bar_width(layers: &[Layer], projection: &PanelProjection<'_>) -> f64 {
     let bars = layers.iter().filter_map(|layer| match layer {
         Layer::Bars { points, .. } => Some(points),
         _ => None,
     });
-    let mut places: Vec<f64> = bars.flatten().map(|(x, ..)| spec.x(*x)).collect();
-    places.sort_by(f64::total_cmp);
-    places.dedup();
-    let apart = places.windows(2).map(|pair| pair[1] - pair[0]).fold(90.0, f64::min);
-    apart * 0.72
+    let mut positions: Vec<f64> = bars.flatten().map(|(x, ..)| projection.x(*x)).collect();
+    positions.sort_by(f64::total_cmp);
+    positions.dedup();
+    let min_distance = positions.windows(2).map(|pair| pair[1] - pair[0]).fold(90.0, f64::min);
+    min_distance * 0.72
 }
 
-/// A path as pieces that are drawn and gaps that are not.
-fn pieces(path: &[At], on: f64, off: f64) -> Vec<Vec<At>> {
+/// Splits a path into dashes of length `on`, separated by gaps of length `off`.
+fn split_dashes(path: &[PixelPos], on: f64, off: f64) -> Vec<Vec<PixelPos>> {
     let (mut pieces, mut piece) =
         (Vec::new(), path.first().copied().into_iter().collect::<Vec<_>>());
-    let (mut drawing, mut left) = (true, on);
+    let (mut drawing, mut remaining) = (true, on);
     for pair in path.windows(2) {
         let (mut from, to) = (pair[0], pair[1]);
         loop {
             let (dx, dy) = (to.0 - from.0, to.1 - from.1);
-            let long = libm::sqrt(dx * dx + dy * dy);
-            if long <= left {
-                left -= long;
+            let length = libm::sqrt(dx * dx + dy * dy);
+            if length <= remaining {
+                remaining -= length;
                 if drawing {
                     piece.push(to);
                 }
                 break;
             }
-            from = (from.0 + dx / long * left, from.1 + dy / long * left);
+            from = (from.0 + dx / length * remaining, from.1 + dy / length * remaining);
             if drawing {
                 piece.push(from);
                 pieces.push(std::mem::take(&mut piece));
@@ -151,7 +151,7 @@ fn pieces(path: &[At], on: f64, off: f64) -> Vec<Vec<At>> {
                 piece = vec![from];
             }
             drawing = !drawing;
-            left = if drawing { on } else { off };
+            remaining = if drawing { on } else { off };
         }
     }
     if drawing {
@@ -161,29 +161,29 @@ fn pieces(path: &[At], on: f64, off: f64) -> Vec<Vec<At>> {
     pieces
 }
 
-/// Lines over a rectangle.
-fn hatching(bar: Frame, hatch: Hatch) -> Vec<[At; 2]> {
+/// Returns the hatch lines that cover a rectangle.
+fn hatch_lines(bar: Frame, hatch: Hatch) -> Vec<[PixelPos; 2]> {
     let Frame { left, top, right, bottom } = bar;
-    let (wide, tall) = (right - left, bottom - top);
+    let (width, height) = (right - left, bottom - top);
     let mut lines = Vec::new();
-    if hatch == Hatch::Level {
-        let mut y = top + HATCH / 2.0;
+    if hatch == Hatch::Horizontal {
+        let mut y = top + HATCH_SPACING / 2.0;
         while y < bottom {
             lines.push([(left, y), (right, y)]);
-            y += HATCH / 1.4;
+            y += HATCH_SPACING / 1.4;
         }
         return lines;
     }
-    // Along `x + y = c` from the upper left corner, or the same seen in a mirror.
-    let mut c = HATCH;
-    while c < wide + tall {
-        let (a, b) = ((c.min(wide), c - c.min(wide)), (c - c.min(tall), c.min(tall)));
-        let place = |(x, y): At| match hatch {
+    // Diagonals `x + y = c` from the top left corner, mirrored for a falling hatch.
+    let mut c = HATCH_SPACING;
+    while c < width + height {
+        let (a, b) = ((c.min(width), c - c.min(width)), (c - c.min(height), c.min(height)));
+        let to_absolute = |(x, y): PixelPos| match hatch {
             Hatch::Falling => (right - x, top + y),
             _ => (left + x, top + y),
         };
-        lines.push([place(a), place(b)]);
-        c += HATCH * 1.4;
+        lines.push([to_absolute(a), to_absolute(b)]);
+        c += HATCH_SPACING * 1.4;
     }
     lines
 }

@@ -2,7 +2,7 @@ use super::*;
 
 #[test]
 fn numbers_have_three_digits_and_a_unit() {
-    for (value, unit, told) in [
+    for (value, unit, expected) in [
         (6.6812, Unit::Seconds, "6.68 s"),
         (20.0, Unit::Seconds, "20 s"),
         (0.9999, Unit::Seconds, "1 s"),
@@ -19,13 +19,13 @@ fn numbers_have_three_digits_and_a_unit() {
         (0.05, Unit::PerHour, "0.05/h"),
         (123_456.0, Unit::Number, "123,000"),
     ] {
-        assert_eq!(quantity(value, unit), told);
+        assert_eq!(quantity(value, unit), expected);
     }
 }
 
-fn labels(from: f64, to: f64, log: bool, unit: Unit, most: usize) -> Vec<String> {
+fn labels(from: f64, to: f64, log: bool, unit: Unit, max_labels: usize) -> Vec<String> {
     let axis = Axis { label: String::new(), unit, log, from, to };
-    let ticks = ticks(&axis, most).into_iter().map(|tick| tick.label);
+    let ticks = ticks(&axis, max_labels).into_iter().map(|tick| tick.label);
     ticks.filter(|label| !label.is_empty()).collect()
 }
 
@@ -45,6 +45,6 @@ fn ticks_are_round_and_not_too_many() {
         labels(1e3, 1e12, true, Unit::Bytes, 5),
         ["10 kB", "1 MB", "100 MB", "10 GB", "1 TB"]
     );
-    // Too short for ratios.
+    // The range is too narrow for logarithmic ticks.
     assert_eq!(labels(41.0, 48.0, true, Unit::Number, 4), ["42", "44", "46", "48"]);
 }

@@ -1,4 +1,4 @@
-//! Whether a plan stays within the budget with one more fault.
+//! Checks whether one more fault keeps a plan within the fault budget.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -6,95 +6,97 @@ use std::fmt;
 use stormglass_engine::connectors::cassandra::model::quorum::Consistency;
 use stormglass_sim::time::Span;
 
-use super::table::{BudgetCell, Promise, Service, cell};
+use super::table::{BudgetCell, BudgetGuarantee, Service, cell};
 use crate::plan::{Plan, PlannedAction, PlannedFault, Trigger};
 use crate::scenario::{Harm, Operation, Role, Scenario, Target};
 use crate::units::Drift;
 
-/// Why a fault does not fit into a plan.
+/// Reason why a fault would exceed the budget of a plan.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Reason {
-    /// What it would do.
+pub struct BudgetExceeded {
+    /// Effect of the fault.
     pub harm: Harm,
-    /// To whom.
+    /// Role of the affected process.
     pub role: Role,
-    /// What would be left of the promise.
-    pub promise: Promise,
-    /// In a sentence.
-    pub why: String,
+    /// Guarantee that would remain after the fault.
+    pub guarantee: BudgetGuarantee,
+    /// Explanation for users.
+    pub reason: String,
 }
 
-impl fmt::Display for Reason {
+impl fmt::Display for BudgetExceeded {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.why)
+        f.write_str(&self.reason)
     }
 }
 
-/// Whether the cluster must still tolerate a plan with one more fault. `scenario` is the one of the
-/// plan's seed ([`Scenario::drawn`]). A target that is only known at that moment (a leader, `it`)
-/// counts as another process each time, and a trigger as any time.
+/// Checks that the cluster must still tolerate `plan` after `candidate` is added.
+///
+/// `scenario` must be the one drawn for the plan's seed ([`Scenario::drawn`]). A target that is
+/// resolved at run time (a leader, `it`) counts as a different process each time. A fault with an
+/// event trigger is assumed to coincide with every other fault.
 ///
 /// # Errors
-/// What the fault would cost more than the budget has.
-pub fn admits(scenario: &Scenario, plan: &Plan, candidate: &PlannedFault) -> Result<(), Reason> {
+/// If the fault would exceed the budget.
+pub fn check_budget(scenario: &Scenario, plan: &Plan, candidate: &PlannedFault) -> Result<(), BudgetExceeded> {
     let harm = candidate.action.kind().harm();
-    for &role in roles(candidate) {
+    for &role in target_roles(candidate) {
         if scenario.input.medium.is_lost_by(candidate.action.kind(), role) {
             let why = "the input lies on that disk".to_string();
-            return Err(Reason { harm, role, promise: Promise::MayStop, why });
+            return Err(BudgetExceeded { harm, role, guarantee: BudgetGuarantee::MayStop, reason: why });
         }
-        let spared = is_spared(scenario, plan, candidate, role);
-        let BudgetCell { promise, why } = cell(harm, Service::of(role, scenario), spared);
-        if promise != Promise::Survives {
-            return Err(Reason { harm, role, promise, why: why.to_string() });
+        let has_replicas = has_enough_replicas(scenario, plan, candidate, role);
+        let BudgetCell { guarantee: promise, reason: why } = cell(harm, Service::for_role(role, scenario), has_replicas);
+        if promise != BudgetGuarantee::Survives {
+            return Err(BudgetExceeded { harm, role, guarantee: promise, reason: why.to_string() });
         }
         if role == Role::Coordinator {
-            trusts_clocks(scenario, plan, candidate)?;
+            check_lease_drift(scenario, plan, candidate)?;
         }
     }
     Ok(())
 }
 
-/// The roles that whom a fault strikes may have.
-fn roles(fault: &PlannedFault) -> &'static [Role] {
-    let alone = |role: Role| std::slice::from_ref(&Role::ALL[role as usize]);
+/// Returns the roles that the fault's target may have.
+fn target_roles(fault: &PlannedFault) -> &'static [Role] {
+    let only = |role: Role| std::slice::from_ref(&Role::ALL[role as usize]);
     match (fault.target.role(), &fault.trigger) {
-        (Some(role), _) => alone(role),
+        (Some(role), _) => only(role),
         (None, Trigger::On(on)) => match on.role() {
-            role @ (Role::Worker | Role::Client | Role::Coordinator) => alone(role),
-            // What services have in common.
+            role @ (Role::Worker | Role::Client | Role::Coordinator) => only(role),
+            // Events that several services report.
             _ => &[Role::Broker, Role::Store, Role::Receiver],
         },
-        (None, Trigger::At(_)) => alone(Role::Coordinator),
+        (None, Trigger::At(_)) => only(Role::Coordinator),
     }
 }
 
-/// Whether enough others of a role stay whole: of coordinators a quorum for ever, of stores one
-/// with each file until it has been copied, of a table one with each write.
-fn is_spared(scenario: &Scenario, plan: &Plan, candidate: &PlannedFault, role: Role) -> bool {
-    let spare = match role {
-        Role::Coordinator => fewest_voters(scenario).saturating_sub(1) / 2,
+/// Returns whether enough members of `role` stay intact: a quorum of coordinators at all times, one
+/// store per file until the file is re-replicated, and one table node per write.
+fn has_enough_replicas(scenario: &Scenario, plan: &Plan, candidate: &PlannedFault, role: Role) -> bool {
+    let tolerated = match role {
+        Role::Coordinator => min_voters(scenario).saturating_sub(1) / 2,
         Role::Store => u32::from(scenario.store.replication.saturating_sub(1)),
         Role::Table => table_copies(scenario).saturating_sub(1),
         _ => 0,
     };
-    let together = |fault: &&PlannedFault| {
+    let overlaps = |fault: &&PlannedFault| {
         let destroys = fault.action.destroys();
-        let near = role != Role::Store || near(scenario, fault, candidate);
-        destroys && near && roles(fault).contains(&role)
+        let is_close = role != Role::Store || within_repair_time(scenario, fault, candidate);
+        destroys && is_close && target_roles(fault).contains(&role)
     };
     let (mut known, mut unknown) = (BTreeSet::new(), 0);
-    for fault in plan.faults.iter().filter(together).chain([candidate]) {
+    for fault in plan.faults.iter().filter(overlaps).chain([candidate]) {
         match fault.target {
             Target::Member(_, number) => drop(known.insert(number)),
             Target::Any(_) if scenario.cluster.members(role) == 1 => drop(known.insert(1)),
             _ => unknown += 1,
         }
     }
-    known.len() as u32 + unknown <= spare
+    known.len() as u32 + unknown <= tolerated
 }
 
-/// How many nodes of the table have each write that counts.
+/// Returns the number of table nodes that store each acknowledged write.
 fn table_copies(scenario: &Scenario) -> u32 {
     let (nodes, zones) = (scenario.cluster.table_nodes, scenario.cluster.zones);
     let level = scenario.table.write;
@@ -102,8 +104,9 @@ fn table_copies(scenario: &Scenario) -> u32 {
     level.needed(nodes.into()) as u32
 }
 
-/// How many coordinators decide when the fewest do: operators may leave the decisions to some.
-fn fewest_voters(scenario: &Scenario) -> u32 {
+/// Returns the smallest number of voting coordinators during the run. Operations may shrink the set
+/// of voters.
+fn min_voters(scenario: &Scenario) -> u32 {
     let voters = scenario.operations.iter().filter_map(|spec| match &spec.operation {
         Operation::Coordinators { voters, .. } => Some(voters.len() as u32),
         _ => None,
@@ -111,30 +114,30 @@ fn fewest_voters(scenario: &Scenario) -> u32 {
     voters.chain([scenario.cluster.coordinators.min.into()]).min().unwrap_or_default()
 }
 
-/// Whether what one destroyed may still be missing when the other strikes.
-fn near(scenario: &Scenario, one: &PlannedFault, other: &PlannedFault) -> bool {
+/// Returns whether data destroyed by one fault may still be missing when the other is injected.
+fn within_repair_time(scenario: &Scenario, one: &PlannedFault, other: &PlannedFault) -> bool {
     let (Trigger::At(one), Trigger::At(other)) = (&one.trigger, &other.trigger) else {
         return true;
     };
-    let apart = (*one).max(*other).since((*one).min(*other));
-    // Rot is found when a replica is verified, or ended by later checkpoints. Increments may be
-    // needed for ever, and it takes long to verify them if there are many.
-    // Nobody verifies or copies the input.
-    let is_input = scenario.input.medium.lies_with(Role::Store);
-    is_input || scenario.state.incremental || apart < mended(scenario)
+    let gap = (*one).max(*other).since((*one).min(*other));
+    // Bit rot is found when a replica is verified, or becomes irrelevant after later checkpoints.
+    // Incremental files may be needed forever, and verifying many of them is slow. The input is
+    // never verified or re-replicated.
+    let stores_hold_input = scenario.input.medium.is_stored_on(Role::Store);
+    stores_hold_input || scenario.state.incremental || gap < repair_time(scenario)
 }
 
-/// How long it takes until what was destroyed is whole again, if nothing else goes wrong: it is
-/// noticed, given up and copied, and later checkpoints take the place of those that had it.
-fn mended(scenario: &Scenario) -> Span {
+/// Returns the time needed to repair destroyed data if no other fault occurs. The loss is detected,
+/// the files are re-replicated, and later checkpoints replace the affected ones.
+fn repair_time(scenario: &Scenario) -> Span {
     let checkpoint = &scenario.checkpoint;
     let replaced =
         (checkpoint.interval + checkpoint.timeout) * (u64::from(checkpoint.retained) + 1);
     replaced + scenario.store.lost_after + scenario.network.patience
 }
 
-/// A lease trusts a bound on how far clocks part: beyond it nothing is promised.
-fn trusts_clocks(scenario: &Scenario, plan: &Plan, candidate: &PlannedFault) -> Result<(), Reason> {
+/// Checks that the coordinators' clocks stay within the drift bound that a Raft lease assumes.
+fn check_lease_drift(scenario: &Scenario, plan: &Plan, candidate: &PlannedFault) -> Result<(), BudgetExceeded> {
     let drift = |fault: &PlannedFault| match fault.action {
         PlannedAction::DriftClock { by: Drift(ppm), .. } => Some(i64::from(ppm)),
         _ => None,
@@ -142,19 +145,19 @@ fn trusts_clocks(scenario: &Scenario, plan: &Plan, candidate: &PlannedFault) -> 
     if drift(candidate).is_none() || !scenario.raft.lease {
         return Ok(());
     }
-    let of_coordinators =
-        plan.faults.iter().filter(|fault| roles(fault).contains(&Role::Coordinator));
-    let drifts: Vec<i64> = of_coordinators.chain([candidate]).filter_map(drift).collect();
-    let (least, most) = (drifts.iter().min(), drifts.iter().max());
-    let (least, most) = (*least.unwrap_or(&0).min(&0), *most.unwrap_or(&0).max(&0));
-    let apart = most - least + 2 * i64::from(scenario.clock.drift.0);
+    let coordinator_faults =
+        plan.faults.iter().filter(|fault| target_roles(fault).contains(&Role::Coordinator));
+    let drifts: Vec<i64> = coordinator_faults.chain([candidate]).filter_map(drift).collect();
+    let (min, max) = (drifts.iter().min(), drifts.iter().max());
+    let (least, most) = (*min.unwrap_or(&0).min(&0), *max.unwrap_or(&0).max(&0));
+    let spread = most - least + 2 * i64::from(scenario.clock.drift.0);
     let bound = scenario.raft.drift_bound.0;
-    if apart <= i64::from(bound) {
+    if spread <= i64::from(bound) {
         return Ok(());
     }
     let why = format!(
-        "a lease trusts clocks to part by {bound} millionths at most, and these do by {apart}"
+        "a lease trusts clocks to part by {bound} millionths at most, and these do by {spread}"
     );
     let (harm, role) = (Harm::ClockDrift, Role::Coordinator);
-    Err(Reason { harm, role, promise: Promise::Outside, why })
+    Err(BudgetExceeded { harm, role, guarantee: BudgetGuarantee::Outside, reason: why })
 }

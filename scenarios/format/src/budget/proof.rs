@@ -1,4 +1,4 @@
-//! Proofs that data is lost for good, which release the budget's guarantees.
+//! Proofs that data is permanently lost, which void the guarantees of the fault budget.
 //!
 //! A proof names every copy with the fault that destroyed it, so that it can be checked against the
 //! cluster.
@@ -11,12 +11,12 @@ use stormglass_sim::fault::DamageKind;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
-/// The file in which a coordinator keeps what it has promised.
+/// Path of a coordinator's Raft log, which holds its vote and its entries.
 pub const COORDINATOR_LOG: &str = "coordinator/raft.log";
-/// The file in which the receiver keeps what sinks handed over.
+/// Path of the receiver's log, which holds the output that sinks have written.
 pub const RECEIVER_LOG: &str = "receiver/transactions.log";
 
-/// What something is called: a component, a process, a file.
+/// Name of a component, process or file.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize)]
 #[serde(transparent)]
 pub struct Name(pub String);
@@ -36,55 +36,55 @@ impl fmt::Display for Name {
 
 /// A copy that a fault destroyed.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-pub struct Destroyed {
-    /// Whose it was.
+pub struct DestroyedCopy {
+    /// Node that held the copy.
     #[serde(skip)]
     pub node: NodeId,
-    /// Its name: `store-2`.
+    /// Name of the node, for example `store-2`.
     pub who: Name,
-    /// Its file.
+    /// Path of the damaged file.
     pub file: Name,
-    /// What happened to it.
+    /// Kind of damage.
     #[serde(serialize_with = "how")]
     pub how: DamageKind,
-    /// When.
+    /// Time of the damage.
     #[serde(rename = "at_ns", serialize_with = "instant")]
     pub at: Instant,
-    /// The number of the fault in the plan, counted from 1; none if it is not known which.
+    /// Number of the fault in the plan, counted from 1, if known.
     pub fault: Option<usize>,
 }
 
-/// Something that cannot be had any more.
+/// Evidence that data or a quorum is permanently lost.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 #[serde(rename_all = "kebab-case", tag = "gone")]
-pub enum Proof {
-    /// The coordinators that are left are no quorum.
+pub enum LossProof {
+    /// The remaining coordinators do not form a quorum.
     Quorum {
         /// Number of voters.
         voters: usize,
         /// The logs that were destroyed.
-        logs: Vec<Destroyed>,
+        logs: Vec<DestroyedCopy>,
     },
-    /// No store has a sound copy of a file that a completed checkpoint needs.
+    /// No store has an intact copy of a file that a completed checkpoint needs.
     Checkpoint {
-        /// Which.
+        /// ID of the checkpoint.
         checkpoint: u32,
-        /// The file.
+        /// Path of the lost file.
         file: Name,
-        /// The stores that had it.
+        /// Stores that held a copy.
         #[serde(skip)]
         holders: Vec<NodeId>,
-        /// What became of their copies.
-        copies: Vec<Destroyed>,
+        /// Damage to each copy.
+        copies: Vec<DestroyedCopy>,
     },
-    /// What sinks had handed over to the receiver and nobody had read was nowhere else.
+    /// The only copy of unread sink output was destroyed with the receiver's log.
     Outputs {
         /// The receiver's log.
-        log: Destroyed,
+        log: DestroyedCopy,
     },
     /// A transaction expired before it was committed, though the scenario assumes that none does.
     Assumption {
-        /// How long it waited for its commit.
+        /// Time for which the transaction waited for its commit.
         #[serde(rename = "outage_ns", serialize_with = "span")]
         outage: Span,
         /// The transaction timeout.
@@ -93,7 +93,7 @@ pub enum Proof {
     },
 }
 
-/// The number of voters that decide.
+/// Returns the size of a majority of `voters`.
 pub const fn quorum(voters: usize) -> usize {
     voters / 2 + 1
 }

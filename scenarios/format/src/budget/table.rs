@@ -1,4 +1,4 @@
-//! The table of the budget: what each service guarantees under each effect of a fault.
+//! The fault budget table: the guarantee of each service under each effect of a fault.
 
 use crate::scenario::{Harm, Medium, Role, Scenario};
 use crate::units::names;
@@ -6,26 +6,25 @@ use crate::units::names;
 /// Guarantee of a service under an effect.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, serde::Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Promise {
+pub enum BudgetGuarantee {
     /// After the fault, all missing output arrives in bounded time, and every invariant holds.
     Survives,
-    /// Progress may stop for good. Safety invariants hold.
+    /// Progress may stop permanently. Safety invariants hold.
     MayStop,
     /// Nothing is guaranteed.
     Outside,
 }
 
-/// One cell of the table.
+/// One cell of the fault budget table.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct BudgetCell {
-    /// The guarantee.
-    pub promise: Promise,
-    /// Why the guarantee is limited; empty for [`Promise::Survives`].
-    pub why: &'static str,
+    pub guarantee: BudgetGuarantee,
+    /// Reason why the guarantee is limited; empty for [`BudgetGuarantee::Survives`].
+    pub reason: &'static str,
 }
 
 names! {
-    /// What a process is for the budget: its role, and of services their kind.
+    /// Kind of process as the fault budget classifies it: the role, refined by the kind of service.
     Service, "a service", "services":
     /// Runs tasks, or supervises those that do.
     Worker = "worker",
@@ -50,8 +49,8 @@ names! {
 }
 
 impl Service {
-    /// What the processes of a role are in a scenario.
-    pub fn of(role: Role, scenario: &Scenario) -> Service {
+    /// Returns the service that processes of `role` provide in `scenario`.
+    pub fn for_role(role: Role, scenario: &Scenario) -> Service {
         match role {
             Role::Worker | Role::Supervisor => Service::Worker,
             Role::Coordinator => Service::Coordinator,
@@ -67,10 +66,11 @@ impl Service {
     }
 }
 
-/// Guarantee of one member of a service under an effect. `spared` says whether enough other members
-/// are intact: a quorum of coordinators, or another store with each file. It is false for services
-/// with a single member.
-pub const fn cell(harm: Harm, service: Service, spared: bool) -> BudgetCell {
+/// Returns the guarantee for one member of a service under an effect.
+///
+/// `has_replicas` is true if enough other members are intact: a quorum of coordinators, or another
+/// store with each file. Services with a single member pass false.
+pub const fn cell(harm: Harm, service: Service, has_replicas: bool) -> BudgetCell {
     use Service::{
         Broker, Clients, Coordinator, Names, Objects, Queue, Receiver, Store, Table, Worker,
     };
@@ -97,7 +97,7 @@ pub const fn cell(harm: Harm, service: Service, spared: bool) -> BudgetCell {
         (Harm::LostInput, _) => SURVIVES,
         // A worker's disk only has copies of files in the stores. The others store nothing.
         (Harm::Corruption | Harm::LostWrites | Harm::LostDisk, Worker | Clients) => SURVIVES,
-        (Harm::Corruption, Coordinator) if spared => SURVIVES,
+        (Harm::Corruption, Coordinator) if has_replicas => SURVIVES,
         (Harm::Corruption, Coordinator) => may_stop(
             "a coordinator with a corrupt log stays down; without a quorum of the others the \
              control plane stops",
@@ -106,7 +106,7 @@ pub const fn cell(harm: Harm, service: Service, spared: bool) -> BudgetCell {
             "a coordinator that unknowingly lost its vote or acknowledged entries can contradict \
              itself",
         ),
-        (Harm::Corruption | Harm::LostWrites | Harm::LostDisk, Store) if spared => SURVIVES,
+        (Harm::Corruption | Harm::LostWrites | Harm::LostDisk, Store) if has_replicas => SURVIVES,
         (Harm::Corruption | Harm::LostWrites | Harm::LostDisk, Store) => may_stop(
             "the only copy of a checkpoint file may be lost: then the job cannot restore it",
         ),
@@ -117,7 +117,7 @@ pub const fn cell(harm: Harm, service: Service, spared: bool) -> BudgetCell {
         (Harm::Corruption | Harm::LostWrites | Harm::LostDisk, Receiver) => {
             outside("the receiver's log has the only copy of output that has not been read yet")
         }
-        (Harm::LostDisk, Table) if spared => SURVIVES,
+        (Harm::LostDisk, Table) if has_replicas => SURVIVES,
         (Harm::LostDisk, Table) => {
             outside("a write may have counted that only this node of the table had")
         }
@@ -140,11 +140,11 @@ pub const fn cell(harm: Harm, service: Service, spared: bool) -> BudgetCell {
     }
 }
 
-const SURVIVES: BudgetCell = BudgetCell { promise: Promise::Survives, why: "" };
+const SURVIVES: BudgetCell = BudgetCell { guarantee: BudgetGuarantee::Survives, reason: "" };
 
-const fn may_stop(why: &'static str) -> BudgetCell {
-    BudgetCell { promise: Promise::MayStop, why }
+const fn may_stop(reason: &'static str) -> BudgetCell {
+    BudgetCell { guarantee: BudgetGuarantee::MayStop, reason }
 }
-const fn outside(why: &'static str) -> BudgetCell {
-    BudgetCell { promise: Promise::Outside, why }
+const fn outside(reason: &'static str) -> BudgetCell {
+    BudgetCell { guarantee: BudgetGuarantee::Outside, reason }
 }

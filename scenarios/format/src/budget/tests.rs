@@ -1,4 +1,4 @@
-//! The table of the budget, and plans that stay inside it.
+//! Tests of the fault budget table and of the plans that it accepts.
 
 use stormglass_sim::time::{Instant, Span};
 
@@ -38,16 +38,15 @@ fn coordinator(number: u32) -> Target {
     Target::Member(Role::Coordinator, number)
 }
 
-/// A cell says why it promises less than everything, and nothing is promised for more losses that
-/// is not promised for fewer.
+/// Every limited guarantee has a reason, and intact replicas never weaken a guarantee.
 #[test]
 fn every_cell_has_its_reason() {
     for &harm in Harm::ALL {
         for &service in Service::ALL {
-            let (spared, alone) = (cell(harm, service, true), cell(harm, service, false));
-            assert!(spared.promise <= alone.promise, "{harm} of {service}");
-            for cell in [spared, alone] {
-                assert_eq!(cell.why.is_empty(), cell.promise == Promise::Survives, "{cell:?}");
+            let (replicated, alone) = (cell(harm, service, true), cell(harm, service, false));
+            assert!(replicated.guarantee <= alone.guarantee, "{harm} of {service}");
+            for cell in [replicated, alone] {
+                assert_eq!(cell.reason.is_empty(), cell.guarantee == BudgetGuarantee::Survives, "{cell:?}");
             }
         }
     }
@@ -57,57 +56,57 @@ fn every_cell_has_its_reason() {
 fn the_only_copy_is_not_to_be_destroyed() {
     let alone = scenario("");
     for action in [WIPE, ROT] {
-        let reason = admits(&alone, &plan(&[]), &fault(10, Target::Any(Role::Store), action));
+        let reason = check_budget(&alone, &plan(&[]), &fault(10, Target::Any(Role::Store), action));
         let reason = reason.unwrap_err();
-        assert_eq!((reason.role, reason.promise), (Role::Store, Promise::MayStop));
+        assert_eq!((reason.role, reason.guarantee), (Role::Store, BudgetGuarantee::MayStop));
         assert!(reason.to_string().contains("the only copy of a checkpoint file"), "{reason}");
     }
     let three = scenario("store = { nodes = 3, replication = 2 }");
     let first = fault(10, store(1), WIPE);
-    assert_eq!(admits(&three, &plan(&[]), &first), Ok(()));
-    // The same store again: the other copy is where it was.
+    assert_eq!(check_budget(&three, &plan(&[]), &first), Ok(()));
+    // Hitting the same store again leaves the other copy intact.
     assert_eq!(
-        admits(&three, &plan(std::slice::from_ref(&first)), &fault(11, store(1), ROT)),
+        check_budget(&three, &plan(std::slice::from_ref(&first)), &fault(11, store(1), ROT)),
         Ok(())
     );
     assert!(
-        admits(&three, &plan(std::slice::from_ref(&first)), &fault(11, store(2), ROT)).is_err()
+        check_budget(&three, &plan(std::slice::from_ref(&first)), &fault(11, store(2), ROT)).is_err()
     );
-    // Whoever that is: any store is another one.
+    // An unspecified store counts as a different one.
     let any = fault(11, Target::Any(Role::Store), WIPE);
-    assert!(admits(&three, &plan(std::slice::from_ref(&first)), &any).is_err());
-    // Copied, and taken the place of by later checkpoints.
+    assert!(check_budget(&three, &plan(std::slice::from_ref(&first)), &any).is_err());
+    // By then the files are re-replicated and replaced by later checkpoints.
     assert_eq!(
-        admits(&three, &plan(std::slice::from_ref(&first)), &fault(90, store(2), WIPE)),
+        check_budget(&three, &plan(std::slice::from_ref(&first)), &fault(90, store(2), WIPE)),
         Ok(())
     );
     let increments = scenario(
         "store = { nodes = 3, replication = 2 }
         state = { backend = \"embedded\", incremental = true }",
     );
-    assert!(admits(&increments, &plan(&[first]), &fault(90, store(2), WIPE)).is_err());
+    assert!(check_budget(&increments, &plan(&[first]), &fault(90, store(2), WIPE)).is_err());
 }
 
 #[test]
 fn a_quorum_of_coordinators_stays_whole() {
     let with = |n: u32| scenario(&format!("cluster.coordinators = {n}"));
-    for (coordinators, spare) in [(1, 0), (2, 0), (3, 1), (4, 1), (5, 2), (7, 3)] {
-        let of = with(coordinators);
-        let mut so_far = Vec::new();
+    for (coordinators, tolerated) in [(1, 0), (2, 0), (3, 1), (4, 1), (5, 2), (7, 3)] {
+        let cluster = with(coordinators);
+        let mut planned = Vec::new();
         for number in 1..=coordinators {
             let next = fault(u64::from(number), coordinator(number), ROT);
-            let fits = admits(&of, &plan(&so_far), &next).is_ok();
-            assert_eq!(fits, number <= spare, "{number} of {coordinators}");
-            so_far.push(next);
+            let fits = check_budget(&cluster, &plan(&planned), &next).is_ok();
+            assert_eq!(fits, number <= tolerated, "{number} of {coordinators}");
+            planned.push(next);
         }
     }
-    // An empty disk has forgotten its vote: one is too many.
-    let reason = admits(&with(7), &plan(&[]), &fault(1, coordinator(1), WIPE)).unwrap_err();
-    assert_eq!(reason.promise, Promise::Outside);
-    // The leader may be another one each time.
+    // A wiped coordinator has forgotten its vote, so even one exceeds the budget.
+    let reason = check_budget(&with(7), &plan(&[]), &fault(1, coordinator(1), WIPE)).unwrap_err();
+    assert_eq!(reason.guarantee, BudgetGuarantee::Outside);
+    // The leader may be a different coordinator each time.
     let leader = fault(1, Target::Leader, ROT);
-    assert_eq!(admits(&with(3), &plan(&[]), &leader), Ok(()));
-    assert!(admits(&with(3), &plan(std::slice::from_ref(&leader)), &leader).is_err());
+    assert_eq!(check_budget(&with(3), &plan(&[]), &leader), Ok(()));
+    assert!(check_budget(&with(3), &plan(std::slice::from_ref(&leader)), &leader).is_err());
 }
 
 #[test]
@@ -119,24 +118,24 @@ fn a_lease_trusts_clocks() {
         fault(1, who, PlannedAction::DriftClock { by, lasting })
     };
     let first = drift(coordinator(1), 7);
-    assert_eq!(admits(&lease, &plan(&[]), &first), Ok(()));
+    assert_eq!(check_budget(&lease, &plan(&[]), &first), Ok(()));
     assert_eq!(
-        admits(&lease, &plan(std::slice::from_ref(&first)), &drift(coordinator(2), -5)),
+        check_budget(&lease, &plan(std::slice::from_ref(&first)), &drift(coordinator(2), -5)),
         Ok(())
     );
     assert!(
-        admits(&lease, &plan(std::slice::from_ref(&first)), &drift(coordinator(2), -6)).is_err()
+        check_budget(&lease, &plan(std::slice::from_ref(&first)), &drift(coordinator(2), -6)).is_err()
     );
-    assert_eq!(admits(&lease, &plan(&[first]), &drift(Target::Any(Role::Worker), -40)), Ok(()));
-    let by_round = scenario("cluster.coordinators = 3");
-    assert_eq!(admits(&by_round, &plan(&[]), &drift(coordinator(1), 40)), Ok(()));
+    assert_eq!(check_budget(&lease, &plan(&[first]), &drift(Target::Any(Role::Worker), -40)), Ok(()));
+    let without_lease = scenario("cluster.coordinators = 3");
+    assert_eq!(check_budget(&without_lease, &plan(&[]), &drift(coordinator(1), 40)), Ok(()));
 }
 
 #[test]
-fn what_passes_is_admitted() {
+fn transient_faults_are_admitted() {
     let lasting = Span::secs(5);
     for &role in Role::ALL {
         let pause = fault(1, Target::Any(role), PlannedAction::Pause { lasting });
-        assert_eq!(admits(&scenario(""), &plan(&[]), &pause), Ok(()), "{role}");
+        assert_eq!(check_budget(&scenario(""), &plan(&[]), &pause), Ok(()), "{role}");
     }
 }

@@ -13,14 +13,14 @@ fn every_shipped_scenario_can_be_planned() {
         assert!(!scenario.summary.is_empty());
         assert_eq!(scenario.topology(&Registry::default()).unwrap().name(), scenario.topology.name);
         let duration = match scenario.input.source {
-            // Another run has its records.
+            // The records come from another run.
             InputSource::Topic { .. } => Span::secs(40),
             _ => input::duration(&scenario.input(7, &file).unwrap()),
         };
         let plan = generate::plan(&scenario.drawn(7), 7, duration).unwrap();
         let certain = scenario.faults.iter().filter(|fault| fault.chance == FaultSpec::CERTAIN);
-        let least: u32 = certain.map(|fault| fault.times.min % u32::MAX).sum();
-        assert!(plan.faults.len() >= least as usize);
+        let min_faults: u32 = certain.map(|fault| fault.times.min % u32::MAX).sum();
+        assert!(plan.faults.len() >= min_faults as usize);
         assert_eq!(plan.operations.len(), scenario.drawn(7).operations.len());
     }
 }

@@ -2,14 +2,14 @@
 
 use stormglass_sim::time::Span;
 
-use crate::problem::{Wrong, wrong};
+use crate::problem::{InvalidValue, invalid};
 use crate::scenario::{
-    Action, ActionKind, ActionSpec, Among, ClusterSettings, Role, Scope, Shape, Target, allocates,
+    Action, ActionKind, ActionSpec, Among, ClusterSettings, Role, Scope, Shape, Target, allocating_role,
 };
 use crate::units::{Between, Drift, Pick, Quantum, SignedSpan, Stated};
 
-/// Maximum by which a clock may be slowed, in millionths.
-const MOST_SLOWED: i32 = 500_000;
+/// Maximum slowdown of a clock, in parts per million.
+const MAX_SLOWDOWN_PPM: i32 = 500_000;
 
 /// Checks an action on a target with this role.
 pub(super) fn check(
@@ -17,72 +17,72 @@ pub(super) fn check(
     action: &ActionSpec,
     target: &Target,
     role: Role,
-) -> Result<(), Wrong> {
-    may_strike(action.kind(), target, role)?;
-    restarts(action, role)?;
-    quantities(action)?;
+) -> Result<(), InvalidValue> {
+    check_role(action.kind(), target, role)?;
+    check_downtime(action, role)?;
+    check_quantities(action)?;
     match action {
-        Action::Partition { shape, among, .. } => group(cluster, *shape, *among, target, role),
-        Action::RefuseMemory { at, .. } if allocates(*at) != role => {
-            let help = format!("aim at a `{}`", allocates(*at));
-            wrong("at", format!("a {role} does not allocate memory for {at}"), help)
+        Action::Partition { shape, among, .. } => check_partition(cluster, *shape, *among, target, role),
+        Action::RefuseMemory { at, .. } if allocating_role(*at) != role => {
+            let help = format!("aim at a `{}`", allocating_role(*at));
+            invalid("at", format!("a {role} does not allocate memory for {at}"), help)
         }
         _ => Ok(()),
     }
 }
 
-/// Whether the action can strike a process of this role.
-fn may_strike(kind: ActionKind, target: &Target, role: Role) -> Result<(), Wrong> {
+/// Checks that the action applies to a process of this role.
+fn check_role(kind: ActionKind, target: &Target, role: Role) -> Result<(), InvalidValue> {
     let key = kind.entry().keys[0].name;
-    let outside = matches!(role, Role::Client | Role::Operator);
+    let is_external = matches!(role, Role::Client | Role::Operator);
     let kills = kind.kills() || matches!(kind, ActionKind::CrashLoop | ActionKind::LimitMemory);
-    if kills && outside {
+    if kills && is_external {
         let help = "use `isolate` or `pause`: a crash would lose what it has requested";
-        return wrong(key, format!("`{target}` cannot be crashed: it only uses the cluster"), help);
+        return invalid(key, format!("`{target}` cannot be crashed: it only uses the cluster"), help);
     }
     if matches!(kind, ActionKind::Rewind | ActionKind::Trim) && role != Role::Broker {
-        return wrong(key, format!("a {role} stores no input records"), "aim at the `broker`");
+        return invalid(key, format!("a {role} stores no input records"), "aim at the `broker`");
     }
     if kind.entry().scope == Scope::Files
-        && (outside || matches!(role, Role::QueryClient | Role::Writer))
+        && (is_external || matches!(role, Role::QueryClient | Role::Writer))
     {
         let help = "aim at a `store`, a `coordinator` or a `worker`";
-        return wrong(key, format!("a {role} has no files"), help);
+        return invalid(key, format!("a {role} has no files"), help);
     }
     Ok(())
 }
 
-/// Whether a crashed process is restarted.
-fn restarts(action: &ActionSpec, role: Role) -> Result<(), Wrong> {
+/// Checks that a crash sets `down` for every role except workers, which their supervisor restarts.
+fn check_downtime(action: &ActionSpec, role: Role) -> Result<(), InvalidValue> {
     let (Action::Crash { down } | Action::CrashLoop { down, .. }) = action else { return Ok(()) };
     match (down, role) {
-        (Some(_), Role::Worker) => wrong(
+        (Some(_), Role::Worker) => invalid(
             "down",
             "a worker is restarted by its supervisor",
             "remove `down`; `cluster.restart-delay` says when",
         ),
         (None, role) if role != Role::Worker => {
             let help = "add how long it is down: `down = \"2s\"`";
-            wrong("who", format!("a {role} is not restarted by itself"), help)
+            invalid("who", format!("a {role} is not restarted by itself"), help)
         }
         _ => Ok(()),
     }
 }
 
-/// Finds the first quantity that is zero and must not be.
-struct Zero(ActionKind, Option<(&'static str, &'static str, &'static str)>);
+/// Visitor that finds the first quantity that is zero but must be positive.
+struct ZeroFinder(ActionKind, Option<(&'static str, &'static str, &'static str)>);
 
-impl Pick<Stated, Stated> for Zero {
+impl Pick<Stated, Stated> for ZeroFinder {
     fn pick<T: Quantum>(&mut self, key: &'static str, from: &Between<T>) -> Between<T> {
         if from.min.word() == 0 && self.1.is_none() {
-            self.1 = zero(self.0, key).map(|(least, help)| (key, least, help));
+            self.1 = lower_bound(self.0, key).map(|(least, help)| (key, least, help));
         }
         *from
     }
 }
 
-/// The minimum of a quantity that must not be zero, and the remedy; none if it may be zero.
-fn zero(kind: ActionKind, key: &str) -> Option<(&'static str, &'static str)> {
+/// Returns the lower bound of a quantity and a hint, both as text, or `None` if zero is allowed.
+fn lower_bound(kind: ActionKind, key: &str) -> Option<(&'static str, &'static str)> {
     Some(match (key, kind) {
         ("factor", ActionKind::SlowCpu) => ("at least 1", "1 changes nothing, 10 is very slow"),
         ("factor", _) => ("at least 1", "1 changes nothing, 100 is very slow"),
@@ -104,84 +104,83 @@ fn zero(kind: ActionKind, key: &str) -> Option<(&'static str, &'static str)> {
     })
 }
 
-/// Maximum factor by which something becomes slower.
-const MOST_FACTOR: u32 = 10_000;
+/// Maximum slowdown factor of a CPU or disk.
+const MAX_SLOWDOWN: u32 = 10_000;
 
-/// Whether all quantities are valid.
-fn quantities(action: &ActionSpec) -> Result<(), Wrong> {
-    let mut zero = Zero(action.kind(), None);
-    action.map(None, &mut zero);
-    if let Some((key, least, help)) = zero.1 {
-        return wrong(key, format!("`{key}` must be {least}"), help);
+fn check_quantities(action: &ActionSpec) -> Result<(), InvalidValue> {
+    let mut finder = ZeroFinder(action.kind(), None);
+    action.map(None, &mut finder);
+    if let Some((key, bound, help)) = finder.1 {
+        return invalid(key, format!("`{key}` must be {bound}"), help);
     }
     match action {
         Action::HeavyTail { extra, most, .. } if most.min < extra.max => {
             let help = format!("write \"{}\" or more", extra.max);
-            wrong("most", "`most` must be at least `extra`", help)
+            invalid("most", "`most` must be at least `extra`", help)
         }
         Action::SlowCpu { factor, .. } | Action::SlowDisk { factor, .. }
-            if factor.max > MOST_FACTOR =>
+            if factor.max > MAX_SLOWDOWN =>
         {
             let message = format!("{} times as slow is as good as stopped", factor.max);
-            wrong("factor", message, format!("write at most {MOST_FACTOR}"))
+            invalid("factor", message, format!("write at most {MAX_SLOWDOWN}"))
         }
         Action::RollingRestart { down, every } if every.min <= down.max => {
             let help = format!("write more than \"{}\"", down.max);
-            wrong("every", "`every` must be longer than `down`", help)
+            invalid("every", "`every` must be longer than `down`", help)
         }
-        Action::DriftClock { by, .. } if by.min.0 < -MOST_SLOWED => {
-            wrong("by", "a clock may run at no less than half its rate", "write at least \"-50%\"")
+        Action::DriftClock { by, .. } if by.min.0 < -MAX_SLOWDOWN_PPM => {
+            invalid("by", "a clock may run at no less than half its rate", "write at least \"-50%\"")
         }
         Action::DriftClock { by, .. } if *by == Between::just(Drift(0)) => {
-            wrong("by", "`by` must not be 0%", "write such as \"10%\"")
+            invalid("by", "`by` must not be 0%", "write such as \"10%\"")
         }
         Action::StepClock { by } | Action::SmearClock { by, .. }
             if *by == Between::just(SignedSpan(0)) =>
         {
-            wrong("by", "`by` must not be 0s", "write such as \"-10s\"")
+            invalid("by", "`by` must not be 0s", "write such as \"-10s\"")
         }
         Action::SmearClock { by, lasting }
             if -i128::from(by.min.0) >= i128::from(lasting.min.as_nanos()) =>
         {
             let help = "take longer, or write a smaller step";
-            wrong("by", "the clock would run backwards: a smear must be shorter than `for`", help)
+            invalid("by", "the clock would run backwards: a smear must be shorter than `for`", help)
         }
         Action::StrobeClock { by, .. } if by.min.is_zero() => {
-            wrong("by", "`by` must not be 0s", "write such as \"200ms\"")
+            invalid("by", "`by` must not be 0s", "write such as \"200ms\"")
         }
         Action::StrobeClock { period, lasting, .. }
             if period.min < Span::millis(1) || period.max > lasting.min =>
         {
-            wrong("period", "`period` must be at least 1ms and at most `for`", "")
+            invalid("period", "`period` must be at least 1ms and at most `for`", "")
         }
         _ => Ok(()),
     }
 }
 
-/// Whether a group has enough members for a shape, and the target among them.
-fn group(
+/// Checks that the partitioned group contains the target and has enough members for the shape.
+fn check_partition(
     cluster: &ClusterSettings,
     shape: Shape,
     among: Among,
     target: &Target,
     role: Role,
-) -> Result<(), Wrong> {
-    let Some(of) = among.role() else { return Ok(()) };
-    let worker = of == Role::Supervisor && role == Role::Worker;
-    if role != of && !worker {
+) -> Result<(), InvalidValue> {
+    let Some(group_role) = among.role() else { return Ok(()) };
+    let is_worker_in_group = group_role == Role::Supervisor && role == Role::Worker;
+    if role != group_role && !is_worker_in_group {
         let help = "remove `who`, or write `among = \"all\"`";
-        return wrong("who", format!("`{target}` does not belong to the {among}"), help);
+        return invalid("who", format!("`{target}` does not belong to the {among}"), help);
     }
-    // Fewer members would leave nothing to cut.
-    let least = match shape {
+    // With fewer members there is no link to cut.
+    let min_members = match shape {
         Shape::Isolate | Shape::Halves | Shape::OneWay => 2,
         Shape::Minority | Shape::Bridge | Shape::MajoritiesRing => 3,
     };
-    let members = cluster.members(of);
-    if members < least {
+    let members = cluster.members(group_role);
+    if members < min_members {
         let message =
-            format!("this shape needs at least {least} members; there are {members} {among}");
-        return wrong("shape", message, "choose another shape, or enlarge the cluster");
+            format!("this shape needs at least {min_members} members; there are {members} {among}");
+        return invalid("shape", message, "choose another shape, or enlarge the cluster");
     }
     Ok(())
 }

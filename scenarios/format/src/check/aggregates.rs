@@ -1,37 +1,37 @@
-//! Checks what a scenario says of aggregating sinks: what they guarantee depends on the kinds of
-//! spout and state (see the engine's `micro_batches`).
+//! Checks the settings of aggregating sinks, whose guarantee depends on the kinds of spout and
+//! state (see the engine's `micro_batches`).
 
 use stormglass_engine::api::topology::{ComponentKind, Delivery, Topology};
 use stormglass_engine::cluster::MicroBatchSettings;
 use stormglass_engine::micro_batches::batch_table::TableKind;
 use stormglass_engine::micro_batches::spouts::SpoutKind;
 
-use crate::problem::{Wrong, wrong};
+use crate::problem::{InvalidValue, invalid};
 use crate::scenario::{Alignment, Guarantee, Operation, RecoveryMechanism, Scenario};
 
-pub(super) fn check(scenario: &Scenario, topology: &Topology) -> Result<(), Wrong> {
+pub(super) fn check(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidValue> {
     let MicroBatchSettings { spout, state } = scenario.micro_batches;
-    let aggregates =
+    let is_aggregating =
         |kind: &ComponentKind| matches!(kind, ComponentKind::Sink(Delivery::Aggregating));
-    let Some(sink) = topology.components().iter().find(|of| aggregates(&of.kind)) else {
+    let Some(sink) = topology.components().iter().find(|of| is_aggregating(&of.kind)) else {
         if state == TableKind::Opaque {
             return Ok(());
         }
         let message =
             format!("`{}` has no aggregating sink that would have a state", topology.name());
-        return wrong("micro-batches.state", message, "remove it, or name one in `topology.sinks`");
+        return invalid("micro-batches.state", message, "remove it, or name one in `topology.sinks`");
     };
     if scenario.recovery != RecoveryMechanism::MicroBatches {
         let (sink, mechanism) = (&sink.name, scenario.recovery.name());
         let message =
             format!("`{sink}` adds up batches, and there are none with recovery = \"{mechanism}\"");
-        return wrong("recovery", message, "set recovery = \"micro-batches\"");
+        return invalid("recovery", message, "set recovery = \"micro-batches\"");
     }
-    whole_batches(scenario)?;
+    check_whole_batches(scenario)?;
     if (spout, state) == (SpoutKind::Opaque, TableKind::Transactional) {
         let message = "records are lost: a transactional state ignores a batch that comes again, \
             and that of an opaque spout has other records then";
-        return wrong("micro-batches.state", message, "set micro-batches.state = \"opaque\"");
+        return invalid("micro-batches.state", message, "set micro-batches.state = \"opaque\"");
     }
     if scenario.guarantee != Guarantee::ExactlyOnce {
         return Ok(());
@@ -41,31 +41,31 @@ pub(super) fn check(scenario: &Scenario, topology: &Topology) -> Result<(), Wron
     };
     if spout == SpoutKind::Plain {
         let message = "a plain spout repeats records in a new batch, so that they count again";
-        return wrong("micro-batches.spout", message, help("spout"));
+        return invalid("micro-batches.spout", message, help("spout"));
     }
     if state == TableKind::Plain {
         let message = "a plain state does not notice that a batch comes again: it counts again";
-        return wrong("micro-batches.state", message, help("state"));
+        return invalid("micro-batches.state", message, help("state"));
     }
     Ok(())
 }
 
-/// A table has each batch as a whole, and one after the other.
-fn whole_batches(scenario: &Scenario) -> Result<(), Wrong> {
+/// Rejects settings that would keep aggregating sinks from applying whole batches, one at a time.
+fn check_whole_batches(scenario: &Scenario) -> Result<(), InvalidValue> {
     let sinks = "aggregating sinks add up whole batches";
     if scenario.checkpoint.max_concurrent > 1 {
-        return wrong("checkpoint.max-concurrent", format!("{sinks}, one at a time"), "remove it");
+        return invalid("checkpoint.max-concurrent", format!("{sinks}, one at a time"), "remove it");
     }
     if scenario.barriers.mode != Guarantee::ExactlyOnce {
-        return wrong("checkpoint.mode", sinks, "remove it");
+        return invalid("checkpoint.mode", sinks, "remove it");
     }
     if scenario.barriers.alignment != Alignment::Aligned {
-        return wrong("checkpoint.alignment", sinks, "remove it");
+        return invalid("checkpoint.alignment", sinks, "remove it");
     }
     let mut operations = scenario.operations.iter().map(|spec| &spec.operation);
     if operations.any(|operation| matches!(operation, Operation::Savepoint {})) {
         let message = format!("{sinks}, and a savepoint would end one early");
-        return wrong("operation", message, "remove the savepoint");
+        return invalid("operation", message, "remove the savepoint");
     }
     Ok(())
 }

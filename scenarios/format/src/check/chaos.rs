@@ -2,59 +2,60 @@
 
 use stormglass_sim::time::Span;
 
-use crate::problem::{Wrong, wrong};
+use crate::problem::{InvalidValue, invalid};
 use crate::scenario::{ChaosSpec, ClusterSettings, Generator};
 
-pub(super) fn check(cluster: &ClusterSettings, spec: &ChaosSpec) -> Result<(), Wrong> {
+pub(super) fn check(cluster: &ClusterSettings, spec: &ChaosSpec) -> Result<(), InvalidValue> {
     if spec.chance.0 == 0 {
         let help = "remove the generator, or write a share such as \"60%\"";
-        return wrong("chance", "`chance` is 0%: this generator is never used", help);
+        return invalid("chance", "`chance` is 0%: this generator is never used", help);
     }
-    generator(cluster, &spec.generator).map_err(|wrong| wrong.under(spec.generator.name()))
+    check_generator(cluster, &spec.generator).map_err(|wrong| wrong.under(spec.generator.name()))
 }
 
-fn generator(cluster: &ClusterSettings, generator: &Generator) -> Result<(), Wrong> {
-    let (means, spans) = times(generator);
-    let least = ChaosSpec::LEAST_APART;
-    if let Some((key, _)) = means.iter().find(|(_, mean)| *mean < least) {
-        return wrong(*key, format!("the time between two faults must be at least {least}"), "");
+fn check_generator(cluster: &ClusterSettings, generator: &Generator) -> Result<(), InvalidValue> {
+    let (means, spans) = durations(generator);
+    let min_gap = ChaosSpec::MIN_MEAN_GAP;
+    if let Some((key, _)) = means.iter().find(|(_, mean)| *mean < min_gap) {
+        return invalid(*key, format!("the time between two faults must be at least {min_gap}"), "");
     }
     if let Some((key, _)) = spans.filter(|(_, span)| span.is_zero()) {
-        return wrong(key, format!("`{key}` must be greater than 0"), "");
+        return invalid(key, format!("`{key}` must be greater than 0"), "");
     }
     match generator {
-        Generator::Attrition { who, leave, .. } if cluster.machines_of(*who) <= *leave => {
-            let members = cluster.machines_of(*who);
+        Generator::Attrition { who, leave, .. } if cluster.machine_count(*who) <= *leave => {
+            let members = cluster.machine_count(*who);
             let message = format!("{leave} of {members} machines stay up: none is left to fail");
-            wrong("leave", message, "lower `leave`, or choose another role")
+            invalid("leave", message, "lower `leave`, or choose another role")
         }
         Generator::Attrition { who, .. } | Generator::Rolling { who, .. }
-            if !who.is_of_cluster() =>
+            if !who.is_in_cluster() =>
         {
             let message = format!("a {who} cannot be restarted: it only uses the cluster");
-            wrong("who", message, "choose a role of the cluster, such as \"worker\"")
+            invalid("who", message, "choose a role of the cluster, such as \"worker\"")
         }
         Generator::Burst { faults: often, .. }
         | Generator::Handover { times: often }
         | Generator::Swarm { each: often, .. }
-            if often.min == 0 || often.max > ChaosSpec::MOST_EACH =>
+            if often.min == 0 || often.max > ChaosSpec::MAX_FAULTS =>
         {
             let key = match generator {
                 Generator::Burst { .. } => "faults",
                 Generator::Handover { .. } => "times",
                 _ => "each",
             };
-            wrong(key, format!("write 1 to {}", ChaosSpec::MOST_EACH), "")
+            invalid(key, format!("write 1 to {}", ChaosSpec::MAX_FAULTS), "")
         }
         _ => Ok(()),
     }
 }
 
-/// A time with its key.
-type KeyedTime = (&'static str, Span);
+/// A duration with the key that sets it.
+type KeyedSpan = (&'static str, Span);
 
-/// The mean times between faults, and the minimum of another time.
-fn times(generator: &Generator) -> (Vec<KeyedTime>, Option<KeyedTime>) {
+/// Returns the generator's mean times between faults, and the lower bound of its other duration, if
+/// any.
+fn durations(generator: &Generator) -> (Vec<KeyedSpan>, Option<KeyedSpan>) {
     match generator {
         Generator::Steady { mean } => {
             (mean.iter().map(|(kind, mean)| (kind.name(), *mean)).collect(), None)

@@ -2,74 +2,74 @@
 
 use stormglass_sim::time::Span;
 
-use crate::problem::{Wrong, wrong};
+use crate::problem::{InvalidValue, invalid};
 use crate::scenario::{Action, ClusterSettings, Role, Scenario, Target};
 use crate::units::{Share, Text};
 
-pub(super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
+pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
     let phi = scenario.cluster.phi_threshold;
     if !(0.1..=100.0).contains(&phi) {
         let help = "write a number from 0.1 to 100; 8 is common";
-        return wrong("cluster.phi-threshold", format!("a phi of {phi} is out of range"), help);
+        return invalid("cluster.phi-threshold", format!("a phi of {phi} is out of range"), help);
     }
     let (path, coordinators) = ("cluster.coordinators", scenario.cluster.coordinators);
     if coordinators.min == 0 || coordinators.min > coordinators.max {
-        return wrong(path, "a cluster needs at least 1 coordinator", "");
+        return invalid(path, "a cluster needs at least 1 coordinator", "");
     }
-    let most = ClusterSettings::MOST_COORDINATORS;
-    if coordinators.max > most {
+    let max = ClusterSettings::MAX_COORDINATORS;
+    if coordinators.max > max {
         let message = format!("{} coordinators are too many", coordinators.max);
-        return wrong(path, message, format!("write at most {most}, which survive the loss of 3"));
+        return invalid(path, message, format!("write at most {max}, which survive the loss of 3"));
     }
-    replacement(scenario)?;
-    raft(scenario)?;
+    check_worker_replacement(scenario)?;
+    check_raft(scenario)?;
     if coordinators.max > 1 {
-        elections(scenario)?;
+        check_elections(scenario)?;
     }
-    clocks(scenario)
+    check_clocks(scenario)
 }
 
-/// Checks what it takes to replace a worker.
-fn replacement(scenario: &Scenario) -> Result<(), Wrong> {
+/// Checks the settings that govern the replacement of a failed worker.
+fn check_worker_replacement(scenario: &Scenario) -> Result<(), InvalidValue> {
     let cluster = &scenario.cluster;
     let workers = cluster.members(Role::Worker);
     if u32::from(cluster.spares) >= workers {
         let message =
             format!("with {} spare workers of {workers} none does anything", cluster.spares);
-        return wrong("cluster.spares", message, "write less than the number of workers");
+        return invalid("cluster.spares", message, "write less than the number of workers");
     }
     if cluster.heartbeat_failures > 0 && scenario.restart_strategy.is_none() {
         let message = "the job would restart on a dead worker again and again";
         let help = "set `restart-strategy`, for example { exponential-delay = {} }";
-        return wrong("cluster.heartbeat-failures", message, help);
+        return invalid("cluster.heartbeat-failures", message, help);
     }
     let busy = cluster.deploy_time + cluster.load_time;
-    let most = cluster.heartbeat_timeout.scale(1, 2);
-    if busy > most {
+    let max_busy = cluster.heartbeat_timeout.scale(1, 2);
+    if busy > max_busy {
         let message = format!("a worker that is busy for {busy} counts as dead");
-        let help = format!("write at most half of `cluster.heartbeat-timeout`, {most}");
-        return wrong("cluster.deploy-time", message, help);
+        let help = format!("write at most half of `cluster.heartbeat-timeout`, {max_busy}");
+        return invalid("cluster.deploy-time", message, help);
     }
     if cluster.restore_bandwidth.is_some_and(|bandwidth| bandwidth.0 == 0) {
         let message = "`cluster.restore-bandwidth` must be greater than 0";
-        return wrong("cluster.restore-bandwidth", message, "write a speed such as \"170MB/s\"");
+        return invalid("cluster.restore-bandwidth", message, "write a speed such as \"170MB/s\"");
     }
     Ok(())
 }
 
-fn raft(scenario: &Scenario) -> Result<(), Wrong> {
+fn check_raft(scenario: &Scenario) -> Result<(), InvalidValue> {
     let raft = &scenario.raft;
     let (heartbeat, timeout) = (raft.heartbeat, raft.election_timeout);
     if heartbeat.is_zero() {
         let help = "write a duration such as \"50ms\"";
-        return wrong("raft.heartbeat", "`raft.heartbeat` must be greater than 0", help);
+        return invalid("raft.heartbeat", "`raft.heartbeat` must be greater than 0", help);
     }
     if timeout.min < heartbeat * 2 {
         let message = format!(
             "an election timeout of {} is too short: a leader sends heartbeats every {heartbeat}",
             timeout.min
         );
-        return wrong("raft.election-timeout", message, "write the time of several heartbeats");
+        return invalid("raft.election-timeout", message, "write the time of several heartbeats");
     }
     let sizes = [
         ("raft.append", raft.append.0),
@@ -79,73 +79,73 @@ fn raft(scenario: &Scenario) -> Result<(), Wrong> {
     ];
     for (path, size) in sizes {
         if size == 0 {
-            return wrong(path, format!("`{path}` must be greater than 0"), "");
+            return invalid(path, format!("`{path}` must be greater than 0"), "");
         }
         if u32::try_from(size).is_err() {
-            return wrong(path, format!("`{path}` is too large"), "write less than \"4GiB\"");
+            return invalid(path, format!("`{path}` is too large"), "write less than \"4GiB\"");
         }
     }
     Ok(())
 }
 
-/// Checks that only matter with several coordinators.
-fn elections(scenario: &Scenario) -> Result<(), Wrong> {
+/// Checks the election timeout, which only matters with several coordinators.
+fn check_elections(scenario: &Scenario) -> Result<(), InvalidValue> {
     let (path, timeout) = ("raft.election-timeout", scenario.raft.election_timeout);
     if timeout.min == timeout.max {
         let message = "with equal timeouts all followers would stand for election at once";
-        return wrong(path, message, "write a range such as \"150ms..300ms\"");
+        return invalid(path, message, "write a range such as \"150ms..300ms\"");
     }
-    let ballot = scenario.network.latency.max * 2 + scenario.disk.sync;
-    if timeout.min <= ballot {
+    let vote_time = scenario.network.latency.max * 2 + scenario.disk.sync;
+    if timeout.min <= vote_time {
         let message = format!(
-            "an election timeout of {} is too short: a vote takes up to {ballot}",
+            "an election timeout of {} is too short: a vote takes up to {vote_time}",
             timeout.min
         );
-        return wrong(path, message, "write several times as much");
+        return invalid(path, message, "write several times as much");
     }
     Ok(())
 }
 
-/// Minimum and maximum rate error of the coordinators' clocks, in millionths.
-fn rates(scenario: &Scenario) -> (i64, i64) {
-    let usual = i64::from(scenario.clock.drift.0);
-    let mut rates = (-usual, usual);
+/// Returns the minimum and maximum drift of the coordinators' clocks, in parts per million.
+fn drift_range(scenario: &Scenario) -> (i64, i64) {
+    let baseline = i64::from(scenario.clock.drift.0);
+    let mut range = (-baseline, baseline);
     for fault in &scenario.faults {
         let Action::DriftClock { by, .. } = &fault.action else { continue };
-        if fault.target.is_coordinator() || fault.target == Target::It {
-            rates = (rates.0.min(by.min.0.into()), rates.1.max(by.max.0.into()));
+        if fault.target.is_coordinator() || fault.target == Target::Reporter {
+            range = (range.0.min(by.min.0.into()), range.1.max(by.max.0.into()));
         }
     }
-    rates
+    range
 }
 
-fn clocks(scenario: &Scenario) -> Result<(), Wrong> {
-    const WHOLE: i64 = 1_000_000;
+fn check_clocks(scenario: &Scenario) -> Result<(), InvalidValue> {
+    const MILLION: i64 = 1_000_000;
     let half = Share::percent(50);
     if scenario.clock.drift.0 > half.0 {
         let message = "a clock may run at no less than half its rate";
-        return wrong("clock.drift", message, format!("write at most \"{}\"", half.print()));
+        return invalid("clock.drift", message, format!("write at most \"{}\"", half.print()));
     }
     let raft = &scenario.raft;
     if !raft.lease {
         return Ok(());
     }
-    let (slowest, fastest) = rates(scenario);
-    let apart = (WHOLE + fastest) * WHOLE / (WHOLE + slowest) - WHOLE;
-    if apart > raft.drift_bound.0.into() {
-        let [apart, bound] = [apart as u32, raft.drift_bound.0]
+    let (slowest, fastest) = drift_range(scenario);
+    let relative_drift = (MILLION + fastest) * MILLION / (MILLION + slowest) - MILLION;
+    if relative_drift > raft.drift_bound.0.into() {
+        let [apart, bound] = [relative_drift as u32, raft.drift_bound.0]
             .map(|ppm| Share(ppm.div_ceil(10_000) * 10_000).print());
         let message =
             format!("clocks may differ by {apart}, but a lease is safe only up to {bound}");
         let help = format!("set `raft.drift-bound` to \"{apart}\", or `raft.lease` to false");
-        return wrong("raft.drift-bound", message, help);
+        return invalid("raft.drift-bound", message, help);
     }
     let (timeout, heartbeat) = (raft.election_timeout.min, raft.heartbeat);
-    let lease = timeout.scale(WHOLE as u64, WHOLE as u64 + u64::from(raft.drift_bound.0));
+    let lease = timeout.scale(MILLION as u64, MILLION as u64 + u64::from(raft.drift_bound.0));
     if lease <= heartbeat + Span::nanos(1) {
         let message = format!("a lease of {lease} ends before the next heartbeat renews it");
         let help = "shorten `raft.heartbeat`, or lengthen `raft.election-timeout`";
-        return wrong("raft.heartbeat", message, help);
+        return invalid("raft.heartbeat", message, help);
     }
     Ok(())
 }

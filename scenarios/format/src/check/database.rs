@@ -1,88 +1,90 @@
-//! Checks what an input in the log of a database needs, and sinks that write to one.
+//! Checks the settings for input from a database's change log, and for sinks that write to a
+//! database.
 
 use stormglass_engine::api::topology::{ComponentKind, Delivery, Topology};
 
-use crate::problem::{Wrong, wrong};
+use crate::problem::{InvalidValue, invalid};
 use crate::scenario::{DatabaseSettings, InputSource, Medium, RecoveryMechanism, Scenario};
 
-/// The mechanisms whose sinks publish to topics.
-const BY_TOPICS: [RecoveryMechanism; 2] =
+/// Recovery mechanisms whose sinks publish to topics.
+const TOPIC_MECHANISMS: [RecoveryMechanism; 2] =
     [RecoveryMechanism::Changelog, RecoveryMechanism::ActiveReplication];
 
-pub(super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
+pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
     let Scenario { database, input, cluster, .. } = scenario;
     if input.medium != Medium::Database {
         let message = "`database` has no effect: the input is not in the log of a database";
         let help = "set input.medium = \"database\", or remove it";
         return match *database == DatabaseSettings::default() {
             true => Ok(()),
-            false => wrong("database", message, help),
+            false => invalid("database", message, help),
         };
     }
-    if scenario.recovery.acks() {
+    if scenario.recovery.uses_acking() {
         let message = "a database does not keep the positions of those who read its changes";
         let help = "set recovery = \"checkpoints\", which keep them";
-        return wrong("input.medium", message, help);
+        return invalid("input.medium", message, help);
     }
     if cluster.brokers > 1 {
         let help = "remove it, or `input.medium`";
-        return wrong("cluster.brokers", "a database has no replicas", help);
+        return invalid("cluster.brokers", "a database has no replicas", help);
     }
     let InputSource::Generator { .. } = input.source else {
         let message = "the input is not what an application does to a database";
         let help = "set input.generator, such as { name = \"orders\" }";
-        return wrong("input", message, help);
+        return invalid("input", message, help);
     };
-    let disorder = [("poison", input.poison.is_some()), ("repeats", input.repeats.is_some())];
-    match disorder.iter().find(|(_, is_set)| *is_set) {
+    let unsupported = [("poison", input.poison.is_some()), ("repeats", input.repeats.is_some())];
+    match unsupported.iter().find(|(_, is_set)| *is_set) {
         Some((key, _)) => {
             let message = "a database writes each change once, and as it is";
-            wrong(format!("input.{key}"), message, "remove it, or `input.medium`")
+            invalid(format!("input.{key}"), message, "remove it, or `input.medium`")
         }
         None => Ok(()),
     }
 }
 
-/// The sink with a copy of the tables writes rows.
-pub(super) fn view(scenario: &Scenario, topology: &Topology) -> Result<(), Wrong> {
+/// Checks that `database.view` names an idempotent sink, whose rows can be compared with the
+/// tables.
+pub(super) fn check_view(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidValue> {
     let Some(name) = &scenario.database.view else { return Ok(()) };
-    if BY_TOPICS.contains(&scenario.recovery) {
+    if TOPIC_MECHANISMS.contains(&scenario.recovery) {
         let message = format!(
             "with \"{}\", sinks publish to topics: `{name}` has no rows to compare",
             scenario.recovery.name()
         );
-        return wrong("database.view", message, "remove it, or set recovery = \"checkpoints\"");
+        return invalid("database.view", message, "remove it, or set recovery = \"checkpoints\"");
     }
     let sink = topology.components().iter().find(|component| component.name == name.as_str());
     match sink.map(|sink| &sink.kind) {
         Some(ComponentKind::Sink(Delivery::Idempotent)) => Ok(()),
         _ => {
             let message = format!("`{name}` is no idempotent sink: it has no rows to compare");
-            wrong("database.view", message, "name a sink of this kind, or remove it")
+            invalid("database.view", message, "name a sink of this kind, or remove it")
         }
     }
 }
 
-/// Each sink has a table in the database.
-pub(super) fn sinks(scenario: &Scenario, topology: &Topology) -> Result<(), Wrong> {
-    let sums = topology
+/// Checks that every sink can write to a database table if `sink.database` is set.
+pub(super) fn check_sinks(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidValue> {
+    let aggregating = topology
         .components()
         .iter()
         .find(|of| matches!(of.kind, ComponentKind::Sink(Delivery::Aggregating)));
     let path = "sink.database";
     if !scenario.sink.database {
         Ok(())
-    } else if BY_TOPICS.contains(&scenario.recovery) {
+    } else if TOPIC_MECHANISMS.contains(&scenario.recovery) {
         let message = format!("with \"{}\", sinks publish to topics", scenario.recovery.name());
-        wrong(path, message, "remove it, or set recovery = \"checkpoints\"")
+        invalid(path, message, "remove it, or set recovery = \"checkpoints\"")
     } else if scenario.cluster.table_nodes > 0 {
         let message = "idempotent sinks write to the distributed table";
-        wrong(path, message, "remove it, or `cluster.table-nodes`")
+        invalid(path, message, "remove it, or `cluster.table-nodes`")
     } else if scenario.sink.queue.is_some() {
-        wrong(path, "sinks publish to a queue", "remove it, or `sink.queue`")
-    } else if let Some(sink) = sums {
+        invalid(path, "sinks publish to a queue", "remove it, or `sink.queue`")
+    } else if let Some(sink) = aggregating {
         let message = format!("`{}` is an aggregating sink, which has no table there", sink.name);
-        wrong(path, message, "remove it, or make the sink transactional or idempotent")
+        invalid(path, message, "remove it, or make the sink transactional or idempotent")
     } else {
         Ok(())
     }

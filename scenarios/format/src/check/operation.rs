@@ -1,41 +1,41 @@
 //! Checks operations, and that their order is the same in every seed.
 
-use crate::problem::{Wrong, wrong};
+use crate::problem::{InvalidValue, invalid};
 use crate::scenario::{Operation, OperationSpec, RecoveryMechanism, Role, Scenario, Target, Time};
 
-pub(super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
+pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
     for (number, spec) in (1..).zip(&scenario.operations) {
         let OperationSpec { at, operation, .. } = spec;
         let path = format!("operation.{number}");
-        let ends_early = match at {
+        let is_reversed = match at {
             Time::At(time) => time.min > time.max,
             Time::Share(share) => share.min > share.max,
             Time::Storm => false,
         };
-        if ends_early {
-            return wrong(format!("{path}.at"), "the range ends before it begins", "");
+        if is_reversed {
+            return invalid(format!("{path}.at"), "the range ends before it begins", "");
         }
-        let place = |wrong: Wrong| wrong.under(operation.name()).under(&path);
-        request(scenario, spec).map_err(place)?;
+        let locate = |wrong: InvalidValue| wrong.under(operation.name()).under(&path);
+        check_request(scenario, spec).map_err(locate)?;
     }
     let supervisors = scenario.operations.iter().filter_map(|spec| spec.operation.supervisor());
-    supervisors.into_iter().try_for_each(|number| comings_and_goings(scenario, number))
+    supervisors.into_iter().try_for_each(|number| check_join_order(scenario, number))
 }
 
-pub(super) fn request(scenario: &Scenario, spec: &OperationSpec) -> Result<(), Wrong> {
+pub(super) fn check_request(scenario: &Scenario, spec: &OperationSpec) -> Result<(), InvalidValue> {
     let cluster = &scenario.cluster;
     match &spec.operation {
         Operation::Rebalance { workers: None, executors } if executors.is_empty() => {
-            wrong("", "the rebalance changes nothing", "write `workers = 8`")
+            invalid("", "the rebalance changes nothing", "write `workers = 8`")
         }
         Operation::Rebalance { workers: Some(workers), .. }
             if *workers == 0 || u32::from(*workers) > cluster.members(Role::Worker) =>
         {
-            let most = cluster.members(Role::Worker);
+            let slots = cluster.members(Role::Worker);
             let message = format!(
-                "{workers} workers are out of range: the cluster has slots for 1 to {most}"
+                "{workers} workers are out of range: the cluster has slots for 1 to {slots}"
             );
-            wrong("workers", message, "")
+            invalid("workers", message, "")
         }
         Operation::Rebalance { executors, .. } => {
             let Some((component, _)) = executors.iter().find(|(_, executors)| **executors == 0)
@@ -43,42 +43,42 @@ pub(super) fn request(scenario: &Scenario, spec: &OperationSpec) -> Result<(), W
                 return Ok(());
             };
             let message = format!("`{component}` needs at least 1 executor");
-            wrong(format!("executors.{component}"), message, "")
+            invalid(format!("executors.{component}"), message, "")
         }
         Operation::Leave { who } | Operation::Join { who } => {
-            let most = cluster.members(Role::Supervisor);
+            let supervisors = cluster.members(Role::Supervisor);
             match who {
-                Target::Member(Role::Supervisor, number) if *number <= most => Ok(()),
-                Target::Member(Role::Supervisor, _) => wrong(
+                Target::Member(Role::Supervisor, number) if *number <= supervisors => Ok(()),
+                Target::Member(Role::Supervisor, _) => invalid(
                     "who",
-                    format!("`{who}` does not exist: the cluster has {most} supervisors"),
+                    format!("`{who}` does not exist: the cluster has {supervisors} supervisors"),
                     "raise `cluster.workers`, which includes supervisors that join later",
                 ),
                 _ => {
                     let message = format!("`{who}` is not a supervisor with a number");
-                    wrong("who", message, "write a name such as \"supervisor-3\"")
+                    invalid("who", message, "write a name such as \"supervisor-3\"")
                 }
             }
         }
         Operation::Transfer {} if cluster.coordinators.max < 2 => {
             let message = "there is no other coordinator that could lead";
-            wrong("", message, "raise `cluster.coordinators`")
+            invalid("", message, "raise `cluster.coordinators`")
         }
         Operation::StopWithSavepoint {} if !is_last(scenario, spec) => {
             let message = "other operations may come after the job has stopped";
-            wrong("", message, "move it behind all other operations")
+            invalid("", message, "move it behind all other operations")
         }
         Operation::Kill {} if !is_last(scenario, spec) => {
             let message = "other operations may come after the topology was killed";
-            wrong("", message, "move it behind all other operations")
+            invalid("", message, "move it behind all other operations")
         }
         Operation::Deactivate {} if scenario.recovery == RecoveryMechanism::MicroBatches => {
             let message = "a deactivated spout would not finish its batch";
-            wrong("", message, "use another `recovery`")
+            invalid("", message, "use another `recovery`")
         }
-        Operation::Deactivate {} if !is_followed(scenario, spec) => {
+        Operation::Deactivate {} if !is_ended_later(scenario, spec) => {
             let message = "the topology may remain inactive for ever: its input is never processed";
-            wrong("", message, "add an operation `activate = {}` or `kill = {}` behind it")
+            invalid("", message, "add an operation `activate = {}` or `kill = {}` behind it")
         }
         Operation::Transfer {}
         | Operation::Savepoint {}
@@ -86,7 +86,7 @@ pub(super) fn request(scenario: &Scenario, spec: &OperationSpec) -> Result<(), W
         | Operation::Deactivate {}
         | Operation::Activate {}
         | Operation::Kill {} => Ok(()),
-        Operation::Coordinators { voters, learners } => members(scenario, voters, learners),
+        Operation::Coordinators { voters, learners } => check_members(scenario, voters, learners),
     }
 }
 
@@ -96,64 +96,65 @@ fn is_last(scenario: &Scenario, last: &OperationSpec) -> bool {
     let mut others = scenario.operations.iter().filter(|spec| !std::ptr::eq(*spec, last));
     others.all(|spec| {
         let is_comparable = spec.at.is_absolute() == last.at.is_absolute();
-        is_comparable && spec.at.range(storm).max <= last.at.range(storm).min
+        is_comparable && spec.at.ordering_range(storm).max <= last.at.ordering_range(storm).min
     })
 }
 
 /// Whether the topology is activated or killed after an operation in every seed.
-fn is_followed(scenario: &Scenario, first: &OperationSpec) -> bool {
+fn is_ended_later(scenario: &Scenario, first: &OperationSpec) -> bool {
     let storm = scenario.phases.storm;
     scenario.operations.iter().any(|spec| {
         matches!(spec.operation, Operation::Activate {} | Operation::Kill {})
             && spec.at.is_absolute() == first.at.is_absolute()
-            && spec.at.range(storm).min >= first.at.range(storm).max
+            && spec.at.ordering_range(storm).min >= first.at.ordering_range(storm).max
     })
 }
 
-fn members(scenario: &Scenario, voters: &[u16], learners: &[u16]) -> Result<(), Wrong> {
+fn check_members(scenario: &Scenario, voters: &[u16], learners: &[u16]) -> Result<(), InvalidValue> {
     if voters.is_empty() {
-        return wrong("voters", "`voters` must not be empty", "");
+        return invalid("voters", "`voters` must not be empty", "");
     }
-    let most = scenario.cluster.coordinators.min;
+    let coordinators = scenario.cluster.coordinators.min;
     let voters = voters.iter().map(|number| ("voters", number));
     let mut seen = Vec::new();
     for (key, number) in voters.chain(learners.iter().map(|number| ("learners", number))) {
-        if !(1..=most).contains(number) {
+        if !(1..=coordinators).contains(number) {
             let message =
-                format!("coordinator {number} does not exist: every seed has 1 to {most}");
-            return wrong(key, message, "");
+                format!("coordinator {number} does not exist: every seed has 1 to {coordinators}");
+            return invalid(key, message, "");
         }
         if seen.contains(&number) {
-            return wrong(key, format!("coordinator {number} is listed twice"), "");
+            return invalid(key, format!("coordinator {number} is listed twice"), "");
         }
         seen.push(number);
     }
     Ok(())
 }
 
-/// Checks that a supervisor joins and leaves in turn, in the same order in every seed.
-fn comings_and_goings(scenario: &Scenario, supervisor: u32) -> Result<(), Wrong> {
+/// Checks that a supervisor alternates between joining and leaving, in the same order in every
+/// seed.
+fn check_join_order(scenario: &Scenario, supervisor: u32) -> Result<(), InvalidValue> {
     let storm = scenario.phases.storm;
     let numbered = (1..).zip(&scenario.operations);
-    let mut mine: Vec<(usize, &OperationSpec)> =
+    let mut changes: Vec<(usize, &OperationSpec)> =
         numbered.filter(|(_, spec)| spec.operation.supervisor() == Some(supervisor)).collect();
-    mine.sort_by_key(|(_, spec)| spec.at.range(storm).min);
-    for pair in mine.windows(2) {
+    changes.sort_by_key(|(_, spec)| spec.at.ordering_range(storm).min);
+    for pair in changes.windows(2) {
         let [(_, before), (number, after)] = pair else { continue };
         let path = format!("operation.{number}.at");
         if before.at.is_absolute() != after.at.is_absolute()
-            || after.at.range(storm).min <= before.at.range(storm).max
+            || after.at.ordering_range(storm).min <= before.at.ordering_range(storm).max
         {
             let message = format!(
                 "join and leave of supervisor-{supervisor} overlap: their order is undefined"
             );
             let help = "write times of one kind (percent or seconds) that do not overlap";
-            return wrong(path, message, help);
+            return invalid(path, message, help);
         }
         let name = after.operation.name();
         if before.operation.name() == name {
             let message = format!("supervisor-{supervisor} would {name} twice in a row");
-            return wrong(path, message, "let it join and leave in turn");
+            return invalid(path, message, "let it join and leave in turn");
         }
     }
     Ok(())

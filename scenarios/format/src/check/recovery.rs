@@ -1,47 +1,47 @@
-//! Checks that recovery mechanism, barriers and guarantee fit each other.
+//! Checks that the recovery mechanism, the barrier settings and the guarantee are compatible.
 
 use stormglass_engine::cluster::{
     AckingSettings, ChangelogSettings, MicroBatchSettings, ReplaySettings, ReplicationSettings,
 };
 use stormglass_sim::time::Span;
 
-use crate::problem::{Wrong, positive, wrong};
+use crate::problem::{InvalidValue, require_positive, invalid};
 use crate::scenario::{
     Alignment, BarrierSettings, Guarantee, Operation, RecoveryMechanism, Scenario, StateBackend,
 };
 
 /// Minimum interval of the checkpoint spout, as in Storm.
-const SHORTEST: Span = Span::millis(100);
+const MIN_SPOUT_INTERVAL: Span = Span::millis(100);
 
-pub(super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
+pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
     let mechanism = scenario.recovery;
     if scenario.guarantee == Guarantee::AtMostOnce && mechanism != RecoveryMechanism::Acking {
         let message = format!("recovery = \"{}\" reads records again", mechanism.name());
-        return wrong("guarantee", message, "set recovery = \"acking\"");
+        return invalid("guarantee", message, "set recovery = \"acking\"");
     }
-    if (scenario.guarantee, mechanism.promises())
+    if (scenario.guarantee, mechanism.max_guarantee())
         == (Guarantee::ExactlyOnce, Guarantee::AtLeastOnce)
     {
         let message = format!(
             "recovery = \"{}\" processes some records twice after a failure",
             mechanism.name()
         );
-        return wrong("recovery", message, "set guarantee = \"at-least-once\"");
+        return invalid("recovery", message, "set guarantee = \"at-least-once\"");
     }
     if !mechanism.takes_checkpoints() {
-        no_checkpoints(scenario)?;
+        check_without_checkpoints(scenario)?;
     }
-    if mechanism.acks() {
-        acking(scenario)?;
+    if mechanism.uses_acking() {
+        check_acking(scenario)?;
     }
     let copies = scenario.active_replication.copies;
     let slots = u32::from(scenario.cluster.slots) * u32::from(scenario.cluster.workers);
     if mechanism == RecoveryMechanism::ActiveReplication && !(1..=slots).contains(&copies.into()) {
         let message = format!("{copies} copies of a task need as many workers; there are {slots}");
-        return wrong("active-replication.copies", message, "write at least 1, or add workers");
+        return invalid("active-replication.copies", message, "write at least 1, or add workers");
     }
     let settings = [
-        ("acking", mechanism.acks(), scenario.acking == AckingSettings::default()),
+        ("acking", mechanism.uses_acking(), scenario.acking == AckingSettings::default()),
         (
             "micro-batches",
             mechanism == RecoveryMechanism::MicroBatches,
@@ -65,83 +65,83 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
     ];
     if let Some((key, ..)) = settings.iter().find(|(_, used, unset)| !used && !unset) {
         let message = format!("`{key}` has no effect with recovery = \"{}\"", mechanism.name());
-        return wrong(*key, message, format!("set recovery = \"{key}\", or remove `{key}`"));
+        return invalid(*key, message, format!("set recovery = \"{key}\", or remove `{key}`"));
     }
     if mechanism == RecoveryMechanism::Replay {
-        replay(scenario)?;
+        check_replay(scenario)?;
     }
-    barriers(scenario)
+    check_barriers(scenario)
 }
 
-fn no_checkpoints(scenario: &Scenario) -> Result<(), Wrong> {
+fn check_without_checkpoints(scenario: &Scenario) -> Result<(), InvalidValue> {
     let mut operations = scenario.operations.iter().map(|spec| &spec.operation);
     let name = scenario.recovery.name();
     if operations.any(|o| matches!(o, Operation::Savepoint {} | Operation::StopWithSavepoint {})) {
         let help = "savepoints need recovery = \"checkpoints\"";
-        return wrong("recovery", format!("there are no savepoints with \"{name}\""), help);
+        return invalid("recovery", format!("there are no savepoints with \"{name}\""), help);
     }
-    let logs = matches!(
+    let uses_changelogs = matches!(
         scenario.recovery,
         RecoveryMechanism::Changelog | RecoveryMechanism::ActiveReplication
     );
-    if logs && !scenario.checkpoint.event_time {
+    if uses_changelogs && !scenario.checkpoint.event_time {
         let message = format!(
             "with \"{name}\" a task restarts alone, and those before it do not repeat their \
             watermarks: its windows would never close"
         );
-        return wrong(
+        return invalid(
             "checkpoint.event-time",
             message,
             "remove it, or set recovery = \"checkpoints\"",
         );
     }
     let backend = scenario.state.backend;
-    let fits = match backend {
+    let is_supported = match backend {
         StateBackend::File => true,
-        StateBackend::Log => logs,
+        StateBackend::Log => uses_changelogs,
         StateBackend::Memory | StateBackend::Embedded | StateBackend::Remote => false,
     };
-    let instead = match scenario.recovery {
+    let actual_behavior = match scenario.recovery {
         RecoveryMechanism::StatefulBolts => "commits whole states to files in the stores",
-        _ if logs => "saves state in changelogs",
+        _ if uses_changelogs => "saves state in changelogs",
         _ => "saves no state",
     };
-    if !fits {
+    if !is_supported {
         let message = format!(
-            "backend \"{}\" says how checkpoints save state, but recovery = \"{name}\" {instead}",
+            "backend \"{}\" says how checkpoints save state, but recovery = \"{name}\" {actual_behavior}",
             backend.name()
         );
-        let help = match logs {
+        let help = match uses_changelogs {
             true => "remove it, or write \"log\" to keep the state on the worker's disk, too",
             false => "remove it, or set recovery = \"checkpoints\"",
         };
-        return wrong("state.backend", message, help);
+        return invalid("state.backend", message, help);
     }
     if scenario.state.incremental {
-        let message = format!("only checkpoints are incremental; recovery = \"{name}\" {instead}");
-        return wrong("state.incremental", message, "remove it, or set recovery = \"checkpoints\"");
+        let message = format!("only checkpoints are incremental; recovery = \"{name}\" {actual_behavior}");
+        return invalid("state.incremental", message, "remove it, or set recovery = \"checkpoints\"");
     }
     Ok(())
 }
 
-fn acking(scenario: &Scenario) -> Result<(), Wrong> {
+fn check_acking(scenario: &Scenario) -> Result<(), InvalidValue> {
     let (acking, interval) = (&scenario.acking, scenario.checkpoint.interval);
-    let commits = scenario.recovery == RecoveryMechanism::StatefulBolts;
+    let commits_state = scenario.recovery == RecoveryMechanism::StatefulBolts;
     if acking.max_pending == 0 {
-        return wrong("acking.max-pending", "`max-pending` must be at least 1", "");
+        return invalid("acking.max-pending", "`max-pending` must be at least 1", "");
     }
     let spans = [
         ("acking.commit-interval", acking.commit_interval),
         ("acking.message-timeout", acking.message_timeout),
     ];
-    positive(&spans, "1s")?;
-    if commits && acking.message_timeout <= interval {
+    require_positive(&spans, "1s")?;
+    if commits_state && acking.message_timeout <= interval {
         let message = format!(
             "a timeout of {} is too short: trees are acked every {interval}, with the state",
             acking.message_timeout
         );
         let help = "write the time of several checkpoint intervals";
-        return wrong("acking.message-timeout", message, help);
+        return invalid("acking.message-timeout", message, help);
     }
     let flush = scenario.flow.flush;
     if flush * 10 > acking.message_timeout {
@@ -150,31 +150,31 @@ fn acking(scenario: &Scenario) -> Result<(), Wrong> {
             `acking.message-timeout` ({})",
             acking.message_timeout
         );
-        return wrong("flow.flush", message, "write at most a tenth of the timeout");
+        return invalid("flow.flush", message, "write at most a tenth of the timeout");
     }
-    if commits && interval < SHORTEST {
-        let message = format!("with stateful bolts the interval must be at least {SHORTEST}");
-        return wrong("checkpoint.interval", message, "");
+    if commits_state && interval < MIN_SPOUT_INTERVAL {
+        let message = format!("with stateful bolts the interval must be at least {MIN_SPOUT_INTERVAL}");
+        return invalid("checkpoint.interval", message, "");
     }
     Ok(())
 }
 
-fn replay(scenario: &Scenario) -> Result<(), Wrong> {
+fn check_replay(scenario: &Scenario) -> Result<(), InvalidValue> {
     let ReplaySettings { window } = scenario.replay;
     if window.is_zero() {
         let help = "set recovery = \"acking\" if no state need come back";
-        return wrong("replay.window", "a window of 0 gives no state back", help);
+        return invalid("replay.window", "a window of 0 gives no state back", help);
     }
     match scenario.input.retention {
         Some(retention) if retention.min <= window => {
             let message = format!("the broker drops records before a window of {window} is over");
-            wrong("replay.window", message, "write less than `input.retention`")
+            invalid("replay.window", message, "write less than `input.retention`")
         }
         _ => Ok(()),
     }
 }
 
-fn barriers(scenario: &Scenario) -> Result<(), Wrong> {
+fn check_barriers(scenario: &Scenario) -> Result<(), InvalidValue> {
     let BarrierSettings { mode, alignment, aligned_timeout } = scenario.barriers;
     if !scenario.recovery.takes_checkpoints() {
         let path = match (mode, alignment) {
@@ -185,31 +185,31 @@ fn barriers(scenario: &Scenario) -> Result<(), Wrong> {
         if let Some(path) = path {
             let help = "remove it, or set recovery = \"checkpoints\"";
             let message = format!("there are no barriers with \"{}\"", scenario.recovery.name());
-            return wrong(path, message, help);
+            return invalid(path, message, help);
         }
     }
     match (mode, alignment) {
-        (Guarantee::AtMostOnce, _) => wrong(
+        (Guarantee::AtMostOnce, _) => invalid(
             "checkpoint.mode",
             "a checkpoint does not lose records on purpose",
             "set checkpoint.mode = \"at-least-once\"",
         ),
-        (Guarantee::AtLeastOnce, _) if scenario.guarantee == Guarantee::ExactlyOnce => wrong(
+        (Guarantee::AtLeastOnce, _) if scenario.guarantee == Guarantee::ExactlyOnce => invalid(
             "checkpoint.mode",
             "at-least-once checkpoints cannot guarantee exactly-once",
             "set guarantee = \"at-least-once\"",
         ),
-        (Guarantee::AtLeastOnce, Alignment::Unaligned) => wrong(
+        (Guarantee::AtLeastOnce, Alignment::Unaligned) => invalid(
             "checkpoint.alignment",
             "at-least-once checkpoints are never unaligned: they block no channels",
             "set checkpoint.mode = \"exactly-once\"",
         ),
-        (_, Alignment::Aligned) if !aligned_timeout.is_zero() => wrong(
+        (_, Alignment::Aligned) if !aligned_timeout.is_zero() => invalid(
             "checkpoint.aligned-timeout",
             "`aligned-timeout` has no effect on aligned checkpoints",
             "set checkpoint.alignment = \"unaligned\", or remove it",
         ),
-        (_, Alignment::Unaligned) if scenario.checkpoint.max_concurrent > 1 => wrong(
+        (_, Alignment::Unaligned) if scenario.checkpoint.max_concurrent > 1 => invalid(
             "checkpoint.max-concurrent",
             "unaligned checkpoints allow only one checkpoint at a time",
             "remove it, or set checkpoint.alignment = \"aligned\"",

@@ -1,35 +1,35 @@
-//! Checks the numbers of a restart strategy.
+//! Checks the parameters of a restart strategy.
 
 use stormglass_engine::coordinator::restart::RestartStrategy;
 use stormglass_sim::time::Span;
 
-use crate::problem::{Wrong, positive, wrong};
+use crate::problem::{InvalidValue, require_positive, invalid};
 
-/// A run takes minutes.
-const LONGEST: Span = Span::secs(3_600);
-/// The metadata remembers this number of failures.
-const MOST_FAILURES: u32 = 1_000;
+/// Maximum restart delay. A run only covers minutes of simulated time.
+const MAX_DELAY: Span = Span::secs(3_600);
+/// Maximum number of failures that the coordinator's metadata retains.
+const MAX_FAILURES: u32 = 1_000;
 
-pub(super) fn check(strategy: &RestartStrategy) -> Result<(), Wrong> {
+pub(super) fn check(strategy: &RestartStrategy) -> Result<(), InvalidValue> {
     let path = format!("restart-strategy.{}", strategy.name());
-    numbers(strategy).map_err(|wrong| wrong.under(&path))
+    check_parameters(strategy).map_err(|wrong| wrong.under(&path))
 }
 
-fn numbers(strategy: &RestartStrategy) -> Result<(), Wrong> {
+fn check_parameters(strategy: &RestartStrategy) -> Result<(), InvalidValue> {
     match *strategy {
-        RestartStrategy::FixedDelay { delay, .. } => longest("delay", delay),
+        RestartStrategy::FixedDelay { delay, .. } => check_delay("delay", delay),
         RestartStrategy::FailureRate {
             max_failures_per_interval: failures,
             failure_rate_interval: interval,
             delay,
         } => {
-            if !(1..=MOST_FAILURES).contains(&failures) {
+            if !(1..=MAX_FAILURES).contains(&failures) {
                 let message = format!("{failures} failures per interval are out of range");
-                let help = format!("write a number from 1 to {MOST_FAILURES}");
-                return wrong("max-failures-per-interval", message, help);
+                let help = format!("write a number from 1 to {MAX_FAILURES}");
+                return invalid("max-failures-per-interval", message, help);
             }
-            positive(&[("failure-rate-interval", interval)], "1min")?;
-            longest("delay", delay)
+            require_positive(&[("failure-rate-interval", interval)], "1min")?;
+            check_delay("delay", delay)
         }
         RestartStrategy::ExponentialDelay {
             initial_backoff,
@@ -41,23 +41,23 @@ fn numbers(strategy: &RestartStrategy) -> Result<(), Wrong> {
         } => {
             let spans =
                 [("initial-backoff", initial_backoff), ("reset-backoff-threshold", threshold)];
-            positive(&spans, "1min")?;
-            longest("max-backoff", max_backoff)?;
+            require_positive(&spans, "1min")?;
+            check_delay("max-backoff", max_backoff)?;
             if max_backoff < initial_backoff {
                 let message = format!("the first delay is longer: {initial_backoff}");
-                return wrong("max-backoff", message, "write at least as much");
+                return invalid("max-backoff", message, "write at least as much");
             }
             if !(1.001..=1_000.0).contains(&multiplier) {
                 let message = format!("a multiplier of {multiplier} is out of range");
-                return wrong("backoff-multiplier", message, "write a number from 1.001 to 1000");
+                return invalid("backoff-multiplier", message, "write a number from 1.001 to 1000");
             }
             if !(0.0..=1.0).contains(&jitter) {
                 let message = format!("a jitter of {jitter} is out of range");
-                return wrong("jitter-factor", message, "write a number from 0 to 1");
+                return invalid("jitter-factor", message, "write a number from 0 to 1");
             }
             if attempts == Some(0) {
                 let help = "write at least 1, or use `restart-strategy.none`";
-                return wrong("attempts-before-reset-backoff", "no restart is left", help);
+                return invalid("attempts-before-reset-backoff", "no restart is left", help);
             }
             Ok(())
         }
@@ -65,10 +65,10 @@ fn numbers(strategy: &RestartStrategy) -> Result<(), Wrong> {
     }
 }
 
-fn longest(key: &str, delay: Span) -> Result<(), Wrong> {
-    if delay <= LONGEST {
+fn check_delay(key: &str, delay: Span) -> Result<(), InvalidValue> {
+    if delay <= MAX_DELAY {
         return Ok(());
     }
     let message = format!("a job that restarts after {delay} is not seen again in a run");
-    wrong(key, message, format!("write at most {LONGEST}"))
+    invalid(key, message, format!("write at most {MAX_DELAY}"))
 }

@@ -1,45 +1,46 @@
 //! Checks the targets and times of faults.
 
-use crate::problem::{Wrong, wrong};
-use crate::scenario::{Phases, Role, Scenario, Target, Time, When};
+use crate::problem::{InvalidValue, invalid};
+use crate::scenario::{Phases, Role, Scenario, Target, Time, TriggerSpec};
 use crate::units::{Between, Text};
 
-/// Whether faults are injected at this time.
-pub(super) fn time(phases: &Phases, time: &Time) -> Result<(), Wrong> {
+/// Checks that `time` is a valid range and, if relative, within the phase in which faults are
+/// injected.
+pub(super) fn check_time(phases: &Phases, time: &Time) -> Result<(), InvalidValue> {
     let Between { min, max } = phases.storm;
     match time {
-        Time::At(span) if span.min > span.max => wrong("", "the range ends before it begins", ""),
+        Time::At(span) if span.min > span.max => invalid("", "the range ends before it begins", ""),
         Time::Share(share) if !(min <= share.min && share.min <= share.max && share.max <= max) => {
             let (from, to) = (min.print(), max.print());
             let message =
                 format!("faults are injected only from {from} to {to} of the input's duration");
-            wrong("", message, "move it, or set `phases.storm`")
+            invalid("", message, "move it, or set `phases.storm`")
         }
         _ => Ok(()),
     }
 }
 
-/// Whether every seed has the target.
-pub(super) fn reach(scenario: &Scenario, when: &When, target: &Target) -> Result<(), Wrong> {
+/// Checks that the target exists in every seed.
+pub(super) fn check_target(scenario: &Scenario, when: &TriggerSpec, target: &Target) -> Result<(), InvalidValue> {
     let cluster = &scenario.cluster;
     let (role, number) = match target {
-        target if target.needs_it() => {
+        target if target.needs_reporter() => {
             return match when {
-                When::At(_) => wrong(
+                TriggerSpec::At(_) => invalid(
                     "",
                     "`it` is the process whose observation fires a trigger, and this fault has \
                      none",
                     "add a trigger: `on = { event = .. }`",
                 ),
-                When::On(on) if on.is_phase() => {
+                TriggerSpec::On(on) if on.is_phase() => {
                     let message = "a phase has no `it`: it is not entered by a process";
-                    wrong("", message, "name a process, such as \"leader\"")
+                    invalid("", message, "name a process, such as \"leader\"")
                 }
-                When::On(_) => match target {
-                    Target::SupervisorOf(of) => reach(scenario, when, of),
+                TriggerSpec::On(_) => match target {
+                    Target::SupervisorOf(of) => check_target(scenario, when, of),
                     Target::Other(role) if cluster.members(*role) < 2 => {
                         let help = format!("raise `cluster.{role}s`");
-                        wrong("", format!("there is no other {role}"), help)
+                        invalid("", format!("there is no other {role}"), help)
                     }
                     _ => Ok(()),
                 },
@@ -48,26 +49,26 @@ pub(super) fn reach(scenario: &Scenario, when: &When, target: &Target) -> Result
         Target::Any(Role::Operator) | Target::Member(Role::Operator, _) => {
             return match (scenario.operations.is_empty(), target) {
                 (false, Target::Member(_, 1)) => Ok(()),
-                (false, _) => wrong("", "there is only one operator", "write \"operator\""),
+                (false, _) => invalid("", "there is only one operator", "write \"operator\""),
                 (true, _) => {
                     let message = "there is no operator: the scenario has no operations";
-                    wrong("", message, "add an `[[operation]]`")
+                    invalid("", message, "add an `[[operation]]`")
                 }
             };
         }
         Target::Any(Role::Client) if cluster.clients == 0 => {
-            return wrong("", "there is no client", "set `cluster.clients`");
+            return invalid("", "there is no client", "set `cluster.clients`");
         }
-        Target::SupervisorOf(of) => return reach(scenario, when, of),
+        Target::SupervisorOf(of) => return check_target(scenario, when, of),
         Target::Follower(_) if cluster.coordinators.max < 2 => {
             let message = "there is no follower: the cluster has one coordinator";
-            return wrong("", message, "raise `cluster.coordinators`");
+            return invalid("", message, "raise `cluster.coordinators`");
         }
         Target::Follower(Some(number)) if *number >= cluster.coordinators.max.into() => {
             let followers = cluster.coordinators.max - 1;
             let message =
                 format!("`{target}` does not exist: there are at most {followers} followers");
-            return wrong("", message, format!("write `follower-1` to `follower-{followers}`"));
+            return invalid("", message, format!("write `follower-1` to `follower-{followers}`"));
         }
         Target::Member(role, number) => (*role, number),
         _ => return Ok(()),
@@ -76,14 +77,14 @@ pub(super) fn reach(scenario: &Scenario, when: &When, target: &Target) -> Result
     let varies = role == Role::Coordinator && cluster.coordinators.max > cluster.coordinators.min;
     match members {
         _ if (1..=members).contains(number) => Ok(()),
-        _ if varies => wrong(
+        _ if varies => invalid(
             "",
             format!("`{role}-{number}` does not exist in every seed: some have {members}"),
             format!("write `{role}` for any of them, or raise `cluster.{role}s`"),
         ),
-        0 => wrong("", format!("there is no {role}"), format!("set `cluster.{role}s`")),
-        1 => wrong("", format!("there is only one {role}"), format!("write \"{role}\"")),
-        _ => wrong(
+        0 => invalid("", format!("there is no {role}"), format!("set `cluster.{role}s`")),
+        1 => invalid("", format!("there is only one {role}"), format!("write \"{role}\"")),
+        _ => invalid(
             "",
             format!("`{role}-{number}` does not exist: the cluster has {members} {role}s"),
             format!("write `{role}-1` to `{role}-{members}`"),

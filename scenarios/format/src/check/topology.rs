@@ -1,28 +1,28 @@
-//! Builds the topology of a scenario, and checks what the scenario says of its components.
+//! Builds the topology of a scenario, and checks the scenario's settings against its components.
 
 use std::sync::Arc;
 
 use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::api::topology::{ComponentKind, Grouping, Input, Topology};
-use stormglass_sim::settings::{Mistake, SettingsValue};
+use stormglass_sim::settings::{SettingsError, SettingsValue};
 use stormglass_sql::SqlPlan;
 use stormglass_topologies::Registry;
 
 use super::{aggregates, database, queue, table, trigger};
-use crate::problem::{Problem, Wrong, suggest, wrong};
-use crate::scenario::{Guarantee, Medium, Operation, RecoveryMechanism, Scenario, When};
+use crate::problem::{Diagnostic, InvalidValue, suggest, invalid};
+use crate::scenario::{Guarantee, Medium, Operation, RecoveryMechanism, Scenario, TriggerSpec};
 
 impl Scenario {
-    /// The topology with the scenario's settings and parallelism.
+    /// Builds the topology with the scenario's settings and parallelism.
     ///
     /// # Errors
-    /// If topology or component is unknown, a setting of the topology is a mistake, or the width
+    /// If the topology or a component is unknown, a topology setting is invalid, or the parallelism
     /// does not fit.
-    pub fn topology(&self, registry: &Registry) -> Result<Arc<Topology>, Problem> {
+    pub fn topology(&self, registry: &Registry) -> Result<Arc<Topology>, Diagnostic> {
         let (choice, origin) = (&self.topology, &self.origin);
         let mut builder = match &choice.sql {
-            Some(script) => self.queried(script)?,
-            None => self.registered(registry)?,
+            Some(script) => self.sql_topology(script)?,
+            None => self.registered_topology(registry)?,
         };
         let known: Vec<String> = builder.component_names().map(str::to_string).collect();
         let unknown = |component: &str| {
@@ -30,44 +30,44 @@ impl Scenario {
             let names: Vec<&str> = known.iter().map(String::as_str).collect();
             (message, suggest(component, names, "components"))
         };
-        let found = |is_there: bool, table: &str, component: &str| {
-            if is_there {
+        let require_component = |exists: bool, table: &str, component: &str| {
+            if exists {
                 return Ok(());
             }
             let (message, help) = unknown(component);
             let path = format!("topology.{table}.{component}");
-            Err(origin.key_problem(&path, message).help(help))
+            Err(origin.error_at_key(&path, message).help(help))
         };
         for (component, &tasks) in &choice.parallelism {
-            found(builder.set_parallelism(component, tasks), "parallelism", component)?;
+            require_component(builder.set_parallelism(component, tasks), "parallelism", component)?;
         }
         for (component, &cpu) in &choice.cpu {
-            found(builder.set_cpu(component, cpu), "cpu", component)?;
+            require_component(builder.set_cpu(component, cpu), "cpu", component)?;
         }
         for (component, &cpu) in &choice.snapshot_cpu {
-            found(builder.set_snapshot_cpu(component, cpu), "snapshot-cpu", component)?;
+            require_component(builder.set_snapshot_cpu(component, cpu), "snapshot-cpu", component)?;
         }
         for (sink, kind) in &choice.sinks {
             let is_sink = builder.set_delivery(sink, *kind);
-            found(is_sink || known.contains(sink), "sinks", sink)?;
+            require_component(is_sink || known.contains(sink), "sinks", sink)?;
             if !is_sink {
                 let path = format!("topology.sinks.{sink}");
-                return Err(origin.key_problem(&path, format!("`{sink}` is no sink")));
+                return Err(origin.error_at_key(&path, format!("`{sink}` is no sink")));
             }
         }
         for (number, fault) in (1..).zip(&self.faults) {
-            let named = fault.ends().filter_map(|(key, target)| {
+            let named = fault.endpoints().filter_map(|(key, target)| {
                 Some((format!("{}.{key}", fault.action.name()), target.component()?))
             });
             let awaited = match &fault.when {
-                When::On(on) => trigger::components(on),
-                When::At(_) => Vec::new(),
+                TriggerSpec::On(on) => trigger::components(on),
+                TriggerSpec::At(_) => Vec::new(),
             };
             for (key, component) in named.chain(awaited) {
                 if !known.iter().any(|name| name == component) {
                     let (message, help) = unknown(component);
                     return Err(origin
-                        .problem(&format!("fault.{number}.{key}"), message)
+                        .error_at_value(&format!("fault.{number}.{key}"), message)
                         .help(help));
                 }
             }
@@ -92,81 +92,81 @@ impl Scenario {
                 Some(_) if choice.max_parallelism.is_some() => {
                     "topology.max-parallelism".to_string()
                 }
-                // The mistake is in Rust, not in the scenario.
-                _ => return Problem::new("", format!("topology `{}`: {error}", choice.name)),
+                // The error is in the topology's Rust code, not in the scenario.
+                _ => return Diagnostic::new("", format!("topology `{}`: {error}", choice.name)),
             };
-            origin.problem(&path, error.to_string())
+            origin.error_at_value(&path, error.to_string())
         })?;
-        executors(self, &topology)?;
-        let fits = unread(self, &topology)
-            .and_then(|()| claim(self, &topology))
+        check_executors(self, &topology)?;
+        let checked = check_spouts(self, &topology)
+            .and_then(|()| check_sink_guarantee(self, &topology))
             .and_then(|()| aggregates::check(self, &topology))
-            .and_then(|()| queries(self, &topology))
-            .and_then(|()| copies(self, &topology))
-            .and_then(|()| trees(self, &topology))
-            .and_then(|()| acks(self, &topology))
-            .and_then(|()| order(self, &topology))
-            .and_then(|()| alignment(self, &topology))
-            .and_then(|()| table::users(self, &topology))
-            .and_then(|()| table::writers(self, &topology))
-            .and_then(|()| queue::publishers(self, &topology))
-            .and_then(|()| database::view(self, &topology))
-            .and_then(|()| database::sinks(self, &topology));
-        fits.map_err(|wrong| origin.wrong(wrong))?;
+            .and_then(|()| check_queries(self, &topology))
+            .and_then(|()| check_replica_timers(self, &topology))
+            .and_then(|()| check_subscriptions(self, &topology))
+            .and_then(|()| check_manual_acks(self, &topology))
+            .and_then(|()| check_input_order(self, &topology))
+            .and_then(|()| check_watermark_alignment(self, &topology))
+            .and_then(|()| table::check_bolt_access(self, &topology))
+            .and_then(|()| table::check_writers(self, &topology))
+            .and_then(|()| queue::check_publishers(self, &topology))
+            .and_then(|()| database::check_view(self, &topology))
+            .and_then(|()| database::check_sinks(self, &topology));
+        checked.map_err(|wrong| origin.locate_invalid(wrong))?;
         Ok(topology)
     }
 }
 
 impl Scenario {
-    /// A topology that was written in Rust.
-    fn registered(&self, registry: &Registry) -> Result<TopologyBuilder, Problem> {
+    /// Looks up a topology written in Rust in the registry.
+    fn registered_topology(&self, registry: &Registry) -> Result<TopologyBuilder, Diagnostic> {
         let (choice, origin) = (&self.topology, &self.origin);
-        let Some(made) = registry.make(&choice.name, &choice.settings.0) else {
+        let Some(builder) = registry.make(&choice.name, &choice.settings.0) else {
             let problem =
-                origin.problem("topology.name", format!("unknown topology `{}`", choice.name));
+                origin.error_at_value("topology.name", format!("unknown topology `{}`", choice.name));
             return Err(problem.help(suggest(&choice.name, registry.names(), "topologies")));
         };
-        made.map_err(|mistake| match choice.settings.is_absent() {
-            false => origin.mistake(mistake),
+        builder.map_err(|mistake| match choice.settings.is_absent() {
+            false => origin.locate_error(mistake),
             true => {
                 let message = format!("{} in `topology.settings`", mistake.message);
-                origin.problem("topology", message)
+                origin.error_at_value("topology", message)
             }
         })
     }
 
-    /// The topology of a query.
-    fn queried(&self, script: &str) -> Result<TopologyBuilder, Problem> {
+    /// Compiles the topology of an SQL script and query.
+    fn sql_topology(&self, script: &str) -> Result<TopologyBuilder, Diagnostic> {
         let (choice, origin) = (&self.topology, &self.origin);
         if !choice.settings.is_absent() {
-            let problem = origin.key_problem("topology.settings", "a query has no settings");
+            let problem = origin.error_at_key("topology.settings", "a query has no settings");
             return Err(problem.help("remove `topology.settings`"));
         }
         let query = choice.query.as_deref().unwrap_or_default();
-        let whole = match query.is_empty() {
+        let sql = match query.is_empty() {
             true => script.to_string(),
             false => format!("{script};{query}"),
         };
-        let plan = SqlPlan::read(&whole).and_then(|plan| plan.topology(&choice.name));
+        let plan = SqlPlan::read(&sql).and_then(|plan| plan.topology(&choice.name));
         plan.map_err(|mistake| {
-            let before = script.len() + 1;
-            match mistake.place.start.checked_sub(before).filter(|_| !query.is_empty()) {
+            let query_offset = script.len() + 1;
+            match mistake.span.start.checked_sub(query_offset).filter(|_| !query.is_empty()) {
                 Some(start) => {
-                    let place = start..mistake.place.end - before;
-                    origin.within("topology.query", query, Mistake { place, ..mistake })
+                    let place = start..mistake.span.end - query_offset;
+                    origin.locate_in_string("topology.query", query, SettingsError { span: place, ..mistake })
                 }
                 None => {
-                    let end = mistake.place.end.min(script.len());
-                    let place = mistake.place.start.min(end)..end;
-                    origin.within("topology.sql", script, Mistake { place, ..mistake })
+                    let end = mistake.span.end.min(script.len());
+                    let place = mistake.span.start.min(end)..end;
+                    origin.locate_in_string("topology.sql", script, SettingsError { span: place, ..mistake })
                 }
             }
         })
     }
 }
 
-/// An executor runs at least one task: a component cannot have more executors than tasks.
-fn executors(scenario: &Scenario, topology: &Topology) -> Result<(), Problem> {
+/// Checks that no rebalance gives a component more executors than tasks.
+fn check_executors(scenario: &Scenario, topology: &Topology) -> Result<(), Diagnostic> {
     for (number, spec) in (1..).zip(&scenario.operations) {
         let Operation::Rebalance { executors, .. } = &spec.operation else { continue };
         for (component, executors) in executors {
@@ -176,70 +176,71 @@ fn executors(scenario: &Scenario, topology: &Topology) -> Result<(), Problem> {
                 let message = format!("topology `{name}` has no component `{component}`");
                 let names = topology.components().iter().map(|component| component.name.as_ref());
                 let help = suggest(component, names, "components");
-                return Err(scenario.origin.key_problem(&path, message).help(help));
+                return Err(scenario.origin.error_at_key(&path, message).help(help));
             };
             let tasks = found.tasks().count();
             if usize::from(*executors) > tasks {
                 let message = format!("`{component}` has {tasks} tasks for {executors} executors");
                 let help = format!("raise topology.parallelism.{component}");
-                return Err(scenario.origin.problem(&path, message).help(help));
+                return Err(scenario.origin.error_at_value(&path, message).help(help));
             }
         }
     }
     Ok(())
 }
 
-/// Somebody reads each topic, and what spouts keep of partitions can be restored.
-fn unread(scenario: &Scenario, topology: &Topology) -> Result<(), Wrong> {
+/// Checks that a spout reads each topic, and that the per-partition state of spouts can be
+/// restored.
+fn check_spouts(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidValue> {
     let spouts = || topology.components().iter().filter(|of| of.inputs.is_empty());
-    let mut first = scenario.input.partitions;
+    let mut first_partition = scenario.input.partitions;
     for (name, topic) in &scenario.topics {
-        if !spouts().any(|spout| spout.partitions.start == first) {
+        if !spouts().any(|spout| spout.partitions.start == first_partition) {
             let message = format!("no spout of `{}` reads this topic", topology.name());
             let help = "remove it, or name it in the topology with `.reads(..)`";
-            return wrong(format!("topics.{name}"), message, help);
+            return invalid(format!("topics.{name}"), message, help);
         }
-        first += topic.partitions;
+        first_partition += topic.partitions;
     }
-    let remembers = spouts().find(|spout| spout.remembers);
-    match remembers.filter(|_| scenario.recovery.acks()) {
+    let stateful = spouts().find(|spout| spout.has_partition_state);
+    match stateful.filter(|_| scenario.recovery.uses_acking()) {
         None => Ok(()),
         Some(spout) => {
             let message =
                 format!("`{}` keeps a state, which stateful bolts do not save", spout.name);
-            wrong("recovery", message, "set recovery = \"checkpoints\"")
+            invalid("recovery", message, "set recovery = \"checkpoints\"")
         }
     }
 }
 
-/// Some sinks cannot guarantee more than at-least-once.
-fn claim(scenario: &Scenario, topology: &Topology) -> Result<(), Wrong> {
-    let repeats = topology.components().iter().find_map(|component| match component.kind {
-        ComponentKind::Sink(how) if how.repeats() => Some((component, how)),
+/// Rejects an exactly-once guarantee if a sink may write duplicates.
+fn check_sink_guarantee(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidValue> {
+    let duplicating = topology.components().iter().find_map(|component| match component.kind {
+        ComponentKind::Sink(how) if how.may_duplicate() => Some((component, how)),
         _ => None,
     });
-    let Some((sink, how)) = repeats.filter(|_| scenario.guarantee == Guarantee::ExactlyOnce) else {
+    let Some((sink, delivery)) = duplicating.filter(|_| scenario.guarantee == Guarantee::ExactlyOnce) else {
         return Ok(());
     };
     let path = match scenario.topology.sinks.contains_key(sink.name.as_str()) {
         true => format!("topology.sinks.{}", sink.name),
         false => "guarantee".to_string(),
     };
-    let message = format!("`{}` is a {how} sink: it cannot guarantee exactly-once", sink.name);
-    wrong(path, message, "set guarantee = \"at-least-once\"")
+    let message = format!("`{}` is a {delivery} sink: it cannot guarantee exactly-once", sink.name);
+    invalid(path, message, "set guarantee = \"at-least-once\"")
 }
 
-/// Queries need a component that is keyed by one field.
-fn queries(scenario: &Scenario, topology: &Topology) -> Result<(), Wrong> {
+/// Checks that state queries target a component that is keyed by one field.
+fn check_queries(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidValue> {
     let Some(queries) = &scenario.queries else { return Ok(()) };
     if queries.clients == 0 {
         let help = "to have no queries, remove `queries`";
-        return wrong("queries.clients", "`clients` must be at least 1", help);
+        return invalid("queries.clients", "`clients` must be at least 1", help);
     }
     let keyed = topology.components().iter().filter(|component| {
-        let by_one =
+        let has_single_key =
             |input: &Input| matches!(&input.grouping, Grouping::Fields(at) if at.len() == 1);
-        component.is_keyed() && component.inputs.iter().all(by_one)
+        component.is_keyed() && component.inputs.iter().all(has_single_key)
     });
     let keyed: Vec<&str> = keyed.map(|component| component.name.as_ref()).collect();
     let component = queries.component.as_str();
@@ -248,12 +249,13 @@ fn queries(scenario: &Scenario, topology: &Topology) -> Result<(), Wrong> {
     }
     let message =
         format!("`{}` has no component `{component}` keyed by one field", topology.name());
-    wrong("queries.component", message, suggest(component, keyed, "keyed components"))
+    invalid("queries.component", message, suggest(component, keyed, "keyed components"))
 }
 
-/// Copies of a task have to do the same: their clocks differ.
-fn copies(scenario: &Scenario, topology: &Topology) -> Result<(), Wrong> {
-    let timed = topology.components().iter().find(|component| component.timing.processing);
+/// Rejects processing-time timers under active replication. Replicas must behave identically, but
+/// their clocks differ.
+fn check_replica_timers(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidValue> {
+    let timed = topology.components().iter().find(|component| component.timing.has_processing_timers);
     match timed.filter(|_| scenario.recovery == RecoveryMechanism::ActiveReplication) {
         None => Ok(()),
         Some(component) => {
@@ -262,27 +264,28 @@ fn copies(scenario: &Scenario, topology: &Topology) -> Result<(), Wrong> {
                 moments",
                 component.name
             );
-            wrong("recovery", message, "set recovery = \"changelog\"")
+            invalid("recovery", message, "set recovery = \"changelog\"")
         }
     }
 }
 
-/// Without acking, a tuple counts as soon as it is executed.
-fn acks(scenario: &Scenario, topology: &Topology) -> Result<(), Wrong> {
-    let by_itself = topology.components().iter().find(|component| component.manual_ack);
-    match by_itself.filter(|_| !scenario.recovery.acks()) {
+/// Rejects manual acks without acking, where a tuple counts as processed once it is executed.
+fn check_manual_acks(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidValue> {
+    let manual = topology.components().iter().find(|component| component.manual_ack);
+    match manual.filter(|_| !scenario.recovery.uses_acking()) {
         None => Ok(()),
         Some(bolt) => {
             let message =
                 format!("`{}` acks its tuples by itself: only acking waits for that", bolt.name);
             let help = "set recovery = \"acking\" and guarantee = \"at-least-once\"";
-            wrong("recovery", message, help)
+            invalid("recovery", message, help)
         }
     }
 }
 
-/// Watermarks follow the order of partitions, which a queue does not keep.
-fn order(scenario: &Scenario, topology: &Topology) -> Result<(), Wrong> {
+/// Rejects event time on input from a queue. Watermarks rely on partition order, which a queue does
+/// not keep.
+fn check_input_order(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidValue> {
     let mut timed = topology.components().iter().filter(|of| of.timing.source.is_some());
     match timed.next().filter(|_| scenario.input.medium == Medium::Queue) {
         None => Ok(()),
@@ -291,15 +294,15 @@ fn order(scenario: &Scenario, topology: &Topology) -> Result<(), Wrong> {
                 "`{}` makes watermarks, but a queue does not deliver records in order",
                 spout.name
             );
-            wrong("input.medium", message, "remove it, or use a topology without event time")
+            invalid("input.medium", message, "remove it, or use a topology without event time")
         }
     }
 }
 
 /// Acking identifies the tuples of a tree by their position and their target, so a component may
 /// subscribe to a stream only once.
-fn trees(scenario: &Scenario, topology: &Topology) -> Result<(), Wrong> {
-    if !scenario.recovery.acks() {
+fn check_subscriptions(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidValue> {
+    if !scenario.recovery.uses_acking() {
         return Ok(());
     }
     for component in topology.components() {
@@ -307,7 +310,7 @@ fn trees(scenario: &Scenario, topology: &Topology) -> Result<(), Wrong> {
         inputs.sort_unstable();
         if inputs.windows(2).any(|two| two[0] == two[1]) {
             let message = format!("`{}` subscribes to a stream twice", component.name);
-            return wrong(
+            return invalid(
                 "recovery",
                 message,
                 "trees of tuples are followed to each component once",
@@ -317,9 +320,10 @@ fn trees(scenario: &Scenario, topology: &Topology) -> Result<(), Wrong> {
     Ok(())
 }
 
-/// A batch cannot complete while one of its partitions waits for another one that has reached the
-/// end of the batch. Trident has no alignment of watermarks either.
-fn alignment(scenario: &Scenario, topology: &Topology) -> Result<(), Wrong> {
+/// Rejects watermark alignment with micro-batches. A batch cannot complete while one partition
+/// waits for another that has reached the end of the batch. Trident has no watermark alignment
+/// either.
+fn check_watermark_alignment(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidValue> {
     let in_batches = scenario.recovery == RecoveryMechanism::MicroBatches;
     let mut spouts = topology.components().iter().filter(|_| in_batches);
     match spouts.find(|of| of.timing.source.is_some_and(|(.., time)| time.drift.is_some())) {
@@ -328,7 +332,7 @@ fn alignment(scenario: &Scenario, topology: &Topology) -> Result<(), Wrong> {
             let name = &spout.name;
             let message =
                 format!("`{name}` aligns its watermarks, so it could wait for ever within a batch");
-            wrong("recovery", message, "choose another one, or remove `.aligned_within(..)`")
+            invalid("recovery", message, "choose another one, or remove `.aligned_within(..)`")
         }
     }
 }

@@ -1,50 +1,50 @@
 //! Checks triggers.
 
-use super::target::{reach, time};
-use crate::problem::{Wrong, wrong};
-use crate::scenario::{FaultSpec, OnSpec, Scenario};
+use super::target::{check_target, check_time};
+use crate::problem::{InvalidValue, invalid};
+use crate::scenario::{FaultSpec, EventTriggerSpec, Scenario};
 use crate::units::Between;
 
-pub(super) fn check(scenario: &Scenario, fault: &FaultSpec, on: &OnSpec) -> Result<(), Wrong> {
+pub(super) fn check(scenario: &Scenario, fault: &FaultSpec, on: &EventTriggerSpec) -> Result<(), InvalidValue> {
     for (depth, on) in on.chain().enumerate() {
-        let one = || {
-            numbers(on)?;
+        let check_one = || {
+            check_counts(on)?;
             on.check_conditions()?;
-            if let Some(by) = &on.by {
-                reach(scenario, &fault.when, by).map_err(|wrong| wrong.under("by"))?;
+            if let Some(by) = &on.reporter {
+                check_target(scenario, &fault.when, by).map_err(|wrong| wrong.under("by"))?;
             }
-            let since = on.since.as_ref().map_or(Ok(()), |since| time(&scenario.phases, since));
+            let since = on.since.as_ref().map_or(Ok(()), |since| check_time(&scenario.phases, since));
             since.map_err(|wrong| wrong.under("since"))
         };
-        one().map_err(|wrong| wrong.under(&place(depth)))?;
+        check_one().map_err(|wrong| wrong.under(&trigger_path(depth)))?;
     }
     Ok(())
 }
 
-fn numbers(on: &OnSpec) -> Result<(), Wrong> {
+fn check_counts(on: &EventTriggerSpec) -> Result<(), InvalidValue> {
     let numbers =
         [("nth", Some(on.nth)), ("checkpoint", on.checkpoint), ("generation", on.generation)];
     for (key, number) in numbers {
         if number.is_some_and(|Between { min, max }| min == 0 || min > max) {
-            return wrong(key, format!("`{key}` must be at least 1"), "");
+            return invalid(key, format!("`{key}` must be at least 1"), "");
         }
     }
     Ok(())
 }
 
-/// The path of a trigger within its fault, by the number of triggers that come after it.
-fn place(depth: usize) -> String {
+/// Returns the key path of a trigger within its fault. `depth` is the number of `after` levels.
+fn trigger_path(depth: usize) -> String {
     format!("on{}", ".after".repeat(depth))
 }
 
-/// The components that a trigger names, with their keys.
-pub(super) fn components(on: &OnSpec) -> Vec<(String, &str)> {
+/// Returns the components that a trigger chain names, as `(key path, component)`.
+pub(super) fn components(on: &EventTriggerSpec) -> Vec<(String, &str)> {
     let mut all = Vec::new();
     for (depth, on) in on.chain().enumerate() {
-        let by = on.by.as_ref().and_then(|by| by.component());
-        let named = [("of", on.of.as_deref()), ("by", by)].into_iter();
+        let by = on.reporter.as_ref().and_then(|by| by.component());
+        let named = [("of", on.component.as_deref()), ("by", by)].into_iter();
         all.extend(
-            named.filter_map(|(key, name)| Some((format!("{}.{key}", place(depth)), name?))),
+            named.filter_map(|(key, name)| Some((format!("{}.{key}", trigger_path(depth)), name?))),
         );
     }
     all

@@ -1,33 +1,33 @@
-//! Checks how workers write messages to each other, and who can change these.
+//! Checks the wire encoding of messages between workers, and the faults that tamper with them.
 
 use stormglass_engine::wire::settings::Compression;
 
-use crate::problem::{Wrong, wrong};
+use crate::problem::{InvalidValue, invalid};
 use crate::scenario::{Action, Role, Scenario, Target};
 
-pub(super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
+pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
     let wire = &scenario.wire;
-    let needs = [
+    let features = [
         ("wire.compression", "compressed", wire.compression != Compression::None),
         ("wire.encryption", "encrypted", wire.encryption),
     ];
-    let is_written = wire.thrift.is_some();
-    let missing = "set wire.thrift = \"compact\" or \"binary\"";
-    if let Some((key, done, _)) = needs.iter().find(|(_, _, set)| *set && !is_written) {
+    let is_serialized = wire.thrift.is_some();
+    let help = "set wire.thrift = \"compact\" or \"binary\"";
+    if let Some((key, done, _)) = features.iter().find(|(_, _, set)| *set && !is_serialized) {
         let message = format!("messages that are not written as bytes cannot be {done}");
-        return wrong(*key, message, missing);
+        return invalid(*key, message, help);
     }
     for (number, fault) in (1..).zip(&scenario.faults) {
         let Action::Tamper { to, .. } = &fault.action else { continue };
-        let at = format!("fault.{number}.tamper");
-        if !is_written {
+        let path = format!("fault.{number}.tamper");
+        if !is_serialized {
             let message = "messages that are not written as bytes cannot be changed on their way";
-            return wrong(at, message, missing);
+            return invalid(path, message, help);
         }
-        let is_other = |end: &Target| end.role().is_some_and(|role| role != Role::Worker);
-        if is_other(&fault.target) || is_other(to) {
+        let is_non_worker = |end: &Target| end.role().is_some_and(|role| role != Role::Worker);
+        if is_non_worker(&fault.target) || is_non_worker(to) {
             let message = "only messages from worker to worker can be changed on their way";
-            return wrong(at, message, "write from = \"worker\" and to = \"worker\"");
+            return invalid(path, message, "write from = \"worker\" and to = \"worker\"");
         }
     }
     Ok(())

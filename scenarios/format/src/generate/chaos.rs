@@ -1,18 +1,18 @@
-//! Random generators of faults. They know every way to inject a fault (`repertoire`) and no planted
-//! bug, and they make ordinary faults.
+//! Random fault generators. They use every kind of fault, know nothing about planted bugs, and
+//! produce ordinary planned faults.
 //!
-//! Every draw depends on the seed, the generator, the kind of fault and its number alone: adding or
-//! removing a kind changes no other. Faults with a time start and heal while faults are injected. A
-//! fault that would exceed the budget is omitted.
+//! Every random value depends only on the seed, the generator, the kind of fault and its number.
+//! Adding or removing a kind therefore changes no other kind. Timed faults start and heal within
+//! the fault window. A fault that would exceed the budget is omitted.
 //!
-//! In reading order: `template` (an action with ranges and its target), `storm` (the time of
-//! faults), `repertoire` (all templates), `moments` (events and phases to wait for), then the
-//! generators: `steady`, `correlated` (attrition, bursts, cascades, swizzled cuts, rolling
-//! restarts), `handover`, `swarm` and `aimed`.
+//! Suggested reading order: `template` (an action with ranges and its target), `fault_window` (the
+//! period in which faults are injected), `repertoire` (all templates), `trigger_points` (events and
+//! phases to wait for), then the generators: `steady`, `correlated` (attrition, bursts, cascades,
+//! swizzled cuts, rolling restarts), `handover`, `swarm` and `aimed`.
 
 use stormglass_sim::time::{Instant, Span};
 
-use super::draws::Keyed;
+use super::draws::KeyedRng;
 use crate::budget;
 use crate::plan::Plan;
 use crate::scenario::{ChaosSpec, Generator, Scenario};
@@ -29,47 +29,47 @@ mod template;
 #[cfg(test)]
 mod tests;
 
-pub use moments::{Need, aimed};
-use storm::Storm;
+pub use moments::{Precondition, phase_trigger};
+use storm::FaultWindow;
 
-/// Adds the faults of a generator to a plan. `keyed` are the draws of this generator.
+/// Adds the faults of a generator to a plan. `rng` is keyed by that generator.
 pub(super) fn add(
     scenario: &Scenario,
     spec: &ChaosSpec,
-    keyed: &Keyed,
+    rng: &KeyedRng,
     duration: Span,
     plan: &mut Plan,
 ) {
-    if !keyed.is_in("chance", spec.chance.0) {
+    if !rng.random_bool("chance", spec.chance.0) {
         return;
     }
-    let storm = Storm::new(scenario, duration);
+    let fault_window = FaultWindow::new(scenario, duration);
     let mut faults = match &spec.generator {
-        Generator::Steady { mean } => steady::faults(&storm, keyed, mean),
+        Generator::Steady { mean } => steady::faults(&fault_window, rng, mean),
         Generator::Attrition { who, kill, leave, down, live, backoff } => {
-            let toll = correlated::Toll { who: *who, leave: *leave, down: *down };
-            correlated::attrition(&storm, keyed, &toll, kill, *live, *backoff)
+            let limits = correlated::AttritionLimits { role: *who, min_up: *leave, down: *down };
+            correlated::attrition(&fault_window, rng, &limits, kill, *live, *backoff)
         }
         Generator::Burst { mean, faults, within } => {
-            correlated::bursts(&storm, keyed, *mean, faults, *within)
+            correlated::bursts(&fault_window, rng, *mean, faults, *within)
         }
         Generator::Cascade { mean, spread, within } => {
-            correlated::cascades(&storm, keyed, *mean, *spread, *within)
+            correlated::cascades(&fault_window, rng, *mean, *spread, *within)
         }
-        Generator::Swizzle { share, window } => correlated::swizzle(&storm, keyed, *share, window),
+        Generator::Swizzle { share, window } => correlated::swizzle(&fault_window, rng, *share, window),
         Generator::Rolling { who, down, every } => {
-            correlated::rolling(&storm, keyed, *who, down, every)
+            correlated::rolling(&fault_window, rng, *who, down, every)
         }
-        Generator::Handover { times } => handover::faults(&storm, keyed, times, &plan.operations),
+        Generator::Handover { times } => handover::faults(&fault_window, rng, times, &plan.operations),
         Generator::Swarm { kinds, each, triggered } => {
-            swarm::faults(&storm, keyed, kinds, each, *triggered)
+            swarm::faults(&fault_window, rng, kinds, each, *triggered)
         }
-        Generator::Aimed {} => aimed::faults(&storm, keyed, plan.seed),
+        Generator::Aimed {} => aimed::faults(&fault_window, rng, plan.seed),
     };
-    // In the order of time, for people; what waits for an event comes last.
+    // Sort by time for readability. Event-triggered faults come last.
     faults.sort_by_key(|fault| fault.at().unwrap_or(Instant::FAR));
     for fault in faults {
-        if budget::admits(scenario, plan, &fault).is_ok() {
+        if budget::check_budget(scenario, plan, &fault).is_ok() {
             plan.faults.push(fault);
         }
     }

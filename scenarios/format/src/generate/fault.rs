@@ -2,69 +2,69 @@
 
 use stormglass_sim::time::{Instant, Span};
 
-use super::draws::Keyed;
+use super::draws::KeyedRng;
 use crate::plan::{PlannedFault, Trigger};
-use crate::scenario::{Awaited, FaultSpec, OnSpec, Scenario, Target, Time, When};
+use crate::scenario::{PlannedEventTrigger, FaultSpec, EventTriggerSpec, Scenario, Target, Time, TriggerSpec};
 use crate::units::Between;
 
-pub(super) fn planned(
+pub(super) fn draw_fault(
     scenario: &Scenario,
     spec: &FaultSpec,
-    keyed: &Keyed,
+    rng: &KeyedRng,
     duration: Span,
 ) -> PlannedFault {
     let trigger = match &spec.when {
-        When::On(on) => Trigger::On(awaited(on, "", scenario, keyed, duration)),
-        When::At(at) => Trigger::At(instant(at, "at", scenario, keyed, duration)),
+        TriggerSpec::On(on) => Trigger::On(draw_trigger(on, "", scenario, rng, duration)),
+        TriggerSpec::At(at) => Trigger::At(draw_instant(at, "at", scenario, rng, duration)),
     };
-    let one_of = |purpose: &str, target: &Target, other: Option<&Target>| -> Target {
+    let draw_target = |purpose: &str, target: &Target, other: Option<&Target>| -> Target {
         let candidates = scenario.cluster.candidates(target, other);
         match target {
-            Target::Any(_) | Target::Follower(None) => keyed.one_of(purpose, &candidates).cloned(),
+            Target::Any(_) | Target::Follower(None) => rng.choose(purpose, &candidates).cloned(),
             _ => None,
         }
         .unwrap_or_else(|| target.clone())
     };
-    let target = one_of("target", &spec.target, spec.action.to());
-    let to = spec.action.to().map(|to| one_of("to", to, Some(&target)));
-    let action = spec.action.map(to.as_ref(), &mut { keyed });
+    let target = draw_target("target", &spec.target, spec.action.to());
+    let to = spec.action.to().map(|to| draw_target("to", to, Some(&target)));
+    let action = spec.action.map(to.as_ref(), &mut { rng });
     PlannedFault { trigger, action, target, resolved: None }
 }
 
-/// Draws an instant of a time.
-pub(super) fn instant(
+/// Draws an instant from the range of `time`.
+pub(super) fn draw_instant(
     time: &Time,
     purpose: &str,
     scenario: &Scenario,
-    keyed: &Keyed,
+    rng: &KeyedRng,
     duration: Span,
 ) -> Instant {
-    let instants = time.instants(scenario.phases.storm, duration);
-    Instant::ZERO + keyed.quantity(purpose, &instants)
+    let instants = time.resolve(scenario.phases.storm, duration);
+    Instant::ZERO + rng.sample(purpose, &instants)
 }
 
-/// Draws the numbers of a trigger. `place` distinguishes the triggers of one fault.
-pub(super) fn awaited(
-    on: &OnSpec,
-    place: &str,
+/// Draws the numbers of a trigger. `prefix` distinguishes the chained triggers of one fault.
+pub(super) fn draw_trigger(
+    on: &EventTriggerSpec,
+    prefix: &str,
     scenario: &Scenario,
-    keyed: &Keyed,
+    rng: &KeyedRng,
     duration: Span,
-) -> Awaited {
-    let draw = |key: &str, range: &Between<u32>| keyed.quantity(&format!("{place}{key}"), range);
+) -> PlannedEventTrigger {
+    let draw = |key: &str, range: &Between<u32>| rng.sample(&format!("{prefix}{key}"), range);
     let since = |time: &Time| {
-        instant(time, &format!("{place}since"), scenario, keyed, duration).since(Instant::ZERO)
+        draw_instant(time, &format!("{prefix}since"), scenario, rng, duration).since(Instant::ZERO)
     };
-    let before = format!("{place}after.");
-    let after = |on: &OnSpec| Box::new(awaited(on, &before, scenario, keyed, duration));
-    Awaited {
+    let nested_prefix = format!("{prefix}after.");
+    let after = |on: &EventTriggerSpec| Box::new(draw_trigger(on, &nested_prefix, scenario, rng, duration));
+    PlannedEventTrigger {
         event: on.event,
         nth: draw("nth", &on.nth),
         tasks: on.tasks,
         checkpoint: on.checkpoint.as_ref().map(|range| draw("checkpoint", range)),
         generation: on.generation.as_ref().map(|range| draw("generation", range)),
-        of: on.of.clone(),
-        by: on.by.clone(),
+        component: on.component.clone(),
+        reporter: on.reporter.clone(),
         during: on.during.clone(),
         since: on.since.as_ref().map(since),
         after: on.after.as_deref().map(after),

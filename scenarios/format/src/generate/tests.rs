@@ -120,7 +120,7 @@ fn one_fault_fewer_changes_no_other() {
 }
 
 #[test]
-fn faults_that_read_alike_are_drawn_apart() {
+fn identical_faults_are_drawn_independently() {
     let mut scenario = reference();
     scenario.faults = vec![scenario.faults[0].clone(); 3];
     let faults = plan(&scenario, 7).faults;
@@ -130,17 +130,17 @@ fn faults_that_read_alike_are_drawn_apart() {
 #[test]
 fn everything_drawn_lies_in_its_range() {
     let scenario = reference();
-    let storm = scenario.phases.storm(Span::secs(60));
+    let window = scenario.phases.fault_window(Span::secs(60));
     let mut workers = std::collections::BTreeSet::new();
     for seed in 0..300 {
         for (spec, fault) in scenario.faults.iter().zip(plan(&scenario, seed).faults) {
             match (&spec.when, fault.trigger) {
-                (When::On(on), Trigger::On(drawn)) => {
+                (TriggerSpec::On(on), Trigger::On(drawn)) => {
                     assert!((on.nth.min..=on.nth.max).contains(&drawn.nth));
                 }
                 (_, Trigger::At(at)) => {
                     let since = at.since(Instant::ZERO);
-                    assert!(storm.min <= since && since <= storm.max);
+                    assert!(window.min <= since && since <= window.max);
                 }
                 other => panic!("{other:?}"),
             }
@@ -187,8 +187,8 @@ fn a_link_has_two_machines() {
     }
 }
 
-/// A scenario of a storm from 12 s to 48 s with these faults and operations.
-fn stormy(blocks: &str) -> Scenario {
+/// Returns a scenario with the given faults and operations, and a fault window from 12 s to 48 s.
+fn with_faults(blocks: &str) -> Scenario {
     let text = format!(
         "name = 'stormy'\ntopology.name = 'word-count'\ncluster.coordinators = '1..7'\n\
          input = {{ rate = '1k/s', words = {{ count = 60_000 }} }}\n{blocks}"
@@ -205,10 +205,10 @@ fn times(plan: &Plan) -> Vec<Instant> {
 }
 
 #[test]
-fn a_fault_strikes_several_times_each_drawn_anew() {
+fn repetitions_are_drawn_independently() {
     let crash = "[[fault]]\nat = 'storm'\ncrash = { who = 'leader', down = '1s..2s' }\n";
     let (once, often) =
-        (stormy(crash), stormy(&crash.replace("\ncrash", "\ntimes = '3..5'\ncrash")));
+        (with_faults(crash), with_faults(&crash.replace("\ncrash", "\ntimes = '3..5'\ncrash")));
     let mut numbers = std::collections::BTreeSet::new();
     for seed in 0..50 {
         let plan = plan(&often, seed);
@@ -223,9 +223,9 @@ fn a_fault_strikes_several_times_each_drawn_anew() {
 }
 
 #[test]
-fn a_fault_strikes_every_so_often_until_the_storm_is_over() {
+fn a_periodic_fault_repeats_until_the_window_ends() {
     let pause = "pause = { who = 'worker', for = '1s' }";
-    let every = stormy(&format!("[[fault]]\nat = '12s'\nevery = '2s..4s'\n{pause}"));
+    let every = with_faults(&format!("[[fault]]\nat = '12s'\nevery = '2s..4s'\n{pause}"));
     for seed in 0..50 {
         let drawn = times(&plan(&every, seed));
         assert_eq!(drawn[0], Instant::ZERO + Span::secs(12));
@@ -236,22 +236,23 @@ fn a_fault_strikes_every_so_often_until_the_storm_is_over() {
         let last = *drawn.last().unwrap();
         assert!((Span::secs(44)..=Span::secs(48)).contains(&last.since(Instant::ZERO)), "{last}");
     }
-    let three = stormy(&format!("[[fault]]\nat = '12s'\ntimes = 3\nevery = '2s'\n{pause}"));
+    let three = with_faults(&format!("[[fault]]\nat = '12s'\ntimes = 3\nevery = '2s'\n{pause}"));
     let seconds = [12, 14, 16].map(|s| Instant::ZERO + Span::secs(s));
     assert_eq!(times(&plan(&three, 1)), seconds);
 }
 
-/// Gaps of a Poisson process are exponential: their mean and deviation are the mean that is stated.
+/// Gaps of a Poisson process are exponential, so their mean and standard deviation both equal the
+/// configured mean.
 #[test]
-fn a_fault_strikes_like_rain() {
-    let rain = |also: &str| {
-        stormy(&format!("[[fault]]\nat = 'storm'\npoisson = '2s'\n{also}pause = {PAUSED}"))
+fn poisson_faults_have_exponential_gaps() {
+    let poisson = |also: &str| {
+        with_faults(&format!("[[fault]]\nat = 'storm'\npoisson = '2s'\n{also}pause = {PAUSED}"))
     };
-    let (endless, few) = (rain(""), rain("times = 4\n"));
-    let (mut gaps, mut struck) = (Vec::new(), 0);
+    let (endless, few) = (poisson(""), poisson("times = 4\n"));
+    let (mut gaps, mut injected) = (Vec::new(), 0);
     for seed in 0..400 {
         let drawn = times(&plan(&endless, seed));
-        struck += drawn.len();
+        injected += drawn.len();
         let mut before = Instant::ZERO + Span::secs(12);
         for at in &drawn {
             gaps.push(at.since(before).as_secs_f64());
@@ -261,34 +262,34 @@ fn a_fault_strikes_like_rain() {
         let first: Vec<Instant> = drawn.into_iter().take(4).collect();
         assert_eq!(times(&plan(&few, seed)), first, "seed {seed}");
     }
-    // 36 s of storm, 18 times each.
-    assert!((7_000..7_400).contains(&struck), "{struck}");
-    // The storm's end cuts long gaps off more often than short ones.
+    // A window of 36 s gives 18 faults per seed on average.
+    assert!((7_000..7_400).contains(&injected), "{injected}");
+    // The end of the window cuts off long gaps more often than short ones.
     let mean = gaps.iter().sum::<f64>() / gaps.len() as f64;
     let square = gaps.iter().map(|gap| gap * gap).sum::<f64>() / gaps.len() as f64;
     let deviation = (square - mean * mean).sqrt();
     assert!((1.8..2.0).contains(&mean) && (1.75..2.0).contains(&deviation), "{mean} {deviation}");
-    let least = gaps.iter().filter(|gap| **gap < 0.2).count() as f64 / gaps.len() as f64;
-    assert!((0.085..0.11).contains(&least), "{least} are less than a tenth of the mean");
+    let short_share = gaps.iter().filter(|gap| **gap < 0.2).count() as f64 / gaps.len() as f64;
+    assert!((0.085..0.11).contains(&short_share), "{short_share} are less than a tenth of the mean");
 }
 const PAUSED: &str = "{ who = 'worker', for = '1s' }";
 
 #[test]
 fn a_fault_is_there_in_its_share_of_seeds() {
     let crash = |chance| format!("[[fault]]\nat = 'storm'\n{chance}\ncrash = {{ who = 'worker' }}");
-    let (always, some) = (stormy(&crash("")), stormy(&crash("chance = '30%'")));
-    let mut there = 0;
+    let (always, some) = (with_faults(&crash("")), with_faults(&crash("chance = '30%'")));
+    let mut occurrences = 0;
     for seed in 0..1_000 {
         let faults = plan(&some, seed).faults;
-        there += faults.len();
+        occurrences += faults.len();
         assert!(faults.is_empty() || faults == plan(&always, seed).faults);
     }
-    assert!((250..350).contains(&there), "{there}");
+    assert!((250..350).contains(&occurrences), "{occurrences}");
 }
 
 #[test]
-fn whom_only_the_run_knows_is_left_to_it() {
-    let scenario = stormy(
+fn run_time_targets_stay_unresolved() {
+    let scenario = with_faults(
         "[[fault]]\nat = 'storm'\ncut = { from = 'leader', to = 'follower', for = '2s' }\n\
          [[fault]]\non = { event = 'raft-appended', nth = '5..9' }\ntimes = 2\n\
          crash-machine = { who = 'it', down = '1s' }\n\
@@ -300,7 +301,7 @@ fn whom_only_the_run_knows_is_left_to_it() {
     for seed in 0..100 {
         let drawn = scenario.drawn(seed);
         let faults = plan(&drawn, seed).faults;
-        assert_eq!((&faults[0].target, &faults[1].target), (&Target::Leader, &Target::It));
+        assert_eq!((&faults[0].target, &faults[1].target), (&Target::Leader, &Target::Reporter));
         let Some(Target::Follower(Some(number))) = faults[0].action.to() else { panic!() };
         assert!(*number <= u32::from(drawn.cluster.coordinators.max - 1).max(1));
         followers.insert(*number);
@@ -315,7 +316,7 @@ fn whom_only_the_run_knows_is_left_to_it() {
 
 #[test]
 fn operations_are_planned_in_the_order_of_time() {
-    let scenario = stormy(
+    let scenario = with_faults(
         "[[operation]]\nat = '60%..70%'\nrebalance = { workers = 2 }\n\
          [[operation]]\nat = '20%..30%'\nleave = { who = 'supervisor-3' }\n\
          [[operation]]\nat = '45s'\ntransfer = {}\n",
@@ -325,7 +326,7 @@ fn operations_are_planned_in_the_order_of_time() {
     assert_eq!(names, ["leave", "rebalance", "transfer"]);
     assert_eq!(plan.operations[2].at, Instant::ZERO + Span::secs(45));
     assert_eq!(Plan::from_json(&plan.to_json(), "plan.json"), Ok(plan.clone()));
-    let first = json::line(&plan.operations[0].write());
+    let first = json::to_line(&plan.operations[0].write());
     let leaves = r#"{"at":"14.525646491s","operation":{"leave":{"who":"supervisor-3"}}}"#;
     assert_eq!(first, leaves);
     insta::assert_snapshot!(super::plan(&scenario, 7, Span::secs(30)).unwrap_err(), @r#"

@@ -10,8 +10,8 @@ fn words(count: u64, rate: Rate) -> Scenario {
     Scenario::new("test", "word-count", rate, source)
 }
 
-/// One number for everything in a log.
-fn print(log: &InputLog) -> String {
+/// Returns a fingerprint of all texts and arrival times in a log.
+fn log_fingerprint(log: &InputLog) -> String {
     let mix = |one: u64, other: u64, text: &str| {
         let mut mixer = Mixer::new();
         mixer.pair(one, other);
@@ -20,24 +20,24 @@ fn print(log: &InputLog) -> String {
         }
         mixer.finish64()
     };
-    let prints = log.partitions.iter().map(|partition| {
+    let hashes = log.partitions.iter().map(|partition| {
         let records = partition.records().iter();
         let all = records.fold(0, |print, one| mix(print, one.arrival.nanos(), &one.text));
         mix(0, all, "").to_le_bytes()
     });
-    format!("{:016x}", fingerprint(&prints.collect::<Vec<_>>().concat()))
+    format!("{:016x}", fingerprint(&hashes.collect::<Vec<_>>().concat()))
 }
 
 #[test]
 fn generated_inputs_never_change() {
-    let scenario = words(20_000, Rate::a_second(1_000));
-    let of = |seed| print(&scenario.input(seed, &catalog::file).unwrap());
-    insta::assert_snapshot!(of(1), @"beb6fcd05b860f2b");
-    insta::assert_snapshot!(of(2), @"65c4e72fe28bbb49");
+    let scenario = words(20_000, Rate::per_second(1_000));
+    let for_seed = |seed| log_fingerprint(&scenario.input(seed, &catalog::file).unwrap());
+    insta::assert_snapshot!(for_seed(1), @"beb6fcd05b860f2b");
+    insta::assert_snapshot!(for_seed(2), @"65c4e72fe28bbb49");
     let skewed = |skew| {
-        let mut scenario = words(20_000, Rate::a_second(1_000));
+        let mut scenario = words(20_000, Rate::per_second(1_000));
         scenario.input.source = InputSource::words(20_000, 5_000, skew);
-        print(&scenario.input(1, &catalog::file).unwrap())
+        log_fingerprint(&scenario.input(1, &catalog::file).unwrap())
     };
     insta::assert_snapshot!(skewed(0.0), @"4801ea5409f3be02");
     insta::assert_snapshot!(skewed(0.5), @"08cc4d9765951cdf");
@@ -47,14 +47,14 @@ fn generated_inputs_never_change() {
 #[test]
 fn a_file_is_the_same_for_every_seed() {
     let scenario = catalog::load("flight-delays", &[] as &[&str]).unwrap();
-    let [one, two] = [1, 2].map(|seed| print(&scenario.input(seed, &catalog::file).unwrap()));
+    let [one, two] = [1, 2].map(|seed| log_fingerprint(&scenario.input(seed, &catalog::file).unwrap()));
     assert_eq!(one, two);
     insta::assert_snapshot!(one, @"467f8c6f42d5a98a");
 }
 
 #[test]
 fn records_arrive_evenly() {
-    for rate in [Rate::a_second(3), Rate::a_second(1_000_000_007), "90/min".parse_rate()] {
+    for rate in [Rate::per_second(3), Rate::per_second(1_000_000_007), "90/min".parse_rate()] {
         let log = words(1_000, rate).input(7, &catalog::file).unwrap();
         for i in 0..1_000u64 {
             let partition = &log.partitions[(i % 4) as usize];
@@ -99,7 +99,7 @@ fn rows_are_taken_as_they_stand() {
     };
     let with = |file: &str, limit| {
         let source = InputSource::Csv { file: file.to_string(), limit };
-        let mut scenario = Scenario::new("test", "flight-delays", Rate::a_second(1), source);
+        let mut scenario = Scenario::new("test", "flight-delays", Rate::per_second(1), source);
         scenario.input.partitions = 1;
         scenario.input(1, &files)
     };
@@ -132,7 +132,7 @@ fn a_missing_file_is_shown_where_it_is_named() {
 }
 
 #[test]
-fn a_zipf_table_follows_its_law() {
+fn zipf_weights_follow_the_distribution() {
     let flat = Zipf::new(100, 0);
     assert!((0..100).all(|rank| flat.share(rank).0 == flat.share(0).0));
     let zipf = Zipf::new(5_000, 1_000_000);
@@ -151,7 +151,7 @@ fn draws_fall_into_the_table() {
         let zipf = Zipf::new(ranks, skew);
         assert_eq!(zipf.rank(0), 0);
         assert_eq!(zipf.rank(u64::MAX), ranks - 1);
-        // Against the plain search, at every border.
+        // Check the low ranks against the cumulative weights.
         let mut draw = RandomStream::new(1, &[]);
         for _ in 0..10_000 {
             let word = draw.next_u64();
@@ -182,7 +182,7 @@ fn words_are_all_different_and_short_in_front() {
     assert_eq!(some.join(" "), "te ne ku tete kuku tetete tecarukosive");
 }
 
-/// The texts of a log, and when they arrive.
+/// Returns the arrival time and text of every record, sorted.
 fn records(log: &InputLog) -> Vec<(Instant, SmolStr)> {
     let all = log.partitions.iter().flat_map(|partition| partition.records());
     let mut all: Vec<_> = all.map(|record| (record.arrival, record.text.clone())).collect();
@@ -190,39 +190,38 @@ fn records(log: &InputLog) -> Vec<(Instant, SmolStr)> {
     all
 }
 
-fn with(change: impl Fn(&mut InputSettings)) -> InputLog {
-    let mut scenario = words(20_000, Rate::a_second(1_000));
+fn log_with(change: impl Fn(&mut InputSettings)) -> InputLog {
+    let mut scenario = words(20_000, Rate::per_second(1_000));
     change(&mut scenario.input);
     scenario.input(7, &catalog::file).unwrap()
 }
 
-/// In a burst of three times the rate there are three times as many records; before the first one
-/// and between two of them the rate is what is stated.
+/// A burst with factor 3 triples the rate. Outside bursts the configured rate applies.
 #[test]
 fn bursts_multiply_the_rate() {
     let secs = |n| Between::just(Span::secs(n));
     let burst = Burst { times: Between::just(3), every: secs(2), lasting: secs(1) };
-    let log = with(|input| input.burst = Some(burst));
+    let log = log_with(|input| input.burst = Some(burst));
     let arrivals: Vec<Instant> = records(&log).into_iter().map(|(at, _)| at).collect();
     let in_second = |n: u64| {
         let span = Instant::ZERO + Span::secs(n)..Instant::ZERO + Span::secs(n + 1);
         arrivals.iter().filter(|at| span.contains(at)).count() as i64
     };
-    for (second, due) in [(0, 1_000), (1, 1_000), (2, 3_000), (3, 1_000), (4, 1_000), (5, 3_000)] {
-        let there = in_second(second);
-        assert!((there - due).abs() <= 2, "{there} records in second {second}");
+    for (second, expected) in [(0, 1_000), (1, 1_000), (2, 3_000), (3, 1_000), (4, 1_000), (5, 3_000)] {
+        let actual = in_second(second);
+        assert!((actual - expected).abs() <= 2, "{actual} records in second {second}");
     }
 }
 
-/// A shift renames the ranks, and nothing else: up to the first one all words are as without.
+/// A shift only rotates the ranks. Records before the first shift are unchanged.
 #[test]
 fn shifts_rotate_the_ranking() {
-    let even = records(&with(|_| ()));
-    let shifted = records(&with(|input| {
+    let even = records(&log_with(|_| ()));
+    let shifted = records(&log_with(|input| {
         let InputSource::Words { shift, .. } = &mut input.source else { panic!("they are words") };
         *shift = Some(Between::just(Span::secs(5)));
     }));
-    let at = |records: &[(Instant, SmolStr)], from: usize| {
+    let top_word = |records: &[(Instant, SmolStr)], from: usize| {
         let mut counts = std::collections::BTreeMap::<SmolStr, u32>::new();
         for (_, text) in &records[from..from + 4_000] {
             *counts.entry(text.clone()).or_default() += 1;
@@ -230,17 +229,17 @@ fn shifts_rotate_the_ranking() {
         counts.into_iter().max_by_key(|(_, count)| *count).unwrap()
     };
     assert_eq!(even[..4_900], shifted[..4_900]);
-    let (first, second) = (at(&shifted, 500), at(&shifted, 5_500));
+    let (first, second) = (top_word(&shifted, 500), top_word(&shifted, 5_500));
     assert_ne!(first.0, second.0, "another word is the most frequent one");
     assert!(second.1 * 2 > first.1, "{first:?}, {second:?}");
 }
 
-/// Poison changes one character of as many records as it says, and no other record.
+/// Poison changes one character in the configured share of records, and leaves the rest intact.
 #[test]
 fn poison_makes_some_records_unreadable() {
-    let even = records(&with(|_| ()));
+    let even = records(&log_with(|_| ()));
     let poison = Some(Between::just(Share::percent(1)));
-    let log = with(|input| input.poison = poison);
+    let log = log_with(|input| input.poison = poison);
     let both: Vec<_> = even.into_iter().zip(records(&log)).collect();
     let poisoned: Vec<_> = both.iter().filter(|(one, other)| one != other).collect();
     assert!((150..250).contains(&poisoned.len()), "{}", poisoned.len());
@@ -250,20 +249,19 @@ fn poison_makes_some_records_unreadable() {
     }
 }
 
-/// What is published again comes within a second, and only whoever does not know it again has it
-/// twice.
+/// Duplicates arrive within a second, and appear only in the log as published.
 #[test]
 fn repeats_come_again() {
     let repeats = Some(Between::just(Share::percent(2)));
-    let log = with(|input| input.repeats = repeats);
-    assert_eq!(records(&log), records(&with(|_| ())));
+    let log = log_with(|input| input.repeats = repeats);
+    assert_eq!(records(&log), records(&log_with(|_| ())));
     let repeated: usize = log.repeats.iter().map(Vec::len).sum();
     assert!((300..500).contains(&repeated), "{repeated}");
-    let published = log.as_published();
+    let published = log.with_duplicates();
     assert_eq!(published.len(), log.len() + repeated as u64);
     for (partition, repeats) in log.repeats.iter().enumerate() {
         for repeat in repeats {
-            let record = &log.partitions[partition].records()[repeat.of as usize];
+            let record = &log.partitions[partition].records()[repeat.offset as usize];
             assert!(record.arrival < repeat.at && repeat.at <= record.arrival + Span::secs(1));
         }
     }

@@ -4,8 +4,8 @@ use super::*;
 fn a_problem_shows_its_place() {
     let text = "a = 1\nbüro = \"x\"\n";
     let range = text.find("\"x\"").unwrap();
-    let place = Place::of(text, range..range + 3);
-    let problem = Problem::new("mine.toml", "wrong").at(place).help("right");
+    let place = SourceLocation::from_range(text, range..range + 3);
+    let problem = Diagnostic::new("mine.toml", "wrong").at(place).help("right");
     insta::assert_snapshot!(problem, @r#"
     mine.toml:2:8: wrong
       |
@@ -13,8 +13,8 @@ fn a_problem_shows_its_place() {
       |        ^^^
     help: right
     "#);
-    insta::assert_snapshot!(Problem::new("mine.toml", "wrong"), @"mine.toml: wrong");
-    insta::assert_snapshot!(Problem::new("", "wrong").help(""), @"wrong");
+    insta::assert_snapshot!(Diagnostic::new("mine.toml", "wrong"), @"mine.toml: wrong");
+    insta::assert_snapshot!(Diagnostic::new("", "wrong").help(""), @"wrong");
 }
 
 #[test]
@@ -22,9 +22,9 @@ fn no_range_is_out_of_bounds() {
     for text in ["", "\n", "ab\ncd", "ü\r\nü"] {
         for start in 0..8 {
             for end in 0..8 {
-                let place = Place::of(text, start..end);
+                let place = SourceLocation::from_range(text, start..end);
                 assert!(place.width >= 1 && place.column >= 1 && place.line >= 1);
-                let _ = Problem::new("x", "y").at(place).to_string();
+                let _ = Diagnostic::new("x", "y").at(place).to_string();
             }
         }
     }

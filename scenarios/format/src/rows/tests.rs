@@ -10,11 +10,11 @@ topology.name = "prices"
 topology.sql = "CREATE TABLE t (k STRING, price DECIMAL(30, 2), x DOUBLE); SELECT * FROM t"
 "#;
 
-fn read(text: &'static str) -> Result<(ExpectedRows, Arc<[RowField]>), Problem> {
+fn read(text: &'static str) -> Result<(ExpectedRows, Arc<[RowField]>), Diagnostic> {
     let scenario = Scenario::parse(SCENARIO, "prices.toml").unwrap();
     let topology = scenario.topology(&Registry::default()).unwrap();
-    let fields = RowField::of(&topology, &topology.find("publish").unwrap().inputs[0]);
-    let mut all = ExpectedRows::of(&scenario, &topology, &|_| Ok(text.into()))?;
+    let fields = RowField::for_input(&topology, &topology.find("publish").unwrap().inputs[0]);
+    let mut all = ExpectedRows::load(&scenario, &topology, &|_| Ok(text.into()))?;
     Ok((all.remove(0), fields[1..].into()))
 }
 
@@ -48,7 +48,7 @@ fn the_last_digit_of_a_long_decimal_counts() {
 
 #[test]
 fn a_mistake_in_the_file_has_its_place() {
-    for (text, line, says) in [
+    for (text, line, expected) in [
         ("{}\n{\"prise\":1}", 2, "did you mean `price`?"),
         ("[1]", 1, "must be a JSON object"),
         ("{}\n{}\n{\"k\":", 3, "ends too early"),
@@ -56,7 +56,7 @@ fn a_mistake_in_the_file_has_its_place() {
         ("{\"sink\":\"publish\",\"time_ns\":1,\"row\":{}}", 1, "--final"),
     ] {
         let problem = read(text).unwrap_err();
-        assert_eq!(problem.place.as_ref().unwrap().line, line, "{problem}");
-        assert!(problem.to_string().contains(says), "{problem}");
+        assert_eq!(problem.location.as_ref().unwrap().line, line, "{problem}");
+        assert!(problem.to_string().contains(expected), "{problem}");
     }
 }

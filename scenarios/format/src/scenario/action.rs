@@ -1,17 +1,17 @@
-//! Actions: what a fault does to a process, a machine or a link.
+//! Actions: the effects of faults on processes, machines and links.
 //!
-//! An action is one entry of [`table`]. From it come the enum [`Action`], its keys in scenarios and
-//! plans, the schema, [`ActionKind`], its effect for the budget, its description and the reference.
-//! Besides that, a new action needs an entry in two exhaustive matches: the faults of `sim` that it
-//! injects, and the ranges that random generators use.
+//! Each action is one entry of [`table`]. The enum [`Action`], the keys in scenarios and plans, the
+//! schema, [`ActionKind`], the effect for the budget, the description and the reference are
+//! generated from that entry. A new action also needs an arm in two exhaustive matches: the faults
+//! of `sim` that it injects, and the ranges that random generators use.
 
-use stormglass_sim::settings::{self, Mistake, Schema, SettingsValue, Slot, TreeNode};
+use stormglass_sim::settings::{self, SettingsError, Schema, SettingsValue, Slot, TreeNode};
 use stormglass_sim::time::Span;
 
 use self::field::{ActionField, Each, Lasting, LinkEnd, Maybe, Plain, Symmetric};
 use super::Target;
 use crate::units::{
-    Bandwidth, Between, Drawn, Drift, Form, Least, Pick, Share, SignedSpan, Size, Stated, Text,
+    Bandwidth, Between, Drawn, Drift, Form, PickMin, Pick, Share, SignedSpan, Size, Stated, Text,
     names,
 };
 
@@ -21,10 +21,10 @@ mod words;
 
 pub use stormglass_engine::names::Site;
 pub use stormglass_sim::fault::{Break, PowerLoss, Tampering, Thaw};
-pub use words::{Among, PowerDomain, Shape, Ways, allocates};
+pub use words::{Among, PowerDomain, Shape, Ways, allocating_role};
 
 names! {
-    /// What an action affects.
+    /// Part of the cluster that an action affects.
     Scope, "a scope", "scopes":
     /// A process.
     Process = "process",
@@ -83,8 +83,8 @@ impl Harm {
         matches!(self, Harm::Corruption | Harm::LostWrites | Harm::LostDisk)
     }
 
-    /// Description in a few words.
-    pub const fn statement(self) -> &'static str {
+    /// Returns a short description.
+    pub const fn description(self) -> &'static str {
         match self {
             Harm::Delay => "work takes longer, nothing is lost",
             Harm::ProcessCrash => "a process exits and restarts, its disk is intact",
@@ -104,26 +104,24 @@ impl Harm {
 /// An action with its keys, for references and schemas.
 #[derive(Clone, Copy, Debug)]
 pub struct ActionEntry {
-    /// Its name.
     pub kind: ActionKind,
-    /// What it does.
+    /// Description of the action.
     pub doc: &'static str,
-    /// What it strikes.
+    /// Part of the cluster that the action affects.
     pub scope: Scope,
-    /// Its keys, beginning with the target.
+    /// Keys of the action, starting with the target.
     pub keys: &'static [ActionKey],
 }
 
 /// A key of an action.
 #[derive(Clone, Copy, Debug)]
 pub struct ActionKey {
-    /// The key.
     pub name: &'static str,
-    /// What it means.
+    /// Description of the key.
     pub doc: &'static str,
     /// A valid value.
     pub example: &'static str,
-    /// Whether it may be left out.
+    /// Whether the key may be omitted.
     pub optional: bool,
 }
 
@@ -136,7 +134,7 @@ macro_rules! is_some {
     };
 }
 
-/// The default target; none if a target must be given.
+/// Expands to the default target, or to `None` if a target is required.
 macro_rules! usual {
     () => {
         None
@@ -169,7 +167,7 @@ macro_rules! define {
             )*
         } says $says:literal,
     )+) => {
-        /// What a fault does. Quantities are ranges in a scenario and values in a plan.
+        /// Effect of a fault. Quantities are ranges in a scenario and values in a plan.
         #[derive(Clone, Debug, PartialEq, Eq)]
         pub enum Action<F: Form> {
             $(
@@ -190,7 +188,7 @@ macro_rules! define {
         }
 
         impl ActionKind {
-            /// Its keys and documentation.
+            /// Returns the action's keys and documentation.
             pub const fn entry(self) -> ActionEntry {
                 match self {
                     $(ActionKind::$variant => ActionEntry {
@@ -217,7 +215,7 @@ macro_rules! define {
                     },)+
                 }
             }
-            /// Its effect on the target, as far as a guarantee depends on it.
+            /// Returns the effect on the target, as the fault budget classifies it.
             pub const fn harm(self) -> Harm {
                 match self {
                     $(ActionKind::$variant => Harm::$harm,)+
@@ -226,7 +224,7 @@ macro_rules! define {
         }
 
         impl ActionSpec {
-            /// An action with default values.
+            /// Creates an action with default values.
             pub(super) fn blank_of(kind: ActionKind) -> ActionSpec {
                 match kind {
                     $(ActionKind::$variant => Action::$variant {
@@ -246,7 +244,7 @@ macro_rules! define {
         }
 
         impl<F: Form> Action<F> {
-            /// Its keys, without the target.
+            /// Returns the action's keys, without the target.
             fn fields(&mut self) -> Vec<settings::Field<'_>> {
                 match self {
                     $(Action::$variant { $($field),* } => Vec::from([
@@ -259,7 +257,7 @@ macro_rules! define {
                     ]),)+
                 }
             }
-            /// Keys that plans omit because they have their defaults.
+            /// Returns the keys that plans omit because they have their default values.
             fn silent(&self) -> Vec<&'static str> {
                 match self {
                     $(Action::$variant { $($field),* } => {
@@ -270,13 +268,12 @@ macro_rules! define {
                     })+
                 }
             }
-            /// Its kind.
             pub const fn kind(&self) -> ActionKind {
                 match self {
                     $(Action::$variant { .. } => ActionKind::$variant,)+
                 }
             }
-            /// The receiving end of a link.
+            /// Returns the receiving end, if the action affects a link.
             pub fn to(&self) -> Option<&Target> {
                 match self {
                     $(Action::$variant { $($field),* } => {
@@ -286,7 +283,8 @@ macro_rules! define {
                     })+
                 }
             }
-            /// Its duration; none if it has no duration, or if a supervisor restarts the process.
+            /// Returns the action's duration, or `None` if it has none or a supervisor restarts the
+            /// process.
             pub fn lasting(&self) -> Option<&F::Of<Span>> {
                 match self {
                     $(Action::$variant { $($field),* } => {
@@ -296,8 +294,7 @@ macro_rules! define {
                     })+
                 }
             }
-            /// The same action with other quantities, and with `to` as its receiving end if it has
-            /// one.
+            /// Converts each quantity with `pick`. `to`, if given, replaces the receiving end.
             pub fn map<G: Form>(
                 &self,
                 to: Option<&Target>,
@@ -312,7 +309,7 @@ macro_rules! define {
         }
 
         impl Action<Drawn> {
-            /// A description of a few words.
+            /// Returns a short description.
             #[expect(unused_variables, reason = "not every detail is told")]
             pub fn words(&self) -> String {
                 let says = match self {
@@ -323,7 +320,7 @@ macro_rules! define {
                 };
                 self.name().to_string() + &says
             }
-            /// The details that distinguish kinds of faults in campaigns.
+            /// Returns the details that distinguish kinds of faults in campaigns.
             fn details(&self) -> Vec<String> {
                 match self {
                     $(Action::$variant { $($field),* } => {
@@ -336,25 +333,25 @@ macro_rules! define {
 }
 table::actions!(define);
 
-/// An action as a scenario states it.
+/// An action as written in a scenario, with ranges as quantities.
 pub type ActionSpec = Action<Stated>;
 
 impl ActionSpec {
     /// Reads an action and its target from a scenario.
-    pub(super) fn aimed_by(entry: &settings::TreeEntry) -> Result<(ActionSpec, Target), Mistake> {
+    pub(super) fn read_with_target(entry: &settings::TreeEntry) -> Result<(ActionSpec, Target), SettingsError> {
         let kind = ActionKind::parse(&entry.key).map_err(|_| entry.unknown(ActionKind::NAMES))?;
         let mut action = ActionSpec::blank_of(kind);
         let mut target: Option<Target> = None;
-        settings::read_table(&mut action.fields_aimed(kind, &mut target), &entry.value)?;
+        settings::read_table(&mut action.fields_with_target(kind, &mut target), &entry.value)?;
         let target = target.or_else(|| action.usual_target()).expect("its key is required");
         Ok((action, target))
     }
-    /// Its schema in scenarios, with the target.
-    pub(super) fn schema_aimed(kind: ActionKind) -> Schema {
+    /// Returns the schema of an action in scenarios, including the target.
+    pub(super) fn schema_with_target(kind: ActionKind) -> Schema {
         let (mut action, mut target) = (ActionSpec::blank_of(kind), None);
-        settings::describe("", action.fields_aimed(kind, &mut target))
+        settings::describe("", action.fields_with_target(kind, &mut target))
     }
-    fn fields_aimed<'a>(
+    fn fields_with_target<'a>(
         &'a mut self,
         kind: ActionKind,
         target: &'a mut Option<Target>,
@@ -371,38 +368,38 @@ impl ActionSpec {
 }
 
 impl<F: Form> Action<F> {
-    /// Its keys and values.
-    fn table(&self) -> TreeNode {
-        let (silent, mut copy) = (self.silent(), self.clone());
+    /// Returns the action's keys and values, without defaults that plans omit.
+    fn to_table(&self) -> TreeNode {
+        let (omitted, mut copy) = (self.silent(), self.clone());
         let mut fields = copy.fields();
-        fields.retain(|field| !silent.contains(&field.key));
+        fields.retain(|field| !omitted.contains(&field.key));
         settings::write_table(fields)
     }
-    /// Writes it with its target, as scenarios do.
-    pub(crate) fn aimed_at(&self, target: &Target) -> TreeNode {
+    /// Writes the action with its target, in the form used in scenarios.
+    pub(crate) fn write_with_target(&self, target: &Target) -> TreeNode {
         let who = settings::TreeEntry::new(self.kind().entry().keys[0].name, target.write());
-        let table = TreeNode::table(Vec::from([who])).and(self.table());
+        let table = TreeNode::table(Vec::from([who])).concat(self.to_table());
         TreeNode::table(Vec::from([settings::TreeEntry::new(self.name(), table)]))
     }
-    /// A table with its name as the key, without the target.
-    pub(crate) fn written(&self) -> TreeNode {
-        TreeNode::table(Vec::from([settings::TreeEntry::new(self.name(), self.table())]))
+    /// Writes the action as a table under its name, without the target.
+    pub(crate) fn write_without_target(&self) -> TreeNode {
+        TreeNode::table(Vec::from([settings::TreeEntry::new(self.name(), self.to_table())]))
     }
 }
 
-/// The form in plans.
+/// Reads and writes the form used in plans.
 impl SettingsValue for Action<Drawn> {
     fn blank() -> Self {
-        ActionSpec::blank_of(ActionKind::ALL[0]).map(None, &mut Least)
+        ActionSpec::blank_of(ActionKind::ALL[0]).map(None, &mut PickMin)
     }
-    fn read(&mut self, from: &TreeNode) -> Result<(), Mistake> {
+    fn read(&mut self, from: &TreeNode) -> Result<(), SettingsError> {
         let entry = settings::only(from, ActionKind::NAMES)?;
         let kind = ActionKind::parse(&entry.key).map_err(|_| entry.unknown(ActionKind::NAMES))?;
-        *self = ActionSpec::blank_of(kind).map(None, &mut Least);
+        *self = ActionSpec::blank_of(kind).map(None, &mut PickMin);
         settings::read_table(&mut self.fields(), &entry.value)
     }
     fn write(&self) -> TreeNode {
-        self.written()
+        self.write_without_target()
     }
     fn schema(&self) -> Schema {
         Schema::Any
@@ -410,7 +407,7 @@ impl SettingsValue for Action<Drawn> {
 }
 
 impl<F: Form> Action<F> {
-    /// Its name, as people write it.
+    /// Returns the name used in scenarios and plans.
     pub const fn name(&self) -> &'static str {
         self.kind().name()
     }
@@ -421,7 +418,7 @@ impl<F: Form> Action<F> {
 }
 
 impl ActionKind {
-    /// Whether the target is down immediately, for a while.
+    /// Whether the action takes the target down immediately.
     pub const fn kills(self) -> bool {
         matches!(
             self,
@@ -435,8 +432,9 @@ impl ActionKind {
 }
 
 impl Action<Drawn> {
-    /// The kind of fault that campaigns count: action and kind of target, without quantities.
-    pub fn done_to(&self, target: &Target) -> String {
+    /// Returns the label by which campaigns count faults: action and kind of target, without
+    /// quantities.
+    pub fn kind_label(&self, target: &Target) -> String {
         format!("{} {}{}", self.name(), target.kind(), self.details().concat())
     }
 }

@@ -1,41 +1,42 @@
-//! Alternatives: settings of which each seed draws one group, so that one scenario covers many.
+//! Alternatives: groups of settings from which each seed draws one, so that one scenario covers
+//! many configurations.
 //!
-//! An alternative is a table of keys as they could stand in the scenario itself. What it sets is
-//! laid over the text; what a person sets on the command line is laid over both.
+//! An alternative is a table of ordinary scenario keys. Its values override the scenario's text,
+//! and command-line settings override both.
 
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::settings::{
-    Mistake, Schema, SettingsTree, SettingsValue, TreeEntry, TreeKey, TreeNode,
+    SettingsError, Schema, SettingsTree, SettingsValue, TreeEntry, TreeKey, TreeNode,
 };
 
-use super::document::{parse_shipped, rename};
+use super::document::{parse_shipped, migrate_keys};
 use crate::units::Share;
 
 /// A choice that each seed makes.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DrawSpec {
-    /// What is chosen, for tables: `backend`.
+    /// Name of the choice in reports, such as `backend`.
     pub name: String,
-    /// What each seed draws one of, all equally likely.
+    /// Alternatives, all equally likely.
     pub one_of: Vec<Alternative>,
 }
 
-/// One of the things that a seed may draw.
+/// One group of settings that a seed may draw.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Alternative {
-    /// In few words: the values that it sets, or what the scenario calls it.
+    /// Short label: the scenario's `label` key, or else the values that are set.
     pub label: String,
-    /// What it sets, as `key.path=value`.
+    /// Overrides as `key.path=value`.
     pub settings: Vec<String>,
-    /// The same as a table of keys.
-    pub(crate) over: TreeNode,
+    /// Overrides as a table of keys.
+    pub(crate) overrides: TreeNode,
 }
 
 stormglass_sim::settings! {
     /// A choice that each seed makes.
     struct Written {
-        /// What is chosen, for tables.
+        /// Name of the choice in reports.
         name: String,
         /// Tables of keys as they could stand in the scenario itself, each perhaps with a `label`.
         /// All are equally likely.
@@ -47,17 +48,17 @@ impl SettingsValue for DrawSpec {
     fn blank() -> DrawSpec {
         DrawSpec { name: String::new(), one_of: Vec::new() }
     }
-    fn read(&mut self, from: &TreeNode) -> Result<(), Mistake> {
+    fn read(&mut self, from: &TreeNode) -> Result<(), SettingsError> {
         let mut written = Written::blank();
         written.read(from)?;
-        let one_of = written.one_of.iter().map(Alternative::of).collect::<Result<_, _>>()?;
+        let one_of = written.one_of.iter().map(Alternative::from_table).collect::<Result<_, _>>()?;
         *self = DrawSpec { name: written.name, one_of };
         Ok(())
     }
     fn write(&self) -> TreeNode {
         let alternative = |one: &Alternative| {
             let label = TreeNode::table(Vec::from([TreeEntry::new("label", one.label.as_str())]));
-            label.and(one.over.clone())
+            label.concat(one.overrides.clone())
         };
         let one_of = self.one_of.iter().map(alternative).collect();
         Written { name: self.name.clone(), one_of }.write()
@@ -68,36 +69,36 @@ impl SettingsValue for DrawSpec {
 }
 
 impl Alternative {
-    /// The keys that it sets, as `key.path`.
+    /// Returns the overridden keys, as `key.path`.
     pub(crate) fn paths(&self) -> impl Iterator<Item = &str> {
         self.settings.iter().filter_map(|setting| Some(setting.split_once('=')?.0))
     }
 
-    fn of(table: &TreeNode) -> Result<Alternative, Mistake> {
+    fn from_table(table: &TreeNode) -> Result<Alternative, SettingsError> {
         let SettingsTree::Table(entries) = &table.tree else {
-            return Err(table.mistake(format!("expected a table, found {}", table.words()), ""));
+            return Err(table.error(format!("expected a table, found {}", table.describe()), ""));
         };
-        let (label, over): (Vec<TreeEntry>, Vec<TreeEntry>) =
+        let (label, overrides): (Vec<TreeEntry>, Vec<TreeEntry>) =
             entries.iter().cloned().partition(|entry| entry.key == "label");
         let label = label.first().map(|entry| match entry.value.as_text() {
             Some(text) => text.to_string(),
             None => entry.value.to_string(),
         });
         let (mut settings, mut values) = (Vec::new(), Vec::new());
-        flatten(&over, "", &mut settings, &mut values);
-        let mut over = TreeNode { tree: SettingsTree::Table(over), place: table.place.clone() };
-        rename(&mut over);
-        Ok(Alternative { label: label.unwrap_or_else(|| values.join(", ")), settings, over })
+        flatten(&overrides, "", &mut settings, &mut values);
+        let mut over = TreeNode { tree: SettingsTree::Table(overrides), span: table.span.clone() };
+        migrate_keys(&mut over);
+        Ok(Alternative { label: label.unwrap_or_else(|| values.join(", ")), settings, overrides: over })
     }
 }
 
-/// Tables become paths; everything else is a value.
+/// Flattens nested tables into `key.path=value` settings, and collects the values for a label.
 fn flatten(table: &[TreeEntry], path: &str, settings: &mut Vec<String>, values: &mut Vec<String>) {
     for TreeEntry { key, value, .. } in table {
         let written = TreeKey(key);
         match &value.tree {
-            SettingsTree::Table(below) => {
-                flatten(below, &format!("{path}{written}."), settings, values)
+            SettingsTree::Table(nested) => {
+                flatten(nested, &format!("{path}{written}."), settings, values)
             }
             tree => {
                 settings.push(format!("{path}{written}={value}"));
@@ -113,25 +114,25 @@ fn flatten(table: &[TreeEntry], path: &str, settings: &mut Vec<String>, values: 
 }
 
 impl DrawSpec {
-    /// The choices of `unusual-settings`.
+    /// Returns the choices of `unusual-settings`.
     pub(crate) fn unusual() -> Vec<DrawSpec> {
         let choice = |TreeEntry { key, value, .. }: &TreeEntry| {
             let mut tables = Vec::<TreeNode>::new();
             let one_of =
-                tables.read(value).and_then(|()| tables.iter().map(Alternative::of).collect());
+                tables.read(value).and_then(|()| tables.iter().map(Alternative::from_table).collect());
             DrawSpec { name: key.clone(), one_of: one_of.expect("a test reads all of them") }
         };
         parse_shipped(include_str!("unusual.toml")).entries().iter().map(choice).collect()
     }
 
-    /// True for this share of all seeds, by the seed and the name alone.
-    pub(crate) fn is_in(&self, seed: u64, share: Share) -> bool {
+    /// Returns true for `share` of all seeds. Depends only on the seed and the name.
+    pub(crate) fn is_enabled(&self, seed: u64, share: Share) -> bool {
         let purpose = [fingerprint(b"unusual"), fingerprint(self.name.as_bytes())];
         RandomStream::new(seed, &purpose).below(1_000_000) < u64::from(share.0)
     }
 
-    /// What a seed draws: it depends on the seed and the name alone.
-    pub(crate) fn of_seed(&self, seed: u64) -> &Alternative {
+    /// Returns the alternative of a seed. Depends only on the seed and the name.
+    pub(crate) fn choose(&self, seed: u64) -> &Alternative {
         let purpose = [fingerprint(b"draw"), fingerprint(self.name.as_bytes())];
         let at = RandomStream::new(seed, &purpose).below(self.one_of.len() as u64);
         &self.one_of[at as usize]

@@ -1,10 +1,9 @@
-//! What a run assumes of its sinks.
+//! Assumptions that a run makes about its sinks.
 
 use crate::units::names;
 
 names! {
-    /// Something that a run takes for granted: if it is not so, a loss that follows from it cannot
-    /// be judged.
+    /// A condition that a run assumes. A loss caused by its violation does not count as a failure.
     Assumption, "an assumption", "assumptions":
     /// No outage is as long as the transaction timeout.
     OutageBelowTransactionTimeout = "outage-below-transaction-timeout",

@@ -5,19 +5,18 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_sim::settings::{self, Field, Mistake, Schema, SettingsValue, TreeNode};
+use stormglass_sim::settings::{self, Field, SettingsError, Schema, SettingsValue, TreeNode};
 use stormglass_sim::time::Span;
 
-use super::document::only;
+use super::document::exactly_one;
 use super::{ActionKind, Role};
 use crate::units::{Between, Share};
 
-/// A generator as a scenario states it.
+/// A `[[chaos]]` entry of a scenario.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ChaosSpec {
-    /// What it makes.
     pub generator: Generator,
-    /// Share of seeds that have it.
+    /// Share of seeds that use the generator.
     pub chance: Share,
 }
 
@@ -106,7 +105,7 @@ stormglass_sim::choices! {
     }
 }
 
-/// The keys besides the generator.
+/// Returns the keys other than the generator.
 fn fields(chance: &mut Share) -> Vec<Field<'_>> {
     Vec::from([Field::new("chance", "Share of seeds that have the generator.", chance)])
 }
@@ -115,35 +114,35 @@ impl SettingsValue for ChaosSpec {
     fn blank() -> ChaosSpec {
         ChaosSpec::always(Generator::blank())
     }
-    fn read(&mut self, from: &TreeNode) -> Result<(), Mistake> {
+    fn read(&mut self, from: &TreeNode) -> Result<(), SettingsError> {
         let mut chance = ChaosSpec::CERTAIN;
         let found = settings::read_others(&mut fields(&mut chance), Generator::NAMES, from)?;
         let help = format!("generators are {}", Generator::NAMES.join(", "));
-        let two = ["generators", "write one `[[chaos]]` for each generator"];
-        let entry = only(&found, from, ["this `[[chaos]]` has no generator", &help], two)?;
+        let ambiguous = ["generators", "write one `[[chaos]]` for each generator"];
+        let entry = exactly_one(&found, from, ["this `[[chaos]]` has no generator", &help], ambiguous)?;
         let generator = Generator::under(entry)?;
         *self = ChaosSpec { generator, chance };
         Ok(())
     }
     fn write(&self) -> TreeNode {
         let mut chance = self.chance;
-        settings::write_table(fields(&mut chance)).and(self.generator.write())
+        settings::write_table(fields(&mut chance)).concat(self.generator.write())
     }
     fn schema(&self) -> Schema {
         let doc = "A generator of random faults: one key besides `chance`.";
-        settings::describe(doc, fields(&mut self.chance.clone())).and(Generator::known())
+        settings::describe(doc, fields(&mut self.chance.clone())).with_keys(Generator::known())
     }
 }
 
 impl ChaosSpec {
-    /// Every seed.
+    /// Chance of a generator that every seed uses.
     pub const CERTAIN: Share = Share::percent(100);
     /// Minimum mean time between two faults.
-    pub const LEAST_APART: Span = Span::millis(50);
-    /// Maximum number of faults of a kind or burst.
-    pub const MOST_EACH: u32 = 100;
+    pub const MIN_MEAN_GAP: Span = Span::millis(50);
+    /// Maximum number of faults per kind or per burst.
+    pub const MAX_FAULTS: u32 = 100;
 
-    /// A generator that every seed has.
+    /// Creates an entry that every seed uses.
     pub const fn always(generator: Generator) -> ChaosSpec {
         ChaosSpec { generator, chance: ChaosSpec::CERTAIN }
     }

@@ -1,5 +1,5 @@
-//! Settings of the cluster and of what it runs on. What the engine itself is tuned with is declared
-//! there: `CheckpointSettings`, `FlowSettings` and others.
+//! Settings of the cluster, its network and its disks. The engine declares its own settings, such
+//! as `CheckpointSettings` and `FlowSettings`.
 
 use stormglass_engine::coordinator::restart::RestartStrategy;
 use stormglass_engine::coordinator::schedule::Scheduler;
@@ -101,11 +101,11 @@ settings! {
     /// How far simulated recovery times are from those of a real cluster.
     #[derive(Eq)]
     pub struct CalibrationFacts {
-        /// Where the real ones were measured.
+        /// Environment in which the real recovery times were measured.
         pub measured: String,
         /// Number of failures that were compared.
         pub failures: u32,
-        /// Their mean difference, as a share of the real time.
+        /// Mean difference between simulated and real recovery time, as a share of the real time.
         pub error: Share,
     }
 }
@@ -193,16 +193,16 @@ settings! {
 }
 
 impl Phases {
-    /// The time in which faults are injected, counted from the start, for an input of this
-    /// duration.
-    pub fn storm(&self, duration: Span) -> Between<Span> {
-        Time::Storm.instants(self.storm, duration)
+    /// Returns the window in which faults are injected, relative to the start of the run, for an
+    /// input of the given duration.
+    pub fn fault_window(&self, duration: Span) -> Between<Span> {
+        Time::Storm.resolve(self.storm, duration)
     }
 }
 
 impl Profile {
-    /// The restart strategy, unless the scenario has one. Flink's default with checkpoints is
-    /// `exponential-delay` since 1.19.
+    /// Returns the profile's default restart strategy. Since 1.19, Flink's default with checkpoints
+    /// is `exponential-delay`.
     pub(super) fn restart_strategy(self) -> Option<RestartStrategy> {
         match self {
             Profile::Catalog | Profile::Storm => None,
@@ -212,8 +212,8 @@ impl Profile {
 }
 
 impl ClusterSettings {
-    /// The defaults of a profile.
-    pub fn of(profile: Profile) -> ClusterSettings {
+    /// Returns the defaults of a profile.
+    pub fn for_profile(profile: Profile) -> ClusterSettings {
         let catalog = ClusterSettings::default();
         match profile {
             Profile::Catalog => catalog,
@@ -227,9 +227,10 @@ impl ClusterSettings {
                 ..catalog
             },
             // `heartbeat.interval`, `heartbeat.timeout`, `heartbeat.rpc-failure-threshold` and
-            // `slot.request.timeout` are those of Flink 1.20. The costs were measured with Flink
-            // 1.20.5: a new task manager gets tasks after 3.7 s, slots take 130 ms and restoring
-            // next to nothing 200 ms, class loading 270 ms, and two tasks restore 505 MB in 1.5 s.
+            // `slot.request.timeout` are the defaults of Flink 1.20. The costs were measured with
+            // Flink 1.20.5: a new task manager gets tasks after 3.7 s, slot allocation takes 130
+            // ms, restoring an almost empty state 200 ms, class loading 270 ms, and two tasks
+            // restore 505 MB in 1.5 s.
             Profile::Flink => ClusterSettings {
                 profile,
                 heartbeat_interval: Span::secs(10),
@@ -247,12 +248,12 @@ impl ClusterSettings {
         }
     }
 
-    /// The most coordinators. More replicas make every decision slower and survive no more than
-    /// three losses at once, which is beyond what anybody runs.
-    pub const MOST_COORDINATORS: u16 = 7;
+    /// Maximum number of coordinators. Seven survive three simultaneous failures. More would slow
+    /// down every decision and are not used in practice.
+    pub const MAX_COORDINATORS: u16 = 7;
 
-    /// How many processes of a role there are for certain, whatever a seed draws. The operator is
-    /// not counted: it is no part of the cluster.
+    /// Returns the number of processes of a role that exist in every seed. The operator and query
+    /// clients count as 0.
     pub fn members(&self, role: Role) -> u32 {
         match role {
             Role::Worker => u32::from(self.workers) * u32::from(self.slots),
@@ -268,31 +269,32 @@ impl ClusterSettings {
         }
     }
 
-    /// How many machines the members of a role have for certain.
-    pub fn machines_of(&self, role: Role) -> u32 {
+    /// Returns the number of machines that host a role in every seed.
+    pub fn machine_count(&self, role: Role) -> u32 {
         self.members(if role == Role::Worker { Role::Supervisor } else { role })
     }
 
-    /// The machine of a role's member, counted from 1, as something to compare: equal exactly if
-    /// the machine is the same.
+    /// Returns an identifier of the machine of a role's member. `number` counts from 1. Two
+    /// identifiers are equal exactly if the machine is the same.
     pub fn machine_of(&self, role: Role, number: u32) -> (Role, u32) {
         match role {
             Role::Worker => (Role::Supervisor, (number - 1) / u32::from(self.slots) + 1),
             role => (role, number),
         }
     }
-    /// The roles that the cluster is made of.
+    /// Returns the cluster roles that have at least one member.
     pub(crate) fn roles(&self) -> Vec<Role> {
-        let of_cluster = Role::ALL.iter().copied().filter(|role| role.is_of_cluster());
+        let of_cluster = Role::ALL.iter().copied().filter(|role| role.is_in_cluster());
         of_cluster.filter(|role| self.members(*role) > 0).collect()
     }
 
-    /// The members that a target may mean; none if that is only known at the moment of the fault.
-    fn named(&self, target: &Target) -> Option<Vec<(Role, u32)>> {
+    /// Returns the members that a target may refer to, or `None` if it is only resolved at run
+    /// time.
+    fn possible_members(&self, target: &Target) -> Option<Vec<(Role, u32)>> {
         match target {
             Target::Any(role) => Some((1..=self.members(*role)).map(|n| (*role, n)).collect()),
             Target::Member(role, number) => Some(vec![(*role, *number)]),
-            Target::WorkerOf(_) => self.named(&Target::Any(Role::Worker)),
+            Target::WorkerOf(_) => self.possible_members(&Target::Any(Role::Worker)),
             _ => None,
         }
     }
@@ -301,29 +303,29 @@ impl ClusterSettings {
     pub(crate) fn share_machine(&self, from: &Target, to: &Target) -> bool {
         let coordinators = Between::just(self.coordinators.max);
         let largest = ClusterSettings { coordinators, ..self.clone() };
-        self.named(from).is_some() && largest.candidates(from, Some(to)).is_empty()
+        self.possible_members(from).is_some() && largest.candidates(from, Some(to)).is_empty()
     }
 
-    /// The members that a target may mean, in order, without those that are always on the machine
-    /// of `other`. Empty if the target is only known at the moment of the fault.
+    /// Returns the members that a target may refer to, in order, except those that always share the
+    /// machine of `other`. Empty if the target is only resolved at run time.
     pub fn candidates(&self, target: &Target, other: Option<&Target>) -> Vec<Target> {
         if *target == Target::Follower(None) {
             let followers = u32::from(self.coordinators.min).saturating_sub(1).max(1);
             return (1..=followers).map(|number| Target::Follower(Some(number))).collect();
         }
-        let others = other.and_then(|other| self.named(other));
-        let elsewhere = |&(role, number): &(Role, u32)| {
+        let others = other.and_then(|other| self.possible_members(other));
+        let is_elsewhere = |&(role, number): &(Role, u32)| {
             let machine = self.machine_of(role, number);
             let is_other = |&(role, number): &(Role, u32)| self.machine_of(role, number) != machine;
             others.as_ref().is_none_or(|others| others.iter().any(is_other))
         };
-        let named = self.named(target).unwrap_or_default().into_iter();
-        // The only store has no number.
+        let members = self.possible_members(target).unwrap_or_default().into_iter();
+        // A single store or broker has no number.
         let target = |(role, number)| match role {
             Role::Store if self.stores == 1 => Target::Any(role),
             Role::Broker if self.brokers == 1 => Target::Any(role),
             role => Target::Member(role, number),
         };
-        named.filter(elsewhere).map(target).collect()
+        members.filter(is_elsewhere).map(target).collect()
     }
 }

@@ -1,25 +1,22 @@
-//! What a fault can wait for.
+//! Events that can trigger a fault.
 
 use stormglass_engine::model::ids::{CheckpointId, Generation, TaskId};
-use stormglass_engine::observation::acking::Acking;
+use stormglass_engine::observation::acking::AckingEvent;
 use stormglass_engine::observation::{CheckpointStep, Observation};
 use stormglass_engine::raft::RaftPoint;
 
 use super::Role;
 use crate::units::names;
 
-/// The checkpoint, the generation and the task that an observation names.
+/// The checkpoint, generation and task to which an observation refers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct EventSubject {
-    /// The checkpoint.
     pub checkpoint: Option<CheckpointId>,
-    /// The generation.
     pub generation: Option<Generation>,
-    /// The task.
     pub task: Option<TaskId>,
 }
 
-/// Whether observations of a kind name them.
+/// Flags for the fields of [`EventSubject`] that observations of a kind can have.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Named {
     pub checkpoint: bool,
@@ -27,22 +24,22 @@ pub struct Named {
     pub task: bool,
 }
 
-/// Each event by its name, the role of the process that makes it, the observation, and what
-/// that names. Services have much in common: a broker stands for all of them.
+/// Declares the events, each with its name, the role of the reporting process, the observation, and
+/// the observation's subject fields. `Broker` stands for any service.
 macro_rules! events {
     ($($(#[$doc:meta])* $kind:ident = $name:literal, $role:ident: $what:path $(=> $inner:path)? {
         $($field:ident $(: $named:ident)?),* $(; $one:ident = $value:path)?
     },)+) => {
         names! {
-            /// What a fault can wait for: kinds of [`Observation`]. Those that begin with `raft-`
-            /// are the points of the protocol: a crash of `it` there is exact, nothing that follows
-            /// has happened.
+            /// Kinds of [`Observation`] that can trigger a fault. Events that begin with `raft-`
+            /// are exact points of the protocol: a crash of `it` there happens before the next
+            /// step.
             EventKind, "an event", "events":
             $($(#[$doc])* $kind = $name,)+
         }
 
         impl EventKind {
-            /// The kind of an observation, if faults can wait for it.
+            /// Returns the kind of an observation, or `None` if it cannot trigger a fault.
             #[inline]
             pub const fn of(observation: &Observation) -> Option<EventKind> {
                 match observation {
@@ -53,14 +50,14 @@ macro_rules! events {
                 }
             }
 
-            /// The role of the process that makes such an observation.
+            /// Returns the role of the process that reports such an observation.
             pub const fn role(self) -> Role {
                 match self {
                     $(EventKind::$kind => Role::$role,)+
                 }
             }
 
-            /// What its observations name, if not in every case.
+            /// Returns the subject fields that observations of this kind can have.
             pub fn named(self) -> Named {
                 let mut all = Named::default();
                 match self {
@@ -71,7 +68,7 @@ macro_rules! events {
         }
 
         impl EventSubject {
-            /// That of an observation for which triggers can wait.
+            /// Extracts the subject of an observation that can trigger a fault.
             pub fn of(what: &Observation) -> EventSubject {
                 let mut all = EventSubject::default();
                 match *what {
@@ -97,16 +94,16 @@ events! {
     Executed = "executed", Worker: Observation::Executed { generation, task },
     /// A task took its part of a checkpoint.
     Cut = "cut", Worker: Observation::Cut { checkpoint, generation, task },
-    /// A task's barriers are on their way.
+    /// A task has sent its barriers.
     BarrierSent = "barrier-sent", Worker:
         Observation::Stepped { checkpoint, generation, task; step = CheckpointStep::BarrierSent },
     /// A task has the first barrier of a checkpoint, others are missing.
     Aligning = "aligning", Worker:
         Observation::Stepped { checkpoint, generation, task; step = CheckpointStep::Aligning },
-    /// A task's part of a checkpoint is on its way to the durable store.
+    /// A task is uploading its snapshot to the durable store.
     Uploading = "uploading", Worker:
         Observation::Stepped { checkpoint, generation, task; step = CheckpointStep::Uploading },
-    /// A sink was told that a checkpoint is complete.
+    /// A sink received the notification that a checkpoint is complete.
     Notified = "notified", Worker:
         Observation::Stepped { checkpoint, generation, task; step = CheckpointStep::Notified },
     /// A task started with the state of a checkpoint, or with none.
@@ -148,12 +145,12 @@ events! {
     /// A transaction timed out at the receiver.
     TransactionExpired = "transaction-expired", Broker:
         Observation::TransactionExpired { checkpoint, generation, task },
-    /// The checkpoint spout goes on to a state of a transaction.
+    /// The checkpoint spout advances to the next state of a transaction.
     Stepped = "stepped", Coordinator:
-        Observation::Acking => Acking::Stepped { version: checkpoint, generation },
+        Observation::Acking => AckingEvent::Stepped { version: checkpoint, generation },
     /// A keyed task prepares a transaction, starts with what one left, or rolls one back.
     Versioned = "versioned", Worker:
-        Observation::Acking => Acking::Versioned { version: checkpoint, generation, task },
+        Observation::Acking => AckingEvent::Versioned { version: checkpoint, generation, task },
     /// A service refused an older generation.
     Refused = "refused", Broker: Observation::Refused { generation, task },
     /// A worker found that its generation is over, and ends itself.
@@ -165,7 +162,7 @@ events! {
     /// A coordinator granted its vote to another; it is not durable yet.
     RaftVoteGranted = "raft-vote-granted", Coordinator:
         Observation::Raft => RaftPoint::VoteGranted {},
-    /// A quorum voted for a coordinator; it has told nobody yet.
+    /// A quorum voted for a coordinator, which has not announced it yet.
     RaftElected = "raft-elected", Coordinator: Observation::Raft => RaftPoint::Elected {},
     /// A coordinator does not lead any more.
     RaftSteppedDown = "raft-stepped-down", Coordinator:
@@ -174,7 +171,7 @@ events! {
     RaftAppended = "raft-appended", Coordinator: Observation::Raft => RaftPoint::Appended {},
     /// Entries are gone from a coordinator's log.
     RaftTruncated = "raft-truncated", Coordinator: Observation::Raft => RaftPoint::Truncated {},
-    /// A coordinator's log is durable up to some entry; nobody is told yet.
+    /// A coordinator's log is durable up to some entry; this is not reported yet.
     RaftPersisted = "raft-persisted", Coordinator: Observation::Raft => RaftPoint::Persisted {},
     /// A coordinator learnt that entries are committed; none of them is applied yet.
     RaftCommitted = "raft-committed", Coordinator: Observation::Raft => RaftPoint::Committed {},
@@ -205,9 +202,9 @@ events! {
 }
 
 impl EventKind {
-    /// Whether every task of a certain kind makes such an observation once in a checkpoint or, of
-    /// [`EventKind::Restored`], in a generation: so that it can be said how many are missing.
-    pub(crate) const fn is_of_each_task(self) -> bool {
+    /// Whether each task of some kind reports this event once per checkpoint (per generation for
+    /// [`EventKind::Restored`]), so that triggers can count the remaining tasks.
+    pub(crate) const fn is_once_per_task(self) -> bool {
         matches!(
             self,
             EventKind::Cut

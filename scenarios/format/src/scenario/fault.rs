@@ -1,92 +1,91 @@
-//! Faults as a scenario states them: action, target, time and number.
+//! Faults as written in a scenario: action, target, trigger and repetitions.
 
-use stormglass_sim::settings::{self, Known, Mistake, Schema, SettingsValue, TreeEntry, TreeNode};
+use stormglass_sim::settings::{self, KeySchema, SettingsError, Schema, SettingsValue, TreeEntry, TreeNode};
 use stormglass_sim::time::Span;
 
-use super::document::only;
-use super::{ActionKind, ActionSpec, OnSpec, Target, Time};
+use super::document::exactly_one;
+use super::{ActionKind, ActionSpec, EventTriggerSpec, Target, Time};
 use crate::json;
 use crate::units::{Between, Share, Text};
 
-/// A fault as a scenario states it, with ranges of which a seed draws values.
+/// A fault as written in a scenario, with ranges from which each seed draws values.
 #[derive(Clone, Debug, PartialEq)]
 pub struct FaultSpec {
-    /// When it is injected.
-    pub when: When,
-    /// What happens.
+    /// Time or event at which the fault is injected.
+    pub when: TriggerSpec,
     pub action: ActionSpec,
-    /// The target; of a link, the sending end.
+    /// Target process; for a link, the sending end.
     pub target: Target,
-    /// How often, each time with new draws. `u32::MAX` means until faults are no longer injected.
+    /// Number of repetitions, each with new random values. `u32::MAX` means until the fault window
+    /// ends.
     pub times: Between<u32>,
-    /// Time from one to the next. If absent, each one has a time of its own.
+    /// Interval between repetitions. If absent, the time of each is drawn independently.
     pub every: Option<Between<Span>>,
-    /// Mean time from one to the next, as a Poisson process.
+    /// Mean interval between repetitions that form a Poisson process.
     pub poisson: Option<Span>,
-    /// Share of seeds that have it.
+    /// Share of seeds that include the fault.
     pub chance: Share,
 }
 
 impl FaultSpec {
-    /// Every seed.
+    /// Chance of a fault that every seed includes.
     pub const CERTAIN: Share = Share::percent(100);
 
-    /// Maximum number of times without `every`.
-    pub const MOST_TIMES: u32 = 1_000;
-    /// Minimum time from one to the next.
-    pub const LEAST_APART: Span = Span::millis(10);
+    /// Maximum number of repetitions without `every` or `poisson`.
+    pub const MAX_TIMES: u32 = 1_000;
+    /// Minimum interval between repetitions.
+    pub const MIN_GAP: Span = Span::millis(10);
 
-    /// A fault that strikes once in every seed.
-    pub fn once(when: impl Into<When>, action: ActionSpec, target: Target) -> FaultSpec {
+    /// Creates a fault that is injected once in every seed.
+    pub fn once(when: impl Into<TriggerSpec>, action: ActionSpec, target: Target) -> FaultSpec {
         let (when, times) = (when.into(), Between::just(1));
         let (every, poisson, chance) = (None, None, FaultSpec::CERTAIN);
         FaultSpec { when, action, target, times, every, poisson, chance }
     }
 
-    /// Its target and the other end of a link, each with its key.
-    pub(crate) fn ends(&self) -> impl Iterator<Item = (&'static str, &Target)> {
+    /// Returns the target and, for a link, the receiving end, each with its key.
+    pub(crate) fn endpoints(&self) -> impl Iterator<Item = (&'static str, &Target)> {
         let first = self.action.kind().entry().keys[0].name;
         std::iter::once((first, &self.target)).chain(self.action.to().map(|to| ("to", to)))
     }
 
-    /// Identifies it among the faults of a scenario. Draws are keyed by it, so it must never
-    /// change. It does not contain the number of times: the draws of the first time do not depend
-    /// on that.
-    pub(crate) fn key(&self) -> String {
-        json::line(&TreeNode::table(Vec::from([
-            TreeEntry::new("when", self.when.key()),
-            TreeEntry::new("action", self.action.written()),
+    /// Returns the key of the fault's random stream. Its format must never change. The key omits
+    /// `times`, so the first repetition does not depend on the number of repetitions.
+    pub(crate) fn rng_key(&self) -> String {
+        json::to_line(&TreeNode::table(Vec::from([
+            TreeEntry::new("when", self.when.rng_key()),
+            TreeEntry::new("action", self.action.write_without_target()),
             TreeEntry::new("target", self.target.write()),
         ])))
     }
 }
 
-/// When a fault is injected.
+/// Time or event at which a fault is injected.
 #[derive(Clone, Debug, PartialEq)]
-pub enum When {
+pub enum TriggerSpec {
     /// At a time.
     At(Time),
     /// At the n-th occurrence of an event or phase.
-    On(OnSpec),
+    On(EventTriggerSpec),
 }
 
-impl From<Time> for When {
-    fn from(time: Time) -> When {
-        When::At(time)
+impl From<Time> for TriggerSpec {
+    fn from(time: Time) -> TriggerSpec {
+        TriggerSpec::At(time)
     }
 }
-impl From<OnSpec> for When {
-    fn from(on: OnSpec) -> When {
-        When::On(on)
+impl From<EventTriggerSpec> for TriggerSpec {
+    fn from(on: EventTriggerSpec) -> TriggerSpec {
+        TriggerSpec::On(on)
     }
 }
 
-impl When {
-    /// How the keys of draws write it.
-    pub(super) fn key(&self) -> TreeNode {
+impl TriggerSpec {
+    /// Returns the form used in the keys of random streams.
+    pub(super) fn rng_key(&self) -> TreeNode {
         match self {
-            When::At(time) => time.key(),
-            When::On(on) => TreeNode::table(Vec::from([TreeEntry::new("on", on.write())])),
+            TriggerSpec::At(time) => time.rng_key(),
+            TriggerSpec::On(on) => TreeNode::table(Vec::from([TreeEntry::new("on", on.write())])),
         }
     }
 }
@@ -98,7 +97,7 @@ stormglass_sim::settings! {
         /// are injected.
         at: Option<Time> = None,
         /// When: as soon as something has been observed.
-        on: Option<OnSpec> = None,
+        on: Option<EventTriggerSpec> = None,
         /// How often, each time drawn anew: a number or a range such as "3..5". If absent, once;
         /// with `every` or `poisson`, until faults are no longer injected.
         times: Option<Between<u32>> = None,
@@ -116,50 +115,50 @@ impl SettingsValue for FaultSpec {
         FaultSpec::once(Time::Storm, ActionSpec::blank_of(ActionKind::Crash), Target::blank())
     }
 
-    fn read(&mut self, from: &TreeNode) -> Result<(), Mistake> {
+    fn read(&mut self, from: &TreeNode) -> Result<(), SettingsError> {
         let mut written = Written::default();
         let found = settings::read_others(&mut written.fields(), ActionKind::NAMES, from)?;
         let when = match (written.at, written.on) {
-            (Some(at), None) => When::At(at),
-            (None, Some(on)) => When::On(on),
+            (Some(at), None) => TriggerSpec::At(at),
+            (None, Some(on)) => TriggerSpec::On(on),
             (None, None) => {
                 let help = "add `at = \"20%..40%\"` or `on = { event = .., nth = .. }`";
-                return Err(from.mistake("the fault has neither `at` nor `on`", help));
+                return Err(from.error("the fault has neither `at` nor `on`", help));
             }
             (Some(_), Some(_)) => {
-                let at = from.get("on").map_or(0..0, |on| on.at.clone());
+                let at = from.get("on").map_or(0..0, |on| on.key_span.clone());
                 let message = "use either `at` or `on`, not both";
-                return Err(Mistake::new(at, message, "remove one of them"));
+                return Err(SettingsError::new(at, message, "remove one of them"));
             }
         };
         let none = ["the fault has no action", "add one, such as `crash = { who = \"worker-2\" }`"];
-        let two = ["actions", "write one `[[fault]]` for each action"];
-        let entry = only(&found, from, none, two)?;
-        let (action, target) = ActionSpec::aimed_by(entry)?;
+        let several = ["actions", "write one `[[fault]]` for each action"];
+        let entry = exactly_one(&found, from, none, several)?;
+        let (action, target) = ActionSpec::read_with_target(entry)?;
         let Written { times, every, poisson, chance, .. } = written;
-        // Without a number, both continue to the end of the storm.
-        let often = if every.is_some() || poisson.is_some() { u32::MAX } else { 1 };
-        let times = times.unwrap_or(Between::just(often));
+        // Without `times`, `every` and `poisson` repeat until the fault window ends.
+        let default_times = if every.is_some() || poisson.is_some() { u32::MAX } else { 1 };
+        let times = times.unwrap_or(Between::just(default_times));
         *self = FaultSpec { when, action, target, times, every, poisson, chance };
         Ok(())
     }
 
     fn write(&self) -> TreeNode {
-        let usual = [Between::just(1), Between::just(u32::MAX)];
+        let defaults = [Between::just(1), Between::just(u32::MAX)];
         let (at, on) = match self.when.clone() {
-            When::At(at) => (Some(at), None),
-            When::On(on) => (None, Some(on)),
+            TriggerSpec::At(at) => (Some(at), None),
+            TriggerSpec::On(on) => (None, Some(on)),
         };
-        let times = Some(self.times).filter(|times| !usual.contains(times));
+        let times = Some(self.times).filter(|times| !defaults.contains(times));
         let (every, poisson, chance) = (self.every, self.poisson, self.chance);
         let written = Written { at, on, times, every, poisson, chance };
-        written.write().and(self.action.aimed_at(&self.target))
+        written.write().concat(self.action.write_with_target(&self.target))
     }
 
     fn schema(&self) -> Schema {
         let action = |kind: &ActionKind| {
-            Known::table(kind.name(), kind.entry().doc, ActionSpec::schema_aimed(*kind))
+            KeySchema::table(kind.name(), kind.entry().doc, ActionSpec::schema_with_target(*kind))
         };
-        Written::default().schema().and(ActionKind::ALL.iter().map(action).collect())
+        Written::default().schema().with_keys(ActionKind::ALL.iter().map(action).collect())
     }
 }

@@ -1,24 +1,24 @@
-//! What is processed: a log of records that arrive at a rate.
+//! Settings of the input: a log of records that arrive at a rate.
 
 use stormglass_engine::connectors::kafka::model::log::Isolation;
-use stormglass_sim::settings::{self, Field, Mistake, Schema, SettingsValue, TreeNode};
+use stormglass_sim::settings::{self, Field, SettingsError, Schema, SettingsValue, TreeNode};
 use stormglass_sim::time::Span;
 
 use super::{ActionKind, Harm, Role};
 use crate::units::{Between, Rate, Share, names};
 
-/// What is processed: records that arrive evenly, unless the rest says otherwise. Record `i`,
-/// counted from 0, arrives at `(i + 1) / rate` in partition `i mod partitions`. Each seed draws its
-/// own values from ranges.
+/// Settings of an input topic. By default records arrive evenly: record `i`, counted from 0,
+/// arrives at `(i + 1) / rate` in partition `i mod partitions`. Each seed draws its own values from
+/// ranges.
 #[derive(Clone, Debug, PartialEq)]
 pub struct InputSettings {
     /// Number of partitions of the log.
     pub partitions: u16,
-    /// Records in virtual time.
+    /// Arrival rate in virtual time.
     pub rate: Rate,
-    /// Where they come from.
+    /// Origin of the records.
     pub source: InputSource,
-    /// The rate rises for a while, again and again.
+    /// Recurring periods with a higher rate.
     pub burst: Option<Burst>,
     /// Share of records in which one character is replaced by U+FFFD, so that they cannot be
     /// parsed.
@@ -26,20 +26,20 @@ pub struct InputSettings {
     /// Share of records that their producer publishes again within a second, because an
     /// acknowledgement was lost.
     pub repeats: Option<Between<Share>>,
-    /// How long the broker keeps a record; forever if absent.
+    /// Time for which the broker keeps a record; forever if absent.
     pub retention: Option<Between<Span>>,
-    /// Relative numbers of records for the partitions in turn; evenly if empty.
+    /// Relative weights of the partitions, repeated cyclically; equal if empty.
     pub shares: Vec<u32>,
-    /// Records arrive for this long; until the last one if absent.
+    /// Time after which no more records arrive; unlimited if absent.
     pub lasting: Option<Span>,
-    /// Whether more could follow the last record.
+    /// Whether the input is unbounded, so that spouts never see an end.
     pub endless: bool,
-    /// Where the records lie until a spout reads them.
+    /// System that stores the records until a spout reads them.
     pub medium: Medium,
 }
 
 names! {
-    /// Where records lie until a spout reads them.
+    /// System that stores records until a spout reads them.
     Medium, "a medium", "media":
     /// A topic of the broker.
     Topic = "topic",
@@ -58,8 +58,8 @@ names! {
 }
 
 impl Medium {
-    /// Whether the records lie in files on the disk of a process of this role.
-    pub const fn lies_with(self, role: Role) -> bool {
+    /// Whether the records are stored in files on the disks of `role`.
+    pub const fn is_stored_on(self, role: Role) -> bool {
         match self {
             Medium::Topic | Medium::Spout | Medium::Queue | Medium::Database => false,
             Medium::LocalFiles => matches!(role, Role::Worker | Role::Supervisor),
@@ -67,12 +67,12 @@ impl Medium {
         }
     }
 
-    /// Whether a fault of a process of this role can destroy records that nobody writes again.
-    /// Misdirected writes and rotten reads damage any file; only stores have other copies to read.
+    /// Whether a fault on a process of `role` can destroy records permanently. Misdirected writes
+    /// and rotten reads can damage any file, and only stores have replicas to fall back on.
     pub fn is_lost_by(self, fault: ActionKind, role: Role) -> bool {
         let damages = matches!(fault, ActionKind::MisdirectedWrites | ActionKind::RottenReads);
         let damages = damages && self == Medium::LocalFiles;
-        self.lies_with(role) && (fault.harm() == Harm::LostDisk || damages)
+        self.is_stored_on(role) && (fault.harm() == Harm::LostDisk || damages)
     }
 }
 
@@ -105,8 +105,8 @@ stormglass_sim::choices! {
             /// Maximum number of records. If absent, all.
             limit: Option<u64> = None,
         },
-        /// What a sink of another scenario publishes with the same seed. The records arrive when a
-        /// reader of the topic can read them.
+        /// The records that a sink of another scenario publishes with the same seed. They arrive
+        /// when a reader of the topic can read them.
         Topic "topic" {
             /// A shipped scenario, or a `.toml` file, relative to this scenario.
             from: String,
@@ -151,14 +151,14 @@ stormglass_sim::settings! {
 }
 
 impl InputSource {
-    /// Words, drawn by the run's seed from a vocabulary of this size.
+    /// Creates a source of `count` words, drawn by the run's seed from a Zipf distribution.
     pub const fn words(count: u64, vocabulary: u32, skew: f64) -> InputSource {
         InputSource::Words { count, vocabulary, skew, shift: None }
     }
 }
 
 impl InputSettings {
-    /// An even input of this rate.
+    /// Creates an even input with the given rate.
     pub const fn new(rate: Rate, source: InputSource) -> InputSettings {
         InputSettings {
             partitions: 4,
@@ -175,7 +175,8 @@ impl InputSettings {
         }
     }
 
-    /// Its keys, but for the source. A topic has its records from elsewhere.
+    /// Returns all keys except the source. A `topic` source also omits [`ARRIVAL_KEYS`], because
+    /// another scenario produces its records.
     fn fields(&mut self) -> Vec<Field<'_>> {
         let is_topic = matches!(self.source, InputSource::Topic { .. });
         let burst =
@@ -214,25 +215,25 @@ impl InputSettings {
             Field::new("endless", endless, &mut self.endless),
             Field::new("medium", medium, &mut self.medium),
         ]);
-        fields.retain(|field| !(is_topic && MADE.contains(&field.key)));
+        fields.retain(|field| !(is_topic && ARRIVAL_KEYS.contains(&field.key)));
         fields
     }
 }
 
-/// Keys of records that are made or read from a file.
-const MADE: [&str; 6] = ["rate", "burst", "poison", "repeats", "shares", "for"];
+/// Keys that only apply to records that are generated or read from a file.
+const ARRIVAL_KEYS: [&str; 6] = ["rate", "burst", "poison", "repeats", "shares", "for"];
 
 impl SettingsValue for InputSettings {
     fn blank() -> InputSettings {
-        InputSettings::new(Rate::a_second(1), InputSource::blank())
+        InputSettings::new(Rate::per_second(1), InputSource::blank())
     }
-    fn read(&mut self, from: &TreeNode) -> Result<(), Mistake> {
+    fn read(&mut self, from: &TreeNode) -> Result<(), SettingsError> {
         *self = InputSettings::blank();
         if let Some(topic) = from.get("topic") {
-            if let Some(made) = MADE.iter().find_map(|key| from.get(key)) {
-                let message = format!("`{}` does not go with `topic`", made.key);
+            if let Some(entry) = ARRIVAL_KEYS.iter().find_map(|key| from.get(key)) {
+                let message = format!("`{}` does not go with `topic`", entry.key);
                 let help = "remove it: records arrive when the other scenario publishes them";
-                return Err(Mistake::new(made.at.clone(), message, help));
+                return Err(SettingsError::new(entry.key_span.clone(), message, help));
             }
             self.source = InputSource::under(topic)?;
         }
@@ -242,26 +243,26 @@ impl SettingsValue for InputSettings {
             [] => {
                 let help = "add `csv`, `words`, `generator` or `topic`, such as \
                     `words = { count = 1000 }`";
-                return Err(from.mistake("the input has no source", help));
+                return Err(from.error("the input has no source", help));
             }
             [first, second, ..] => {
                 let message =
                     format!("the input has two sources: `{}` and `{}`", first.key, second.key);
-                return Err(Mistake::new(second.at.clone(), message, "remove one of them"));
+                return Err(SettingsError::new(second.key_span.clone(), message, "remove one of them"));
             }
         };
         Ok(())
     }
     fn write(&self) -> TreeNode {
-        settings::write_table(self.clone().fields()).and(self.source.write())
+        settings::write_table(self.clone().fields()).concat(self.source.write())
     }
     fn schema(&self) -> Schema {
         let doc = "The input: records that arrive evenly, round-robin over the partitions. Give \
             `csv`, `words`, `generator` or `topic`.";
         let mut blank = Self::blank();
         let mut fields = blank.fields();
-        // Who reads a topic writes no rate.
+        // A `topic` source has no `rate`, so no key is required.
         fields.iter_mut().for_each(|field| field.required = false);
-        settings::describe(doc, fields).and(InputSource::known())
+        settings::describe(doc, fields).with_keys(InputSource::known())
     }
 }

@@ -1,29 +1,28 @@
-//! Operations: what is asked of the cluster while it runs.
+//! Operations: requests to the running cluster.
 
 use std::collections::BTreeMap;
 
-use stormglass_sim::settings::{self, Mistake, Schema, SettingsValue, TreeEntry, TreeNode};
+use stormglass_sim::settings::{self, SettingsError, Schema, SettingsValue, TreeEntry, TreeNode};
 use stormglass_sim::time::Span;
 
-use super::document::only;
+use super::document::exactly_one;
 use super::{Role, Target, Time};
 use crate::json;
 use crate::units::{Between, Share};
 
-/// An operation as a scenario states it, at a range of times of which a seed draws one.
+/// An operation as written in a scenario, with a range of times from which each seed draws one.
 #[derive(Clone, Debug, PartialEq)]
 pub struct OperationSpec {
-    /// When it is requested: no trigger, because the operator has nothing but a clock.
+    /// Time of the request. There is no event trigger, because the operator only has a clock.
     pub at: Time,
-    /// What.
     pub operation: Operation,
-    /// The operator gives up after this time without an answer; never if absent.
+    /// Time after which the operator stops waiting for a reply; never if absent.
     pub patience: Option<Span>,
 }
 
 stormglass_sim::choices! {
-    /// What an operator requests of the cluster. The request is repeated until it is fulfilled or
-    /// the operator gives up.
+    /// A request of an operator to the cluster. It is repeated until it is fulfilled or the
+    /// operator's patience expires.
     #[derive(Eq)]
     pub enum Operation {
         /// Runs the topology with another number of workers or executors (Storm's `rebalance`).
@@ -81,39 +80,39 @@ impl SettingsValue for OperationSpec {
     fn blank() -> OperationSpec {
         OperationSpec { at: Time::Storm, operation: Operation::blank(), patience: None }
     }
-    fn read(&mut self, from: &TreeNode) -> Result<(), Mistake> {
+    fn read(&mut self, from: &TreeNode) -> Result<(), SettingsError> {
         let mut written = Written::blank();
         let found = settings::read_others(&mut written.fields(), Operation::NAMES, from)?;
         let none = [
             "the operation has no request",
             "add a request, such as `rebalance = { workers = 8 }`",
         ];
-        let request = only(&found, from, none, ["requests", "write one `[[operation]]` for each"])?;
+        let request = exactly_one(&found, from, none, ["requests", "write one `[[operation]]` for each"])?;
         let Written { at, patience } = written;
         *self = OperationSpec { at, operation: Operation::under(request)?, patience };
         Ok(())
     }
     fn write(&self) -> TreeNode {
-        Written { at: self.at, patience: self.patience }.write().and(self.operation.write())
+        Written { at: self.at, patience: self.patience }.write().concat(self.operation.write())
     }
     fn schema(&self) -> Schema {
-        Written::blank().schema().and(Operation::known())
+        Written::blank().schema().with_keys(Operation::known())
     }
 }
 
 impl OperationSpec {
-    /// What tells it from others: draws are keyed by it, so that it must never change.
-    pub(crate) fn key(&self) -> String {
-        let (when, operation) = (self.at.key(), self.operation.write());
+    /// Returns the key of the operation's random stream. Its format must never change.
+    pub(crate) fn rng_key(&self) -> String {
+        let (when, operation) = (self.at.rng_key(), self.operation.write());
         let mut entries =
             Vec::from([TreeEntry::new("when", when), TreeEntry::new("operation", operation)]);
         entries.extend(self.patience.map(|patience| TreeEntry::new("patience", patience.write())));
-        json::line(&TreeNode::table(entries))
+        json::to_line(&TreeNode::table(entries))
     }
 }
 
 impl Operation {
-    /// The supervisor that it takes in or does without.
+    /// Returns the number of the supervisor that joins or leaves.
     pub const fn supervisor(&self) -> Option<u32> {
         match self {
             Operation::Leave { who: Target::Member(Role::Supervisor, number) }
@@ -122,8 +121,8 @@ impl Operation {
         }
     }
 
-    /// It in a few words, for people.
-    pub fn words(&self) -> String {
+    /// Returns a short description for users.
+    pub fn describe(&self) -> String {
         let list =
             |numbers: &[u16]| numbers.iter().map(u16::to_string).collect::<Vec<_>>().join(", ");
         match self {
@@ -151,13 +150,14 @@ impl Operation {
     }
 }
 
-/// The supervisors whose first operation is to join: their order is certain.
-pub(super) fn joining(operations: &[OperationSpec], storm: Between<Share>) -> Vec<u32> {
+/// Returns the supervisors whose first operation is a join. Validation ensures that the order is
+/// the same in every seed.
+pub(super) fn joining_supervisors(operations: &[OperationSpec], window: Between<Share>) -> Vec<u32> {
     let mut first: BTreeMap<u32, (Span, bool)> = BTreeMap::new();
     for spec in operations {
         let Some(number) = spec.operation.supervisor() else { continue };
         let joins = matches!(spec.operation, Operation::Join { .. });
-        let earliest = (spec.at.range(storm).min, joins);
+        let earliest = (spec.at.ordering_range(window).min, joins);
         let known = first.entry(number).or_insert(earliest);
         if earliest.0 < known.0 {
             *known = earliest;

@@ -1,8 +1,8 @@
-//! Phases: the state of the engine's protocols at a moment.
+//! Phases: the state of the engine's protocols at a point in time.
 //!
-//! Four protocols run concurrently ([`ProtocolKind`]), each in one [`Phase`] at a time; a
-//! [`Moment`] has the phase of each. Phases are derived from observations and from the faults that
-//! have been injected, never from the engine's own state.
+//! Four protocols run concurrently ([`ProtocolKind`]), each in one [`Phase`] at a time.
+//! [`ProtocolPhases`] holds the phase of each. Phases are derived from observations and injected
+//! faults, never from the engine's own state.
 
 use std::fmt;
 
@@ -86,14 +86,14 @@ names! {
 }
 
 impl Phase {
-    /// The protocol whose phase it is.
+    /// Returns the protocol to which the phase belongs.
     pub const fn protocol(self) -> ProtocolKind {
-        let at = self as usize;
-        if at < Phase::SinksOpen as usize {
+        let index = self as usize;
+        if index < Phase::SinksOpen as usize {
             ProtocolKind::Checkpoint
-        } else if at < Phase::Running as usize {
+        } else if index < Phase::Running as usize {
             ProtocolKind::Sink
-        } else if at < Phase::Election as usize {
+        } else if index < Phase::Election as usize {
             ProtocolKind::Recovery
         } else {
             ProtocolKind::Leadership
@@ -101,42 +101,41 @@ impl Phase {
     }
 }
 
-/// The phase of each [`ProtocolKind`] at a moment.
+/// The phase of each [`ProtocolKind`] at one point in time.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub struct Moment([Phase; ProtocolKind::ALL.len()]);
+pub struct ProtocolPhases([Phase; ProtocolKind::ALL.len()]);
 
-impl Moment {
-    /// The phases at the start of a run.
-    pub const FIRST: Moment =
-        Moment([Phase::BetweenCheckpoints, Phase::SinksOpen, Phase::Deployment, Phase::Election]);
+impl ProtocolPhases {
+    /// Phases at the start of a run.
+    pub const INITIAL: ProtocolPhases =
+        ProtocolPhases([Phase::BetweenCheckpoints, Phase::SinksOpen, Phase::Deployment, Phase::Election]);
 
-    /// The phase of a protocol.
-    pub const fn of(self, protocol: ProtocolKind) -> Phase {
+    pub const fn phase_of(self, protocol: ProtocolKind) -> Phase {
         self.0[protocol as usize]
     }
-    /// Whether a protocol is in this phase.
-    pub fn are(self, phase: Phase) -> bool {
-        self.of(phase.protocol()) == phase
+    /// Whether the protocol of `phase` is in that phase.
+    pub fn contains(self, phase: Phase) -> bool {
+        self.phase_of(phase.protocol()) == phase
     }
-    /// The phase of each protocol, in their order.
+    /// Returns the phase of each protocol, in the order of [`ProtocolKind`].
     pub const fn all(self) -> [Phase; ProtocolKind::ALL.len()] {
         self.0
     }
-    /// The same with a protocol in another phase.
+    /// Returns a copy in which the protocol of `phase` has entered that phase.
     #[must_use]
-    pub fn with(mut self, phase: Phase) -> Moment {
+    pub fn with(mut self, phase: Phase) -> ProtocolPhases {
         self.0[phase.protocol() as usize] = phase;
         self
     }
 }
 
-impl fmt::Display for Moment {
+impl fmt::Display for ProtocolPhases {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0.map(Phase::name).join(", "))
     }
 }
 
-impl Serialize for Moment {
+impl Serialize for ProtocolPhases {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         let mut map = to.serialize_map(Some(self.0.len()))?;
         for phase in self.0 {

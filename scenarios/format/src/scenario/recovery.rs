@@ -1,4 +1,4 @@
-//! How a failure is recovered from, and the barriers of checkpoints.
+//! Recovery mechanisms, processing guarantees and checkpoint barriers.
 
 use stormglass_engine::cluster::Recovery;
 use stormglass_sim::settings;
@@ -29,8 +29,8 @@ names! {
 }
 
 impl RecoveryMechanism {
-    /// The engine's setting for it.
-    pub const fn engine(scenario: &Scenario) -> Recovery {
+    /// Returns the engine's recovery configuration for a scenario.
+    pub const fn engine_config(scenario: &Scenario) -> Recovery {
         let Scenario { acking, changelog, micro_batches, active_replication, replay, .. } =
             *scenario;
         let guarantee = scenario.guarantee;
@@ -39,7 +39,7 @@ impl RecoveryMechanism {
             RecoveryMechanism::MicroBatches => Recovery::MicroBatches(micro_batches),
             RecoveryMechanism::StatefulBolts => Recovery::StatefulBolts(acking),
             RecoveryMechanism::Acking if matches!(guarantee, Guarantee::AtMostOnce) => {
-                Recovery::Unfollowed(acking)
+                Recovery::AtMostOnce(acking)
             }
             RecoveryMechanism::Acking => Recovery::Acking(acking),
             RecoveryMechanism::Changelog => Recovery::Changelog(changelog),
@@ -48,8 +48,8 @@ impl RecoveryMechanism {
         }
     }
 
-    /// The most that it can promise.
-    pub const fn promises(self) -> Guarantee {
+    /// Returns the strongest guarantee that the mechanism can provide.
+    pub const fn max_guarantee(self) -> Guarantee {
         match self {
             RecoveryMechanism::Checkpoints
             | RecoveryMechanism::MicroBatches
@@ -61,8 +61,8 @@ impl RecoveryMechanism {
         }
     }
 
-    /// Whether sources follow what becomes of their records.
-    pub const fn acks(self) -> bool {
+    /// Whether sources track their records with acks.
+    pub const fn uses_acking(self) -> bool {
         matches!(
             self,
             RecoveryMechanism::StatefulBolts
@@ -71,12 +71,12 @@ impl RecoveryMechanism {
         )
     }
 
-    /// Whether state is saved in checkpoints that barriers begin.
+    /// Whether state is saved in barrier-based checkpoints.
     pub const fn takes_checkpoints(self) -> bool {
         matches!(self, RecoveryMechanism::Checkpoints | RecoveryMechanism::MicroBatches)
     }
 
-    /// The keys of a scenario that have an effect with some mechanisms only, this one among them.
+    /// Returns the mechanism-specific scenario keys that apply to this mechanism.
     pub const fn keys(self) -> &'static [&'static str] {
         match self {
             RecoveryMechanism::Checkpoints => {
@@ -97,7 +97,7 @@ impl RecoveryMechanism {
 }
 
 names! {
-    /// What a run claims, or a checkpoint; the strongest first.
+    /// Processing guarantee of a run or a checkpoint, from strongest to weakest.
     Guarantee, "a guarantee", "guarantees":
     /// Every record takes effect exactly once, in state and in published output.
     ExactlyOnce = "exactly-once",
@@ -110,9 +110,10 @@ names! {
 names! {
     /// Whether barriers wait for the data before them.
     Alignment, "an alignment", "alignments":
-    /// They do: a task blocks each channel behind its barrier until all are there.
+    /// A task blocks each channel after its barrier until the barriers of all channels have
+    /// arrived.
     Aligned = "aligned",
-    /// They overtake it, and it becomes part of the checkpoint.
+    /// Barriers overtake the data, which becomes part of the checkpoint.
     Unaligned = "unaligned",
 }
 
@@ -120,7 +121,7 @@ settings! {
     /// Barriers of checkpoints.
     #[derive(Eq)]
     pub struct BarrierSettings {
-        /// What a checkpoint guarantees: "exactly-once", or "at-least-once", with which no channel
+        /// Guarantee of a checkpoint: "exactly-once", or "at-least-once", with which no channel
         /// waits for the barriers of others (Flink's `CheckpointingMode`).
         pub mode: Guarantee = Guarantee::ExactlyOnce,
         /// Whether barriers wait for the data before them ("aligned") or overtake it ("unaligned").

@@ -1,4 +1,4 @@
-//! Where keyed state lies, and what of it a checkpoint saves.
+//! State backends, and the settings of keyed state.
 
 use stormglass_sim::settings;
 

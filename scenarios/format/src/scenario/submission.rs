@@ -1,4 +1,4 @@
-//! Further topologies that are submitted to the running cluster.
+//! Additional topologies that are submitted to the running cluster.
 
 use super::{OperationSpec, Time};
 

@@ -1,4 +1,4 @@
-//! Targets of faults: roles, and the process that a name means at a moment.
+//! Targets of faults: roles, and names that resolve to a process.
 
 use std::fmt;
 
@@ -6,7 +6,7 @@ use crate::problem::suggest;
 use crate::units::{Text, UnitError, names};
 
 names! {
-    /// What a process does in the cluster.
+    /// Function of a process in the cluster.
     Role, "a role", "roles":
     /// Runs tasks; several on a machine if it has several slots.
     Worker = "worker",
@@ -33,12 +33,12 @@ names! {
 }
 
 impl Role {
-    /// Whether a cluster never has more than one, so that it needs no number.
+    /// Whether a cluster has at most one process of this role, so that it needs no number.
     pub const fn is_single(self) -> bool {
         matches!(self, Role::Receiver | Role::Operator)
     }
-    /// Whether it belongs to the cluster; the others only use it.
-    pub const fn is_of_cluster(self) -> bool {
+    /// Whether the role is part of the cluster, as opposed to an external user of it.
+    pub const fn is_in_cluster(self) -> bool {
         !matches!(self, Role::Client | Role::Operator | Role::QueryClient)
     }
 }
@@ -70,7 +70,6 @@ names! {
 }
 
 impl Actor {
-    /// The role of the process.
     pub const fn role(self) -> Role {
         match self {
             Actor::Candidate | Actor::NewLeader | Actor::Voter => Role::Coordinator,
@@ -79,60 +78,60 @@ impl Actor {
     }
 }
 
-/// The target of a fault: a process. Faults of machines strike the machine of the process.
+/// The target of a fault: a process. A machine fault affects the machine of that process.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Target {
-    /// Any process of a role: the seed draws one.
+    /// Any process of a role, drawn by the seed.
     Any(Role),
-    /// One process of a role, counted from 1: `worker-2`. Of a role with a single member the number
-    /// is 1 and not written.
+    /// One process of a role, counted from 1: `worker-2`. A role with a single member uses number
+    /// 1, which is not printed.
     Member(Role, u32),
-    /// A worker that runs a task of this component at that moment: `worker-of:count`.
+    /// A worker that runs a task of this component when the fault is injected: `worker-of:count`.
     WorkerOf(String),
-    /// The leader at that moment, if there is one.
+    /// The leader when the fault is injected, if there is one.
     Leader,
-    /// A coordinator that does not lead at that moment, counted from the leader by number and from
+    /// A coordinator other than the current leader. Followers are counted from the leader, or from
     /// the first coordinator if there is no leader. Without a number, the seed draws one.
     Follower(Option<u32>),
-    /// The process with a role in a protocol at that moment: `holder-of-last-barrier`.
-    Now(Actor),
+    /// The process that has a protocol role when the fault is injected: `holder-of-last-barrier`.
+    Actor(Actor),
     /// The supervisor that started a worker: `supervisor-of:pre-committed-sink`.
     SupervisorOf(Box<Target>),
-    /// The process whose observation fired the fault's trigger.
-    It,
-    /// The member of a role with the next number after `it`, or the first one if `it` has another
-    /// role: `other-worker`.
+    /// The process whose observation fired the fault's trigger, written `it`.
+    Reporter,
+    /// The member of a role whose number follows that of `it`, or the first member if `it` has
+    /// another role: `other-worker`.
     Other(Role),
 }
 
 impl Target {
-    /// The role of the process; none if that is only known at that moment.
+    /// Returns the role of the process, or `None` if it is only known at run time.
     pub const fn role(&self) -> Option<Role> {
         Some(match self {
             Target::Any(role) | Target::Member(role, _) | Target::Other(role) => *role,
             Target::WorkerOf(_) => Role::Worker,
             Target::Leader | Target::Follower(_) => Role::Coordinator,
-            Target::Now(actor) => actor.role(),
+            Target::Actor(actor) => actor.role(),
             Target::SupervisorOf(_) => Role::Supervisor,
-            Target::It => return None,
+            Target::Reporter => return None,
         })
     }
 
-    /// Whether it always means a coordinator.
+    /// Whether the target always resolves to a coordinator.
     pub const fn is_coordinator(&self) -> bool {
         matches!(self.role(), Some(Role::Coordinator))
     }
 
-    /// Whether it is defined relative to `it`.
-    pub fn needs_it(&self) -> bool {
+    /// Whether the target is defined relative to the process that fired the trigger (`it`).
+    pub fn needs_reporter(&self) -> bool {
         match self {
-            Target::It | Target::Other(_) => true,
-            Target::SupervisorOf(of) => of.needs_it(),
+            Target::Reporter | Target::Other(_) => true,
+            Target::SupervisorOf(of) => of.needs_reporter(),
             _ => false,
         }
     }
 
-    /// The component that it names.
+    /// Returns the component that the target names, if any.
     pub fn component(&self) -> Option<&str> {
         match self {
             Target::WorkerOf(component) => Some(component),
@@ -141,7 +140,7 @@ impl Target {
         }
     }
 
-    /// Its name without the number that a seed drew: `worker`, `leader`.
+    /// Returns the target's name without a number: `worker`, `leader`.
     pub fn kind(&self) -> String {
         match self {
             Target::Member(role, _) => role.to_string(),
@@ -162,9 +161,9 @@ impl fmt::Display for Target {
             Target::Leader => f.write_str("leader"),
             Target::Follower(None) => f.write_str("follower"),
             Target::Follower(Some(number)) => write!(f, "follower-{number}"),
-            Target::Now(actor) => f.write_str(actor.name()),
+            Target::Actor(actor) => f.write_str(actor.name()),
             Target::SupervisorOf(of) => write!(f, "supervisor-of:{of}"),
-            Target::It => f.write_str("it"),
+            Target::Reporter => f.write_str("it"),
             Target::Other(role) => write!(f, "other-{role}"),
         }
     }
@@ -192,25 +191,25 @@ impl Text for Target {
             };
         }
         if let Some(of) = text.strip_prefix("supervisor-of:") {
-            let of = Target::parse(of)?;
-            return match of.role() {
-                Some(Role::Worker) | None => Ok(Target::SupervisorOf(Box::new(of))),
+            let worker = Target::parse(of)?;
+            return match worker.role() {
+                Some(Role::Worker) | None => Ok(Target::SupervisorOf(Box::new(worker))),
                 Some(_) => Err(UnitError::new(
-                    format!("`{of}` has no supervisor"),
+                    format!("`{worker}` has no supervisor"),
                     "name a worker, such as \"supervisor-of:worker-2\"",
                 )),
             };
         }
         if let Some(actor) = Actor::ALL.iter().find(|actor| actor.name() == text) {
-            return Ok(Target::Now(*actor));
+            return Ok(Target::Actor(*actor));
         }
         if let Some(name) = text.strip_prefix("other-") {
-            return other(text, name);
+            return parse_other(text, name);
         }
         match text {
             "leader" => return Ok(Target::Leader),
             "follower" => return Ok(Target::Follower(None)),
-            "it" => return Ok(Target::It),
+            "it" => return Ok(Target::Reporter),
             _ => {}
         }
         let (name, number) = match text.rsplit_once('-') {
@@ -219,22 +218,22 @@ impl Text for Target {
             }
             _ => (text, None),
         };
-        let numbered = name.len() < text.len();
+        let has_number = name.len() < text.len();
         let role = Role::ALL.iter().copied().find(|role| role.name() == name);
-        let first = || {
+        let bad_number = || {
             UnitError::new(
                 format!("`{text}` does not exist: numbering starts at 1"),
                 format!("write `{name}-1`"),
             )
         };
         match (role, number) {
-            (Some(role), None) if !numbered && role.is_single() => Ok(Target::Member(role, 1)),
-            (Some(role), None) if !numbered => Ok(Target::Any(role)),
+            (Some(role), None) if !has_number && role.is_single() => Ok(Target::Member(role, 1)),
+            (Some(role), None) if !has_number => Ok(Target::Any(role)),
             (Some(role), Some(number)) if number > 0 => Ok(Target::Member(role, number)),
             (None, Some(number)) if name == "follower" && number > 0 => {
                 Ok(Target::Follower(Some(number)))
             }
-            (None, _) if name == "leader" && numbered => {
+            (None, _) if name == "leader" && has_number => {
                 let message = format!("`{text}` does not exist: there is at most one leader");
                 Err(UnitError::new(message, "write \"leader\""))
             }
@@ -244,7 +243,7 @@ impl Text for Target {
                 let message = format!("`{text}` does not exist: there is no role `{name}`");
                 Err(UnitError::new(message, suggest(name, names, "roles")))
             }
-            _ => Err(first()),
+            _ => Err(bad_number()),
         }
     }
     fn print(&self) -> String {
@@ -252,8 +251,8 @@ impl Text for Target {
     }
 }
 
-/// Reads `other-ROLE`.
-fn other(text: &str, name: &str) -> Result<Target, UnitError> {
+/// Parses `other-ROLE`.
+fn parse_other(text: &str, name: &str) -> Result<Target, UnitError> {
     let role = Role::ALL.iter().copied().find(|role| role.name() == name);
     match role {
         Some(role) if role.is_single() => {

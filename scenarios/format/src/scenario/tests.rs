@@ -2,7 +2,7 @@ use stormglass_sim::time::Span;
 use stormglass_topologies::Registry;
 
 use super::*;
-use crate::schema::of_scenarios;
+use crate::schema::scenario_schema;
 use crate::units::Between;
 use crate::{catalog, json};
 
@@ -18,8 +18,8 @@ mod sinks;
 mod topology;
 mod triggers;
 
-/// A scenario with these lines after the required ones.
-fn with(lines: &str) -> Result<Scenario, Problem> {
+/// Parses a scenario that consists of the required keys and `lines`.
+fn with(lines: &str) -> Result<Scenario, Diagnostic> {
     let text = format!(
         "name = \"mine\"\ntopology.name = \"word-count\"\n\
          input = {{ rate = \"1k/s\", words = {{ count = 1000 }} }}\n{lines}"
@@ -29,6 +29,7 @@ fn with(lines: &str) -> Result<Scenario, Problem> {
     Ok(scenario)
 }
 
+/// Returns the error message for an invalid scenario with `lines`.
 fn wrong(lines: &str) -> String {
     with(lines).unwrap_err().to_string()
 }
@@ -36,7 +37,7 @@ fn wrong(lines: &str) -> String {
 #[test]
 fn what_is_not_written_is_the_default() {
     let source = InputSource::words(1_000, 5_000, 1.0);
-    let built = Scenario::new("mine", "word-count", Rate::a_second(1_000), source);
+    let built = Scenario::new("mine", "word-count", Rate::per_second(1_000), source);
     assert_eq!(with(""), Ok(built.clone()));
     assert_eq!(built.check(), Ok(()));
 }
@@ -152,7 +153,7 @@ fn everything_can_be_written() {
         "#,
     )
     .unwrap();
-    insta::assert_snapshot!(json::page(&scenario));
+    insta::assert_snapshot!(json::to_pretty(&scenario));
     let mut again = Scenario::blank();
     again.read(&scenario.write()).unwrap();
     assert_eq!(again, scenario, "what is written can be read");
@@ -193,7 +194,7 @@ fn targets_are_printed_as_they_are_read() {
 
 #[test]
 fn the_schema_knows_every_key() {
-    let schema = of_scenarios(&Registry::default());
+    let schema = scenario_schema(&Registry::default());
     let text = schema.to_string();
     for key in [
         "heartbeat-timeout",

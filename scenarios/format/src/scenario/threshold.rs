@@ -32,7 +32,7 @@ names! {
 }
 
 names! {
-    /// How a metric compares with its limit.
+    /// Comparison of a metric with its limit.
     Comparison, "a comparison", "comparisons":
     /// Less than the limit.
     Less = "<",
@@ -61,7 +61,7 @@ names! {
 
 /// The value of a metric. Values of one metric have the same variant.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Amount {
+pub enum MetricValue {
     /// A duration.
     Time(Span),
     /// A number of records.
@@ -73,17 +73,15 @@ pub enum Amount {
 /// A limit on a metric.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Threshold {
-    /// The metric.
     pub metric: Metric,
-    /// How it compares with the limit.
     pub comparison: Comparison,
-    /// The limit. Invariant: a rate is a whole number of records per second.
-    pub limit: Amount,
+    /// Invariant: a rate limit is a whole number of records per second.
+    pub limit: MetricValue,
 }
 
 impl Threshold {
-    /// Whether a value of the metric meets it.
-    pub fn is_met(&self, value: Amount) -> bool {
+    /// Whether a value of the metric meets the threshold.
+    pub fn is_met(&self, value: MetricValue) -> bool {
         match self.comparison {
             Comparison::Less => value < self.limit,
             Comparison::AtMost => value <= self.limit,
@@ -92,30 +90,30 @@ impl Threshold {
         }
     }
 
-    /// The comparison and the limit, as people write them: `< 2s`.
+    /// Formats the comparison and the limit: `< 2s`.
     pub fn bound(&self) -> String {
         let limit = match self.limit {
-            Amount::Time(span) => span.print(),
-            Amount::Records(records) => records.to_string(),
-            Amount::Rate(thousandths) => Rate::a_second(thousandths / 1_000).print(),
+            MetricValue::Time(span) => span.print(),
+            MetricValue::Records(records) => records.to_string(),
+            MetricValue::Rate(thousandths) => Rate::per_second(thousandths / 1_000).print(),
         };
         format!("{} {limit}", self.comparison)
     }
 }
 
 impl Metric {
-    /// Reads a limit in the unit of the metric.
-    fn limit(self, text: &str) -> Result<Amount, UnitError> {
+    /// Parses a limit in the unit of the metric.
+    fn parse_limit(self, text: &str) -> Result<MetricValue, UnitError> {
         match self {
-            Metric::LagMax => u64::parse(text).map(Amount::Records),
+            Metric::LagMax => u64::parse(text).map(MetricValue::Records),
             Metric::Throughput => match Rate::parse(text)? {
-                Rate { records, per } if per == Span::secs(1) => Ok(Amount::Rate(records * 1_000)),
+                Rate { records, per } if per == Span::secs(1) => Ok(MetricValue::Rate(records * 1_000)),
                 _ => Err(UnitError::new(
                     format!("`{text}` is not a whole number of records per second"),
                     "write a rate such as \"200/s\"",
                 )),
             },
-            _ => Span::parse(text).map(Amount::Time),
+            _ => Span::parse(text).map(MetricValue::Time),
         }
     }
 }
@@ -135,7 +133,7 @@ impl Text for Threshold {
         }
         let metric = Metric::parse(metric.trim())?;
         let comparison = Comparison::parse(&rest[..rest.len() - limit.len()])?;
-        Ok(Threshold { metric, comparison, limit: metric.limit(limit.trim())? })
+        Ok(Threshold { metric, comparison, limit: metric.parse_limit(limit.trim())? })
     }
     fn print(&self) -> String {
         format!("{} {}", self.metric, self.bound())

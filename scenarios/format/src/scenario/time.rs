@@ -5,20 +5,20 @@ use stormglass_sim::time::Span;
 
 use crate::units::{Between, Share, Text, UnitError};
 
-/// A time as a scenario states it.
+/// A time as written in a scenario.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Time {
-    /// Any time at which faults are injected.
+    /// Any time within the fault window (`phases.storm`).
     Storm,
-    /// When a share of the input's duration has passed.
+    /// A share of the input's duration.
     Share(Between<Share>),
     /// Time since the start of the run.
     At(Between<Span>),
 }
 
 impl Time {
-    /// How the keys of draws write it. Must never change.
-    pub(super) fn key(&self) -> TreeNode {
+    /// Returns the form used in the keys of random streams, which must never change.
+    pub(super) fn rng_key(&self) -> TreeNode {
         let (name, value) = match self {
             Time::At(time) => ("at", time.write()),
             Time::Share(share) => ("share", share.write()),
@@ -27,24 +27,26 @@ impl Time {
         TreeNode::table(Vec::from([TreeEntry::new(name, value)]))
     }
 
-    /// Whether it is independent of the input's duration.
+    /// Whether the time is independent of the input's duration.
     pub(crate) const fn is_absolute(&self) -> bool {
         matches!(self, Time::At(_))
     }
 
-    /// A range for comparisons. Absolute times compare among themselves, and so do all others, for
-    /// which a millionth of the input counts as a nanosecond.
-    pub(crate) fn range(&self, storm: Between<Share>) -> Between<Span> {
-        self.instants(storm, Span::nanos(1_000_000))
+    /// Returns a range for ordering times without knowing the input's duration. Two ranges are
+    /// comparable only if both times are absolute or both are relative. A relative time maps one
+    /// millionth of the input to 1 ns.
+    pub(crate) fn ordering_range(&self, window: Between<Share>) -> Between<Span> {
+        self.resolve(window, Span::nanos(1_000_000))
     }
 
-    /// The earliest and the latest time since the start of the run, for an input of this duration.
-    pub(crate) fn instants(&self, storm: Between<Share>, duration: Span) -> Between<Span> {
+    /// Returns the earliest and latest time since the start of the run, for an input of the given
+    /// duration.
+    pub(crate) fn resolve(&self, window: Between<Share>, duration: Span) -> Between<Span> {
         let part = |share: Share| duration.scale(share.0.into(), 1_000_000);
         match self {
             Time::At(time) => *time,
             Time::Share(Between { min, max }) => Between { min: part(*min), max: part(*max) },
-            Time::Storm => Between { min: part(storm.min), max: part(storm.max) },
+            Time::Storm => Between { min: part(window.min), max: part(window.max) },
         }
     }
 }

@@ -1,9 +1,9 @@
-//! Which topology runs, and how wide.
+//! Choice of the topology and its parallelism.
 
 use std::collections::BTreeMap;
 
 use stormglass_engine::api::topology::Delivery;
-use stormglass_sim::settings::{Mistake, Schema, SettingsTree, SettingsValue, TreeEntry, TreeNode};
+use stormglass_sim::settings::{SettingsError, Schema, SettingsTree, SettingsValue, TreeEntry, TreeNode};
 use stormglass_sim::time::Span;
 
 stormglass_sim::settings! {
@@ -34,8 +34,8 @@ stormglass_sim::settings! {
     }
 }
 
-/// The settings of a registered topology as they are written: a table that the registry reads. Any
-/// two with the same keys and values are equal, wherever and in whichever order they were written.
+/// Unparsed settings of a registered topology, as a table that the registry reads. Equality ignores
+/// source locations and the order of keys.
 #[derive(Clone, Debug)]
 pub struct TopologySettings(pub TreeNode);
 
@@ -49,10 +49,10 @@ fn is_same(one: &TreeNode, other: &TreeNode) -> bool {
     let (SettingsTree::Table(ours), SettingsTree::Table(theirs)) = (&one.tree, &other.tree) else {
         return one.to_string() == other.to_string();
     };
-    let there = |entry: &TreeEntry| {
+    let has_match = |entry: &TreeEntry| {
         theirs.iter().any(|of| of.key == entry.key && is_same(&of.value, &entry.value))
     };
-    ours.len() == theirs.len() && ours.iter().all(there)
+    ours.len() == theirs.len() && ours.iter().all(has_match)
 }
 impl Eq for TopologySettings {}
 
@@ -60,9 +60,9 @@ impl SettingsValue for TopologySettings {
     fn blank() -> Self {
         TopologySettings(TreeNode::blank())
     }
-    fn read(&mut self, from: &TreeNode) -> Result<(), Mistake> {
+    fn read(&mut self, from: &TreeNode) -> Result<(), SettingsError> {
         let SettingsTree::Table(_) = from.tree else {
-            return Err(from.mistake(format!("expected a table, found {}", from.words()), ""));
+            return Err(from.error(format!("expected a table, found {}", from.describe()), ""));
         };
         self.0.read(from)
     }

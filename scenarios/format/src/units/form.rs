@@ -1,4 +1,4 @@
-//! The two forms of a quantity: a range, as a scenario states it, and the value that a seed drew.
+//! The two forms of a quantity: a range in a scenario, and a drawn value in a plan.
 
 use std::fmt::Debug;
 
@@ -7,38 +7,38 @@ use stormglass_sim::units::{Bandwidth, Between, Drift, Share, SignedSpan, Size, 
 
 /// A quantity that can be drawn from a range.
 pub trait Quantum: Text + Copy + Ord + Debug {
-    /// The value as a number; greater values have greater numbers.
+    /// Encodes the value as a `u64`, preserving order.
     fn word(self) -> u64;
-    /// The value of a number.
+    /// Decodes a value from the result of [`Quantum::word`].
     fn of_word(word: u64) -> Self;
-    /// The nearest value with this number of significant digits.
+    /// Rounds to the given number of significant digits.
     fn rounded(self, digits: u32) -> Self {
         Self::of_word(rounded(self.word(), digits))
     }
-    /// Limits a duration; other values do not change.
+    /// Caps a duration. Values of other types are returned unchanged.
     fn at_most(self, _longest: Span) -> Self {
         self
     }
 }
 
-/// The nearest number with this number of significant digits.
+/// Rounds `n` to the given number of significant digits.
 pub fn rounded(n: u64, digits: u32) -> u64 {
     let length = n.checked_ilog10().map_or(0, |log| log + 1);
     let unit = 10u64.pow(length.saturating_sub(digits));
     n.saturating_add(unit / 2) / unit * unit
 }
 
-/// Whether quantities are stated or drawn.
+/// Form of quantities: ranges ([`Stated`]) or values ([`Drawn`]).
 pub trait Form: Clone + Debug + PartialEq + Eq {
     /// A quantity in this form.
     type Of<T: Quantum>: Text + Clone + Debug + PartialEq + Eq;
 }
 
-/// Quantities are ranges, as scenarios state them.
+/// Form in which quantities are ranges, as in scenarios.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stated;
 
-/// Quantities are the values that a seed drew.
+/// Form in which quantities are the values that a seed drew, as in plans.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Drawn;
 
@@ -49,17 +49,18 @@ impl Form for Drawn {
     type Of<T: Quantum> = T;
 }
 
-/// Makes quantities of one form from those of another.
+/// Conversion of quantities from one form to another.
 pub trait Pick<F: Form, G: Form> {
-    /// The quantity for a key.
+    /// Converts the quantity of `key`.
     fn pick<T: Quantum>(&mut self, key: &'static str, from: &F::Of<T>) -> G::Of<T>;
 }
 
-/// The least value of each range, where only the kind of an action matters.
+/// Conversion that takes the minimum of each range, for cases where only the kind of action
+/// matters.
 #[derive(Debug)]
-pub struct Least;
+pub struct PickMin;
 
-impl Pick<Stated, Drawn> for Least {
+impl Pick<Stated, Drawn> for PickMin {
     fn pick<T: Quantum>(&mut self, _: &'static str, from: &Between<T>) -> T {
         from.min
     }
@@ -76,7 +77,7 @@ impl Quantum for Span {
         self.min(longest)
     }
 }
-/// Numbers, and what wraps one: greater numbers are greater values.
+/// Implements [`Quantum`] for unsigned integers and their wrappers.
 macro_rules! numbers {
     ($($type:ty: $value:ident => $word:expr, $number:ident => $of_word:expr;)+) => {$(
         impl Quantum for $type {
@@ -98,15 +99,15 @@ numbers! {
     Size: size => size.0, word => Size(word);
 }
 
-/// The number of zero among signed values.
-const MIDDLE: u64 = 1 << 63;
+/// Encoding of zero for signed values (offset binary).
+const SIGN_BIAS: u64 = 1 << 63;
 
 impl Quantum for Drift {
     fn word(self) -> u64 {
-        MIDDLE.wrapping_add_signed(self.0.into())
+        SIGN_BIAS.wrapping_add_signed(self.0.into())
     }
     fn of_word(word: u64) -> Self {
-        Drift(word.wrapping_sub(MIDDLE) as i64 as i32)
+        Drift(word.wrapping_sub(SIGN_BIAS) as i64 as i32)
     }
     fn rounded(self, digits: u32) -> Self {
         let size = rounded(self.0.unsigned_abs().into(), digits) as i32;
@@ -115,10 +116,10 @@ impl Quantum for Drift {
 }
 impl Quantum for SignedSpan {
     fn word(self) -> u64 {
-        MIDDLE.wrapping_add_signed(self.0)
+        SIGN_BIAS.wrapping_add_signed(self.0)
     }
     fn of_word(word: u64) -> Self {
-        SignedSpan(word.wrapping_sub(MIDDLE) as i64)
+        SignedSpan(word.wrapping_sub(SIGN_BIAS) as i64)
     }
     fn rounded(self, digits: u32) -> Self {
         let size = rounded(self.0.unsigned_abs(), digits) as i64;

@@ -4,7 +4,7 @@ use stormglass_sim::time::Span;
 
 use super::*;
 
-fn says<T: Text + Debug>(text: &str) -> String {
+fn error<T: Text + Debug>(text: &str) -> String {
     let UnitError { message, help } = T::parse(text).unwrap_err();
     format!("{message}\n{help}")
 }
@@ -26,27 +26,27 @@ fn durations() {
         assert_eq!(span, Span::nanos(nanos), "{text}");
         assert_eq!(Span::parse(&span.print()), Ok(span), "{text}");
     }
-    insta::assert_snapshot!(says::<Span>("5"), @r#"
+    insta::assert_snapshot!(error::<Span>("5"), @r#"
     `5` has no unit
     write a duration such as "2s"; units are ns, us, ms, s, m, min, h, d
     "#);
-    insta::assert_snapshot!(says::<Span>("5 sec"), @r#"
+    insta::assert_snapshot!(error::<Span>("5 sec"), @r#"
     `sec` is not a unit of duration
     write a duration such as "2s"; units are ns, us, ms, s, m, min, h, d
     "#);
-    insta::assert_snapshot!(says::<Span>("soon"), @r#"
+    insta::assert_snapshot!(error::<Span>("soon"), @r#"
     `soon` is not a duration
     write a duration such as "2s"; units are ns, us, ms, s, m, min, h, d
     "#);
-    insta::assert_snapshot!(says::<Span>("-2s"), @r#"
+    insta::assert_snapshot!(error::<Span>("-2s"), @r#"
     `-2s` is not a duration
     write a duration such as "2s"; units are ns, us, ms, s, m, min, h, d
     "#);
-    insta::assert_snapshot!(says::<Span>("0.5ns"), @r#"
+    insta::assert_snapshot!(error::<Span>("0.5ns"), @r#"
     `0.5ns` is not a whole number of nanoseconds
     write a duration such as "2s"; units are ns, us, ms, s, m, min, h, d
     "#);
-    insta::assert_snapshot!(says::<Span>("99999999999h"), @r#"
+    insta::assert_snapshot!(error::<Span>("99999999999h"), @r#"
     `99999999999h` is too large
     write a duration such as "2s"; units are ns, us, ms, s, m, min, h, d
     "#);
@@ -64,12 +64,12 @@ fn bandwidths_and_sizes() {
     assert_eq!(Size::parse("1TB"), Ok(Size(1_000_000_000_000)));
     assert_eq!(Size(64 << 20).print(), "64MiB");
     assert_eq!(Bandwidth(200_000_000).print(), "200MB/s");
-    assert!(says::<Bandwidth>("3bit/s").contains("not a whole number of bytes a second"));
-    assert!(says::<Bandwidth>("1Gbps").starts_with(
+    assert!(error::<Bandwidth>("3bit/s").contains("not a whole number of bytes a second"));
+    assert!(error::<Bandwidth>("1Gbps").starts_with(
         "`Gbps` is not a unit of bandwidth
 write"
     ));
-    insta::assert_snapshot!(says::<Size>("64mib"), @r#"
+    insta::assert_snapshot!(error::<Size>("64mib"), @r#"
     `mib` is not a unit of size
     did you mean `MiB`?
     "#);
@@ -77,22 +77,22 @@ write"
 
 #[test]
 fn rates_are_exact() {
-    assert_eq!(Rate::parse("200/s"), Ok(Rate::a_second(200)));
-    assert_eq!(Rate::parse("5k/s"), Ok(Rate::a_second(5_000)));
-    assert_eq!(Rate::parse("0.5k/s"), Ok(Rate::a_second(500)));
-    assert_eq!(Rate::parse("120/min"), Ok(Rate::a_second(2)));
+    assert_eq!(Rate::parse("200/s"), Ok(Rate::per_second(200)));
+    assert_eq!(Rate::parse("5k/s"), Ok(Rate::per_second(5_000)));
+    assert_eq!(Rate::parse("0.5k/s"), Ok(Rate::per_second(500)));
+    assert_eq!(Rate::parse("120/min"), Ok(Rate::per_second(2)));
     assert_eq!(Rate::parse("90/min"), Ok(Rate { records: 90, per: Span::secs(60) }));
     assert_eq!(Rate::parse("0.5/s"), Ok(Rate { records: 30, per: Span::secs(60) }));
     assert_eq!(Rate::parse("90/min").unwrap().print(), "90/min");
-    insta::assert_snapshot!(says::<Rate>("0/s"), @r#"
+    insta::assert_snapshot!(error::<Rate>("0/s"), @r#"
     `0/s` is a rate of 0: no record would ever arrive
     write a rate above zero, such as "200/s"
     "#);
-    insta::assert_snapshot!(says::<Rate>("5k"), @r#"
+    insta::assert_snapshot!(error::<Rate>("5k"), @r#"
     `k` is not a unit of rate
     write a rate such as "200/s"; units are /s, k/s, M/s, /min, k/min, /h, k/h
     "#);
-    insta::assert_snapshot!(says::<Rate>("0.001/s"), @r#"
+    insta::assert_snapshot!(error::<Rate>("0.001/s"), @r#"
     `0.001/s` is not a whole number of records per hour
     write a rate such as "200/s"; units are /s, k/s, M/s, /min, k/min, /h, k/h
     "#);
@@ -104,11 +104,11 @@ fn shares() {
     assert_eq!(Share::parse("30%"), Ok(Share::percent(30)));
     assert_eq!(Share::parse("25ppm"), Ok(Share(25)));
     assert_eq!(Share(1_250).print(), "0.125%");
-    insta::assert_snapshot!(says::<Share>("101%"), @r#"
+    insta::assert_snapshot!(error::<Share>("101%"), @r#"
     `101%` is over 100%
     write at most "100%"
     "#);
-    insta::assert_snapshot!(says::<Share>("0.1"), @r#"
+    insta::assert_snapshot!(error::<Share>("0.1"), @r#"
     `0.1` has no unit
     write a share such as "0.1%"; units are %, ppm
     "#);
@@ -122,15 +122,15 @@ fn ranges() {
     assert_eq!(Between::<Span>::parse("1.5s..2s").unwrap().min, Span::millis(1_500));
     assert_eq!(Between::<u32>::parse("3..9"), Ok((3..=9).into()));
     assert_eq!(Between::<u32>::from_number(7), Some(Between::just(7)));
-    insta::assert_snapshot!(says::<Between<Span>>("14s..10s"), @r#"
+    insta::assert_snapshot!(error::<Between<Span>>("14s..10s"), @r#"
     the range `14s..10s` ends before it begins
     write "10s..14s"
     "#);
-    insta::assert_snapshot!(says::<Between<Span>>("1..10s"), @r#"
+    insta::assert_snapshot!(error::<Between<Span>>("1..10s"), @r#"
     `1` has no unit
     write a duration such as "2s"; units are ns, us, ms, s, m, min, h, d
     "#);
-    insta::assert_snapshot!(says::<Between<u32>>("3..many"), @r#"
+    insta::assert_snapshot!(error::<Between<u32>>("3..many"), @r#"
     `many` is not a whole number from 0 to 4294967295
     write digits, such as 7
     "#);
@@ -138,7 +138,7 @@ fn ranges() {
 
 proptest::proptest! {
     #[test]
-    fn what_is_printed_is_read_again(
+    fn printed_values_parse_back(
         nanos in 0..315_360_000_000_000_000u64,
         ppm in 0..=1_000_000u32,
     ) {

@@ -2,35 +2,35 @@ use stormglass_format::catalog;
 
 use super::*;
 
-fn of(name: &str, settings: &[&str]) -> Vec<Probe> {
-    within_reach(&catalog::load(name, settings).unwrap())
+fn reachable(name: &str, settings: &[&str]) -> Vec<Probe> {
+    reachable_probes(&catalog::load(name, settings).unwrap())
 }
 
 #[test]
 fn what_is_switched_off_is_out_of_reach() {
-    let plain = of("word-count", &[]);
+    let plain = reachable("word-count", &[]);
     assert!(plain.contains(&Probe::CheckpointExpired));
     let off = [Probe::TreeTimedOut, Probe::QueryNotOwned, Probe::FileCopied, Probe::LogRotten];
     off.iter().for_each(|probe| assert!(!plain.contains(probe), "{probe:?}"));
-    assert!(of("word-count", &["store.nodes=3"]).contains(&Probe::FileCopied));
-    assert!(of("queries", &[]).contains(&Probe::QueryNotOwned));
-    assert!(of("stateful-bolts", &[]).contains(&Probe::TreeTimedOut));
+    assert!(reachable("word-count", &["store.nodes=3"]).contains(&Probe::FileCopied));
+    assert!(reachable("queries", &[]).contains(&Probe::QueryNotOwned));
+    assert!(reachable("stateful-bolts", &[]).contains(&Probe::TreeTimedOut));
 }
 
-/// Some seeds draw barriers that overtake, some a memory backend.
+/// Some seeds draw unaligned checkpoints, others incremental ones.
 #[test]
 fn alternatives_are_within_reach() {
-    let drawn = of("checkpoint-storm", &[]);
+    let drawn = reachable("checkpoint-storm", &[]);
     let all = [Probe::InFlightRestored, Probe::IncrementTaken, Probe::AlignmentBlocked];
     all.iter().for_each(|probe| assert!(drawn.contains(probe), "{probe:?}"));
 }
 
-/// Nearly every probe is within reach of a shipped scenario; tests of their own show the others.
+/// Shipped scenarios reach nearly every probe. Dedicated tests cover the rest.
 #[test]
 fn the_catalog_reaches_nearly_all() {
     let scenarios: Vec<Scenario> =
         catalog::list().iter().map(|entry| entry.scenario().unwrap()).collect();
-    let reached: Vec<Probe> = scenarios.iter().flat_map(within_reach).collect();
+    let reached: Vec<Probe> = scenarios.iter().flat_map(reachable_probes).collect();
     let elsewhere = [
         Probe::BarrierOvertook,
         Probe::CheckpointSubsumed,

@@ -1,200 +1,203 @@
-//! Verifies: that what a task has written for a checkpoint is durable when it acknowledges it; that
-//! each file of a retained checkpoint lies on some store, unless faults destroyed every copy; and,
-//! while stores and coordinators are free of faults, that a lost or damaged replica is replaced:
-//! soon if it was reported, else as soon as the stores have verified all of theirs
-//! (`durable-files`).
+//! Verifies `durable-files`:
+//!
+//! * A task's checkpoint files are durable when it acknowledges the checkpoint.
+//! * Each file of a retained checkpoint is on some store, unless faults destroyed every copy.
+//! * While stores and coordinators are free of faults, a lost or damaged replica is replaced: soon
+//!   if it was reported, and otherwise once the stores have verified all their files.
 
 use stormglass_engine::coordinator::file_copies::VERIFIED_PER_SECOND;
 use stormglass_engine::model::ids::{CheckpointId, TaskId};
 use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::files::FileEvent;
-use stormglass_format::budget::Proof;
+use stormglass_format::budget::LossProof;
 use stormglass_format::scenario::Role;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Bandwidth;
 
-use crate::checkers::checker::{Checker, Conditions, Findings, Look, Seen};
+use crate::checkers::checker::{Checker, RunDescription, Findings, ClusterSnapshot, CheckedEvent};
 use crate::checkers::finding::{ClusterFinding, Invariant, Subject, Witness};
 
-/// A coordinator looks, a copy is ordered, read, sent and synced.
-const COPYING: Span = Span::millis(300);
+/// Time for the coordinator to order a copy, and for stores to read, send and sync it.
+const COPY_OVERHEAD: Span = Span::millis(300);
 
-/// Data, name and folder of the copy, and what others have begun before.
-const SYNCS: u64 = 8;
+/// Disk syncs allowed per copy: for its data, name and folder, and for earlier writes of others.
+const SYNCS_PER_COPY: u64 = 8;
 const MIB: u64 = 1 << 20;
 
-/// What a look at the disks of the stores shows of a file.
+/// A defect of a checkpoint file, found by inspecting the disks of the stores.
 #[derive(Clone, Debug)]
-pub(crate) enum FileLook {
-    /// A task acknowledged a checkpoint, and this store has a file of it that is not durable.
+pub(crate) enum FileDefect {
+    /// The task has acknowledged the checkpoint, but its file is not durable on this store.
     NotDurable(CheckpointId, TaskId, NodeId),
-    /// A checkpoint has completed that names this store for a file which the store does not have.
+    /// A completed checkpoint lists this store for a file that the store does not have.
     Missing(CheckpointId, TaskId, NodeId),
-    /// No store has a file of a retained checkpoint any more. It was destroyed as the proof says.
-    Gone(Proof),
-    /// Fewer stores have a file of a retained checkpoint than should.
-    Short(CheckpointId, TaskId),
+    /// No store has a file of a retained checkpoint. The proof lists the destroyed copies.
+    Lost(LossProof),
+    /// A file of a retained checkpoint has too few replicas.
+    UnderReplicated(CheckpointId, TaskId),
 }
 
-/// Lost and damaged replicas that were not replaced.
+/// Tracks lost and damaged replicas until they are replaced.
 #[derive(Clone, Debug)]
-pub(crate) struct Files {
-    patience: Span,
-    /// After this time a replica has been verified, unless others are due: one at each look of the
-    /// coordinator.
+pub(crate) struct DurableFilesChecker {
+    repair_delay: Span,
+    /// Time within which a replica is verified, unless others are queued: the coordinator has one
+    /// verified per monitor interval.
     verified_after: Span,
     monitor_interval: Span,
-    /// How long a copy may take for each mebibyte, and the largest checkpoint in mebibytes.
-    copied: Span,
-    largest: u64,
-    /// How long a store needs to sync a copy, and the number of files that lack one.
-    synced: Span,
-    missing: u64,
-    /// The number of checkpoints that are kept.
+    copy_time_per_mib: Span,
+    /// Size of the largest checkpoint so far.
+    largest_mib: u64,
+    /// Time that a store needs to sync one copy.
+    sync_time: Span,
+    /// Peak number of defects since the last snapshot without any.
+    peak_defects: u64,
+    /// Number of retained checkpoints.
     retained: u64,
     /// The leading coordinator.
     leader: Option<Witness>,
-    /// Files with too few intact replicas, and since when.
-    short: SortedMap<(CheckpointId, TaskId), Instant>,
-    /// A new generation ends copies that were ordered before it: they begin anew.
-    granted: Instant,
-    flawed: Vec<(NodeId, CheckpointId, TaskId, Witness)>,
+    /// Files with too few intact replicas, and the time at which each was first seen.
+    under_replicated: SortedMap<(CheckpointId, TaskId), Instant>,
+    /// Time of the last grant. A new generation restarts the copies that are in progress.
+    granted_at: Instant,
+    reported_damage: Vec<(NodeId, CheckpointId, TaskId, Witness)>,
 }
 
-impl Checker for Files {
+impl Checker for DurableFilesChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::DurableFiles];
 
-    fn new(run: &Conditions) -> Self {
+    fn new(run: &RunDescription) -> Self {
         let monitor_interval = run.scenario.cluster.monitor_interval;
         let (network, disk) = (&run.scenario.network, run.scenario.disk.bandwidth);
-        let takes = |speed: Bandwidth| Span::secs(1).scale(MIB, speed.0.max(1));
-        let answers = (network.latency.max + network.between_zones) * 2;
+        let time_per_mib = |speed: Bandwidth| Span::secs(1).scale(MIB, speed.0.max(1));
+        let round_trip = (network.latency.max + network.between_zones) * 2;
         let packets = MIB / run.scenario.store.packet.0.max(1) + 1;
-        let sent = network.bandwidth.map_or(Span::ZERO, takes) + answers * packets;
-        Files {
-            // Others use the devices, too.
-            copied: (takes(disk) * 2 + sent) * 3,
-            largest: 0,
+        let send_time = network.bandwidth.map_or(Span::ZERO, time_per_mib) + round_trip * packets;
+        DurableFilesChecker {
+            // Allow for other users of the disks and the network.
+            copy_time_per_mib: (time_per_mib(disk) * 2 + send_time) * 3,
+            largest_mib: 0,
             retained: u64::from(run.scenario.checkpoint.retained),
-            patience: monitor_interval + COPYING,
-            synced: run.scenario.disk.sync * SYNCS,
-            missing: 0,
-            // Once the disk may fail to read it.
+            repair_delay: monitor_interval + COPY_OVERHEAD,
+            sync_time: run.scenario.disk.sync * SYNCS_PER_COPY,
+            peak_defects: 0,
+            // Allow for one failed disk read.
             verified_after: run.scenario.store.lost_after * 2,
             monitor_interval,
             leader: None,
-            short: SortedMap::new(),
-            granted: Instant::ZERO,
-            flawed: Vec::new(),
+            under_replicated: SortedMap::new(),
+            granted_at: Instant::ZERO,
+            reported_damage: Vec::new(),
         }
     }
 
-    fn observed(&mut self, seen: &mut Seen<'_>) {
-        match seen.what {
+    fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
+        match event.observation {
             Observation::Files(FileEvent::Flawed { store, checkpoint, task }) => {
-                self.flawed.push((store, checkpoint, task, **seen));
+                self.reported_damage.push((store, checkpoint, task, **event));
             }
-            Observation::Granted { .. } => self.granted = seen.at,
+            Observation::Granted { .. } => self.granted_at = event.at,
             Observation::CheckpointCompleted { bytes, .. } => {
-                self.largest = self.largest.max(bytes / MIB);
+                self.largest_mib = self.largest_mib.max(bytes / MIB);
             }
-            // A new leader has not heard of it.
+            // A new leader does not know the earlier reports.
             Observation::Leads { .. } => {
-                self.flawed.clear();
-                self.leader = Some(**seen);
+                self.reported_damage.clear();
+                self.leader = Some(**event);
             }
             _ => {}
         }
     }
 
-    fn looked(&mut self, look: &Look<'_>, findings: &mut Findings) {
-        let is_short = |checkpoint: CheckpointId, task: TaskId| {
-            let short = |file: &FileLook| match file {
-                FileLook::Short(of, by) => (*of, *by) == (checkpoint, task),
+    fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
+        let is_under_replicated = |checkpoint: CheckpointId, task: TaskId| {
+            let is_match = |file: &FileDefect| match file {
+                FileDefect::UnderReplicated(of, by) => (*of, *by) == (checkpoint, task),
                 _ => false,
             };
-            look.files.iter().any(short)
+            snapshot.file_defects.iter().any(is_match)
         };
-        // A store that has lost all of its files gets them one after the other.
-        self.missing = match look.files.len() as u64 {
+        // A store that has lost all its files receives them one after another.
+        self.peak_defects = match snapshot.file_defects.len() as u64 {
             0 => 0,
-            files => self.missing.max(files),
+            files => self.peak_defects.max(files),
         };
-        // What replaces a replica may be damaged by a later fault, and has to be reported again. So
-        // has what a coordinator knew that was struck: the next one may not be elected yet.
-        self.flawed.retain(|(_, checkpoint, task, seen)| {
-            let calm = look.stores_calm_since.max(look.calm_since(seen.node));
-            is_short(*checkpoint, *task) && seen.at >= calm
+        // Drop reports from before the last fault. A later fault may damage the replacement, which
+        // must then be reported again. A coordinator affected by a fault may have lost the report,
+        // and its successor may not be elected yet.
+        self.reported_damage.retain(|(_, checkpoint, task, seen)| {
+            let healthy_since = snapshot.stores_healthy_since.max(snapshot.healthy_since(seen.node));
+            is_under_replicated(*checkpoint, *task) && seen.at >= healthy_since
         });
-        for &(store, checkpoint, task, seen) in &self.flawed {
-            let waited = look.now.since(seen.at.max(self.granted).max(look.quorum_since));
-            let patience = self.patience + self.copying();
-            if waited > patience {
-                let waited = patience;
-                let what = ClusterFinding::ReplicaNotReplaced { checkpoint, task, waited };
-                findings.report(Subject::COORDINATOR, what.of(store), [seen]);
+        for &(store, checkpoint, task, seen) in &self.reported_damage {
+            let waited = snapshot.now.since(seen.at.max(self.granted_at).max(snapshot.quorum_since));
+            let max_wait = self.repair_delay + self.max_copy_time();
+            if waited > max_wait {
+                let waited = max_wait;
+                let finding = ClusterFinding::ReplicaNotReplaced { checkpoint, task, waited };
+                findings.report(Subject::COORDINATOR, finding.for_process(store), [seen]);
             }
         }
-        self.look_at_unreported(look, findings);
+        self.check_unreported(snapshot, findings);
     }
 }
 
-impl Files {
-    /// How long it may take to copy all files that lack a replica.
-    fn copying(&self) -> Span {
-        self.copied * self.largest + self.synced * (self.missing + 1)
+impl DurableFilesChecker {
+    /// Returns the maximum time to copy all files that lack a replica.
+    fn max_copy_time(&self) -> Span {
+        self.copy_time_per_mib * self.largest_mib + self.sync_time * (self.peak_defects + 1)
     }
 
-    /// Looks at losses that nobody may have noticed.
-    fn look_at_unreported(&mut self, look: &Look<'_>, findings: &mut Findings) {
-        let before = std::mem::take(&mut self.short);
-        for file in &look.files {
-            if let FileLook::Short(checkpoint, task) = *file {
-                let since = before.get(&(checkpoint, task)).copied().unwrap_or(look.now);
-                self.short.insert((checkpoint, task), since);
+    /// Checks that lost replicas are replaced even if no process has reported them.
+    fn check_unreported(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
+        let before = std::mem::take(&mut self.under_replicated);
+        for file in &snapshot.file_defects {
+            if let FileDefect::UnderReplicated(checkpoint, task) = *file {
+                let since = before.get(&(checkpoint, task)).copied().unwrap_or(snapshot.now);
+                self.under_replicated.insert((checkpoint, task), since);
             }
         }
         let Some(leader) = self.leader else { return };
-        let verified = Span::secs(1).scale(self.largest * MIB, VERIFIED_PER_SECOND);
-        let patience = self.verified_after
-            + self.monitor_interval * look.files_kept
-            + self.patience
-            + verified * (self.retained + 1)
-            + self.copying();
-        let calm = leader.at.max(self.granted).max(look.quorum_since).max(look.stores_calm_since);
-        for (&(checkpoint, task), &since) in self.short.iter() {
-            let waited = look.now.since(since.max(calm));
-            if waited > patience {
-                let what = ClusterFinding::TooFewReplicas { checkpoint, task, waited };
-                findings.report(Subject::COORDINATOR, what.of(leader.node), [leader]);
+        let verify_time = Span::secs(1).scale(self.largest_mib * MIB, VERIFIED_PER_SECOND);
+        let max_wait = self.verified_after
+            + self.monitor_interval * snapshot.retained_files
+            + self.repair_delay
+            + verify_time * (self.retained + 1)
+            + self.max_copy_time();
+        let healthy_since = leader.at.max(self.granted_at).max(snapshot.quorum_since).max(snapshot.stores_healthy_since);
+        for (&(checkpoint, task), &since) in self.under_replicated.iter() {
+            let waited = snapshot.now.since(since.max(healthy_since));
+            if waited > max_wait {
+                let finding = ClusterFinding::TooFewReplicas { checkpoint, task, waited };
+                findings.report(Subject::COORDINATOR, finding.for_process(leader.node), [leader]);
             }
         }
     }
 
-    /// A file was acknowledged that a store does not have, or not durably.
-    pub(crate) fn not_durable(file: &FileLook, findings: &mut Findings) {
-        let what = match *file {
-            FileLook::NotDurable(checkpoint, task, store) => {
-                ClusterFinding::FileNotDurable { checkpoint, task }.of(store)
+    /// Reports an acknowledged file that is missing or not durable on a store.
+    pub(crate) fn report_not_durable(file: &FileDefect, findings: &mut Findings) {
+        let finding = match *file {
+            FileDefect::NotDurable(checkpoint, task, store) => {
+                ClusterFinding::FileNotDurable { checkpoint, task }.for_process(store)
             }
-            FileLook::Missing(checkpoint, task, store) => {
-                ClusterFinding::ReplicaMissing { checkpoint, task }.of(store)
+            FileDefect::Missing(checkpoint, task, store) => {
+                ClusterFinding::ReplicaMissing { checkpoint, task }.for_process(store)
             }
-            FileLook::Gone(_) | FileLook::Short(..) => return,
+            FileDefect::Lost(_) | FileDefect::UnderReplicated(..) => return,
         };
-        findings.report(Subject::Role(Role::Store), what, []);
+        findings.report(Subject::Role(Role::Store), finding, []);
     }
 
-    /// No store has a file, and there is no proof that faults destroyed it.
-    pub(crate) fn gone(proof: &Proof, findings: &mut Findings) {
-        if let Proof::Checkpoint { checkpoint, file, holders, .. } = proof
+    /// Reports a file that no store has, although there is no sound proof that faults destroyed it.
+    pub(crate) fn report_lost(proof: &LossProof, findings: &mut Findings) {
+        if let LossProof::Checkpoint { checkpoint, file, holders, .. } = proof
             && let Some(store) = holders.first()
         {
             let (checkpoint, file) = (CheckpointId(*checkpoint), file.clone());
-            let what = ClusterFinding::FileGone { checkpoint, file }.of(*store);
-            findings.report(Subject::Role(Role::Store), what, []);
+            let finding = ClusterFinding::FileGone { checkpoint, file }.for_process(*store);
+            findings.report(Subject::Role(Role::Store), finding, []);
         }
     }
 }

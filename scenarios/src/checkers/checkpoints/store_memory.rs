@@ -1,6 +1,5 @@
-//! Verifies: that a store that writes nothing has given back all memory for writes, that an object
-//! store removes uploads that were abandoned, and that ackers forget trees that stay incomplete
-//! (`memory-released`).
+//! Verifies that idle stores release all write buffers, that object stores remove abandoned
+//! uploads, and that ackers expire incomplete trees (`memory-released`).
 //!
 //! Does not verify: the state that processes keep in memory.
 
@@ -13,108 +12,107 @@ use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
 use crate::checkers::checker::{
-    Checker, Conditions, Findings, Inflicted, Look, Seen, TreeLook, UploadLook,
+    Checker, RunDescription, Findings, FaultEffects, ClusterSnapshot, CheckedEvent, AckerStatus, UploadStatus,
 };
 use crate::checkers::finding::{ClusterFinding, Invariant, Subject};
 
-/// What a tick may be late.
+/// Allowed delay of a periodic timer.
 const SLACK: Span = Span::secs(1);
 
-/// Looks at stores and ackers.
 #[derive(Clone, Debug)]
-pub(crate) struct Memory {
-    /// An acker forgets a tree after this time, three message timeouts.
-    lifetime: Span,
-    /// An object store has removed an abandoned upload after this time: it looks for some as often
-    /// as they may last.
+pub(crate) struct MemoryChecker {
+    /// Time after which an acker must have dropped a tree: three message timeouts.
+    tree_lifetime: Span,
+    /// Time after which an object store must have removed an abandoned upload: twice the timeout,
+    /// because the store scans once per timeout.
     upload_lifetime: Span,
     clock_ppm: u32,
-    /// Since when each upload has got no more parts.
-    uploads: SortedMap<UploadLook, Instant>,
-    /// Since when the current generation runs, if it does: its ticks began then.
-    running: Option<Instant>,
-    /// By source task: how many records it had read at the last looks.
-    read: SortedMap<TaskId, VecDeque<(Instant, u64)>>,
+    /// Time since which each upload has received no new part.
+    uploads: SortedMap<UploadStatus, Instant>,
+    /// Start time of the current generation, if it is running. Its timers started then.
+    running_since: Option<Instant>,
+    /// By source task: the number of records read at each recent snapshot.
+    read_samples: SortedMap<TaskId, VecDeque<(Instant, u64)>>,
 }
 
-impl Checker for Memory {
+impl Checker for MemoryChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::MemoryReleased];
 
-    fn new(run: &Conditions) -> Self {
+    fn new(run: &RunDescription) -> Self {
         let lifetime = run.scenario.acking.message_timeout * 3;
-        let kept = run.scenario.store.objects.unwrap_or_default().abandoned_after * 2;
-        Memory {
-            lifetime,
-            upload_lifetime: kept,
+        let upload_lifetime = run.scenario.store.objects.unwrap_or_default().abandoned_after * 2;
+        MemoryChecker {
+            tree_lifetime: lifetime,
+            upload_lifetime,
             clock_ppm: run.clock_ppm,
             uploads: SortedMap::new(),
-            running: None,
-            read: SortedMap::new(),
+            running_since: None,
+            read_samples: SortedMap::new(),
         }
     }
 
-    fn on_fault(&mut self, inflicted: &Inflicted) {
-        self.clock_ppm = inflicted.clock_ppm;
+    fn on_fault(&mut self, effects: &FaultEffects) {
+        self.clock_ppm = effects.clock_ppm;
     }
 
-    fn observed(&mut self, seen: &mut Seen<'_>) {
-        match seen.what {
-            Observation::Granted { .. } => self.running = None,
-            Observation::Running { .. } => self.running = Some(seen.at),
+    fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
+        match event.observation {
+            Observation::Granted { .. } => self.running_since = None,
+            Observation::Running { .. } => self.running_since = Some(event.at),
             _ => {}
         }
     }
 
-    fn looked(&mut self, look: &Look<'_>, findings: &mut Findings) {
-        if let Some(&(store, bytes)) = look.idle_stores.iter().find(|(_, bytes)| *bytes > 0) {
-            let what = ClusterFinding::MemoryHeld { bytes }.of(store);
-            findings.report(Subject::Role(Role::Store), what, []);
+    fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
+        if let Some(&(store, bytes)) = snapshot.idle_stores.iter().find(|(_, bytes)| *bytes > 0) {
+            let finding = ClusterFinding::MemoryHeld { bytes }.for_process(store);
+            findings.report(Subject::Role(Role::Store), finding, []);
         }
-        self.look_at_uploads(look, findings);
-        for trees in &look.trees {
-            self.look_at_trees(trees, look, findings);
+        self.check_uploads(snapshot, findings);
+        for acker in &snapshot.ackers {
+            self.check_acker(acker, snapshot, findings);
         }
     }
 }
 
-impl Memory {
-    /// The true time after which a span is over on the slowest clock.
-    fn at_most(&self, span: Span) -> Span {
+impl MemoryChecker {
+    /// Returns the true time that the slowest clock needs to measure `span`, plus slack.
+    fn upper_bound(&self, span: Span) -> Span {
         span.scale(1_000_000 + u64::from(self.clock_ppm), 1_000_000) + SLACK
     }
 
-    /// Nobody continues an upload that got no part for long.
-    fn look_at_uploads(&mut self, look: &Look<'_>, findings: &mut Findings) {
+    /// Reports uploads that have received no part for too long.
+    fn check_uploads(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
         let before = std::mem::take(&mut self.uploads);
-        for seen in &look.uploads {
-            let since = before.get(seen).copied().unwrap_or(look.now);
-            self.uploads.insert(*seen, since);
-            let waited = look.now.since(since.max(look.stores_calm_since));
-            if waited > self.at_most(self.upload_lifetime) {
-                let (store, file, _, parts) = *seen;
+        for upload in &snapshot.uploads {
+            let since = before.get(upload).copied().unwrap_or(snapshot.now);
+            self.uploads.insert(*upload, since);
+            let waited = snapshot.now.since(since.max(snapshot.stores_healthy_since));
+            if waited > self.upper_bound(self.upload_lifetime) {
+                let (store, file, _, parts) = *upload;
                 let (checkpoint, task, parts) = (file.checkpoint, file.task, parts.into());
-                let what = ClusterFinding::UploadKept { parts, checkpoint, task, waited };
-                findings.report(Subject::Role(Role::Store), what.of(store), []);
+                let finding = ClusterFinding::UploadKept { parts, checkpoint, task, waited };
+                findings.report(Subject::Role(Role::Store), finding.for_process(store), []);
             }
         }
     }
 
-    /// An acker remembers at most the trees of the records that were read of late.
-    fn look_at_trees(&mut self, trees: &TreeLook, look: &Look<'_>, findings: &mut Findings) {
-        let TreeLook { task, node, trees, read } = *trees;
-        let (now, lifetime) = (look.now, self.at_most(self.lifetime));
-        let looks = self.read.entry(task).or_default();
-        looks.push_back((now, read));
-        while looks.get(1).is_some_and(|(at, _)| *at + lifetime <= now) {
-            looks.pop_front();
+    /// Checks that an acker tracks no more trees than its task has recently read records.
+    fn check_acker(&mut self, acker: &AckerStatus, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
+        let AckerStatus { task, node, trees, records_read: read } = *acker;
+        let (now, lifetime) = (snapshot.now, self.upper_bound(self.tree_lifetime));
+        let samples = self.read_samples.entry(task).or_default();
+        samples.push_back((now, read));
+        while samples.get(1).is_some_and(|(at, _)| *at + lifetime <= now) {
+            samples.pop_front();
         }
-        let (since, before) = looks[0];
+        let (since, before) = samples[0];
         let recent = read - before;
-        let Some(running) = self.running else { return };
-        let since = since.max(look.calm_since(node)).max(running);
+        let Some(running) = self.running_since else { return };
+        let since = since.max(snapshot.healthy_since(node)).max(running);
         if since + lifetime <= now && trees > recent {
-            let what = ClusterFinding::TreesKept { task, trees: trees - recent, lifetime };
-            findings.report(Subject::Role(Role::Worker), what.of(node), []);
+            let finding = ClusterFinding::TreesKept { task, trees: trees - recent, lifetime };
+            findings.report(Subject::Role(Role::Worker), finding.for_process(node), []);
         }
     }
 }

@@ -1,38 +1,38 @@
-//! Verifies: that a job gives a generation up for failed checkpoints only when more of them failed
-//! in a row than it tolerates, by its own count: each once, for reasons that say something about
-//! the job, since the last one that completed; or when sources stand still for a savepoint that
-//! failed (`tolerance`).
+//! Verifies that failed checkpoints cause a failover only if more of them failed in a row than the
+//! job tolerates, or if the sources were paused for a savepoint that failed (`tolerance`). The
+//! checker keeps its own count since the last completed checkpoint. Each checkpoint counts once,
+//! and only if it expired, was declined, or failed in I/O or in its asynchronous part.
 //!
-//! Does not verify: that it does give up then (another failure may come first), or why a checkpoint
-//! was given up.
+//! Does not verify that the failover then happens (another failure may come first), or why a
+//! checkpoint was aborted.
 
 use stormglass_engine::model::checkpoint::CheckpointKind;
 use stormglass_engine::model::ids::CheckpointId;
 use stormglass_engine::observation::{AbortReason, Observation};
 use stormglass_sim::sorted::{SortedMap, SortedSet};
 
-use crate::checkers::checker::{Checker, Conditions, Seen};
+use crate::checkers::checker::{Checker, RunDescription, CheckedEvent};
 use crate::checkers::finding::{Finding, Invariant, Subject};
 
-/// The failures since the last success.
+/// Checker of `tolerance`: counts checkpoint failures since the last success.
 #[derive(Clone, Debug)]
-pub(crate) struct Tolerance {
-    /// Checkpoints that may fail in a row; any number if absent.
+pub(crate) struct ToleranceChecker {
+    /// Number of checkpoints that may fail in a row; unlimited if `None`.
     tolerated: Option<u32>,
     kinds: SortedMap<CheckpointId, CheckpointKind>,
     failed: SortedSet<CheckpointId>,
 }
 
-impl Checker for Tolerance {
+impl Checker for ToleranceChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::Tolerance];
 
-    fn new(run: &Conditions) -> Self {
+    fn new(run: &RunDescription) -> Self {
         let tolerated = run.scenario.checkpoint.tolerated_failures;
-        Tolerance { tolerated, kinds: SortedMap::new(), failed: SortedSet::new() }
+        ToleranceChecker { tolerated, kinds: SortedMap::new(), failed: SortedSet::new() }
     }
 
-    fn observed(&mut self, seen: &mut Seen<'_>) {
-        match seen.what {
+    fn on_observation(&mut self, seen: &mut CheckedEvent<'_>) {
+        match seen.observation {
             Observation::CheckpointTriggered { checkpoint, kind, .. } => {
                 self.kinds.insert(checkpoint, kind);
             }
@@ -41,36 +41,36 @@ impl Checker for Tolerance {
                 self.failed.clear();
             }
             Observation::CheckpointAborted { checkpoint, reason, .. } => {
-                let of_job = matches!(
+                let is_counted = matches!(
                     reason,
                     AbortReason::Expired
                         | AbortReason::Declined
                         | AbortReason::Io
                         | AbortReason::Async
                 );
-                let plain = self.kinds.get(&checkpoint).is_none_or(|kind| !kind.is_savepoint());
-                if of_job && plain {
+                let is_checkpoint = self.kinds.get(&checkpoint).is_none_or(|kind| !kind.is_savepoint());
+                if is_counted && is_checkpoint {
                     self.failed.insert(checkpoint);
                 }
             }
             Observation::JobFailed { checkpoint, .. } => {
-                self.job_failed(checkpoint, seen);
+                self.on_job_failed(checkpoint, seen);
             }
             _ => {}
         }
     }
 }
 
-impl Tolerance {
-    fn job_failed(&mut self, checkpoint: CheckpointId, seen: &mut Seen<'_>) {
-        let stands_still = self.kinds.get(&checkpoint).is_some_and(|kind| kind.stops());
+impl ToleranceChecker {
+    fn on_job_failed(&mut self, checkpoint: CheckpointId, seen: &mut CheckedEvent<'_>) {
+        let stops_sources = self.kinds.get(&checkpoint).is_some_and(|kind| kind.stops_job());
         let failed = self.failed.len() as u64;
         let too_many = self.tolerated.is_some_and(|most| failed > u64::from(most));
-        // A savepoint does not count, and leaves the count as it is.
-        if !stands_still {
+        // A failed stop-with-savepoint leaves the count unchanged.
+        if !stops_sources {
             self.failed.clear();
         }
-        if !stands_still && !too_many {
+        if !stops_sources && !too_many {
             let what = Finding::FailedOverEarly { failed, tolerated: self.tolerated };
             seen.report(Subject::COORDINATOR, what, []);
         }

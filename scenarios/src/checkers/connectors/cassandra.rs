@@ -1,13 +1,15 @@
-//! Verifies, of a distributed table: that the conditional writes of a row have one order in which
-//! each takes the place of the value that it names, and that each answer is a value that the row
-//! had between question and answer (`linearizable`); that a counter has all acknowledged
-//! increments, and no more than were sent (`acknowledged-rows`); that a replica takes a batch whole
-//! (`replicas-agree`), unless one of its rows is looked up: that brings it alone to replicas that
-//! lack it.
+//! Verifies updates of a distributed table:
 //!
-//! Does not verify: conditional writes of a value that was written before. An increment that its
-//! worker sent again may count again. So may each copy that the network made, if it reaches a node
-//! that has restarted since it took the first: the node remembers nothing.
+//! * `linearizable`: the conditional writes of a row form one chain, in which each replaces the
+//!   value that it expects. Each response is a value that the row had between request and response.
+//! * `acknowledged-rows`: a counter includes all acknowledged increments, and no more than were
+//!   sent.
+//! * `replicas-agree`: a replica applies a batch atomically. A batch is exempt once one of its rows
+//!   is looked up, because read repair copies only that row.
+//!
+//! Does not verify conditional writes of a value that was written before. An increment that its
+//! worker resends may count twice. So may a duplicate made by the network, if the node has
+//! restarted since the original and so cannot deduplicate it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,85 +22,89 @@ use stormglass_engine::observation::table::TableEvent;
 use stormglass_format::scenario::Role;
 use stormglass_sim::node::NodeId;
 
-use super::lookups::overlap;
-use crate::checkers::checker::{Checker, Conditions, Findings, Look, Seen};
+use super::lookups::quorums_overlap;
+use crate::checkers::checker::{Checker, RunDescription, Findings, ClusterSnapshot, CheckedEvent};
 use crate::checkers::finding::{ClusterFinding, Invariant, Subject};
 
 const TABLE: Subject = Subject::Role(Role::Table);
 
-/// What was asked of rows.
+/// Checker of conditional writes, counters and batches.
 #[derive(Clone, Debug)]
-pub(crate) struct TableUpdates {
-    /// Whether who reads a counter asks a replica that has what was acknowledged.
-    sees_written: bool,
-    /// By node and request: the incarnation that has taken an increment last.
-    taken: BTreeMap<(NodeId, (NodeId, TableRequestId, u32)), u32>,
+pub(crate) struct TableUpdateChecker {
+    /// Whether the read and write consistency levels overlap, so that reads see acknowledged
+    /// increments.
+    reads_see_writes: bool,
+    /// By node and request: the incarnation that last applied the increment.
+    applied_increments: BTreeMap<(NodeId, (NodeId, TableRequestId, u32)), u32>,
     /// By component: whether it is a bolt.
-    bolts: Vec<bool>,
+    is_bolt: Vec<bool>,
     looked_up: BTreeSet<RowKey>,
     registers: BTreeMap<RowKey, ConditionalRow>,
     counters: BTreeMap<RowKey, Counter>,
-    /// What is under way, by worker and number: the least value of a counter, or the place that the
-    /// row's value had.
-    asked: BTreeMap<(NodeId, u32), i64>,
+    /// Lower bound for the response to each pending request, by worker and request number: a
+    /// counter value, or the version of a conditional row.
+    pending: BTreeMap<(NodeId, u32), i64>,
     /// By worker, table and timestamp: rows that were written together.
     batches: BTreeMap<(NodeId, u16, i64), BTreeSet<RowKey>>,
 }
 
-/// A row with conditional writes. Its values have places: 0 is no value.
+/// A row with conditional writes. Its values are numbered by version; version 0 is the absent
+/// value.
 #[derive(Clone, Debug, Default)]
 struct ConditionalRow {
-    /// By new value, the one that it was to follow.
-    asked: BTreeMap<u64, u64>,
-    /// The values that the row has had, as far as is known.
+    /// By new value: the value that its write expects to replace.
+    predecessors: BTreeMap<u64, u64>,
+    /// Known values of the row, by version.
     values: Vec<u64>,
-    /// The highest place that an answer has told.
-    latest: i64,
-    /// A value was to be written twice: its place cannot be known.
+    /// Highest version seen in a response.
+    latest_version: i64,
+    /// Whether a value was written with two different predecessors, which makes its version
+    /// unknown.
     is_ambiguous: bool,
 }
 
 impl ConditionalRow {
-    /// The place of a value. None if nobody wrote it, or another one has its place.
-    fn place(&mut self, value: u64) -> Option<i64> {
-        let mut line = vec![value];
-        while let Some(last) = line.last().copied().filter(|last| *last != 0) {
-            line.push(*self.asked.get(&last)?);
-            if line.len() > self.asked.len() + 1 {
+    /// Returns the version of a value, or `None` if it was never written or another value has that
+    /// version.
+    fn version_of(&mut self, value: u64) -> Option<i64> {
+        let mut chain = vec![value];
+        while let Some(last) = chain.last().copied().filter(|last| *last != 0) {
+            chain.push(*self.predecessors.get(&last)?);
+            if chain.len() > self.predecessors.len() + 1 {
                 return None;
             }
         }
-        line.reverse();
-        let known = self.values.iter().zip(&line).all(|(known, value)| known == value);
-        if line.len() > self.values.len() {
-            self.values.clone_from(&line);
+        chain.reverse();
+        let is_consistent = self.values.iter().zip(&chain).all(|(known, value)| known == value);
+        if chain.len() > self.values.len() {
+            self.values.clone_from(&chain);
         }
-        known.then_some(line.len() as i64 - 1)
+        is_consistent.then_some(chain.len() as i64 - 1)
     }
 }
 
-/// Sums of numbers above and below zero.
+/// Increments of a counter, each field as (sum of the positive ones, sum of the negative ones).
 #[derive(Clone, Copy, Debug, Default)]
 struct Counter {
     sent: (i64, i64),
     acknowledged: (i64, i64),
 }
 
-fn add(to: &mut (i64, i64), number: i64) {
-    to.0 += number.max(0);
-    to.1 += number.min(0);
+fn add(sums: &mut (i64, i64), increment: i64) {
+    sums.0 += increment.max(0);
+    sums.1 += increment.min(0);
 }
 
-impl Checker for TableUpdates {
+impl Checker for TableUpdateChecker {
     const INVARIANTS: &[Invariant] =
         &[Invariant::Linearizable, Invariant::AcknowledgedRows, Invariant::ReplicasAgree];
 
-    fn new(run: &Conditions) -> Self {
+    fn new(run: &RunDescription) -> Self {
         let table = &run.scenario.table;
-        TableUpdates {
-            sees_written: overlap(table.write, table.read, &run.scenario),
-            taken: BTreeMap::new(),
-            bolts: run
+        TableUpdateChecker {
+            reads_see_writes: quorums_overlap(table.write, table.read, &run.scenario),
+            applied_increments: BTreeMap::new(),
+            is_bolt: run
                 .dataflow
                 .topology
                 .components()
@@ -108,17 +114,17 @@ impl Checker for TableUpdates {
             looked_up: BTreeSet::new(),
             registers: BTreeMap::new(),
             counters: BTreeMap::new(),
-            asked: BTreeMap::new(),
+            pending: BTreeMap::new(),
             batches: BTreeMap::new(),
         }
     }
 
-    fn observed(&mut self, seen: &mut Seen<'_>) {
-        let Observation::Table(event) = seen.what else { return };
+    fn on_observation(&mut self, seen: &mut CheckedEvent<'_>) {
+        let Observation::Table(event) = seen.observation else { return };
         match event {
-            // Rows of sinks are not written together.
+            // Sinks do not write rows in batches.
             TableEvent::Written { table, key, timestamp, .. }
-                if self.bolts[usize::from(table.0)] =>
+                if self.is_bolt[usize::from(table.0)] =>
             {
                 let batch = self.batches.entry((seen.node, table.0, timestamp)).or_default();
                 batch.insert(RowKey { table, key });
@@ -136,36 +142,36 @@ impl Checker for TableUpdates {
             TableEvent::CounterAsked { request, table, key } => {
                 let counter = self.counters.get(&RowKey { table, key }).copied();
                 let least = counter.unwrap_or_default().acknowledged.0;
-                self.asked.insert((seen.node, request), least);
+                self.pending.insert((seen.node, request), least);
             }
             TableEvent::CounterRead { request, table, key, value } => {
-                let Some(least) = self.asked.remove(&(seen.node, request)) else { return };
+                let Some(least) = self.pending.remove(&(seen.node, request)) else { return };
                 let Counter { sent, .. } =
                     self.counters.get(&RowKey { table, key }).copied().unwrap_or_default();
-                let least = if self.sees_written { least + sent.1 } else { sent.1 };
-                let is_off = value < least || value > sent.0;
-                if is_off {
+                let least = if self.reads_see_writes { least + sent.1 } else { sent.1 };
+                let is_out_of_range = value < least || value > sent.0;
+                if is_out_of_range {
                     let (found, most) = (value, sent.0);
                     let what = ClusterFinding::CounterOff { table, key, found, least, most };
-                    seen.report(TABLE, what.of(seen.node), []);
+                    seen.report(TABLE, what.for_process(seen.node), []);
                 }
             }
             TableEvent::ConditionalWrite { request, table, key, from, to } => {
                 let row = self.registers.entry(RowKey { table, key }).or_default();
-                row.is_ambiguous |= row.asked.insert(to, from).is_some_and(|other| other != from);
-                self.asked.insert((seen.node, request), row.latest);
+                row.is_ambiguous |= row.predecessors.insert(to, from).is_some_and(|other| other != from);
+                self.pending.insert((seen.node, request), row.latest_version);
             }
             TableEvent::ConditionalAnswer { request, table, key, value } => {
                 let row = self.registers.entry(RowKey { table, key }).or_default();
-                let Some(before) = self.asked.remove(&(seen.node, request)) else { return };
+                let Some(min_version) = self.pending.remove(&(seen.node, request)) else { return };
                 if row.is_ambiguous {
                     return;
                 }
-                let place = row.place(value);
-                row.latest = row.latest.max(place.unwrap_or_default());
-                if place.is_none_or(|place| place < before) {
+                let version = row.version_of(value);
+                row.latest_version = row.latest_version.max(version.unwrap_or_default());
+                if version.is_none_or(|place| place < min_version) {
                     let what = ClusterFinding::ConditionIgnored { table, key };
-                    seen.report(TABLE, what.of(seen.node), []);
+                    seen.report(TABLE, what.for_process(seen.node), []);
                 }
             }
             _ => {}
@@ -174,29 +180,29 @@ impl Checker for TableUpdates {
 
     fn on_detail(&mut self, node: NodeId, detail: &Detail) {
         let &Detail::Increment { request, incarnation, counter, number } = detail else { return };
-        if self.taken.insert((node, request), incarnation).is_some_and(|last| last != incarnation) {
+        if self.applied_increments.insert((node, request), incarnation).is_some_and(|last| last != incarnation) {
             add(&mut self.counters.entry(counter).or_default().sent, number);
         }
     }
 
-    fn looked(&mut self, look: &Look<'_>, findings: &mut Findings) {
-        let Some(nodes) = look.tables.len().checked_sub(1) else { return };
+    fn on_cluster_snapshot(&mut self, look: &ClusterSnapshot<'_>, findings: &mut Findings) {
+        let Some(last_node) = look.tables.len().checked_sub(1) else { return };
         let looked_up = &self.looked_up;
         self.batches.retain(|(.., timestamp), batch| {
-            let mut whole = 0;
+            let mut complete_replicas = 0;
             for (node, rows) in &look.tables {
-                let has = |row: &RowKey| rows.get(row).map(|cell| cell.written.timestamp);
-                let later = batch.iter().filter(|row| has(row) >= Some(*timestamp)).count();
-                whole += usize::from(later == batch.len());
-                let shown = batch.iter().any(|row| has(row) == Some(*timestamp));
-                if shown && later < batch.len() && batch.is_disjoint(looked_up) {
-                    let lacks = batch.iter().find(|row| has(row) < Some(*timestamp));
-                    let Some(&RowKey { table, key }) = lacks else { continue };
+                let timestamp_of = |row: &RowKey| rows.get(row).map(|cell| cell.written.timestamp);
+                let up_to_date = batch.iter().filter(|row| timestamp_of(row) >= Some(*timestamp)).count();
+                complete_replicas += usize::from(up_to_date == batch.len());
+                let is_applied = batch.iter().any(|row| timestamp_of(row) == Some(*timestamp));
+                if is_applied && up_to_date < batch.len() && batch.is_disjoint(looked_up) {
+                    let missing = batch.iter().find(|row| timestamp_of(row) < Some(*timestamp));
+                    let Some(&RowKey { table, key }) = missing else { continue };
                     let what = ClusterFinding::BatchInParts { table, key };
-                    findings.report(TABLE, what.of(*node), []);
+                    findings.report(TABLE, what.for_process(*node), []);
                 }
             }
-            batch.len() > 1 && whole <= nodes && batch.is_disjoint(looked_up)
+            batch.len() > 1 && complete_replicas <= last_node && batch.is_disjoint(looked_up)
         });
     }
 }

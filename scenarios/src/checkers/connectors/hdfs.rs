@@ -1,10 +1,14 @@
-//! Verifies, where the input lies in files that grow: that a file takes blocks only with the newest
-//! lease, each where the last one ended (`single-writer`); that what was appended survives restarts
-//! of the name node, and that readers see nothing else (`flushed-data`). Where files have a
-//! temporary name until they are complete, only complete ones count: a new file begins where these
-//! end.
+//! Verifies, if the input is stored in growing files:
 //!
-//! Does not verify: what is in the blocks. Their checksums tell, and the oracle.
+//! * A file accepts blocks only under the newest lease, each starting where the last one ended
+//!   (`single-writer`).
+//! * Appended records survive restarts of the name node, and readers see no others
+//!   (`flushed-data`).
+//!
+//! If files have a temporary name until they are complete, only complete files count, and a new
+//! file begins where they end.
+//!
+//! Does not verify: the contents of blocks, which checksums and the oracle cover.
 
 use std::collections::BTreeMap;
 
@@ -13,57 +17,56 @@ use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::growing::GrowingFileEvent;
 use stormglass_format::scenario::Role;
 
-use crate::checkers::checker::{Checker, Conditions, Seen};
+use crate::checkers::checker::{Checker, RunDescription, CheckedEvent};
 use crate::checkers::finding::{ClusterFinding, Invariant, Subject};
 
-/// The folders of all partitions.
+/// Tracks the lease and length of each partition's folder.
 #[derive(Clone, Debug)]
-pub(crate) struct GrowingFiles {
-    folders: BTreeMap<Partition, Known>,
+pub(crate) struct GrowingFilesChecker {
+    folders: BTreeMap<Partition, FolderState>,
     /// Whether readers see complete files only.
     renames: bool,
 }
 
-/// What is known of a folder.
 #[derive(Clone, Default, Debug)]
-struct Known {
+struct FolderState {
     /// The newest lease.
     lease: u32,
     /// One past the last record that was appended.
     end: u64,
     /// One past the last record of the files that were renamed.
-    complete: u64,
+    completed_end: u64,
 }
 
-impl Checker for GrowingFiles {
+impl Checker for GrowingFilesChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::SingleWriter, Invariant::FlushedData];
 
-    fn new(run: &Conditions) -> Self {
-        GrowingFiles { folders: BTreeMap::new(), renames: run.scenario.files.rename }
+    fn new(run: &RunDescription) -> Self {
+        GrowingFilesChecker { folders: BTreeMap::new(), renames: run.scenario.files.rename }
     }
 
-    fn observed(&mut self, seen: &mut Seen<'_>) {
-        let Observation::GrowingFile(told) = seen.what else { return };
+    fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
+        let Observation::GrowingFile(file_event) = event.observation else { return };
         let (GrowingFileEvent::Leased { folder, .. }
         | GrowingFileEvent::Appended { folder, .. }
         | GrowingFileEvent::Recovered { folder, .. }
         | GrowingFileEvent::Located { folder, .. }
         | GrowingFileEvent::Created { folder, .. }
         | GrowingFileEvent::Completed { folder, .. }
-        | GrowingFileEvent::FoundComplete { folder, .. }) = told;
-        let known = self.folders.entry(folder).or_default();
-        let Known { lease: newest, end, complete } = *known;
+        | GrowingFileEvent::FoundComplete { folder, .. }) = file_event;
+        let state = self.folders.entry(folder).or_default();
+        let FolderState { lease: newest, end, completed_end: complete } = *state;
         let lost = |found, before| {
             let lost = ClusterFinding::AppendedLost { folder, end: found, before };
             (found < before).then_some(lost)
         };
-        let finding = match told {
+        let finding = match file_event {
             GrowingFileEvent::Leased { lease, .. } => {
-                known.lease = lease;
+                state.lease = lease;
                 None
             }
             GrowingFileEvent::Appended { lease, from, to, .. } => {
-                known.end = end.max(to);
+                state.end = end.max(to);
                 if lease < newest {
                     Some(ClusterFinding::AppendedWithoutLease { folder, lease, newest })
                 } else {
@@ -71,7 +74,7 @@ impl Checker for GrowingFiles {
                 }
             }
             GrowingFileEvent::Recovered { end: found, .. } => {
-                known.end = found;
+                state.end = found;
                 // A new temporary file replaces the last one, perhaps just before a crash.
                 let is_replaced = self.renames && found == complete;
                 lost(found, end).filter(|_| !is_replaced)
@@ -81,11 +84,11 @@ impl Checker for GrowingFiles {
                 (to > end).then_some(ClusterFinding::ReadTooEarly { task, folder, to, end })
             }
             GrowingFileEvent::Created { lease, from, .. } => {
-                (known.lease, known.end) = (lease, from);
+                (state.lease, state.end) = (lease, from);
                 lost(from, complete)
             }
             GrowingFileEvent::Completed { lease, to, .. } => {
-                known.complete = to;
+                state.completed_end = to;
                 (lease < newest).then_some(ClusterFinding::AppendedWithoutLease {
                     folder,
                     lease,
@@ -93,7 +96,7 @@ impl Checker for GrowingFiles {
                 })
             }
             GrowingFileEvent::FoundComplete { end: found, .. } => {
-                known.complete = found;
+                state.completed_end = found;
                 (found < complete).then_some(ClusterFinding::RenameLost {
                     folder,
                     end: found,
@@ -102,7 +105,7 @@ impl Checker for GrowingFiles {
             }
         };
         if let Some(what) = finding {
-            seen.report(Subject::Role(Role::Broker), what.of(seen.node), []);
+            event.report(Subject::Role(Role::Broker), what.for_process(event.node), []);
         }
     }
 }

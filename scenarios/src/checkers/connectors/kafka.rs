@@ -1,7 +1,7 @@
-//! Verifies: that a partition has one leader in each epoch, and that a broker that takes one over
-//! or counts as in sync has all records that were committed (`committed-records`).
+//! Verifies that a partition has one leader per epoch, and that a new leader or an in-sync replica
+//! has all committed records (`committed-records`).
 //!
-//! Does not verify: what a broker has while it is down, or how soon a silent leader is replaced.
+//! Does not verify the data of a broker that is down, or how soon a silent leader is replaced.
 
 use stormglass_engine::model::ids::Partition;
 use stormglass_engine::observation::Observation;
@@ -10,29 +10,29 @@ use stormglass_format::scenario::Role;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 
-use crate::checkers::checker::{Checker, Conditions, Findings, Look, ReplicaLook, Seen};
+use crate::checkers::checker::{Checker, RunDescription, Findings, ClusterSnapshot, ReplicaStatus, CheckedEvent};
 use crate::checkers::finding::{ClusterFinding, Invariant, Subject, Witness};
 
-/// What brokers say of the partitions that they lead.
+/// Checker of partition leadership and replication among the brokers.
 #[derive(Clone, Debug)]
-pub(crate) struct Brokers {
-    /// By partition: what was committed, and who said so.
+pub(crate) struct BrokerChecker {
+    /// Highest committed offset of each partition, and the observation that reported it.
     committed: SortedMap<Partition, (u64, Witness)>,
-    /// By partition: the newest epoch, and who leads in it.
+    /// Newest epoch of each partition, and its leader.
     leaders: SortedMap<Partition, (u32, NodeId)>,
 }
 
-impl Checker for Brokers {
+impl Checker for BrokerChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::CommittedRecords];
 
-    fn new(_: &Conditions) -> Self {
-        Brokers { committed: SortedMap::new(), leaders: SortedMap::new() }
+    fn new(_: &RunDescription) -> Self {
+        BrokerChecker { committed: SortedMap::new(), leaders: SortedMap::new() }
     }
 
-    fn observed(&mut self, seen: &mut Seen<'_>) {
-        let Observation::Input(what) = seen.what else { return };
+    fn on_observation(&mut self, seen: &mut CheckedEvent<'_>) {
+        let Observation::Input(event) = seen.observation else { return };
         let broker = seen.node;
-        let (partition, epoch) = match what {
+        let (partition, epoch) = match event {
             InputEvent::Committed { partition, epoch, end } => {
                 if self.committed.get(&partition).is_none_or(|(known, _)| *known < end) {
                     self.committed.insert(partition, (end, **seen));
@@ -40,13 +40,14 @@ impl Checker for Brokers {
                 (partition, epoch)
             }
             InputEvent::TakenOver { partition, epoch, end } => {
-                // It may hear of its epoch when a later one has begun: then it commits nothing.
-                if let Some(&(committed, told)) = self.committed.get(&partition)
+                // A broker may learn of its epoch after a later one has begun. It then commits
+                // nothing.
+                if let Some(&(committed, witness)) = self.committed.get(&partition)
                     && self.leaders.get(&partition).is_none_or(|(newest, _)| *newest <= epoch)
                     && end < committed
                 {
-                    let what = ClusterFinding::CommittedMissing { partition, end, committed };
-                    seen.report(Subject::Role(Role::Broker), what.of(broker), [told]);
+                    let finding = ClusterFinding::CommittedMissing { partition, end, committed };
+                    seen.report(Subject::Role(Role::Broker), finding.for_process(broker), [witness]);
                 }
                 (partition, epoch)
             }
@@ -54,24 +55,24 @@ impl Checker for Brokers {
         };
         match self.leaders.get(&partition).copied() {
             Some((newest, leader)) if newest == epoch && leader != broker => {
-                let what = ClusterFinding::TwoBrokersLead { partition, epoch };
-                seen.report(Subject::Role(Role::Broker), what.of(broker), []);
+                let finding = ClusterFinding::TwoBrokersLead { partition, epoch };
+                seen.report(Subject::Role(Role::Broker), finding.for_process(broker), []);
             }
             Some((newest, _)) if newest >= epoch => {}
             _ => drop(self.leaders.insert(partition, (epoch, broker))),
         }
     }
 
-    fn looked(&mut self, look: &Look<'_>, findings: &mut Findings) {
-        for &ReplicaLook { partition, epoch, broker, kept } in &look.in_sync {
+    fn on_cluster_snapshot(&mut self, look: &ClusterSnapshot<'_>, findings: &mut Findings) {
+        for &ReplicaStatus { partition, epoch, broker, records: kept } in &look.in_sync {
             let is_current =
                 self.leaders.get(&partition).is_some_and(|(newest, _)| *newest == epoch);
-            if let Some(&(committed, told)) = self.committed.get(&partition)
+            if let Some(&(committed, witness)) = self.committed.get(&partition)
                 && is_current
                 && kept < committed
             {
-                let what = ClusterFinding::ReplicaBehind { partition, kept, committed };
-                findings.report(Subject::Role(Role::Broker), what.of(broker), [told]);
+                let finding = ClusterFinding::ReplicaBehind { partition, kept, committed };
+                findings.report(Subject::Role(Role::Broker), finding.for_process(broker), [witness]);
             }
         }
     }

@@ -1,7 +1,8 @@
-//! Verifies, where sinks publish to a queue: that it has no message that no tuple gave, none twice
-//! if it removes duplicates, and after a restart all that it had before (`published-messages`).
+//! Verifies, if sinks publish to a queue, that every message corresponds to a sink input, that a
+//! deduplicating queue has no duplicates, and that messages survive restarts
+//! (`published-messages`).
 //!
-//! Does not verify: that sinks publish all that they are given. That is for the checker of acking.
+//! Does not verify: that sinks publish all their inputs. The acking checker does that.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,91 +11,91 @@ use stormglass_engine::api::topology::ComponentKind;
 use stormglass_engine::connectors::rabbitmq::sink_queue::OutputQueueSettings;
 use stormglass_engine::model::ids::{Child, ComponentId, Root};
 use stormglass_engine::observation::Observation;
-use stormglass_engine::observation::queue::Queueing;
+use stormglass_engine::observation::queue::QueueBrokerEvent;
 use stormglass_format::scenario::Role;
 
-use crate::checkers::checker::{Checker, Conditions, Seen};
+use crate::checkers::checker::{Checker, RunDescription, CheckedEvent};
 use crate::checkers::finding::{ClusterFinding, Invariant, Subject};
 use crate::oracle::dataflow::Dataflow;
 
-/// The tuple that a message was made of.
+/// The tuple from which a message was made.
 type Origin = (ComponentId, Root, Child);
 
-/// The queue.
+/// Tracks the contents of the output queue.
 #[derive(Clone, Debug)]
-pub(crate) struct Messages {
+pub(crate) struct OutputQueueChecker {
     dataflow: Arc<Dataflow>,
-    /// None if sinks publish elsewhere.
+    /// `None` if sinks do not publish to a queue.
     settings: Option<OutputQueueSettings>,
-    /// What sinks were given.
-    given: BTreeSet<Origin>,
-    /// What is in the queue, and how often.
+    sink_inputs: BTreeSet<Origin>,
+    /// Number of copies of each message in the queue.
     queued: BTreeMap<Origin, u32>,
-    /// What a restarted broker has told so far.
-    found: BTreeMap<Origin, u32>,
+    /// Messages that a restarted broker has reported so far.
+    recovered: BTreeMap<Origin, u32>,
 }
 
-impl Checker for Messages {
+impl Checker for OutputQueueChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::PublishedMessages];
 
-    fn new(run: &Conditions) -> Self {
+    fn new(run: &RunDescription) -> Self {
         let (dataflow, settings) = (Arc::clone(&run.dataflow), run.scenario.sink.queue);
-        let (queued, found) = (BTreeMap::new(), BTreeMap::new());
-        Messages { dataflow, settings, given: BTreeSet::new(), queued, found }
+        let (queued, recovered) = (BTreeMap::new(), BTreeMap::new());
+        OutputQueueChecker { dataflow, settings, sink_inputs: BTreeSet::new(), queued, recovered }
     }
 
-    fn executed(&mut self, all: &[Observation]) {
+    fn on_executed(&mut self, batch: &[Observation]) {
         if self.settings.is_none() {
             return;
         }
-        for one in all {
-            if let Observation::Executed { task, root, child, .. } = *one
+        for observation in batch {
+            if let Observation::Executed { task, root, child, .. } = *observation
                 && let Some(component) = self.dataflow.component(task)
                 && matches!(component.kind, ComponentKind::Sink(_))
             {
-                self.given.insert((component.id, root, child));
+                self.sink_inputs.insert((component.id, root, child));
             }
         }
     }
 
-    fn observed(&mut self, seen: &mut Seen<'_>) {
+    fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
         let Some(OutputQueueSettings { remove_duplicates }) = self.settings else { return };
-        let (task, root, child, all) = match seen.what {
+        let (task, root, child, counts) = match event.observation {
             Observation::Appended { task, root, child, .. } => {
                 (task, root, child, &mut self.queued)
             }
-            Observation::Queue(Queueing::Found { task, root, child }) => {
-                (task, root, child, &mut self.found)
+            Observation::Queue(QueueBrokerEvent::Found { task, root, child }) => {
+                (task, root, child, &mut self.recovered)
             }
-            Observation::Queue(Queueing::Recovered { .. }) => return self.recovered(seen),
+            Observation::Queue(QueueBrokerEvent::Recovered { .. }) => return self.on_recovered(event),
             _ => return,
         };
         let Some(component) = self.dataflow.component(task) else { return };
         let id = (component.id, root, child);
-        let times = all.entry(id).or_default();
+        let times = counts.entry(id).or_default();
         *times += 1;
-        if !self.given.contains(&id) {
-            report(ClusterFinding::MessageInvented { task, root }, seen);
+        if !self.sink_inputs.contains(&id) {
+            report(ClusterFinding::MessageInvented { task, root }, event);
         } else if *times > 1 && remove_duplicates {
-            report(ClusterFinding::MessageRepeated { task, root }, seen);
+            report(ClusterFinding::MessageRepeated { task, root }, event);
         }
     }
 }
 
-impl Messages {
-    /// A restarted broker has told of all messages. There may be some that it had not confirmed.
-    fn recovered(&mut self, seen: &mut Seen<'_>) {
-        let found = std::mem::take(&mut self.found);
-        let is_lost = |(id, times): &(&Origin, &u32)| found.get(id).is_none_or(|of| of < times);
+impl OutputQueueChecker {
+    /// Checks for lost messages once a restarted broker has reported all of its messages. It may
+    /// also have messages that it had not confirmed.
+    fn on_recovered(&mut self, event: &mut CheckedEvent<'_>) {
+        let recovered = std::mem::take(&mut self.recovered);
+        let is_lost = |(id, times): &(&Origin, &u32)| recovered.get(id).is_none_or(|of| of < times);
         if let Some((&(component, root, _), _)) = self.queued.iter().find(is_lost) {
-            report(ClusterFinding::MessageLost { component, root }, seen);
+            report(ClusterFinding::MessageLost { component, root }, event);
         }
-        self.queued = found;
+        self.queued = recovered;
     }
 }
 
-fn report(what: ClusterFinding, seen: &mut Seen<'_>) {
-    seen.report(Subject::Role(Role::Receiver), what.of(seen.node), []);
+fn report(finding: ClusterFinding, event: &mut CheckedEvent<'_>) {
+    event.report(Subject::Role(Role::Receiver), finding.for_process(event.node), []);
 }
 
 #[cfg(test)]
@@ -108,33 +109,34 @@ mod tests {
     use crate::checkers::checker::Findings;
     use crate::checkers::finding::{Finding, Witness};
     use crate::checkers::tests::topologies::log;
-    use crate::checkers::tests::{conditions_of, with};
+    use crate::checkers::tests::{conditions_of, with_scenario};
 
     const SINK: TaskId = TaskId(2);
 
-    /// What is found when a sink was given the first of two records.
-    fn found(remove_duplicates: bool, history: &[Observation]) -> Option<Finding> {
+    /// Returns the first finding for a history in which the sink has received the first of two
+    /// records.
+    fn first_finding(remove_duplicates: bool, history: &[Observation]) -> Option<Finding> {
         let topology = Arc::new(Registry::default().get("word-count").unwrap().build().unwrap());
         let sink = topology.find("publish").unwrap().first_task;
-        let run = with(conditions_of(&topology, &log(1, 2)), |scenario| {
+        let run = with_scenario(conditions_of(&topology, &log(1, 2)), |scenario| {
             scenario.sink.queue = Some(OutputQueueSettings { remove_duplicates });
         });
-        let (mut messages, mut findings) = (Messages::new(&run), Findings::default());
+        let (mut messages, mut findings) = (OutputQueueChecker::new(&run), Findings::default());
         let (from, generation, group) = (TaskId(1), Generation(1), None);
         let (root, child) = (Root::new(Partition(0), 0), Child::ROOT);
-        let given = Observation::Executed { task: sink, from, generation, root, child, group };
-        messages.executed(&[given]);
+        let sink_input = Observation::Executed { task: sink, from, generation, root, child, group };
+        messages.on_executed(&[sink_input]);
         for what in history {
             let mut what = *what;
             match &mut what {
                 Observation::Appended { task, .. }
-                | Observation::Queue(Queueing::Found { task, .. }) => *task = sink,
+                | Observation::Queue(QueueBrokerEvent::Found { task, .. }) => *task = sink,
                 _ => {}
             }
-            let seen = Witness { at: Instant::ZERO, node: NodeId::new(1, 1), what };
-            messages.observed(&mut findings.at(seen));
+            let event = Witness { at: Instant::ZERO, node: NodeId::new(1, 1), observation: what };
+            messages.on_observation(&mut findings.begin_event(event));
         }
-        findings.all().first().map(|violation| violation.finding.clone())
+        findings.violations().first().map(|violation| violation.finding.clone())
     }
 
     #[test]
@@ -145,21 +147,21 @@ mod tests {
             let root = root(offset);
             Observation::Appended { task: SINK, generation, root, child, print }
         };
-        let kept = Observation::Queue(Queueing::Found { task: SINK, root: root(0), child });
-        let recovered = |messages| Observation::Queue(Queueing::Recovered { messages });
-        let is = |found: Option<Finding>, name| {
+        let survived = Observation::Queue(QueueBrokerEvent::Found { task: SINK, root: root(0), child });
+        let recovered = |messages| Observation::Queue(QueueBrokerEvent::Recovered { messages });
+        let assert_finding = |found: Option<Finding>, name| {
             let name_of = |finding: Finding| match finding {
                 Finding::Cluster { what, .. } => what.name(),
                 other => other.name(),
             };
             assert_eq!(found.map(name_of), name);
         };
-        is(found(false, &[appended(0), appended(0), kept, kept, recovered(2)]), None);
-        is(found(true, &[appended(0), kept, recovered(1)]), None);
-        is(found(false, &[appended(1)]), Some("message-invented"));
-        is(found(true, &[appended(0), appended(0)]), Some("message-repeated"));
-        is(found(true, &[kept, kept]), Some("message-repeated"));
-        is(found(false, &[appended(0), appended(0), kept, recovered(1)]), Some("message-lost"));
-        is(found(false, &[appended(0), recovered(0)]), Some("message-lost"));
+        assert_finding(first_finding(false, &[appended(0), appended(0), survived, survived, recovered(2)]), None);
+        assert_finding(first_finding(true, &[appended(0), survived, recovered(1)]), None);
+        assert_finding(first_finding(false, &[appended(1)]), Some("message-invented"));
+        assert_finding(first_finding(true, &[appended(0), appended(0)]), Some("message-repeated"));
+        assert_finding(first_finding(true, &[survived, survived]), Some("message-repeated"));
+        assert_finding(first_finding(false, &[appended(0), appended(0), survived, recovered(1)]), Some("message-lost"));
+        assert_finding(first_finding(false, &[appended(0), recovered(0)]), Some("message-lost"));
     }
 }

@@ -1,70 +1,70 @@
-//! Verifies: that coordinators commit something soon while a majority of them is up, connected and
-//! free of faults, and a client waits for an answer (`available`): within three election timeouts
-//! after the last candidate stood for election, and within ten in any case. Clients have two
-//! seconds more to find the leader.
+//! Verifies that the coordinators commit an entry in time while a client is waiting and a majority
+//! is up, connected and free of faults (`available`). The limit is three election timeouts after
+//! the last candidacy, and ten election timeouts overall. Clients get two more seconds to find the
+//! leader.
 //!
-//! Does not verify: that a certain client gets its answer (progress shows that), or anything in a
-//! run without clients.
+//! Does not verify that a particular client gets its reply (the progress check covers that), or
+//! anything in a run without clients.
 
 use stormglass_engine::observation::{Observation, OperationId};
 use stormglass_engine::raft::{Index, RaftPoint};
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
-use crate::checkers::checker::{Checker, Conditions, Findings, Look, Seen};
+use crate::checkers::checker::{Checker, RunDescription, Findings, ClusterSnapshot, CheckedEvent};
 use crate::checkers::finding::{ClusterFinding, Invariant, Subject, Witness};
 
-/// A client asks one coordinator after the other until it finds the leader.
-const SEARCH: Span = Span::secs(2);
+/// Time allowed for a client to try the coordinators in turn until it finds the leader.
+const LEADER_SEARCH: Span = Span::secs(2);
 
-/// What clients wait for, and when something was committed last.
+/// Checker of the availability of the replicated metadata.
 #[derive(Clone, Debug)]
-pub(crate) struct Available {
-    /// The longest election timeout.
+pub(crate) struct AvailabilityChecker {
+    /// Maximum election timeout.
     timeout: Span,
-    committed: (Index, Instant),
-    /// When a candidate stood for election last.
-    campaigned: Instant,
-    asked: SortedMap<OperationId, Witness>,
+    last_commit: (Index, Instant),
+    /// Time at which a candidate last started an election.
+    last_campaign: Instant,
+    pending: SortedMap<OperationId, Witness>,
 }
 
-impl Checker for Available {
+impl Checker for AvailabilityChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::Available];
 
-    fn new(run: &Conditions) -> Self {
+    fn new(run: &RunDescription) -> Self {
         let timeout = run.scenario.raft.election_timeout.max;
         let (committed, campaigned) = (Default::default(), Instant::ZERO);
-        Available { timeout, committed, campaigned, asked: SortedMap::new() }
+        AvailabilityChecker { timeout, last_commit: committed, last_campaign: campaigned, pending: SortedMap::new() }
     }
 
-    fn observed(&mut self, seen: &mut Seen<'_>) {
-        match seen.what {
-            Observation::Raft(RaftPoint::Committed { index, .. }) if index > self.committed.0 => {
-                self.committed = (index, seen.at);
+    fn on_observation(&mut self, seen: &mut CheckedEvent<'_>) {
+        match seen.observation {
+            Observation::Raft(RaftPoint::Committed { index, .. }) if index > self.last_commit.0 => {
+                self.last_commit = (index, seen.at);
             }
-            Observation::Raft(RaftPoint::Campaigned { .. }) => self.campaigned = seen.at,
-            // A client has one operation at a time: what it asked before it has given up.
+            Observation::Raft(RaftPoint::Campaigned { .. }) => self.last_campaign = seen.at,
+            // A client has one operation at a time, so it has abandoned any earlier one.
             Observation::Invoked { operation, .. } => {
-                self.asked.retain(|of, _| of.client != operation.client);
-                self.asked.insert(operation, **seen);
+                self.pending.retain(|of, _| of.client != operation.client);
+                self.pending.insert(operation, **seen);
             }
-            Observation::Responded { operation, .. } => drop(self.asked.remove(&operation)),
+            Observation::Responded { operation, .. } => drop(self.pending.remove(&operation)),
             _ => {}
         }
     }
 
-    fn looked(&mut self, look: &Look<'_>, findings: &mut Findings) {
-        // A client that was disturbed may have forgotten its question.
-        let waits = |asked: &&Witness| look.calm_since(asked.node) < asked.at;
-        let Some(asked) = self.asked.values().filter(waits).min_by_key(|asked| asked.at) else {
+    fn on_cluster_snapshot(&mut self, look: &ClusterSnapshot<'_>, findings: &mut Findings) {
+        // A client that was hit by a fault may have lost its request.
+        let is_waiting = |asked: &&Witness| look.healthy_since(asked.node) < asked.at;
+        let Some(oldest) = self.pending.values().filter(is_waiting).min_by_key(|asked| asked.at) else {
             return;
         };
-        let since = asked.at.max(self.committed.1).max(look.quorum_since);
+        let since = oldest.at.max(self.last_commit.1).max(look.quorum_since);
         let waited = look.now.since(since);
-        let led = look.now.since(since.max(self.campaigned));
-        if led > self.timeout * 3 + SEARCH || waited > self.timeout * 10 + SEARCH {
-            let what = ClusterFinding::NothingCommitted { waited }.of(asked.node);
-            findings.report(Subject::COORDINATOR, what, [*asked]);
+        let since_campaign = look.now.since(since.max(self.last_campaign));
+        if since_campaign > self.timeout * 3 + LEADER_SEARCH || waited > self.timeout * 10 + LEADER_SEARCH {
+            let finding = ClusterFinding::NothingCommitted { waited }.for_process(oldest.node);
+            findings.report(Subject::COORDINATOR, finding, [*oldest]);
         }
     }
 }

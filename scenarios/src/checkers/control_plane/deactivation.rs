@@ -1,83 +1,83 @@
-//! Verifies: that a topology reads nothing while it is inactive, and executes nothing once it was
-//! killed (`inactive`). A generation that starts later must not begin to; one that runs is given
-//! some time, in which faults do not count.
+//! Verifies that a topology reads nothing while it is inactive, and executes nothing after it was
+//! killed (`inactive`). A generation that starts later must not begin to do so. A running
+//! generation gets a grace period without faults.
 //!
-//! Does not verify: that a topology reads again once it is activated (progress shows that).
+//! Does not verify that a topology resumes reading once it is activated; the progress check covers
+//! that.
 
 use stormglass_engine::model::ids::{Generation, TaskId};
 use stormglass_engine::observation::Observation;
 use stormglass_sim::time::{Instant, Span};
 
-use crate::checkers::checker::{Checker, Conditions, Findings, Look, Seen};
+use crate::checkers::checker::{Checker, RunDescription, Findings, ClusterSnapshot, CheckedEvent};
 use crate::checkers::finding::{ClusterFinding, Invariant, Subject, Witness};
 
-/// Workers stop after this time without faults: what they have asked for or begun they finish.
-const PATIENCE: Span = Span::secs(10);
+/// Fault-free time that workers get to finish the work that they have requested or begun.
+const GRACE_PERIOD: Span = Span::secs(10);
 
-/// Whether the topology may read, as its coordinators decided it.
+/// Checker of the coordinators' decisions to deactivate or kill the topology.
 #[derive(Clone, Debug)]
-pub(crate) struct Activity {
-    /// The decision that it may not, and the generation that ran then.
+pub(crate) struct ActivityChecker {
+    /// Decision to deactivate or kill the topology, and the generation that was running then.
     inactive: Option<(Witness, Generation)>,
-    killed: Option<Instant>,
-    /// What was executed last though it may not be, since the last look.
-    executed: Option<(TaskId, Generation)>,
-    looked: Instant,
+    killed_at: Option<Instant>,
+    /// Latest forbidden execution since the previous cluster snapshot.
+    forbidden_execution: Option<(TaskId, Generation)>,
+    last_checked: Instant,
 }
 
-impl Checker for Activity {
+impl Checker for ActivityChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::Inactive];
 
-    fn new(_: &Conditions) -> Self {
-        Activity { inactive: None, killed: None, executed: None, looked: Instant::ZERO }
+    fn new(_: &RunDescription) -> Self {
+        ActivityChecker { inactive: None, killed_at: None, forbidden_execution: None, last_checked: Instant::ZERO }
     }
 
-    fn observed(&mut self, seen: &mut Seen<'_>) {
-        match seen.what {
+    fn on_observation(&mut self, seen: &mut CheckedEvent<'_>) {
+        match seen.observation {
             Observation::Activated { generation, active } => {
                 self.inactive = (!active).then_some((**seen, generation));
-                self.executed = None;
+                self.forbidden_execution = None;
             }
             Observation::Killed { generation } => {
                 self.inactive = Some((**seen, generation));
-                self.killed = Some(seen.at);
+                self.killed_at = Some(seen.at);
             }
             _ => {}
         }
     }
 
     #[inline]
-    fn executed(&mut self, all: &[Observation]) {
+    fn on_executed(&mut self, all: &[Observation]) {
         if self.inactive.is_none() {
             return;
         }
         if let Some(Observation::Executed { task, from, generation, .. }) = all.last()
-            && (self.killed.is_some() || *from == TaskId::BROKER)
+            && (self.killed_at.is_some() || *from == TaskId::BROKER)
         {
-            self.executed = Some((*task, *generation));
+            self.forbidden_execution = Some((*task, *generation));
         }
     }
 
-    fn looked(&mut self, look: &Look<'_>, findings: &mut Findings) {
-        let before = std::mem::replace(&mut self.looked, look.now);
-        let Some((decision, last)) = self.inactive else { return };
-        let Some((task, generation)) = self.executed.take() else { return };
-        let calm_since = look.all_calm_since.max(decision.at);
-        if generation > last || before >= calm_since + PATIENCE {
-            let killed = self.killed.is_some();
-            let what = ClusterFinding::RunsInactive { task, generation, killed };
-            findings.report(Subject::COORDINATOR, what.of(decision.node), [decision]);
+    fn on_cluster_snapshot(&mut self, look: &ClusterSnapshot<'_>, findings: &mut Findings) {
+        let previous_check = std::mem::replace(&mut self.last_checked, look.now);
+        let Some((decision, decided_generation)) = self.inactive else { return };
+        let Some((task, generation)) = self.forbidden_execution.take() else { return };
+        let calm_since = look.all_healthy_since.max(decision.at);
+        if generation > decided_generation || previous_check >= calm_since + GRACE_PERIOD {
+            let killed = self.killed_at.is_some();
+            let finding = ClusterFinding::RunsInactive { task, generation, killed };
+            findings.report(Subject::COORDINATOR, finding.for_process(decision.node), [decision]);
         }
     }
 }
 
-impl Activity {
-    /// Whether the topology may not read.
+impl ActivityChecker {
+    /// Whether the topology is deactivated or killed.
     pub(crate) fn is_inactive(&self) -> bool {
         self.inactive.is_some()
     }
-    /// When the topology was killed, if it was.
-    pub(crate) fn killed(&self) -> Option<Instant> {
-        self.killed
+    pub(crate) fn killed_at(&self) -> Option<Instant> {
+        self.killed_at
     }
 }

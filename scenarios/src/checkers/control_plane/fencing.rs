@@ -1,14 +1,17 @@
-//! Verifies: that generations rise; that broker, enough stores and (if there is a sink) receiver
-//! know of a generation before any of its tasks starts with restored state; that from then on
-//! nothing accepts anything from an older generation, and no process accepts what it has itself
-//! fenced (`fencing`).
+//! Verifies `fencing`:
 //!
-//! Of `n` stores with `r` replicas of each file, `n - r + 1` are enough: `r` stores of a pipeline
-//! and these cannot all be different ones, so each pipeline has a store that refuses what is older,
-//! and nothing older becomes durable in all of its pipeline. A store that nobody could tell may go
-//! on accepting packets: they come to nothing.
+//! * Generations increase.
+//! * The broker, enough stores and (if there is a sink) the receiver know of a generation before
+//!   any of its tasks starts with restored state.
+//! * From then on, no service accepts requests of an older generation.
+//! * No process accepts a generation that it has fenced itself.
 //!
-//! Does not verify: that refusals happen, or that replicas of one resource agree.
+//! With `n` stores and `r` replicas per file, `n - r + 1` stores are enough. Every write pipeline
+//! of `r` stores then includes a fenced store, so no write of an older generation becomes durable
+//! in its whole pipeline. A store that the fence did not reach may continue to accept packets,
+//! without effect.
+//!
+//! Does not verify: that requests are actually refused, or that the replicas of a resource agree.
 
 use std::sync::Arc;
 
@@ -19,88 +22,89 @@ use stormglass_format::scenario::{Medium, Scenario};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 
-use crate::checkers::checker::{Checker, Conditions, Seen};
+use crate::checkers::checker::{Checker, RunDescription, CheckedEvent};
 use crate::checkers::finding::{Finding, Invariant, Subject, Witness};
 use crate::oracle::dataflow::Dataflow;
 
-/// Who was told of which generation.
+/// Tracks which process has fenced which generation.
 #[derive(Clone, Debug)]
-pub(crate) struct Fencing {
+pub(crate) struct FencingChecker {
     dataflow: Arc<Dataflow>,
-    /// The resources that must be fenced before a generation starts.
+    /// Resources that must be fenced before a generation starts, with the required number of
+    /// processes.
     required: Vec<(Resource, usize)>,
-    /// The newest generation that each process of a resource learnt of.
+    /// Newest generation that each process of a resource has fenced, and when.
     fences: Vec<(Resource, NodeId, Generation, Instant)>,
     /// Number of brokers.
     brokers: u16,
     granted: Option<Generation>,
-    /// The coordinator that began to lead last.
+    /// The most recently elected coordinator.
     leader: Option<NodeId>,
-    /// The first restore of the newest generation that has any.
-    running: Option<Witness>,
+    /// First restore in the newest generation that has started.
+    first_restore: Option<Witness>,
     running_generation: Generation,
 }
 
-impl Checker for Fencing {
+impl Checker for FencingChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::Fencing];
 
-    fn new(run: &Conditions) -> Self {
+    fn new(run: &RunDescription) -> Self {
         let dataflow = Arc::clone(&run.dataflow);
         let Scenario { cluster, store, input, recovery, .. } = &*run.scenario;
-        // Every pipeline has one of them, see above.
+        // Every pipeline includes a fenced store; see the module documentation.
         let stores = usize::from(cluster.stores + 1 - store.replication);
         let mut required = vec![(Resource::Store, stores)];
-        // For the records, or to keep the positions of their readers.
+        // The broker serves the records, or stores the offsets of their readers.
         let with_broker = [Medium::Topic, Medium::GrowingFiles, Medium::Database];
-        if with_broker.contains(&input.medium) || recovery.acks() {
+        if with_broker.contains(&input.medium) || recovery.uses_acking() {
             required.push((Resource::Broker, 1));
         }
         if dataflow.topology.components().iter().any(|c| matches!(c.kind, ComponentKind::Sink(_))) {
             required.push((Resource::Receiver, 1));
         }
         let (fences, running_generation) = (Vec::new(), Generation(0));
-        Fencing {
+        FencingChecker {
             dataflow,
             required,
             fences,
             brokers: cluster.brokers,
             granted: None,
             leader: None,
-            running: None,
+            first_restore: None,
             running_generation,
         }
     }
 
-    fn observed(&mut self, seen: &mut Seen<'_>) {
-        match seen.what {
-            Observation::Granted { generation, .. } => self.granted(generation, seen),
-            Observation::Leads { .. } => self.leader = Some(seen.node),
+    fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
+        match event.observation {
+            Observation::Granted { generation, .. } => self.on_granted(generation, event),
+            Observation::Leads { .. } => self.leader = Some(event.node),
             Observation::Fenced { resource, node, generation } => {
-                self.fenced(resource, node, generation, seen.at);
+                self.on_fenced(resource, node, generation, event.at);
             }
             Observation::Restored { task, generation, .. } => {
-                self.restored(task, generation, seen);
+                self.on_restored(task, generation, event);
             }
             Observation::Accepted { resource, generation, task } => {
-                self.accepted((resource, generation, task), seen);
+                self.on_accepted((resource, generation, task), event);
             }
             _ => {}
         }
     }
 }
 
-impl Fencing {
-    fn granted(&mut self, generation: Generation, seen: &mut Seen<'_>) {
+impl FencingChecker {
+    fn on_granted(&mut self, generation: Generation, event: &mut CheckedEvent<'_>) {
         match self.granted.filter(|newest| *newest >= generation) {
             Some(newest) => {
-                let what = Finding::GenerationReused { generation, newest };
-                seen.report(Subject::COORDINATOR, what, []);
+                let finding = Finding::GenerationReused { generation, newest };
+                event.report(Subject::COORDINATOR, finding, []);
             }
             None => self.granted = Some(generation),
         }
     }
 
-    fn fenced(&mut self, resource: Resource, node: NodeId, generation: Generation, at: Instant) {
+    fn on_fenced(&mut self, resource: Resource, node: NodeId, generation: Generation, at: Instant) {
         let known = self.fences.iter_mut().find(|fence| fence.0 == resource && fence.1 == node);
         match known {
             Some(fence) if fence.2 < generation => (fence.2, fence.3) = (generation, at),
@@ -109,8 +113,8 @@ impl Fencing {
         }
     }
 
-    fn restored(&mut self, task: TaskId, generation: Generation, seen: &mut Seen<'_>) {
-        if self.running.is_some() && generation <= self.running_generation {
+    fn on_restored(&mut self, task: TaskId, generation: Generation, event: &mut CheckedEvent<'_>) {
+        if self.first_restore.is_some() && generation <= self.running_generation {
             return;
         }
         for &(resource, required) in &self.required {
@@ -120,45 +124,45 @@ impl Fencing {
             let fenced = fenced.count();
             if fenced < required {
                 let (fenced, required) = (fenced as u64, required as u64);
-                let what =
+                let finding =
                     Finding::StartedUnfenced { task, generation, resource, fenced, required };
-                seen.report(self.dataflow.subject(task), what, []);
+                event.report(self.dataflow.subject(task), finding, []);
             }
         }
-        (self.running, self.running_generation) = (Some(**seen), generation);
+        (self.first_restore, self.running_generation) = (Some(**event), generation);
     }
 
     #[inline]
-    fn accepted(
+    fn on_accepted(
         &mut self,
         (resource, generation, task): (Resource, Generation, TaskId),
-        seen: &mut Seen<'_>,
+        event: &mut CheckedEvent<'_>,
     ) {
-        // A store that nobody told of a newer generation does no harm: see above. Nor does one of
-        // several brokers: what is read of it has no effect.
-        let told = |fence: &&(Resource, NodeId, Generation, Instant)| {
-            fence.0 == resource && fence.1 == seen.node
+        // A store that the new fence has not reached is harmless; see the module documentation. So
+        // is one of several brokers, because reads from it have no effect.
+        let is_own_fence = |fence: &&(Resource, NodeId, Generation, Instant)| {
+            fence.0 == resource && fence.1 == event.node
         };
-        let is_one =
+        let is_replicated =
             resource == Resource::Store || resource == Resource::Broker && self.brokers > 1;
-        let untold =
-            is_one && self.fences.iter().find(told).is_none_or(|fence| fence.2 <= generation);
-        // Nor does a leader that has not noticed its successor: it can complete nothing.
+        let is_unfenced =
+            is_replicated && self.fences.iter().find(is_own_fence).is_none_or(|fence| fence.2 <= generation);
+        // A deposed leader is harmless too, because it cannot complete a checkpoint.
         let deposed = resource == Resource::Checkpoints
-            && self.leader.is_some_and(|leader| leader != seen.node);
-        if generation < self.running_generation && !untold && !deposed {
+            && self.leader.is_some_and(|leader| leader != event.node);
+        if generation < self.running_generation && !is_unfenced && !deposed {
             let newer = self.running_generation;
-            let what = Finding::AcceptedOld { resource, task, generation, newer };
-            seen.report(self.dataflow.subject(task), what, self.running);
+            let finding = Finding::AcceptedOld { resource, task, generation, newer };
+            event.report(self.dataflow.subject(task), finding, self.first_restore);
         }
-        let fence = |fence: &&(Resource, NodeId, Generation, Instant)| {
-            fence.0 == resource && fence.1 == seen.node && generation < fence.2
+        let is_newer_fence = |fence: &&(Resource, NodeId, Generation, Instant)| {
+            fence.0 == resource && fence.1 == event.node && generation < fence.2
         };
-        if let Some(&(resource, node, newer, at)) = self.fences.iter().find(fence) {
-            let what = Finding::AcceptedFenced { resource, task, generation, newer };
+        if let Some(&(resource, node, newer, at)) = self.fences.iter().find(is_newer_fence) {
+            let finding = Finding::AcceptedFenced { resource, task, generation, newer };
             let fenced = Observation::Fenced { resource, node, generation: newer };
-            let fenced = Witness { at, node, what: fenced };
-            seen.report(self.dataflow.subject(task), what, [fenced]);
+            let fenced = Witness { at, node, observation: fenced };
+            event.report(self.dataflow.subject(task), finding, [fenced]);
         }
     }
 }

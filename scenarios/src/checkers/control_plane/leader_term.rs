@@ -1,7 +1,6 @@
-//! Verifies: that a worker process never follows the leader of an older term than before
-//! (`fencing`).
+//! Verifies that the term of the leader that a worker process follows never decreases (`fencing`).
 //!
-//! Does not verify: that it follows the newest leader soon.
+//! Does not verify: that a worker follows the newest leader promptly.
 
 use stormglass_engine::observation::Observation;
 use stormglass_engine::raft::Term;
@@ -9,31 +8,31 @@ use stormglass_format::scenario::Role;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 
-use crate::checkers::checker::{Checker, Conditions, Seen};
+use crate::checkers::checker::{Checker, RunDescription, CheckedEvent};
 use crate::checkers::finding::{ClusterFinding, Invariant, Subject, Witness};
 
-/// The newest leader that each worker has followed in its present life.
+/// Tracks the newest leader that each worker has followed in its current incarnation.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Following {
+pub(crate) struct LeaderTermChecker {
     newest: SortedMap<NodeId, (Term, Witness)>,
 }
 
-impl Checker for Following {
+impl Checker for LeaderTermChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::Fencing];
 
-    fn new(_: &Conditions) -> Self {
-        Following::default()
+    fn new(_: &RunDescription) -> Self {
+        LeaderTermChecker::default()
     }
 
-    fn observed(&mut self, seen: &mut Seen<'_>) {
-        match seen.what {
+    fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
+        match event.observation {
             Observation::WorkerStarted { node, .. } => drop(self.newest.remove(&node)),
-            Observation::Follows { term } => match self.newest.get(&seen.node).copied() {
+            Observation::Follows { term } => match self.newest.get(&event.node).copied() {
                 Some((newer, before)) if term < newer => {
-                    let what = ClusterFinding::FollowsOldLeader { term, newer }.of(seen.node);
-                    seen.report(Subject::Role(Role::Worker), what, [before]);
+                    let finding = ClusterFinding::FollowsOldLeader { term, newer }.for_process(event.node);
+                    event.report(Subject::Role(Role::Worker), finding, [before]);
                 }
-                _ => drop(self.newest.insert(seen.node, (term, **seen))),
+                _ => drop(self.newest.insert(event.node, (term, **event))),
             },
             _ => {}
         }

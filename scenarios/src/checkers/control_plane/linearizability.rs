@@ -1,19 +1,19 @@
-//! Verifies: that the metadata behaves as one copy: for each register, one order of all operations
-//! on it explains every answer, and has each operation between its question and its answer
-//! (`linearizable`). The register holds 0 at the start.
+//! Verifies that the metadata registers are linearizable (`linearizable`). For each register, one
+//! order of all operations must explain every reply and place each operation between its invocation
+//! and its reply. Registers start at 0.
 //!
-//! Does not verify: order between registers (linearizability needs none).
+//! Does not verify: ordering across registers, because linearizability is a local property.
 //!
-//! Judged at the end, when it is known which operations were never answered: those may have
-//! happened at any time after the question, or never.
+//! The check runs at the end, when it is known which operations never received a reply. Such an
+//! operation may have taken effect at any time after its invocation, or never.
 
 use std::collections::BTreeMap;
 
-use stormglass_engine::observation::{Call, Observation, OperationId};
+use stormglass_engine::observation::{RegisterOp, Observation, OperationId};
 use stormglass_format::scenario::Role;
 use stormglass_sim::time::Instant;
 
-use crate::checkers::checker::{Checker, Conditions, Findings, Seen};
+use crate::checkers::checker::{Checker, RunDescription, Findings, CheckedEvent};
 use crate::checkers::finding;
 use crate::checkers::finding::{Finding, Invariant, Subject, Violation, Witness};
 use crate::outcome::Why;
@@ -22,64 +22,66 @@ mod search;
 #[cfg(test)]
 mod tests;
 
-use search::{Found, Op, search};
+use search::{SearchResult, Op, search};
 
-/// Whose observations contradict each other.
+/// Subject of all violations: the clients, whose observations contradict each other.
 const CLIENT: Subject = Subject::Role(Role::Client);
-/// Orders that are tried before the judge gives up.
-const BUDGET: u64 = 2_000_000;
-/// As many operations are named at most.
-const NAMED: usize = 8;
+/// Maximum number of search steps before the checker reports "undecided".
+const SEARCH_BUDGET: u64 = 2_000_000;
+/// Maximum number of operations listed in a finding.
+const MAX_LISTED: usize = 8;
 
-/// The history of all registers.
+/// Records the history of all registers and checks it at the end.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Linear {
-    registers: BTreeMap<u16, Vec<RegisterCall>>,
-    /// Where each operation is.
-    places: BTreeMap<OperationId, (u16, usize)>,
-    /// Questions and answers so far.
-    count: u64,
-    /// Why a register could not be judged.
+pub(crate) struct LinearizabilityChecker {
+    registers: BTreeMap<u16, Vec<RecordedCall>>,
+    /// Register and history index of each operation.
+    positions: BTreeMap<OperationId, (u16, usize)>,
+    /// Logical clock: the number of invocations and replies so far.
+    clock: u64,
+    /// Reason why a register could not be checked.
     undecided: Option<Why>,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct RegisterCall {
+struct RecordedCall {
     operation: OperationId,
     op: Op,
     invoked: Witness,
     responded: Option<Witness>,
 }
 
-/// A contradiction: the operations that make it, and the value at their start.
+/// Operations that have no linearization.
 struct Contradiction {
     ops: Vec<usize>,
+    /// Initial value of the register; `None` if no initial value would help.
     start: Option<u64>,
-    at: usize,
+    /// Index of the operation whose reply cannot be explained.
+    culprit: usize,
 }
 
-impl Checker for Linear {
+impl Checker for LinearizabilityChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::Linearizable];
 
-    fn new(_: &Conditions) -> Self {
-        Linear::default()
+    fn new(_: &RunDescription) -> Self {
+        LinearizabilityChecker::default()
     }
 
-    fn observed(&mut self, seen: &mut Seen<'_>) {
-        match seen.what {
+    fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
+        match event.observation {
             Observation::Invoked { operation, key, call } => {
-                self.count += 1;
-                if self.places.contains_key(&operation) {
+                self.clock += 1;
+                if self.positions.contains_key(&operation) {
                     return;
                 }
                 let register = self.registers.entry(key).or_default();
-                self.places.insert(operation, (key, register.len()));
-                let op = Op { call, invoked: self.count, answered: None };
-                register.push(RegisterCall { operation, op, invoked: **seen, responded: None });
+                self.positions.insert(operation, (key, register.len()));
+                let op = Op { call, invoked: self.clock, reply: None };
+                register.push(RecordedCall { operation, op, invoked: **event, responded: None });
             }
             Observation::Responded { operation, value } => {
-                self.count += 1;
-                self.responded(operation, value, seen);
+                self.clock += 1;
+                self.on_response(operation, value, event);
             }
             _ => {}
         }
@@ -87,27 +89,27 @@ impl Checker for Linear {
 
     fn finish(&mut self, findings: &mut Findings) {
         let mut first: Option<(Instant, u16, usize)> = None;
-        for (key, asked) in &self.registers {
-            let ops: Vec<Op> = asked.iter().map(|asked| asked.op).collect();
-            let mut budget = BUDGET;
+        for (key, calls) in &self.registers {
+            let ops: Vec<Op> = calls.iter().map(|asked| asked.op).collect();
+            let mut budget = SEARCH_BUDGET;
             match search(&ops, Some(0), &mut budget) {
-                Found::Order => {}
-                Found::Contradiction(at) => {
-                    let when = asked[at].responded.map_or(Instant::ZERO, |seen| seen.at);
+                SearchResult::Linearizable => {}
+                SearchResult::Contradiction(at) => {
+                    let when = calls[at].responded.map_or(Instant::ZERO, |seen| seen.at);
                     if first.is_none_or(|(earliest, ..)| when < earliest) {
                         first = Some((when, *key, at));
                     }
                 }
-                Found::TooMuch => {
-                    let (register, operations) = (*key, asked.len() as u64);
+                SearchResult::Undecided => {
+                    let (register, operations) = (*key, calls.len() as u64);
                     self.undecided.get_or_insert(Why::TooManyOrders { register, operations });
                 }
             }
         }
         if let Some((when, key, at)) = first {
-            let asked = &self.registers[&key];
-            let (what, events) = tell(key, asked, &smallest(asked, at));
-            findings.raise(Violation { subject: CLIENT, finding: what, at: when, events });
+            let calls = &self.registers[&key];
+            let (finding, events) = describe(key, calls, &minimize(calls, at));
+            findings.raise(Violation { subject: CLIENT, finding, at: when, events });
         }
     }
 
@@ -116,61 +118,62 @@ impl Checker for Linear {
     }
 }
 
-impl Linear {
-    fn responded(&mut self, operation: OperationId, value: u64, seen: &mut Seen<'_>) {
-        let place = self.places.get(&operation);
-        let asked = place.and_then(|(key, at)| self.registers.get_mut(key)?.get_mut(*at));
-        let Some(asked) = asked else {
-            return seen.report(CLIENT, Finding::AnswerUnasked { operation }, []);
+impl LinearizabilityChecker {
+    fn on_response(&mut self, operation: OperationId, value: u64, event: &mut CheckedEvent<'_>) {
+        let position = self.positions.get(&operation);
+        let call = position.and_then(|(key, at)| self.registers.get_mut(key)?.get_mut(*at));
+        let Some(asked) = call else {
+            return event.report(CLIENT, Finding::AnswerUnasked { operation }, []);
         };
-        match asked.op.answered {
+        match asked.op.reply {
             None => {
-                asked.op.answered = Some((self.count, value));
-                asked.responded = Some(**seen);
+                asked.op.reply = Some((self.clock, value));
+                asked.responded = Some(**event);
             }
             Some((_, first)) if first != value => {
-                let what = Finding::AnswersDiffer { operation, first, second: value };
-                seen.report(CLIENT, what, asked.responded);
+                let finding = Finding::AnswersDiffer { operation, first, second: value };
+                event.report(CLIENT, finding, asked.responded);
             }
             Some(_) => {}
         }
     }
 }
 
-/// The operations from a moment on, up to an answer: those that were asked later, and what others
-/// that were open at the moment may yet do, with no answer to hold them to.
-fn window(asked: &[RegisterCall], from: u64, to: u64) -> (Vec<usize>, Vec<Op>) {
-    let (mut names, mut ops) = (Vec::new(), Vec::new());
-    for (at, RegisterCall { op, .. }) in asked.iter().enumerate() {
-        let open = op.answered.is_none_or(|(when, _)| when > from);
+/// Returns the indexes and operations of the history between the logical times `from` and `to`.
+/// Operations that were still open at `from` are included without their replies.
+fn window(calls: &[RecordedCall], from: u64, to: u64) -> (Vec<usize>, Vec<Op>) {
+    let (mut indexes, mut ops) = (Vec::new(), Vec::new());
+    for (at, RecordedCall { op, .. }) in calls.iter().enumerate() {
+        let open = op.reply.is_none_or(|(when, _)| when > from);
         if op.invoked > to || !open {
             continue;
         }
-        let answered = op.answered.filter(|_| op.invoked > from);
-        names.push(at);
-        ops.push(Op { answered, ..*op });
+        let answered = op.reply.filter(|_| op.invoked > from);
+        indexes.push(at);
+        ops.push(Op { reply: answered, ..*op });
     }
-    (names, ops)
+    (indexes, ops)
 }
 
-/// The shortest time before an answer in which there is no order, whatever the value was before;
-/// and of the reads in it only those that matter.
-fn smallest(asked: &[RegisterCall], at: usize) -> Contradiction {
-    let to = asked[at].op.answered.map_or(u64::MAX, |(when, _)| when);
+/// Minimizes a contradiction. Finds the shortest window before the reply of operation `at` that has
+/// no linearization from any initial value, then drops the reads that are not needed.
+fn minimize(calls: &[RecordedCall], at: usize) -> Contradiction {
+    let to = calls[at].op.reply.map_or(u64::MAX, |(when, _)| when);
     let contradicts = |ops: &[Op], start: Option<u64>| {
-        matches!(search(ops, start, &mut BUDGET.clone()), Found::Contradiction(_))
+        matches!(search(ops, start, &mut SEARCH_BUDGET.clone()), SearchResult::Contradiction(_))
     };
-    let fails = |from: u64| contradicts(&window(asked, from, to).1, None);
-    let mut answers: Vec<u64> = asked.iter().filter_map(|a| Some(a.op.answered?.0)).collect();
-    answers.retain(|when| *when < to);
-    answers.push(0);
-    answers.sort_unstable();
-    // A longer time contradicts itself if a shorter one does: double it, then halve the doubt.
-    let (mut good, mut step) = (answers.len(), 1);
+    let fails = |from: u64| contradicts(&window(calls, from, to).1, None);
+    let mut reply_times: Vec<u64> = calls.iter().filter_map(|a| Some(a.op.reply?.0)).collect();
+    reply_times.retain(|when| *when < to);
+    reply_times.push(0);
+    reply_times.sort_unstable();
+    // Any window that contains a contradictory window is contradictory too: use exponential search,
+    // then bisection.
+    let (mut good, mut step) = (reply_times.len(), 1);
     let mut bad = None;
     while bad.is_none() && good > 0 {
         let next = good.saturating_sub(step);
-        if fails(answers[next]) {
+        if fails(reply_times[next]) {
             bad = Some(next);
         } else {
             (good, step) = (next, step * 2);
@@ -182,49 +185,49 @@ fn smallest(asked: &[RegisterCall], at: usize) -> Contradiction {
     };
     while start.is_none() && bad + 1 < good {
         let middle = usize::midpoint(bad, good);
-        if fails(answers[middle]) {
+        if fails(reply_times[middle]) {
             bad = middle;
         } else {
             good = middle;
         }
     }
-    let (mut names, mut ops) = window(asked, answers[bad], to);
-    let mut place = 0;
-    // A read that can be left out is no part of the contradiction.
-    while place < ops.len() && ops.len() <= 64 {
-        let without = [&ops[..place], &ops[place + 1..]].concat();
-        let is_read = ops[place].call == Call::Read && names[place] != at;
+    let (mut indexes, mut ops) = window(calls, reply_times[bad], to);
+    let mut index = 0;
+    // Drop each read without which the contradiction remains.
+    while index < ops.len() && ops.len() <= 64 {
+        let without = [&ops[..index], &ops[index + 1..]].concat();
+        let is_read = ops[index].call == RegisterOp::Read && indexes[index] != at;
         if is_read && contradicts(&without, start) {
             ops = without;
-            names.remove(place);
+            indexes.remove(index);
         } else {
-            place += 1;
+            index += 1;
         }
     }
-    let held = names.into_iter().zip(&ops).filter(|(_, op)| op.answered.is_some());
-    Contradiction { ops: held.map(|(at, _)| at).collect(), start, at }
+    let replied = indexes.into_iter().zip(&ops).filter(|(_, op)| op.reply.is_some());
+    Contradiction { ops: replied.map(|(at, _)| at).collect(), start, culprit: at }
 }
 
-fn tell(register: u16, asked: &[RegisterCall], found: &Contradiction) -> (Finding, Vec<Witness>) {
-    let mut named: Vec<&RegisterCall> = found.ops.iter().map(|at| &asked[*at]).collect();
-    named.sort_by_key(|asked| asked.op.invoked);
-    let surplus = named.len().saturating_sub(NAMED);
-    // The last ones are those that are closest to the contradiction.
-    named.drain(..surplus);
-    if !found.ops.contains(&found.at) {
-        named.push(&asked[found.at]);
+fn describe(register: u16, calls: &[RecordedCall], contradiction: &Contradiction) -> (Finding, Vec<Witness>) {
+    let mut listed: Vec<&RecordedCall> = contradiction.ops.iter().map(|at| &calls[*at]).collect();
+    listed.sort_by_key(|asked| asked.op.invoked);
+    let surplus = listed.len().saturating_sub(MAX_LISTED);
+    // Keep the last operations, which are closest to the contradiction.
+    listed.drain(..surplus);
+    if !contradiction.ops.contains(&contradiction.culprit) {
+        listed.push(&calls[contradiction.culprit]);
     }
-    let operations = named.iter().map(|asked| finding::RegisterCall {
+    let operations = listed.iter().map(|asked| finding::RegisterCall {
         operation: asked.operation,
         call: asked.op.call,
-        answer: asked.op.answered.map(|(_, value)| value),
-        from: asked.invoked.at,
-        until: asked.responded.map(|seen| seen.at),
+        answer: asked.op.reply.map(|(_, value)| value),
+        invoked_at: asked.invoked.at,
+        replied_at: asked.responded.map(|seen| seen.at),
     });
     let (operations, earlier) = (operations.collect(), surplus as u64);
-    let what = Finding::NoOrder { register, start: found.start, operations, earlier };
-    let mut events: Vec<Witness> = named.iter().map(|asked| asked.invoked).collect();
-    events.extend(named.iter().filter_map(|asked| asked.responded));
+    let finding = Finding::NoOrder { register, start: contradiction.start, operations, earlier };
+    let mut events: Vec<Witness> = listed.iter().map(|asked| asked.invoked).collect();
+    events.extend(listed.iter().filter_map(|asked| asked.responded));
     events.sort_by_key(|event| event.at);
-    (what, events)
+    (finding, events)
 }

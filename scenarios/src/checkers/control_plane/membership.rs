@@ -1,30 +1,29 @@
-//! Verifies: that tasks run only on workers whose supervisors are members of the cluster, as soon
-//! as they follow the current plan (`only-members`).
+//! Verifies that tasks of the current assignment run only on workers whose supervisors are cluster
+//! members (`only-members`).
 //!
 //! Does not verify: that members are used evenly.
 
 use stormglass_format::scenario::Role;
 
-use crate::checkers::checker::{Checker, Conditions, Findings, Look, Seen};
+use crate::checkers::checker::{Checker, RunDescription, Findings, ClusterSnapshot, CheckedEvent};
 use crate::checkers::finding::{ClusterFinding, Invariant, Subject};
 
-/// Looks at assignments.
 #[derive(Clone, Debug)]
-pub(crate) struct Members;
+pub(crate) struct MembershipChecker;
 
-impl Checker for Members {
+impl Checker for MembershipChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::OnlyMembers];
 
-    fn new(_: &Conditions) -> Self {
-        Members
+    fn new(_: &RunDescription) -> Self {
+        MembershipChecker
     }
 
-    fn observed(&mut self, _: &mut Seen<'_>) {}
+    fn on_observation(&mut self, _: &mut CheckedEvent<'_>) {}
 
-    fn looked(&mut self, look: &Look<'_>, findings: &mut Findings) {
-        if let Some((generation, worker)) = look.outsider {
-            let what = ClusterFinding::NoMember { generation }.of(worker);
-            findings.report(Subject::Role(Role::Worker), what, []);
+    fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
+        if let Some((generation, worker)) = snapshot.non_member {
+            let finding = ClusterFinding::NoMember { generation }.for_process(worker);
+            findings.report(Subject::Role(Role::Worker), finding, []);
         }
     }
 }

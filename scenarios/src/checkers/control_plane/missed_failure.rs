@@ -1,7 +1,7 @@
-//! Verifies: that a worker with tasks that has not been heard for its timeout, and some time more,
-//! is suspected, while the same coordinator leads and hears others (`detection`).
+//! Verifies that a worker with tasks is suspected once its heartbeats have been missing for the
+//! timeout plus some slack, provided that the leader is unchanged and healthy (`detection`).
 //!
-//! Does not verify: how soon a detector that adapts must suspect, or what follows.
+//! Does not verify: the detection time of an adaptive detector, or the reaction to a suspicion.
 
 use stormglass_engine::model::ids::Generation;
 use stormglass_engine::observation::Observation;
@@ -11,92 +11,92 @@ use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
 
-use crate::checkers::checker::{Checker, Conditions, Findings, Inflicted, Look, Seen};
+use crate::checkers::checker::{Checker, RunDescription, Findings, FaultEffects, ClusterSnapshot, CheckedEvent};
 use crate::checkers::finding::{ClusterFinding, Invariant, Subject, Witness};
 
-/// For messages under way, and a coordinator that is busy.
+/// Allowance for in-flight messages and a busy coordinator.
 const SLACK: Span = Span::secs(1);
 
-/// The workers of the newest generation, as the leading coordinator hears them.
+/// Tracks the heartbeats of the newest generation's workers at the leading coordinator.
 #[derive(Clone, Debug)]
-pub(crate) struct Silence {
-    /// A worker may be silent for this time; none if the detector adapts.
-    patience: Option<Span>,
+pub(crate) struct DetectionChecker {
+    /// Maximum time without a heartbeat; `None` if the detector is adaptive.
+    max_silence: Option<Span>,
     clock_ppm: u32,
     leader: Option<NodeId>,
     generation: Generation,
-    /// Whether an earlier leader granted the generation: a new one first waits for its workers.
-    inherited: bool,
-    /// When each was heard last, or could be.
-    heard: SortedMap<NodeId, Witness>,
+    /// Whether an earlier leader granted the generation. A new leader first waits for the workers.
+    is_inherited: bool,
+    /// By worker: the last heartbeat, or the assignment or election that restarted its timeout.
+    last_heartbeat: SortedMap<NodeId, Witness>,
 }
 
-impl Checker for Silence {
+impl Checker for DetectionChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::Detection];
 
-    fn new(run: &Conditions) -> Self {
+    fn new(run: &RunDescription) -> Self {
         let cluster = &run.scenario.cluster;
-        let patience = cluster.heartbeat_timeout + cluster.monitor_interval * 2 + SLACK;
+        let max_silence = cluster.heartbeat_timeout + cluster.monitor_interval * 2 + SLACK;
         let fixed = cluster.detector == DetectorKind::Fixed;
-        Silence {
-            patience: fixed.then_some(patience),
+        DetectionChecker {
+            max_silence: fixed.then_some(max_silence),
             clock_ppm: run.clock_ppm,
             leader: None,
             generation: Generation(0),
-            inherited: false,
-            heard: SortedMap::new(),
+            is_inherited: false,
+            last_heartbeat: SortedMap::new(),
         }
     }
 
-    fn on_fault(&mut self, inflicted: &Inflicted) {
-        self.clock_ppm = inflicted.clock_ppm;
+    fn on_fault(&mut self, effects: &FaultEffects) {
+        self.clock_ppm = effects.clock_ppm;
     }
 
-    fn observed(&mut self, seen: &mut Seen<'_>) {
-        match seen.what {
+    fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
+        match event.observation {
             Observation::Leads { .. } => {
-                (self.leader, self.inherited) = (Some(seen.node), true);
-                self.heard.values_mut().for_each(|heard| *heard = **seen);
+                (self.leader, self.is_inherited) = (Some(event.node), true);
+                self.last_heartbeat.values_mut().for_each(|heard| *heard = **event);
             }
-            Observation::Raft(RaftPoint::SteppedDown { .. }) if self.leader == Some(seen.node) => {
+            Observation::Raft(RaftPoint::SteppedDown { .. }) if self.leader == Some(event.node) => {
                 self.leader = None;
             }
-            // What is suspected is about to be replaced.
+            // The generation is about to be replaced or has ended.
             Observation::Suspected { .. }
             | Observation::FailureCounted { .. }
             | Observation::Stopped { .. }
-            | Observation::Killed { .. } => self.heard.clear(),
+            | Observation::Killed { .. } => self.last_heartbeat.clear(),
             Observation::Granted { generation, .. } => {
-                (self.generation, self.inherited) = (generation, false);
-                self.heard.clear();
+                (self.generation, self.is_inherited) = (generation, false);
+                self.last_heartbeat.clear();
             }
-            Observation::Assigned { node, .. } => drop(self.heard.insert(node, **seen)),
+            Observation::Assigned { node, .. } => drop(self.last_heartbeat.insert(node, **event)),
             _ => {}
         }
     }
 
-    fn heard(&mut self, seen: &mut Seen<'_>) {
-        if let Observation::Heard { node, .. } = seen.what
-            && let Some(heard) = self.heard.get_mut(&node)
+    fn on_heartbeat(&mut self, event: &mut CheckedEvent<'_>) {
+        if let Observation::Heard { node, .. } = event.observation
+            && let Some(last) = self.last_heartbeat.get_mut(&node)
         {
-            *heard = **seen;
+            *last = **event;
         }
     }
 
-    fn looked(&mut self, look: &Look<'_>, findings: &mut Findings) {
-        let (Some(patience), Some(leader)) = (self.patience, self.leader) else { return };
-        // Its own clock may run slowly.
-        let patience = patience.scale(1_000_000 + u64::from(self.clock_ppm), 1_000_000);
-        let patience = patience * if self.inherited { 2 } else { 1 };
-        let awake = look.calm_since(leader).max(look.quorum_since);
-        let silent = self.heard.iter().find(|(_, heard)| {
-            let since = heard.at.max(awake);
-            look.now.since(since) > patience
+    fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
+        let (Some(max_silence), Some(leader)) = (self.max_silence, self.leader) else { return };
+        // Allow for a leader clock that runs slow.
+        let patience = max_silence.scale(1_000_000 + u64::from(self.clock_ppm), 1_000_000);
+        let max_silence = patience * if self.is_inherited { 2 } else { 1 };
+        let healthy_since = snapshot.healthy_since(leader).max(snapshot.quorum_since);
+        let silent = self.last_heartbeat.iter().find(|(_, last)| {
+            let since = last.at.max(healthy_since);
+            snapshot.now.since(since) > max_silence
         });
-        if let Some((&worker, &heard)) = silent {
-            let (silence, generation) = (look.now.since(heard.at), self.generation);
-            let what = ClusterFinding::NotSuspected { silence, generation }.of(worker);
-            findings.report(Subject::COORDINATOR, what, [heard]);
+        if let Some((&worker, &last)) = silent {
+            let (silence, generation) = (snapshot.now.since(last.at), self.generation);
+            let finding = ClusterFinding::NotSuspected { silence, generation }.for_process(worker);
+            findings.report(Subject::COORDINATOR, finding, [last]);
         }
     }
 }

@@ -1,12 +1,12 @@
-//! Verifies the invariants of Raft from the points that replicas pass: `election-safety` (one
-//! leader a term, elected by a quorum), `one-vote` (see `votes`), `log-matching`,
-//! `leader-completeness`, `state-machine-safety` (see `machine`), `durable-quorum` and `one-change`
-//! (see `durable`). A replica is the process that observes.
+//! Verifies the invariants of Raft from the trace points that replicas report: `election-safety`
+//! (one leader per term, elected by a quorum), `one-vote` (see `votes`), `log-matching`,
+//! `leader-completeness`, `state-machine-safety` (see `state_machine`), `durable-quorum` and
+//! `one-change` (see `durable`). A replica is identified by the reporting process.
 //!
-//! Does not verify: liveness, or that messages say what the points do.
+//! Does not verify: liveness, or that messages agree with the trace points.
 //!
-//! What counts as committed is what a leader says of its log. The term in which it said so counts
-//! for leader completeness, not the entry's own.
+//! An entry is committed when a leader declares it so. Leader completeness uses the term of that
+//! declaration, not the term of the entry.
 
 use std::collections::VecDeque;
 
@@ -16,7 +16,7 @@ use stormglass_sim::hash::Mixer;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 
-use crate::checkers::checker::{Checker, Conditions, Findings, Look, Seen};
+use crate::checkers::checker::{Checker, RunDescription, Findings, ClusterSnapshot, CheckedEvent};
 use crate::checkers::finding::{Invariant, LogEntry, RaftFinding, Subject, Witness};
 
 mod durable;
@@ -26,65 +26,65 @@ mod machine;
 mod tests;
 mod votes;
 
-use durable::Word;
-use log::{Log, Logs};
-use machine::{Machines, Progress};
+use durable::LeaderCommit;
+use log::{TermLog, PossibleLogs};
+use machine::{AppliedEntries, ApplyProgress};
 use votes::Votes;
 
-/// All replicas.
+/// Models the logs, votes and commits of all replicas.
 #[derive(Clone, Debug)]
-pub(crate) struct Raft {
+pub(crate) struct RaftChecker {
     coordinators: Vec<NodeId>,
     replicas: SortedMap<NodeId, Replica>,
-    entries: SortedMap<(Index, Term), Known>,
-    /// Voters of the new half, and whether it is joint, by place and term of the entry.
+    entries: SortedMap<(Index, Term), EntryInfo>,
+    /// By index and term of the entry: the number of voters in the new configuration, and whether
+    /// the membership is joint.
     memberships: SortedMap<(Index, Term), (u16, bool)>,
     elections: SortedMap<Term, Election>,
-    /// What leaders committed, and how far leaders of each term said so.
-    committed: Log,
-    told: SortedMap<Term, Index>,
-    /// The last of what leaders said, with who had it.
-    words: VecDeque<Word>,
-    machines: Machines,
+    /// The entries that leaders have committed.
+    committed: TermLog,
+    /// Highest commit index declared by the leader of each term.
+    commit_by_term: SortedMap<Term, Index>,
+    recent_commits: VecDeque<LeaderCommit>,
+    machines: AppliedEntries,
 }
 
-/// What an entry is, wherever it is.
+/// Identity of a log entry, which must be equal on all replicas.
 #[derive(Clone, Copy, Debug)]
-struct Known {
-    /// Fingerprint of it and all before it.
+struct EntryInfo {
+    /// Fingerprint of the entry and all its predecessors.
     chain: u64,
-    print: u64,
-    seen: Witness,
+    fingerprint: u64,
+    witness: Witness,
 }
 
 #[derive(Clone, Debug, Default)]
 struct Replica {
-    logs: Logs,
-    /// Its log as it is now is durable up to here.
+    logs: PossibleLogs,
+    /// Last durable index of the current log.
     durable: Index,
-    /// Its log makes no sense any more, which was said once.
-    lost: bool,
-    /// The term that it leads.
-    leads: Option<Term>,
-    /// How far it took its log for committed in this life.
+    /// Whether the log can no longer be tracked after a reported violation.
+    is_untracked: bool,
+    leader_term: Option<Term>,
+    /// Commit index in the current incarnation.
     commit: Index,
-    /// A membership whose entry has not been seen in its log.
-    membership: Option<(Index, (u16, bool))>,
-    /// The last membership that came into force in this life.
-    changed: Option<(Index, Witness)>,
+    /// A reported membership whose entry has not been appended to the log yet.
+    pending_membership: Option<(Index, (u16, bool))>,
+    /// Last membership change in the current incarnation.
+    last_change: Option<(Index, Witness)>,
     votes: Votes,
-    progress: Progress,
+    progress: ApplyProgress,
 }
 
-/// An election, and the log with which it was won.
+/// A won election, with the possible logs of the winner at that time.
 #[derive(Clone, Debug)]
 struct Election {
-    seen: Witness,
-    logs: Logs,
-    lost: bool,
+    witness: Witness,
+    logs: PossibleLogs,
+    is_untracked: bool,
 }
 
-impl Checker for Raft {
+impl Checker for RaftChecker {
     const INVARIANTS: &[Invariant] = &[
         Invariant::ElectionSafety,
         Invariant::OneVote,
@@ -95,84 +95,84 @@ impl Checker for Raft {
         Invariant::OneChange,
     ];
 
-    fn new(run: &Conditions) -> Self {
-        Raft::of(run.coordinators.clone())
+    fn new(run: &RunDescription) -> Self {
+        RaftChecker::with_replicas(run.coordinators.clone())
     }
 
     #[inline]
-    fn observed(&mut self, seen: &mut Seen<'_>) {
-        match seen.what {
-            Observation::Raft(point) => self.passed(point, seen),
+    fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
+        match event.observation {
+            Observation::Raft(point) => self.on_trace_point(point, event),
             Observation::Applied { index, term, print } => {
-                self.applied((index, term, print), seen);
+                self.on_applied((index, term, print), event);
             }
             _ => {}
         }
     }
 
     /// "A server always uses the latest configuration in its log" (Ongaro's dissertation, 4.1).
-    fn looked(&mut self, look: &Look<'_>, findings: &mut Findings) {
-        for &(node, used) in &look.memberships {
+    fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
+        for &(node, used) in &snapshot.memberships {
             if let Some(newest) = self.membership(node).filter(|newest| *newest != used) {
                 let ((voters, joint), (expected, expected_joint)) = (used, newest);
-                let what = RaftFinding::OtherMembership { voters, joint, expected, expected_joint };
-                findings.report(Subject::COORDINATOR, what.of(node), []);
+                let finding = RaftFinding::OtherMembership { voters, joint, expected, expected_joint };
+                findings.report(Subject::COORDINATOR, finding.for_replica(node), []);
             }
         }
     }
 }
 
-impl Raft {
-    /// The replicas of a cluster; all of them vote unless a membership says otherwise.
-    fn of(coordinators: Vec<NodeId>) -> Self {
-        Raft {
+impl RaftChecker {
+    /// Creates the checker. All coordinators are voters until the membership changes.
+    fn with_replicas(coordinators: Vec<NodeId>) -> Self {
+        RaftChecker {
             coordinators,
             replicas: SortedMap::new(),
             entries: SortedMap::new(),
             memberships: SortedMap::new(),
             elections: SortedMap::new(),
-            committed: Log::default(),
-            told: SortedMap::new(),
-            words: VecDeque::new(),
-            machines: Machines::default(),
+            committed: TermLog::default(),
+            commit_by_term: SortedMap::new(),
+            recent_commits: VecDeque::new(),
+            machines: AppliedEntries::default(),
         }
     }
 
-    fn passed(&mut self, point: RaftPoint, seen: &mut Seen<'_>) {
-        let replica = self.replicas.entry(seen.node).or_default();
+    fn on_trace_point(&mut self, point: RaftPoint, event: &mut CheckedEvent<'_>) {
+        let replica = self.replicas.entry(event.node).or_default();
         match point {
-            RaftPoint::Recovered { term, last } => self.recovered(term, last, seen),
+            RaftPoint::Recovered { term, last } => self.on_recovered(term, last, event),
             RaftPoint::Campaigned { term } => {
-                replica.leads = None;
-                self.voted(term, None, seen);
+                replica.leader_term = None;
+                self.on_vote(term, None, event);
             }
-            RaftPoint::VoteGranted { term, to } => self.voted(term, Some(to), seen),
-            RaftPoint::Elected { term } => self.elected(term, seen),
-            RaftPoint::SteppedDown { .. } => replica.leads = None,
+            RaftPoint::VoteGranted { term, to } => self.on_vote(term, Some(to), event),
+            RaftPoint::Elected { term } => self.on_elected(term, event),
+            RaftPoint::SteppedDown { .. } => replica.leader_term = None,
             RaftPoint::Appended { index, term, print } => {
-                replica.votes.appended(index);
-                self.appended((index, term, print), seen);
+                replica.votes.on_appended(index);
+                self.on_appended((index, term, print), event);
             }
-            RaftPoint::Truncated { from } => self.truncated(from, seen),
+            RaftPoint::Truncated { from } => self.on_truncated(from, event),
             RaftPoint::Persisted { last } => {
-                replica.votes.persisted(last);
-                replica.logs.persisted(last);
+                replica.votes.on_persisted(last);
+                replica.logs.on_persisted(last);
                 replica.durable = last;
             }
-            RaftPoint::Committed { index, term } => self.committed(index, term, seen),
+            RaftPoint::Committed { index, term } => self.on_committed(index, term, event),
             RaftPoint::MembershipChanged { index, voters, joint } => {
-                self.in_force(index, (voters, joint), seen);
+                self.on_membership_changed(index, (voters, joint), event);
             }
-            RaftPoint::Compacted { index } => replica.progress.compacted(index),
+            RaftPoint::Compacted { index } => replica.progress.on_compacted(index),
             RaftPoint::SnapshotInstalled { index, term } => {
-                self.installed(index, term, seen);
+                self.on_snapshot_installed(index, term, event);
             }
             RaftPoint::SnapshotSent { .. } | RaftPoint::TransferBegan { .. } => {}
         }
     }
 
-    fn in_force(&mut self, index: Index, membership: (u16, bool), seen: &mut Seen<'_>) {
-        let replica = self.replicas.entry(seen.node).or_default();
+    fn on_membership_changed(&mut self, index: Index, membership: (u16, bool), event: &mut CheckedEvent<'_>) {
+        let replica = self.replicas.entry(event.node).or_default();
         let term = match index {
             Index(0) => Some(Term(0)),
             _ => replica.logs.certain().and_then(|log| log.term_at(index)),
@@ -180,270 +180,271 @@ impl Raft {
         match term {
             Some(term) => {
                 if self.memberships.insert((index, term), membership).is_none() {
-                    self.count_late((index, term), membership.0, seen);
+                    self.check_late_membership((index, term), membership.0, event);
                 }
             }
-            None => replica.membership = Some((index, membership)),
+            None => replica.pending_membership = Some((index, membership)),
         }
-        self.changed(index, seen);
+        self.check_membership_change(index, event);
     }
 
-    fn id(&self, node: NodeId) -> Option<ReplicaId> {
+    fn replica_id(&self, node: NodeId) -> Option<ReplicaId> {
         let at = self.coordinators.iter().position(|known| *known == node)?;
         u16::try_from(at).ok().map(ReplicaId)
     }
 
-    /// Whether a leader has said that an entry is committed.
-    fn is_told(&self, index: Index) -> bool {
-        self.told.values().any(|told| *told >= index)
+    /// Whether any leader has declared this index committed.
+    fn is_committed(&self, index: Index) -> bool {
+        self.commit_by_term.values().any(|told| *told >= index)
     }
 
-    fn recovered(&mut self, term: Term, last: Index, seen: &mut Seen<'_>) {
-        let replica = self.replicas.entry(seen.node).or_default();
-        (replica.leads, replica.commit, replica.membership) = (None, Index(0), None);
-        (replica.durable, replica.changed) = (last, None);
-        replica.votes.recovered(term, seen);
-        replica.progress.recovered();
-        let had = replica.logs.last();
-        if !replica.logs.recovered(last) && !replica.lost {
-            replica.lost = true;
-            let what = RaftFinding::LogTruncated { found: last, expected: had }.of(seen.node);
-            seen.report(Subject::COORDINATOR, what, []);
+    fn on_recovered(&mut self, term: Term, last: Index, event: &mut CheckedEvent<'_>) {
+        let replica = self.replicas.entry(event.node).or_default();
+        (replica.leader_term, replica.commit, replica.pending_membership) = (None, Index(0), None);
+        (replica.durable, replica.last_change) = (last, None);
+        replica.votes.on_recovered(term, event);
+        replica.progress.on_recovered();
+        let previous_last = replica.logs.last_index();
+        if !replica.logs.on_recovered(last) && !replica.is_untracked {
+            replica.is_untracked = true;
+            let finding = RaftFinding::LogTruncated { found: last, expected: previous_last }.for_replica(event.node);
+            event.report(Subject::COORDINATOR, finding, []);
         }
     }
 
-    fn voted(&mut self, term: Term, to: Option<ReplicaId>, seen: &mut Seen<'_>) {
-        let Some(to) = to.or_else(|| self.id(seen.node)) else { return };
-        let replica = self.replicas.entry(seen.node).or_default();
-        replica.votes.cast((term, to), seen);
+    fn on_vote(&mut self, term: Term, to: Option<ReplicaId>, event: &mut CheckedEvent<'_>) {
+        let Some(to) = to.or_else(|| self.replica_id(event.node)) else { return };
+        let replica = self.replicas.entry(event.node).or_default();
+        replica.votes.on_vote((term, to), event);
     }
 
-    fn elected(&mut self, term: Term, seen: &mut Seen<'_>) {
-        if let Some(other) = self.elections.get(&term).map(|election| election.seen) {
-            let what = RaftFinding::TwoLeaders { term, rival: other.node }.of(seen.node);
-            seen.report(Subject::COORDINATOR, what, [other]);
+    fn on_elected(&mut self, term: Term, event: &mut CheckedEvent<'_>) {
+        if let Some(other) = self.elections.get(&term).map(|election| election.witness) {
+            let finding = RaftFinding::TwoLeaders { term, rival: other.node }.for_replica(event.node);
+            event.report(Subject::COORDINATOR, finding, [other]);
         }
-        self.count_votes(term, seen);
-        let replica = self.replicas.entry(seen.node).or_default();
-        replica.leads = Some(term);
-        let Replica { logs, lost, .. } = replica.clone();
-        self.elections.entry(term).or_insert(Election { seen: **seen, logs, lost });
+        self.check_election_quorum(term, event);
+        let replica = self.replicas.entry(event.node).or_default();
+        replica.leader_term = Some(term);
+        let Replica { logs, is_untracked: lost, .. } = replica.clone();
+        self.elections.entry(term).or_insert(Election { witness: **event, logs, is_untracked: lost });
         let earlier =
-            self.told.iter().filter(|(told, _)| **told < term).map(|(_, index)| *index).max();
+            self.commit_by_term.iter().filter(|(told, _)| **told < term).map(|(_, index)| *index).max();
         if let Some(upto) = earlier {
-            self.complete(term, upto, seen);
+            self.check_leader_completeness(term, upto, event);
         }
     }
 
-    /// Whether a quorum can have voted for a leader; whose votes it cannot have done without.
-    fn count_votes(&mut self, term: Term, seen: &mut Seen<'_>) {
-        let Some(leader) = self.id(seen.node) else { return };
-        let voted = |(_, replica): &(&NodeId, &Replica)| replica.votes.has(term, leader);
+    /// Checks that a quorum voted for a new leader, and marks the votes that it needed as sent.
+    fn check_election_quorum(&mut self, term: Term, event: &mut CheckedEvent<'_>) {
+        let Some(leader) = self.replica_id(event.node) else { return };
+        let voted = |(_, replica): &(&NodeId, &Replica)| replica.votes.has_voted(term, leader);
         let voters: Vec<NodeId> = self.replicas.iter().filter(voted).map(|(n, _)| *n).collect();
-        let mut told = vec![seen.node];
-        if let Some((members, joint)) = self.membership(seen.node) {
+        let mut needed_voters = vec![event.node];
+        if let Some((members, joint)) = self.membership(event.node) {
             let quorum = usize::from(members / 2 + 1);
             if voters.len() < quorum {
-                let (replica, votes) = (seen.node, voters.len() as u64);
-                let what =
-                    RaftFinding::ElectedWithoutQuorum { term, votes, voters: members }.of(replica);
-                seen.report(Subject::COORDINATOR, what, []);
+                let (replica, votes) = (event.node, voters.len() as u64);
+                let finding =
+                    RaftFinding::ElectedWithoutQuorum { term, votes, voters: members }.for_replica(replica);
+                event.report(Subject::COORDINATOR, finding, []);
             } else if voters.len() == quorum && !joint {
-                told = voters;
+                needed_voters = voters;
             }
         }
-        for node in told {
+        for node in needed_voters {
             let Some(replica) = self.replicas.get_mut(&node) else { continue };
-            replica.votes.counted((node, term, leader), seen);
+            replica.votes.mark_sent((node, term, leader), event);
         }
     }
 
-    /// The voters of the new half of the membership in a replica's log, and whether it is joint.
+    /// Returns the newest membership in a replica's log: the number of voters in the new
+    /// configuration, and whether it is joint.
     fn membership(&self, node: NodeId) -> Option<(u16, bool)> {
-        let replica = self.replicas.get(&node).filter(|replica| !replica.lost)?;
+        let replica = self.replicas.get(&node).filter(|replica| !replica.is_untracked)?;
         let log = replica.logs.certain()?;
         let newest = self.memberships.iter().rev().find(|((index, term), _)| {
-            let of = if log.is_in_snapshot(*index) { &self.committed } else { log };
-            *index == Index(0) || of.term_at(*index) == Some(*term)
+            let source = if log.is_in_snapshot(*index) { &self.committed } else { log };
+            *index == Index(0) || source.term_at(*index) == Some(*term)
         });
         let all = u16::try_from(self.coordinators.len()).ok()?;
         Some(newest.map_or((all, false), |(_, membership)| *membership))
     }
 
-    /// Whether the leader of a term has what was committed up to a place.
-    fn complete(&mut self, term: Term, upto: Index, seen: &mut Seen<'_>) {
-        let Some(election) = self.elections.get_mut(&term).filter(|e| !e.lost) else { return };
-        let has_all = |log: &Log| log.lacks(&self.committed, upto).is_none();
+    /// Checks that the leader of `term` was elected with all committed entries up to `upto`.
+    fn check_leader_completeness(&mut self, term: Term, upto: Index, event: &mut CheckedEvent<'_>) {
+        let Some(election) = self.elections.get_mut(&term).filter(|e| !e.is_untracked) else { return };
+        let has_all = |log: &TermLog| log.first_mismatch(&self.committed, upto).is_none();
         if election.logs.retain(has_all) {
             return;
         }
-        election.lost = true;
-        let (leader, elected) = (election.seen.node, election.seen);
-        let lacking = election.logs.possible()[0].lacks(&self.committed, upto);
+        election.is_untracked = true;
+        let (leader, elected) = (election.witness.node, election.witness);
+        let lacking = election.logs.possible()[0].first_mismatch(&self.committed, upto);
         let Some(index) = lacking else { return };
-        let of = self.committed.term_at(index).unwrap_or_default();
-        let mut tellers = self.told.iter().filter(|(t, i)| **t < term && **i >= index);
-        let by = tellers.next().map_or(of, |(teller, _)| *teller);
-        let entry = LogEntry { index, term: of };
-        let what = RaftFinding::LeaderLacksEntry { term, entry, committed_in: by }.of(leader);
+        let entry_term = self.committed.term_at(index).unwrap_or_default();
+        let mut committers = self.commit_by_term.iter().filter(|(t, i)| **t < term && **i >= index);
+        let commit_term = committers.next().map_or(entry_term, |(teller, _)| *teller);
+        let entry = LogEntry { index, term: entry_term };
+        let finding = RaftFinding::LeaderLacksEntry { term, entry, committed_in: commit_term }.for_replica(leader);
         let mut events: Vec<Witness> =
-            self.entries.get(&(index, of)).map(|known| known.seen).into_iter().collect();
+            self.entries.get(&(index, entry_term)).map(|known| known.witness).into_iter().collect();
         events.push(elected);
-        seen.report(Subject::COORDINATOR, what, events);
+        event.report(Subject::COORDINATOR, finding, events);
     }
 
-    fn committed(&mut self, index: Index, term: Term, seen: &mut Seen<'_>) {
-        let node = seen.node;
+    fn on_committed(&mut self, index: Index, term: Term, event: &mut CheckedEvent<'_>) {
+        let node = event.node;
         let replica = self.replicas.entry(node).or_default();
         replica.commit = replica.commit.max(index);
-        let leads = replica.leads == Some(term);
-        let told = self.told.values().max().copied().unwrap_or_default();
-        if leads {
-            let told = self.told.entry(term).or_default();
-            *told = index.max(*told);
+        let is_leader = replica.leader_term == Some(term);
+        let max_commit = self.commit_by_term.values().max().copied().unwrap_or_default();
+        if is_leader {
+            let term_commit = self.commit_by_term.entry(term).or_default();
+            *term_commit = index.max(*term_commit);
         }
-        if replica.lost {
+        if replica.is_untracked {
             return;
         }
-        let mut wrong = None;
-        if index > replica.logs.last() {
-            let last = replica.logs.last();
-            wrong = Some(RaftFinding::CommittedBeyondLog { index, last }.of(node));
-        } else if !leads && index > told {
-            wrong = Some(RaftFinding::CommittedUnknown { index }.of(node));
-        } else if !replica.logs.retain(|log| log.lacks(&self.committed, index).is_none()) {
+        let mut violation = None;
+        if index > replica.logs.last_index() {
+            let last = replica.logs.last_index();
+            violation = Some(RaftFinding::CommittedBeyondLog { index, last }.for_replica(node));
+        } else if !is_leader && index > max_commit {
+            violation = Some(RaftFinding::CommittedUnknown { index }.for_replica(node));
+        } else if !replica.logs.retain(|log| log.first_mismatch(&self.committed, index).is_none()) {
             let log = &replica.logs.possible()[0];
-            let at = log.lacks(&self.committed, index).unwrap_or(index);
-            let (own, due) = (log.term_at(at), self.committed.term_at(at));
-            let entry = LogEntry { index: at, term: own.unwrap_or_default() };
-            let expected = due.unwrap_or_default();
-            wrong = Some(RaftFinding::CommittedOther { entry, expected }.of(node));
+            let at = log.first_mismatch(&self.committed, index).unwrap_or(index);
+            let (found_term, committed_term) = (log.term_at(at), self.committed.term_at(at));
+            let entry = LogEntry { index: at, term: found_term.unwrap_or_default() };
+            let expected = committed_term.unwrap_or_default();
+            violation = Some(RaftFinding::CommittedOther { entry, expected }.for_replica(node));
         }
-        if let Some(what) = wrong {
-            seen.report(Subject::COORDINATOR, what, []);
-        } else if leads {
-            self.lead(index, term, seen);
+        if let Some(what) = violation {
+            event.report(Subject::COORDINATOR, what, []);
+        } else if is_leader {
+            self.on_leader_commit(index, term, event);
         }
     }
 
-    /// A leader's word of what is committed.
-    fn lead(&mut self, index: Index, term: Term, seen: &mut Seen<'_>) {
-        let Some(log) = self.replicas.get(&seen.node).and_then(|r| r.logs.certain()) else {
+    /// Extends the committed log, and checks the commit against the quorum and later elections.
+    fn on_leader_commit(&mut self, index: Index, term: Term, event: &mut CheckedEvent<'_>) {
+        let Some(log) = self.replicas.get(&event.node).and_then(|r| r.logs.certain()) else {
             return;
         };
         self.committed.extend(log, index);
-        self.count_durable(index, seen);
+        self.check_durable_quorum(index, event);
         let later: Vec<Term> =
             self.elections.keys().copied().filter(|elected| *elected > term).collect();
         for term in later {
-            self.complete(term, index, seen);
+            self.check_leader_completeness(term, index, event);
         }
     }
 
-    fn appended(&mut self, (index, term, print): (Index, Term, u64), seen: &mut Seen<'_>) {
-        let node = seen.node;
+    fn on_appended(&mut self, (index, term, fingerprint): (Index, Term, u64), event: &mut CheckedEvent<'_>) {
+        let node = event.node;
         let replica = self.replicas.entry(node).or_default();
-        if replica.lost {
+        if replica.is_untracked {
             return;
         }
-        let (entry, last) = (LogEntry { index, term }, replica.logs.last());
-        // None if what is before is not known for certain.
-        let chain = |log: &Log| {
+        let (entry, last) = (LogEntry { index, term }, replica.logs.last_index());
+        // `None` if the preceding entries are not known for certain.
+        let chain = |log: &TermLog| {
             let before = self.entries.get(&(last, log.last_term())).map(|known| known.chain);
             let before = before.or_else(|| (last == Index(0)).then_some(0))?;
             let mut mixer = Mixer::new();
             mixer.pair(before, index.0);
-            mixer.pair(term.0.into(), print);
+            mixer.pair(term.0.into(), fingerprint);
             Some(mixer.finish64())
         };
-        let follows = |log: &Log| log.last_term() <= term;
+        let follows = |log: &TermLog| log.last_term() <= term;
         let known = self.entries.get(&(index, term)).copied();
-        let matches = |log: &Log| match (known, chain(log)) {
+        let matches = |log: &TermLog| match (known, chain(log)) {
             (Some(known), Some(chain)) => known.chain == chain,
             _ => true,
         };
-        let wrong = if index.0 != last.0 + 1 {
-            Some(RaftFinding::AppendedWithGap { entry, last }.of(node))
+        let violation = if index.0 != last.0 + 1 {
+            Some(RaftFinding::AppendedWithGap { entry, last }.for_replica(node))
         } else if !replica.logs.retain(follows) {
             let newer = replica.logs.possible()[0].last_term();
-            Some(RaftFinding::AppendedOldTerm { entry, newer }.of(node))
+            Some(RaftFinding::AppendedOldTerm { entry, newer }.for_replica(node))
         } else if !replica.logs.retain(matches) {
-            Some(match known.is_some_and(|known| known.print == print) {
-                true => RaftFinding::HistoriesDiffer { entry }.of(node),
-                false => RaftFinding::EntriesDiffer { entry }.of(node),
+            Some(match known.is_some_and(|known| known.fingerprint == fingerprint) {
+                true => RaftFinding::HistoriesDiffer { entry }.for_replica(node),
+                false => RaftFinding::EntriesDiffer { entry }.for_replica(node),
             })
         } else {
             None
         };
-        if let Some(what) = wrong {
-            replica.lost = true;
-            return seen.report(Subject::COORDINATOR, what, known.map(|known| known.seen));
+        if let Some(what) = violation {
+            replica.is_untracked = true;
+            return event.report(Subject::COORDINATOR, what, known.map(|known| known.witness));
         }
         if known.is_none()
             && let Some(chain) = replica.logs.certain().and_then(chain)
         {
-            self.entries.insert((index, term), Known { chain, print, seen: **seen });
+            self.entries.insert((index, term), EntryInfo { chain, fingerprint, witness: **event });
         }
         replica.logs.append(index, term);
-        if let Some((_, membership)) = replica.membership.take_if(|(of, _)| *of == index) {
+        if let Some((_, membership)) = replica.pending_membership.take_if(|(of, _)| *of == index) {
             self.memberships.insert((index, term), membership);
         }
     }
 
-    fn truncated(&mut self, from: Index, seen: &mut Seen<'_>) {
-        let replica = self.replicas.entry(seen.node).or_default();
+    fn on_truncated(&mut self, from: Index, event: &mut CheckedEvent<'_>) {
+        let replica = self.replicas.entry(event.node).or_default();
         if from <= replica.commit {
-            let (replica, committed) = (seen.node, replica.commit);
-            let what = RaftFinding::CommittedRemoved { from, committed }.of(replica);
-            seen.report(Subject::COORDINATOR, what, []);
+            let (replica, committed) = (event.node, replica.commit);
+            let finding = RaftFinding::CommittedRemoved { from, committed }.for_replica(replica);
+            event.report(Subject::COORDINATOR, finding, []);
         }
-        replica.votes.truncated(from);
-        replica.cut_durable(from);
+        replica.votes.on_truncated(from);
+        replica.truncate_durable(from);
         replica.logs.truncate(from);
     }
 
-    fn installed(&mut self, index: Index, term: Term, seen: &mut Seen<'_>) {
-        let replica = self.replicas.entry(seen.node).or_default();
-        let (log, last) = (replica.logs.certain(), replica.logs.last());
-        // It is to "retain log entries following it" (figure 5.3).
+    fn on_snapshot_installed(&mut self, index: Index, term: Term, event: &mut CheckedEvent<'_>) {
+        let replica = self.replicas.entry(event.node).or_default();
+        let (log, last) = (replica.logs.certain(), replica.logs.last_index());
+        // The replica must "retain log entries following it" (Ongaro's dissertation, figure 5.3).
         if last > index && log.and_then(|log| log.term_at(index)) == Some(term) {
             let entry = LogEntry { index, term };
-            let what = RaftFinding::DroppedBySnapshot { entry, last }.of(seen.node);
-            seen.report(Subject::COORDINATOR, what, []);
+            let finding = RaftFinding::DroppedBySnapshot { entry, last }.for_replica(event.node);
+            event.report(Subject::COORDINATOR, finding, []);
         }
-        let replica = self.replicas.entry(seen.node).or_default();
+        let replica = self.replicas.entry(event.node).or_default();
         replica.logs.install(index, term);
-        replica.cut_durable(Index(index.0 + 1));
-        replica.progress.installed(index);
-        replica.lost = false;
+        replica.truncate_durable(Index(index.0 + 1));
+        replica.progress.on_installed(index);
+        replica.is_untracked = false;
         let committed = self.committed.term_at(index);
-        if !committed.map_or_else(|| self.is_told(index), |of| of == term) {
+        if !committed.map_or_else(|| self.is_committed(index), |of| of == term) {
             let entry = LogEntry { index, term };
-            let what = RaftFinding::SnapshotUncommitted { entry }.of(seen.node);
-            seen.report(Subject::COORDINATOR, what, []);
+            let finding = RaftFinding::SnapshotUncommitted { entry }.for_replica(event.node);
+            event.report(Subject::COORDINATOR, finding, []);
         }
     }
 
-    fn applied(&mut self, (index, term, print): (Index, Term, u64), seen: &mut Seen<'_>) {
-        let (replica, entry) = (seen.node, LogEntry { index, term });
+    fn on_applied(&mut self, (index, term, fingerprint): (Index, Term, u64), event: &mut CheckedEvent<'_>) {
+        let (replica, entry) = (event.node, LogEntry { index, term });
         let known = self.entries.get(&(index, term));
-        let wrong = match self.committed.term_at(index) {
+        let violation = match self.committed.term_at(index) {
             Some(expected) if expected != term => {
-                Some(RaftFinding::AppliedOther { entry, expected }.of(replica))
+                Some(RaftFinding::AppliedOther { entry, expected }.for_replica(replica))
             }
-            _ if !self.is_told(index) => {
-                Some(RaftFinding::AppliedUncommitted { entry }.of(replica))
+            _ if !self.is_committed(index) => {
+                Some(RaftFinding::AppliedUncommitted { entry }.for_replica(replica))
             }
-            _ if known.is_some_and(|known| known.print != print) => {
-                Some(RaftFinding::AppliedAltered { entry }.of(replica))
+            _ if known.is_some_and(|known| known.fingerprint != fingerprint) => {
+                Some(RaftFinding::AppliedAltered { entry }.for_replica(replica))
             }
             _ => None,
         };
-        if let Some(what) = wrong {
-            seen.report(Subject::COORDINATOR, what, known.map(|known| known.seen));
+        if let Some(what) = violation {
+            event.report(Subject::COORDINATOR, what, known.map(|known| known.witness));
         }
-        let Raft { replicas, machines, .. } = self;
-        let progress = &mut replicas.entry(seen.node).or_default().progress;
-        machines.applies((index, term, print), progress, seen);
+        let RaftChecker { replicas, machines, .. } = self;
+        let progress = &mut replicas.entry(event.node).or_default().progress;
+        machines.on_applied((index, term, fingerprint), progress, event);
     }
 }

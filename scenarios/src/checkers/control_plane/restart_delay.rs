@@ -1,12 +1,11 @@
-//! Verifies: that a job that has failed restarts as its restart strategy says: after the right
-//! delay, and neither more nor less often than it may, whichever coordinator leads
-//! (`restart-strategy`).
+//! Verifies that a failed job restarts according to its restart strategy, with the right delay and
+//! the right number of attempts, also across leader changes (`restart-strategy`).
 //!
-//! The moment of a failure is known to lie between its first sign and the decision, and the wall
-//! clocks of leaders may differ: where that matters, each result that may be right is accepted.
+//! The time of a failure is only known to be between its first symptom and the decision, and the
+//! wall clocks of leaders may differ. Where this matters, every possible result is accepted.
 //!
-//! Does not verify: that a failure is counted (see the engine's tests of `decide`), or that the job
-//! does restart (progress shows that).
+//! Does not verify: that a failure is counted (see the engine's tests of the restart decision), or
+//! that the job does restart (see `progress`).
 
 use stormglass_engine::coordinator::restart::RestartStrategy;
 use stormglass_engine::model::ids::Generation;
@@ -14,54 +13,56 @@ use stormglass_engine::observation::Observation;
 use stormglass_sim::time::{Instant, Span};
 
 use super::false_suspicion::is_early;
-use crate::checkers::checker::{Checker, Conditions, Inflicted, Seen};
+use crate::checkers::checker::{Checker, RunDescription, FaultEffects, CheckedEvent};
 use crate::checkers::finding::{ClusterFinding, Invariant, Name, Subject, Witness};
 use crate::outcome::Why;
 
-/// A decision may take this time, in which more is suspected.
+/// Maximum duration of a restart decision, during which more workers may be suspected.
 const SLACK: Span = Span::secs(1);
-/// What rounding may change.
+/// Tolerance for rounding errors in delays.
 const ROUNDING: Span = Span::micros(1);
 
-/// The failures of the job, as they were counted.
+/// Checks each restart decision against the restart strategy.
 #[derive(Clone, Debug)]
-pub(crate) struct Delays {
+pub(crate) struct RestartStrategyChecker {
     strategy: Option<RestartStrategy>,
     clock_ppm: u32,
-    /// How much the wall clocks of two machines may differ at the start, or later if they jump.
+    /// Maximum difference between the wall clocks of two machines; unbounded after a clock jump.
     clock_offset: Span,
     generation: Generation,
-    /// When it was granted, or found by a new leader.
+    /// Time at which the generation was granted, or taken over by a new leader.
     since: Instant,
-    /// The first thing that went wrong in it.
+    /// First symptom of a failure in the current generation.
     cause: Option<Witness>,
-    /// Between which instants each failure happened.
+    /// Earliest and latest possible time of each failure.
     failures: Vec<(Instant, Instant)>,
-    /// What the number of failures that count may be.
-    counted: Vec<u32>,
-    /// The last delay, and the decision on it until the job restarts.
+    /// Possible values of the strategy's failure counter.
+    possible_counts: Vec<u32>,
+    /// Delay chosen after the last failure.
     delay: Span,
-    decided: Option<Witness>,
-    /// When the job gave up, and why.
-    given_up: Option<(Instant, Why)>,
+    /// The last decision, until the job restarts.
+    decision: Option<Witness>,
+    /// Time and reason of the job's permanent failure.
+    permanent_failure: Option<(Instant, Why)>,
 }
 
-/// What a strategy says of a failure: the number that it has, and the least and the longest delay;
-/// none if the job is to give up.
+/// A decision that the strategy allows after a failure.
 #[derive(Clone, Copy, Debug)]
-struct Ruling {
-    number: u32,
+struct AllowedDecision {
+    /// Value of the failure counter, including this failure.
+    failure_count: u32,
+    /// Minimum and maximum delay; `None` if the job must not restart.
     delay: Option<(Span, Span)>,
 }
 
-impl Ruling {
-    /// That of a strategy that allows at most `restarts`.
-    fn limited(number: u32, restarts: Option<u32>, delay: (Span, Span)) -> Ruling {
+impl AllowedDecision {
+    /// Creates the decision of a strategy that allows at most `restarts` restarts.
+    fn limited(number: u32, restarts: Option<u32>, delay: (Span, Span)) -> AllowedDecision {
         let may_restart = restarts.is_none_or(|most| number <= most);
-        Ruling { number, delay: may_restart.then_some(delay) }
+        AllowedDecision { failure_count: number, delay: may_restart.then_some(delay) }
     }
 
-    fn admits(&self, found: Option<Span>) -> bool {
+    fn allows(&self, found: Option<Span>) -> bool {
         match (self.delay, found) {
             (Some((least, most)), Some(found)) => (least..=most).contains(&found),
             (expected, found) => expected.is_none() && found.is_none(),
@@ -69,11 +70,11 @@ impl Ruling {
     }
 }
 
-impl Checker for Delays {
+impl Checker for RestartStrategyChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::RestartStrategy];
 
-    fn new(run: &Conditions) -> Self {
-        Delays {
+    fn new(run: &RunDescription) -> Self {
+        RestartStrategyChecker {
             strategy: run.scenario.restart_strategy,
             clock_ppm: run.clock_ppm,
             clock_offset: run.scenario.clock.offset,
@@ -81,89 +82,89 @@ impl Checker for Delays {
             since: Instant::ZERO,
             cause: None,
             failures: Vec::new(),
-            counted: vec![0],
+            possible_counts: vec![0],
             delay: Span::ZERO,
-            decided: None,
-            given_up: None,
+            decision: None,
+            permanent_failure: None,
         }
     }
 
-    fn on_fault(&mut self, inflicted: &Inflicted) {
-        self.clock_ppm = inflicted.clock_ppm;
-        if inflicted.clock_jumped {
+    fn on_fault(&mut self, effects: &FaultEffects) {
+        self.clock_ppm = effects.clock_ppm;
+        if effects.clock_jumped {
             self.clock_offset = Span(u64::MAX);
         }
     }
 
-    fn observed(&mut self, seen: &mut Seen<'_>) {
-        match seen.what {
+    fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
+        match event.observation {
             Observation::TaskFailed { generation, .. } if generation != self.generation => {}
             Observation::TaskFailed { .. }
             | Observation::Suspected { .. }
-            | Observation::JobFailed { .. } => _ = self.cause.get_or_insert(**seen),
-            Observation::Leads { .. } => self.since = seen.at,
-            Observation::FailureCounted { delay, .. } => self.failed(delay, seen),
-            Observation::Granted { generation, .. } => self.granted(generation, seen),
+            | Observation::JobFailed { .. } => _ = self.cause.get_or_insert(**event),
+            Observation::Leads { .. } => self.since = event.at,
+            Observation::FailureCounted { delay, .. } => self.on_failure_counted(delay, event),
+            Observation::Granted { generation, .. } => self.on_granted(generation, event),
             _ => {}
         }
     }
 }
 
-impl Delays {
-    /// When the job gave up, and why.
-    pub(crate) fn given_up(&self) -> Option<&(Instant, Why)> {
-        self.given_up.as_ref()
+impl RestartStrategyChecker {
+    /// Returns the time and reason of the job's permanent failure, if there was one.
+    pub(crate) fn permanent_failure(&self) -> Option<&(Instant, Why)> {
+        self.permanent_failure.as_ref()
     }
 
-    fn granted(&mut self, generation: Generation, seen: &mut Seen<'_>) {
-        if let Some(decided) = self.decided.take() {
-            let (waited, delay) = (seen.at.since(decided.at), self.delay);
+    fn on_granted(&mut self, generation: Generation, event: &mut CheckedEvent<'_>) {
+        if let Some(decided) = self.decision.take() {
+            let (waited, delay) = (event.at.since(decided.at), self.delay);
             if is_early(waited, delay, self.clock_ppm) {
-                let what = ClusterFinding::RestartedEarly { generation, waited, delay };
-                seen.report(Subject::COORDINATOR, what.of(seen.node), [decided]);
+                let finding = ClusterFinding::RestartedEarly { generation, waited, delay };
+                event.report(Subject::COORDINATOR, finding.for_process(event.node), [decided]);
             }
         }
-        (self.generation, self.since, self.cause) = (generation, seen.at, None);
+        (self.generation, self.since, self.cause) = (generation, event.at, None);
     }
 
-    fn failed(&mut self, found: Option<Span>, seen: &mut Seen<'_>) {
+    fn on_failure_counted(&mut self, found: Option<Span>, event: &mut CheckedEvent<'_>) {
         let Some(strategy) = self.strategy else { return };
         let from = self.cause.map_or(self.since, |cause| cause.at);
-        let failure = (from, seen.at);
-        let rulings = self.rulings(&strategy, failure);
-        let right = rulings.iter().filter(|ruling| ruling.admits(found));
-        let right: Vec<u32> = right.map(|ruling| ruling.number).collect();
+        let failure = (from, event.at);
+        let allowed = self.allowed_decisions(&strategy, failure);
+        let matching = allowed.iter().filter(|ruling| ruling.allows(found));
+        let right: Vec<u32> = matching.map(|ruling| ruling.failure_count).collect();
         if right.is_empty() {
-            let expected = rulings.first().and_then(|ruling| ruling.delay).map(|(least, _)| least);
+            let expected = allowed.first().and_then(|ruling| ruling.delay).map(|(least, _)| least);
             let generation = self.generation;
-            let what = ClusterFinding::StrategyIgnored { generation, found, expected };
-            seen.report(Subject::COORDINATOR, what.of(seen.node), self.cause);
+            let finding = ClusterFinding::StrategyIgnored { generation, found, expected };
+            event.report(Subject::COORDINATOR, finding.for_process(event.node), self.cause);
         }
-        self.counted = right;
+        self.possible_counts = right;
         self.failures.push(failure);
-        (self.delay, self.decided) = (found.unwrap_or_default(), Some(**seen));
+        (self.delay, self.decision) = (found.unwrap_or_default(), Some(**event));
         if found.is_none() {
             let (strategy, last) =
-                (Name(strategy.name().to_string()), self.cause.unwrap_or(**seen));
+                (Name(strategy.name().to_string()), self.cause.unwrap_or(**event));
             let failures = self.failures.len() as u64;
-            self.given_up = Some((seen.at, Why::JobFailed { failures, strategy, last }));
+            self.permanent_failure = Some((event.at, Why::JobFailed { failures, strategy, last }));
         }
     }
 
-    /// What the strategy may say of a failure.
-    fn rulings(&self, strategy: &RestartStrategy, (from, to): (Instant, Instant)) -> Vec<Ruling> {
+    /// Returns the decisions that the strategy allows for a failure between `from` and `to`.
+    fn allowed_decisions(&self, strategy: &RestartStrategy, (from, to): (Instant, Instant)) -> Vec<AllowedDecision> {
         let slack = SLACK + self.clock_offset;
         let slack = slack + to.since(Instant::ZERO).scale(self.clock_ppm.into(), 1_000_000);
-        // The least and the longest time from something that happened between two instants.
+        // Minimum and maximum time since an event that happened between two instants.
         let time_since = |(first, last): (Instant, Instant)| {
             let least = from.since(last).as_nanos().saturating_sub(slack.as_nanos());
             (Span::nanos(least), to.since(first) + slack)
         };
-        let numbers = self.counted.iter().map(|number| number + 1);
+        let numbers = self.possible_counts.iter().map(|number| number + 1);
         match *strategy {
-            RestartStrategy::NoRestart {} => vec![Ruling { number: 1, delay: None }],
+            RestartStrategy::NoRestart {} => vec![AllowedDecision { failure_count: 1, delay: None }],
             RestartStrategy::FixedDelay { attempts, delay } => {
-                numbers.map(|n| Ruling::limited(n, Some(attempts), (delay, delay))).collect()
+                numbers.map(|n| AllowedDecision::limited(n, Some(attempts), (delay, delay))).collect()
             }
             RestartStrategy::FailureRate {
                 max_failures_per_interval: most,
@@ -174,7 +175,7 @@ impl Delays {
                 let certain = ages().filter(|(_, longest)| *longest <= interval).count() as u32;
                 let possible = ages().filter(|(least, _)| *least <= interval).count() as u32;
                 let all = certain + 1..=possible + 1;
-                all.map(|n| Ruling::limited(n, Some(most), (delay, delay))).collect()
+                all.map(|n| AllowedDecision::limited(n, Some(most), (delay, delay))).collect()
             }
             RestartStrategy::ExponentialDelay {
                 initial_backoff,
@@ -187,11 +188,11 @@ impl Delays {
                 let restart = |(first, last): &(Instant, Instant)| {
                     time_since((*first + self.delay, *last + self.delay))
                 };
-                let calm = self.failures.last().map(restart);
-                let (least, longest) = calm.unwrap_or_default();
+                let since_restart = self.failures.last().map(restart);
+                let (least, longest) = since_restart.unwrap_or_default();
                 let continues = numbers.filter(|_| least < threshold);
-                let begins_anew = (longest >= threshold).then_some(1);
-                let ruling = |n: u32| {
+                let resets = (longest >= threshold).then_some(1);
+                let decision = |n: u32| {
                     let growth = (1..n).map(|_| backoff_multiplier).product::<f64>();
                     let delay = initial_backoff.as_nanos() as f64 * growth;
                     let jittered = |by: f64| Span::nanos((delay * (1.0 + by)) as u64);
@@ -199,9 +200,9 @@ impl Delays {
                     let least = bounded(jittered(-jitter_factor)).as_nanos();
                     let least = Span::nanos(least.saturating_sub(ROUNDING.as_nanos()));
                     let most = bounded(jittered(jitter_factor) + ROUNDING);
-                    Ruling::limited(n, attempts, (least, most))
+                    AllowedDecision::limited(n, attempts, (least, most))
                 };
-                continues.chain(begins_anew).map(ruling).collect()
+                continues.chain(resets).map(decision).collect()
             }
         }
     }

@@ -1,65 +1,64 @@
-//! Verifies: that each generation after the first has a reason: since the one before it, a worker
-//! was suspected, the job failed, a checkpoint turned out to be unreadable, another coordinator
-//! took over, or an operator asked for another number of workers or executors; or it spreads the
-//! tasks over more workers, or follows a scheduler that measures load (`no-needless-restart`).
+//! Verifies that each generation after the first has a reason (`no-needless-restart`). Since the
+//! previous generation, a worker was suspected, the job failed, a checkpoint was unreadable, the
+//! leader changed, or an operator requested a rebalance. A restart is also allowed if it spreads
+//! tasks over more workers, or if the scheduler is load-based.
 //!
-//! Does not verify: that a suspicion is right (see `suspicion`), or that a restart helps.
+//! Does not verify: that a suspicion is correct (see `fair-suspicion`), or that a restart helps.
 
 use stormglass_engine::coordinator::schedule::Scheduler;
 use stormglass_engine::observation::Observation;
 use stormglass_sim::time::Instant;
 
-use crate::checkers::checker::{Checker, Conditions, Seen};
+use crate::checkers::checker::{Checker, RunDescription, CheckedEvent};
 use crate::checkers::finding::{ClusterFinding, Invariant, Subject};
 
-/// What has happened since the last generation was granted.
+/// Tracks the reasons for a restart since the last generation was granted.
 #[derive(Clone, Debug)]
-pub(crate) struct Restarts {
-    /// Whether load may be a reason.
-    by_load: bool,
+pub(crate) struct RestartReasonChecker {
+    /// Whether the scheduler may reassign tasks because of load.
+    is_load_based: bool,
     /// Whether tasks may spread over workers that have returned.
     may_spread: bool,
-    /// When operators ask for something else, latest first. Each request is good for one restart.
+    /// Times of operator requests, latest first. Each request justifies one restart.
     requests: Vec<Instant>,
-    /// Whether there is a reason.
-    justified: bool,
+    has_reason: bool,
     /// Number of workers with tasks.
     workers: u16,
 }
 
-impl Checker for Restarts {
+impl Checker for RestartReasonChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::NoNeedlessRestart];
 
-    fn new(run: &Conditions) -> Self {
-        let mut requests = run.requests.clone();
+    fn new(run: &RunDescription) -> Self {
+        let mut requests = run.rebalance_times.clone();
         requests.sort_by(|a, b| b.cmp(a));
-        let by_load = run.scenario.cluster.scheduler == Scheduler::Load;
+        let is_load_based = run.scenario.cluster.scheduler == Scheduler::Load;
         let may_spread = run.scenario.cluster.spread_tasks;
-        Restarts { by_load, may_spread, requests, justified: true, workers: 0 }
+        RestartReasonChecker { is_load_based, may_spread, requests, has_reason: true, workers: 0 }
     }
 
-    fn observed(&mut self, seen: &mut Seen<'_>) {
-        match seen.what {
+    fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
+        match event.observation {
             Observation::Suspected { .. }
             | Observation::JobFailed { .. }
             | Observation::CheckpointUnreadable { .. }
-            | Observation::Leads { .. } => self.justified = true,
+            | Observation::Leads { .. } => self.has_reason = true,
             Observation::Granted { generation, workers, .. } => {
                 let spreads = self.may_spread && workers > self.workers;
-                if !self.justified && !spreads && !self.by_load && !self.was_asked(seen.at) {
-                    let what = ClusterFinding::RestartedInVain { generation }.of(seen.node);
-                    seen.report(Subject::COORDINATOR, what, []);
+                if !self.has_reason && !spreads && !self.is_load_based && !self.take_request(event.at) {
+                    let finding = ClusterFinding::RestartedInVain { generation }.for_process(event.node);
+                    event.report(Subject::COORDINATOR, finding, []);
                 }
-                (self.justified, self.workers) = (false, workers);
+                (self.has_reason, self.workers) = (false, workers);
             }
             _ => {}
         }
     }
 }
 
-impl Restarts {
-    /// Whether an operator has asked for something since the last restart for an operator.
-    fn was_asked(&mut self, now: Instant) -> bool {
+impl RestartReasonChecker {
+    /// Consumes the oldest operator request made up to `now`. Returns whether there was one.
+    fn take_request(&mut self, now: Instant) -> bool {
         let due = self.requests.last().is_some_and(|at| *at <= now);
         if due {
             self.requests.pop();

@@ -1,8 +1,8 @@
-//! Verifies: that a process which was told that it has no tasks in the generation that runs gives
-//! up those of an older one soon: within ten seconds of being heard to know (`single-owner`).
+//! Verifies that a worker releases the tasks of an older generation within ten seconds after its
+//! heartbeats show that it knows it has no tasks in the running generation (`single-owner`).
 //!
-//! Does not verify: that old tasks do no harm meanwhile (see `fencing`), or anything about
-//! processes that nobody hears, or that nobody can tell.
+//! Does not verify: that old tasks do no harm in the meantime (see `fencing`), or anything about
+//! workers that are disconnected from the coordinator.
 
 use stormglass_engine::model::ids::Generation;
 use stormglass_engine::observation::Observation;
@@ -10,71 +10,71 @@ use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
 
-use crate::checkers::checker::{Checker, Conditions, Seen};
+use crate::checkers::checker::{Checker, RunDescription, CheckedEvent};
 use crate::checkers::finding::{Finding, Invariant, Subject, Witness};
 
-/// A process may claim old tasks for so long while it is heard.
+/// Maximum time for which a connected worker may claim old tasks.
 const GRACE: Span = Span::secs(10);
 
-/// Who claims tasks of old generations.
+/// Tracks workers that claim tasks of old generations.
 #[derive(Clone, Debug)]
-pub(crate) struct Owners {
-    /// Heartbeats further apart than this are no steady connection.
+pub(crate) struct SingleOwnerChecker {
+    /// A longer gap between heartbeats restarts the grace period.
     heartbeat_timeout: Span,
-    /// When the newest generation that ran began to run.
+    /// The newest generation that has started running, with the observation of its start.
     running: Option<(Generation, Witness)>,
     claims: SortedMap<(NodeId, Generation), Claim>,
 }
 
-/// A claim of old tasks, heard again and again.
+/// First and last heartbeat of an uninterrupted series that claims old tasks.
 #[derive(Clone, Copy, Debug)]
 struct Claim {
     first: Witness,
     last: Witness,
 }
 
-impl Checker for Owners {
+impl Checker for SingleOwnerChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::SingleOwner];
 
-    fn new(run: &Conditions) -> Self {
+    fn new(run: &RunDescription) -> Self {
         let heartbeat_timeout = run.scenario.cluster.heartbeat_timeout;
-        Owners { heartbeat_timeout, running: None, claims: SortedMap::new() }
+        SingleOwnerChecker { heartbeat_timeout, running: None, claims: SortedMap::new() }
     }
 
-    fn observed(&mut self, seen: &mut Seen<'_>) {
-        if let Observation::Running { generation } = seen.what
+    fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
+        if let Observation::Running { generation } = event.observation
             && self.running.is_none_or(|(newest, _)| newest < generation)
         {
-            self.running = Some((generation, **seen));
+            self.running = Some((generation, **event));
         }
     }
 
-    fn heard(&mut self, seen: &mut Seen<'_>) {
-        let Observation::Heard { node, generation, dismissed } = seen.what else { return };
-        let told = |(newest, _): (Generation, _)| newest <= dismissed;
-        if generation > Generation(0) && self.running.is_some_and(told) {
-            self.claims((node, generation), seen);
+    fn on_heartbeat(&mut self, event: &mut CheckedEvent<'_>) {
+        let Observation::Heard { node, generation, dismissed } = event.observation else { return };
+        let was_dismissed = |(newest, _): (Generation, _)| newest <= dismissed;
+        if generation > Generation(0) && self.running.is_some_and(was_dismissed) {
+            self.on_claim((node, generation), event);
         }
     }
 }
 
-impl Owners {
-    fn claims(&mut self, (node, generation): (NodeId, Generation), seen: &mut Seen<'_>) {
+impl SingleOwnerChecker {
+    fn on_claim(&mut self, (node, generation): (NodeId, Generation), event: &mut CheckedEvent<'_>) {
         let Some((newest, running)) = self.running.filter(|(newest, _)| *newest > generation)
         else {
             return;
         };
         let claim =
-            self.claims.entry((node, generation)).or_insert(Claim { first: **seen, last: **seen });
-        // Who was not heard for a while may have been another life of it.
-        if seen.at.since(claim.last.at) > self.heartbeat_timeout {
-            claim.first = **seen;
+            self.claims.entry((node, generation)).or_insert(Claim { first: **event, last: **event });
+        // After a gap in the heartbeats, this may be a new incarnation of the worker.
+        if event.at.since(claim.last.at) > self.heartbeat_timeout {
+            claim.first = **event;
         }
-        claim.last = **seen;
-        let lasted = seen.at.since(claim.first.at);
+        claim.last = **event;
+        let lasted = event.at.since(claim.first.at);
         if lasted > GRACE {
-            let what = Finding::ClaimsOldTasks { worker: node, generation, lasted, newest };
-            seen.report(Subject::COORDINATOR, what, [running, claim.first]);
+            let finding = Finding::ClaimsOldTasks { worker: node, generation, lasted, newest };
+            event.report(Subject::COORDINATOR, finding, [running, claim.first]);
         }
     }
 }

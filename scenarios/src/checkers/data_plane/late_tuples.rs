@@ -1,4 +1,4 @@
-//! The tuples that bolts report as late, without those that a replay reports again.
+//! Collects the tuples that bolts report as late, ignoring repeated reports during replays.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -8,29 +8,29 @@ use stormglass_engine::model::ids::{Child, Root, TaskId};
 
 use crate::outcome::LateRecord;
 
-/// A late tuple with its record. Clones of a run share it.
-pub(crate) type Late = Arc<(Root, LateTuple)>;
+/// A late tuple with its root record. Shared between clones of a run.
+pub(crate) type LateEntry = Arc<(Root, LateTuple)>;
 
-/// The reports of the engine. Where the oracle repeats the run, its own list counts instead: that
-/// has nothing of attempts that a failure undid.
+/// Late tuples as reported by the engine. If the oracle evaluates the run, its own list is used
+/// instead, because that list excludes attempts that a failure rolled back.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LateReports {
-    known: BTreeSet<(TaskId, (Root, Child, u32))>,
-    pub(crate) all: Vec<Late>,
+    reported: BTreeSet<(TaskId, (Root, Child, u32))>,
+    pub(crate) entries: Vec<LateEntry>,
 }
 
 impl LateReports {
     pub(crate) fn add(&mut self, task: TaskId, execution: (Root, Child, u32), tuple: &LateTuple) {
-        if self.known.insert((task, execution)) {
-            self.all.push(Arc::new((execution.0, tuple.clone())));
+        if self.reported.insert((task, execution)) {
+            self.entries.push(Arc::new((execution.0, tuple.clone())));
         }
     }
 }
 
-/// The records of late tuples, each once per bolt, and the number of different ones.
-pub(crate) fn records(all: &[Late], name: impl Fn(Root) -> String) -> (Vec<LateRecord>, u64) {
+/// Returns the records with late tuples, once per bolt, and the number of distinct records.
+pub(crate) fn late_records(entries: &[LateEntry], name: impl Fn(Root) -> String) -> (Vec<LateRecord>, u64) {
     let (mut listed, mut roots, mut records) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
-    for (root, tuple) in all.iter().map(|late| &**late) {
+    for (root, tuple) in entries.iter().map(|late| &**late) {
         if tuple.kind != LateKind::Note && listed.insert((&tuple.bolt, *root)) {
             roots.insert(*root);
             records.push(LateRecord {

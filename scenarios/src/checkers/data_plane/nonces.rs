@@ -1,8 +1,8 @@
-//! Verifies, where messages between workers are encrypted, that no process ever uses a nonce twice
-//! (`unique-nonces`): who has two messages with the same one can read both.
+//! Verifies that no process reuses a nonce when messages between workers are encrypted
+//! (`unique-nonces`). An attacker who has two messages with the same nonce can read both.
 //!
-//! Does not verify: that messages are encrypted at all, or that damaged ones are refused. What
-//! comes of those is for the checkers of records.
+//! Does not verify that messages are encrypted at all, or that corrupted ones are refused. The
+//! record checkers detect the effects of corrupted messages.
 
 use std::collections::BTreeMap;
 
@@ -11,29 +11,30 @@ use stormglass_engine::observation::wire::WireEvent;
 use stormglass_format::scenario::Role;
 use stormglass_sim::node::NodeId;
 
-use crate::checkers::checker::{Checker, Conditions, Seen};
+use crate::checkers::checker::{Checker, RunDescription, CheckedEvent};
 use crate::checkers::finding::{ClusterFinding, Invariant, Subject, Witness};
 
-/// The last nonce of each life of each process. They rise.
+/// Checker of `unique-nonces`.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Nonces {
+pub(crate) struct NonceChecker {
+    /// Last nonce, by process and incarnation. Nonces must increase.
     last: BTreeMap<(NodeId, u32), (u64, Witness)>,
 }
 
-impl Checker for Nonces {
+impl Checker for NonceChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::UniqueNonces];
 
-    fn new(_: &Conditions) -> Self {
-        Nonces::default()
+    fn new(_: &RunDescription) -> Self {
+        NonceChecker::default()
     }
 
-    fn observed(&mut self, seen: &mut Seen<'_>) {
-        let Observation::Wire(WireEvent::Sealed { nonce_life: life, count }) = seen.what else {
+    fn on_observation(&mut self, seen: &mut CheckedEvent<'_>) {
+        let Observation::Wire(WireEvent::Sealed { nonce_life: life, count }) = seen.observation else {
             return;
         };
         match self.last.get(&(seen.node, life)).copied() {
             Some((last, before)) if count <= last => {
-                let what = ClusterFinding::NonceAgain { life, count }.of(seen.node);
+                let what = ClusterFinding::NonceAgain { life, count }.for_process(seen.node);
                 seen.report(Subject::Role(Role::Worker), what, [before]);
             }
             _ => drop(self.last.insert((seen.node, life), (count, **seen))),

@@ -1,10 +1,12 @@
-//! Verifies: that an answer to a query which says that it was current was given by an owner of the
-//! newest generation granted until then, and is the one that this owner gave; and that a task which
-//! reads state of another component gets what an owner of its own generation gave
-//! (`current-answers`).
+//! Verifies `current-answers`:
 //!
-//! Does not verify: that the row is right (the oracle does, when a checkpoint covers what its owner
-//! had executed), or that every query is answered.
+//! * A query result that claims to be current equals the reply of an owner in the newest generation
+//!   granted at that time.
+//! * A task that reads another component's state receives the reply of an owner in its own
+//!   generation.
+//!
+//! Does not verify: that the row is correct (the oracle does, once a checkpoint covers the owner's
+//! executions), or that every query receives a reply.
 
 use std::sync::Arc;
 
@@ -14,62 +16,62 @@ use stormglass_format::scenario::Role;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 
-use crate::checkers::checker::{Checker, Conditions, Seen};
+use crate::checkers::checker::{Checker, RunDescription, CheckedEvent};
 use crate::checkers::finding::{Finding, Invariant, Subject, Witness};
 use crate::oracle::dataflow::Dataflow;
 
-/// What owners have answered and no client has used yet.
+/// Matches the results that clients receive with the replies that owners sent.
 #[derive(Clone, Debug)]
-pub(crate) struct Queries {
+pub(crate) struct QueryChecker {
     dataflow: Arc<Dataflow>,
     newest: Option<(Generation, Witness)>,
-    /// By client and question. A network that duplicates a question gets several answers.
-    given: SortedMap<(NodeId, u32), Vec<Given>>,
+    /// Unconsumed replies, by client and request number. A duplicated request has several replies.
+    replies: SortedMap<(NodeId, u32), Vec<OwnerReply>>,
 }
 
-/// An answer of an owner.
+/// A reply sent by the task that owns a key.
 #[derive(Clone, Copy, Debug)]
-struct Given {
-    seen: Witness,
+struct OwnerReply {
+    witness: Witness,
     generation: Generation,
     row: u64,
-    /// The grant that had come before it and was newer.
-    overtaken: Option<(Generation, Witness)>,
+    /// Grant of a newer generation that preceded the reply, if there was one.
+    newer_grant: Option<(Generation, Witness)>,
 }
 
-impl Checker for Queries {
+impl Checker for QueryChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::CurrentAnswers];
 
-    fn new(conditions: &Conditions) -> Self {
+    fn new(conditions: &RunDescription) -> Self {
         let dataflow = Arc::clone(&conditions.dataflow);
-        Queries { dataflow, newest: None, given: SortedMap::new() }
+        QueryChecker { dataflow, newest: None, replies: SortedMap::new() }
     }
 
-    fn observed(&mut self, seen: &mut Seen<'_>) {
-        match seen.what {
+    fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
+        match event.observation {
             Observation::Granted { generation, .. }
                 if self.newest.is_none_or(|(newest, _)| newest < generation) =>
             {
-                self.newest = Some((generation, **seen));
+                self.newest = Some((generation, **event));
             }
             Observation::Queried { operation, generation, row, .. } => {
-                let overtaken = self.newest.filter(|(newest, _)| *newest > generation);
-                let given = Given { seen: **seen, generation, row, overtaken };
-                self.given.entry((operation.client, operation.number)).or_default().push(given);
+                let newer_grant = self.newest.filter(|(newest, _)| *newest > generation);
+                let reply = OwnerReply { witness: **event, generation, row, newer_grant };
+                self.replies.entry((operation.client, operation.number)).or_default().push(reply);
             }
             Observation::QueryAnswered { operation, question, generation, row } => {
-                let given = self.given.get(&(operation.client, question)).into_iter().flatten();
-                let same = |given: &&Given| (given.generation, given.row) == (generation, row);
-                answered(given.into_iter().find(same).copied(), generation, seen);
-                self.forget(operation.client);
+                let replies = self.replies.get(&(operation.client, question)).into_iter().flatten();
+                let is_match = |reply: &&OwnerReply| (reply.generation, reply.row) == (generation, row);
+                check_result(replies.into_iter().find(is_match).copied(), generation, event);
+                self.drop_replies(operation.client);
             }
-            Observation::QueryRefused { operation } => self.forget(operation.client),
+            Observation::QueryRefused { operation } => self.drop_replies(operation.client),
             Observation::StateRead { task, generation, question, row } => {
-                let given = self.given.remove(&(seen.node, question)).unwrap_or_default();
-                if !given.iter().any(|given| (given.generation, given.row) == (generation, row)) {
-                    let events: Vec<Witness> = given.iter().map(|given| given.seen).collect();
-                    let who = self.dataflow.subject(task);
-                    seen.report(who, Finding::ReadInvented { task, generation }, events);
+                let replies = self.replies.remove(&(event.node, question)).unwrap_or_default();
+                if !replies.iter().any(|given| (given.generation, given.row) == (generation, row)) {
+                    let events: Vec<Witness> = replies.iter().map(|given| given.witness).collect();
+                    let subject = self.dataflow.subject(task);
+                    event.report(subject, Finding::ReadInvented { task, generation }, events);
                 }
             }
             _ => {}
@@ -77,21 +79,21 @@ impl Checker for Queries {
     }
 }
 
-impl Queries {
-    /// A client has one query at a time: earlier answers are of no use to it.
-    fn forget(&mut self, client: NodeId) {
-        self.given.retain(|(of, _), _| *of != client);
+impl QueryChecker {
+    /// Drops the replies to a client. A client has only one query in progress at a time.
+    fn drop_replies(&mut self, client: NodeId) {
+        self.replies.retain(|(of, _), _| *of != client);
     }
 }
 
-/// A client has an answer; `given` is the owner's, if there is one.
-fn answered(given: Option<Given>, generation: Generation, seen: &mut Seen<'_>) {
-    let Some(given) = given else {
-        let who = Subject::Role(Role::QueryClient);
-        return seen.report(who, Finding::ValueInvented { generation }, []);
+/// Checks a result that a client received against the matching reply of the owner, if any.
+fn check_result(reply: Option<OwnerReply>, generation: Generation, event: &mut CheckedEvent<'_>) {
+    let Some(given) = reply else {
+        let subject = Subject::Role(Role::QueryClient);
+        return event.report(subject, Finding::ValueInvented { generation }, []);
     };
-    if let Some((newer, granted)) = given.overtaken {
-        let what = Finding::ValueOutdated { generation, newer };
-        seen.report(Subject::COORDINATOR, what, [granted, given.seen]);
+    if let Some((newer, granted)) = given.newer_grant {
+        let finding = Finding::ValueOutdated { generation, newer };
+        event.report(Subject::COORDINATOR, finding, [granted, given.witness]);
     }
 }

@@ -1,10 +1,10 @@
-//! Verifies: that the broker calls no record gone whose retention is not over, and that a source
-//! gives up only what the broker has called gone (`no-loss`); that what a run cannot finish for the
-//! input's sake is named, and proved: a record is gone with the only copy that there was, or a
-//! user's spout or bolt fails here, too.
+//! Verifies that the broker drops no record before its retention expires, and that a source skips
+//! only records that the broker has dropped (`no-loss`).
 //!
-//! Does not verify: an error that comes only in the engine (it is named all the same, and not
-//! excused).
+//! Also diagnoses runs that cannot finish because of their input, and proves the cause: either the
+//! only copy of a record is gone, or a spout or bolt also fails outside the engine.
+//!
+//! Does not verify: errors that occur only in the engine. They are reported but not excused.
 
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -21,75 +21,72 @@ use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
-use crate::checkers::checker::{Checker, Conditions, Inflicted, Seen};
+use crate::checkers::checker::{Checker, RunDescription, FaultEffects, CheckedEvent};
 use crate::checkers::finding::{Finding, Invariant, Name, Subject, UserText};
 use crate::checkers::pending::Pending;
 use crate::oracle::dataflow::Dataflow;
 use crate::oracle::order_free::{fails_alone, fails_on_input};
 use crate::outcome::{ErrorFacts, Unjudged, Why};
 
-/// Who drops records.
 const BROKER: Subject = Subject::Role(Role::Broker);
-/// A record that failed so often fails every time.
-const EVERY_TIME: u32 = 3;
+/// Number of failures after which an error is considered permanent.
+const PERMANENT_AFTER: u32 = 3;
 
-/// Maximum number of reported errors.
-const MOST_ERRORS: usize = 5;
+const MAX_REPORTED_ERRORS: usize = 5;
 /// Maximum number of characters of a record in a report.
-const MOST_CHARACTERS: usize = 100;
+const MAX_RECORD_CHARS: usize = 100;
 
-/// What of the input nobody can use.
+/// Tracks input records that were dropped or that make user code fail.
 #[derive(Clone, Debug)]
-pub(crate) struct PoisonInput {
+pub(crate) struct PoisonInputChecker {
     dataflow: Arc<Dataflow>,
     scenario: Arc<Scenario>,
     log: InputLog,
     retention: Option<Span>,
     /// Whether the broker was asked to drop records.
-    trims: bool,
+    trim_requested: bool,
     clock_ppm: u32,
-    /// What was executed last.
-    last: Option<(TaskId, Root)>,
+    last_executed: Option<(TaskId, Root)>,
     /// The error of the task that is about to fail, and whether it came from a callback.
-    reported: Option<(ComponentError, bool)>,
-    /// How often a component failed on a record, and its last error.
+    pending_error: Option<(ComponentError, bool)>,
+    /// By component and record: the number of failures, and the last error.
     failures: SortedMap<(ComponentId, Root), (u32, ComponentError)>,
     /// By component and error.
     repeated: SortedMap<(ComponentId, String), RepeatedError>,
-    /// The first error that is known to come every time, and when that was found.
-    proved: Option<(Instant, Why)>,
+    /// The first error that was proved permanent, and the time of the proof.
+    permanent_error: Option<(Instant, Why)>,
     /// By partition: the first record that was not dropped on request.
     truncated: SortedMap<Partition, u64>,
-    /// By partition: the first record that the broker still has, as far as it has said.
+    /// By partition: the broker's last reported start offset.
     starts: SortedMap<Partition, u64>,
-    /// By partition: the record at which a source stopped, and the first one that is there.
+    /// By partition: the record at which a source stopped, and the first offset still available.
     lost: SortedMap<Partition, (Root, u64)>,
 }
 
 /// Failures of a component with one error.
 #[derive(Clone, Debug)]
 struct RepeatedError {
-    /// The last record; none if the error comes from timers or their results.
+    /// The last failing record; `None` if the error comes from timers or their results.
     root: Option<Root>,
     error: ComponentError,
     times: u32,
 }
 
-impl Checker for PoisonInput {
+impl Checker for PoisonInputChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::NoLoss];
 
-    fn new(run: &Conditions) -> Self {
-        PoisonInput {
+    fn new(run: &RunDescription) -> Self {
+        PoisonInputChecker {
             dataflow: Arc::clone(&run.dataflow),
             log: run.log.clone(),
             retention: run.retention,
             scenario: Arc::clone(&run.scenario),
-            trims: false,
-            reported: None,
+            trim_requested: false,
+            pending_error: None,
             repeated: SortedMap::new(),
-            proved: None,
+            permanent_error: None,
             clock_ppm: run.clock_ppm,
-            last: None,
+            last_executed: None,
             failures: SortedMap::new(),
             truncated: SortedMap::new(),
             starts: SortedMap::new(),
@@ -97,119 +94,119 @@ impl Checker for PoisonInput {
         }
     }
 
-    fn on_fault(&mut self, inflicted: &Inflicted) {
-        (self.trims, self.clock_ppm) = (inflicted.trimmed, inflicted.clock_ppm);
+    fn on_fault(&mut self, effects: &FaultEffects) {
+        (self.trim_requested, self.clock_ppm) = (effects.trimmed, effects.clock_ppm);
     }
 
-    fn observed(&mut self, seen: &mut Seen<'_>) {
-        match seen.what {
-            Observation::Input(input) => self.reported(input, seen),
-            Observation::TaskFailed { task, .. } => self.failed(task, seen.at),
+    fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
+        match event.observation {
+            Observation::Input(input) => self.on_input_event(input, event),
+            Observation::TaskFailed { task, .. } => self.on_task_failed(task, event.at),
             _ => {}
         }
     }
 
     fn on_detail(&mut self, _: NodeId, detail: &Detail) {
         if let Detail::Error { error, in_callback, .. } = detail {
-            self.reported = Some((error.clone(), *in_callback));
+            self.pending_error = Some((error.clone(), *in_callback));
         }
     }
 
     #[inline]
-    fn executed(&mut self, all: &[Observation]) {
-        if let Some(&Observation::Executed { task, root, .. }) = all.last() {
-            self.last = Some((task, root));
+    fn on_executed(&mut self, batch: &[Observation]) {
+        if let Some(&Observation::Executed { task, root, .. }) = batch.last() {
+            self.last_executed = Some((task, root));
         }
     }
 }
 
-impl PoisonInput {
-    /// A spout or bolt returned an error on the record that it was executing.
-    fn failed(&mut self, task: TaskId, now: Instant) {
-        let Some((error, in_callback)) = self.reported.take() else { return };
-        let Some((_, root)) = self.last.filter(|(last, _)| *last == task) else { return };
+impl PoisonInputChecker {
+    /// Handles an error that a spout or bolt returned for the record that it was executing.
+    fn on_task_failed(&mut self, task: TaskId, now: Instant) {
+        let Some((error, in_callback)) = self.pending_error.take() else { return };
+        let Some((_, root)) = self.last_executed.filter(|(last, _)| *last == task) else { return };
         let dataflow = Arc::clone(&self.dataflow);
         let Some(component) = dataflow.component(task) else { return };
         let times = self.failures.get(&(component.id, root)).map_or(0, |(times, _)| *times);
         self.failures.insert((component.id, root), (times + 1, error.clone()));
         // The results of a timer belong to the record whose watermark happened to reach it.
-        let after_timers = dataflow.upstream(component).any(|of| of.timing.timers.is_some());
+        let after_timers = dataflow.upstream(component).any(|of| of.timing.timer_slot.is_some());
         let root = Some(root).filter(|root| !in_callback && !after_timers && !root.is_timer());
         let times = self.repeated.get(&(component.id, error.0.clone())).map_or(0, |of| of.times);
         let failure = RepeatedError { root, error, times: times + 1 };
-        if self.proved.is_none() && self.is_certain(component, &failure) {
-            self.proved = Some((now, self.why(component.id, &failure)));
+        if self.permanent_error.is_none() && self.is_permanent(component, &failure) {
+            self.permanent_error = Some((now, self.failure_reason(component.id, &failure)));
         }
         self.repeated.insert((component.id, failure.error.0.clone()), failure);
     }
 
-    /// Whether an error is that of the job, and no restart gets past it. Without state, a record
-    /// that fails alone always does. With state, the error must have come several times, and the
-    /// component must fail outside of the engine, too.
-    fn is_certain(&self, component: &Component, failure: &RepeatedError) -> bool {
+    /// Whether an error is a bug in the job that no restart can get past. Without state, it
+    /// suffices that the record fails on its own. With state, the error must have occurred several
+    /// times, and the component must also fail outside the engine.
+    fn is_permanent(&self, component: &Component, failure: &RepeatedError) -> bool {
         let (dataflow, log) = (&self.dataflow, &self.log);
-        let same = Some((usize::from(component.id.0), failure.error.clone()));
-        let alone = || failure.root.is_some_and(|root| fails_alone(dataflow, log, root) == same);
+        let same_error = Some((usize::from(component.id.0), failure.error.clone()));
+        let fails_in_isolation = || failure.root.is_some_and(|root| fails_alone(dataflow, log, root) == same_error);
         if !dataflow.upstream(component).chain([component]).any(Component::has_state) {
-            return alone();
+            return fails_in_isolation();
         }
         let stuck = failure.root.is_none_or(|root| {
-            self.failures.get(&(component.id, root)).is_some_and(|(times, _)| *times >= EVERY_TIME)
+            self.failures.get(&(component.id, root)).is_some_and(|(times, _)| *times >= PERMANENT_AFTER)
         });
-        // The whole input is evaluated at most once for each doubling.
-        let on_input = || {
-            let is_due = failure.times == EVERY_TIME || failure.times.is_power_of_two();
-            let is_it = |(at, _): (usize, ComponentError)| at == usize::from(component.id.0);
-            is_due && fails_on_input(dataflow, log).is_some_and(is_it)
+        // Evaluate the whole input at most once per doubling of the failure count.
+        let fails_on_whole_input = || {
+            let is_due = failure.times == PERMANENT_AFTER || failure.times.is_power_of_two();
+            let is_same_component = |(at, _): (usize, ComponentError)| at == usize::from(component.id.0);
+            is_due && fails_on_input(dataflow, log).is_some_and(is_same_component)
         };
-        failure.times >= EVERY_TIME && (alone() || stuck && on_input())
+        failure.times >= PERMANENT_AFTER && (fails_in_isolation() || stuck && fails_on_whole_input())
     }
 
-    fn why(&self, component: ComponentId, failure: &RepeatedError) -> Why {
+    fn failure_reason(&self, component: ComponentId, failure: &RepeatedError) -> Why {
         let error = UserText::from(&failure.error);
         let Some(root) = failure.root else { return Why::BoltFails { component, error } };
         let (topic, partition) = self.dataflow.topology.topic_of(root.partition());
-        let (topic, offset, text) = (Name(topic.to_string()), root.offset(), self.text(root));
+        let (topic, offset, text) = (Name(topic.to_string()), root.offset(), self.text_prefix(root));
         Why::RecordFails { root, component, topic, partition, offset, text: UserText(text), error }
     }
 
-    /// The beginning of a record's text.
-    fn text(&self, root: Root) -> String {
+    /// Returns the beginning of a record's text.
+    fn text_prefix(&self, root: Root) -> String {
         let log = self.log.partitions.get(usize::from(root.partition().0));
         let record = log.and_then(|log| log.records().get(root.offset() as usize));
-        record.map_or(String::new(), |of| of.text.chars().take(MOST_CHARACTERS).collect())
+        record.map_or(String::new(), |of| of.text.chars().take(MAX_RECORD_CHARS).collect())
     }
 
-    /// The error that ends the run, and its time. The run continues if the scenario has a restart
-    /// strategy to show, or if the job can get past a record: at most once, or with a queue, which
-    /// can give the record up.
-    pub(crate) fn fatal(&self) -> Option<&(Instant, Why)> {
+    /// Returns the error that ends the run, and its time. The run continues if the scenario has a
+    /// restart strategy to demonstrate, or if the job can get past a record: with at-most-once, or
+    /// with a queue, which can dead-letter it.
+    pub(crate) fn fatal_error(&self) -> Option<&(Instant, Why)> {
         let Scenario { restart_strategy, guarantee, input, .. } = &*self.scenario;
-        self.proved.as_ref().filter(|_| {
+        self.permanent_error.as_ref().filter(|_| {
             restart_strategy.is_none()
                 && *guarantee != Guarantee::AtMostOnce
                 && input.medium != Medium::Queue
         })
     }
 
-    /// Broker or source report that records are gone.
-    fn reported(&mut self, input: InputEvent, seen: &mut Seen<'_>) {
+    /// Checks a report of the broker or a source that records are gone.
+    fn on_input_event(&mut self, input: InputEvent, event: &mut CheckedEvent<'_>) {
         match input {
             InputEvent::Trimmed { partition, start, .. } => {
                 let known = self.starts.entry(partition).or_default();
                 *known = start.max(*known);
-                let over = self.over(partition, seen.at);
-                if start > over {
-                    let what = Finding::DroppedEarly { root: Root::new(partition, over) };
-                    seen.report(BROKER, what, []);
+                let first_retained = self.first_retained(partition, event.at);
+                if start > first_retained {
+                    let finding = Finding::DroppedEarly { root: Root::new(partition, first_retained) };
+                    event.report(BROKER, finding, []);
                 }
             }
-            InputEvent::Truncated { partition, start, .. } if self.trims => {
+            InputEvent::Truncated { partition, start, .. } if self.trim_requested => {
                 let known = self.truncated.entry(partition).or_default();
                 *known = start.max(*known);
             }
             InputEvent::Truncated { .. } => {
-                seen.report(BROKER, Finding::DroppedUnasked, []);
+                event.report(BROKER, Finding::DroppedUnasked, []);
             }
             InputEvent::Rewound { .. }
             | InputEvent::TakenOver { .. }
@@ -217,8 +214,8 @@ impl PoisonInput {
             InputEvent::Lost { next, start, .. } => {
                 let known = self.starts.get(&next.partition()).copied().unwrap_or(0);
                 if start > known || next.offset() >= start {
-                    let who = Subject::Role(Role::Worker);
-                    seen.report(who, Finding::SkippedRecord { root: next }, []);
+                    let subject = Subject::Role(Role::Worker);
+                    event.report(subject, Finding::SkippedRecord { root: next }, []);
                 } else {
                     self.lost.insert(next.partition(), (next, start));
                 }
@@ -226,11 +223,11 @@ impl PoisonInput {
         }
     }
 
-    /// The first record of a partition whose retention cannot be over.
-    fn over(&self, partition: Partition, now: Instant) -> u64 {
+    /// Returns the first offset of a partition that the broker must still have.
+    fn first_retained(&self, partition: Partition, now: Instant) -> u64 {
         let truncated = self.truncated.get(&partition).copied().unwrap_or(0);
         let Some(retention) = self.retention else { return truncated };
-        // The broker's clock may be fast by so much.
+        // Allow for a broker clock that runs fast.
         let slack = Span::nanos(now.nanos()).scale(self.clock_ppm.into(), 1_000_000);
         let log = &self.log.partitions[usize::from(partition.0)];
         match (now + slack).nanos().checked_sub(retention.as_nanos()) {
@@ -239,13 +236,13 @@ impl PoisonInput {
         }
     }
 
-    /// What keeps the run from finishing. `passed` tells how far completed checkpoints have come in
-    /// a partition.
-    pub(crate) fn pending(&self, passed: impl Fn(Partition) -> u64) -> Option<Pending> {
-        if let Some(&(next, start)) = self.lost.values().find(|(next, _)| is_next(*next, &passed)) {
+    /// Returns the input problem that keeps the run from finishing, if there is one. `committed`
+    /// returns the offset that completed checkpoints have reached in a partition.
+    pub(crate) fn pending(&self, committed: impl Fn(Partition) -> u64) -> Option<Pending> {
+        if let Some(&(next, start)) = self.lost.values().find(|(next, _)| is_uncommitted(*next, &committed)) {
             return Some(Pending::RecordsGone { next, records: start - next.offset() });
         }
-        let ((component, root), times) = self.failing()?;
+        let ((component, root), times) = self.poison_record()?;
         Some(Pending::RecordFails { root, component, times })
     }
 
@@ -253,39 +250,39 @@ impl PoisonInput {
     pub(crate) fn errors(&self) -> Vec<ErrorFacts> {
         let mut all: Vec<_> = self.failures.iter().collect();
         all.sort_by_key(|(_, (times, _))| Reverse(*times));
-        all.truncate(MOST_ERRORS);
+        all.truncate(MAX_REPORTED_ERRORS);
         let facts = all.into_iter().map(|(&(component, root), (times, error))| ErrorFacts {
             component: self.dataflow.topology.component(component).name.to_string(),
             record: self.dataflow.topology.record_name(root),
-            text: self.text(root),
+            text: self.text_prefix(root),
             error: error.0.clone(),
             times: (*times).into(),
         });
         facts.collect()
     }
 
-    /// The record that fails every time, and how often it did.
-    fn failing(&self) -> Option<((ComponentId, Root), u64)> {
-        let often = self.failures.iter().filter(|(_, (times, _))| *times >= EVERY_TIME);
-        let most = often.max_by_key(|(_, (times, _))| *times);
-        most.map(|(which, (times, _))| (*which, u64::from(*times)))
+    /// Returns the record that fails permanently and most often, with its number of failures.
+    fn poison_record(&self) -> Option<((ComponentId, Root), u64)> {
+        let permanent = self.failures.iter().filter(|(_, (times, _))| *times >= PERMANENT_AFTER);
+        let most_frequent = permanent.max_by_key(|(_, (times, _))| *times);
+        most_frequent.map(|(which, (times, _))| (*which, u64::from(*times)))
     }
 
-    /// Why the run cannot be finished, if that is proved.
-    pub(crate) fn proof(&self, passed: impl Fn(Partition) -> u64) -> Option<Unjudged> {
-        if let Some(&(next, start)) = self.lost.values().find(|(next, _)| is_next(*next, &passed)) {
+    /// Returns the reason why the run cannot finish, if it is proved.
+    pub(crate) fn proof(&self, committed: impl Fn(Partition) -> u64) -> Option<Unjudged> {
+        if let Some(&(next, start)) = self.lost.values().find(|(next, _)| is_uncommitted(*next, &committed)) {
             let last = Root::new(next.partition(), start - 1);
             let on_request = self.truncated.get(&next.partition()) >= Some(&start);
             let retention = self.retention.filter(|_| !on_request);
             let why = Why::RecordsGone { first: next, last, retention };
-            return Some(Unjudged::beyond(why, Vec::new()));
+            return Some(Unjudged::out_of_budget(why, Vec::new()));
         }
-        let repeats = self.repeated.values().any(|failure| failure.times >= EVERY_TIME);
-        self.proved.clone().filter(|_| repeats).map(|(_, why)| Unjudged::failed(why))
+        let repeats = self.repeated.values().any(|failure| failure.times >= PERMANENT_AFTER);
+        self.permanent_error.clone().filter(|_| repeats).map(|(_, why)| Unjudged::job_failed(why))
     }
 }
 
-/// Whether completed checkpoints end where a source stopped, or before.
-fn is_next(next: Root, passed: impl Fn(Partition) -> u64) -> bool {
-    passed(next.partition()) <= next.offset()
+/// Whether completed checkpoints have not passed the record at which a source stopped.
+fn is_uncommitted(next: Root, committed: impl Fn(Partition) -> u64) -> bool {
+    committed(next.partition()) <= next.offset()
 }

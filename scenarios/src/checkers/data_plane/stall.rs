@@ -1,62 +1,65 @@
-//! Verifies, for the tasks of a running generation: that each one executes something while it has
-//! input, room for what it makes of it, and a thread with nothing else to do, unless it waits for
-//! barriers or a fault is in its way; that some do while others wait for credit and no fault is
-//! active, as soon as broken connections have timed out (`no-stall`).
+//! Verifies `no-stall` for the tasks of a running generation:
 //!
-//! Does not verify: how fast; that a source which waits for slower ones reads on.
+//! * A task that has input, room for its output and an idle thread executes something, unless it is
+//!   aligning barriers or affected by a fault.
+//! * While tasks wait for credit and no fault is active, some task executes something, at the
+//!   latest when broken connections have timed out.
+//!
+//! Does not verify: throughput, or that a source resumes after waiting for slower sources.
 
 use stormglass_engine::model::ids::{CheckpointId, TaskId};
 use stormglass_engine::observation::{CheckpointStep, Observation};
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
-use crate::checkers::checker::{Checker, Conditions, Findings, Look, Seen};
+use crate::checkers::checker::{Checker, RunDescription, Findings, ClusterSnapshot, CheckedEvent};
 use crate::checkers::finding::{ClusterFinding, Invariant, Subject, Witness};
 
-/// Longest time without any work after broken connections have timed out, besides what a task does
-/// at once.
-const PATIENCE: Span = Span::secs(2);
-/// The same of a task that has input, for which it needs no connection.
-const TASK_PATIENCE: Span = Span::secs(1);
+/// Maximum time without any execution after broken connections have timed out, not counting the
+/// time for one batch.
+const MAX_JOB_IDLE: Span = Span::secs(2);
+/// Maximum idle time of a runnable task, not counting the time for one batch.
+const MAX_TASK_IDLE: Span = Span::secs(1);
 
-/// Whether the job runs, and when it did something last.
+/// Tracks the last progress of the job and of each runnable task.
 #[derive(Clone, Debug)]
-pub(crate) struct Stall {
-    /// How long a task may do nothing, and how long all of them.
-    task_patience: Span,
-    patience: Span,
-    /// Tasks that could work at the last look: what each had executed, and since when.
-    free: SortedMap<TaskId, (u64, Instant)>,
+pub(crate) struct StallChecker {
+    max_task_idle: Span,
+    max_job_idle: Span,
+    /// Tasks that were runnable at the last snapshot: the execution count of each, and the time
+    /// since which it is unchanged.
+    runnable: SortedMap<TaskId, (u64, Instant)>,
     /// Tasks that wait for barriers of a checkpoint.
     aligning: SortedMap<TaskId, CheckpointId>,
     running: Option<Witness>,
-    executed: (u64, Instant),
+    /// Total execution count, and the last time at which it rose or no task waited for credit.
+    last_progress: (u64, Instant),
 }
 
-impl Checker for Stall {
+impl Checker for StallChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::NoStall];
 
-    fn new(run: &Conditions) -> Self {
-        // What a task does at once may take it long.
+    fn new(run: &RunDescription) -> Self {
+        // A single batch or snapshot may take a long time.
         let components = run.dataflow.topology.components().iter();
         let cpu = components.map(|component| component.cpu).max().unwrap_or(Span::ZERO);
         let pause = run.scenario.topology.snapshot_cpu.values().copied().max();
         let flow = &run.scenario.flow;
-        let work = cpu * u64::from(flow.batch.max(flow.fetch)) + pause.unwrap_or(Span::ZERO);
-        Stall {
-            task_patience: TASK_PATIENCE + work * 2,
-            patience: run.scenario.network.patience + PATIENCE + work * 2,
-            free: SortedMap::new(),
+        let batch_time = cpu * u64::from(flow.batch.max(flow.fetch)) + pause.unwrap_or(Span::ZERO);
+        StallChecker {
+            max_task_idle: MAX_TASK_IDLE + batch_time * 2,
+            max_job_idle: run.scenario.network.patience + MAX_JOB_IDLE + batch_time * 2,
+            runnable: SortedMap::new(),
             aligning: SortedMap::new(),
             running: None,
-            executed: (0, Instant::ZERO),
+            last_progress: (0, Instant::ZERO),
         }
     }
 
-    fn observed(&mut self, seen: &mut Seen<'_>) {
-        match seen.what {
+    fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
+        match event.observation {
             Observation::Running { .. } => {
-                self.running = Some(**seen);
+                self.running = Some(**event);
                 self.aligning.clear();
             }
             Observation::Suspected { .. }
@@ -79,33 +82,33 @@ impl Checker for Stall {
         }
     }
 
-    fn looked(&mut self, look: &Look<'_>, findings: &mut Findings) {
-        if look.executed != self.executed.0 || look.stalled == 0 {
-            self.executed = (look.executed, look.now);
+    fn on_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
+        if snapshot.executed != self.last_progress.0 || snapshot.stalled_tasks == 0 {
+            self.last_progress = (snapshot.executed, snapshot.now);
         }
         let Some(running) = self.running else { return };
-        self.look_at_tasks(running, look, findings);
-        let since = self.executed.1.max(running.at).max(look.all_calm_since);
-        let waited = look.now.since(since);
-        if waited > self.patience {
-            let what = ClusterFinding::NothingExecuted { tasks: look.stalled, waited };
-            findings.report(Subject::Cluster, what.of(running.node), [running]);
+        self.check_tasks(running, snapshot, findings);
+        let since = self.last_progress.1.max(running.at).max(snapshot.all_healthy_since);
+        let waited = snapshot.now.since(since);
+        if waited > self.max_job_idle {
+            let finding = ClusterFinding::NothingExecuted { tasks: snapshot.stalled_tasks, waited };
+            findings.report(Subject::Cluster, finding.for_process(running.node), [running]);
         }
     }
 }
 
-impl Stall {
-    /// Looks at each task that could work.
-    fn look_at_tasks(&mut self, running: Witness, look: &Look<'_>, findings: &mut Findings) {
-        let before = std::mem::take(&mut self.free);
-        for free in look.free.iter().filter(|free| !self.aligning.contains_key(&free.task)) {
-            let same = before.get(&free.task).filter(|(executed, _)| *executed == free.executed);
-            let since = same.map_or(look.now, |(_, since)| *since);
-            self.free.insert(free.task, (free.executed, since));
-            let waited = look.now.since(since.max(running.at).max(free.calm_since));
-            if waited >= self.task_patience {
-                let what = ClusterFinding::TaskIdle { task: free.task, waited };
-                findings.report(Subject::Cluster, what.of(free.node), [running]);
+impl StallChecker {
+    /// Reports runnable tasks that have executed nothing for too long.
+    fn check_tasks(&mut self, running: Witness, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
+        let before = std::mem::take(&mut self.runnable);
+        for runnable in snapshot.runnable.iter().filter(|free| !self.aligning.contains_key(&free.task)) {
+            let unchanged = before.get(&runnable.task).filter(|(executed, _)| *executed == runnable.executed);
+            let since = unchanged.map_or(snapshot.now, |(_, since)| *since);
+            self.runnable.insert(runnable.task, (runnable.executed, since));
+            let waited = snapshot.now.since(since.max(running.at).max(runnable.healthy_since));
+            if waited >= self.max_task_idle {
+                let finding = ClusterFinding::TaskIdle { task: runnable.task, waited };
+                findings.report(Subject::Cluster, finding.for_process(runnable.node), [running]);
             }
         }
     }

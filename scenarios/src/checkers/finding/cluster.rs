@@ -1,5 +1,5 @@
-//! What the checkers of the cluster's housekeeping can find: restarts, failure detection, files of
-//! checkpoints, memory.
+//! Findings about cluster management and services: restarts, failure detection, checkpoint files,
+//! memory, brokers and tables.
 
 use stormglass_engine::model::ids::{
     CheckpointId, ComponentId, Generation, Partition, Root, TaskId,
@@ -10,7 +10,7 @@ use stormglass_sim::time::Span;
 use super::{Invariant, Name, findings, named};
 
 findings! {
-    /// What a process did not do for the cluster, or did without need.
+    /// A process omitted a required action, or took an action that is not allowed.
     ClusterFinding:
 
     [Fencing]
@@ -36,7 +36,7 @@ findings! {
         = "replica-not-replaced":
         "was reported to have no intact copy of a file of {task} in checkpoint {checkpoint:#}, \
         which got no new replica within {waited:=}",
-    /// A replica was lost or damaged, and not replaced. Nobody may have reported it.
+    /// A lost or damaged replica was not replaced, whether or not it was reported.
     TooFewReplicas { checkpoint: CheckpointId, task: TaskId, waited: Span } = "too-few-replicas":
         "has left a file of {task} in checkpoint {checkpoint:#} with too few intact replicas for \
         {waited}, though all stores are up",
@@ -54,7 +54,7 @@ findings! {
         state, before the timeout of {timeout:=}",
 
     [Detection]
-    /// A worker with tasks fell silent, and was not suspected.
+    /// A worker with tasks stopped sending heartbeats and was not suspected.
     NotSuspected { silence: Span, generation: Generation } = "not-suspected":
         "has tasks of generation {generation:#} and has been silent for {silence}, but is not \
         suspected",
@@ -66,7 +66,7 @@ findings! {
         asked for it, and no tasks could spread to more workers",
 
     [RestartStrategy]
-    /// The decision after a failure is not that of the restart strategy.
+    /// The decision after a failure does not follow the restart strategy.
     StrategyIgnored { generation: Generation, found: Option<Span>, expected: Option<Span> }
         = "strategy-ignored":
         "decided after the failure of generation {generation:#} that the job {found:restarts after \
@@ -87,7 +87,7 @@ findings! {
     NothingExecuted { tasks: u64, waited: Span } = "nothing-executed":
         "runs the job, but no task has executed anything for {waited}, though {tasks:task} wait \
         for credit and no fault is active",
-    /// A task could work, and did nothing.
+    /// A runnable task executed nothing.
     TaskIdle { task: TaskId, waited: Span } = "task-idle":
         "has input for {task}, room for its output and nothing else to do, but {task} has executed \
         nothing for {waited}",
@@ -98,10 +98,10 @@ findings! {
         "has tasks of generation {generation:#}, but its supervisor is not a member of the cluster",
 
     [CommittedRecords]
-    /// A broker that took a partition over lacks committed records.
+    /// A broker that became the leader of a partition lacks committed records.
     CommittedMissing { partition: Partition, end: u64, committed: u64 } = "committed-missing":
         "leads {partition} with {end:record}, though {committed:record} were committed",
-    /// A broker that could take a partition over lacks committed records.
+    /// An in-sync replica of a partition lacks committed records.
     ReplicaBehind { partition: Partition, kept: u64, committed: u64 } = "replica-behind":
         "counts as in sync for {partition} with {kept:record}, though {committed:record} were \
         committed",
@@ -110,26 +110,26 @@ findings! {
         "leads {partition} in epoch {epoch}, in which another broker leads it",
 
     [QueueOrder]
-    /// A queue delivered a record before one that comes first.
+    /// A queue delivered a record out of order.
     OutOfTurn { task: TaskId, root: Root, next: Root } = "out-of-turn":
         "delivered {root} to {task}, though {next} was next",
-    /// Two tasks have records of a queue that serves one at a time.
+    /// Two tasks hold records of a queue that allows a single active consumer.
     TwoActiveReaders { task: TaskId, other: TaskId, root: Root } = "two-active-readers":
         "delivered {root} to {task} while {other} is the active reader",
 
     [AcknowledgedForGood]
-    /// A queue delivered a record that was done.
+    /// A queue redelivered a record whose acknowledgement was durable.
     DeliveredAgain { task: TaskId, root: Root } = "delivered-again":
         "delivered {root} to {task}, though its acknowledgement was durable",
 
     [PublishedMessages]
-    /// A queue has a message that no tuple gave.
+    /// A queue has a message that corresponds to no sink input.
     MessageInvented { task: TaskId, root: Root } = "message-invented":
         "has a message of {task} from {root}, though {task} was given no such tuple",
     /// A queue that removes duplicates has a message twice.
     MessageRepeated { task: TaskId, root: Root } = "message-repeated":
         "has a message of {task} from {root} twice, though it removes duplicates",
-    /// A message was in the queue, and is not after a restart.
+    /// A message disappeared from the queue across a restart.
     MessageLost { component: ComponentId, root: Root } = "message-lost":
         "lacks a message of {component} from {root} after its restart",
 
@@ -138,7 +138,7 @@ findings! {
     StaleRow { table: ComponentId, key: u64 } = "stale-row":
         "received an old row with key {key:x} of the table of {table}: a later write had been \
         acknowledged",
-    /// A look-up returned something that nobody wrote.
+    /// A look-up returned a row that was never written.
     UnwrittenRow { table: ComponentId, key: u64 } = "unwritten-row":
         "received a row with key {key:x} of the table of {table} that nobody wrote with this time",
 
@@ -161,11 +161,11 @@ findings! {
     RowNotReplicated { table: ComponentId, key: u64, waited: Span } = "row-not-replicated":
         "lacks the last write of the row with key {key:x} in the table of {table}, which was \
         acknowledged {waited} ago",
-    /// A replica has something that nobody wrote.
+    /// A replica has a row that was never written.
     RowInvented { table: ComponentId, key: u64 } = "row-invented":
         "has a row with key {key:x} in the table of {table} that nobody wrote with this time",
     [SingleWriter]
-    /// A file took a block from a writer whose lease was over.
+    /// A file accepted a block from a writer whose lease had expired.
     AppendedWithoutLease { folder: Partition, lease: u32, newest: u32 } = "appended-without-lease":
         "appended a block to the file of {folder} with lease {lease}, after lease {newest} was \
         granted",
@@ -174,14 +174,14 @@ findings! {
         "appended the records of {folder} from @{from} on, though those before @{end} were there",
 
     [FlushedData]
-    /// Records were appended, and are not there after a restart.
+    /// Appended records are missing after a restart.
     AppendedLost { folder: Partition, end: u64, before: u64 } = "appended-lost":
         "has {end:record} of {folder} after its restart; there were {before} before",
-    /// A reader was told of records that were not appended.
+    /// A reader was offered records that had not been appended.
     ReadTooEarly { task: TaskId, folder: Partition, to: u64, end: u64 } = "read-too-early":
         "told {task} of the records of {folder} before @{to}, when those before @{end} were \
         appended",
-    /// Files were complete, and have their temporary names again after a restart.
+    /// Completed files have their temporary names again after a restart.
     RenameLost { folder: Partition, end: u64, before: u64 } = "rename-lost":
         "has {end:record} of {folder} in complete files after its restart; there were {before} \
         before",
@@ -193,7 +193,7 @@ findings! {
         {killed:runs|reads}",
 
     [ViewEqualsTables]
-    /// A copy of a database's tables has other rows.
+    /// A copy of a database's tables has wrong rows.
     ViewDiffers { rows: u64, all: u64 } = "view-differs":
         "has a copy of the tables in which {rows:row} of {all} differ from those of the database",
 
@@ -204,14 +204,14 @@ findings! {
         {life}",
 
     [MemoryReleased]
-    /// A store held memory when there was nothing to do.
+    /// An idle store still holds memory for writes.
     MemoryHeld { bytes: u64 } = "memory-held":
         "holds {bytes:byte} of memory, though nothing is being written",
     /// An object store kept an upload that its writer had abandoned.
     UploadKept { parts: u64, checkpoint: CheckpointId, task: TaskId, waited: Span } = "upload-kept":
         "still has {parts:part} of a file of {task} for checkpoint {checkpoint:#}, whose upload \
         nobody has continued for {waited}",
-    /// An acker remembers trees that nobody will complete.
+    /// An acker still tracks trees that should have expired.
     TreesKept { task: TaskId, trees: u64, lifetime: Span } = "trees-kept":
         "remembers {trees:tree} of {task} that are older than three message timeouts ({lifetime})",
 }

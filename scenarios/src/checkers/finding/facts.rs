@@ -1,42 +1,39 @@
-//! What findings are about, where a number or a name is not enough.
+//! Structured values that appear in findings.
 
 use std::fmt;
 
 use stormglass_engine::api::value::Value;
 use stormglass_engine::model::ids::{Child, Root};
 use stormglass_engine::observation::fact::{Fact, IsFact};
-use stormglass_engine::observation::{Call, OperationId};
+use stormglass_engine::observation::{RegisterOp, OperationId};
 use stormglass_engine::raft::{Index, Term};
 use stormglass_sim::time::Instant;
 
 use super::UserText;
 
-/// A tuple: its record, and its place among the record's descendants.
+/// Identity of a tuple: its root record, and its position among the record's descendants.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct TupleId {
-    /// The record.
     pub root: Root,
-    /// The place.
     pub child: Child,
 }
 
 /// An entry of a Raft log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LogEntry {
-    /// Its index.
     pub index: Index,
     /// The term of the leader that appended it.
     pub term: Term,
 }
 
-/// An output that a sink without transactions wrote.
+/// An output that a non-transactional sink wrote.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Written {
-    /// The tuple that it was made of.
+pub struct SinkWrite {
+    /// The input tuple of the sink.
     pub tuple: TupleId,
-    /// The fingerprint of its values.
+    /// Fingerprint of the values.
     pub fingerprint: u64,
-    /// The fingerprint of its key; 0 if its sink has none.
+    /// Fingerprint of the key; 0 if the sink is not keyed.
     pub key: u64,
 }
 
@@ -54,51 +51,51 @@ impl fmt::Display for LogEntry {
         write!(f, "entry {} of term {}", self.index.0, self.term.0)
     }
 }
-impl IsFact for Written {
+impl IsFact for SinkWrite {
     const FORM: &'static str = "text";
     fn fact(&self) -> Fact {
-        let Written { tuple, fingerprint, key } = self;
+        let SinkWrite { tuple, fingerprint, key } = self;
         let values = format!(" with key {key:016x} and fingerprint {fingerprint:016x}");
         Fact::Phrase(vec![tuple.fact(), Fact::Text(values)])
     }
 }
-fn listed(values: &[Value]) -> String {
+fn comma_separated(values: &[Value]) -> String {
     values.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 impl fmt::Display for StateRow {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "key {} has {}", listed(&self.key), listed(&self.cells))
+        write!(f, "key {} has {}", comma_separated(&self.key), comma_separated(&self.cells))
     }
 }
 impl fmt::Display for OutputRow {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "({})", listed(&self.0))
+        write!(f, "({})", comma_separated(&self.0))
     }
 }
-impl IsFact for Disorder {
+impl IsFact for OrderViolation {
     const FORM: &'static str = "text";
     fn fact(&self) -> Fact {
         let text = |text: &str| Fact::Text(text.to_string());
         let but = |next: Fact, rest| Fact::Phrase(vec![text("but "), next, text(rest)]);
         match self {
-            Disorder::ForeignPartition => text("which is in none of its partitions"),
-            Disorder::NextRecord(root) => but(root.fact(), " was next"),
-            Disorder::NextTuple(next) => but(next.fact(), " was next on the channel"),
-            Disorder::NoChannel => text("which does not send to it"),
-            Disorder::NothingSent => text("which had not sent it"),
+            OrderViolation::ForeignPartition => text("which is in none of its partitions"),
+            OrderViolation::NextRecord(root) => but(root.fact(), " was next"),
+            OrderViolation::NextTuple(next) => but(next.fact(), " was next on the channel"),
+            OrderViolation::NoChannel => text("which does not send to it"),
+            OrderViolation::NothingSent => text("which had not sent it"),
         }
     }
 }
-impl fmt::Display for Omission {
+impl fmt::Display for MissingStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Omission::Snapshot => "a snapshot",
-            Omission::Acknowledgement => "the acknowledgement",
+            MissingStep::Snapshot => "a snapshot",
+            MissingStep::Acknowledgement => "the acknowledgement",
         })
     }
 }
 
-/// Facts that are texts already.
+/// Implements `IsFact` through `Display`.
 macro_rules! texts {
     ($($of:ty)*) => {$(
         impl IsFact for $of {
@@ -109,14 +106,12 @@ macro_rules! texts {
         }
     )*};
 }
-texts!(LogEntry StateRow OutputRow Omission UserText);
+texts!(LogEntry StateRow OutputRow MissingStep UserText);
 
 /// A key with its state.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct StateRow {
-    /// The key.
     pub key: Vec<Value>,
-    /// Its state, cell by cell.
     pub cells: Vec<Value>,
 }
 
@@ -127,22 +122,20 @@ pub struct OutputRow(pub Vec<Value>);
 /// An operation on a register of the metadata, as its client saw it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct RegisterCall {
-    /// Which.
     pub operation: OperationId,
-    /// What was asked.
-    pub call: Call,
-    /// The answer; none if there was none.
+    pub call: RegisterOp,
+    /// The returned value; `None` if there was no reply.
     pub answer: Option<u64>,
-    /// When it was asked.
-    pub from: Instant,
-    /// When it was answered.
-    pub until: Option<Instant>,
+    /// Time of the invocation.
+    pub invoked_at: Instant,
+    /// Time of the reply.
+    pub replied_at: Option<Instant>,
 }
 
-/// Why a task may not have executed an input when it did.
+/// Reason why a task was not allowed to execute an input at that point.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Disorder {
-    /// It is no record of the partitions that the task reads.
+pub enum OrderViolation {
+    /// The input is not a record of the task's partitions.
     ForeignPartition,
     /// Another record was next in its partition.
     NextRecord(Root),
@@ -154,11 +147,9 @@ pub enum Disorder {
     NothingSent,
 }
 
-/// What a task has not done for a checkpoint that completed.
+/// The step that a task omitted for a completed checkpoint.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Omission {
-    /// It has taken no snapshot.
+pub enum MissingStep {
     Snapshot,
-    /// It has not acknowledged its snapshot.
     Acknowledgement,
 }

@@ -1,8 +1,8 @@
-//! The invariants: what must always hold.
+//! The invariants that the checkers verify.
 
 use stormglass_format::units::names;
 
-/// Declares the invariants, each with its name and what it demands.
+/// Declares the invariants, each with its name and its statement.
 macro_rules! invariants {
     ($(#[$doc:meta])* $name:ident: $($variant:ident = $text:literal: $statement:literal,)+) => {
         names! {
@@ -12,7 +12,7 @@ macro_rules! invariants {
         }
 
         impl $name {
-            /// What it demands.
+            /// Returns the statement of the invariant.
             pub const fn statement(self) -> &'static str {
                 match self {
                     $($name::$variant => $statement,)+
@@ -23,7 +23,7 @@ macro_rules! invariants {
 }
 
 invariants! {
-    /// What must always hold in a cluster that claims exactly-once.
+    /// A property that must always hold in a cluster that claims exactly-once.
     Invariant:
     NoLoss = "no-loss": "every record that will not be read again has its full effect",
     NoDuplicate = "no-duplicate": "no record updates the same state twice or is published twice",

@@ -1,4 +1,4 @@
-//! What a checker of Raft can find.
+//! Findings of the Raft checker.
 
 use stormglass_engine::raft::{Index, ReplicaId, Term};
 use stormglass_sim::node::NodeId;
@@ -6,7 +6,7 @@ use stormglass_sim::node::NodeId;
 use super::{Invariant, LogEntry, findings, named};
 
 findings! {
-    /// What a replica did against the rules of Raft. `expected` is what it should have.
+    /// A replica's violation of the rules of Raft. `expected` is the correct value.
     RaftFinding:
 
     [ElectionSafety]
@@ -33,7 +33,7 @@ findings! {
         "voted for {first} and{restarted:, after a restart,|} for {second} in term {term}",
 
     [LogMatching]
-    /// A replica restarted with a shorter log.
+    /// A replica restarted with a log that is longer than any log that it had before.
     LogTruncated { found: Index, expected: Index } = "log-truncated":
         "restarted with a log that ends at entry {found}; before, it ended at entry {expected}",
     /// A replica left a gap in its log.
@@ -42,10 +42,10 @@ findings! {
     /// A replica appended an entry of an older term than the one before it.
     AppendedOldTerm { entry: LogEntry, newer: Term } = "appended-old-term":
         "appended {entry} after an entry of term {newer}",
-    /// Another log has the same entry with other contents.
+    /// Another log has an entry with the same index and term but different contents.
     EntriesDiffer { entry: LogEntry } = "entries-differ":
         "appended {entry} with other contents than another log has",
-    /// Another log has the same entry with other entries before it.
+    /// Another log has the same entry but different preceding entries.
     HistoriesDiffer { entry: LogEntry } = "histories-differ":
         "appended {entry} after other entries than another log has",
 
@@ -56,13 +56,13 @@ findings! {
         "was elected in term {term} without {entry}, which was committed in term {committed_in}",
 
     [StateMachineSafety]
-    /// A replica took an entry for committed that its log does not have.
+    /// A replica's commit index is beyond the end of its log.
     CommittedBeyondLog { index: Index, last: Index } = "committed-beyond-log":
         "considers entry {index} committed, but its log ends at entry {last}",
-    /// A replica took an entry for committed that no leader had committed.
+    /// A replica considers an entry committed that no leader has committed.
     CommittedUnknown { index: Index } = "committed-unknown":
         "considers entry {index} committed, but no leader has committed it",
-    /// A replica took another entry for committed than the one that is.
+    /// A replica considers an entry committed that differs from the committed one.
     CommittedOther { entry: LogEntry, expected: Term } = "committed-other":
         "considers {entry} committed; expected the one of term {expected}",
     /// A replica removed committed entries from its log.
@@ -71,13 +71,13 @@ findings! {
     /// A replica installed a snapshot of entries that are not committed.
     SnapshotUncommitted { entry: LogEntry } = "snapshot-uncommitted":
         "installed a snapshot up to {entry}, which is not committed",
-    /// A replica applied another entry than the committed one.
+    /// A replica applied an entry that differs from the committed one.
     AppliedOther { entry: LogEntry, expected: Term } = "applied-other":
         "applied {entry}; the committed one is of term {expected}",
     /// A replica applied an entry that was not committed.
     AppliedUncommitted { entry: LogEntry } = "applied-uncommitted":
         "applied {entry}, which no leader has committed",
-    /// A replica applied something else than the contents of the entry.
+    /// A replica applied contents that differ from those of the log entry.
     AppliedAltered { entry: LogEntry } = "applied-altered":
         "applied {entry} with other contents than its log has",
     /// A replica skipped or repeated an entry; `after` is the last that it had applied since it
@@ -103,12 +103,12 @@ findings! {
         {last}",
 
     [OneChange]
-    /// A replica uses another membership than the newest one in its log.
+    /// A replica uses a membership other than the newest one in its log.
     OtherMembership { voters: u16, joint: bool, expected: u16, expected_joint: bool }
         = "other-membership":
         "uses a {joint:joint |}membership of {voters:voter}; the newest in its log is a \
         {expected_joint:joint |}membership of {expected:voter}",
-    /// A leader began a change of the membership before the one before it was committed.
+    /// A leader began a membership change before the previous one was committed.
     OverlappingChange { index: Index, pending: Index } = "overlapping-change":
         "changed the membership by entry {index} before the change by entry {pending} was \
         committed",

@@ -1,25 +1,29 @@
-//! Verifies, where acking and stateful bolts take the place of barriers: that every record which a
-//! durable position has passed is in the committed state of every keyed component, with all the
-//! updates of its last reading, and was shown by every sink, except where its tree ended
-//! (`no-loss`); that a transaction is decided only when every keyed task has prepared it
-//! (`consistent-cut`); that a task starts with, and rolls back to, the state that was committed
-//! last (`restore-latest`); that no tree is given up before the message timeout is over
-//! (`patient-spout`); that a source has no more records under way than it may (`pending-limit`);
-//! that a record is read once in a generation, by one task, unless its tree fails, or as often as a
-//! queue delivers it (`read-once`). Counts what is committed or shown twice: that is allowed.
+//! Verifies, if the job uses acking and stateful bolts instead of barriers:
 //!
-//! With acking alone nothing is committed: what a keyed component has executed counts, and updates
-//! that are lost with their worker are counted too. At most once means that no record is ever read
-//! again (`read-once`), and those without an effect are counted.
+//! * Every record before a committed offset is in the committed state of every keyed component,
+//!   with all updates of its last delivery, and was published by every sink, unless its tree ended
+//!   earlier (`no-loss`).
+//! * A transaction is committed only after every keyed task has prepared it (`consistent-cut`).
+//! * A task starts with, and rolls back to, the last committed state (`restore-latest`).
+//! * No tree times out before the message timeout (`patient-spout`).
+//! * A source has no more pending records than allowed (`pending-limit`).
+//! * A record is read once per generation, by one task, unless its tree fails or a queue redelivers
+//!   it (`read-once`).
 //!
-//! Where state is rebuilt from the input, sources must begin early enough (`restore-latest`), and
-//! in the end state must have every record that they have read since (`no-loss`). Those that came
-//! before are counted as lost.
+//! Duplicate updates and outputs are allowed, and counted.
 //!
-//! Tuples without an anchor may be lost, and what comes of them.
+//! With acking alone, state is never committed: every execution at a keyed component counts as an
+//! effect, and updates that are lost with their worker are counted as lost. Under at-most-once, no
+//! record may ever be read again (`read-once`), and records without an effect are counted as lost.
 //!
-//! Does not verify: values; order; children of a record that nobody ever executed. After a tree has
-//! failed, a component behind a bolt with state need only have some effect of the record.
+//! If state is rebuilt from the input, sources must start early enough (`restore-latest`), and the
+//! final state must include every record read since then (`no-loss`). Earlier records are counted
+//! as lost.
+//!
+//! Unanchored tuples and their descendants may be lost.
+//!
+//! Does not verify: values, order, or children of a record that were never executed. After a tree
+//! has failed, a component downstream of a stateful bolt need only have some effect of the record.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -30,18 +34,18 @@ use stormglass_engine::model::ids::{
 };
 use stormglass_engine::model::state_transaction::TransactionPhase;
 use stormglass_engine::observation::Observation;
-use stormglass_engine::observation::acking::{Acking, Versioning};
-use stormglass_engine::observation::queue::Queueing;
+use stormglass_engine::observation::acking::{AckingEvent, StateVersionChange};
+use stormglass_engine::observation::queue::QueueBrokerEvent;
 use stormglass_format::scenario::{Guarantee, Medium, RecoveryMechanism};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
-use super::mechanism::Mechanism;
-use crate::checkers::checker::{Conditions, Findings, Inflicted, Seen};
+use super::mechanism::RecoveryChecker;
+use crate::checkers::checker::{RunDescription, Findings, FaultEffects, CheckedEvent};
 use crate::checkers::finding::{ClusterFinding, Finding, Invariant};
 use crate::checkers::pending::Pending;
-pub(crate) use crate::checkers::recovery::barriers::lineage::Track;
-use crate::checkers::recovery::record_sets::{Records, duplicates};
+pub(crate) use crate::checkers::recovery::barriers::lineage::TupleSet;
+use crate::checkers::recovery::record_sets::{RecordSet, count_duplicates};
 use crate::oracle::dataflow::Dataflow;
 use crate::outcome::{CheckKind, DuplicateFacts, Skipped};
 
@@ -50,59 +54,57 @@ mod replayed;
 #[cfg(test)]
 mod tests;
 
-use owed::Owed;
-use replayed::Replayed;
+use owed::RequiredTuples;
+use replayed::ReplayTracker;
 
-/// The judge.
+/// Checker for the recovery mechanisms that are based on acking.
 #[derive(Clone, Debug)]
-pub(crate) struct StatefulBolts {
+pub(crate) struct AckingChecker {
     dataflow: Arc<Dataflow>,
-    /// Whether state is committed.
-    commits: bool,
-    /// Whether records may be lost, and none read twice.
+    commits_state: bool,
+    /// Whether records may be lost and must not be read twice.
     at_most_once: bool,
-    /// Where state is rebuilt from the input.
-    replayed: Option<Replayed>,
-    /// A tree is not given up before this is over, by true time.
-    patience: Span,
+    /// `Some` if state is rebuilt from the input.
+    replay: Option<ReplayTracker>,
+    /// Minimum true time before a tree may time out.
+    min_timeout: Span,
     message_timeout: Span,
     generation: Generation,
     /// By task.
-    tasks: Vec<Keyed>,
+    tasks: Vec<TaskUpdates>,
     /// By component.
-    books: Vec<Book>,
-    /// The version that was decided last.
-    decided: Option<CheckpointId>,
-    /// What each task's state looked like when it prepared a version, and when it had none.
-    prints: BTreeMap<(TaskId, Option<CheckpointId>), u64>,
-    /// For each reading component and partition, the durable position.
-    kept: BTreeMap<(ComponentId, Partition), u64>,
-    /// What the readers of this generation have read and not given up.
-    once: BTreeSet<(u16, Root)>,
-    /// With a queue: how often it has delivered each record that was not read since.
+    effects: Vec<ComponentEffects>,
+    committed_version: Option<CheckpointId>,
+    /// Fingerprint of each task's state at each prepared version, and of its initial state
+    /// (`None`).
+    fingerprints: BTreeMap<(TaskId, Option<CheckpointId>), u64>,
+    /// Committed offset of each spout and partition.
+    committed_offsets: BTreeMap<(ComponentId, Partition), u64>,
+    /// Records, by spout, that were read in this generation and have not failed.
+    already_read: BTreeSet<(u16, Root)>,
+    /// With a queue: the number of deliveries of each record that have not been read yet.
     delivered: Option<BTreeMap<(u16, Root), u32>>,
-    /// When each record that is not done was read last.
-    read: BTreeMap<(TaskId, Root), Instant>,
-    /// By source task: records under way that were read in this generation, and how many there may
-    /// be.
+    /// Time at which each unacknowledged record was last read.
+    read_times: BTreeMap<(TaskId, Root), Instant>,
+    /// By source task: the number of pending records that were read in this generation.
     pending: Vec<u64>,
     max_pending: u32,
-    owed: Owed,
-    /// By component: see [`owed::repeating`].
-    repeating: Vec<bool>,
+    required: RequiredTuples,
+    /// By component: see [`required_tuples::deterministic_components`].
+    is_deterministic: Vec<bool>,
     /// By partition: the number of records.
     ends: Vec<u64>,
 }
 
-/// A keyed task's updates that no decision covers.
+/// Uncommitted updates of a keyed task.
 #[derive(Clone, Debug, Default)]
-struct Keyed {
+struct TaskUpdates {
     updates: Vec<Update>,
     prepared: Option<(CheckpointId, Vec<Update>)>,
-    /// How many its state has, if nothing is committed.
-    held: u64,
-    /// It continues in this generation with what it had.
-    continues: bool,
+    /// Number of updates in the task's state, if the mechanism does not commit state.
+    in_memory: u64,
+    /// Whether the task keeps its state from the previous generation.
+    keeps_state: bool,
 }
 
 /// An update of keyed state.
@@ -114,52 +116,53 @@ struct Update {
     from: u16,
 }
 
-/// What is known of one component.
+/// The tuples that have taken effect in one component.
 #[derive(Clone, Debug, Default)]
-struct Book {
-    /// By emitting component (a keyed component), or one for all (a sink): committed, or shown.
-    done: Vec<Track>,
-    /// Of a keyed component whose state is rebuilt from the input: what is in it.
-    state: Vec<Track>,
-    /// By partition: records of which nothing need arrive here.
-    excused: Records,
-    counted: u64,
-    repeated: u64,
+struct ComponentEffects {
+    /// Committed updates, in one set per emitting component; or a sink's published outputs, in a
+    /// single set.
+    applied: Vec<TupleSet>,
+    /// Updates in the current state, for a keyed component whose state is rebuilt from the input.
+    rebuilt: Vec<TupleSet>,
+    /// Records that need not take effect here.
+    exempt: RecordSet,
+    total: u64,
+    duplicates: u64,
     lost: u64,
 }
 
-/// The true time in which a timeout can expire on a clock that is fast by `clock_ppm` millionths.
-fn patience(timeout: Span, clock_ppm: u32) -> Span {
+/// Returns the true time in which a timeout can expire on a clock that is fast by `clock_ppm`.
+fn min_true_time(timeout: Span, clock_ppm: u32) -> Span {
     timeout.scale(1_000_000 - u64::from(clock_ppm).min(500_000), 1_000_000)
 }
 
-impl Book {
-    /// An update took effect.
-    fn count(&mut self, Update { root, child, from }: Update) {
-        self.counted += 1;
-        if let Some(done) = self.done.get_mut(usize::from(from)) {
-            let is_new = done.mark(root, child);
-            self.repeated += u64::from(!is_new && self.state.is_empty());
+impl ComponentEffects {
+    /// Records an update that has taken effect.
+    fn apply(&mut self, Update { root, child, from }: Update) {
+        self.total += 1;
+        if let Some(applied) = self.applied.get_mut(usize::from(from)) {
+            let is_new = applied.insert(root, child);
+            self.duplicates += u64::from(!is_new && self.rebuilt.is_empty());
         }
     }
 
-    /// An update is part of the state that is being rebuilt.
+    /// Records an update as part of the state that is being rebuilt.
     fn rebuild(&mut self, Update { root, child, from }: Update) {
-        if let Some(state) = self.state.get_mut(usize::from(from)) {
-            self.repeated += u64::from(!state.mark(root, child));
+        if let Some(state) = self.rebuilt.get_mut(usize::from(from)) {
+            self.duplicates += u64::from(!state.insert(root, child));
         }
     }
 
-    /// Whether a record has an effect here, or need not have one.
-    fn has(&self, root: Root) -> bool {
-        let effects = if self.state.is_empty() { &self.done } else { &self.state };
-        self.excused.0[usize::from(root.partition().0)].contains(root.offset())
+    /// Whether a record has an effect here or is exempt.
+    fn accounts_for(&self, root: Root) -> bool {
+        let effects = if self.rebuilt.is_empty() { &self.applied } else { &self.rebuilt };
+        self.exempt.0[usize::from(root.partition().0)].contains(root.offset())
             || effects.iter().any(|of| of.children(root).next().is_some())
     }
 }
 
-impl StatefulBolts {
-    /// The invariants that it checks.
+impl AckingChecker {
+    /// The invariants that this checker verifies.
     #[cfg_attr(not(test), expect(dead_code, reason = "a test finds those that nobody checks"))]
     pub(super) const INVARIANTS: &[Invariant] = &[
         Invariant::NoLoss,
@@ -170,140 +173,140 @@ impl StatefulBolts {
         Invariant::ReadOnce,
     ];
 
-    pub(super) fn new(run: &Conditions) -> Self {
+    pub(super) fn new(run: &RunDescription) -> Self {
         let dataflow = Arc::clone(&run.dataflow);
         let components = dataflow.topology.components();
         let ends: Vec<u64> = run.log.partitions.iter().map(|partition| partition.len()).collect();
         let replays = run.scenario.recovery == RecoveryMechanism::Replay;
-        let book = |component: &Component| {
-            let (tracks, excused) = (Track::of(component, &dataflow), Records::none_of(ends.len()));
-            let state = if replays && component.is_keyed() { tracks.clone() } else { Vec::new() };
-            Book { done: tracks, state, excused, ..Book::default() }
+        let new_effects = |component: &Component| {
+            let (applied, exempt) = (TupleSet::for_component(component, &dataflow), RecordSet::empty(ends.len()));
+            let rebuilt = if replays && component.is_keyed() { applied.clone() } else { Vec::new() };
+            ComponentEffects { applied, rebuilt, exempt, ..ComponentEffects::default() }
         };
         let timeout = run.scenario.acking.message_timeout;
         let tasks = usize::from(dataflow.topology.tasks()) + 1;
-        StatefulBolts {
-            patience: patience(timeout, run.clock_ppm),
+        AckingChecker {
+            min_timeout: min_true_time(timeout, run.clock_ppm),
             message_timeout: timeout,
-            commits: !replays && run.scenario.recovery != RecoveryMechanism::Acking,
+            commits_state: !replays && run.scenario.recovery != RecoveryMechanism::Acking,
             at_most_once: run.scenario.guarantee == Guarantee::AtMostOnce,
-            replayed: replays.then(|| Replayed::new(&run.log, run.scenario.replay.window)),
+            replay: replays.then(|| ReplayTracker::new(&run.log, run.scenario.replay.window)),
             generation: Generation(0),
-            tasks: vec![Keyed::default(); tasks],
-            books: components.iter().map(book).collect(),
-            decided: None,
-            prints: BTreeMap::new(),
-            kept: BTreeMap::new(),
-            once: BTreeSet::new(),
+            tasks: vec![TaskUpdates::default(); tasks],
+            effects: components.iter().map(new_effects).collect(),
+            committed_version: None,
+            fingerprints: BTreeMap::new(),
+            committed_offsets: BTreeMap::new(),
+            already_read: BTreeSet::new(),
             delivered: (run.scenario.input.medium == Medium::Queue).then(BTreeMap::new),
-            read: BTreeMap::new(),
+            read_times: BTreeMap::new(),
             pending: vec![0; tasks],
             max_pending: run.scenario.acking.max_pending,
-            owed: Owed::default(),
-            repeating: owed::repeating(&dataflow.topology),
+            required: RequiredTuples::default(),
+            is_deterministic: owed::deterministic_components(&dataflow.topology),
             ends,
             dataflow,
         }
     }
 
-    fn acking(&mut self, acking: Acking, seen: &mut Seen<'_>) {
+    fn on_acking(&mut self, acking: AckingEvent, event: &mut CheckedEvent<'_>) {
         match acking {
-            Acking::Stepped { phase: TransactionPhase::Committing, version, .. } => {
-                self.decide(version, seen);
+            AckingEvent::Stepped { phase: TransactionPhase::Committing, version, .. } => {
+                self.on_commit(version, event);
             }
-            Acking::Stepped { .. } | Acking::Committed { .. } | Acking::Began { .. } => {}
-            Acking::Versioned { task, generation, version, how, print } => {
+            AckingEvent::Stepped { .. } | AckingEvent::Committed { .. } | AckingEvent::Began { .. } => {}
+            AckingEvent::Versioned { task, generation, version, how, print } => {
                 if generation == self.generation {
-                    self.versioned(task, (version, print), how, seen);
+                    self.on_state_version(task, (version, print), how, event);
                 }
             }
-            Acking::Acked { task, generation, root } => {
+            AckingEvent::Acked { task, generation, root } => {
                 if generation == self.generation {
-                    self.read.remove(&(task, root));
-                    self.ended(task);
+                    self.read_times.remove(&(task, root));
+                    self.release_pending(task);
                 }
-                self.owed.on_acked(self.component_of(task), root, generation == self.generation);
+                self.required.on_acked(self.component_of(task), root, generation == self.generation);
             }
-            Acking::Failed { task, generation, root, timed_out } => {
-                self.owed.on_failed(root);
+            AckingEvent::Failed { task, generation, root, timed_out } => {
+                self.required.on_failed(root);
                 if generation == self.generation {
-                    self.once.remove(&(self.component_of(task), root));
-                    self.ended(task);
+                    self.already_read.remove(&(self.component_of(task), root));
+                    self.release_pending(task);
                 }
-                let since = self.read.get(&(task, root)).filter(|_| timed_out).copied();
+                let since = self.read_times.get(&(task, root)).filter(|_| timed_out).copied();
                 let Some(since) = since.filter(|_| generation == self.generation) else { return };
-                let waited = seen.at.since(since);
-                if waited < self.patience {
-                    let timeout = self.patience;
-                    let what = Finding::FailedEarly { task, root, waited, timeout };
-                    seen.report(self.dataflow.subject(task), what, []);
+                let waited = event.at.since(since);
+                if waited < self.min_timeout {
+                    let timeout = self.min_timeout;
+                    let finding = Finding::FailedEarly { task, root, waited, timeout };
+                    event.report(self.dataflow.subject(task), finding, []);
                 }
                 // Another task may receive it from a queue.
                 if self.delivered.is_some() {
-                    self.read.remove(&(task, root));
+                    self.read_times.remove(&(task, root));
                 }
             }
-            Acking::Kept { component, next } => self.pass(component, next, seen),
-            Acking::Continued { task, generation } => {
-                self.tasks[usize::from(task.0)].continues = generation == self.generation;
+            AckingEvent::Kept { component, next } => self.on_offset_committed(component, next, event),
+            AckingEvent::Continued { task, generation } => {
+                self.tasks[usize::from(task.0)].keeps_state = generation == self.generation;
             }
-            Acking::Unanchored { task, root, child, .. } => {
-                for outlet in &self.dataflow.parts[usize::from(self.component_of(task))].outlets {
+            AckingEvent::Unanchored { task, root, child, .. } => {
+                for outlet in &self.dataflow.routing[usize::from(self.component_of(task))].outlets {
                     for index in 0..outlet.tasks {
                         let child = outlet.child_at(child, index);
-                        self.owed.on_unanchored(ComponentId(outlet.to), root, child);
+                        self.required.on_unanchored(ComponentId(outlet.to), root, child);
                     }
                 }
             }
         }
     }
 
-    /// Whether a source may read a record now: once, or as often as a queue has delivered it.
-    fn may_read(&mut self, task: TaskId, root: Root) -> bool {
+    /// Counts a read and returns whether it is allowed: once, or once per delivery from a queue.
+    fn try_read(&mut self, task: TaskId, root: Root) -> bool {
         let key = (self.component_of(task), root);
-        let Some(delivered) = &mut self.delivered else { return self.once.insert(key) };
+        let Some(delivered) = &mut self.delivered else { return self.already_read.insert(key) };
         let times = delivered.get_mut(&key).filter(|times| **times > 0);
         times.map(|times| *times -= 1).is_some()
     }
 
-    fn queue(&mut self, queueing: Queueing) {
+    fn on_queue_event(&mut self, queueing: QueueBrokerEvent) {
         match queueing {
-            Queueing::Delivered { task, root, .. } => {
+            QueueBrokerEvent::Delivered { task, root, .. } => {
                 let key = (self.component_of(task), root);
                 *self.delivered.get_or_insert_default().entry(key).or_default() += 1;
             }
-            // Nothing of a dead letter need arrive anywhere.
-            Queueing::Died { root, .. } => {
-                self.books.iter_mut().for_each(|book| book.excused.insert(root));
+            // A dead-lettered record need not take effect anywhere.
+            QueueBrokerEvent::Died { root, .. } => {
+                self.effects.iter_mut().for_each(|book| book.exempt.insert(root));
             }
-            // It may not have been seen before its broker's restart.
-            Queueing::Found { task, root, child } => {
+            // The message may not have been observed before the broker restarted.
+            QueueBrokerEvent::Found { task, root, child } => {
                 let component = usize::from(self.component_of(task));
-                let book = &mut self.books[component];
-                if book.done.first_mut().is_some_and(|done| done.mark(root, child)) {
-                    book.counted += 1;
+                let effects = &mut self.effects[component];
+                if effects.applied.first_mut().is_some_and(|done| done.insert(root, child)) {
+                    effects.total += 1;
                 }
             }
-            Queueing::Returned { .. }
-            | Queueing::Acknowledged { .. }
-            | Queueing::Settled { .. }
-            | Queueing::Recovered { .. } => {}
+            QueueBrokerEvent::Returned { .. }
+            | QueueBrokerEvent::Acknowledged { .. }
+            | QueueBrokerEvent::Settled { .. }
+            | QueueBrokerEvent::Recovered { .. } => {}
         }
     }
 
-    fn shown(&mut self, task: TaskId, root: Root, child: Child) {
+    fn on_published(&mut self, task: TaskId, root: Root, child: Child) {
         let component = usize::from(self.component_of(task));
-        let book = &mut self.books[component];
-        book.counted += 1;
-        if let Some(done) = book.done.first_mut() {
-            book.repeated += u64::from(!done.mark(root, child));
+        let effects = &mut self.effects[component];
+        effects.total += 1;
+        if let Some(applied) = effects.applied.first_mut() {
+            effects.duplicates += u64::from(!applied.insert(root, child));
         }
     }
 
-    /// Whether what a task of this generation does has an effect. Where tasks continue, that of
-    /// older generations has, too.
-    fn counts(&self, generation: Generation) -> bool {
-        generation == self.generation || !self.commits
+    /// Whether executions of this generation have an effect. Without state commits, tasks keep
+    /// running across generations, so older generations have an effect too.
+    fn has_effect(&self, generation: Generation) -> bool {
+        generation == self.generation || !self.commits_state
     }
 
     fn component_of(&self, task: TaskId) -> u16 {
@@ -318,281 +321,283 @@ impl StatefulBolts {
         )
     }
 
-    /// A record of a source task is not under way any more. It may be one of an older generation.
-    fn ended(&mut self, task: TaskId) {
+    /// Decrements the pending count of a source task. Saturates, because the record may be from an
+    /// older generation.
+    fn release_pending(&mut self, task: TaskId) {
         let pending = &mut self.pending[usize::from(task.0)];
         *pending = pending.saturating_sub(1);
     }
 
-    /// Whether a task is that of a spout with state by partition.
-    fn remembers(&self, task: TaskId) -> bool {
-        self.dataflow.topology.component(ComponentId(self.component_of(task))).remembers
+    /// Whether a task belongs to a spout with per-partition state.
+    fn is_stateful_spout(&self, task: TaskId) -> bool {
+        self.dataflow.topology.component(ComponentId(self.component_of(task))).has_partition_state
     }
 
-    /// A source reads a record. If it rebuilds state, it must have begun early enough.
-    fn replay(&mut self, task: TaskId, root: Root, findings: &mut Findings) {
-        let by = ComponentId(self.component_of(task));
-        let committed = self.kept.get(&(by, root.partition())).copied().unwrap_or(0);
-        let Some(replayed) = &mut self.replayed else { return };
-        if let Some(expected) = replayed.read(by, root, committed) {
-            let what = Finding::BegunTooLate { task, root, expected, window: replayed.window };
-            findings.report(self.dataflow.subject(task), what, []);
+    /// Checks, if state is rebuilt from the input, that a source has started early enough.
+    fn check_replay_start(&mut self, task: TaskId, root: Root, findings: &mut Findings) {
+        let spout = ComponentId(self.component_of(task));
+        let committed = self.committed_offsets.get(&(spout, root.partition())).copied().unwrap_or(0);
+        let Some(replayed) = &mut self.replay else { return };
+        if let Some(expected) = replayed.on_read(spout, root, committed) {
+            let finding = Finding::BegunTooLate { task, root, expected, window: replayed.window };
+            findings.report(self.dataflow.subject(task), finding, []);
         }
     }
 
-    /// A keyed component or a sink executed something.
-    fn reached(&mut self, (task, generation): (TaskId, Generation), update: Update, keyed: bool) {
+    /// Records an execution at a keyed component or a sink.
+    fn on_update(&mut self, (task, generation): (TaskId, Generation), update: Update, keyed: bool) {
         let component = usize::from(self.component_of(task));
         if generation == self.generation && !self.at_most_once {
-            let (by, repeats) =
-                (ComponentId(component as u16), self.repeating[usize::from(update.from)]);
-            self.owed.on_executed(by, update.root, update.child, repeats);
+            let (receiver, is_deterministic) =
+                (ComponentId(component as u16), self.is_deterministic[usize::from(update.from)]);
+            self.required.on_executed(receiver, update.root, update.child, is_deterministic);
         }
-        if keyed && self.commits {
+        if keyed && self.commits_state {
             self.tasks[usize::from(task.0)].updates.push(update);
         } else if keyed {
-            self.tasks[usize::from(task.0)].held += 1;
-            self.books[component].count(update);
+            self.tasks[usize::from(task.0)].in_memory += 1;
+            self.effects[component].apply(update);
             if generation == self.generation {
-                self.books[component].rebuild(update);
+                self.effects[component].rebuild(update);
             }
         }
     }
 
-    /// A task has its state: with acking alone either what it had, or none.
-    fn restored(&mut self, task: TaskId) {
+    /// Handles a restore. With acking alone, a task that does not keep its state loses all its
+    /// updates.
+    fn on_restored(&mut self, task: TaskId) {
         let component = usize::from(self.component_of(task));
-        let keyed = &mut self.tasks[usize::from(task.0)];
-        if !self.commits && !keyed.continues && self.replayed.is_none() {
-            self.books[component].lost += std::mem::take(&mut keyed.held);
+        let updates = &mut self.tasks[usize::from(task.0)];
+        if !self.commits_state && !updates.keeps_state && self.replay.is_none() {
+            self.effects[component].lost += std::mem::take(&mut updates.in_memory);
         }
     }
 
-    /// What a keyed component takes without a key changes each task's own state, and is not
-    /// counted.
-    fn broadcast(&mut self, task: TaskId, root: Root) {
+    /// Exempts a record that a component receives without a key, because it updates only each
+    /// task's broadcast state.
+    fn exempt_broadcast(&mut self, task: TaskId, root: Root) {
         let component = usize::from(self.component_of(task));
-        self.books[component].excused.insert(root);
+        self.effects[component].exempt.insert(root);
     }
 
-    /// The tree of a record ended at a task, on some streams: nothing of it need arrive where only
-    /// those lead.
-    fn excuse(&mut self, task: TaskId, root: Root, unused: u16) {
+    /// Exempts a record from the components that are reachable only over the task's `unused`
+    /// streams.
+    fn exempt_filtered(&mut self, task: TaskId, root: Root, unused: u16) {
         let dataflow = Arc::clone(&self.dataflow);
         let component = dataflow.topology.component(ComponentId(self.component_of(task)));
-        for at in dataflow.only_over(component, unused) {
-            self.books[at].excused.insert(root);
+        for at in dataflow.reachable_only_over(component, unused) {
+            self.effects[at].exempt.insert(root);
         }
     }
 
-    fn versioned(
+    fn on_state_version(
         &mut self,
         task: TaskId,
-        (version, print): (Option<CheckpointId>, u64),
-        how: Versioning,
-        seen: &mut Seen<'_>,
+        (version, fingerprint): (Option<CheckpointId>, u64),
+        step: StateVersionChange,
+        event: &mut CheckedEvent<'_>,
     ) {
-        let keyed = &mut self.tasks[usize::from(task.0)];
-        if let (Versioning::Prepared, Some(prepared)) = (how, version) {
-            let mut all = keyed.prepared.take().map_or(Vec::new(), |(_, updates)| updates);
-            all.append(&mut keyed.updates);
-            keyed.prepared = Some((prepared, all));
-            self.prints.insert((task, version), print);
+        let task_updates = &mut self.tasks[usize::from(task.0)];
+        if let (StateVersionChange::Prepared, Some(prepared)) = (step, version) {
+            let mut all = task_updates.prepared.take().map_or(Vec::new(), |(_, updates)| updates);
+            all.append(&mut task_updates.updates);
+            task_updates.prepared = Some((prepared, all));
+            self.fingerprints.insert((task, version), fingerprint);
             return;
         }
-        *keyed = Keyed::default();
-        let who = self.dataflow.subject(task);
-        if version != self.decided {
-            let what = Finding::VersionDiffers { task, found: version, expected: self.decided };
-            seen.report(who, what, []);
+        *task_updates = TaskUpdates::default();
+        let subject = self.dataflow.subject(task);
+        if version != self.committed_version {
+            let finding = Finding::VersionDiffers { task, found: version, expected: self.committed_version };
+            event.report(subject, finding, []);
             return;
         }
         if version.is_none() {
-            self.prints.entry((task, None)).or_insert(print);
+            self.fingerprints.entry((task, None)).or_insert(fingerprint);
         }
-        if self.prints.get(&(task, version)) != Some(&print) {
-            seen.report(who, Finding::VersionAltered { task, version }, []);
+        if self.fingerprints.get(&(task, version)) != Some(&fingerprint) {
+            event.report(subject, Finding::VersionAltered { task, version }, []);
         }
     }
 
-    /// A version is decided: what its tasks have prepared counts.
-    fn decide(&mut self, version: CheckpointId, seen: &mut Seen<'_>) {
-        self.decided = Some(version);
+    /// Applies the updates that tasks have prepared for a committed version.
+    fn on_commit(&mut self, version: CheckpointId, event: &mut CheckedEvent<'_>) {
+        self.committed_version = Some(version);
         let dataflow = Arc::clone(&self.dataflow);
         for component in dataflow.topology.components().iter().filter(|c| c.is_keyed()) {
-            let book = &mut self.books[usize::from(component.id.0)];
+            let effects = &mut self.effects[usize::from(component.id.0)];
             for task in component.tasks() {
                 let prepared = self.tasks[usize::from(task.0)].prepared.take();
                 let Some((_, updates)) = prepared.filter(|(of, _)| *of == version) else {
-                    let what = Finding::CommittedUnprepared { version, task };
-                    seen.report(dataflow.subject(task), what, []);
+                    let finding = Finding::CommittedUnprepared { version, task };
+                    event.report(dataflow.subject(task), finding, []);
                     continue;
                 };
-                updates.into_iter().for_each(|update| book.count(update));
+                updates.into_iter().for_each(|update| effects.apply(update));
             }
         }
-        self.prints.retain(|(_, of), _| of.is_none_or(|of| of >= version));
+        self.fingerprints.retain(|(_, of), _| of.is_none_or(|of| of >= version));
     }
 
-    /// Counts the records that have no effect in a component which they should have reached. State
-    /// that was rebuilt must have those that were read for it.
+    /// Counts the records that have no effect in a component that they should have reached. Reports
+    /// a violation if rebuilt state lacks a record that was replayed for it.
     fn count_lost(&mut self, findings: &mut Findings) {
         let finished = self.pending().is_none();
         let dataflow = Arc::clone(&self.dataflow);
         for component in dataflow.topology.in_order().map(|component| component.id) {
             for partition in (0..self.ends.len() as u16).map(Partition) {
-                let end = self.passed_at(component, partition);
-                let book = &mut self.books[usize::from(component.0)];
+                let end = self.min_committed_offset(component, partition);
+                let effects = &mut self.effects[usize::from(component.0)];
                 let all = (0..end).map(|offset| Root::new(partition, offset));
                 let lost: Vec<Root> =
-                    all.filter(|root| !book.done.is_empty() && !book.has(*root)).collect();
-                book.lost += lost.len() as u64;
-                let Some(replayed) = self.replayed.as_ref().filter(|_| finished) else { continue };
-                let is_due = |root: &Root| {
+                    all.filter(|root| !effects.applied.is_empty() && !effects.accounts_for(*root)).collect();
+                effects.lost += lost.len() as u64;
+                let Some(replayed) = self.replay.as_ref().filter(|_| finished) else { continue };
+                let was_replayed = |root: &Root| {
                     dataflow.readers(component, partition).all(|reader| {
                         let (first, next) = replayed.range(reader, partition);
                         (first..next).contains(&root.offset())
                     })
                 };
-                if let Some(root) = lost.into_iter().find(is_due) {
-                    let who = dataflow.subject_of(component);
-                    findings.report(who, Finding::NotRebuilt { root, component }, []);
+                if let Some(root) = lost.into_iter().find(was_replayed) {
+                    let subject = dataflow.subject_of(component);
+                    findings.report(subject, Finding::NotRebuilt { root, component }, []);
                 }
             }
         }
     }
 
-    /// The offset that the durable positions of all spouts have reached which bring a partition to
-    /// a component.
-    fn passed_at(&self, component: ComponentId, partition: Partition) -> u64 {
-        let kept = |reader| self.kept.get(&(reader, partition)).copied().unwrap_or(0);
-        self.dataflow.readers(component, partition).map(kept).min().unwrap_or(0)
+    /// Returns the minimum committed offset of a partition over all spouts that feed it to a
+    /// component.
+    fn min_committed_offset(&self, component: ComponentId, partition: Partition) -> u64 {
+        let committed = |reader| self.committed_offsets.get(&(reader, partition)).copied().unwrap_or(0);
+        self.dataflow.readers(component, partition).map(committed).min().unwrap_or(0)
     }
 
-    /// A position passes records: their effects must be there.
-    fn pass(&mut self, reader: ComponentId, next: Root, seen: &mut Seen<'_>) {
+    /// Checks that the records before a newly committed offset have taken effect.
+    fn on_offset_committed(&mut self, reader: ComponentId, next: Root, event: &mut CheckedEvent<'_>) {
         let (dataflow, partition) = (Arc::clone(&self.dataflow), next.partition());
         let all = dataflow.topology.in_order().map(|component| component.id);
-        let counts = all.filter(|id| !self.books[usize::from(id.0)].done.is_empty());
-        let before: Vec<_> = counts.map(|id| (id, self.passed_at(id, partition))).collect();
-        let kept = self.kept.entry((reader, partition)).or_default();
-        *kept = next.offset().max(*kept);
+        let tracked = all.filter(|id| !self.effects[usize::from(id.0)].applied.is_empty());
+        let before: Vec<_> = tracked.map(|id| (id, self.min_committed_offset(id, partition))).collect();
+        let committed = self.committed_offsets.entry((reader, partition)).or_default();
+        *committed = next.offset().max(*committed);
         if self.at_most_once {
             return;
         }
         for (component, from) in before {
-            let book = &self.books[usize::from(component.0)];
-            let passed = from..self.passed_at(component, partition);
-            let missing = passed.map(|offset| Root::new(partition, offset)).find(|&root| {
-                let none = !book.done.iter().any(|done| done.children(root).next().is_some());
-                let is_open = |child| !book.done.iter().any(|done| done.has(root, child));
-                none && !book.excused.0[usize::from(partition.0)].contains(root.offset())
-                    || self.owed.at(component, root).any(is_open)
+            let effects = &self.effects[usize::from(component.0)];
+            let newly_committed = from..self.min_committed_offset(component, partition);
+            let missing = newly_committed.map(|offset| Root::new(partition, offset)).find(|&root| {
+                let has_no_effect = !effects.applied.iter().any(|done| done.children(root).next().is_some());
+                let is_missing = |child| !effects.applied.iter().any(|done| done.contains(root, child));
+                has_no_effect && !effects.exempt.0[usize::from(partition.0)].contains(root.offset())
+                    || self.required.at_component(component, root).any(is_missing)
             });
             if let Some(root) = missing {
-                let who = dataflow.subject_of(component);
-                seen.report(who, Finding::PassedEarly { root, component }, []);
+                let subject = dataflow.subject_of(component);
+                event.report(subject, Finding::PassedEarly { root, component }, []);
             }
         }
         let spouts = dataflow.topology.components().iter();
         let readers = spouts.filter(|spout| spout.partitions.contains(&partition.0));
-        let kept = readers.map(|spout| self.kept.get(&(spout.id, partition)).copied().unwrap_or(0));
-        self.owed.forget_before(Root::new(partition, kept.min().unwrap_or(0)));
+        let offsets = readers.map(|spout| self.committed_offsets.get(&(spout.id, partition)).copied().unwrap_or(0));
+        self.required.drop_before(Root::new(partition, offsets.min().unwrap_or(0)));
     }
 }
 
-impl Mechanism for StatefulBolts {
-    fn executed(
+impl RecoveryChecker for AckingChecker {
+    fn on_executed(
         &mut self,
-        (at, by): (Instant, NodeId),
-        all: &[Observation],
+        (at, node): (Instant, NodeId),
+        batch: &[Observation],
         findings: &mut Findings,
     ) {
-        for one in all {
-            let Observation::Executed { task, from, generation, root, child, group } = *one else {
+        for observation in batch {
+            let Observation::Executed { task, from, generation, root, child, group } = *observation else {
                 continue;
             };
             let is_read = from == TaskId::BROKER;
-            if !self.counts(generation) || is_read && generation != self.generation {
+            if !self.has_effect(generation) || is_read && generation != self.generation {
                 continue;
             }
             let update = Update { root, child, from: self.component_of(from) };
             if is_read && child.is_tick() {
-                // A source tells of event time, and reads nothing.
+                // A tick only emits a watermark and reads no record.
                 continue;
             }
             if is_read {
-                self.owed.on_read(self.component_of(task), root);
-                self.read.insert((task, root), at);
-                self.replay(task, root, findings);
+                self.required.on_read(self.component_of(task), root);
+                self.read_times.insert((task, root), at);
+                self.check_replay_start(task, root, findings);
                 let pending = &mut self.pending[usize::from(task.0)];
                 *pending += 1;
                 if *pending > self.max_pending.into() {
                     let (pending, most) = (*pending, self.max_pending);
-                    let what = Finding::TooManyPending { task, pending, most };
-                    findings.report(self.dataflow.subject(task), what, []);
+                    let finding = Finding::TooManyPending { task, pending, most };
+                    findings.report(self.dataflow.subject(task), finding, []);
                 }
-                if !self.may_read(task, root) {
-                    let what = ClusterFinding::ReadAgain { task, root, generation }.of(by);
-                    findings.report(self.dataflow.subject(task), what, []);
+                if !self.try_read(task, root) {
+                    let finding = ClusterFinding::ReadAgain { task, root, generation }.for_process(node);
+                    findings.report(self.dataflow.subject(task), finding, []);
                 }
             } else if group.is_some() || self.is_sink(task) {
-                self.reached((task, generation), update, group.is_some());
+                self.on_update((task, generation), update, group.is_some());
             } else {
-                self.broadcast(task, root);
+                self.exempt_broadcast(task, root);
             }
         }
     }
 
-    fn observed(&mut self, seen: &mut Seen<'_>) {
-        match seen.what {
-            // A source of an older generation may continue with what it has read. Only a spout
-            // with state can emit something for the same record in another generation.
+    fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
+        match event.observation {
+            // A source of an older generation may still process records that it has read. Only a
+            // stateful spout can emit different tuples for the same record in another generation.
             Observation::Ended { task, generation, root, unused }
-                if self.counts(generation)
-                    && (generation == self.generation || !self.remembers(task)) =>
+                if self.has_effect(generation)
+                    && (generation == self.generation || !self.is_stateful_spout(task)) =>
             {
-                self.excuse(task, root, unused);
+                self.exempt_filtered(task, root, unused);
             }
             Observation::Granted { generation, .. } if generation > self.generation => {
                 self.generation = generation;
                 for task in &mut self.tasks {
-                    *task = Keyed { held: task.held, ..Keyed::default() };
+                    *task = TaskUpdates { in_memory: task.in_memory, ..TaskUpdates::default() };
                 }
-                self.read.clear();
+                self.read_times.clear();
                 self.pending.fill(0);
                 if !self.at_most_once {
-                    self.once.clear();
+                    self.already_read.clear();
                 }
-                self.replayed.iter_mut().for_each(Replayed::restart);
-                self.books.iter_mut().flat_map(|of| &mut of.state).for_each(Track::clear);
+                self.replay.iter_mut().for_each(ReplayTracker::restart);
+                self.effects.iter_mut().flat_map(|of| &mut of.rebuilt).for_each(TupleSet::clear);
             }
             Observation::Restored { task, generation, .. } if generation == self.generation => {
-                self.restored(task);
+                self.on_restored(task);
             }
-            // Whoever wrote it: what is visible is visible.
+            // An output counts regardless of the generation that wrote it.
             Observation::Appended { task, root, child, .. }
-            | Observation::Upserted { task, root, child, .. } => self.shown(task, root, child),
-            Observation::Acking(acking) => self.acking(acking, seen),
-            Observation::Queue(queueing) => self.queue(queueing),
+            | Observation::Upserted { task, root, child, .. } => self.on_published(task, root, child),
+            Observation::Acking(acking) => self.on_acking(acking, event),
+            Observation::Queue(queueing) => self.on_queue_event(queueing),
             _ => {}
         }
     }
 
     fn finish(&mut self, findings: &mut Findings) {
-        if self.at_most_once || self.replayed.is_some() {
+        if self.at_most_once || self.replay.is_some() {
             self.count_lost(findings);
         }
         let guarantee =
             if self.at_most_once { Guarantee::AtMostOnce } else { Guarantee::AtLeastOnce };
-        findings.note_guarantee(guarantee);
-        findings.note(CheckKind::State, Err(Skipped::NoOracle));
-        findings.note(CheckKind::Outputs, Err(Skipped::NoOracle));
-        findings.note_any_order(&self.dataflow, Err(Skipped::NeedsCheckpoints));
+        findings.record_guarantee_checks(guarantee);
+        findings.record_check(CheckKind::State, Err(Skipped::NoOracle));
+        findings.record_check(CheckKind::Outputs, Err(Skipped::NoOracle));
+        findings.record_order_check(&self.dataflow, Err(Skipped::NeedsCheckpoints));
     }
 
-    fn on_fault(&mut self, inflicted: &Inflicted) {
-        self.patience = patience(self.message_timeout, inflicted.clock_ppm);
+    fn on_fault(&mut self, effects: &FaultEffects) {
+        self.min_timeout = min_true_time(self.message_timeout, effects.clock_ppm);
     }
 
     fn pending(&self) -> Option<Pending> {
@@ -602,13 +607,13 @@ impl Mechanism for StatefulBolts {
         let read = all.filter(|(spout, (partition, _))| spout.partitions.contains(partition));
         let mut all = read.map(|(spout, (partition, records))| {
             let partition = Partition(partition);
-            let done = self.kept.get(&(spout.id, partition)).copied().unwrap_or(0);
-            let rebuilt = self.replayed.as_ref().map(|of| of.range(spout.id, partition).1);
+            let done = self.committed_offsets.get(&(spout.id, partition)).copied().unwrap_or(0);
+            let rebuilt = self.replay.as_ref().map(|of| of.range(spout.id, partition).1);
             (partition, done.min(rebuilt.unwrap_or(done)), *records)
         });
         let Some((partition, done, records)) = all.find(|(_, done, records)| done < records) else {
-            // State that is being rebuilt has what is acknowledged.
-            let (_, root) = self.read.keys().next().filter(|_| self.replayed.is_some())?;
+            // Rebuilt state is complete only when all replayed records are acknowledged.
+            let (_, root) = self.read_times.keys().next().filter(|_| self.replay.is_some())?;
             let (partition, done) = (root.partition(), root.offset());
             let records = self.ends[usize::from(partition.0)];
             return Some(Pending::Acknowledgements { partition, done, records });
@@ -617,12 +622,12 @@ impl Mechanism for StatefulBolts {
     }
 
     fn in_flight(&self) -> u64 {
-        self.read.len() as u64
+        self.read_times.len() as u64
     }
 
     fn duplicates(&self) -> DuplicateFacts {
-        let lost = self.books.iter().map(|book| book.lost).sum();
-        let repeated = duplicates(&self.dataflow, |component| self.books[component].repeated);
+        let lost = self.effects.iter().map(|book| book.lost).sum();
+        let repeated = count_duplicates(&self.dataflow, |component| self.effects[component].duplicates);
         DuplicateFacts { lost, ..repeated }
     }
 }

@@ -1,4 +1,4 @@
-//! Checks runs that recover by checkpoints with barriers.
+//! Checks runs that recover from barrier checkpoints.
 //!
 //! In reading order: `chunks` and `history` keep what tasks did and no completed checkpoint covers;
 //! `lineage` counts records; `epochs` evaluates them, with `outputs` as its memory of what must
@@ -8,9 +8,9 @@
 //! complete and which are restored; `retained` goes back with the engine to an older one;
 //! `snapshot` is handed on from run to run.
 //!
-//! Memory follows what is uncommitted, but for one bit per record, component and child number; a
-//! clone shares it. The path of an observation is a push into a flat queue; the work is done when a
-//! checkpoint completes.
+//! Memory use is proportional to the uncommitted work, plus one bit per record, component and child
+//! number. Clones share this memory. An observation only appends to a flat queue; the work is done
+//! when a checkpoint completes.
 
 use std::sync::Arc;
 
@@ -19,13 +19,13 @@ use stormglass_engine::model::checkpoint::CheckpointKind;
 use stormglass_engine::model::ids::{CheckpointId, Partition, TaskId};
 use stormglass_engine::model::log::InputLog;
 use stormglass_engine::observation::{Observation, Resource};
-use stormglass_format::budget::{Destroyed, Proof};
+use stormglass_format::budget::{DestroyedCopy, LossProof};
 use stormglass_format::scenario::{Guarantee, StateBackend};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 
-use super::mechanism::{Evaluated, Mechanism};
-use crate::checkers::checker::{Conditions, Findings, Inflicted, Seen};
+use super::mechanism::{OracleResults, RecoveryChecker};
+use crate::checkers::checker::{RunDescription, Findings, FaultEffects, CheckedEvent};
 use crate::checkers::finding::{Finding, Invariant, Subject, Witness};
 use crate::checkers::pending::Pending;
 use crate::oracle::dataflow::Dataflow;
@@ -49,45 +49,44 @@ mod sums;
 mod tests;
 
 use committed::CommittedRows;
-use direct::Direct;
-use expiry::{Expiry, Fate};
+use direct::DirectSinkChecker;
+use expiry::{ExpiryChecker, ExpiryCause};
 use history::History;
 use lineage::Lineage;
-use outputs::Name;
-use restore::Restores;
-use retained::Retained;
-use snapshot::{CheckerSnapshot, Snapshots, Withheld};
-use staging::{Published, Staging};
+use outputs::TransactionKey;
+use restore::RestoreChecker;
+use retained::RetainedStates;
+use snapshot::{CheckerSnapshot, Snapshots, SnapshotUnavailable};
+use staging::{PublishResult, Staging};
 
-/// What is known of a run with barriers.
 #[derive(Clone, Debug)]
-pub(crate) struct Barriers {
+pub(crate) struct BarrierChecker {
     dataflow: Arc<Dataflow>,
     log: InputLog,
     guarantee: Guarantee,
-    /// Whether state has every record exactly once. Otherwise duplicates are allowed, and nothing
-    /// else.
-    exact: bool,
+    /// Whether state must contain every record exactly once. Otherwise duplicates are allowed, but
+    /// losses are not.
+    exactly_once: bool,
     /// Whether event time is part of checkpoints.
-    keeps_time: bool,
+    saves_event_time: bool,
     history: History,
     lineage: Lineage,
     pub(crate) oracle: Oracle,
-    restores: Restores,
-    retained: Retained,
+    restores: RestoreChecker,
+    retained: RetainedStates,
     snapshots: Snapshots,
     staging: Staging,
-    expiry: Expiry,
-    direct: Direct,
+    expiry: ExpiryChecker,
+    direct: DirectSinkChecker,
     committed: CommittedRows,
-    /// What destroyed the log of the receiver, if anything did.
-    receiver_log: Option<Destroyed>,
-    /// The job has ended.
-    stopped: bool,
+    /// The destruction of the receiver's log by a fault, if it happened.
+    destroyed_log: Option<DestroyedCopy>,
+    /// Whether the job has ended.
+    is_stopped: bool,
 }
 
-impl Barriers {
-    /// The invariants that it checks.
+impl BarrierChecker {
+    /// The invariants that this checker verifies.
     #[cfg_attr(not(test), expect(dead_code, reason = "a test finds those that nobody checks"))]
     pub(crate) const INVARIANTS: &[Invariant] = &[
         Invariant::NoLoss,
@@ -101,257 +100,258 @@ impl Barriers {
         Invariant::RestoreLatest,
     ];
 
-    pub(crate) fn new(run: &Conditions) -> Self {
+    pub(crate) fn new(run: &RunDescription) -> Self {
         let (dataflow, log) = (Arc::clone(&run.dataflow), run.log.clone());
-        let exact = run.scenario.barriers.mode == Guarantee::ExactlyOnce;
+        let exactly_once = run.scenario.barriers.mode == Guarantee::ExactlyOnce;
         let mut oracle = Oracle::new(Arc::clone(&dataflow), log.clone());
         oracle.saves_rows = run.scenario.state.backend == StateBackend::Remote;
-        if !exact {
-            // It expects every record exactly once: of anything else it cannot judge.
-            oracle.go_blind();
+        if !exactly_once {
+            // The oracle requires exactly-once processing.
+            oracle.disable();
         }
-        Barriers {
-            exact,
-            keeps_time: run.scenario.checkpoint.event_time,
+        BarrierChecker {
+            exactly_once,
+            saves_event_time: run.scenario.checkpoint.event_time,
             history: History::new(dataflow.topology.tasks()),
-            lineage: Lineage::new(Arc::clone(&dataflow), log.partitions.len(), exact),
+            lineage: Lineage::new(Arc::clone(&dataflow), log.partitions.len(), exactly_once),
             oracle,
-            restores: Restores::default(),
-            retained: Retained::new(run),
+            restores: RestoreChecker::default(),
+            retained: RetainedStates::new(run),
             snapshots: Snapshots::default(),
             staging: Staging::default(),
-            expiry: Expiry::new(&run.scenario),
-            direct: Direct::new(&dataflow, &run.scenario),
+            expiry: ExpiryChecker::new(&run.scenario),
+            direct: DirectSinkChecker::new(&dataflow, &run.scenario),
             committed: CommittedRows::default(),
-            receiver_log: None,
-            stopped: false,
+            destroyed_log: None,
+            is_stopped: false,
             dataflow,
             log,
             guarantee: run.scenario.guarantee,
         }
     }
 
-    fn granted(&mut self, seen: &mut Seen<'_>) {
-        let Observation::Granted { generation, .. } = seen.what else { return };
-        if self.stopped {
-            return seen.report(Subject::COORDINATOR, Finding::GrantedAfterEnd { generation }, []);
+    fn on_granted(&mut self, event: &mut CheckedEvent<'_>) {
+        let Observation::Granted { generation, .. } = event.observation else { return };
+        if self.is_stopped {
+            return event.report(Subject::COORDINATOR, Finding::GrantedAfterEnd { generation }, []);
         }
         if generation <= self.history.generation() {
             return;
         }
-        if !self.restores.granted(&self.dataflow, seen) {
-            self.oracle.go_blind();
+        if !self.restores.on_granted(&self.dataflow, event) {
+            self.oracle.disable();
         }
-        self.history.granted(generation);
-        self.oracle.granted(generation, self.keeps_time);
-        self.direct.granted(&self.dataflow);
+        self.history.on_granted(generation);
+        self.oracle.on_granted(generation, self.saves_event_time);
+        self.direct.on_granted(&self.dataflow);
     }
 
-    fn completed(
+    fn on_checkpoint_completed(
         &mut self,
         (checkpoint, kind): (CheckpointId, CheckpointKind),
-        seen: &mut Seen<'_>,
+        event: &mut CheckedEvent<'_>,
     ) {
-        let Barriers { dataflow, history, .. } = self;
-        if !self.restores.completes(dataflow, history, seen) {
-            self.oracle.go_blind();
+        let BarrierChecker { dataflow, history, .. } = self;
+        if !self.restores.on_completed(dataflow, history, event) {
+            self.oracle.disable();
             return;
         }
-        self.lineage.fold(checkpoint, history, &self.oracle.covered(), seen.findings);
-        self.oracle.complete(checkpoint, history, seen.findings);
-        self.written_at_once(checkpoint, seen);
-        self.history.covered(checkpoint);
-        self.expiry.completed(checkpoint);
-        self.settle_expired();
-        self.retained.keep((checkpoint, kind), &self.lineage, &self.oracle);
-        self.snapshots.keep((checkpoint, kind), &self.lineage, &self.oracle);
+        self.lineage.apply_checkpoint(checkpoint, history, &self.oracle.covered(), event.findings);
+        self.oracle.on_checkpoint_completed(checkpoint, history, event.findings);
+        self.check_direct_writes(checkpoint, event);
+        self.history.drop_covered(checkpoint);
+        self.expiry.on_checkpoint_completed(checkpoint);
+        self.mark_expired_lost();
+        self.retained.save((checkpoint, kind), &self.lineage, &self.oracle);
+        self.snapshots.save((checkpoint, kind), &self.lineage, &self.oracle);
     }
 
-    /// What sinks without transactions wrote before a checkpoint that completed: now it counts.
-    fn written_at_once(&mut self, checkpoint: CheckpointId, seen: &mut Seen<'_>) {
+    /// Counts and compares the writes of non-transactional sinks that a completed checkpoint
+    /// covers.
+    fn check_direct_writes(&mut self, checkpoint: CheckpointId, event: &mut CheckedEvent<'_>) {
         let visible =
-            self.direct.complete(&self.dataflow, checkpoint, &self.history, seen.findings);
-        for direct::Due { task, outputs, .. } in &visible {
-            let outputs: Vec<outputs::Output> = outputs.iter().map(|(_, output)| *output).collect();
+            self.direct.take_covered(&self.dataflow, checkpoint, &self.history, event.findings);
+        for direct::EpochWrites { task, outputs, .. } in &visible {
+            let outputs: Vec<outputs::SinkOutput> = outputs.iter().map(|(_, output)| *output).collect();
             let generation = self.history.generation();
-            self.count_outputs((*task, generation, checkpoint), &outputs, seen);
+            self.count_outputs((*task, generation, checkpoint), &outputs, event);
         }
-        let due = std::mem::take(&mut self.oracle.direct);
-        if !self.oracle.blind {
-            let due = (due, self.history.generation());
-            self.direct.compare(&self.dataflow, &visible, due, seen.findings);
+        let expected = std::mem::take(&mut self.oracle.direct_writes);
+        if !self.oracle.is_disabled {
+            let due = (expected, self.history.generation());
+            self.direct.compare(&self.dataflow, &visible, due, event.findings);
         }
     }
 
-    /// Outputs that became visible count: each once.
+    /// Counts newly visible outputs, and reports duplicates under exactly-once.
     fn count_outputs(
         &mut self,
-        (task, generation, checkpoint): Name,
-        outputs: &[outputs::Output],
-        seen: &mut Seen<'_>,
+        (task, generation, checkpoint): TransactionKey,
+        outputs: &[outputs::SinkOutput],
+        event: &mut CheckedEvent<'_>,
     ) {
-        let twice = self.lineage.published(task, outputs);
-        if let Some(tuple) = twice.filter(|_| self.exact) {
-            let what = Finding::PublishedTwice { task, tuple, checkpoint, generation };
-            seen.report(self.dataflow.subject(task), what, []);
+        let duplicate = self.lineage.on_published(task, outputs);
+        if let Some(tuple) = duplicate.filter(|_| self.exactly_once) {
+            let finding = Finding::PublishedTwice { task, tuple, checkpoint, generation };
+            event.report(self.dataflow.subject(task), finding, []);
         }
     }
 
-    /// What timed out and is covered by a completed checkpoint is lost.
-    fn settle_expired(&mut self) {
-        let Barriers { restores, oracle, lineage, .. } = self;
-        self.expiry.settle(restores, &mut oracle.outputs, lineage);
+    /// Marks expired transactions that a completed checkpoint covers as lost.
+    fn mark_expired_lost(&mut self) {
+        let BarrierChecker { restores, oracle, lineage, .. } = self;
+        self.expiry.mark_lost(restores, &mut oracle.outputs, lineage);
     }
 
-    /// The job ended: with its newest checkpoint, and with everything visible.
-    fn ended(&mut self, seen: &mut Seen<'_>) {
-        self.stopped = true;
-        self.restores.stopped(seen);
-        let pending = self.oracle.outputs.pending().filter(|_| !self.oracle.blind);
+    /// Checks that the job ended with its newest checkpoint and with all outputs visible.
+    fn on_stopped(&mut self, event: &mut CheckedEvent<'_>) {
+        self.is_stopped = true;
+        self.restores.on_stopped(event);
+        let pending = self.oracle.outputs.pending().filter(|_| !self.oracle.is_disabled);
         if let Some((task, outputs, checkpoint)) = pending {
-            let what = Finding::EndedEarly { task, outputs, checkpoint };
-            seen.report(self.dataflow.subject(task), what, []);
+            let finding = Finding::EndedEarly { task, outputs, checkpoint };
+            event.report(self.dataflow.subject(task), finding, []);
         }
     }
 
-    /// No store has a sound copy of the newest checkpoint: everything is as with the one before.
+    /// Rolls back to the previous checkpoint, because no store has an intact copy of the newest.
     #[cold]
-    fn unreadable(&mut self, checkpoint: CheckpointId, seen: &mut Seen<'_>) {
-        let Barriers { restores, retained, .. } = self;
-        if !restores.unreadable(retained.destroyed, seen) {
-            return self.oracle.go_blind();
+    fn on_checkpoint_unreadable(&mut self, checkpoint: CheckpointId, event: &mut CheckedEvent<'_>) {
+        let BarrierChecker { restores, retained, .. } = self;
+        if !restores.on_unreadable(retained.data_destroyed, event) {
+            return self.oracle.disable();
         }
-        self.snapshots.gone(checkpoint);
-        self.direct.sums.ahead = true;
-        match retained.before(checkpoint) {
+        self.snapshots.remove(checkpoint);
+        self.direct.sums.is_incomparable = true;
+        match retained.fall_back(checkpoint) {
             Some(before) => {
-                self.lineage.go_back(&before.0);
-                self.oracle.go_back(&before.1, checkpoint);
+                self.lineage.roll_back(&before.0);
+                self.oracle.roll_back(&before.1, checkpoint);
             }
-            // It was the last one: nothing continues from here.
+            // No checkpoint is left to restore.
             None => {
-                restores.strand();
-                self.oracle.go_blind();
+                restores.mark_unrecoverable();
+                self.oracle.disable();
             }
         }
     }
 
-    /// A transaction became visible, all of it at once.
-    fn published(&mut self, name: Name, records: u32, seen: &mut Seen<'_>) {
-        let (task, generation, checkpoint) = name;
-        let who = || self.dataflow.subject(task);
-        self.expiry.over(name);
-        let outputs = match self.staging.publish(name, records) {
-            Published::Again => return,
-            Published::Now(outputs) => outputs,
-            Published::Unknown(staged) => {
+    /// Checks a transaction that has become visible atomically.
+    fn on_published(&mut self, transaction: TransactionKey, records: u32, event: &mut CheckedEvent<'_>) {
+        let (task, generation, checkpoint) = transaction;
+        let subject = || self.dataflow.subject(task);
+        self.expiry.on_finished(transaction);
+        let outputs = match self.staging.publish(transaction, records) {
+            PublishResult::AlreadyVisible => return,
+            PublishResult::Committed(outputs) => outputs,
+            PublishResult::CountMismatch(staged) => {
                 let (outputs, staged) = (records.into(), staged as u64);
-                let what = Finding::PublishedUnstaged { task, outputs, staged, checkpoint };
-                return seen.report(who(), what, []);
+                let finding = Finding::PublishedUnstaged { task, outputs, staged, checkpoint };
+                return event.report(subject(), finding, []);
             }
         };
-        self.committed.published(&self.dataflow, task, &outputs);
+        self.committed.on_published(&self.dataflow, task, &outputs);
         let first = outputs.first().map(|(root, ..)| *root);
-        let covering = match self.restores.publishes(name) {
+        let covering = match self.restores.check_publish(transaction) {
             Ok(covering) => Some(covering),
             Err(savepoint) => {
                 let root = first;
-                let what =
+                let finding =
                     Finding::PublishedEarly { task, root, generation, checkpoint, savepoint };
-                seen.report(who(), what, self.restores.last);
+                event.report(subject(), finding, self.restores.last_completion);
                 None
             }
         };
         if covering.is_some_and(|covering| self.restores.is_unreadable(covering)) {
-            // A generation that could not start from it committed it all the same. It is as visible
-            // as what had been before, and comes again: the end says so.
+            // A generation committed the transaction although it could not restore the checkpoint.
+            // The outputs will be published again, which the final verdict reports.
             return;
         }
-        self.count_outputs(name, &outputs, seen);
+        self.count_outputs(transaction, &outputs, event);
         let Some(covering) = covering else { return };
-        let name = (task, generation, covering);
-        self.snapshots.published(name, &outputs);
-        if self.oracle.outputs.published_as_expected(name, &outputs) {
+        let transaction = (task, generation, covering);
+        self.snapshots.on_published(transaction, &outputs);
+        if self.oracle.outputs.close_if_equal(transaction, &outputs) {
             return;
         }
         for output in outputs {
-            let wrong = self.oracle.outputs.published(name, output);
-            if let Some(what) = wrong.filter(|_| !self.oracle.blind) {
-                seen.report(self.dataflow.subject(task), what, []);
+            let mismatch = self.oracle.outputs.check_output(transaction, output);
+            if let Some(what) = mismatch.filter(|_| !self.oracle.is_disabled) {
+                event.report(self.dataflow.subject(task), what, []);
             }
         }
     }
 
-    /// A task executed something before it had restored its state, or after the job had ended.
-    /// Older generations may not know yet that it has.
+    /// Reports an execution before the task's restore or after the end of the job. Tasks of older
+    /// generations may not know yet that the job has ended.
     #[cold]
-    fn out_of_time(&self, restored: bool, seen: &mut Seen<'_>) {
-        let Observation::Executed { task, generation, root, .. } = seen.what else { return };
+    fn report_untimely_execution(&self, restored: bool, event: &mut CheckedEvent<'_>) {
+        let Observation::Executed { task, generation, root, .. } = event.observation else { return };
         if !restored {
-            let what = Finding::ExecutedBeforeRestore { task, root, generation };
-            seen.report(self.dataflow.subject(task), what, []);
+            let finding = Finding::ExecutedBeforeRestore { task, root, generation };
+            event.report(self.dataflow.subject(task), finding, []);
         }
-        if self.stopped && generation == self.history.generation() {
-            seen.report(self.dataflow.subject(task), Finding::ExecutedAfterEnd { task, root }, []);
+        if self.is_stopped && generation == self.history.generation() {
+            event.report(self.dataflow.subject(task), Finding::ExecutedAfterEnd { task, root }, []);
         }
     }
 
-    /// Whether a task is one of a sink with such a delivery.
-    fn is_sink(&self, task: TaskId, is: impl Fn(Delivery) -> bool) -> bool {
+    /// Whether a task belongs to a sink whose delivery mode satisfies `accepts`.
+    fn is_sink(&self, task: TaskId, accepts: impl Fn(Delivery) -> bool) -> bool {
         let component = self.dataflow.component(task);
-        component.is_some_and(|of| matches!(of.kind, ComponentKind::Sink(delivery) if is(delivery)))
+        component.is_some_and(|of| matches!(of.kind, ComponentKind::Sink(delivery) if accepts(delivery)))
     }
 
-    /// A transaction that a completed checkpoint covers and nobody can read. Where the oracle
-    /// knows what is due, it is the one to ask.
-    fn unpublished(&self) -> Option<Name> {
-        let covered = |(_, generation, checkpoint): &Name| {
+    /// Returns a transaction that a completed checkpoint covers but that is not visible. Always
+    /// `None` under exactly-once, where the oracle tracks the expected outputs.
+    fn unpublished(&self) -> Option<TransactionKey> {
+        let covered = |(_, generation, checkpoint): &TransactionKey| {
             self.restores.covering(*checkpoint, *generation).is_some()
         };
-        self.staging.held().filter(|_| !self.exact).find(covered)
+        self.staging.uncommitted().filter(|_| !self.exactly_once).find(covered)
     }
 
-    /// By spout: the offsets that completed checkpoints have reached.
-    fn spouts(&self) -> impl Iterator<Item = &Vec<u64>> {
+    /// Returns, for each spout, the offsets that completed checkpoints have reached.
+    fn spout_offsets(&self) -> impl Iterator<Item = &Vec<u64>> {
         self.oracle.positions.iter().filter(|positions| !positions.is_empty())
     }
 
-    /// What completed checkpoints do not cover.
+    /// Returns input that completed checkpoints do not cover, if there is any.
     fn uncovered(&self) -> Option<Pending> {
-        let behind = self.spouts().find_map(|positions| {
+        let behind = self.spout_offsets().find_map(|positions| {
             let ends = self.log.partitions.iter().map(|partition| partition.len());
             let mut both = positions.iter().zip(ends).enumerate();
             let (at, (&covered, records)) = both.find(|(_, (next, end))| **next < *end)?;
             Some(Pending::Records { partition: Partition(at as u16), covered, records })
         });
-        behind.or_else(|| self.oracle.under_way()).or_else(|| self.oracle.awaited_end())
+        behind.or_else(|| self.oracle.pending_in_flight()).or_else(|| self.oracle.pending_final_watermark())
     }
 }
 
-impl Mechanism for Barriers {
+impl RecoveryChecker for BarrierChecker {
     #[inline]
-    fn executed(
+    fn on_executed(
         &mut self,
         (at, node): (Instant, NodeId),
-        all: &[Observation],
+        batch: &[Observation],
         findings: &mut Findings,
     ) {
-        let restored = self.history.executed(at, all);
-        if !restored || self.stopped {
-            for what in all {
-                let mut seen = findings.at(Witness { at, node, what: *what });
-                self.out_of_time(restored, &mut seen);
+        let restored = self.history.on_executed(at, batch);
+        if !restored || self.is_stopped {
+            for observation in batch {
+                let mut event = findings.begin_event(Witness { at, node, observation: *observation });
+                self.report_untimely_execution(restored, &mut event);
             }
         }
     }
 
     #[inline]
-    fn staged(&mut self, all: &[Observation]) {
-        let Some(&Observation::Staged { task, generation, checkpoint, .. }) = all.first() else {
+    fn on_staged(&mut self, batch: &[Observation]) {
+        let Some(&Observation::Staged { task, generation, checkpoint, .. }) = batch.first() else {
             return;
         };
-        let mut outputs = Vec::with_capacity(all.len());
-        outputs.extend(all.iter().filter_map(|one| match *one {
+        let mut outputs = Vec::with_capacity(batch.len());
+        outputs.extend(batch.iter().filter_map(|one| match *one {
             Observation::Staged { root, child, print, .. } => Some((root, child, print)),
             _ => None,
         }));
@@ -359,49 +359,49 @@ impl Mechanism for Barriers {
     }
 
     #[inline]
-    fn cut(&mut self, at: (Instant, NodeId), all: &[Observation]) {
-        self.history.cut(at, all);
+    fn on_snapshot_state(&mut self, at: (Instant, NodeId), batch: &[Observation]) {
+        self.history.on_snapshot_state(at, batch);
     }
 
-    fn observed(&mut self, seen: &mut Seen<'_>) {
-        match seen.what {
-            Observation::Granted { .. } => self.granted(seen),
+    fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
+        match event.observation {
+            Observation::Granted { .. } => self.on_granted(event),
             Observation::Restored { task, .. } => {
-                self.expiry.restored(task, seen.at);
-                self.restores.restored(&self.dataflow, seen);
-                self.history.observed(seen);
+                self.expiry.on_restored(task, event.at);
+                self.restores.on_restored(&self.dataflow, event);
+                self.history.on_observation(event);
             }
             Observation::CheckpointCompleted { checkpoint, kind, .. } => {
-                self.completed((checkpoint, kind), seen);
+                self.on_checkpoint_completed((checkpoint, kind), event);
             }
-            Observation::Stopped { .. } => self.ended(seen),
+            Observation::Stopped { .. } => self.on_stopped(event),
             Observation::CheckpointUnreadable { checkpoint } => {
-                self.unreadable(checkpoint, seen);
+                self.on_checkpoint_unreadable(checkpoint, event);
             }
-            Observation::StateLost { .. } if self.restores.stranded => self.retained.lost(),
+            Observation::StateLost { .. } if self.restores.is_unrecoverable => self.retained.on_state_lost(),
             Observation::StateLost { generation } => {
-                seen.report(Subject::COORDINATOR, Finding::StateDeclaredLost { generation }, []);
+                event.report(Subject::COORDINATOR, Finding::StateDeclaredLost { generation }, []);
             }
             Observation::Cut { task, generation, checkpoint } => {
                 if self.is_sink(task, |delivery| delivery == Delivery::Transactional) {
-                    self.expiry.cut((task, generation, checkpoint), seen.at);
+                    self.expiry.on_snapshot((task, generation, checkpoint), event.at);
                 }
-                self.history.observed(seen);
+                self.history.on_observation(event);
             }
             Observation::PreCommitted { task, generation, checkpoint, records } => {
                 self.staging.seal((task, generation, checkpoint), records);
-                self.expiry.pre_committed((task, generation, checkpoint), seen.at);
+                self.expiry.on_pre_committed((task, generation, checkpoint), event.at);
             }
             Observation::TransactionAborted { task, generation, checkpoint: Some(c), .. } => {
                 self.staging.abort((task, generation, c));
-                self.expiry.over((task, generation, c));
+                self.expiry.on_finished((task, generation, c));
             }
             Observation::Published { task, generation, checkpoint, records } => {
-                self.published((task, generation, checkpoint), records, seen);
+                self.on_published((task, generation, checkpoint), records, event);
             }
             Observation::TransactionExpired { .. } | Observation::TransactionLost { .. } => {
-                self.expiry.observed(**seen, &mut self.staging);
-                self.settle_expired();
+                self.expiry.on_observation(**event, &mut self.staging);
+                self.mark_expired_lost();
             }
             Observation::Appended { .. }
             | Observation::Upserted { .. }
@@ -409,69 +409,70 @@ impl Mechanism for Barriers {
             | Observation::ServiceReturned { resource: Resource::Receiver, .. }
             | Observation::RowKept { .. }
             | Observation::RowsKept { .. } => {
-                self.direct.observed(&self.dataflow, self.history.generation(), seen);
+                self.direct.on_observation(&self.dataflow, self.history.generation(), event);
             }
             Observation::TaskFailed { task, .. } if self.is_sink(task, |_| true) => {
-                seen.report(self.dataflow.subject(task), Finding::SinkFailed { task }, []);
+                event.report(self.dataflow.subject(task), Finding::SinkFailed { task }, []);
             }
-            _ => self.history.observed(seen),
+            _ => self.history.on_observation(event),
         }
     }
 
-    fn tables(&mut self, rows: &[Witness], findings: &mut Findings) {
-        let Barriers { dataflow, direct, history, .. } = self;
+    fn check_final_rows(&mut self, rows: &[Witness], findings: &mut Findings) {
+        let BarrierChecker { dataflow, direct, history, .. } = self;
         self.committed.compare(dataflow, rows, findings);
         for row in rows {
-            let is_keyed = match row.what {
+            let is_keyed = match row.observation {
                 Observation::RowKept { task, .. } => dataflow
                     .component(task)
                     .is_some_and(|of| matches!(of.kind, ComponentKind::Sink(Delivery::Idempotent))),
                 _ => true,
             };
             if is_keyed {
-                direct.observed(dataflow, history.generation(), &mut findings.at(*row));
+                direct.on_observation(dataflow, history.generation(), &mut findings.begin_event(*row));
             }
         }
     }
 
     fn finish(&mut self, findings: &mut Findings) {
-        let Barriers { dataflow, oracle, .. } = self;
+        let BarrierChecker { dataflow, oracle, .. } = self;
         let now = findings.now;
         self.expiry.finish(dataflow, now, findings);
-        if self.retained.lost {
-            // Every copy was destroyed: what is missing is excused, and the end says so.
+        if self.retained.all_lost {
+            // Faults destroyed all checkpoints. Skip the checks; the final verdict reports the
+            // loss.
             for check in
                 [CheckKind::NoLoss, CheckKind::NoDuplicate, CheckKind::State, CheckKind::Outputs]
             {
-                findings.note(check, Err(Skipped::CheckpointsLost));
+                findings.record_check(check, Err(Skipped::CheckpointsLost));
             }
-            return findings.note_any_order(dataflow, Err(Skipped::CheckpointsLost));
+            return findings.record_order_check(dataflow, Err(Skipped::CheckpointsLost));
         }
         self.lineage.finish(&oracle.covered(), findings);
-        findings.note_guarantee(self.guarantee);
-        let followed = match (oracle.blind, self.exact) {
+        findings.record_guarantee_checks(self.guarantee);
+        let oracle_status = match (oracle.is_disabled, self.exactly_once) {
             (false, _) => Ok(()),
             (true, false) => Err(Skipped::NoOracle),
-            (true, true) if self.restores.stranded => Err(Skipped::CheckpointsLost),
+            (true, true) if self.restores.is_unrecoverable => Err(Skipped::CheckpointsLost),
             (true, true) => Err(Skipped::AfterViolation),
         };
-        findings.note(CheckKind::State, followed.clone());
-        findings.note(CheckKind::Outputs, followed.clone());
-        let any_order = followed.and_then(|()| {
+        findings.record_check(CheckKind::State, oracle_status.clone());
+        findings.record_check(CheckKind::Outputs, oracle_status.clone());
+        let any_order = oracle_status.and_then(|()| {
             self.oracle.outputs.finish(&self.dataflow, findings);
             if self.uncovered().is_some() {
                 return Err(Skipped::Unfinished);
             }
             self.direct.finish(&self.dataflow, findings);
-            let of_run = (&self.oracle.tables[..], &self.oracle.results[..]);
-            let input = (&self.log, self.oracle.backwards.as_deref());
-            order_free::compare(&self.dataflow, input, of_run, &self.oracle.watermarks, findings)
+            let actual = (&self.oracle.tables[..], &self.oracle.results[..]);
+            let input = (&self.log, self.oracle.reversed.as_deref());
+            order_free::compare(&self.dataflow, input, actual, &self.oracle.watermarks, findings)
         });
-        findings.note_any_order(&self.dataflow, any_order);
+        findings.record_order_check(&self.dataflow, any_order);
     }
 
-    fn on_fault(&mut self, inflicted: &Inflicted) {
-        self.retained.destroyed = inflicted.destroyed;
+    fn on_fault(&mut self, effects: &FaultEffects) {
+        self.retained.data_destroyed = effects.data_destroyed;
     }
 
     fn pending(&self) -> Option<Pending> {
@@ -479,14 +480,14 @@ impl Mechanism for Barriers {
             let (task, outputs, checkpoint) = self.oracle.outputs.pending()?;
             Some(Pending::Outputs { task, outputs: Some(outputs), checkpoint })
         };
-        self.uncovered().filter(|_| !self.stopped).or_else(outputs).or_else(|| {
-            let (task, _, checkpoint) = self.unpublished().or_else(|| self.expiry.unasked())?;
+        self.uncovered().filter(|_| !self.is_stopped).or_else(outputs).or_else(|| {
+            let (task, _, checkpoint) = self.unpublished().or_else(|| self.expiry.awaiting_commit())?;
             Some(Pending::Outputs { task, outputs: None, checkpoint })
         })
     }
 
-    fn passed(&self, of: Partition) -> u64 {
-        self.spouts().filter_map(|at| at.get(usize::from(of.0)).copied()).min().unwrap_or(0)
+    fn committed_offset(&self, partition: Partition) -> u64 {
+        self.spout_offsets().filter_map(|at| at.get(usize::from(partition.0)).copied()).min().unwrap_or(0)
     }
 
     fn in_flight(&self) -> u64 {
@@ -495,7 +496,7 @@ impl Mechanism for Barriers {
                 if !matches!(spout.kind, ComponentKind::Spout(_)) {
                     return None;
                 }
-                let task = epochs::reader(spout, partition.into());
+                let task = epochs::reader_task(spout, partition.into());
                 let entries = self.history.task(task)?.entries.until(u64::MAX).flatten();
                 let of_partition =
                     entries.filter(|entry| entry.root.partition() == Partition(partition));
@@ -508,71 +509,72 @@ impl Mechanism for Barriers {
 
     fn duplicates(&self) -> DuplicateFacts {
         let counted = self.lineage.duplicates();
-        let again = match self.oracle.blind {
+        let extra_writes = match self.oracle.is_disabled {
             true => 0,
-            false => self.direct.sums.counted_again() + self.direct.stale().count() as u64,
+            false => self.direct.sums.duplicates() + self.direct.stale_rows().count() as u64,
         };
-        DuplicateFacts { outputs: counted.outputs + self.direct.repeated + again, ..counted }
+        DuplicateFacts { outputs: counted.outputs + self.direct.duplicates + extra_writes, ..counted }
     }
 
-    fn reopened(&self) -> Vec<ReopenedWindow> {
-        self.oracle.reopened()
+    fn reopened_windows(&self) -> Vec<ReopenedWindow> {
+        self.oracle.reopened_windows()
     }
 
-    fn evaluated(&self) -> Option<Evaluated<'_>> {
-        let Oracle { results, watermarks, late, blind, .. } = &self.oracle;
-        (!blind).then_some(Evaluated { results, watermarks, late })
+    fn oracle_results(&self) -> Option<OracleResults<'_>> {
+        let Oracle { results, watermarks, late, is_disabled: blind, .. } = &self.oracle;
+        (!blind).then_some(OracleResults { results, watermarks, late })
     }
 
     fn has_finished(&self) -> bool {
-        // The oracle knows the outputs that are not visible yet.
-        self.uncovered().is_none() && (!self.oracle.blind || self.pending().is_none())
+        // An enabled oracle knows the outputs that are not visible yet.
+        self.uncovered().is_none() && (!self.oracle.is_disabled || self.pending().is_none())
     }
 
-    fn receiver_destroyed(&mut self, log: &Destroyed) {
-        self.expiry.void(log.at, Fate::Destroyed, &mut self.staging);
-        self.settle_expired();
-        self.direct.sums.destroy();
-        self.receiver_log.get_or_insert_with(|| log.clone());
+    fn on_receiver_destroyed(&mut self, log: &DestroyedCopy) {
+        self.expiry.expire_all(log.at, ExpiryCause::Destroyed, &mut self.staging);
+        self.mark_expired_lost();
+        self.direct.sums.on_log_destroyed();
+        self.destroyed_log.get_or_insert_with(|| log.clone());
     }
 
-    /// What is at the receiver is not lost: with nobody to decide nobody comes for it.
-    fn abandoned(&mut self, since: Instant, now: Instant) {
-        self.expiry.void(now, Fate::Waits, &mut self.staging);
-        self.expiry.excuse(since);
-        self.settle_expired();
+    /// Transactions at the receiver are not lost: without a coordinator, they just stay
+    /// uncommitted.
+    fn on_abandoned(&mut self, since: Instant, now: Instant) {
+        self.expiry.expire_all(now, ExpiryCause::Abandoned, &mut self.staging);
+        self.expiry.excuse_timeouts(since);
+        self.mark_expired_lost();
     }
 
-    fn is_lost(&self) -> bool {
-        self.retained.lost
+    fn is_state_lost(&self) -> bool {
+        self.retained.all_lost
     }
 
     fn lost_checkpoints(&self) -> Option<&Why> {
         self.retained.undecided.as_ref()
     }
 
-    fn lost_outputs(&self) -> Option<(Why, Proof)> {
-        let outputs = self.expiry.destroyed() + self.direct.sums.destroyed;
-        let log = self.receiver_log.clone().filter(|_| outputs > 0);
-        let destroyed = log.map(|log| (Why::OutputsDestroyed { outputs }, Proof::Outputs { log }));
+    fn lost_outputs(&self) -> Option<(Why, LossProof)> {
+        let outputs = self.expiry.destroyed_outputs() + self.direct.sums.destroyed_records;
+        let log = self.destroyed_log.clone().filter(|_| outputs > 0);
+        let destroyed = log.map(|log| (Why::OutputsDestroyed { outputs }, LossProof::Outputs { log }));
         destroyed.or_else(|| self.expiry.undecided.clone())
     }
 
-    fn at_the_end(&self) -> Option<CheckerSnapshot> {
-        self.stopped.then(|| CheckerSnapshot::new(&self.lineage, &self.oracle))
+    fn final_snapshot(&self) -> Option<CheckerSnapshot> {
+        self.is_stopped.then(|| CheckerSnapshot::new(&self.lineage, &self.oracle))
     }
 
-    fn at_checkpoint(&self, of: CheckpointId) -> Result<CheckerSnapshot, Withheld> {
-        self.snapshots.at(of, self.unpublished())
+    fn snapshot_at(&self, checkpoint: CheckpointId) -> Result<CheckerSnapshot, SnapshotUnavailable> {
+        self.snapshots.get(checkpoint, self.unpublished())
     }
 
-    fn keep_snapshots(&mut self, most: u16) {
-        self.snapshots.keep_most(most);
+    fn keep_snapshots(&mut self, max_count: u16) {
+        self.snapshots.enable(max_count);
     }
 
-    fn inherit(&mut self, savepoint: CheckpointId, known: &CheckerSnapshot) {
-        known.restore(&mut self.lineage, &mut self.oracle);
+    fn inherit(&mut self, savepoint: CheckpointId, snapshot: &CheckerSnapshot) {
+        snapshot.restore(&mut self.lineage, &mut self.oracle);
         self.restores.inherit(savepoint);
-        self.retained.keep((savepoint, CheckpointKind::Savepoint), &self.lineage, &self.oracle);
+        self.retained.save((savepoint, CheckpointKind::Savepoint), &self.lineage, &self.oracle);
     }
 }

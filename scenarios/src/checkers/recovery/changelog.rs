@@ -1,12 +1,14 @@
-//! Verifies, where tasks recover from changelogs: that all lives of a task consume its inputs in
-//! one order (`legal-order`); that no tuple changes the same keyed state twice, and none is
-//! published twice (`no-duplicate`); that in the end every record has reached every keyed component
-//! and every sink, except where its tree ended (`no-loss`); that what is published is what the
-//! user's own spouts and bolts make of the input in the order in which tasks consumed it
-//! (`output-equals-oracle`).
+//! Verifies, if tasks recover from changelogs:
 //!
-//! Does not verify: state of which nothing is ever published; any values where results depend on
-//! time, on chance or on the user's own groupings.
+//! * All incarnations of a task consume its inputs in the same order (`legal-order`).
+//! * No tuple updates the same keyed state twice or is published twice (`no-duplicate`).
+//! * Every record finally reaches every keyed component and sink, unless its tree ended earlier
+//!   (`no-loss`).
+//! * Published outputs equal those that the user's spouts and bolts compute in the order in which
+//!   tasks consumed their inputs (`output-equals-oracle`).
+//!
+//! Does not verify: state that never affects an output, or any values if results depend on time,
+//! randomness or custom groupings.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -15,74 +17,74 @@ use stormglass_engine::api::topology::{Component, ComponentKind};
 use stormglass_engine::model::ids::{ComponentId, Partition, Root, TaskId};
 use stormglass_engine::model::log::InputLog;
 use stormglass_engine::observation::Observation;
-use stormglass_engine::observation::acking::Acking;
+use stormglass_engine::observation::acking::AckingEvent;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 
-use super::mechanism::Mechanism;
-use crate::checkers::checker::{Conditions, Findings, Seen};
-use crate::checkers::finding::{Finding, Invariant, TupleId, Written};
+use super::mechanism::RecoveryChecker;
+use crate::checkers::checker::{RunDescription, Findings, CheckedEvent};
+use crate::checkers::finding::{Finding, Invariant, TupleId, SinkWrite};
 use crate::checkers::pending::Pending;
-use crate::checkers::recovery::record_sets::{Records, Track, duplicates};
-use crate::oracle::changelog::Values;
+use crate::checkers::recovery::record_sets::{RecordSet, TupleSet, count_duplicates};
+use crate::oracle::changelog::ChangelogOracle;
 use crate::oracle::dataflow::Dataflow;
 use crate::outcome::{CheckKind, DuplicateFacts, Skipped};
 
 #[cfg(test)]
 mod tests;
 
-/// The judge.
 #[derive(Clone, Debug)]
-pub(crate) struct Changelog {
+pub(crate) struct ChangelogChecker {
     dataflow: Arc<Dataflow>,
     log: InputLog,
     /// By task.
     inboxes: Vec<Inbox>,
     /// By component.
-    books: Vec<Book>,
-    /// For each reading component and partition, the durable position.
-    kept: BTreeMap<(ComponentId, Partition), u64>,
-    /// Batches that wait for any task.
-    waiting: u32,
-    /// What is published now was announced before.
-    again: bool,
-    values: Values,
+    effects: Vec<ComponentEffects>,
+    /// Committed offset of each spout and partition.
+    committed_offsets: BTreeMap<(ComponentId, Partition), u64>,
+    waiting_batches: u32,
+    /// Whether the current transaction is a repeated report, whose outputs must not be counted
+    /// again.
+    is_repeated_commit: bool,
+    oracle: ChangelogOracle,
 }
 
-/// What a task consumes, over all its lives.
+/// Input order of one task, across all its incarnations.
 #[derive(Clone, Debug, Default)]
 struct Inbox {
-    /// Transactions that are durable, and the tuples that they cover.
+    /// Number of durable transactions.
     transactions: u64,
+    /// Number of tuples that the durable transactions cover.
     committed: u64,
-    /// The tuples behind them that some life has consumed.
-    consumed: VecDeque<Consumed>,
-    /// By process: how many tuples its life has consumed, with those before it.
-    lives: BTreeMap<NodeId, u64>,
+    /// Uncommitted tuples that some incarnation has consumed.
+    consumed: VecDeque<ConsumedTuple>,
+    /// By process: the input position of its incarnation, counted from the task's first tuple.
+    positions: BTreeMap<NodeId, u64>,
 }
 
 /// A tuple that a task has consumed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-struct Consumed {
+struct ConsumedTuple {
     tuple: TupleId,
     /// The emitting component.
     from: u16,
-    /// Whether it changes the state of a key.
-    keyed: bool,
+    /// Whether the tuple updates keyed state.
+    is_keyed: bool,
 }
 
-/// What is known of one component.
+/// The tuples that have taken effect in one component.
 #[derive(Clone, Debug, Default)]
-struct Book {
-    /// By emitting component (a keyed component), or one for all (a sink).
-    done: Vec<Track>,
-    /// By partition: records of which nothing need arrive here.
-    excused: Records,
-    repeated: u64,
+struct ComponentEffects {
+    /// One set per emitting component for a keyed component; a single set for a sink.
+    applied: Vec<TupleSet>,
+    /// Records that need not take effect here.
+    exempt: RecordSet,
+    duplicates: u64,
 }
 
-impl Changelog {
-    /// The invariants that it checks.
+impl ChangelogChecker {
+    /// The invariants that this checker verifies.
     #[cfg_attr(not(test), expect(dead_code, reason = "a test finds those that nobody checks"))]
     pub(crate) const INVARIANTS: &[Invariant] = &[
         Invariant::NoLoss,
@@ -91,20 +93,20 @@ impl Changelog {
         Invariant::OutputEqualsOracle,
     ];
 
-    pub(crate) fn new(run: &Conditions) -> Self {
+    pub(crate) fn new(run: &RunDescription) -> Self {
         let dataflow = Arc::clone(&run.dataflow);
-        let book = |component: &Component| Book {
-            done: Track::of(component, &dataflow),
-            excused: Records::none_of(run.log.partitions.len()),
-            ..Book::default()
+        let new_effects = |component: &Component| ComponentEffects {
+            applied: TupleSet::for_component(component, &dataflow),
+            exempt: RecordSet::empty(run.log.partitions.len()),
+            ..ComponentEffects::default()
         };
-        Changelog {
+        ChangelogChecker {
             inboxes: vec![Inbox::default(); usize::from(dataflow.topology.tasks()) + 1],
-            books: dataflow.topology.components().iter().map(book).collect(),
-            kept: BTreeMap::new(),
-            waiting: 0,
-            again: false,
-            values: Values::new(&dataflow, run.log.partitions.len()),
+            effects: dataflow.topology.components().iter().map(new_effects).collect(),
+            committed_offsets: BTreeMap::new(),
+            waiting_batches: 0,
+            is_repeated_commit: false,
+            oracle: ChangelogOracle::new(&dataflow, run.log.partitions.len()),
             log: run.log.clone(),
             dataflow,
         }
@@ -114,106 +116,107 @@ impl Changelog {
         usize::from(self.dataflow.component_of[usize::from(task.0)])
     }
 
-    /// A life of a task consumed a tuple.
-    fn consumed(&mut self, task: TaskId, node: NodeId, one: Consumed, findings: &mut Findings) {
+    /// Checks that an incarnation consumes the same tuple as others did at this position.
+    fn on_consumed(&mut self, task: TaskId, node: NodeId, input: ConsumedTuple, findings: &mut Findings) {
         let inbox = &mut self.inboxes[usize::from(task.0)];
-        let come = inbox.lives.entry(node).or_insert(inbox.committed);
-        *come += 1;
-        // What is committed is the business of no older life any more.
-        let Some(place) = (*come - 1).checked_sub(inbox.committed) else { return };
-        match inbox.consumed.get(place as usize) {
-            None => inbox.consumed.push_back(one),
-            Some(before) if *before == one => {}
+        let position = inbox.positions.entry(node).or_insert(inbox.committed);
+        *position += 1;
+        // Skip positions that are already committed.
+        let Some(index) = (*position - 1).checked_sub(inbox.committed) else { return };
+        match inbox.consumed.get(index as usize) {
+            None => inbox.consumed.push_back(input),
+            Some(before) if *before == input => {}
             Some(before) => {
-                let what = Finding::OrderChanged { task, tuple: one.tuple, expected: before.tuple };
-                findings.report(self.dataflow.subject(task), what, []);
+                let finding = Finding::OrderChanged { task, tuple: input.tuple, expected: before.tuple };
+                findings.report(self.dataflow.subject(task), finding, []);
             }
         }
     }
 
-    /// A transaction of a task is durable: what it has consumed by then counts.
-    fn committed(&mut self, task: TaskId, (number, tuples): (u64, u64), seen: &mut Seen<'_>) {
+    /// Applies the tuples that a durable transaction covers.
+    fn on_committed(&mut self, task: TaskId, (number, tuples): (u64, u64), event: &mut CheckedEvent<'_>) {
         let component = self.component_of(task);
         let inbox = &mut self.inboxes[usize::from(task.0)];
-        self.again = number < inbox.transactions;
-        if self.again {
+        self.is_repeated_commit = number < inbox.transactions;
+        if self.is_repeated_commit {
             return;
         }
         inbox.transactions = number + 1;
-        // A life that is behind another one commits less than that has, and nothing new.
+        // An incarnation that lags behind another commits nothing new.
         let new = tuples.saturating_sub(inbox.committed).min(inbox.consumed.len() as u64) as usize;
         inbox.committed = inbox.committed.max(tuples);
         let kind = &self.dataflow.topology.components()[component].kind;
         let is_bolt = matches!(kind, ComponentKind::Bolt(_));
-        let consumed: Vec<Consumed> = inbox.consumed.drain(..new).collect();
+        let consumed: Vec<ConsumedTuple> = inbox.consumed.drain(..new).collect();
         if is_bolt {
             let tuples = consumed.iter().map(|one| one.tuple);
-            if let Some(tuple) = self.values.execute(task, tuples) {
-                let what = Finding::NeverSent { task, tuple };
-                seen.report(self.dataflow.subject(task), what, []);
+            if let Some(tuple) = self.oracle.run_bolt(task, tuples) {
+                let finding = Finding::NeverSent { task, tuple };
+                event.report(self.dataflow.subject(task), finding, []);
             }
         }
-        for Consumed { tuple, from, keyed } in consumed {
-            let book = &mut self.books[component];
-            let counts = keyed && !book.done.is_empty();
+        for ConsumedTuple { tuple, from, is_keyed: keyed } in consumed {
+            let effects = &mut self.effects[component];
+            let counts = keyed && !effects.applied.is_empty();
             if !counts {
-                // A broadcast changes each task's own state.
-                book.excused.insert(tuple.root);
-            } else if !book.done[usize::from(from)].mark(tuple.root, tuple.child) {
-                book.repeated += 1;
-                let what = Finding::CommittedTwice { task, tuple };
-                seen.report(self.dataflow.subject(task), what, []);
+                // A broadcast updates only each task's broadcast state.
+                effects.exempt.insert(tuple.root);
+            } else if !effects.applied[usize::from(from)].insert(tuple.root, tuple.child) {
+                effects.duplicates += 1;
+                let finding = Finding::CommittedTwice { task, tuple };
+                event.report(self.dataflow.subject(task), finding, []);
             }
         }
     }
 
-    fn published(&mut self, task: TaskId, tuple: TupleId, print: u64, seen: &mut Seen<'_>) {
-        if self.again {
+    fn on_published(&mut self, task: TaskId, tuple: TupleId, actual: u64, event: &mut CheckedEvent<'_>) {
+        if self.is_repeated_commit {
             return;
         }
         let component = self.component_of(task);
         let sink = &self.dataflow.topology.components()[component];
-        let expected = self.values.publish(sink, tuple).filter(|_| !self.values.blind);
-        if let Some(expected) = expected.filter(|expected| *expected != print) {
-            let written = |fingerprint| Written { tuple, fingerprint, key: 0 };
-            let (found, expected) = (written(print), written(expected));
-            let what = Finding::WriteDiffers { task, found, expected };
-            seen.report(self.dataflow.subject(task), what, []);
+        let expected = self.oracle.publish(sink, tuple).filter(|_| !self.oracle.is_disabled);
+        if let Some(expected) = expected.filter(|expected| *expected != actual) {
+            let written = |fingerprint| SinkWrite { tuple, fingerprint, key: 0 };
+            let (found, expected) = (written(actual), written(expected));
+            let finding = Finding::WriteDiffers { task, found, expected };
+            event.report(self.dataflow.subject(task), finding, []);
         }
-        let book = &mut self.books[component];
-        if book.done.first_mut().is_some_and(|done| !done.mark(tuple.root, tuple.child)) {
-            book.repeated += 1;
-            let what = Finding::CommittedTwice { task, tuple };
-            seen.report(self.dataflow.subject(task), what, []);
+        let effects = &mut self.effects[component];
+        if effects.applied.first_mut().is_some_and(|done| !done.insert(tuple.root, tuple.child)) {
+            effects.duplicates += 1;
+            let finding = Finding::CommittedTwice { task, tuple };
+            event.report(self.dataflow.subject(task), finding, []);
         }
     }
 
-    /// A source has committed its place in a partition.
-    fn read(&mut self, component: ComponentId, next: Root) {
+    /// Evaluates the records that a source has committed, up to `next`.
+    fn on_offset_committed(&mut self, component: ComponentId, next: Root) {
         let partition = next.partition();
-        let kept = self.kept.entry((component, partition)).or_default();
+        let committed = self.committed_offsets.entry((component, partition)).or_default();
         let log = &self.log.partitions[usize::from(partition.0)];
         let spout = self.dataflow.topology.component(component);
         let reader = spout.reader_of(partition).map(|index| TaskId(spout.first_task.0 + index));
-        for offset in *kept..next.offset() {
+        for offset in *committed..next.offset() {
             if let (Some(record), Some(task)) = (log.records().get(offset as usize), reader) {
-                self.values.read(task, Root::new(partition, offset), record);
+                self.oracle.run_spout(task, Root::new(partition, offset), record);
             }
         }
-        *kept = next.offset().max(*kept);
+        *committed = next.offset().max(*committed);
     }
 
-    /// The tree of a record ended at a task, on some streams.
-    fn excuse(&mut self, task: TaskId, root: Root, unused: u16) {
+    /// Exempts a record from the components that are reachable only over the task's `unused`
+    /// streams.
+    fn exempt_filtered(&mut self, task: TaskId, root: Root, unused: u16) {
         let dataflow = Arc::clone(&self.dataflow);
         let component = &dataflow.topology.components()[self.component_of(task)];
-        for at in dataflow.only_over(component, unused) {
-            self.books[at].excused.insert(root);
+        for at in dataflow.reachable_only_over(component, unused) {
+            self.effects[at].exempt.insert(root);
         }
     }
 
-    /// What sources have not committed.
-    fn unread(&self) -> Option<Pending> {
+    /// Returns the first partition that sources have not committed to its end.
+    fn uncommitted_input(&self) -> Option<Pending> {
         let components = self.dataflow.topology.components().iter();
         let spouts = components.filter(|c| matches!(c.kind, ComponentKind::Spout(_)));
         let all = spouts.flat_map(|spout| {
@@ -222,7 +225,7 @@ impl Changelog {
             read.map(move |(partition, log)| (spout.id, Partition(partition), log.len()))
         });
         let mut all = all.map(|(spout, partition, records)| {
-            let committed = self.kept.get(&(spout, partition)).copied().unwrap_or(0);
+            let committed = self.committed_offsets.get(&(spout, partition)).copied().unwrap_or(0);
             Pending::Committed { partition, committed, records }
         });
         all.find(
@@ -230,66 +233,66 @@ impl Changelog {
         )
     }
 
-    /// Looks for records that never reached a component.
-    fn find_lost(&self, findings: &mut Findings) {
-        for ((part, book), component) in
-            self.dataflow.parts.iter().zip(&self.books).zip(self.dataflow.topology.components())
+    /// Reports records that never reached a component.
+    fn report_lost(&self, findings: &mut Findings) {
+        for ((routing, effects), component) in
+            self.dataflow.routing.iter().zip(&self.effects).zip(self.dataflow.topology.components())
         {
             let mut lost = Vec::new();
-            let read = self.kept.iter().filter(|((reader, _), _)| {
-                !book.done.is_empty() && part.upstream[usize::from(reader.0)]
+            let read = self.committed_offsets.iter().filter(|((reader, _), _)| {
+                !effects.applied.is_empty() && routing.upstream[usize::from(reader.0)]
             });
             for (&(_, partition), &end) in read {
-                let excused = &book.excused.0[usize::from(partition.0)];
-                let roots = (0..end).filter(|offset| !excused.contains(*offset));
+                let exempt = &effects.exempt.0[usize::from(partition.0)];
+                let roots = (0..end).filter(|offset| !exempt.contains(*offset));
                 let roots = roots.map(|offset| Root::new(partition, offset));
                 lost.extend(roots.filter(|root| {
-                    !book.done.iter().any(|done| done.children(*root).next().is_some())
+                    !effects.applied.iter().any(|done| done.children(*root).next().is_some())
                 }));
             }
             if !lost.is_empty() {
                 let (component, records) = (component.id, lost.len() as u64);
                 lost.truncate(5);
-                let what = Finding::RecordsWithoutEffect { component, records, first: lost };
-                findings.report(self.dataflow.subject_of(component), what, []);
+                let finding = Finding::RecordsWithoutEffect { component, records, first: lost };
+                findings.report(self.dataflow.subject_of(component), finding, []);
             }
         }
     }
 }
 
-impl Mechanism for Changelog {
-    fn executed(
+impl RecoveryChecker for ChangelogChecker {
+    fn on_executed(
         &mut self,
         (_, node): (Instant, NodeId),
-        all: &[Observation],
+        batch: &[Observation],
         findings: &mut Findings,
     ) {
-        for one in all {
-            if let Observation::Executed { task, from, root, child, group, .. } = *one
+        for observation in batch {
+            if let Observation::Executed { task, from, root, child, group, .. } = *observation
                 && from != TaskId::BROKER
                 && from != task
             {
                 let from = self.component_of(from) as u16;
                 let consumed =
-                    Consumed { tuple: TupleId { root, child }, from, keyed: group.is_some() };
-                self.consumed(task, node, consumed, findings);
+                    ConsumedTuple { tuple: TupleId { root, child }, from, is_keyed: group.is_some() };
+                self.on_consumed(task, node, consumed, findings);
             }
         }
     }
 
-    fn observed(&mut self, seen: &mut Seen<'_>) {
-        match seen.what {
-            Observation::Ended { task, root, unused, .. } => self.excuse(task, root, unused),
-            Observation::Acking(Acking::Began { task, tuples, .. }) => {
-                self.inboxes[usize::from(task.0)].lives.insert(seen.node, tuples);
+    fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
+        match event.observation {
+            Observation::Ended { task, root, unused, .. } => self.exempt_filtered(task, root, unused),
+            Observation::Acking(AckingEvent::Began { task, tuples, .. }) => {
+                self.inboxes[usize::from(task.0)].positions.insert(event.node, tuples);
             }
-            Observation::Acking(Acking::Committed { task, number, tuples, waiting }) => {
-                self.waiting = waiting;
-                self.committed(task, (number, tuples), seen);
+            Observation::Acking(AckingEvent::Committed { task, number, tuples, waiting }) => {
+                self.waiting_batches = waiting;
+                self.on_committed(task, (number, tuples), event);
             }
-            Observation::Acking(Acking::Kept { component, next }) => self.read(component, next),
+            Observation::Acking(AckingEvent::Kept { component, next }) => self.on_offset_committed(component, next),
             Observation::Appended { task, root, child, print, .. } => {
-                self.published(task, TupleId { root, child }, print, seen);
+                self.on_published(task, TupleId { root, child }, print, event);
             }
             _ => {}
         }
@@ -298,21 +301,21 @@ impl Mechanism for Changelog {
     fn finish(&mut self, findings: &mut Findings) {
         let finished = self.pending().is_none();
         if finished {
-            self.find_lost(findings);
+            self.report_lost(findings);
         }
-        findings.note(CheckKind::NoLoss, finished.then_some(()).ok_or(Skipped::Unfinished));
-        findings.note(CheckKind::NoDuplicate, Ok(()));
-        findings.note(CheckKind::State, Err(Skipped::StateNotObserved));
-        findings.note(
+        findings.record_check(CheckKind::NoLoss, finished.then_some(()).ok_or(Skipped::Unfinished));
+        findings.record_check(CheckKind::NoDuplicate, Ok(()));
+        findings.record_check(CheckKind::State, Err(Skipped::StateNotObserved));
+        findings.record_check(
             CheckKind::Outputs,
-            (!self.values.blind).then_some(()).ok_or(Skipped::NotRepeated),
+            (!self.oracle.is_disabled).then_some(()).ok_or(Skipped::NotRepeated),
         );
-        findings.note_any_order(&self.dataflow, Err(Skipped::NeedsCheckpoints));
+        findings.record_order_check(&self.dataflow, Err(Skipped::NeedsCheckpoints));
     }
 
     fn pending(&self) -> Option<Pending> {
-        let waiting = || (self.waiting > 0).then_some(Pending::Waiting { batches: self.waiting });
-        self.unread().or_else(waiting)
+        let waiting = || (self.waiting_batches > 0).then_some(Pending::Waiting { batches: self.waiting_batches });
+        self.uncommitted_input().or_else(waiting)
     }
 
     fn in_flight(&self) -> u64 {
@@ -320,6 +323,6 @@ impl Mechanism for Changelog {
     }
 
     fn duplicates(&self) -> DuplicateFacts {
-        duplicates(&self.dataflow, |component| self.books[component].repeated)
+        count_duplicates(&self.dataflow, |component| self.effects[component].duplicates)
     }
 }

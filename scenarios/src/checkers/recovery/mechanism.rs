@@ -1,83 +1,82 @@
-//! What checks a run that recovers by one mechanism: its checker half.
+//! Interface of the checkers for recovery mechanisms.
 
 use stormglass_engine::model::ids::{CheckpointId, Partition};
 use stormglass_engine::observation::Observation;
-use stormglass_format::budget::{Destroyed, Proof};
+use stormglass_format::budget::{DestroyedCopy, LossProof};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 
-use super::barriers::snapshot::{CheckerSnapshot, Withheld};
-use crate::checkers::checker::{Findings, Inflicted, Seen};
-use crate::checkers::data_plane::late_tuples::Late;
+use super::barriers::snapshot::{CheckerSnapshot, SnapshotUnavailable};
+use crate::checkers::checker::{Findings, FaultEffects, CheckedEvent};
+use crate::checkers::data_plane::late_tuples::LateEntry;
 use crate::checkers::finding::Witness;
 use crate::checkers::pending::Pending;
-use crate::oracle::order_free::Watermarks;
-use crate::oracle::results::Results;
+use crate::oracle::order_free::TupleWatermarks;
+use crate::oracle::results::SinkResults;
 use crate::outcome::{DuplicateFacts, ReopenedWindow, Why};
 
 /// The results of an oracle.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Evaluated<'a> {
+pub(crate) struct OracleResults<'a> {
     /// By component.
-    pub(crate) results: &'a [Results],
-    pub(crate) watermarks: &'a Watermarks,
-    pub(crate) late: &'a [Late],
+    pub(crate) results: &'a [SinkResults],
+    pub(crate) watermarks: &'a TupleWatermarks,
+    pub(crate) late: &'a [LateEntry],
 }
 
-/// Follows the records of a run, and checks what its recovery mechanism promises.
+/// Tracks the records of a run, and checks the guarantees of its recovery mechanism.
 ///
-/// Observations come without dynamic dispatch; all else is asked seldom.
-pub(crate) trait Mechanism {
-    /// Takes note of [`Observation::Executed`], which is most of what is observed: inputs that one
-    /// task executed in one generation, with the instant and the process.
-    fn executed(&mut self, at: (Instant, NodeId), all: &[Observation], findings: &mut Findings)
+/// Observations are dispatched statically. The other methods are called rarely.
+pub(crate) trait RecoveryChecker {
+    /// Handles a batch of [`Observation::Executed`], all from one task and generation. This is the
+    /// most frequent observation.
+    fn on_executed(&mut self, at: (Instant, NodeId), batch: &[Observation], findings: &mut Findings)
     where
         Self: Sized;
-    /// Takes note of [`Observation::Staged`], likewise: outputs of one transaction.
+    /// Handles a batch of [`Observation::Staged`], all from one transaction.
     #[inline]
-    fn staged(&mut self, _all: &[Observation])
+    fn on_staged(&mut self, _batch: &[Observation])
     where
         Self: Sized,
     {
     }
-    /// Takes note of [`Observation::GroupCut`] or [`Observation::OperatorCut`], likewise: state in
-    /// one task's part of a checkpoint.
+    /// Handles a batch of [`Observation::GroupCut`] or [`Observation::OperatorCut`], all from one
+    /// task's snapshot.
     #[inline]
-    fn cut(&mut self, _at: (Instant, NodeId), _all: &[Observation])
+    fn on_snapshot_state(&mut self, _at: (Instant, NodeId), _batch: &[Observation])
     where
         Self: Sized,
     {
     }
-    /// Takes note of any other observation, except [`Observation::Stepped`].
-    fn observed(&mut self, seen: &mut Seen<'_>)
+    /// Handles any other observation, except [`Observation::Stepped`].
+    fn on_observation(&mut self, event: &mut CheckedEvent<'_>)
     where
         Self: Sized;
-    /// Takes note of the rows that a database has in the end, as it would tell them after a
+    /// Checks the final rows of a database, given as the observations that it would report after a
     /// restart.
-    fn tables(&mut self, _rows: &[Witness], _findings: &mut Findings) {}
-    /// A fault has struck.
-    fn on_fault(&mut self, _inflicted: &Inflicted) {}
-    /// Checks what needs the whole run, and lists the checks that ran and those that did not.
+    fn check_final_rows(&mut self, _rows: &[Witness], _findings: &mut Findings) {}
+    fn on_fault(&mut self, _effects: &FaultEffects) {}
+    /// Runs the checks that need the complete run, and records which checks ran or were skipped.
     fn finish(&mut self, findings: &mut Findings);
 
-    /// What is missing until the whole input has its effect.
+    /// Returns the work that remains until the whole input has taken effect.
     fn pending(&self) -> Option<Pending>;
-    /// The first offset of a partition that a restart may still read.
-    fn passed(&self, _of: Partition) -> u64 {
+    /// Returns the first offset of a partition that a restart may still read.
+    fn committed_offset(&self, _partition: Partition) -> u64 {
         0
     }
     /// Number of records that were read and have no durable effect yet.
     fn in_flight(&self) -> u64;
-    /// What took effect more than once.
+    /// Returns the numbers of updates and outputs that took effect more than once.
     fn duplicates(&self) -> DuplicateFacts;
 
-    /// The windows that opened again because event time is no part of checkpoints.
-    fn reopened(&self) -> Vec<ReopenedWindow> {
+    /// Returns the windows that reopened because checkpoints do not save event time.
+    fn reopened_windows(&self) -> Vec<ReopenedWindow> {
         Vec::new()
     }
 
-    /// The results of the oracle up to the last completed checkpoint, if it has followed the run.
-    fn evaluated(&self) -> Option<Evaluated<'_>> {
+    /// Returns the oracle's results up to the last completed checkpoint, if the oracle is enabled.
+    fn oracle_results(&self) -> Option<OracleResults<'_>> {
         None
     }
     /// Whether sources have read the whole input, and its effects are durable.
@@ -85,35 +84,34 @@ pub(crate) trait Mechanism {
         self.pending().is_none()
     }
 
-    /// The log of the receiver was destroyed.
-    fn receiver_destroyed(&mut self, _log: &Destroyed) {}
-    /// Nobody decides anything any more, since an instant: too few coordinators are left, or the
-    /// job has given up.
-    fn abandoned(&mut self, _since: Instant, _now: Instant) {}
+    /// Handles the destruction of the receiver's log.
+    fn on_receiver_destroyed(&mut self, _log: &DestroyedCopy) {}
+    /// Handles the permanent end of coordination at `since`: too few coordinators are left, or the
+    /// job has failed for good.
+    fn on_abandoned(&mut self, _since: Instant, _now: Instant) {}
     /// Whether no state is left that a generation could start from.
-    fn is_lost(&self) -> bool {
+    fn is_state_lost(&self) -> bool {
         false
     }
-    /// Why destroyed checkpoints leave something that cannot be judged.
+    /// Returns the reason if destroyed checkpoints prevent a verdict.
     fn lost_checkpoints(&self) -> Option<&Why> {
         None
     }
-    /// Why lost outputs cannot be judged.
-    fn lost_outputs(&self) -> Option<(Why, Proof)> {
+    /// Returns the reason and its proof if lost outputs prevent a verdict.
+    fn lost_outputs(&self) -> Option<(Why, LossProof)> {
         None
     }
 
-    /// What is known up to the savepoint with which the job has ended, if it has.
-    fn at_the_end(&self) -> Option<CheckerSnapshot> {
+    /// Returns the checker snapshot at the savepoint that ended the job, if the job has ended.
+    fn final_snapshot(&self) -> Option<CheckerSnapshot> {
         None
     }
-    /// What is known up to a retained checkpoint.
-    fn at_checkpoint(&self, _of: CheckpointId) -> Result<CheckerSnapshot, Withheld> {
-        Err(Withheld::Unknown)
+    /// Returns the checker snapshot at a retained checkpoint.
+    fn snapshot_at(&self, _checkpoint: CheckpointId) -> Result<CheckerSnapshot, SnapshotUnavailable> {
+        Err(SnapshotUnavailable::Unknown)
     }
-    /// From now on, what is known up to each retained checkpoint is kept, of which there are at
-    /// most so many.
-    fn keep_snapshots(&mut self, _most: u16) {}
-    /// The run starts from a savepoint of another run.
-    fn inherit(&mut self, _savepoint: CheckpointId, _known: &CheckerSnapshot) {}
+    /// Starts keeping a checker snapshot for each retained checkpoint, up to the given number.
+    fn keep_snapshots(&mut self, _max_count: u16) {}
+    /// Initializes the checker for a run that starts from another run's savepoint.
+    fn inherit(&mut self, _savepoint: CheckpointId, _snapshot: &CheckerSnapshot) {}
 }

@@ -1,16 +1,16 @@
-//! Who may be accused, who may own, and that the checkers of the control plane are all asked.
+//! Tests of the control-plane checkers: suspicions, task ownership, queries and table updates.
 
 use stormglass_engine::model::ids::{ComponentId, Generation, TaskId};
 use stormglass_engine::observation::table::TableEvent;
-use stormglass_engine::observation::{Call, Observation as O, OperationId, Suspicion};
+use stormglass_engine::observation::{RegisterOp, Observation as O, OperationId, Suspicion};
 use stormglass_engine::raft::{Index, RaftPoint, Term};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
-use super::mini::{Event, Mini};
-use super::{broken, conditions, fresh, judge, topologies};
+use super::mini::{Event, MiniEngine};
+use super::{expect_violation, conditions, new_checkers, check_history, topologies};
 use crate::checkers::Common;
-use crate::checkers::checker::{Conditions, Findings};
+use crate::checkers::checker::{RunDescription, Findings};
 use crate::checkers::finding::{ClusterFinding, Finding, Invariant, Witness};
 
 const LEADER: NodeId = NodeId::new(0, 1);
@@ -18,27 +18,27 @@ const OTHER: NodeId = NodeId::new(1, 1);
 const WORKER: NodeId = NodeId::new(7, 2);
 const SILENT: O = O::Suspected { node: WORKER, reason: Suspicion::HeartbeatTimeout };
 
-/// What is found in a story whose times are milliseconds.
-fn found(clock_ppm: u32, story: &[(u64, NodeId, O)]) -> Vec<(Invariant, Finding)> {
-    let mini = Mini::new(topologies::word_count(), topologies::log(1, 1), 1);
+/// Returns the violations in a history whose times are in milliseconds.
+fn violations(clock_ppm: u32, history: &[(u64, NodeId, O)]) -> Vec<(Invariant, Finding)> {
+    let mini = MiniEngine::new(topologies::word_count(), topologies::log(1, 1), 1);
     let coordinators = vec![LEADER, OTHER];
-    let run = Conditions { coordinators, clock_ppm, ..conditions(&mini) };
+    let run = RunDescription { coordinators, clock_ppm, ..conditions(&mini) };
     let mut control = Common::new(&run);
     let mut findings = Findings::default();
-    for (at, node, what) in story {
+    for (at, node, what) in history {
         let at = Instant(at * 1_000_000);
-        let mut seen = findings.at(Witness { at, node: *node, what: *what });
+        let mut seen = findings.begin_event(Witness { at, node: *node, observation: *what });
         match what {
-            O::Heard { .. } => control.heard(&mut seen),
-            _ => control.observed(&mut seen),
+            O::Heard { .. } => control.on_heartbeat(&mut seen),
+            _ => control.on_observation(&mut seen),
         }
     }
     control.finish(&mut findings);
     assert_eq!(control.undecided(), None);
-    findings.all().iter().map(|v| (v.invariant(), v.finding.clone())).collect()
+    findings.violations().iter().map(|v| (v.invariant(), v.finding.clone())).collect()
 }
 
-fn heard(generation: u32) -> O {
+fn heartbeat(generation: u32) -> O {
     O::Heard { node: WORKER, generation: Generation(generation), dismissed: Generation(9) }
 }
 fn running(generation: u32) -> O {
@@ -47,96 +47,96 @@ fn running(generation: u32) -> O {
 
 #[test]
 fn nobody_is_accused_whose_heartbeat_came() {
-    let early = [(1_000, LEADER, heard(1)), (5_900, LEADER, SILENT)];
+    let early = [(1_000, LEADER, heartbeat(1)), (5_900, LEADER, SILENT)];
     let (silence, timeout) = (Span::millis(4_900), Span::secs(5));
     let what = Finding::SuspectedEarly { by: LEADER, worker: WORKER, silence, timeout };
-    assert_eq!(found(0, &early), [(Invariant::FairSuspicion, what)]);
-    assert_eq!(found(0, &[early[0], (6_000, LEADER, SILENT)]), []);
+    assert_eq!(violations(0, &early), [(Invariant::FairSuspicion, what)]);
+    assert_eq!(violations(0, &[early[0], (6_000, LEADER, SILENT)]), []);
     // A later heartbeat counts.
-    let again = [early[0], (2_000, LEADER, heard(1)), (6_500, LEADER, SILENT)];
-    assert_eq!(found(0, &again).len(), 1);
+    let again = [early[0], (2_000, LEADER, heartbeat(1)), (6_500, LEADER, SILENT)];
+    assert_eq!(violations(0, &again).len(), 1);
 }
 
 #[test]
 fn a_clock_may_run_fast() {
-    let story = [(1_000, LEADER, heard(1)), (5_990, LEADER, SILENT)];
-    assert_eq!(found(1_000, &story).len(), 1);
-    assert_eq!(found(2_010, &story), []);
+    let history = [(1_000, LEADER, heartbeat(1)), (5_990, LEADER, SILENT)];
+    assert_eq!(violations(1_000, &history).len(), 1);
+    assert_eq!(violations(2_010, &history), []);
 }
 
 #[test]
-fn what_others_heard_or_another_life_does_not_count() {
-    assert_eq!(found(0, &[(1_000, OTHER, heard(1)), (2_000, LEADER, SILENT)]), []);
+fn heartbeats_to_another_coordinator_or_incarnation_do_not_count() {
+    assert_eq!(violations(0, &[(1_000, OTHER, heartbeat(1)), (2_000, LEADER, SILENT)]), []);
     let back = O::Raft(RaftPoint::Recovered { term: Term(0), last: Index(0) });
     let heard_and_back =
-        [(1_000, LEADER, heard(1)), (1_500, LEADER, back), (2_000, LEADER, SILENT)];
-    assert_eq!(found(0, &heard_and_back), []);
-    let other = [(1_000, LEADER, heard(1)), (1_500, OTHER, back), (2_000, LEADER, SILENT)];
-    assert_eq!(found(0, &other).len(), 1);
+        [(1_000, LEADER, heartbeat(1)), (1_500, LEADER, back), (2_000, LEADER, SILENT)];
+    assert_eq!(violations(0, &heard_and_back), []);
+    let other = [(1_000, LEADER, heartbeat(1)), (1_500, OTHER, back), (2_000, LEADER, SILENT)];
+    assert_eq!(violations(0, &other).len(), 1);
 }
 
 #[test]
-fn other_reasons_are_no_matter_of_silence() {
+fn other_suspicions_need_no_silence() {
     for reason in [Suspicion::ConnectionLost, Suspicion::Reincarnated, Suspicion::TaskFailed] {
         let suspected = O::Suspected { node: WORKER, reason };
-        assert_eq!(found(0, &[(1_000, LEADER, heard(1)), (1_001, LEADER, suspected)]), []);
+        assert_eq!(violations(0, &[(1_000, LEADER, heartbeat(1)), (1_001, LEADER, suspected)]), []);
     }
 }
 
 /// Heartbeats once a second from `from` to `to`, both included.
-fn beats(generation: u32, from: u64, to: u64) -> Vec<(u64, NodeId, O)> {
-    (from..=to).map(|at| (at * 1_000, LEADER, heard(generation))).collect()
+fn heartbeats(generation: u32, from: u64, to: u64) -> Vec<(u64, NodeId, O)> {
+    (from..=to).map(|at| (at * 1_000, LEADER, heartbeat(generation))).collect()
 }
 
 #[test]
 fn an_old_claim_is_given_up_soon() {
     let start = [(500, LEADER, running(1)), (900, LEADER, running(2))];
-    let stubborn = [&start[..], &beats(1, 1, 12)].concat();
+    let stubborn = [&start[..], &heartbeats(1, 1, 12)].concat();
     let (generation, lasted, newest) = (Generation(1), Span::secs(11), Generation(2));
     let what = Finding::ClaimsOldTasks { worker: WORKER, generation, lasted, newest };
-    assert_eq!(found(0, &stubborn), [(Invariant::SingleOwner, what)]);
-    let soon = [&start[..], &beats(1, 1, 11), &beats(0, 12, 20), &beats(2, 21, 50)].concat();
-    assert_eq!(found(0, &soon), []);
+    assert_eq!(violations(0, &stubborn), [(Invariant::SingleOwner, what)]);
+    let soon = [&start[..], &heartbeats(1, 1, 11), &heartbeats(0, 12, 20), &heartbeats(2, 21, 50)].concat();
+    assert_eq!(violations(0, &soon), []);
 }
 
 #[test]
-fn who_is_not_heard_is_not_told() {
+fn a_gap_in_heartbeats_resets_the_age_of_a_claim() {
     let start = [(500, LEADER, running(2))];
-    // Cut off for a while in between: it begins anew.
-    let cut = [&start[..], &beats(1, 1, 8), &beats(1, 15, 24)].concat();
-    assert_eq!(found(0, &cut), []);
-    let heard_all_the_time = [&start[..], &beats(1, 1, 8), &beats(1, 13, 24)].concat();
-    assert_eq!(found(0, &heard_all_the_time).len(), 1);
+    // The worker is cut off for a while, which resets the age of its claim.
+    let cut = [&start[..], &heartbeats(1, 1, 8), &heartbeats(1, 15, 24)].concat();
+    assert_eq!(violations(0, &cut), []);
+    let heard_all_the_time = [&start[..], &heartbeats(1, 1, 8), &heartbeats(1, 13, 24)].concat();
+    assert_eq!(violations(0, &heard_all_the_time).len(), 1);
 }
 
-/// A storm with five coordinators, seed 131: the way to the worker was cut for twelve seconds, the
-/// way back was not, so that it was heard all the time and could not be told.
+/// Regression test (five coordinators, seed 131): a one-way partition lasted twelve seconds. The
+/// worker's heartbeats arrived, but the coordinator's messages did not reach the worker.
 #[test]
-fn who_cannot_be_told_is_not_blamed() {
+fn an_unreachable_worker_is_not_blamed() {
     let start = [(500, LEADER, running(1)), (1_000, LEADER, running(2))];
     let untold = O::Heard { node: WORKER, generation: Generation(1), dismissed: Generation(1) };
     let beats = (2..=30).map(|at| (at * 1_000, LEADER, untold));
-    assert_eq!(found(0, &start.into_iter().chain(beats).collect::<Vec<_>>()), []);
+    assert_eq!(violations(0, &start.into_iter().chain(beats).collect::<Vec<_>>()), []);
 }
 
 #[test]
 fn claims_of_what_runs_or_is_to_run_are_right() {
-    let story = [&[(500, LEADER, running(2))][..], &beats(2, 1, 30), &beats(3, 31, 60)].concat();
-    assert_eq!(found(0, &story), []);
-    // Newer generations that follow each other make the old claim no younger.
-    let mut story = beats(1, 1, 20);
-    story.insert(0, (500, LEADER, running(2)));
-    story.insert(8, (7_500, LEADER, running(3)));
-    story.insert(16, (15_500, LEADER, running(4)));
-    assert_eq!(found(0, &story).len(), 1);
+    let history = [&[(500, LEADER, running(2))][..], &heartbeats(2, 1, 30), &heartbeats(3, 31, 60)].concat();
+    assert_eq!(violations(0, &history), []);
+    // Further new generations do not reset the age of the old claim.
+    let mut history = heartbeats(1, 1, 20);
+    history.insert(0, (500, LEADER, running(2)));
+    history.insert(8, (7_500, LEADER, running(3)));
+    history.insert(16, (15_500, LEADER, running(4)));
+    assert_eq!(violations(0, &history).len(), 1);
 }
 
-/// All of them sit among the checkers of a run.
+/// Each control-plane checker is wired into the checkers of a run.
 #[test]
-fn the_judges_ask_them_all() {
-    let mut mini = Mini::new(topologies::word_count(), topologies::log(3, 90), 3);
+fn all_control_plane_checkers_are_called() {
+    let mut mini = MiniEngine::new(topologies::word_count(), topologies::log(3, 90), 3);
     mini.run(0);
-    assert_eq!(judge(&mini, &mini.events).violations(), &[]);
+    assert_eq!(check_history(&mini, &mini.events).violations(), &[]);
     let operation = OperationId { client: OTHER, number: 1 };
     let bad: [(Invariant, &[O]); 5] = [
         (
@@ -150,30 +150,30 @@ fn the_judges_ask_them_all() {
         (
             Invariant::Linearizable,
             &[
-                O::Invoked { operation, key: 0, call: Call::Read },
+                O::Invoked { operation, key: 0, call: RegisterOp::Read },
                 O::Responded { operation, value: 1 },
             ],
         ),
-        (Invariant::FairSuspicion, &[heard(1), SILENT]),
+        (Invariant::FairSuspicion, &[heartbeat(1), SILENT]),
         (
             Invariant::LogMatching,
             &[O::Raft(RaftPoint::Recovered { term: Term(0), last: Index(9) })],
         ),
     ];
-    for (law, what) in bad {
+    for (invariant, what) in bad {
         let mut events = mini.events.clone();
         let node = NodeId::new(0, 9);
         events.extend(what.iter().map(|what| Event { node, what: *what }));
-        broken(&mini, &events, law);
+        expect_violation(&mini, &events, invariant);
     }
-    let mut checkers = fresh(&mini);
+    let mut checkers = new_checkers(&mini);
     for second in 1..=12 {
         let at = Instant(second * 1_000_000_000);
-        let what = if second == 1 { running(2) } else { heard(1) };
-        checkers.observed(at, LEADER, &what);
+        let what = if second == 1 { running(2) } else { heartbeat(1) };
+        checkers.on_observation(at, LEADER, &what);
     }
     assert_eq!(checkers.violations(), []);
-    checkers.observed(Instant(13_000_000_000), LEADER, &heard(1));
+    checkers.on_observation(Instant(13_000_000_000), LEADER, &heartbeat(1));
     assert_eq!(
         checkers.violations().iter().map(|v| v.invariant()).collect::<Vec<_>>(),
         [Invariant::SingleOwner]
@@ -199,10 +199,10 @@ fn answered(question: u32, generation: u32, row: u64) -> O {
 fn an_answer_is_current_if_its_owner_was_the_newest_when_it_gave_it() {
     let calm =
         [(1, LEADER, granted(1)), (2, WORKER, queried(1, 1, 5)), (3, CLIENT, answered(1, 1, 5))];
-    assert_eq!(found(0, &calm), []);
-    // The client learns of it later than a new grant: it was current when it was given.
+    assert_eq!(violations(0, &calm), []);
+    // The answer arrives after a new grant, but was current when the task gave it.
     let late = [calm[0], calm[1], (3, LEADER, granted(2)), (4, CLIENT, answered(1, 1, 5))];
-    assert_eq!(found(0, &late), []);
+    assert_eq!(violations(0, &late), []);
     let zombie = [
         calm[0],
         (2, LEADER, granted(2)),
@@ -210,9 +210,9 @@ fn an_answer_is_current_if_its_owner_was_the_newest_when_it_gave_it() {
         (4, CLIENT, answered(1, 1, 5)),
     ];
     let what = Finding::ValueOutdated { generation: Generation(1), newer: Generation(2) };
-    assert_eq!(found(0, &zombie), [(Invariant::CurrentAnswers, what)]);
-    // Who does not say that it is current may be told anything.
-    assert_eq!(found(0, &zombie[..3]), []);
+    assert_eq!(violations(0, &zombie), [(Invariant::CurrentAnswers, what)]);
+    // No violation as long as the client does not report the answer as current.
+    assert_eq!(violations(0, &zombie[..3]), []);
 }
 
 #[test]
@@ -222,12 +222,12 @@ fn a_task_reads_what_an_owner_of_its_generation_gave() {
         (3, CLIENT, O::StateRead { task, generation, question: 1, row })
     };
     let start = [(1, LEADER, granted(1)), (2, WORKER, queried(1, 1, 5))];
-    assert_eq!(found(0, &[start[0], start[1], read(1, 5)]), []);
+    assert_eq!(violations(0, &[start[0], start[1], read(1, 5)]), []);
     for wrong in [read(1, 6), read(2, 5)] {
         let O::StateRead { task, generation, .. } = wrong.2 else { unreachable!("it is one") };
         let what = Finding::ReadInvented { task, generation };
-        let story = [start[0], start[1], wrong];
-        assert_eq!(found(0, &story), [(Invariant::CurrentAnswers, what)]);
+        let history = [start[0], start[1], wrong];
+        assert_eq!(violations(0, &history), [(Invariant::CurrentAnswers, what)]);
     }
 }
 
@@ -235,14 +235,14 @@ fn a_task_reads_what_an_owner_of_its_generation_gave() {
 fn an_answer_is_one_that_an_owner_gave() {
     let start = [(1, LEADER, granted(1)), (2, WORKER, queried(1, 1, 5))];
     for made_up in [answered(2, 1, 5), answered(1, 1, 6)] {
-        let story = [start[0], start[1], (3, CLIENT, made_up)];
+        let history = [start[0], start[1], (3, CLIENT, made_up)];
         let what = Finding::ValueInvented { generation: Generation(1) };
-        assert_eq!(found(0, &story), [(Invariant::CurrentAnswers, what)]);
+        assert_eq!(violations(0, &history), [(Invariant::CurrentAnswers, what)]);
     }
-    // The question came twice, and the row had changed in between: either answer will do.
+    // The query was executed twice and the row changed in between, so either answer is valid.
     for either in [answered(1, 1, 5), answered(1, 1, 6)] {
-        let story = [start[0], start[1], (3, WORKER, queried(1, 1, 6)), (4, CLIENT, either)];
-        assert_eq!(found(0, &story), []);
+        let history = [start[0], start[1], (3, WORKER, queried(1, 1, 6)), (4, CLIENT, either)];
+        assert_eq!(violations(0, &history), []);
     }
 }
 
@@ -254,14 +254,14 @@ fn conditional_writes_of_a_row_follow_one_another() {
     let gets = |value| O::Table(TableEvent::ConditionalAnswer { request: 1, table, key, value });
     let start = [(1, WORKER, asks(0, 5)), (2, WORKER, gets(5)), (3, CLIENT, asks(0, 6))];
     for (answer, fits) in [(5, true), (6, false), (0, false), (8, false)] {
-        let story = [start[0], start[1], start[2], (4, CLIENT, gets(answer))];
-        let ignored = ClusterFinding::ConditionIgnored { table, key }.of(CLIENT);
+        let history = [start[0], start[1], start[2], (4, CLIENT, gets(answer))];
+        let ignored = ClusterFinding::ConditionIgnored { table, key }.for_process(CLIENT);
         let expected = [(Invariant::Linearizable, ignored)];
-        assert_eq!(found(0, &story), if fits { &[][..] } else { &expected }, "{answer}");
+        assert_eq!(violations(0, &history), if fits { &[][..] } else { &expected }, "{answer}");
     }
-    // Who asks before the answer may still see the row as it was.
-    let story = [start[2], start[0], start[1], (4, CLIENT, gets(0))];
-    assert_eq!(found(0, &story), []);
+    // A request that is concurrent with the write may still see the old value.
+    let history = [start[2], start[0], start[1], (4, CLIENT, gets(0))];
+    assert_eq!(violations(0, &history), []);
 }
 
 #[test]
@@ -272,9 +272,9 @@ fn a_counter_has_what_was_acknowledged_and_no_more_than_was_sent() {
     let asked = O::Table(TableEvent::CounterAsked { request: 1, table, key });
     for (value, fits) in [(1, false), (2, true), (4, true), (5, false)] {
         let read = O::Table(TableEvent::CounterRead { request: 1, table, key, value });
-        let story = [sent, sent, (2, WORKER, done), (3, WORKER, asked), (4, WORKER, read)];
+        let history = [sent, sent, (2, WORKER, done), (3, WORKER, asked), (4, WORKER, read)];
         let off = ClusterFinding::CounterOff { table, key, found: value, least: 2, most: 4 };
-        let expected = [(Invariant::AcknowledgedRows, off.of(WORKER))];
-        assert_eq!(found(0, &story), if fits { &[][..] } else { &expected }, "{value}");
+        let expected = [(Invariant::AcknowledgedRows, off.for_process(WORKER))];
+        assert_eq!(violations(0, &history), if fits { &[][..] } else { &expected }, "{value}");
     }
 }

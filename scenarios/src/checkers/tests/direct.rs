@@ -1,18 +1,18 @@
-//! Bent histories: what sinks without transactions make visible.
+//! Corrupted histories: outputs of sinks without transactions.
 
 use stormglass_engine::api::topology::Delivery;
 use stormglass_engine::observation::Observation as O;
 
-use super::mini::{Event, Mini};
-use super::{Invariant, broken, insert, judge, last, position, topologies};
+use super::mini::{Event, MiniEngine};
+use super::{Invariant, expect_violation, insert, check_history, last, position, topologies};
 use crate::checkers::finding::Finding;
 
-/// Word count into a sink of some kind, with a few failures.
-fn disturbed(delivery: Delivery, restarts: usize) -> (Mini, Vec<Event>) {
-    let mut mini = Mini::new(topologies::words_to(delivery), topologies::log(3, 90), 5);
+/// Runs word count with the given sink delivery and number of restarts.
+fn run_with_restarts(delivery: Delivery, restarts: usize) -> (MiniEngine, Vec<Event>) {
+    let mut mini = MiniEngine::new(topologies::word_count_with(delivery), topologies::log(3, 90), 5);
     mini.run(restarts);
     let events = mini.events.clone();
-    let checkers = judge(&mini, &events);
+    let checkers = check_history(&mini, &events);
     assert_eq!(checkers.violations(), &[]);
     assert!(checkers.is_complete());
     (mini, events)
@@ -26,13 +26,13 @@ fn is_write(o: &O) -> bool {
 fn honest_histories_pass_and_only_plain_sinks_repeat() {
     for seed in 0..20 {
         for delivery in [Delivery::Plain, Delivery::Idempotent] {
-            let mut mini = Mini::new(topologies::words_to(delivery), topologies::log(3, 90), seed);
+            let mut mini = MiniEngine::new(topologies::word_count_with(delivery), topologies::log(3, 90), seed);
             mini.run(3);
-            let checkers = judge(&mini, &mini.events);
+            let checkers = check_history(&mini, &mini.events);
             assert_eq!(checkers.violations(), &[], "seed {seed}");
             let id = mini.topology.find("publish").expect("a sink").id;
             let visible = mini.events.iter().filter(|event| is_write(&event.what)).count() as u64;
-            let repeated = visible - checkers.barriers().counted(id);
+            let repeated = visible - checkers.barriers().effect_count(id);
             let counted = if delivery == Delivery::Plain { repeated } else { 0 };
             assert_eq!(checkers.recovery.duplicates().outputs, counted, "seed {seed}");
         }
@@ -42,9 +42,9 @@ fn honest_histories_pass_and_only_plain_sinks_repeat() {
 #[test]
 fn outputs_that_were_not_there_in_time_are_missed() {
     for delivery in [Delivery::Plain, Delivery::Idempotent] {
-        let (mini, mut events) = disturbed(delivery, 0);
+        let (mini, mut events) = run_with_restarts(delivery, 0);
         events.remove(last(&events, is_write));
-        let violation = broken(&mini, &events, Invariant::NoLoss);
+        let violation = expect_violation(&mini, &events, Invariant::NoLoss);
         assert_found!(violation, Finding::OutputsLate { outputs: 1, .. });
     }
 }
@@ -52,31 +52,31 @@ fn outputs_that_were_not_there_in_time_are_missed() {
 #[test]
 fn other_values_are_seen() {
     for delivery in [Delivery::Plain, Delivery::Idempotent] {
-        let (mini, mut events) = disturbed(delivery, 1);
+        let (mini, mut events) = run_with_restarts(delivery, 1);
         let at = last(&events, is_write);
         if let O::Appended { print, .. } | O::Upserted { print, .. } = &mut events[at].what {
             *print ^= 1;
         }
-        broken(&mini, &events, Invariant::OutputEqualsOracle);
+        expect_violation(&mini, &events, Invariant::OutputEqualsOracle);
     }
 }
 
 #[test]
 fn writes_in_another_order_are_seen() {
-    let (mini, mut events) = disturbed(Delivery::Plain, 0);
-    let of = |event: &Event| match event.what {
+    let (mini, mut events) = run_with_restarts(Delivery::Plain, 0);
+    let task_of = |event: &Event| match event.what {
         O::Appended { task, .. } => Some(task),
         _ => None,
     };
     let first = position(&events, is_write);
-    let next = (first + 1..events.len()).find(|at| of(&events[*at]) == of(&events[first]));
+    let next = (first + 1..events.len()).find(|at| task_of(&events[*at]) == task_of(&events[first]));
     events.swap(first, next.expect("it writes twice"));
-    broken(&mini, &events, Invariant::OutputEqualsOracle);
+    expect_violation(&mini, &events, Invariant::OutputEqualsOracle);
 }
 
 #[test]
 fn a_zombie_must_not_replace_a_newer_row() {
-    let (mini, mut events) = disturbed(Delivery::Idempotent, 2);
+    let (mini, mut events) = run_with_restarts(Delivery::Idempotent, 2);
     let at = last(&events, is_write);
     let O::Upserted { task, generation, sequence, key, root, child, print } = events[at].what
     else {
@@ -86,29 +86,29 @@ fn a_zombie_must_not_replace_a_newer_row() {
     let generation = stormglass_engine::model::ids::Generation(1);
     let stale = O::Upserted { task, generation, sequence, key, root, child, print: print ^ 1 };
     insert(&mut events, at + 1, stale);
-    let violation = broken(&mini, &events, Invariant::Fencing);
+    let violation = expect_violation(&mini, &events, Invariant::Fencing);
     assert_found!(violation, Finding::RowOverwritten { .. });
-    let violation = broken(&mini, &events, Invariant::OutputEqualsOracle);
+    let violation = expect_violation(&mini, &events, Invariant::OutputEqualsOracle);
     assert_found!(violation, Finding::RowDiffers { .. });
 }
 
 #[test]
 fn a_row_that_the_oracle_does_not_have_is_seen() {
-    let (mini, mut events) = disturbed(Delivery::Idempotent, 0);
+    let (mini, mut events) = run_with_restarts(Delivery::Idempotent, 0);
     let end = events.len();
     let O::Upserted { task, generation, sequence, root, child, print, .. } =
         events[last(&events, is_write)].what
     else {
         return;
     };
-    let stranger = O::Upserted { task, generation, sequence, key: 7, root, child, print };
-    insert(&mut events, end, stranger);
-    let violation = broken(&mini, &events, Invariant::OutputEqualsOracle);
+    let unexpected = O::Upserted { task, generation, sequence, key: 7, root, child, print };
+    insert(&mut events, end, unexpected);
+    let violation = expect_violation(&mini, &events, Invariant::OutputEqualsOracle);
     assert_found!(violation, Finding::RowUnexpected { key: 7, .. });
 }
 
-/// What a receiver tells that starts again after all this.
-fn kept(events: &[Event]) -> Vec<O> {
+/// Returns the observations of a receiver that restarts after `events` and reports its rows.
+fn recovered_rows(events: &[Event]) -> Vec<O> {
     let mut rows = std::collections::BTreeMap::new();
     for event in events {
         if let O::Upserted { task, generation, sequence, key, print, .. } = event.what {
@@ -121,23 +121,23 @@ fn kept(events: &[Event]) -> Vec<O> {
 
 #[test]
 fn a_receiver_that_starts_again_has_every_row() {
-    let (mini, events) = disturbed(Delivery::Idempotent, 1);
-    let told = kept(&events);
-    let with = |told: &[O]| {
+    let (mini, events) = run_with_restarts(Delivery::Idempotent, 1);
+    let recovered = recovered_rows(&events);
+    let with_rows = |rows: &[O]| {
         let mut events = events.clone();
-        for what in told {
+        for what in rows {
             let end = events.len();
             insert(&mut events, end, *what);
         }
         events
     };
-    assert_eq!(judge(&mini, &with(&told)).violations(), &[]);
-    let violation = broken(&mini, &with(&told[1..]), Invariant::NoLoss);
+    assert_eq!(check_history(&mini, &with_rows(&recovered)).violations(), &[]);
+    let violation = expect_violation(&mini, &with_rows(&recovered[1..]), Invariant::NoLoss);
     assert_found!(violation, Finding::RowForgotten { .. });
-    let mut older = told.clone();
+    let mut older = recovered.clone();
     if let O::RowKept { generation, .. } = &mut older[0] {
         generation.0 = 0;
     }
-    let violation = broken(&mini, &with(&older), Invariant::NoLoss);
+    let violation = expect_violation(&mini, &with_rows(&older), Invariant::NoLoss);
     assert_found!(violation, Finding::RowReverted { .. });
 }

@@ -1,34 +1,35 @@
-//! Bent histories: transactions that time out. The transaction timeout is 250 ns, and there is an
-//! observation every nanosecond.
+//! Corrupted histories: transactions that time out. The transaction timeout is 250 ns, and there is
+//! one observation per nanosecond.
 
 use stormglass_engine::observation::Observation as O;
 use stormglass_format::scenario::Assumption;
 use stormglass_sim::time::{Instant, Span};
 
-use super::mini::{Event, Mini};
-use super::orders::calm;
-use super::{Invariant, conditions, insert, last, position, with};
+use super::mini::{Event, MiniEngine};
+use super::orders::fault_free_history;
+use super::{Invariant, conditions, insert, last, position, with_scenario};
 use crate::checkers::Checkers;
 use crate::checkers::finding::Finding;
 use crate::outcome::Why;
 
-/// Checkers with or without the assumption that outages are shorter than the timeout.
-fn judge(mini: &Mini, events: &[Event], assumed: bool) -> Checkers {
-    let mut checkers = Checkers::new(&with(conditions(mini), |scenario| {
+/// Checks a history, with or without the assumption that outages are shorter than the timeout.
+fn check_with_timeout(mini: &MiniEngine, events: &[Event], assumed: bool) -> Checkers {
+    let mut checkers = Checkers::new(&with_scenario(conditions(mini), |scenario| {
         scenario.sink.transaction_timeout = Span::nanos(250);
         let assumption = Assumption::OutageBelowTransactionTimeout;
         scenario.assume.extend(Some(assumption).filter(|_| assumed));
     }));
     for (at, event) in (1..).zip(events) {
-        checkers.observed(Instant(at), event.node, &event.what);
+        checkers.on_observation(Instant(at), event.node, &event.what);
     }
     checkers.finish();
     checkers
 }
 
-/// The first transaction times out, and its sink learns of that so long after it began.
-fn lost(outage: usize) -> (Mini, Vec<Event>) {
-    let (mini, mut events) = calm();
+/// Returns a history in which the first transaction expires, and its sink learns of that `outage`
+/// nanoseconds after it began.
+fn expired_history(outage: usize) -> (MiniEngine, Vec<Event>) {
+    let (mini, mut events) = fault_free_history();
     let at = position(&events, |o| matches!(o, O::Published { .. }));
     let O::Published { task, generation, checkpoint, records } = events.remove(at).what else {
         unreachable!("it was just found")
@@ -37,47 +38,47 @@ fn lost(outage: usize) -> (Mini, Vec<Event>) {
     let expired = O::TransactionExpired { task, generation, checkpoint: ends, records, age };
     insert(&mut events, at, expired);
     let age = Span::nanos(outage as u64);
-    let told = O::TransactionLost { task, generation, checkpoint, records, age };
+    let reported = O::TransactionLost { task, generation, checkpoint, records, age };
     let begins = |o: &O| matches!(o, O::Restored { task: of, .. } if *of == task);
     let began = position(&events, begins);
     assert!(began < at && at < began + outage, "it expires before somebody comes for it");
-    insert(&mut events, began + outage, told);
+    insert(&mut events, began + outage, reported);
     (mini, events)
 }
 
 #[test]
 fn a_loss_by_a_timeout_is_a_loss() {
-    let (mini, events) = lost(260);
-    let checkers = judge(&mini, &events, false);
+    let (mini, events) = expired_history(260);
+    let checkers = check_with_timeout(&mini, &events, false);
     let [violation] = checkers.violations() else { panic!("{:?}", checkers.violations()) };
     assert_eq!(violation.invariant(), Invariant::NoLoss);
     let timeout = Span::nanos(250);
     assert_found!(violation, Finding::OutputsExpired { timeout: t, .. } if t == timeout);
     assert_eq!(checkers.unjudged(), None);
-    // Nothing else is missed for it.
+    // The expiry causes no other output to be reported as missing.
     assert!(checkers.is_complete());
 }
 
 #[test]
-fn an_assumption_that_was_not_so_leaves_it_open() {
-    let (mini, events) = lost(250);
-    let checkers = judge(&mini, &events, true);
+fn a_violated_assumption_leaves_the_run_unjudged() {
+    let (mini, events) = expired_history(250);
+    let checkers = check_with_timeout(&mini, &events, true);
     assert_eq!(checkers.violations(), &[]);
     let why = checkers.unjudged().expect("nobody can say").why;
     assert!(matches!(why, Why::OutputsExpired { timeout: Span(250), .. }), "{why:?}");
 }
 
 #[test]
-fn an_assumption_that_was_so_excuses_nothing() {
-    let (mini, events) = lost(249);
-    let checkers = judge(&mini, &events, true);
+fn a_satisfied_assumption_excuses_nothing() {
+    let (mini, events) = expired_history(249);
+    let checkers = check_with_timeout(&mini, &events, true);
     assert_eq!(checkers.violations().len(), 1, "{:?}", checkers.violations());
     assert_eq!(checkers.unjudged(), None);
 }
 
 #[test]
 fn what_no_completed_checkpoint_covers_is_not_lost() {
-    let (mini, mut events) = calm();
+    let (mini, mut events) = fault_free_history();
     let at = last(&events, |o| matches!(o, O::Published { .. }));
     let O::Published { task, generation, .. } = events[at].what else { return };
     let (checkpoint, age) =
@@ -85,21 +86,21 @@ fn what_no_completed_checkpoint_covers_is_not_lost() {
     let expired = O::TransactionExpired { task, generation, checkpoint, records: 1, age };
     insert(&mut events, at, expired);
     for assumed in [false, true] {
-        let checkers = judge(&mini, &events, assumed);
+        let checkers = check_with_timeout(&mini, &events, assumed);
         assert_eq!((checkers.violations(), checkers.unjudged()), (&[][..], None));
     }
 }
 
-/// The receiver tells who asks as soon as it has decided, and its disk takes a while: the sink
-/// came, and learnt of the loss, before the timeout was durable. It was not as if nobody had come.
+/// The receiver replies as soon as it has expired a transaction, before that is on disk. So the
+/// sink may report the loss before the expiry is observed. Its commit attempt still counts.
 #[test]
-fn who_comes_before_the_timeout_is_durable_has_come() {
-    let (mini, mut events) = lost(251);
-    let told = position(&events, |o| matches!(o, O::TransactionLost { .. }));
+fn a_commit_attempt_counts_before_the_expiry_is_durable() {
+    let (mini, mut events) = expired_history(251);
+    let reported = position(&events, |o| matches!(o, O::TransactionLost { .. }));
     let expired = position(&events, |o| matches!(o, O::TransactionExpired { .. }));
     let late = events.remove(expired);
-    insert(&mut events, told, late.what);
-    let checkers = judge(&mini, &events, true);
+    insert(&mut events, reported, late.what);
+    let checkers = check_with_timeout(&mini, &events, true);
     assert_eq!(checkers.violations(), &[]);
     assert!(checkers.is_complete());
     assert!(checkers.unjudged().is_some());

@@ -1,41 +1,41 @@
-//! Bent histories: what barriers overtook.
+//! Corrupted histories: in-flight data of unaligned checkpoints.
 
 use stormglass_engine::model::ids::TaskId;
 use stormglass_engine::observation::Observation as O;
 
-use super::mini::{Event, Mini};
-use super::{Invariant, broken, judge, last, position, topologies};
-use crate::checkers::finding::{Disorder, Finding};
+use super::mini::{Event, MiniEngine};
+use super::{Invariant, expect_violation, check_history, last, position, topologies};
+use crate::checkers::finding::{OrderViolation, Finding};
 use crate::checkers::pending::Pending;
 
-/// Checkpoints that wait for nothing, and restarts from them.
-fn frozen(seed: u64) -> Mini {
-    let mut mini = Mini::new(topologies::word_count(), topologies::log(3, 90), seed);
+/// Runs word count with unaligned checkpoints and random restarts.
+fn run_unaligned(seed: u64) -> MiniEngine {
+    let mut mini = MiniEngine::new(topologies::word_count(), topologies::log(3, 90), seed);
     for _ in 0..6 {
-        let steps = 10 + mini.dice.below(60);
+        let steps = 10 + mini.rng.below(60);
         (0..steps).for_each(|_| {
             mini.step();
         });
-        mini.freeze();
-        if mini.dice.below(2) == 0 {
+        mini.unaligned_checkpoint();
+        if mini.rng.below(2) == 0 {
             mini.restart();
         }
     }
-    mini.settle();
+    mini.drain();
     mini
 }
 
-/// One such history, with a restart behind its last checkpoint that has something in flight.
-fn history() -> (Mini, Vec<Event>) {
-    let mut mini = Mini::new(topologies::word_count(), topologies::log(3, 90), 7);
+/// Returns a history with a restart from a checkpoint that contains in-flight data.
+fn history() -> (MiniEngine, Vec<Event>) {
+    let mut mini = MiniEngine::new(topologies::word_count(), topologies::log(3, 90), 7);
     (0..60).for_each(|_| {
         mini.step();
     });
-    mini.freeze();
+    mini.unaligned_checkpoint();
     mini.restart();
-    mini.settle();
+    mini.drain();
     let events = mini.events.clone();
-    assert_eq!(judge(&mini, &events).violations(), &[]);
+    assert_eq!(check_history(&mini, &events).violations(), &[]);
     (mini, events)
 }
 
@@ -47,8 +47,8 @@ fn is_in_flight(o: &O) -> bool {
 fn honest_checkpoints_that_wait_for_nothing_pass() {
     let mut persisted = 0;
     for seed in 0..60 {
-        let mini = frozen(seed);
-        let checkers = judge(&mini, &mini.events);
+        let mini = run_unaligned(seed);
+        let checkers = check_history(&mini, &mini.events);
         assert_eq!(checkers.violations(), &[], "seed {seed}");
         assert!(checkers.is_complete(), "seed {seed}: {:?}", checkers.pending());
         persisted += mini.events.iter().filter(|event| is_in_flight(&event.what)).count();
@@ -58,14 +58,14 @@ fn honest_checkpoints_that_wait_for_nothing_pass() {
 
 #[test]
 fn what_is_in_flight_is_pending_and_not_lost() {
-    let mut mini = Mini::new(topologies::word_count(), topologies::log(3, 90), 3);
+    let mut mini = MiniEngine::new(topologies::word_count(), topologies::log(3, 90), 3);
     (0..60).for_each(|_| {
         mini.step();
     });
-    mini.freeze();
+    mini.unaligned_checkpoint();
     while mini.publish() {}
     assert!(mini.events.iter().any(|event| is_in_flight(&event.what)));
-    let checkers = judge(&mini, &mini.events);
+    let checkers = check_history(&mini, &mini.events);
     assert_eq!(checkers.violations(), &[]);
     assert!(!checkers.is_complete());
     let pending = checkers.pending().expect("something");
@@ -81,45 +81,45 @@ fn in_flight_data_is_persisted() {
     let of_channel =
         |o: &O| matches!(o, O::InFlight { from: a, to: b, .. } if (*a, *b) == (from, to));
     events.retain(|event| !of_channel(&event.what));
-    let violation = broken(&mini, &events, Invariant::ConsistentCut);
+    let violation = expect_violation(&mini, &events, Invariant::ConsistentCut);
     assert_found!(violation, Finding::TuplesLeftOut { .. });
 }
 
 #[test]
-fn all_of_it_is() {
+fn in_flight_data_is_complete() {
     let (mini, mut events) = history();
     let at = last(&events, |o| matches!(o, O::InFlight { tuples, .. } if *tuples > 1));
     let O::InFlight { tuples, .. } = &mut events[at].what else { return };
     *tuples -= 1;
-    let violation = broken(&mini, &events, Invariant::ConsistentCut);
+    let violation = expect_violation(&mini, &events, Invariant::ConsistentCut);
     assert_found!(violation, Finding::InFlightMiscounted { .. });
-    assert!(violation.events.iter().any(|event| is_in_flight(&event.what)));
+    assert!(violation.events.iter().any(|event| is_in_flight(&event.observation)));
 }
 
 #[test]
-fn it_is_persisted_in_order() {
+fn in_flight_data_is_persisted_in_order() {
     let (mini, mut events) = history();
     let at = last(&events, is_in_flight);
     let O::InFlight { print, .. } = &mut events[at].what else { return };
     *print ^= 1;
-    let violation = broken(&mini, &events, Invariant::ConsistentCut);
+    let violation = expect_violation(&mini, &events, Invariant::ConsistentCut);
     assert_found!(violation, Finding::InFlightDiffers { .. });
 }
 
 #[test]
-fn none_of_it_is_invented() {
+fn in_flight_data_is_not_invented() {
     let (mini, events) = history();
     let at = last(&events, is_in_flight);
     let O::InFlight { task, .. } = events[at].what else { return };
-    let mut bent = events.clone();
-    bent.insert(at, bent[at].clone());
-    let violation = broken(&mini, &bent, Invariant::ConsistentCut);
+    let mut corrupted = events.clone();
+    corrupted.insert(at, corrupted[at].clone());
+    let violation = expect_violation(&mini, &corrupted, Invariant::ConsistentCut);
     assert_found!(violation, Finding::InFlightMiscounted { .. });
-    let mut bent = events;
-    if let O::InFlight { from, to, .. } = &mut bent[at].what {
+    let mut corrupted = events;
+    if let O::InFlight { from, to, .. } = &mut corrupted[at].what {
         (*from, *to) = (task, task);
     }
-    let violation = broken(&mini, &bent, Invariant::ConsistentCut);
+    let violation = expect_violation(&mini, &corrupted, Invariant::ConsistentCut);
     assert_found!(
         violation,
         Finding::InFlightInvented { .. }
@@ -129,7 +129,7 @@ fn none_of_it_is_invented() {
     assert!(TaskId(1) <= task);
 }
 
-/// The first two executions from one sender by one task in the last generation.
+/// Returns the indices of the first two executions on one channel in the last generation.
 fn first_two(events: &[Event]) -> (usize, usize) {
     let granted = last(events, |o| matches!(o, O::Granted { .. }));
     let O::Granted { generation: newest, .. } = events[granted].what else { return (0, 0) };
@@ -153,15 +153,15 @@ fn first_two(events: &[Event]) -> (usize, usize) {
 }
 
 #[test]
-fn after_a_restore_it_comes_first_and_in_order() {
+fn restored_in_flight_data_comes_first_and_in_order() {
     let (mini, events) = history();
     let (first, second) = first_two(&events);
-    let mut bent = events.clone();
-    bent.swap(first, second);
-    let violation = broken(&mini, &bent, Invariant::LegalOrder);
-    assert_found!(violation, Finding::OutOfOrder { why: Disorder::NextTuple(_), .. });
+    let mut corrupted = events.clone();
+    corrupted.swap(first, second);
+    let violation = expect_violation(&mini, &corrupted, Invariant::LegalOrder);
+    assert_found!(violation, Finding::OutOfOrder { why: OrderViolation::NextTuple(_), .. });
     let mut lost = events;
     lost.remove(first);
-    let violation = broken(&mini, &lost, Invariant::LegalOrder);
-    assert_found!(violation, Finding::OutOfOrder { why: Disorder::NextTuple(_), .. });
+    let violation = expect_violation(&mini, &lost, Invariant::LegalOrder);
+    assert_found!(violation, Finding::OutOfOrder { why: OrderViolation::NextTuple(_), .. });
 }

@@ -1,4 +1,4 @@
-//! The checkers of queues, growing files, nonces and counters, against histories written by hand.
+//! Tests of the checkers of queues, growing files, nonces and counters, with handwritten histories.
 
 use stormglass_engine::connectors::cassandra::model::rows::RowKey;
 use stormglass_engine::connectors::rabbitmq::model::settings::QueueKind;
@@ -7,7 +7,7 @@ use stormglass_engine::model::ids::{ComponentId, Generation, Partition, Root, Ta
 use stormglass_engine::observation::Resource;
 use stormglass_engine::observation::detail::Detail;
 use stormglass_engine::observation::growing::GrowingFileEvent;
-use stormglass_engine::observation::queue::Queueing;
+use stormglass_engine::observation::queue::QueueBrokerEvent;
 use stormglass_engine::observation::table::TableEvent;
 use stormglass_engine::observation::wire::WireEvent;
 use stormglass_format::scenario::Medium;
@@ -15,30 +15,30 @@ use stormglass_topologies::Registry;
 
 use super::*;
 use crate::checkers::checker::{Checker, Findings};
-use crate::checkers::connectors::cassandra::TableUpdates;
-use crate::checkers::connectors::hdfs::GrowingFiles;
-use crate::checkers::connectors::rabbitmq_source::Queues;
-use crate::checkers::data_plane::nonces::Nonces;
+use crate::checkers::connectors::cassandra::TableUpdateChecker;
+use crate::checkers::connectors::hdfs::GrowingFilesChecker;
+use crate::checkers::connectors::rabbitmq_source::InputQueueChecker;
+use crate::checkers::data_plane::nonces::NonceChecker;
 use crate::checkers::finding::{Finding, Witness};
 
 const NODE: NodeId = NodeId::new(1, 1);
 
-/// A word count over one partition with three records.
-fn run(change: impl FnOnce(&mut Scenario)) -> Conditions {
+/// Returns the conditions of a word count over one partition with three records.
+fn conditions_with(change: impl FnOnce(&mut Scenario)) -> RunDescription {
     let topology = Arc::new(Registry::default().get("word-count").unwrap().build().unwrap());
-    with(conditions_of(&topology, &topologies::log(1, 3)), change)
+    with_scenario(conditions_of(&topology, &topologies::log(1, 3)), change)
 }
 
-/// The name of the first finding of a checker in a history.
-fn found(
+/// Returns the name of the checker's first finding in a history.
+fn first_finding(
     mut checker: impl Checker,
     history: impl IntoIterator<Item = Observation>,
 ) -> Option<&'static str> {
     let mut findings = Findings::default();
     for what in history {
-        checker.observed(&mut findings.at(Witness { at: Instant::ZERO, node: NODE, what }));
+        checker.on_observation(&mut findings.begin_event(Witness { at: Instant::ZERO, node: NODE, observation: what }));
     }
-    findings.all().first().map(|violation| match &violation.finding {
+    findings.violations().first().map(|violation| match &violation.finding {
         Finding::Cluster { what, .. } => what.name(),
         other => other.name(),
     })
@@ -47,7 +47,7 @@ fn found(
 #[test]
 fn a_queue_delivers_in_order_and_never_what_is_done() {
     let queue = |kind, single| {
-        run(|scenario| {
+        conditions_with(|scenario| {
             scenario.input.medium = Medium::Queue;
             (scenario.queue.kind, scenario.queue.single_active_consumer) = (kind, single);
         })
@@ -56,27 +56,27 @@ fn a_queue_delivers_in_order_and_never_what_is_done() {
     let single = queue(QueueKind::Classic, true);
     let spout = classic.dataflow.topology.find("words").unwrap();
     let (component, root) = (spout.id, |offset| Root::new(Partition(0), offset));
-    let to = |reader: u16, offset, returns| {
+    let delivered = |reader: u16, offset, returns| {
         let (task, generation) = (TaskId(spout.first_task.0 + reader), Generation(1));
-        Observation::Queue(Queueing::Delivered { task, generation, root: root(offset), returns })
+        Observation::Queue(QueueBrokerEvent::Delivered { task, generation, root: root(offset), returns })
     };
-    let returned = Observation::Queue(Queueing::Returned { component, root: root(0) });
-    let settled = Observation::Queue(Queueing::Settled { component, root: root(0) });
-    let done = Observation::Queue(Queueing::Acknowledged { component, root: root(0) });
+    let returned = Observation::Queue(QueueBrokerEvent::Returned { component, root: root(0) });
+    let settled = Observation::Queue(QueueBrokerEvent::Settled { component, root: root(0) });
+    let done = Observation::Queue(QueueBrokerEvent::Acknowledged { component, root: root(0) });
     let restart = Observation::ServiceReturned { resource: Resource::Broker, incarnation: 2 };
-    let table: [(&Conditions, &[Observation], Option<&str>); 9] = [
-        (&classic, &[to(0, 0, 0), to(1, 1, 0), returned, to(1, 0, 1), done, to(0, 2, 0)], None),
-        (&classic, &[to(0, 1, 0)], Some("out-of-turn")),
-        (&classic, &[to(0, 0, 0), returned, to(0, 1, 0)], Some("out-of-turn")),
-        (&quorum, &[to(0, 0, 0), returned, to(0, 1, 0), to(0, 0, 1)], None),
-        (&quorum, &[to(0, 0, 0), to(0, 2, 0)], Some("out-of-turn")),
-        (&classic, &[to(0, 0, 0), settled, restart, to(0, 0, 1)], None),
-        (&classic, &[to(0, 0, 0), settled, done, restart, to(0, 0, 1)], Some("delivered-again")),
-        (&single, &[to(0, 0, 0), to(1, 1, 0)], Some("two-active-readers")),
-        (&single, &[to(0, 0, 0), returned, to(1, 0, 1)], None),
+    let table: [(&RunDescription, &[Observation], Option<&str>); 9] = [
+        (&classic, &[delivered(0, 0, 0), delivered(1, 1, 0), returned, delivered(1, 0, 1), done, delivered(0, 2, 0)], None),
+        (&classic, &[delivered(0, 1, 0)], Some("out-of-turn")),
+        (&classic, &[delivered(0, 0, 0), returned, delivered(0, 1, 0)], Some("out-of-turn")),
+        (&quorum, &[delivered(0, 0, 0), returned, delivered(0, 1, 0), delivered(0, 0, 1)], None),
+        (&quorum, &[delivered(0, 0, 0), delivered(0, 2, 0)], Some("out-of-turn")),
+        (&classic, &[delivered(0, 0, 0), settled, restart, delivered(0, 0, 1)], None),
+        (&classic, &[delivered(0, 0, 0), settled, done, restart, delivered(0, 0, 1)], Some("delivered-again")),
+        (&single, &[delivered(0, 0, 0), delivered(1, 1, 0)], Some("two-active-readers")),
+        (&single, &[delivered(0, 0, 0), returned, delivered(1, 0, 1)], None),
     ];
     for (run, history, expected) in table {
-        assert_eq!(found(Queues::new(run), history.iter().copied()), expected, "{history:?}");
+        assert_eq!(first_finding(InputQueueChecker::new(run), history.iter().copied()), expected, "{history:?}");
     }
 }
 
@@ -105,9 +105,9 @@ fn a_growing_file_has_one_writer_and_keeps_its_records() {
         (true, &[completed(1, 5), E::FoundComplete { folder, end: 0 }], Some("rename-lost")),
     ];
     for (renames, history, expected) in table {
-        let checker = GrowingFiles::new(&run(|scenario| scenario.files.rename = renames));
+        let checker = GrowingFilesChecker::new(&conditions_with(|scenario| scenario.files.rename = renames));
         let observations = history.iter().copied().map(Observation::GrowingFile);
-        assert_eq!(found(checker, observations), expected, "{history:?}");
+        assert_eq!(first_finding(checker, observations), expected, "{history:?}");
     }
 }
 
@@ -116,7 +116,7 @@ fn nonces_rise_within_each_life() {
     let found = |history: &[(u32, u64)]| {
         let sealed =
             |&(nonce_life, count)| Observation::Wire(WireEvent::Sealed { nonce_life, count });
-        found(Nonces::default(), history.iter().map(sealed))
+        first_finding(NonceChecker::default(), history.iter().map(sealed))
     };
     assert_eq!(found(&[(1, 0), (1, 1), (1, 5), (2, 0)]), None);
     assert_eq!(found(&[(1, 0), (1, 0)]), Some("nonce-again"));
@@ -125,12 +125,12 @@ fn nonces_rise_within_each_life() {
 
 #[test]
 fn a_counter_counts_a_copy_only_if_its_node_has_restarted() {
-    // One increment of 10 is sent. The node takes it in these incarnations.
+    // One increment of 10 is sent. The node applies it in each of these incarnations.
     let read = |incarnations: &[u32], value| {
         let (table, key, number) = (ComponentId(0), 7, 10);
-        let mut checker = TableUpdates::new(&run(|_| {}));
+        let mut checker = TableUpdateChecker::new(&conditions_with(|_| {}));
         for &incarnation in incarnations {
-            let request = (NODE, TableRequestId { life: 1, number: 1 }, 0);
+            let request = (NODE, TableRequestId { epoch: 1, number: 1 }, 0);
             let counter = RowKey { table, key };
             checker.on_detail(NODE, &Detail::Increment { request, incarnation, counter, number });
         }
@@ -139,7 +139,7 @@ fn a_counter_counts_a_copy_only_if_its_node_has_restarted() {
             TableEvent::CounterAsked { request: 2, table, key },
             TableEvent::CounterRead { request: 2, table, key, value },
         ];
-        found(checker, history.map(Observation::Table))
+        first_finding(checker, history.map(Observation::Table))
     };
     assert_eq!(read(&[1], 10), None);
     assert_eq!(read(&[1], 20), Some("counter-off"));

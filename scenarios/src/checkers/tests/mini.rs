@@ -1,5 +1,6 @@
-//! A tiny honest engine: every task in one place, one step at a time, in any order that a seed
-//! draws. It routes and keeps state with the engine's own parts, so the checkers' are compared too.
+//! A small, correct engine that produces histories. All tasks run in one thread, one step at a
+//! time, in a random order. It uses the real engine's routers and state, so the tests also compare
+//! the checkers' own routing and state with those.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -11,7 +12,7 @@ use stormglass_engine::api::topology::{
 };
 use stormglass_engine::api::tuple::{MessageId, Tuple};
 use stormglass_engine::api::value::{Value, fingerprint};
-use stormglass_engine::grouping::{Emitting, Locality, Router};
+use stormglass_engine::grouping::{RouterContext, Locality, Router};
 use stormglass_engine::model::checkpoint::CheckpointKind;
 use stormglass_engine::model::ids::{
     Attempt, CheckpointId, Child, Generation, Partition, Root, TaskId,
@@ -24,30 +25,30 @@ use stormglass_sim::hash;
 use stormglass_sim::node::NodeId;
 
 mod out;
-use out::Out;
+use out::MiniContext;
 
 mod direct;
 mod frozen;
 
-/// An observation and who made it.
+/// An observation and the process that reported it.
 #[derive(Clone, Debug)]
 pub(crate) struct Event {
     pub(crate) node: NodeId,
     pub(crate) what: O,
 }
 
-/// Words by SplitMix64.
+/// SplitMix64 random number generator.
 #[derive(Clone, Debug)]
-pub(crate) struct Dice(pub(crate) u64);
-impl Dice {
-    pub(crate) fn word(&mut self) -> u64 {
+pub(crate) struct SplitMix64(pub(crate) u64);
+impl SplitMix64 {
+    pub(crate) fn next_u64(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let z = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         let z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
         z ^ (z >> 31)
     }
     pub(crate) fn below(&mut self, n: usize) -> usize {
-        (self.word() % n.max(1) as u64) as usize
+        (self.next_u64() % n.max(1) as u64) as usize
     }
 }
 
@@ -61,7 +62,7 @@ type Output = (Root, Child, u64);
 type Channels = Vec<Vec<VecDeque<Item>>>;
 
 #[derive(Clone, Debug)]
-enum Code {
+enum TaskLogic {
     Spout(Box<dyn Spout>),
     Bolt(Box<dyn Bolt>),
     Sink(Vec<Output>),
@@ -71,16 +72,16 @@ enum Code {
 struct Task {
     id: TaskId,
     component: usize,
-    code: Code,
+    logic: TaskLogic,
     state: Option<KeyedState>,
-    own: Option<OperatorState>,
+    operator_state: Option<OperatorState>,
     routers: Vec<(usize, usize, Router)>,
-    /// Of a spout, by partition: the next record.
+    /// For a spout: next offset to read, by partition.
     positions: Vec<u64>,
-    cut: Option<CheckpointId>,
-    /// Of a sink without transactions: how many outputs it has written.
+    last_snapshot: Option<CheckpointId>,
+    /// For a sink without transactions: number of outputs written.
     written: u32,
-    /// By sender: the barrier came.
+    /// By sender: whether its barrier has arrived.
     blocked: Vec<bool>,
 }
 
@@ -91,62 +92,63 @@ struct Cluster {
     tasks: Vec<Task>,
     /// By sender, then receiver.
     channels: Channels,
-    /// Snapshots and transactions of the checkpoint under way.
-    pending: Vec<Part>,
+    /// Snapshots and transactions of the pending checkpoint.
+    pending: Vec<TaskSnapshot>,
 }
 
-/// What a task puts into a checkpoint: what it starts from, and outputs.
-type Part = (TaskId, Saved, Vec<Output>);
-/// What a task starts from: positions and states.
-type Saved = (Vec<u64>, Option<KeyedState>, Option<OperatorState>);
+/// A task's contribution to a checkpoint: its state and its pre-committed outputs.
+type TaskSnapshot = (TaskId, SavedState, Vec<Output>);
+/// State of a task: source offsets, keyed state and operator state.
+type SavedState = (Vec<u64>, Option<KeyedState>, Option<OperatorState>);
 
-/// The engine, and what it has told.
+/// The test engine and the observations that it has reported.
 #[derive(Clone, Debug)]
-pub(crate) struct Mini {
+pub(crate) struct MiniEngine {
     pub(crate) topology: Arc<Topology>,
     pub(crate) log: InputLog,
     pub(crate) events: Vec<Event>,
-    pub(crate) dice: Dice,
+    pub(crate) rng: SplitMix64,
     cluster: Option<Cluster>,
     zombie: Option<Cluster>,
     generation: u32,
     checkpoint: u32,
-    /// Under way.
+    /// The pending checkpoint.
     triggered: Option<CheckpointId>,
     completed: Option<CheckpointId>,
-    saved: Vec<Saved>,
-    /// What is on the channels in the checkpoint under way, and in the completed one.
-    frozen: Channels,
-    kept: Channels,
-    /// What `go_back` goes back to.
-    remembered: (Option<CheckpointId>, Vec<Saved>),
+    saved: Vec<SavedState>,
+    /// In-flight data of the pending checkpoint.
+    pending_in_flight: Channels,
+    /// In-flight data of the completed checkpoint.
+    saved_in_flight: Channels,
+    /// Checkpoint and state that `revert_checkpoint` returns to.
+    remembered: (Option<CheckpointId>, Vec<SavedState>),
     unpublished: VecDeque<(TaskId, Generation, CheckpointId, Output)>,
 }
 
 fn node(task: TaskId) -> NodeId {
     NodeId::new(task.0 % 4, 0)
 }
-fn near(a: TaskId) -> impl Fn(TaskId) -> Locality {
+fn locality_from(a: TaskId) -> impl Fn(TaskId) -> Locality {
     move |b| if node(a) == node(b) { Locality::Worker } else { Locality::Rack }
 }
 
-impl Mini {
+impl MiniEngine {
     pub(crate) fn new(topology: Arc<Topology>, log: InputLog, seed: u64) -> Self {
         let start = (vec![0; log.partitions.len()], None, None);
         let saved = vec![start; usize::from(topology.tasks()) + 1];
-        let mut mini = Mini {
+        let mut mini = MiniEngine {
             topology,
             log,
             events: Vec::new(),
-            dice: Dice(seed),
+            rng: SplitMix64(seed),
             cluster: None,
             zombie: None,
             generation: 0,
             checkpoint: 0,
             triggered: None,
             completed: None,
-            frozen: Channels::default(),
-            kept: Channels::default(),
+            pending_in_flight: Channels::default(),
+            saved_in_flight: Channels::default(),
             remembered: (None, saved.clone()),
             saved,
             unpublished: VecDeque::new(),
@@ -155,21 +157,22 @@ impl Mini {
         mini
     }
 
-    fn tell(&mut self, node: NodeId, what: O) {
+    fn report(&mut self, node: NodeId, what: O) {
         self.events.push(Event { node, what });
     }
 
-    /// A new generation, from the last completed checkpoint; the old one goes on as a zombie.
+    /// Starts a new generation from the last completed checkpoint. The old one continues as a
+    /// zombie.
     pub(crate) fn restart(&mut self) {
-        let (before, node_0) = (Generation(self.generation), NodeId::new(0, 9));
+        let (previous, coordinator) = (Generation(self.generation), NodeId::new(0, 9));
         if let Some(checkpoint) = self.triggered.take() {
             let reason = stormglass_engine::observation::AbortReason::Superseded;
-            self.tell(node_0, O::CheckpointAborted { checkpoint, generation: before, reason });
+            self.report(coordinator, O::CheckpointAborted { checkpoint, generation: previous, reason });
         }
         self.generation += 1;
         let generation = Generation(self.generation);
         let restore = self.completed;
-        self.tell(node_0, O::Granted { generation, workers: 4, restore });
+        self.report(coordinator, O::Granted { generation, workers: 4, restore });
         for (n, resource) in (0..).zip([
             Resource::Broker,
             Resource::Store,
@@ -177,32 +180,32 @@ impl Mini {
             Resource::Checkpoints,
         ]) {
             let node = NodeId::new(n, 7);
-            self.tell(node, O::Fenced { resource, node, generation });
+            self.report(node, O::Fenced { resource, node, generation });
         }
         self.zombie = self.cluster.take();
         let cluster = Cluster::new(self, generation);
         for task in (1..=self.topology.tasks()).map(TaskId) {
             let attempt = Attempt(self.generation * 100 + u32::from(task.0));
-            self.tell(node(task), O::Restored { task, generation, attempt, checkpoint: restore });
+            self.report(node(task), O::Restored { task, generation, attempt, checkpoint: restore });
         }
         self.cluster = Some(cluster);
-        self.tell(node_0, O::Running { generation });
+        self.report(coordinator, O::Running { generation });
     }
 
-    /// One step, drawn. False if there was nothing to do.
+    /// Executes one random step. Returns false if there was nothing to do.
     pub(crate) fn step(&mut self) -> bool {
         let mut cluster = self.cluster.take().expect("a cluster");
-        let did = cluster.step(self);
-        self.complete(&mut cluster);
+        let progressed = cluster.step(self);
+        self.try_complete(&mut cluster);
         self.cluster = Some(cluster);
-        if let Some(mut zombie) = self.zombie.take().filter(|_| self.dice.below(8) != 0) {
+        if let Some(mut zombie) = self.zombie.take().filter(|_| self.rng.below(8) != 0) {
             zombie.step(self);
             self.zombie = Some(zombie);
         }
-        did
+        progressed
     }
 
-    /// Starts a checkpoint unless one is under way.
+    /// Starts a checkpoint unless one is pending.
     pub(crate) fn trigger(&mut self) {
         if self.triggered.is_none() {
             self.checkpoint += 1;
@@ -210,11 +213,11 @@ impl Mini {
             let generation = Generation(self.generation);
             self.triggered = Some(checkpoint);
             let kind = CheckpointKind::Checkpoint;
-            self.tell(NodeId::new(0, 9), O::CheckpointTriggered { checkpoint, kind, generation });
+            self.report(NodeId::new(0, 9), O::CheckpointTriggered { checkpoint, kind, generation });
         }
     }
 
-    /// Makes a transaction visible, if one waits.
+    /// Publishes the oldest unpublished transaction. Returns false if there is none.
     pub(crate) fn publish(&mut self) -> bool {
         let Some(&(task, generation, checkpoint, _)) = self.unpublished.front() else {
             return false;
@@ -228,14 +231,14 @@ impl Mini {
             }
             let (root, child, print) = output;
             records += 1;
-            self.tell(receiver, O::Staged { task, generation, checkpoint, root, child, print });
+            self.report(receiver, O::Staged { task, generation, checkpoint, root, child, print });
         }
-        self.tell(receiver, O::PreCommitted { task, generation, checkpoint, records });
-        self.tell(receiver, O::Published { task, generation, checkpoint, records });
+        self.report(receiver, O::PreCommitted { task, generation, checkpoint, records });
+        self.report(receiver, O::Published { task, generation, checkpoint, records });
         true
     }
 
-    fn complete(&mut self, cluster: &mut Cluster) {
+    fn try_complete(&mut self, cluster: &mut Cluster) {
         let tasks = cluster.tasks.len();
         let Some(checkpoint) = self.triggered.filter(|_| cluster.pending.len() == tasks) else {
             return;
@@ -243,26 +246,26 @@ impl Mini {
         let generation = cluster.generation;
         for (task, saved, outputs) in cluster.pending.drain(..) {
             let attempt = Attempt(generation.0 * 100 + u32::from(task.0));
-            self.tell(node(task), O::CheckpointAcked { checkpoint, task, attempt, bytes: 1 });
+            self.report(node(task), O::CheckpointAcked { checkpoint, task, attempt, bytes: 1 });
             self.saved[usize::from(task.0)] = saved;
             let named = outputs.into_iter().map(|output| (task, generation, checkpoint, output));
             self.unpublished.extend(named);
         }
         let (kind, bytes) = (CheckpointKind::Checkpoint, 9);
         let done = O::CheckpointCompleted { checkpoint, kind, generation, bytes };
-        self.tell(NodeId::new(0, 9), done);
+        self.report(NodeId::new(0, 9), done);
         self.completed = Some(checkpoint);
-        self.kept = std::mem::take(&mut self.frozen);
+        self.saved_in_flight = std::mem::take(&mut self.pending_in_flight);
         self.triggered = None;
-        cluster.tasks.iter_mut().for_each(|task| task.cut = None);
+        cluster.tasks.iter_mut().for_each(|task| task.last_snapshot = None);
     }
 
-    /// Runs to the end of the log: checkpoints at random, restarts as often as told.
+    /// Runs to the end of the log, with checkpoints and up to `restarts` restarts at random times.
     pub(crate) fn run(&mut self, restarts: usize) {
         let records = self.log.len() as usize * 4;
         let mut left = restarts;
         for _ in 0..100_000 {
-            match self.dice.below(records) {
+            match self.rng.below(records) {
                 0..4 if left > 0 => {
                     self.restart();
                     left -= 1;
@@ -278,10 +281,10 @@ impl Mini {
                 }
             }
         }
-        self.settle();
+        self.drain();
     }
 
-    /// A whole checkpoint, with what else happens meanwhile.
+    /// Triggers a checkpoint and runs until it completes.
     pub(crate) fn checkpoint(&mut self) {
         self.trigger();
         while self.triggered.is_some() {
@@ -289,17 +292,17 @@ impl Mini {
         }
     }
 
-    /// Keeps the completed checkpoint for `go_back`.
-    pub(crate) fn remember(&mut self) {
+    /// Saves the completed checkpoint for `revert_checkpoint`.
+    pub(crate) fn remember_checkpoint(&mut self) {
         self.remembered = (self.completed, self.saved.clone());
     }
-    /// A bug: the next restart is from what was remembered.
-    pub(crate) fn go_back(&mut self) {
+    /// Simulates a bug: the next restart restores the remembered checkpoint.
+    pub(crate) fn revert_checkpoint(&mut self) {
         (self.completed, self.saved) = self.remembered.clone();
     }
 
-    /// A last checkpoint, and everything becomes visible.
-    pub(crate) fn settle(&mut self) {
+    /// Processes all remaining input, takes the final checkpoints and publishes all outputs.
+    pub(crate) fn drain(&mut self) {
         while self.step() {}
         (0..2).for_each(|_| self.checkpoint());
         while self.publish() {}
@@ -307,79 +310,79 @@ impl Mini {
 }
 
 impl Cluster {
-    fn new(mini: &Mini, generation: Generation) -> Self {
+    fn new(mini: &MiniEngine, generation: Generation) -> Self {
         let topology = &mini.topology;
         let count = usize::from(topology.tasks()) + 1;
         let task = |id: TaskId| {
             let component = topology.component_of(id);
-            let (positions, state, own) = mini.saved[usize::from(id.0)].clone();
+            let (positions, state, operator_state) = mini.saved[usize::from(id.0)].clone();
             let index = id.0 - component.first_task.0;
             let groups = topology.groups();
             let range = topology.key_groups(index, component.parallelism);
             let empty = || KeyedState::new(range, groups, component.cells.len() as u16);
             let cells = &component.operator_cells;
-            let none = || (!cells.is_empty()).then(|| OperatorState::new(cells));
+            let empty_operator_state = || (!cells.is_empty()).then(|| OperatorState::new(cells));
             let router = |(to, at): (&Component, usize)| {
-                let (task, near) = (id, &near(id));
-                let chance = &mut || Dice(u64::from(id.0) << 32 | at as u64).word();
-                let mut emitting = Emitting { task, generation, near, chance };
+                let (task, near) = (id, &locality_from(id));
+                let chance = &mut || SplitMix64(u64::from(id.0) << 32 | at as u64).next_u64();
+                let mut emitting = RouterContext { task, generation, locality: near, rng: chance };
                 let router = Router::new(topology, to, &to.inputs[at], &mut emitting);
                 (usize::from(to.id.0), at, router)
             };
             let subscriptions = topology.components().iter().flat_map(|to| {
-                let mine = (0..to.inputs.len()).filter(|at| to.inputs[*at].from == component.id);
-                mine.map(move |at| (to, at))
+                let subscribed = (0..to.inputs.len()).filter(|at| to.inputs[*at].from == component.id);
+                subscribed.map(move |at| (to, at))
             });
             Task {
                 id,
                 component: usize::from(component.id.0),
-                code: match &component.kind {
-                    ComponentKind::Spout(spout) => Code::Spout(spout.clone()),
+                logic: match &component.kind {
+                    ComponentKind::Spout(spout) => TaskLogic::Spout(spout.clone()),
                     ComponentKind::Bolt(bolt) => {
                         let mut bolt = bolt.clone();
                         bolt.prepare(id);
-                        Code::Bolt(bolt)
+                        TaskLogic::Bolt(bolt)
                     }
-                    ComponentKind::Sink(_) => Code::Sink(Vec::new()),
+                    ComponentKind::Sink(_) => TaskLogic::Sink(Vec::new()),
                 },
                 state: component.is_keyed().then(|| state.unwrap_or_else(empty)),
-                own: own.or_else(none),
+                operator_state: operator_state.or_else(empty_operator_state),
                 routers: subscriptions.map(router).collect(),
                 positions,
-                cut: None,
+                last_snapshot: None,
                 written: 0,
                 blocked: vec![false; count],
             }
         };
         let tasks = (1..=topology.tasks()).map(TaskId).map(task).collect();
         let empty = || vec![vec![VecDeque::new(); count]; count];
-        let channels = if mini.kept.is_empty() { empty() } else { mini.kept.clone() };
+        let channels = if mini.saved_in_flight.is_empty() { empty() } else { mini.saved_in_flight.clone() };
         Cluster { generation, tasks, channels, pending: Vec::new() }
     }
 
-    /// One step of one task, drawn.
-    fn step(&mut self, mini: &mut Mini) -> bool {
-        let first = mini.dice.below(self.tasks.len());
+    /// Executes one step of a random task.
+    fn step(&mut self, mini: &mut MiniEngine) -> bool {
+        let first = mini.rng.below(self.tasks.len());
         let count = self.tasks.len();
         (0..count).any(|n| self.step_task((first + n) % count, mini))
     }
 
-    fn step_task(&mut self, at: usize, mini: &mut Mini) -> bool {
+    fn step_task(&mut self, at: usize, mini: &mut MiniEngine) -> bool {
         let live = mini.generation == self.generation.0;
-        let spout = matches!(self.tasks[at].code, Code::Spout(_));
+        let spout = matches!(self.tasks[at].logic, TaskLogic::Spout(_));
         if spout {
-            let due = mini.triggered.filter(|_| live && self.tasks[at].cut.is_none());
-            if let Some(checkpoint) = due.filter(|_| mini.dice.below(4) == 0) {
-                self.cut(at, checkpoint, mini);
+            let due = mini.triggered.filter(|_| live && self.tasks[at].last_snapshot.is_none());
+            if let Some(checkpoint) = due.filter(|_| mini.rng.below(4) == 0) {
+                self.take_snapshot(at, checkpoint, mini);
                 return true;
             }
             return self.read(at, mini) || {
-                due.map(|checkpoint| self.cut(at, checkpoint, mini)).is_some()
+                due.map(|checkpoint| self.take_snapshot(at, checkpoint, mini)).is_some()
             };
         }
         let to = usize::from(self.tasks[at].id.0);
         let count = self.channels.len();
-        let first = mini.dice.below(count);
+        let first = mini.rng.below(count);
         let ready = (0..count)
             .map(|n| (first + n) % count)
             .find(|from| !self.channels[*from][to].is_empty() && !self.tasks[at].blocked[*from]);
@@ -393,16 +396,16 @@ impl Cluster {
         true
     }
 
-    fn read(&mut self, at: usize, mini: &mut Mini) -> bool {
+    fn read(&mut self, at: usize, mini: &mut MiniEngine) -> bool {
         let task = &mut self.tasks[at];
         let component = &mini.topology.components()[task.component];
         let index = usize::from(task.id.0 - component.first_task.0);
         let partitions = mini.log.partitions.len();
-        let mine = |p: &usize| p % usize::from(component.parallelism) == index;
-        let first = mini.dice.below(partitions);
+        let is_assigned = |p: &usize| p % usize::from(component.parallelism) == index;
+        let first = mini.rng.below(partitions);
         let partition = (0..partitions)
             .map(|n| (first + n) % partitions)
-            .filter(mine)
+            .filter(is_assigned)
             .find(|p| task.positions[*p] < mini.log.partitions[*p].len());
         let Some(partition) = partition else { return false };
         let offset = task.positions[partition];
@@ -418,7 +421,7 @@ impl Cluster {
         from: usize,
         (root, child, hash, input): (Root, Child, i32, usize),
         values: &[Value],
-        mini: &mut Mini,
+        mini: &mut MiniEngine,
     ) {
         let Cluster { generation, tasks, channels, .. } = self;
         let (generation, task) = (*generation, &mut tasks[at]);
@@ -436,27 +439,27 @@ impl Cluster {
         let keyed = group.is_some();
         let what =
             O::Executed { task: id, from: TaskId(from as u16), generation, root, child, group };
-        mini.tell(node(id), what);
-        let mut out = Out {
+        mini.report(node(id), what);
+        let mut out = MiniContext {
             component,
             state: task.state.as_mut().filter(|_| keyed),
-            own: task.own.as_mut(),
+            operator_state: task.operator_state.as_mut(),
             clock: None,
             routers: &mut task.routers,
             channels: &mut channels[usize::from(id.0)],
-            head: (id, generation, root, child),
+            current: (id, generation, root, child),
             emitted: 0,
             used: vec![false; component.streams.len()],
             answers: Vec::new(),
-            dice: mini.dice.clone(),
+            rng: mini.rng.clone(),
         };
-        match &mut task.code {
-            Code::Spout(spout) => {
+        match &mut task.logic {
+            TaskLogic::Spout(spout) => {
                 let partition = usize::from(root.partition().0);
                 let record = &mini.log.partitions[partition].records()[root.offset() as usize];
                 spout.next(record, &mut out).expect("a spout without errors");
             }
-            Code::Bolt(bolt) => {
+            TaskLogic::Bolt(bolt) => {
                 let Input { from: source, stream, .. } = component.inputs[input];
                 let Stream { fields, name, .. } =
                     &topology.component(source).streams[usize::from(stream.0)];
@@ -464,26 +467,26 @@ impl Cluster {
                 let tuple = Tuple { values, fields, source, stream, input, root, id };
                 bolt.execute(&tuple, &mut out).expect("a bolt without errors");
             }
-            Code::Sink(outputs) => outputs.push((root, child, fingerprint(values))),
+            TaskLogic::Sink(outputs) => outputs.push((root, child, fingerprint(values))),
         }
         let bits = out.used.iter().enumerate().filter(|(_, used)| !**used);
         let unused = bits.map(|(at, _)| 1u16 << at).sum();
         let answers = out.answers;
-        mini.dice.word();
+        mini.rng.next_u64();
         if let ComponentKind::Sink(delivery) = component.kind
             && delivery != Delivery::Transactional
         {
-            task.write_at_once(generation, component, (input, values), mini);
+            task.write_directly(generation, component, (input, values), mini);
         }
         for word in answers {
-            mini.tell(node(id), O::Answered { task: id, generation, word });
+            mini.report(node(id), O::Answered { task: id, generation, word });
         }
         if unused != 0 {
-            mini.tell(node(id), O::Ended { task: id, generation, root, unused });
+            mini.report(node(id), O::Ended { task: id, generation, root, unused });
         }
     }
 
-    fn align(&mut self, at: usize, from: usize, checkpoint: CheckpointId, mini: &mut Mini) {
+    fn align(&mut self, at: usize, from: usize, checkpoint: CheckpointId, mini: &mut MiniEngine) {
         let task = &mut self.tasks[at];
         task.blocked[from] = true;
         let component = &mini.topology.components()[task.component];
@@ -491,21 +494,21 @@ impl Cluster {
             component.inputs.iter().flat_map(|input| mini.topology.component(input.from).tasks());
         if senders.all(|sender| task.blocked[usize::from(sender.0)]) {
             task.blocked.iter_mut().for_each(|blocked| *blocked = false);
-            self.cut(at, checkpoint, mini);
+            self.take_snapshot(at, checkpoint, mini);
         }
     }
 
-    fn cut(&mut self, at: usize, checkpoint: CheckpointId, mini: &mut Mini) {
+    fn take_snapshot(&mut self, at: usize, checkpoint: CheckpointId, mini: &mut MiniEngine) {
         let (generation, task) = (self.generation, &mut self.tasks[at]);
         let topology = Arc::clone(&mini.topology);
         let component = &topology.components()[task.component];
         let id = task.id;
-        mini.tell(node(id), O::Cut { task: id, generation, checkpoint });
-        if let Code::Spout(_) = task.code {
+        mini.report(node(id), O::Cut { task: id, generation, checkpoint });
+        if let TaskLogic::Spout(_) = task.logic {
             for (partition, next) in (0..).zip(&task.positions) {
                 if partition % component.parallelism == id.0 - component.first_task.0 {
                     let next = Root::new(Partition(partition), *next);
-                    mini.tell(node(id), O::Position { task: id, generation, checkpoint, next });
+                    mini.report(node(id), O::Position { task: id, generation, checkpoint, next });
                 }
             }
         }
@@ -513,16 +516,16 @@ impl Cluster {
             let print = hash::checksum(snapshot.data.bytes());
             let (group, keys) = (snapshot.group, snapshot.keys);
             let what = O::GroupCut { task: id, generation, checkpoint, group, keys, print };
-            mini.tell(node(id), what);
+            mini.report(node(id), what);
         }
-        if let Some(data) = task.own.as_mut().map(OperatorState::snapshot) {
+        if let Some(data) = task.operator_state.as_mut().map(OperatorState::snapshot) {
             let print = hash::checksum(data.bytes());
             let what = O::OperatorCut { task: id, generation, checkpoint, print };
-            mini.tell(node(id), what);
+            mini.report(node(id), what);
         }
-        task.cut = Some(checkpoint);
-        let outputs = match &mut task.code {
-            Code::Sink(outputs) => std::mem::take(outputs),
+        task.last_snapshot = Some(checkpoint);
+        let outputs = match &mut task.logic {
+            TaskLogic::Sink(outputs) => std::mem::take(outputs),
             _ => Vec::new(),
         };
         let mut targets: Vec<TaskId> =
@@ -533,7 +536,7 @@ impl Cluster {
             let item = Item::Barrier(checkpoint);
             self.channels[usize::from(id.0)][usize::from(to.0)].push_back(item);
         }
-        let saved = (task.positions.clone(), task.state.clone(), task.own.clone());
+        let saved = (task.positions.clone(), task.state.clone(), task.operator_state.clone());
         self.pending.push((id, saved, outputs));
     }
 }

@@ -1,14 +1,14 @@
-//! Bent histories: what becomes visible.
+//! Corrupted histories: published outputs.
 
 use stormglass_engine::model::ids::{CheckpointId, Partition};
 use stormglass_engine::observation::Observation as O;
 use stormglass_sim::time::{Instant, Span};
 
 use super::mini::Event as Told;
-use super::orders::calm;
-use super::{Invariant, broken, judge, last, position};
+use super::orders::fault_free_history;
+use super::{Invariant, expect_violation, check_history, last, position};
 use crate::checkers::finding::{Finding, Name, Subject};
-use crate::checkers::pending::{Pending, Standstill};
+use crate::checkers::pending::{Pending, UnfinishedRun};
 
 fn is_output(o: &O) -> bool {
     matches!(o, O::Staged { .. })
@@ -18,18 +18,19 @@ fn is_visible(o: &O) -> bool {
     matches!(o, O::Published { .. })
 }
 
-/// The places of the observations of the first transaction: staged, pre-committed, published.
+/// Returns the index range of the first transaction's observations: staged, pre-committed,
+/// published.
 fn first_transaction(events: &[Told]) -> std::ops::RangeInclusive<usize> {
     position(events, is_output)..=position(events, is_visible)
 }
 
 #[test]
 fn early_outputs_are_seen() {
-    let (mini, mut events) = calm();
+    let (mini, mut events) = fault_free_history();
     let early: Vec<Told> = events.drain(first_transaction(&events)).collect();
     let done = position(&events, |o| matches!(o, O::CheckpointCompleted { .. }));
     events.splice(done..done, early);
-    let violation = broken(&mini, &events, Invariant::VisibleOnlyWhenComplete);
+    let violation = expect_violation(&mini, &events, Invariant::VisibleOnlyWhenComplete);
     let checkpoint = CheckpointId(1);
     assert_found!(
         violation,
@@ -40,31 +41,31 @@ fn early_outputs_are_seen() {
 
 #[test]
 fn a_restarted_receiver_may_say_it_again() {
-    let (mini, mut events) = calm();
+    let (mini, mut events) = fault_free_history();
     let transaction = first_transaction(&events);
     let (all, end) = (events[transaction.clone()].to_vec(), *transaction.end());
-    // Once in the middle of staging, once after it was visible.
+    // The reports repeat once in the middle of staging, and once after publishing.
     events.splice(end + 1..end + 1, all.clone());
     events.splice(*transaction.start()..*transaction.start(), all[..1].to_vec());
-    assert_eq!(judge(&mini, &events).violations(), &[]);
+    assert_eq!(check_history(&mini, &events).violations(), &[]);
 }
 
-/// A storm's seed 20: a restore committed one transaction of a generation and aborted the next, and
-/// the judge forgot both.
+/// Regression test (seed 20): a restore committed one transaction of a generation and aborted the
+/// next, and the checker dropped both.
 #[test]
 fn an_aborted_transaction_voids_no_other() {
-    let (mini, mut events) = calm();
+    let (mini, mut events) = fault_free_history();
     let at = position(&events, is_visible);
     let O::Published { task, generation, .. } = events[at].what else { return };
     let checkpoint = Some(CheckpointId(77));
     let what = O::TransactionAborted { task, generation, checkpoint, records: 1 };
     events.insert(at, Told { what, ..events[at].clone() });
-    assert_eq!(judge(&mini, &events).violations(), &[]);
+    assert_eq!(check_history(&mini, &events).violations(), &[]);
 }
 
 #[test]
 fn repeated_outputs_are_seen() {
-    let (mini, mut events) = calm();
+    let (mini, mut events) = fault_free_history();
     let transaction = first_transaction(&events);
     for event in &mut events[transaction.clone()] {
         if let O::PreCommitted { records, .. } | O::Published { records, .. } = &mut event.what {
@@ -73,54 +74,54 @@ fn repeated_outputs_are_seen() {
     }
     let again = events[*transaction.start()].clone();
     events.insert(*transaction.start(), again);
-    broken(&mini, &events, Invariant::NoDuplicate);
-    broken(&mini, &events, Invariant::OutputEqualsOracle);
+    expect_violation(&mini, &events, Invariant::NoDuplicate);
+    expect_violation(&mini, &events, Invariant::OutputEqualsOracle);
 }
 
 #[test]
 fn unstaged_outputs_are_seen() {
-    let (mini, mut events) = calm();
+    let (mini, mut events) = fault_free_history();
     events.remove(position(&events, is_output));
-    let violation = broken(&mini, &events, Invariant::OutputEqualsOracle);
+    let violation = expect_violation(&mini, &events, Invariant::OutputEqualsOracle);
     assert_found!(violation, Finding::PublishedUnstaged { .. });
 }
 
 #[test]
 fn missing_outputs_are_seen() {
-    let (mini, mut events) = calm();
+    let (mini, mut events) = fault_free_history();
     events.remove(last(&events, is_visible));
-    let checkers = judge(&mini, &events);
+    let checkers = check_history(&mini, &events);
     assert!(!checkers.is_complete());
     let pending = checkers.pending().expect("something missing");
     assert!(matches!(pending, Pending::Outputs { outputs: Some(_), .. }), "{pending:?}");
-    let violation = broken(&mini, &events, Invariant::NoLoss);
+    let violation = expect_violation(&mini, &events, Invariant::NoLoss);
     assert_found!(violation, Finding::OutputsMissing { .. } | Finding::RecordsWithoutEffect { .. });
 }
 
 #[test]
 fn other_values_are_seen() {
-    let (mini, mut events) = calm();
+    let (mini, mut events) = fault_free_history();
     let at = position(&events, is_output);
     let O::Staged { print, .. } = &mut events[at].what else { return };
     *print ^= 1;
-    let violation = broken(&mini, &events, Invariant::OutputEqualsOracle);
+    let violation = expect_violation(&mini, &events, Invariant::OutputEqualsOracle);
     assert_found!(violation, Finding::OutputDiffers { .. });
 }
 
 #[test]
 fn the_order_within_a_transaction_is_free() {
-    let (mini, mut events) = calm();
+    let (mini, mut events) = fault_free_history();
     for at in 0..events.len() - 1 {
         if is_output(&events[at].what) && is_output(&events[at + 1].what) {
             events.swap(at, at + 1);
         }
     }
-    assert_eq!(judge(&mini, &events).violations(), &[]);
+    assert_eq!(check_history(&mini, &events).violations(), &[]);
 }
 
 #[test]
 fn outputs_of_no_checkpoint_are_seen() {
-    let (mini, mut events) = calm();
+    let (mini, mut events) = fault_free_history();
     let transaction = first_transaction(&events);
     for event in &mut events[transaction] {
         if let O::Staged { checkpoint, .. }
@@ -130,26 +131,26 @@ fn outputs_of_no_checkpoint_are_seen() {
             *checkpoint = CheckpointId(77);
         }
     }
-    broken(&mini, &events, Invariant::VisibleOnlyWhenComplete);
+    expect_violation(&mini, &events, Invariant::VisibleOnlyWhenComplete);
 }
 
 #[test]
-fn what_is_pending_is_said() {
-    let (mini, events) = calm();
-    let mut checkers = super::fresh(&mini);
+fn pending_work_is_reported() {
+    let (mini, events) = fault_free_history();
+    let mut checkers = super::new_checkers(&mini);
     let behind = Pending::Records { partition: Partition(0), covered: 0, records: 30 };
     assert_eq!(checkers.pending(), Some(behind));
     let done = position(&events, |o| matches!(o, O::CheckpointCompleted { .. }));
     for event in &events[..done] {
-        checkers.observed(Instant(1), event.node, &event.what);
+        checkers.on_observation(Instant(1), event.node, &event.what);
     }
     assert!(checkers.recovery.in_flight() > 0);
     let before = checkers.recovery.in_flight();
-    checkers.observed(Instant(2), events[done].node, &events[done].what);
+    checkers.on_observation(Instant(2), events[done].node, &events[done].what);
     assert!(checkers.recovery.in_flight() < before);
     let pending = checkers.pending().expect("the rest of the input");
-    let what = Standstill { after: Span::secs(60), pending, failing: None, obstacle: None };
-    checkers.progress(what);
+    let what = UnfinishedRun { after: Span::secs(60), pending, crash_loop: None, obstacle: None };
+    checkers.on_standstill(what);
     let violation = checkers.violations().last().expect("no progress");
     assert_eq!(violation.invariant(), Invariant::Progress);
     assert_eq!(violation.finding, Finding::Unfinished { what });

@@ -1,4 +1,4 @@
-//! The checkers' small parts, each against its plain model or its documentation.
+//! Tests of the checkers' building blocks, each against a simple model or its documentation.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -7,12 +7,12 @@ use proptest::prelude::*;
 use stormglass_engine::api::value::Value;
 use stormglass_engine::model::ids::{Generation, TaskId};
 
-use crate::checkers::recovery::barriers::chunks::Chunks;
-use crate::checkers::recovery::record_sets::Offsets;
-use crate::oracle::dataflow::{KeySpread, Shuffle, floor_mod, hash_fields, owner};
-use crate::oracle::keyed_state::Table;
+use crate::checkers::recovery::barriers::chunks::ChunkedQueue;
+use crate::checkers::recovery::record_sets::OffsetSet;
+use crate::oracle::dataflow::{KeyGroupAssigner, Shuffle, floor_mod, hash_fields, owner};
+use crate::oracle::keyed_state::OracleTable;
 
-/// What the Java class library answers: `31 * 1 + hashCode` for one field.
+/// Hashes equal those of Java's `List.hashCode`: `31 * 1 + hashCode` for one field.
 #[test]
 fn hashes_are_javas() {
     for (value, hash) in [
@@ -46,22 +46,22 @@ fn owners_tile_the_groups() {
 #[test]
 fn a_shuffle_visits_everyone_in_turn() {
     let mut shuffle = Shuffle::new(5, Generation(3), TaskId(2), 1);
-    let first: Vec<u16> = (0..5).map(|_| shuffle.visit()).collect();
-    let again: Vec<u16> = (0..5).map(|_| shuffle.visit()).collect();
+    let first: Vec<u16> = (0..5).map(|_| shuffle.next_target()).collect();
+    let again: Vec<u16> = (0..5).map(|_| shuffle.next_target()).collect();
     assert_eq!(first, again);
     assert_eq!(first.iter().collect::<BTreeSet<_>>().len(), 5);
-    assert_eq!(Shuffle::new(1, Generation(3), TaskId(2), 1).visit(), 0);
+    assert_eq!(Shuffle::new(1, Generation(3), TaskId(2), 1).next_target(), 0);
 }
 
 #[test]
 fn tables_forget_empty_rows() {
-    let mut table = Table::new(KeySpread::plain(4), 1);
-    let (key, empty) = ([Value::Int(7)], table.print(1));
+    let mut table = OracleTable::new(KeyGroupAssigner::plain(4), 1);
+    let (key, empty) = ([Value::Int(7)], table.group_fingerprint(1));
     table.with_row(5, &key, |row| {
         (row.cells[0], *row.exists) = (Value::Int(1), true);
         (true, ())
     });
-    let full = table.print(1);
+    let full = table.group_fingerprint(1);
     assert_eq!((empty.0, full.0), (0, 1));
     assert_ne!(empty.1, full.1);
     assert_eq!(table.rows().count(), 1);
@@ -69,14 +69,14 @@ fn tables_forget_empty_rows() {
         (row.cells[0], *row.exists) = (Value::Null, false);
         (true, ())
     });
-    assert_eq!(table.print(1), empty);
+    assert_eq!(table.group_fingerprint(1), empty);
     assert!(table.is_empty(1));
 }
 
 proptest! {
     #[test]
     fn offsets_are_a_set(offsets in prop::collection::vec(0..9_000_u64, 0..300), full: bool) {
-        let (mut set, mut model) = (Offsets::default(), BTreeSet::new());
+        let (mut set, mut model) = (OffsetSet::default(), BTreeSet::new());
         let all = (0..if full { 4_096 } else { 0 }).chain(offsets);
         for offset in all {
             prop_assert_eq!(set.insert(offset), model.insert(offset));
@@ -92,7 +92,7 @@ proptest! {
 
     #[test]
     fn chunks_are_a_queue(steps in prop::collection::vec((0..700_u64, 0..900_u64), 1..8)) {
-        let (mut chunks, mut dropped, mut end) = (Chunks::default(), 0, 0);
+        let (mut chunks, mut dropped, mut end) = (ChunkedQueue::default(), 0, 0);
         for (push, drop) in steps {
             (end..end + push).for_each(|n| chunks.push(n));
             end += push;

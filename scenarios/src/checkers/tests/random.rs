@@ -1,38 +1,38 @@
-//! Histories at random: honest ones always pass, bent ones are caught.
+//! Random histories: correct ones always pass, and corrupted ones are caught.
 
 use proptest::prelude::*;
 use stormglass_engine::model::ids::Child;
 use stormglass_engine::observation::Observation as O;
 
-use super::mini::{Dice, Event, Mini};
-use super::{judge, topologies};
+use super::mini::{SplitMix64, Event, MiniEngine};
+use super::{check_history, topologies};
 
-fn honest(which: usize, seed: u64, restarts: usize) -> Mini {
+fn run_topology(which: usize, seed: u64, restarts: usize) -> MiniEngine {
     let topology = match which {
         0 => topologies::word_count(),
         1 => topologies::various(),
         2 => topologies::states(),
         _ => topologies::spread(),
     };
-    let mut mini = Mini::new(topology, topologies::log(3, 90), seed);
-    // `various` has a bolt that counts in a field, which no restart brings back.
+    let mut mini = MiniEngine::new(topology, topologies::log(3, 90), seed);
+    // `various` has a bolt that counts in a struct field, which a restart does not restore.
     mini.run(if which == 1 { 0 } else { restarts });
     mini
 }
 
-fn check_honest(which: usize, seed: u64, restarts: usize) -> Mini {
-    let mini = honest(which, seed, restarts);
-    let checkers = judge(&mini, &mini.events);
+fn check_correct(which: usize, seed: u64, restarts: usize) -> MiniEngine {
+    let mini = run_topology(which, seed, restarts);
+    let checkers = check_history(&mini, &mini.events);
     assert_eq!(checkers.violations(), &[], "seed {seed}");
     assert!(checkers.is_complete(), "seed {seed}: {:?}", checkers.pending());
     assert_eq!((checkers.pending(), checkers.recovery.in_flight()), (None, 0));
     mini
 }
 
-/// Bends one observation that counts: of the last generation, before its last completion.
-fn bend(events: &mut Vec<Event>, dice: &mut Dice) -> Option<&'static str> {
+/// Corrupts one observation that affects the verdict, and returns a description of the change.
+fn corrupt(events: &mut Vec<Event>, rng: &mut SplitMix64) -> Option<&'static str> {
     let last = super::last(events, |o| matches!(o, O::CheckpointCompleted { .. }));
-    // Only the last generation's history counts for certain.
+    // Only the last generation is certain to affect the verdict.
     let first = super::last(events, |o| matches!(o, O::Granted { .. }));
     let live = match events[first].what {
         O::Granted { generation, .. } => generation,
@@ -50,9 +50,9 @@ fn bend(events: &mut Vec<Event>, dice: &mut Dice) -> Option<&'static str> {
             _ => false,
         })
         .collect();
-    let at = *candidates.get(dice.below(candidates.len()))?;
+    let at = *candidates.get(rng.below(candidates.len()))?;
     Some(match &mut events[at].what {
-        O::Executed { child, .. } => match dice.below(3) {
+        O::Executed { child, .. } => match rng.below(3) {
             0 => {
                 events.remove(at);
                 "an execution is gone"
@@ -67,7 +67,7 @@ fn bend(events: &mut Vec<Event>, dice: &mut Dice) -> Option<&'static str> {
                 "an execution is of another tuple"
             }
         },
-        O::GroupCut { print, keys, .. } => match dice.below(2) {
+        O::GroupCut { print, keys, .. } => match rng.below(2) {
             0 => {
                 *print ^= 1;
                 "a fingerprint differs"
@@ -89,7 +89,7 @@ fn bend(events: &mut Vec<Event>, dice: &mut Dice) -> Option<&'static str> {
             events.remove(at);
             "a cut is gone"
         }
-        O::Staged { print, child, .. } => match dice.below(3) {
+        O::Staged { print, child, .. } => match rng.below(3) {
             0 => {
                 *print ^= 1;
                 "an output has other values"
@@ -116,30 +116,30 @@ proptest! {
 
     #[test]
     fn honest_histories_pass(seed: u64, which in 0..4_usize, restarts in 0..5_usize) {
-        check_honest(which, seed, restarts);
+        check_correct(which, seed, restarts);
     }
 
     #[test]
     fn a_bent_history_is_caught(seed: u64, which in 0..4_usize, restarts in 0..3_usize) {
-        let mut mini = honest(which, seed, restarts);
+        let mut mini = run_topology(which, seed, restarts);
         let mut events = std::mem::take(&mut mini.events);
-        // Checkpoints that never completed count for nothing: bend one of a settled history.
-        let mut dice = Dice(seed ^ 1);
-        if let Some(what) = bend(&mut events, &mut dice) {
-            let checkers = judge(&mini, &events);
+        // Incomplete checkpoints are not checked, so corrupt a history that ran to its end.
+        let mut rng = SplitMix64(seed ^ 1);
+        if let Some(what) = corrupt(&mut events, &mut rng) {
+            let checkers = check_history(&mini, &events);
             prop_assert!(!checkers.violations().is_empty(), "{what} and nobody noticed");
         }
     }
 
-    /// A clone in mid-run and its original say the same.
+    /// A clone taken in mid-run reaches the same verdict as the original.
     #[test]
     fn a_clone_continues_the_same(seed: u64, which in 0..4_usize, at in 0.0..1.0_f64) {
-        let mini = honest(which, seed, 2);
-        let mut checkers = super::fresh(&mini);
+        let mini = run_topology(which, seed, 2);
+        let mut checkers = super::new_checkers(&mini);
         let half = (mini.events.len() as f64 * at) as usize;
         let feed = |checkers: &mut super::Checkers, events: &[Event]| {
             for event in events {
-                checkers.observed(stormglass_sim::time::Instant(1), event.node, &event.what);
+                checkers.on_observation(stormglass_sim::time::Instant(1), event.node, &event.what);
             }
         };
         feed(&mut checkers, &mini.events[..half]);

@@ -1,17 +1,17 @@
-//! Bent histories: generations, fences, restores.
+//! Corrupted histories: generations, fencing and restores.
 
 use stormglass_engine::api::topology::Delivery;
 use stormglass_engine::model::ids::{CheckpointId, Generation, TaskId};
 use stormglass_engine::observation::{Observation as O, Resource};
 use stormglass_sim::node::NodeId;
 
-use super::mini::{Event, Mini};
-use super::{Invariant, broken, gone_back, insert, judge, position, topologies};
-use crate::checkers::finding::{Disorder, Finding};
+use super::mini::{Event, MiniEngine};
+use super::{Invariant, expect_violation, run_with_stale_restore, insert, check_history, position, topologies};
+use crate::checkers::finding::{OrderViolation, Finding};
 
-/// Word count with a restart after the second checkpoint.
-fn disturbed() -> (Mini, Vec<Event>) {
-    let mut mini = Mini::new(topologies::word_count(), topologies::log(3, 300), 11);
+/// Runs word count with a restart after the second checkpoint.
+fn history_with_restart() -> (MiniEngine, Vec<Event>) {
+    let mut mini = MiniEngine::new(topologies::word_count(), topologies::log(3, 300), 11);
     for _ in 0..2 {
         for _ in 0..60 {
             mini.step();
@@ -21,19 +21,19 @@ fn disturbed() -> (Mini, Vec<Event>) {
     mini.restart();
     mini.run(0);
     let events = mini.events.clone();
-    assert_eq!(judge(&mini, &events).violations(), &[]);
+    assert_eq!(check_history(&mini, &events).violations(), &[]);
     let restored = |e: &Event| matches!(e.what, O::Granted { restore: Some(_), .. });
     assert!(events.iter().any(restored), "something to restore");
     (mini, events)
 }
 
-fn second(events: &[Event]) -> usize {
+fn second_grant(events: &[Event]) -> usize {
     position(events, |o| matches!(o, O::Granted { generation: Generation(2), .. }))
 }
 
 #[test]
 fn a_grant_restores_the_newest_checkpoint() {
-    let (mini, mut events) = disturbed();
+    let (mini, mut events) = history_with_restart();
     for event in &mut events {
         match &mut event.what {
             O::Granted { restore: Some(c), .. } | O::Restored { checkpoint: Some(c), .. } => {
@@ -42,7 +42,7 @@ fn a_grant_restores_the_newest_checkpoint() {
             _ => {}
         }
     }
-    let violation = broken(&mini, &events, Invariant::RestoreLatest);
+    let violation = expect_violation(&mini, &events, Invariant::RestoreLatest);
     let (found, expected) = (Some(CheckpointId(1)), Some(CheckpointId(2)));
     let what = Finding::RestoresOld { generation: Generation(2), found, expected };
     assert_eq!(violation.finding, what);
@@ -51,84 +51,84 @@ fn a_grant_restores_the_newest_checkpoint() {
 
 #[test]
 fn all_tasks_restore_the_same() {
-    let (mini, mut events) = disturbed();
+    let (mini, mut events) = history_with_restart();
     let last = super::last(&events, |o| matches!(o, O::Restored { .. }));
     let O::Restored { checkpoint, .. } = &mut events[last].what else { return };
     *checkpoint = Some(CheckpointId(1));
-    let violation = broken(&mini, &events, Invariant::RestoreLatest);
+    let violation = expect_violation(&mini, &events, Invariant::RestoreLatest);
     assert_found!(violation, Finding::RestoredOther { expected: Some(CheckpointId(2)), .. });
 }
 
 #[test]
 fn a_task_is_restored_once() {
-    let (mini, mut events) = disturbed();
+    let (mini, mut events) = history_with_restart();
     let last = super::last(&events, |o| matches!(o, O::Restored { .. }));
     let again = events[last].clone();
     events.insert(last + 1, again);
-    let violation = broken(&mini, &events, Invariant::RestoreLatest);
+    let violation = expect_violation(&mini, &events, Invariant::RestoreLatest);
     assert_found!(violation, Finding::RestoredTwice { generation: Generation(2), .. });
 }
 
 #[test]
 fn nobody_starts_without_a_grant() {
-    let (mini, mut events) = disturbed();
-    events.remove(second(&events));
-    let violation = broken(&mini, &events, Invariant::RestoreLatest);
+    let (mini, mut events) = history_with_restart();
+    events.remove(second_grant(&events));
+    let violation = expect_violation(&mini, &events, Invariant::RestoreLatest);
     assert_found!(violation, Finding::NeverGranted { .. });
 }
 
 #[test]
 fn a_checkpoint_of_an_old_generation_does_not_complete() {
-    let (mini, mut events) = disturbed();
-    let at = second(&events);
+    let (mini, mut events) = history_with_restart();
+    let at = second_grant(&events);
     let (checkpoint, generation) = (CheckpointId(9_999), Generation(1));
     let (kind, bytes) = (Default::default(), 0);
     insert(&mut events, at + 1, O::CheckpointCompleted { checkpoint, kind, generation, bytes });
-    let violation = broken(&mini, &events, Invariant::RestoreLatest);
+    let violation = expect_violation(&mini, &events, Invariant::RestoreLatest);
     let newest = Generation(2);
     assert_eq!(violation.finding, Finding::CompletedTooLate { checkpoint, generation, newest });
 }
 
 #[test]
 fn generations_rise() {
-    let (mini, mut events) = disturbed();
-    let at = second(&events);
+    let (mini, mut events) = history_with_restart();
+    let at = second_grant(&events);
     let again = events[at].clone();
     events.insert(at + 1, again);
-    let violation = broken(&mini, &events, Invariant::Fencing);
+    let violation = expect_violation(&mini, &events, Invariant::Fencing);
     let (generation, newest) = (Generation(2), Generation(2));
     assert_eq!(violation.finding, Finding::GenerationReused { generation, newest });
 }
 
 #[test]
 fn resources_are_fenced_before_a_restore() {
-    let (mini, events) = disturbed();
+    let (mini, events) = history_with_restart();
     for resource in [Resource::Broker, Resource::Store, Resource::Receiver] {
-        let mut bent = events.clone();
-        bent.retain(|e| {
+        let mut corrupted = events.clone();
+        corrupted.retain(|e| {
             let O::Fenced { resource: of, generation, .. } = e.what else { return true };
             (of, generation) != (resource, Generation(2))
         });
-        let violation = broken(&mini, &bent, Invariant::Fencing);
+        let violation = expect_violation(&mini, &corrupted, Invariant::Fencing);
         assert_found!(violation, Finding::StartedUnfenced { resource: of, .. } if of == resource);
     }
 }
 
 #[test]
 fn old_generations_are_refused() {
-    let (mini, events) = disturbed();
+    let (mini, events) = history_with_restart();
     let accepted = |generation| O::Accepted {
         resource: Resource::Checkpoints,
         generation: Generation(generation),
         task: TaskId(1),
     };
     let mut fine = events.clone();
-    insert(&mut fine, second(&events), accepted(1));
+    insert(&mut fine, second_grant(&events), accepted(1));
     fine.push(Event { node: NodeId::new(9, 0), what: accepted(2) });
-    assert_eq!(judge(&mini, &fine).violations(), &[]);
-    let mut bent = events.clone();
-    bent.push(Event { node: NodeId::new(9, 0), what: accepted(1) });
-    let violation = broken(&mini, &bent, Invariant::Fencing);
+    assert_eq!(check_history(&mini, &fine).violations(), &[]);
+    let mut corrupted = events.clone();
+    corrupted.push(Event { node: NodeId::new(9, 0), what: accepted(1) });
+    let violation = expect_violation(&mini, &corrupted, Invariant::Fencing);
     let what = Finding::AcceptedOld {
         resource: Resource::Checkpoints,
         task: TaskId(1),
@@ -140,42 +140,42 @@ fn old_generations_are_refused() {
 }
 
 #[test]
-fn who_knows_of_a_fence_keeps_it() {
-    let (mini, mut events) = disturbed();
+fn a_fenced_resource_refuses_older_generations() {
+    let (mini, mut events) = history_with_restart();
     let at = position(&events, |o| {
         matches!(o, O::Fenced { resource: Resource::Store, generation: Generation(2), .. })
     });
     let (node, resource) = (events[at].node, Resource::Store);
     let (generation, task) = (Generation(1), TaskId(1));
     events.insert(at + 1, Event { node, what: O::Accepted { resource, generation, task } });
-    let violation = broken(&mini, &events, Invariant::Fencing);
+    let violation = expect_violation(&mini, &events, Invariant::Fencing);
     assert_found!(violation, Finding::AcceptedFenced { newer: Generation(2), .. });
 }
 
 #[test]
 fn replay_after_a_restore_one_too_far_loses_a_record() {
-    let (mini, mut events) = disturbed();
-    let from = second(&events);
+    let (mini, mut events) = history_with_restart();
+    let from = second_grant(&events);
     let first = from
         + position(&events[from..], |o| {
             matches!(o, O::Executed { generation: Generation(2), from: TaskId::BROKER, .. })
         });
     let O::Executed { root: skipped, .. } = events[first].what else { return };
-    let of_it = |e: &Event| {
+    let is_of_skipped = |e: &Event| {
         let O::Executed { generation, root, .. } = e.what else { return false };
         (generation, root) == (Generation(2), skipped)
     };
-    events.retain(|e| !of_it(e));
-    let violation = broken(&mini, &events, Invariant::LegalOrder);
-    let why = Disorder::NextRecord(skipped);
+    events.retain(|e| !is_of_skipped(e));
+    let violation = expect_violation(&mini, &events, Invariant::LegalOrder);
+    let why = OrderViolation::NextRecord(skipped);
     assert_found!(violation, Finding::OutOfOrder { why: found, .. } if found == why);
 }
 
-/// An engine that really goes back to the checkpoint before the newest.
+/// Uses an engine that actually restores the checkpoint before the newest.
 #[test]
 fn replay_from_an_older_checkpoint_counts_twice() {
-    let mini = gone_back(Delivery::Transactional);
-    broken(&mini, &mini.events, Invariant::RestoreLatest);
-    let violation = broken(&mini, &mini.events, Invariant::NoDuplicate);
+    let mini = run_with_stale_restore(Delivery::Transactional);
+    expect_violation(&mini, &mini.events, Invariant::RestoreLatest);
+    let violation = expect_violation(&mini, &mini.events, Invariant::NoDuplicate);
     assert_found!(violation, Finding::CountedTwice { .. } | Finding::PublishedTwice { .. });
 }

@@ -1,4 +1,4 @@
-//! Topologies and logs to be judged.
+//! Topologies and input logs for the tests of the checkers.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ use stormglass_sim::time::{Instant, Span};
 const COUNT: ValueState = ValueState::new(0, "count");
 const LAST: ValueState = ValueState::new(1, "last");
 
-/// A word a tuple; a line without a word ends there.
+/// Emits one tuple per word, and nothing for an empty line.
 #[derive(Clone, Debug)]
 struct Words;
 impl Spout for Words {
@@ -50,11 +50,11 @@ impl Bolt for Count {
 
 /// words (2) -> count (3) -> publish (2).
 pub(crate) fn word_count() -> Arc<Topology> {
-    words_to(Delivery::Transactional)
+    word_count_with(Delivery::Transactional)
 }
 
-/// Word count with a sink of some kind.
-pub(crate) fn words_to(delivery: Delivery) -> Arc<Topology> {
+/// Word count with the given sink delivery.
+pub(crate) fn word_count_with(delivery: Delivery) -> Arc<Topology> {
     let mut builder = TopologyBuilder::new("word-count");
     builder.spout("words", Words, 2);
     builder.bolt("count", Count, 3).fields("words", &["word"]);
@@ -64,7 +64,7 @@ pub(crate) fn words_to(delivery: Delivery) -> Arc<Topology> {
     Arc::new(builder.build().expect("a topology"))
 }
 
-/// Every line goes to one task after the other, odd ones also straight to a chosen one.
+/// Emits every line with its length. Lines of odd length also go to a direct stream.
 #[derive(Clone, Debug)]
 struct Lines;
 impl Spout for Lines {
@@ -82,10 +82,11 @@ impl Spout for Lines {
     }
 }
 
-/// One below the first task of `mark` in `various`: some lines are for a task that does not listen.
+/// Id of the task before the first task of `mark` in `various`. Some direct tuples are addressed to
+/// it, although it does not subscribe.
 const BELOW_MARK: u16 = 9;
 
-/// Counts in a field what it executed, asks for time and chance, fans out.
+/// Counts its executions in a struct field, reads the clock and random numbers, and fans out.
 #[derive(Clone, Debug, Default)]
 struct Mark {
     executed: i64,
@@ -111,10 +112,10 @@ impl Bolt for Mark {
     }
 }
 
-/// Two cells; forgets its key at the 5th tuple; keys of two fields.
+/// Keeps two state cells under a key of two fields, and clears them at the key's fifth tuple.
 #[derive(Clone, Debug)]
-struct Throws;
-impl Bolt for Throws {
+struct DiceCounter;
+impl Bolt for DiceCounter {
     fn declare(&self, declarer: &mut Declarer) {
         declarer.stream(&["n"]).state(COUNT).state(LAST);
     }
@@ -133,12 +134,12 @@ impl Bolt for Throws {
     }
 }
 
-/// Every grouping, a diamond, three steps below the root, two sinks.
+/// A topology with the basic groupings, a diamond, a depth of three bolts and two sinks.
 pub(crate) fn various() -> Arc<Topology> {
     let mut builder = TopologyBuilder::new("various");
     builder.spout("lines", Lines, 2);
     builder.bolt("mark", Mark::default(), 3).shuffle("lines").direct("lines", "odd");
-    builder.bolt("dice", Throws, 2).fields_stream("mark", "dice", &["at", "eyes"]);
+    builder.bolt("dice", DiceCounter, 2).fields_stream("mark", "dice", &["at", "eyes"]);
     builder.bolt("copies", Mark::default(), 2).all("mark", "dice").shuffle("mark");
     builder.bolt("count", Count, 3).fields("mark", &["line"]).fields("copies", &["line"]);
     builder.sink("one", 2).global("dice", "default").shuffle("count");
@@ -155,17 +156,18 @@ const LOUD: ValueState = ValueState::new(2, "loud").ttl(Ttl::since_read(Span::na
 const RULES: BroadcastState = BroadcastState::new(0, "rules");
 const HELD: OperatorListState = OperatorListState::new(1, "held");
 
-/// Every place where state lies: of a word, and of the task, which all of them tell of long words.
+/// Uses every kind of state: keyed state by word, operator state, and broadcast state of long
+/// words.
 #[derive(Clone, Debug)]
-struct Keeper;
-impl Bolt for Keeper {
+struct AllStates;
+impl Bolt for AllStates {
     fn declare(&self, declarer: &mut Declarer) {
         declarer.stream(&["word", "n"]);
         declarer.state(RECENT).state(AFTER).state(LOUD).state(RULES).state(HELD);
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let [word, number] = tuple.values else {
-            // The order of rules differs from task to task: the map must not.
+            // Rules arrive in a different order at each task, but the map must be the same.
             RULES.put(cx, tuple.values[0].clone(), true.into());
             return Ok(());
         };
@@ -188,10 +190,10 @@ impl Bolt for Keeper {
     }
 }
 
-/// Passes long words on.
+/// Forwards only long words.
 #[derive(Clone, Debug)]
-struct Long;
-impl Bolt for Long {
+struct LongWords;
+impl Bolt for LongWords {
     fn declare(&self, declarer: &mut Declarer) {
         declarer.stream(&["word"]);
     }
@@ -208,14 +210,14 @@ pub(crate) fn states() -> Arc<Topology> {
     let mut builder = TopologyBuilder::new("states");
     builder.spout("words", Words, 2);
     builder.bolt("number", Relay(0), 2).shuffle("words");
-    builder.bolt("long", Long, 2).shuffle("words");
-    builder.bolt("keep", Keeper, 3).fields("number", &["word"]).all("long", "default");
+    builder.bolt("long", LongWords, 2).shuffle("words");
+    builder.bolt("keep", AllStates, 3).fields("number", &["word"]).all("long", "default");
     builder.sink("publish", 1).shuffle("keep");
     builder.max_parallelism(8);
     Arc::new(builder.build().expect("a topology"))
 }
 
-/// Passes words on, numbered by the task that does.
+/// Forwards each word with the task's sequence number.
 #[derive(Clone, Debug, Default)]
 struct Relay(i64);
 impl Bolt for Relay {
@@ -231,12 +233,12 @@ impl Bolt for Relay {
 
 /// Round robin; long words also go to a target in the emitter's own worker.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Checkpoints {
+pub(crate) struct RoundRobinGrouping {
     targets: Vec<TaskId>,
     local: Option<TaskId>,
     sent: usize,
 }
-impl CustomStreamGrouping for Checkpoints {
+impl CustomStreamGrouping for RoundRobinGrouping {
     fn prepare(&mut self, context: &GroupingContext<'_>, _: &str, targets: &[TaskId]) {
         self.targets = targets.to_vec();
         self.local = context.local_targets.first().copied();
@@ -252,15 +254,15 @@ impl CustomStreamGrouping for Checkpoints {
     }
 }
 
-/// Every grouping that is not in `various`: three ways, one of which doubles long words, meet at
-/// a count.
+/// A topology with the groupings that `various` lacks. Three branches, one of which duplicates long
+/// words, join at a count.
 pub(crate) fn spread() -> Arc<Topology> {
     let mut builder = TopologyBuilder::new("spread");
     let boundaries: [Value; 2] = ["hail".into(), "sun".into()];
     builder.spout("words", Words, 2);
     builder.bolt("halves", Relay(0), 4).partial_key_grouping("words", "default", &["word"]);
     builder.bolt("ranges", Relay(0), 3).range_partition("words", "default", "word", boundaries);
-    builder.bolt("rounds", Relay(0), 3).custom_grouping("words", "default", Checkpoints::default());
+    builder.bolt("rounds", Relay(0), 3).custom_grouping("words", "default", RoundRobinGrouping::default());
     builder
         .bolt("near", Relay(0), 4)
         .local_or_shuffle_grouping("halves", "default")
@@ -275,7 +277,7 @@ pub(crate) fn spread() -> Arc<Topology> {
     Arc::new(builder.build().expect("a topology"))
 }
 
-/// Words for a bolt `to` with 4 tasks, by some grouping.
+/// Sends words to a bolt `to` with 4 tasks, using the grouping that `subscribe` declares.
 pub(crate) fn words_by(subscribe: impl FnOnce(&mut ComponentBuilder)) -> Arc<Topology> {
     let mut builder = TopologyBuilder::new("words-by");
     builder.spout("words", Words, 2);
@@ -283,7 +285,7 @@ pub(crate) fn words_by(subscribe: impl FnOnce(&mut ComponentBuilder)) -> Arc<Top
     Arc::new(builder.build().expect("a topology"))
 }
 
-/// Lines of a few words over a few partitions; every 7th is empty.
+/// Builds an input log of lines with up to three words. Some lines are empty.
 pub(crate) fn log(partitions: u64, records: u64) -> InputLog {
     const WORDS: [&str; 6] = ["rain", "wind", "hail", "fog", "thunder", "sun"];
     let line = |n: u64| {

@@ -1,8 +1,8 @@
-//! The few events that a violation depends on, in causal order.
+//! Causal chain: the few events on which a violation depends, in causal order.
 //!
-//! An event *happened before* another if a message, or the memory of one process, leads from it to
-//! that one. Nearly everything happened before a late violation; what matters is the latest of its
-//! kind at each process, and the faults that it depends on.
+//! An event *happened before* another if a path of messages and steps of one process leads from the
+//! first to the second. Nearly everything happened before a late violation, so the chain keeps only
+//! the latest observation of each kind per process, and the faults on which those depend.
 
 use std::collections::BTreeMap;
 use std::mem::{Discriminant, discriminant};
@@ -12,230 +12,230 @@ use stormglass_engine::observation::files::FileEvent;
 use stormglass_engine::raft::RaftPoint;
 use stormglass_format::scenario::Role;
 use stormglass_sim::node::NodeId;
-use stormglass_sim::past::{Past, Way};
+use stormglass_sim::past::{CausalLog, CausalKind};
 use stormglass_sim::time::Instant;
 
 use crate::checkers::finding::Violation;
 use crate::outcome::{FaultOutcome, RunOutcome};
 use crate::run::Setup;
-use crate::run::placement::Places;
+use crate::run::placement::ClusterLayout;
 
-/// Maximum number of observations in a short chain: the latest of their kinds.
-const OBSERVED: usize = 14;
-/// Maximum number of observations in a long chain.
-const OBSERVED_OF_ALL: usize = 64;
-/// Maximum number of witnesses of the violation among them.
-const WITNESSES: usize = 6;
-/// As many faults are shown, the last ones on which something depends.
-const FAULTS: usize = 6;
-/// Of so many faults, the last ones, it is asked what depends on them.
-const CANDIDATES: usize = 48;
+/// Maximum number of observations in a short chain, which has only the latest of each kind.
+const MAX_OBSERVATIONS_SHORT: usize = 14;
+const MAX_OBSERVATIONS_LONG: usize = 64;
+/// Maximum number of the violation's own witness events in a chain.
+const MAX_WITNESSES: usize = 6;
+/// Maximum number of faults in a chain. The latest faults on which a shown event depends are kept.
+const MAX_FAULTS: usize = 6;
+/// Number of most recent faults that are checked for dependent events.
+const MAX_CANDIDATE_FAULTS: usize = 48;
 
-/// The events that matter, causes first.
+/// Events on which a violation depends, causes first.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Chain {
-    /// The events.
-    pub links: Vec<Link>,
-    /// Observations of the control plane that happened before the violation and are left out:
-    /// something later of their kind is shown, or they are too old.
-    pub left_out: usize,
+pub struct CausalChain {
+    pub links: Vec<ChainLink>,
+    /// Number of control-plane observations that happened before the violation but are not shown,
+    /// because they are too old or a later one of the same kind is shown.
+    pub omitted: usize,
 }
 
-/// An event that matters.
+/// One event of a causal chain.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Link {
-    /// True time.
+pub struct ChainLink {
+    /// True simulated time, not the reading of a node's clock.
     pub at: Instant,
-    /// Where.
+    /// Process at which the event happened, if any.
     pub node: Option<NodeId>,
-    /// What.
-    pub what: What,
-    /// The links that happened before it, by their places in the chain, without those that are
-    /// implied by others.
-    pub after: Vec<usize>,
-    /// The message that made it happen, if it was one.
-    pub by: Option<Letter>,
+    pub event: ChainEvent,
+    /// Indices in the chain of the links that directly precede this one. Transitively implied
+    /// predecessors are omitted.
+    pub predecessors: Vec<usize>,
+    /// Message that caused the event, if any.
+    pub message: Option<CausingMessage>,
 }
 
-/// What happened.
+/// Content of a chain link.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum What {
-    /// A fault of the plan, by its place among them.
+pub enum ChainEvent {
+    /// A fault, by its index in the plan.
     Fault(usize),
-    /// An observation.
     Observed(Observation),
 }
 
-/// A message.
+/// Message that caused a chain link.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Letter {
-    /// Who sent it.
+pub struct CausingMessage {
+    /// Sender of the message.
     pub from: NodeId,
-    /// What it is called: `Deploy`.
+    /// Name of the message type, such as `Deploy`.
     pub name: String,
 }
 
-/// What is shown, before anybody knows of what depends on what.
+/// An event selected for the chain, before its dependencies are computed.
 #[derive(Clone, Copy, Debug)]
 struct Row {
     at: Instant,
-    /// The kernel event; none for a fault.
+    /// Number of the kernel event; `None` for a fault.
     event: Option<u64>,
     node: Option<NodeId>,
-    what: What,
+    content: ChainEvent,
 }
 
-/// A set of rows, as bits.
-type Rows = u128;
+/// Bit set of row indices.
+type RowSet = u128;
 
-/// Kinds of observations at a process.
-type Kind = (
+/// Key that groups observations: the process, the observation's variant, and its Raft or file
+/// sub-variant.
+type ObservationKey = (
     NodeId,
     Discriminant<Observation>,
     Option<Discriminant<RaftPoint>>,
     Option<Discriminant<FileEvent>>,
 );
 
-/// Runs a case: its outcome, and what its first violation depends on. A short chain has the latest
-/// observation of each kind; `all` keeps the earlier ones, too. The chain of a run that holds is
-/// empty.
-pub fn chain(setup: &Setup, all: bool) -> (RunOutcome, Chain) {
-    let outcome = Setup { record: true, past: true, ..setup.clone() }.run();
+/// Executes the run and returns its outcome and the causal chain of its first violation.
+///
+/// A short chain has only the latest observation of each kind; `all` also keeps earlier ones. The
+/// chain is empty if no invariant is broken.
+pub fn chain(setup: &Setup, all: bool) -> (RunOutcome, CausalChain) {
+    let outcome = Setup { record_control_events: true, record_causes: true, ..setup.clone() }.run();
     let (Some(violation), Some(past)) = (outcome.violations().first(), &outcome.past) else {
-        return (outcome, Chain::default());
+        return (outcome, CausalChain::default());
     };
-    let web = Web { past, places: &Places::new(&setup.scenario), outcome: &outcome };
-    let (rows, left_out) = web.rows(violation, all);
-    let before = web.happened_before(&rows);
-    let links = rows.iter().enumerate().map(|(number, row)| Link {
+    let graph = CausalGraph { past, places: &ClusterLayout::new(&setup.scenario), outcome: &outcome };
+    let (rows, left_out) = graph.select_rows(violation, all);
+    let before = graph.happened_before(&rows);
+    let links = rows.iter().enumerate().map(|(number, row)| ChainLink {
         at: row.at,
         node: row.node,
-        what: row.what,
-        after: immediate(&before, number),
-        by: row.event.and_then(|event| {
-            let event = web.letter(event)?;
+        event: row.content,
+        predecessors: direct_predecessors(&before, number),
+        message: row.event.and_then(|event| {
+            let event = graph.causing_delivery(event)?;
             let from = past.get(past.get(event)?.cause?)?.node?;
-            Some(Letter { from, name: past.message(event)?.to_string() })
+            Some(CausingMessage { from, name: past.message(event)?.to_string() })
         }),
     });
-    let chain = Chain { links: links.collect(), left_out };
+    let chain = CausalChain { links: links.collect(), omitted: left_out };
     (outcome, chain)
 }
 
-/// A run, and what caused what in it.
-struct Web<'a> {
-    past: &'a Past,
-    places: &'a Places,
+/// A finished run with the causal relations between its kernel events.
+struct CausalGraph<'a> {
+    past: &'a CausalLog,
+    places: &'a ClusterLayout,
     outcome: &'a RunOutcome,
 }
 
-impl Web<'_> {
-    /// The kernel event of an observation, or the last one of that instant.
+impl CausalGraph<'_> {
+    /// Returns the last kernel event at time `at` on `node`, or on any process if `node` is `None`.
     fn event_at(&self, at: Instant, node: Option<NodeId>) -> Option<u64> {
-        let those = self.past.all().filter(|(_, event)| event.time == at && event.node.is_some());
-        those.filter(|(_, event)| node.is_none() || event.node == node).map(|(at, _)| at).last()
+        let simultaneous = self.past.all().filter(|(_, event)| event.time == at && event.node.is_some());
+        simultaneous.filter(|(_, event)| node.is_none() || event.node == node).map(|(at, _)| at).last()
     }
 
-    /// What the violation is about, with the kernel events. Of one that nobody witnessed (something
-    /// is missing) it is the end of the run.
+    /// Returns the last witness events of the violation as rows. Empty if the violation has no
+    /// witnesses, for example because an output is missing.
     fn witnesses(&self, violation: &Violation) -> Vec<Row> {
-        let skipped = violation.events.len().saturating_sub(WITNESSES);
+        let skipped = violation.events.len().saturating_sub(MAX_WITNESSES);
         let rows = violation.events[skipped..].iter().map(|witness| Row {
             at: witness.at,
             event: self.event_at(witness.at, Some(witness.node)),
             node: Some(witness.node),
-            what: What::Observed(witness.what),
+            content: ChainEvent::Observed(witness.observation),
         });
         rows.collect()
     }
 
-    /// What is shown, causes first; and how much is not.
-    fn rows(&self, violation: &Violation, all: bool) -> (Vec<Row>, usize) {
-        let most = if all { OBSERVED_OF_ALL } else { OBSERVED };
+    /// Selects the rows to show, causes first. Also returns the number of omitted observations.
+    fn select_rows(&self, violation: &Violation, all: bool) -> (Vec<Row>, usize) {
+        let max_rows = if all { MAX_OBSERVATIONS_LONG } else { MAX_OBSERVATIONS_SHORT };
         let mut rows = self.witnesses(violation);
         let mut targets: Vec<u64> = rows.iter().filter_map(|row| row.event).collect();
         targets.extend(self.event_at(violation.at, None));
         if targets.is_empty() {
             targets.extend(self.past.all().map(|(event, _)| event).last());
         }
-        let before = self.all_before(&targets);
+        let before = self.causal_past(&targets);
         let mut latest: Vec<usize> = Vec::new();
-        let mut kinds: Vec<Kind> = Vec::new();
-        let story = self.outcome.story.iter().enumerate().rev();
-        let happened = story.filter(|(_, (stamp, _))| before.contains(stamp.event));
-        let mut left_out = 0;
-        for (place, (stamp, what)) in happened {
-            let known = rows.iter().any(|row| row.what == What::Observed(*what));
-            let kind = kind(stamp.node, what);
+        let mut kinds: Vec<ObservationKey> = Vec::new();
+        let observations = self.outcome.story.iter().enumerate().rev();
+        let preceding = observations.filter(|(_, (stamp, _))| before.contains(stamp.event));
+        let mut omitted = 0;
+        for (index, (stamp, observation)) in preceding {
+            let known = rows.iter().any(|row| row.content == ChainEvent::Observed(*observation));
+            let kind = observation_key(stamp.node, observation);
             let repeated = !all && kinds.contains(&kind);
-            if known || repeated || rows.len() + latest.len() >= most {
-                left_out += usize::from(!known);
+            if known || repeated || rows.len() + latest.len() >= max_rows {
+                omitted += usize::from(!known);
                 continue;
             }
             kinds.push(kind);
-            latest.push(place);
+            latest.push(index);
         }
         rows.extend(latest.iter().rev().map(|place| {
             let (stamp, what) = &self.outcome.story[*place];
             let (at, node) = (stamp.time, Some(stamp.node));
-            Row { at, event: Some(stamp.event), node, what: What::Observed(*what) }
+            Row { at, event: Some(stamp.event), node, content: ChainEvent::Observed(*what) }
         }));
         rows.extend(self.faults(violation.at));
         rows.sort_by_key(|row| (row.at, row.event.unwrap_or(u64::MAX)));
-        (self.without_idle_faults(rows), left_out)
+        (self.drop_unrelated_faults(rows), omitted)
     }
 
-    /// The latest faults that took effect until then.
+    /// Returns the latest faults that took effect at or before `until`.
     fn faults(&self, until: Instant) -> Vec<Row> {
         let faults = self.outcome.faults.iter().enumerate();
-        let struck = faults.filter(|(_, fault)| fault.took_effect && fault.at <= Some(until));
-        let rows = struck.filter_map(|(place, fault)| {
+        let effective = faults.filter(|(_, fault)| fault.took_effect && fault.at <= Some(until));
+        let rows = effective.filter_map(|(index, fault)| {
             let (at, node) = (fault.at?, self.target(fault));
-            Some(Row { at, event: None, node, what: What::Fault(place) })
+            Some(Row { at, event: None, node, content: ChainEvent::Fault(index) })
         });
         let mut rows: Vec<Row> = rows.collect();
         rows.sort_by_key(|row| row.at);
-        rows.split_off(rows.len().saturating_sub(CANDIDATES))
+        rows.split_off(rows.len().saturating_sub(MAX_CANDIDATE_FAULTS))
     }
 
     fn target(&self, fault: &FaultOutcome) -> Option<NodeId> {
-        let nodes = Role::ALL.iter().flat_map(|role| self.places.all(*role));
+        let nodes = Role::ALL.iter().flat_map(|role| self.places.nodes(*role));
         nodes.into_iter().find(|node| self.places.name(*node) == fault.target.0)
     }
 
-    /// Without the faults on which nothing depends that is shown, and the oldest of too many.
-    fn without_idle_faults(&self, rows: Vec<Row>) -> Vec<Row> {
+    /// Removes the faults on which no shown row depends, and keeps at most the latest
+    /// [`MAX_FAULTS`] of the rest.
+    fn drop_unrelated_faults(&self, rows: Vec<Row>) -> Vec<Row> {
         let before = self.happened_before(&rows);
         let needed = |at: usize| before.iter().any(|set| set & (1 << at) != 0);
-        let is_fault = |row: &Row| matches!(row.what, What::Fault(_));
-        let mut kept: Vec<Row> = Vec::new();
+        let is_fault = |row: &Row| matches!(row.content, ChainEvent::Fault(_));
+        let mut retained: Vec<Row> = Vec::new();
         for (at, row) in rows.iter().enumerate().rev() {
-            let faults = kept.iter().filter(|row| is_fault(row)).count();
-            if !is_fault(row) || needed(at) && faults < FAULTS {
-                kept.push(*row);
+            let faults = retained.iter().filter(|row| is_fault(row)).count();
+            if !is_fault(row) || needed(at) && faults < MAX_FAULTS {
+                retained.push(*row);
             }
         }
-        kept.reverse();
-        kept
+        retained.reverse();
+        retained
     }
 
-    /// All events that happened before some.
-    fn all_before(&self, targets: &[u64]) -> Marked {
-        let earlier = self.earlier_at_its_node();
+    /// Returns `targets` and all events that happened before any of them.
+    fn causal_past(&self, targets: &[u64]) -> EventSet {
+        let earlier = self.previous_on_node();
         let last = targets.iter().copied().max().unwrap_or(0);
-        let mut marked = Marked { bits: vec![false; last as usize + 1] };
-        targets.iter().for_each(|event| marked.mark(*event));
+        let mut marked = EventSet { bits: vec![false; last as usize + 1] };
+        targets.iter().for_each(|event| marked.insert(*event));
         for event in (1..=last).rev().filter(|event| self.past.get(*event).is_some()) {
             if marked.contains(event) {
                 let cause = self.past.get(event).and_then(|event| event.cause);
-                cause.into_iter().chain([earlier[event as usize]]).for_each(|e| marked.mark(e));
+                cause.into_iter().chain([earlier[event as usize]]).for_each(|e| marked.insert(e));
             }
         }
         marked
     }
 
-    /// What each event's process handled before it, by the number of the event; zero for nothing.
-    fn earlier_at_its_node(&self) -> Vec<u64> {
+    /// Returns, for each event number, the previous event of the same process, or 0 if there is
+    /// none.
+    fn previous_on_node(&self) -> Vec<u64> {
         let mut last: BTreeMap<NodeId, u64> = BTreeMap::new();
         let earlier = self.past.all().map(|(number, event)| {
             event.node.and_then(|node| last.insert(node, number)).unwrap_or(0)
@@ -243,66 +243,67 @@ impl Web<'_> {
         std::iter::once(0).chain(earlier).collect()
     }
 
-    /// For each row the rows that happened before it, as bits.
-    fn happened_before(&self, rows: &[Row]) -> Vec<Rows> {
-        assert!(rows.len() <= Rows::BITS as usize, "few are shown");
-        let faults = |until: Instant, node: Option<NodeId>| -> Rows {
-            let those = rows.iter().enumerate().filter(|(_, row)| {
+    /// Returns, for each row, the set of rows that happened before it.
+    fn happened_before(&self, rows: &[Row]) -> Vec<RowSet> {
+        assert!(rows.len() <= RowSet::BITS as usize, "few are shown");
+        let faults = |until: Instant, node: Option<NodeId>| -> RowSet {
+            let fault_rows = rows.iter().enumerate().filter(|(_, row)| {
                 row.event.is_none() && row.at <= until && (node.is_none() || row.node == node)
             });
-            those.fold(0, |set, (at, _)| set | 1 << at)
+            fault_rows.fold(0, |set, (at, _)| set | 1 << at)
         };
         let mut sets = vec![0; rows.len()];
-        let mut own: BTreeMap<u64, Vec<usize>> = BTreeMap::new();
+        let mut rows_by_event: BTreeMap<u64, Vec<usize>> = BTreeMap::new();
         for (at, row) in rows.iter().enumerate() {
-            row.event.into_iter().for_each(|event| own.entry(event).or_default().push(at));
+            row.event.into_iter().for_each(|event| rows_by_event.entry(event).or_default().push(at));
         }
-        // By the number of the event: they are all there from the first on.
-        let mut of: Vec<Rows> = vec![0];
+        // Indexed by event number; numbers are consecutive from 1.
+        let mut event_sets: Vec<RowSet> = vec![0];
         let mut last: BTreeMap<NodeId, u64> = BTreeMap::new();
         for (number, event) in self.past.all() {
-            let before = |earlier: u64| of.get(earlier as usize).copied().unwrap_or(0);
+            let before = |earlier: u64| event_sets.get(earlier as usize).copied().unwrap_or(0);
             let mut set = event.cause.map_or(0, before);
             if let Some(node) = event.node {
                 set |= last.insert(node, number).map_or(0, before) | faults(event.time, Some(node));
-                if event.cause.is_none() && event.way == Way::Connection {
-                    // The latest fault has broken it.
-                    set |= highest(faults(event.time, None));
+                if event.cause.is_none() && event.kind == CausalKind::Connection {
+                    // Attribute the broken connection to the latest fault.
+                    set |= highest_bit(faults(event.time, None));
                 }
             }
-            for at in own.get(&number).into_iter().flatten() {
-                if let What::Observed(Observation::Suspected { node, .. }) = rows[*at].what {
+            for at in rows_by_event.get(&number).into_iter().flatten() {
+                if let ChainEvent::Observed(Observation::Suspected { node, .. }) = rows[*at].content {
                     set |= faults(event.time, Some(node));
                 }
                 sets[*at] = set;
                 set |= 1 << at;
             }
-            of.push(set);
+            event_sets.push(set);
         }
         sets
     }
 
-    /// The event by which a message of another process came that an event is the work of.
-    fn letter(&self, mut event: u64) -> Option<u64> {
+    /// Follows the causes of `event` back to the delivery of a message from another process, and
+    /// returns that delivery event.
+    fn causing_delivery(&self, mut event: u64) -> Option<u64> {
         loop {
-            let happening = self.past.get(event)?;
-            let cause = happening.cause?;
-            match happening.way {
-                Way::Message if self.past.get(cause)?.node != happening.node => return Some(event),
-                Way::Message | Way::Posted | Way::Disk => event = cause,
+            let current = self.past.get(event)?;
+            let cause = current.cause?;
+            match current.kind {
+                CausalKind::Message if self.past.get(cause)?.node != current.node => return Some(event),
+                CausalKind::Message | CausalKind::Posted | CausalKind::Disk => event = cause,
                 _ => return None,
             }
         }
     }
 }
 
-/// Events that are marked, by their numbers.
-struct Marked {
+/// Set of kernel event numbers.
+struct EventSet {
     bits: Vec<bool>,
 }
 
-impl Marked {
-    fn mark(&mut self, event: u64) {
+impl EventSet {
+    fn insert(&mut self, event: u64) {
         if let Some(bit) = self.bits.get_mut(event as usize) {
             *bit = true;
         }
@@ -312,25 +313,26 @@ impl Marked {
     }
 }
 
-fn kind(node: NodeId, what: &Observation) -> Kind {
-    let point = match what {
+fn observation_key(node: NodeId, observation: &Observation) -> ObservationKey {
+    let point = match observation {
         Observation::Raft(point) => Some(discriminant(point)),
         _ => None,
     };
-    let file = match what {
+    let file = match observation {
         Observation::Files(event) => Some(discriminant(event)),
         _ => None,
     };
-    (node, discriminant(what), point, file)
+    (node, discriminant(observation), point, file)
 }
 
-const fn highest(set: Rows) -> Rows {
-    if set == 0 { 0 } else { 1 << (Rows::BITS - 1 - set.leading_zeros()) }
+const fn highest_bit(set: RowSet) -> RowSet {
+    if set == 0 { 0 } else { 1 << (RowSet::BITS - 1 - set.leading_zeros()) }
 }
 
-/// Those before one that no other one of them implies.
-fn immediate(before: &[Rows], row: usize) -> Vec<usize> {
-    let members = |set: Rows| (0..before.len()).filter(move |at| set & (1 << at) != 0);
+/// Returns the predecessors of `row` that do not precede another of its predecessors (transitive
+/// reduction).
+fn direct_predecessors(before: &[RowSet], row: usize) -> Vec<usize> {
+    let members = |set: RowSet| (0..before.len()).filter(move |at| set & (1 << at) != 0);
     let implied = members(before[row]).fold(0, |set, at| set | before[at]);
     members(before[row] & !implied).collect()
 }

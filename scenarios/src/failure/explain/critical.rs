@@ -1,90 +1,93 @@
-//! Which single fault turns the verdict: each is removed, or strikes a little sooner or later, and
-//! the run is had again.
+//! Critical faults: each fault is removed, moved earlier and moved later, and the run is repeated
+//! to see whether the verdict changes.
 
 use serde::Serialize;
 use stormglass_format::plan::{Plan, Trigger};
 use stormglass_sim::time::{Instant, Span};
 
-use super::Ending;
+use super::RerunResult;
 use crate::checkers::finding::Invariant;
 use crate::outcome::RunOutcome;
 use crate::run::{Run, Setup};
 
-/// A fault, and how the run ends when it is changed.
+/// Results of the runs in which one fault is removed or moved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-pub struct Critical {
-    /// Its place in the plan, counted from 1.
+pub struct FaultSensitivity {
+    /// Number of the fault in the plan, counted from 1.
     pub fault: usize,
-    /// Without it.
-    pub without: Ending,
-    /// If it strikes [`MOVED`] sooner, or at the occasion before; none if it cannot.
-    pub sooner: Option<Ending>,
-    /// If it strikes so much later, or at the next occasion.
-    pub later: Option<Ending>,
+    /// Result without the fault.
+    pub without: RerunResult,
+    /// Result with the fault [`TIME_SHIFT`] earlier, or at the previous occurrence of its trigger
+    /// event; `None` if it cannot be moved earlier.
+    pub sooner: Option<RerunResult>,
+    /// Result with the fault [`TIME_SHIFT`] later, or at the next occurrence of its trigger event.
+    pub later: Option<RerunResult>,
 }
 
-/// How the run ends without any fault.
-pub fn without_any(setup: &Setup, invariant: Invariant) -> Ending {
+/// Repeats the run without any faults.
+pub fn run_without_faults(setup: &Setup, invariant: Invariant) -> RerunResult {
     let mut plan = setup.plan.clone();
     plan.faults.clear();
-    let setup = Setup { plan, record: false, past: false, ..setup.clone() };
-    Ending::of(Run::new(setup), invariant)
+    let setup = Setup { plan, record_control_events: false, record_causes: false, ..setup.clone() };
+    RerunResult::from_run(Run::new(setup), invariant)
 }
 
-/// By how much faults that strike at an instant are moved.
-pub const MOVED: Span = Span::secs(1);
+/// Amount by which faults with a fixed time are moved.
+pub const TIME_SHIFT: Span = Span::secs(1);
 
-impl Critical {
-    /// Whether the failure is gone without it.
+impl FaultSensitivity {
+    /// Whether the failure disappears without the fault.
     pub fn is_needed(&self) -> bool {
-        self.without != Ending::Same
+        self.without != RerunResult::Same
     }
 
-    /// Whether its timing matters: the failure is gone if it strikes sooner, and if it strikes
-    /// later.
-    pub fn is_exact(&self) -> bool {
+    /// Whether the failure disappears both when the fault is moved earlier (if possible) and when
+    /// it is moved later.
+    pub fn is_timing_critical(&self) -> bool {
         let mut moved = [self.sooner, self.later].into_iter().flatten().peekable();
-        moved.peek().is_some() && moved.all(|ending| ending != Ending::Same)
+        moved.peek().is_some() && moved.all(|ending| ending != RerunResult::Same)
     }
 }
 
-/// Each fault that took effect in a run whose first broken invariant this is. It takes up to three
-/// runs a fault; `tick` is told before each.
-pub fn critical(
+/// Tests the sensitivity of the failure to each fault that took effect. `invariant` is the first
+/// broken invariant of `outcome`.
+///
+/// Takes up to three runs per fault and calls `on_run` before each.
+pub fn test_faults(
     setup: &Setup,
     outcome: &RunOutcome,
     invariant: Invariant,
-    mut tick: impl FnMut(),
-) -> Vec<Critical> {
-    let mut ending = |plan: Plan| {
-        tick();
-        let setup = Setup { plan, record: false, past: false, ..setup.clone() };
-        Ending::of(Run::new(setup), invariant)
+    mut on_run: impl FnMut(),
+) -> Vec<FaultSensitivity> {
+    let mut rerun = |plan: Plan| {
+        on_run();
+        let setup = Setup { plan, record_control_events: false, record_causes: false, ..setup.clone() };
+        RerunResult::from_run(Run::new(setup), invariant)
     };
     let effective = outcome.faults.iter().filter(|fault| fault.took_effect);
-    let one = effective.map(|fault| {
-        let place = fault.number - 1;
-        let mut less = setup.plan.clone();
-        less.faults.remove(place);
-        let mut moved = |later| moved(&setup.plan, place, later).map(&mut ending);
+    let results = effective.map(|fault| {
+        let index = fault.number - 1;
+        let mut reduced = setup.plan.clone();
+        reduced.faults.remove(index);
+        let mut moved = |later| shift_fault(&setup.plan, index, later).map(&mut rerun);
         let (sooner, later) = (moved(false), moved(true));
-        Critical { fault: fault.number, without: ending(less), sooner, later }
+        FaultSensitivity { fault: fault.number, without: rerun(reduced), sooner, later }
     });
-    one.collect()
+    results.collect()
 }
 
-/// The plan with a fault at another time; none if there is none.
-fn moved(plan: &Plan, place: usize, later: bool) -> Option<Plan> {
+/// Returns the plan with fault `index` moved earlier or later; `None` if it cannot be moved.
+fn shift_fault(plan: &Plan, index: usize, later: bool) -> Option<Plan> {
     let mut plan = plan.clone();
-    let fault = &mut plan.faults[place];
+    let fault = &mut plan.faults[index];
     match &mut fault.trigger {
-        Trigger::At(at) if later => *at += MOVED,
-        Trigger::At(at) => *at = Instant(at.nanos().checked_sub(MOVED.as_nanos())?),
+        Trigger::At(at) if later => *at += TIME_SHIFT,
+        Trigger::At(at) => *at = Instant(at.nanos().checked_sub(TIME_SHIFT.as_nanos())?),
         Trigger::On(on) if later => on.nth += 1,
         Trigger::On(on) if on.nth > 1 => on.nth -= 1,
         Trigger::On(_) => return None,
     }
-    // What it has become in a run would stand in the way of its trigger.
+    // The time and target resolved in an earlier run would override the trigger.
     fault.resolved = None;
     Some(plan)
 }

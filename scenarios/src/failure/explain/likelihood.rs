@@ -1,8 +1,8 @@
-//! How likely the failure was when the run had come so far.
+//! Probability of the failure at successive points of the run.
 //!
-//! At points along the run the world is forked: the past is kept, every draw from there on is made
-//! anew, and the plan goes on. Where all forks fail the failure was inevitable; where hardly one
-//! does, it was bad luck.
+//! At each point the world is forked: the past stays the same, all later random draws change, and
+//! the fault plan continues. If all forks fail, the failure was inevitable at that point. If few
+//! do, it was bad luck.
 
 use serde::Serialize;
 use stormglass_sim::time::{Instant, Span};
@@ -10,88 +10,90 @@ use stormglass_sim::time::{Instant, Span};
 use crate::checkers::finding::Invariant;
 use crate::outcome::RunOutcome;
 use crate::run::{Run, Setup};
-use crate::trial::Live;
+use crate::trial::ForkableRun;
 
-/// A point of the curve.
+/// One point of the failure probability curve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-pub struct Chance {
-    /// Where the world was forked, in true time.
+pub struct ForkResults {
+    /// True simulated time at which the world was forked.
     #[serde(rename = "at_ns", serialize_with = "nanos")]
     pub at: Instant,
-    /// How many futures were tried.
+    /// Number of forks that were run.
     pub forks: u64,
-    /// Number of those that fail for the same reason.
+    /// Number of forks that fail for the same reason.
     pub same: u64,
-    /// Number of those that fail for another one.
+    /// Number of forks that fail for another reason.
     pub other: u64,
 }
 
-fn nanos<S: serde::Serializer>(at: &Instant, to: S) -> Result<S::Ok, S::Error> {
-    to.serialize_u64(at.nanos())
+fn nanos<S: serde::Serializer>(at: &Instant, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_u64(at.nanos())
 }
 
-/// Right before and after each fault that took effect until then (the last few), and evenly in
-/// between: up to `points` and two for each of [`FAULTS`].
-pub fn points(outcome: &RunOutcome, violated: Instant, points: u64) -> Vec<Instant> {
+/// Returns the sorted times at which to fork: `points` evenly spaced ones, one just before the
+/// violation, and one just before and after each of the last [`MAX_FAULTS`] effective faults.
+pub fn points(outcome: &RunOutcome, violation_time: Instant, points: u64) -> Vec<Instant> {
     let mut at: Vec<Instant> =
-        (0..points).map(|n| Instant(violated.nanos() / points.max(1) * n)).collect();
+        (0..points).map(|n| Instant(violation_time.nanos() / points.max(1) * n)).collect();
     let faults = outcome.faults.iter().filter(|fault| fault.took_effect);
-    let mut struck: Vec<Instant> =
-        faults.filter_map(|fault| fault.at).filter(|at| *at < violated).collect();
-    struck.sort_unstable();
-    for fault in struck.iter().rev().take(FAULTS) {
+    let mut fault_times: Vec<Instant> =
+        faults.filter_map(|fault| fault.at).filter(|at| *at < violation_time).collect();
+    fault_times.sort_unstable();
+    for fault in fault_times.iter().rev().take(MAX_FAULTS) {
         at.push(Instant(fault.nanos().saturating_sub(1)));
         at.push(*fault + Span::millis(1));
     }
-    at.push(Instant(violated.nanos().saturating_sub(1)));
+    at.push(Instant(violation_time.nanos().saturating_sub(1)));
     at.sort_unstable();
     at.dedup();
     at
 }
 
-/// Of so many faults the moments before and after are points of the curve.
-pub const FAULTS: usize = 5;
+/// Maximum number of faults around which the run is forked.
+pub const MAX_FAULTS: usize = 5;
 
-/// The curve of a run of the stream engine in which this invariant breaks, see [`curve`].
-pub fn fate(
+/// Computes the [`curve`] for a run of the stream engine in which `broken` is the first broken
+/// invariant.
+pub fn failure_curve(
     setup: &Setup,
     broken: Invariant,
     points: &[Instant],
     forks: u64,
-    tick: impl FnMut(),
-) -> Vec<Chance> {
-    let run = Run::new(Setup { record: false, past: false, ..setup.clone() });
-    curve(run, &broken, points, forks, tick)
+    on_run: impl FnMut(),
+) -> Vec<ForkResults> {
+    let run = Run::new(Setup { record_control_events: false, record_causes: false, ..setup.clone() });
+    curve(run, &broken, points, forks, on_run)
 }
 
-/// The curve of a run at these points, in order, each with so many futures. `tick` is told before
-/// each run.
-pub fn curve<R: Live>(
+/// Forks `run` `forks` times at each of the ascending `points` and counts the failures. Calls
+/// `on_run` before each fork.
+pub fn curve<R: ForkableRun>(
     mut run: R,
     reason: &R::Reason,
     points: &[Instant],
     forks: u64,
-    mut tick: impl FnMut(),
-) -> Vec<Chance> {
-    let at = points.iter().map(|at| {
+    mut on_run: impl FnMut(),
+) -> Vec<ForkResults> {
+    let curve = points.iter().map(|at| {
         run.advance_to(*at);
-        let mut chance = Chance { at: *at, forks, same: 0, other: 0 };
+        let mut results = ForkResults { at: *at, forks, same: 0, other: 0 };
         for n in 0..forks {
-            tick();
-            match run.with_future(n + 1).first_failure() {
-                Some(failure) if failure == *reason => chance.same += 1,
-                Some(_) => chance.other += 1,
+            on_run();
+            match run.fork_future(n + 1).first_failure() {
+                Some(failure) if failure == *reason => results.same += 1,
+                Some(_) => results.other += 1,
                 None => {}
             }
         }
-        chance
+        results
     });
-    at.collect()
+    curve.collect()
 }
 
-/// From when on every future fails; none if that is so nowhere, or from the start.
-pub fn inevitable_from(curve: &[Chance]) -> Option<Instant> {
-    let fails = |chance: &&Chance| chance.same + chance.other == chance.forks;
-    let from = curve.iter().rev().take_while(fails).count();
-    (from > 0 && from < curve.len()).then(|| curve[curve.len() - from].at)
+/// Returns the time from which all forks fail; `None` if there is no such time, or if all forks
+/// fail from the start.
+pub fn inevitable_from(curve: &[ForkResults]) -> Option<Instant> {
+    let all_fail = |point: &&ForkResults| point.same + point.other == point.forks;
+    let failing = curve.iter().rev().take_while(all_fail).count();
+    (failing > 0 && failing < curve.len()).then(|| curve[curve.len() - failing].at)
 }

@@ -1,31 +1,31 @@
-//! Delta debugging: the smallest part of a list that still has what the whole list has.
+//! Delta debugging: reduces a list to a minimal sublist that still fails.
 //!
-//! This is Zeller's `ddmin`: try parts and what is left without each of them, in ever smaller
-//! parts, until no single element can be left out. Where elements depend on each other it finds a
-//! list from which none can be left out alone, which is not always the shortest.
+//! This is Zeller's `ddmin`. It tests chunks of the list and their complements, with ever smaller
+//! chunks, until no single element can be removed. The result is 1-minimal, but not always the
+//! shortest failing sublist.
 
-/// Shrinks a list. `first` is given lists and says which is the first of them that has it; it may
-/// say none when it is tired of testing, and the list stays as it is.
+/// Shrinks `items`. `first_failing` receives candidate lists and returns the index of the first
+/// that fails. Once its budget is exhausted it may return `None`, which leaves the list unchanged.
 pub(super) fn ddmin<T: Clone>(
     mut items: Vec<T>,
-    first: &mut dyn FnMut(&[Vec<T>]) -> Option<usize>,
+    first_failing: &mut dyn FnMut(&[Vec<T>]) -> Option<usize>,
 ) -> Vec<T> {
-    if items.is_empty() || first(&[Vec::new()]).is_some() {
+    if items.is_empty() || first_failing(&[Vec::new()]).is_some() {
         return Vec::new();
     }
     let mut parts = 2;
     while items.len() >= 2 {
         let chunks: Vec<Vec<T>> = split(&items, parts);
-        let without = |left_out: usize| -> Vec<T> {
-            let kept = chunks.iter().enumerate().filter(|(at, _)| *at != left_out);
-            kept.flat_map(|(_, chunk)| chunk.clone()).collect()
+        let complement = |removed: usize| -> Vec<T> {
+            let remaining = chunks.iter().enumerate().filter(|(at, _)| *at != removed);
+            remaining.flat_map(|(_, chunk)| chunk.clone()).collect()
         };
         let mut lists = chunks.clone();
-        // Of two, what is left without the one is the other.
+        // With two chunks, each is the complement of the other.
         if parts > 2 {
-            lists.extend((0..chunks.len()).map(without));
+            lists.extend((0..chunks.len()).map(complement));
         }
-        match first(&lists) {
+        match first_failing(&lists) {
             Some(at) if at < chunks.len() => (items, parts) = (lists.swap_remove(at), 2),
             Some(at) => (items, parts) = (lists.swap_remove(at), (parts - 1).max(2)),
             None if parts >= items.len() => break,
@@ -36,7 +36,7 @@ pub(super) fn ddmin<T: Clone>(
     items
 }
 
-/// So many parts, as equal as can be, in order.
+/// Splits `items` into `parts` consecutive chunks of nearly equal length.
 fn split<T: Clone>(items: &[T], parts: usize) -> Vec<Vec<T>> {
     let end = |part: usize| items.len() * part / parts;
     (0..parts).map(|part| items[end(part)..end(part + 1)].to_vec()).collect()

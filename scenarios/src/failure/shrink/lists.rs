@@ -1,5 +1,5 @@
-//! What a run has several of and may do without: faults, forks, rare events, operations, planted
-//! bugs, settings.
+//! Shrink passes that remove list elements: faults, forks, rare events, operations, planted bugs
+//! and settings.
 
 use stormglass_sim::time::Instant;
 
@@ -8,17 +8,17 @@ use super::{Candidate, Shrinker};
 use crate::checkers::finding::Invariant;
 use crate::outcome::RunOutcome;
 
-/// So many of the last faults before the failure are tried alone.
-const LAST: [usize; 4] = [1, 2, 3, 5];
+/// Initial guesses: each keeps only this number of the last faults before the failure.
+const LAST_FAULT_COUNTS: [usize; 4] = [1, 2, 3, 5];
 
-/// So few faults are small enough.
-const FEW: usize = 3;
-/// So many other futures are tried for each fault.
-const FUTURES: u64 = 32;
+/// Forks are tried only while the plan has more faults than this.
+const FEW_FAULTS: usize = 3;
+/// Number of forks tried for each removed fault.
+const FORKS_PER_FAULT: u64 = 32;
 
-/// Settings that say what is claimed, and of what there is how much: they stay, or are shrunk by
-/// number. Tables among them stay as a whole.
-const KEPT: [&str; 12] = [
+/// Settings that are never removed, because they define the claim under test or are counts that
+/// another pass lowers. A listed table is protected with all its keys.
+const PROTECTED_KEYS: [&str; 12] = [
     "name",
     "guarantee",
     "assume",
@@ -32,22 +32,22 @@ const KEPT: [&str; 12] = [
     "cluster.slots",
     "cluster.coordinators",
 ];
-/// The same for the keys of each topic. Without its limit an input may have no end.
-const KEPT_OF_TOPIC: [&str; 7] =
+/// Keys of each topic that are never removed. An input without its limit may be endless.
+const PROTECTED_TOPIC_KEYS: [&str; 7] =
     ["rate", "for", "csv", "generator", "words.count", "topic", "partitions"];
-/// Tables whose keys need each other: each goes as a whole.
-const WHOLE: [&str; 4] = ["input.burst", "checkpoint.adaptive", "queries", "operation"];
+/// Tables whose keys depend on each other, and which are therefore removed as a whole.
+const ATOMIC_TABLES: [&str; 4] = ["input.burst", "checkpoint.adaptive", "queries", "operation"];
 
 impl Shrinker<'_> {
-    /// Guesses which faults matter: those that took effect before the failure, and of them the last
-    /// ones.
+    /// Tries quick guesses before delta debugging: no faults, the last few that took effect before
+    /// the failure, and all that did.
     pub(super) fn guess_faults(&mut self, outcome: &RunOutcome) {
-        let Some(broken) = outcome.violations().first().map(|violation| violation.at) else {
+        let Some(violation_time) = outcome.violations().first().map(|violation| violation.at) else {
             return;
         };
-        let struck = outcome.faults.iter().filter(|fault| fault.took_effect);
-        let mut before: Vec<_> = struck
-            .filter_map(|fault| Some((fault.at.filter(|at| *at <= broken)?, fault.number - 1)))
+        let effective = outcome.faults.iter().filter(|fault| fault.took_effect);
+        let mut before: Vec<_> = effective
+            .filter_map(|fault| Some((fault.at.filter(|at| *at <= violation_time)?, fault.number - 1)))
             .collect();
         before.sort_unstable();
         let guess = |last: usize| {
@@ -56,49 +56,49 @@ impl Shrinker<'_> {
             self.best.with_faults(&numbers)
         };
         let mut guesses = vec![guess(0)];
-        guesses.extend(LAST.iter().filter(|last| **last < before.len()).map(|last| guess(*last)));
+        guesses.extend(LAST_FAULT_COUNTS.iter().filter(|last| **last < before.len()).map(|last| guess(*last)));
         guesses.push(guess(before.len()));
-        self.first(guesses);
+        self.accept_first(guesses);
     }
 
-    pub(super) fn faults(&mut self) {
-        self.part(|candidate| &mut candidate.plan.faults);
+    pub(super) fn shrink_faults(&mut self) {
+        self.shrink_field(|candidate| &mut candidate.plan.faults);
     }
 
-    /// Where many faults seem to be needed, some only move the others' time by a little. So each is
-    /// left out while the run goes on with other draws from where it would have struck.
-    pub(super) fn futures(&mut self) {
-        while self.best.plan.faults.len() > FEW {
+    /// Tries to remove each fault while forking the random draws at its time. Some faults only seem
+    /// necessary because they shift the timing of the others.
+    pub(super) fn replace_faults_with_forks(&mut self) {
+        while self.best.plan.faults.len() > FEW_FAULTS {
             let (best, all) = (self.best.clone(), 0..self.best.plan.faults.len());
-            let others = all.clone().flat_map(|gone| {
-                let kept: Vec<usize> = all.clone().filter(|at| *at != gone).collect();
-                let at = best.plan.faults[gone].at().unwrap_or(Instant::ZERO);
-                let without = best.with_faults(&kept);
-                (1..=FUTURES).map(move |n| without.with_fork(at, n))
+            let candidates = all.clone().flat_map(|removed| {
+                let remaining: Vec<usize> = all.clone().filter(|at| *at != removed).collect();
+                let at = best.plan.faults[removed].at().unwrap_or(Instant::ZERO);
+                let without = best.with_faults(&remaining);
+                (1..=FORKS_PER_FAULT).map(move |n| without.with_fork(at, n))
             });
-            if self.first(others.collect()).is_none() {
+            if self.accept_first(candidates.collect()).is_none() {
                 return;
             }
-            self.faults();
+            self.shrink_faults();
         }
     }
 
-    pub(super) fn forks(&mut self) {
-        self.part(|candidate| &mut candidate.plan.forks);
+    pub(super) fn shrink_forks(&mut self) {
+        self.shrink_field(|candidate| &mut candidate.plan.forks);
     }
 
-    pub(super) fn rare_events(&mut self) {
-        self.part(|candidate| &mut candidate.plan.rare_events);
+    pub(super) fn shrink_rare_events(&mut self) {
+        self.shrink_field(|candidate| &mut candidate.plan.rare_events);
     }
 
-    pub(super) fn operations(&mut self) {
-        self.list(
+    pub(super) fn shrink_operations(&mut self) {
+        self.shrink_list(
             |candidate| candidate.plan.operations.clone(),
-            |candidate, kept| {
+            |candidate, remaining| {
                 let mut next = candidate.clone();
-                next.plan.operations = kept.to_vec();
-                if kept.is_empty() {
-                    // Nobody is there any more to ask for anything.
+                next.plan.operations = remaining.to_vec();
+                if remaining.is_empty() {
+                    // No operations remain, so remove them from the scenario too.
                     next.text.remove("operation");
                 }
                 next
@@ -106,58 +106,58 @@ impl Shrinker<'_> {
         );
     }
 
-    pub(super) fn bugs(&mut self) {
-        self.part(|candidate| &mut candidate.bugs);
+    pub(super) fn shrink_bugs(&mut self) {
+        self.shrink_field(|candidate| &mut candidate.bugs);
     }
 
-    /// Leaves out elements of one list.
-    fn part<T: Clone>(&mut self, of: fn(&mut Candidate) -> &mut Vec<T>) {
-        self.list(
-            |candidate| of(&mut candidate.clone()).clone(),
-            |candidate, kept| {
+    /// Removes elements from the list that `field` selects.
+    fn shrink_field<T: Clone>(&mut self, field: fn(&mut Candidate) -> &mut Vec<T>) {
+        self.shrink_list(
+            |candidate| field(&mut candidate.clone()).clone(),
+            |candidate, remaining| {
                 let mut next = candidate.clone();
-                *of(&mut next) = kept.to_vec();
+                *field(&mut next) = remaining.to_vec();
                 next
             },
         );
     }
 
-    /// Settings whose defaults do as well.
-    pub(super) fn settings(&mut self) {
-        let progress = self.failure.wanted.invariant == Invariant::Progress;
+    /// Removes the settings whose defaults also reproduce the failure.
+    pub(super) fn shrink_settings(&mut self) {
+        let progress = self.failure.reason.invariant == Invariant::Progress;
         let topics = self.topics();
-        let stays = |path: &str| {
-            let of_topic = |topic: &Topic| {
-                KEPT_OF_TOPIC.iter().any(|key| is_below(path, &format!("{}.{key}", topic.key)))
+        let is_protected = |path: &str| {
+            let is_topic_key = |topic: &Topic| {
+                PROTECTED_TOPIC_KEYS.iter().any(|key| is_within(path, &format!("{}.{key}", topic.key)))
             };
-            // How long recovery may take is what the invariant is about.
-            let kept = KEPT.iter().chain(progress.then_some(&"phases.lull"));
+            // `phases.lull` is the recovery deadline that the progress invariant checks.
+            let protected = PROTECTED_KEYS.iter().chain(progress.then_some(&"phases.lull"));
             let stores = ["cluster.stores", "store.replication", "operation"];
-            kept.chain(&stores).any(|kept| is_below(path, kept)) || topics.iter().any(of_topic)
+            protected.chain(&stores).any(|kept| is_within(path, kept)) || topics.iter().any(is_topic_key)
         };
-        let whole = |path: String| {
-            let table = WHOLE.iter().find(|table| is_below(&path, table));
+        let removal_unit = |path: String| {
+            let table = ATOMIC_TABLES.iter().find(|table| is_within(&path, table));
             table.map_or(path.clone(), |table| table.to_string())
         };
-        self.list(
+        self.shrink_list(
             |candidate| {
-                let paths = candidate.text.paths().into_iter().filter(|path| !stays(path));
-                let mut paths: Vec<String> = paths.map(whole).collect();
+                let paths = candidate.text.paths().into_iter().filter(|path| !is_protected(path));
+                let mut paths: Vec<String> = paths.map(removal_unit).collect();
                 paths.dedup();
                 paths
             },
-            |candidate, kept| {
+            |candidate, remaining| {
                 let mut next = candidate.clone();
-                let paths = candidate.text.paths().into_iter().filter(|path| !stays(path));
-                let gone = paths.map(whole).filter(|path| !kept.contains(path));
-                gone.for_each(|path| next.text.remove(&path));
+                let paths = candidate.text.paths().into_iter().filter(|path| !is_protected(path));
+                let removed = paths.map(removal_unit).filter(|path| !remaining.contains(path));
+                removed.for_each(|path| next.text.remove(&path));
                 next
             },
         );
     }
 }
 
-/// Whether a path is another one or below it.
-fn is_below(path: &str, table: &str) -> bool {
+/// Whether `path` equals `table` or is nested in it.
+fn is_within(path: &str, table: &str) -> bool {
     path.strip_prefix(table).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
 }

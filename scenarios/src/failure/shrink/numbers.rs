@@ -1,4 +1,4 @@
-//! What a run has much of and may have less of: records, machines, tasks.
+//! Shrink passes that lower counts: records, machines and tasks.
 
 use stormglass_format::plan::Trigger;
 use stormglass_format::scenario::{InputSource, Role, Target};
@@ -7,163 +7,165 @@ use stormglass_sim::time::{Instant, Span};
 
 use super::{Candidate, Shrinker};
 
-/// How long after what comes before it something may as well be done.
+/// Shorter gaps to try between consecutive faults or operations.
 const GAPS: [Span; 5] =
     [Span::secs(1), Span::secs(2), Span::secs(3), Span::secs(5), Span::secs(10)];
 
-/// A number of records that is small enough to read.
-const FEW: u64 = 20;
+/// The input rate is not lowered for a topic with at most this number of records.
+const FEW_RECORDS: u64 = 20;
 
 /// One topic of the best candidate's input.
 pub(super) struct Topic {
-    /// Path of its table: `input` or `topics.NAME`.
+    /// Path of the topic's table: `input` or `topics.NAME`.
     pub(super) key: String,
-    /// Path of the key that sets its number of records.
+    /// Path of the key that sets the number of records.
     count_key: String,
     records: u64,
     partitions: u16,
-    /// None if another scenario publishes it.
+    /// `None` if another scenario publishes the topic.
     rate: Option<Rate>,
 }
 
 impl Shrinker<'_> {
-    /// A shorter input: it ends earlier, everything is done earlier, fewer records arrive.
-    pub(super) fn records(&mut self) {
+    /// Reduces the input: ends it earlier, moves faults and operations earlier, and lowers its
+    /// rate.
+    pub(super) fn shrink_records(&mut self) {
         loop {
             let before = self.accepted;
-            self.topics().iter().for_each(|topic| self.shorter(topic));
-            self.earlier();
-            self.topics().iter().for_each(|topic| self.thinner(topic));
+            self.topics().iter().for_each(|topic| self.truncate_topic(topic));
+            self.shorten_gaps();
+            self.topics().iter().for_each(|topic| self.lower_rate(topic));
             if self.accepted == before {
                 return;
             }
         }
     }
 
-    fn shorter(&mut self, topic: &Topic) {
-        self.descend(topic.records, |best, count| {
+    fn truncate_topic(&mut self, topic: &Topic) {
+        self.minimize(topic.records, |best, count| {
             let mut next = best.clone();
             next.text.set(&topic.count_key, count);
             Some(next)
         });
     }
 
-    /// Fewer records in the same time, unless they are few already.
-    fn thinner(&mut self, topic: &Topic) {
-        let Some(rate) = topic.rate.filter(|_| topic.records > FEW) else { return };
-        self.descend(rate.records, |best, records| {
+    /// Lowers the rate and the record count in proportion, unless there are few records already.
+    fn lower_rate(&mut self, topic: &Topic) {
+        let Some(rate) = topic.rate.filter(|_| topic.records > FEW_RECORDS) else { return };
+        self.minimize(rate.records, |best, records| {
             let mut next = best.clone();
-            let less = u128::from(topic.records) * u128::from(records) / u128::from(rate.records);
-            next.text.set(&topic.count_key, u64::try_from(less).ok().filter(|less| *less > 0)?);
+            let count = u128::from(topic.records) * u128::from(records) / u128::from(rate.records);
+            next.text.set(&topic.count_key, u64::try_from(count).ok().filter(|less| *less > 0)?);
             next.text.set(&format!("{}.rate", topic.key), Rate { records, ..rate }.print());
             Some(next)
         });
     }
 
-    /// Less time before the first fault or operation, and between them.
-    fn earlier(&mut self) {
+    /// Shortens the time before the first fault or operation, and the gaps between them.
+    fn shorten_gaps(&mut self) {
         for number in 0.. {
             let times = self.best.times();
             let Some(&at) = times.get(number) else { return };
             let before = number.checked_sub(1).map_or(Instant::ZERO, |before| times[before]);
             let topics = self.topics();
-            let earlier = GAPS.iter().filter_map(|gap| {
+            let candidates = GAPS.iter().filter_map(|gap| {
                 let by = at.since(before).as_nanos().checked_sub(gap.as_nanos())?;
                 let by = Some(Span::nanos(by)).filter(|by| *by >= Span::millis(500))?;
                 let mut next = self.best.clone();
-                next.move_from(at, by);
+                next.shift_earlier(at, by);
                 for topic in &topics {
                     let Some(rate) = topic.rate else { continue };
                     let records = u128::from(rate.records) * u128::from(by.as_nanos());
-                    let less = records / u128::from(rate.per.as_nanos());
-                    let left = topic.records.saturating_sub(u64::try_from(less).ok()?).max(1);
+                    let skipped = records / u128::from(rate.per.as_nanos());
+                    let left = topic.records.saturating_sub(u64::try_from(skipped).ok()?).max(1);
                     next.text.set(&topic.count_key, left);
                 }
                 Some(next)
             });
-            let earlier = earlier.collect();
-            self.first(earlier);
+            let earlier = candidates.collect();
+            self.accept_first(earlier);
         }
     }
 
-    /// Tries smaller numbers for one, and again between the last that was too small and the one
-    /// that was not.
-    fn descend(&mut self, from: u64, with: impl Fn(&Candidate, u64) -> Option<Candidate>) {
-        let (mut floor, mut now) = (0, from);
+    /// Searches for a small number below `from` that still reproduces the failure. Each round
+    /// continues between the largest rejected number and the accepted one.
+    fn minimize(&mut self, from: u64, make_candidate: impl Fn(&Candidate, u64) -> Option<Candidate>) {
+        let (mut floor, mut current) = (0, from);
         loop {
-            let numbers = smaller(floor, now);
-            let made: Vec<(u64, Candidate)> =
-                numbers.into_iter().filter_map(|n| Some((n, with(&self.best, n)?))).collect();
-            let Some(at) = self.first(made.iter().map(|(_, next)| next.clone()).collect()) else {
+            let numbers = round_numbers_between(floor, current);
+            let candidates: Vec<(u64, Candidate)> =
+                numbers.into_iter().filter_map(|n| Some((n, make_candidate(&self.best, n)?))).collect();
+            let Some(at) = self.accept_first(candidates.iter().map(|(_, next)| next.clone()).collect()) else {
                 return;
             };
-            floor = at.checked_sub(1).map_or(floor, |before| made[before].0);
-            now = made[at].0;
+            floor = at.checked_sub(1).map_or(floor, |before| candidates[before].0);
+            current = candidates[at].0;
         }
     }
 
-    /// Fewer processes and machines.
-    pub(super) fn machines(&mut self) {
+    /// Reduces the number of processes and machines.
+    pub(super) fn shrink_machines(&mut self) {
         let Some(scenario) = self.scenario() else { return };
         let cluster = &scenario.cluster;
         let (stores, replication) = (cluster.stores, scenario.store.replication);
-        self.fewer("cluster.clients", 0, cluster.clients);
-        self.fewer("cluster.coordinators", 1, cluster.coordinators.min);
-        let mut less = Vec::new();
+        self.lower_setting("cluster.clients", 0, cluster.clients);
+        self.lower_setting("cluster.coordinators", 1, cluster.coordinators.min);
+        let mut candidates = Vec::new();
         for nodes in 1..=stores {
             for copies in (1..=replication.min(nodes)).filter(|n| (nodes, *n) < (stores, *n)) {
                 let mut next = self.best.clone();
                 next.text.set("cluster.stores", u64::from(nodes));
                 next.text.set("store.replication", u64::from(copies));
-                less.push(next);
+                candidates.push(next);
             }
         }
-        self.first_clamped(less);
-        self.fewer("cluster.workers", 1, cluster.workers);
-        self.fewer("cluster.slots", 1, cluster.slots);
-        self.fewer("cluster.racks", 1, cluster.racks);
-        self.fewer("cluster.zones", 1, cluster.zones);
+        self.accept_first_clamped(candidates);
+        self.lower_setting("cluster.workers", 1, cluster.workers);
+        self.lower_setting("cluster.slots", 1, cluster.slots);
+        self.lower_setting("cluster.racks", 1, cluster.racks);
+        self.lower_setting("cluster.zones", 1, cluster.zones);
     }
 
-    /// Narrower components, and fewer partitions.
-    pub(super) fn tasks(&mut self) {
+    /// Reduces the parallelism of components and the number of partitions.
+    pub(super) fn shrink_tasks(&mut self) {
         let Some(setup) = self.failure.setup(&self.best).ok() else { return };
         let components = setup.topology.components().iter();
-        let wide: Vec<(String, u16)> = components
+        let parallel: Vec<(String, u16)> = components
             .map(|component| (component.name.to_string(), component.tasks().count() as u16))
             .filter(|(_, tasks)| *tasks > 1)
             .collect();
-        let mut narrow = self.best.clone();
-        for (name, _) in &wide {
-            narrow.text.set(&format!("topology.parallelism.{name}"), 1u64);
+        let mut serial = self.best.clone();
+        for (name, _) in &parallel {
+            serial.text.set(&format!("topology.parallelism.{name}"), 1u64);
         }
-        if self.first(vec![narrow]).is_none() {
-            for (name, tasks) in &wide {
-                self.fewer(&format!("topology.parallelism.{name}"), 1, *tasks);
+        if self.accept_first(vec![serial]).is_none() {
+            for (name, tasks) in &parallel {
+                self.lower_setting(&format!("topology.parallelism.{name}"), 1, *tasks);
             }
         }
         for topic in self.topics() {
-            self.fewer(&format!("{}.partitions", topic.key), 1, topic.partitions);
+            self.lower_setting(&format!("{}.partitions", topic.key), 1, topic.partitions);
         }
     }
 
-    /// The least number for a key that does, below the one that it has.
-    fn fewer(&mut self, path: &str, least: u16, now: u16) {
-        let mut numbers: Vec<u16> = (least..now).take(3).collect();
-        numbers.extend([now / 2, now - now.min(1)].into_iter().filter(|n| *n >= least && *n < now));
+    /// Tries a few values in `min..current` for the key at `path`, smallest first.
+    fn lower_setting(&mut self, path: &str, min: u16, current: u16) {
+        let mut numbers: Vec<u16> = (min..current).take(3).collect();
+        numbers.extend([current / 2, current - current.min(1)].into_iter().filter(|n| *n >= min && *n < current));
         numbers.sort_unstable();
         numbers.dedup();
-        let made = numbers.into_iter().map(|number| {
+        let candidates = numbers.into_iter().map(|number| {
             let mut next = self.best.clone();
             next.text.set(path, u64::from(number));
             next
         });
-        let made = made.collect();
-        self.first_clamped(made);
+        let made = candidates.collect();
+        self.accept_first_clamped(made);
     }
 
-    /// The first that does, each also with its faults done to those that are left.
-    fn first_clamped(&mut self, candidates: Vec<Candidate>) {
+    /// Accepts the first candidate that reproduces the failure, after retargeting its faults from
+    /// removed processes to remaining ones.
+    fn accept_first_clamped(&mut self, candidates: Vec<Candidate>) {
         let mut all = Vec::new();
         for candidate in candidates {
             let Ok(scenario) = self.failure.scenario(&candidate) else { continue };
@@ -173,15 +175,15 @@ impl Shrinker<'_> {
                 clamp(&mut fault.target, &members);
                 if let Some(mut to) = fault.action.to().cloned() {
                     clamp(&mut to, &members);
-                    fault.action = fault.action.map(Some(&to), &mut AsItIs);
+                    fault.action = fault.action.map(Some(&to), &mut Unchanged);
                 }
             }
             all.push(clamped);
         }
-        self.first(all);
+        self.accept_first(all);
     }
 
-    /// The topics of the best candidate, in the order of their partitions in the input log.
+    /// Returns the topics of the best candidate, in the order of their partitions in the input log.
     pub(super) fn topics(&self) -> Vec<Topic> {
         let Ok(setup) = self.failure.setup(&self.best) else { return Vec::new() };
         let others = setup.scenario.topics.iter().map(|(name, of)| (format!("topics.{name}"), of));
@@ -195,8 +197,8 @@ impl Shrinker<'_> {
                 InputSource::Topic { .. } => ("topic.limit", None),
             };
             let (count_key, partitions) = (format!("{key}.{count}"), input.partitions);
-            let own = logs.by_ref().take(partitions.into());
-            let records = own.map(|log| log.records().len() as u64).sum();
+            let topic_logs = logs.by_ref().take(partitions.into());
+            let records = topic_logs.map(|log| log.records().len() as u64).sum();
             Topic { key, count_key, records, partitions, rate }
         })
         .collect()
@@ -204,7 +206,7 @@ impl Shrinker<'_> {
 }
 
 impl Candidate {
-    /// When faults strike that wait for nothing, and operations are asked for; in order.
+    /// Returns the sorted, distinct times of operations and of faults with a fixed time.
     fn times(&self) -> Vec<Instant> {
         let faults = self.plan.faults.iter().filter_map(|fault| fault.at());
         let operations = self.plan.operations.iter().map(|operation| operation.at);
@@ -214,43 +216,43 @@ impl Candidate {
         times
     }
 
-    /// Moves whatever is done from an instant on to an earlier time.
-    fn move_from(&mut self, from: Instant, by: Span) {
-        let earlier = |at: &mut Instant| {
+    /// Moves all faults, trigger start times and operations at or after `from` earlier by `by`.
+    fn shift_earlier(&mut self, from: Instant, by: Span) {
+        let shift = |at: &mut Instant| {
             if *at >= from {
                 *at = Instant(at.nanos().saturating_sub(by.as_nanos()));
             }
         };
         for fault in &mut self.plan.faults {
             match &mut fault.trigger {
-                Trigger::At(at) => earlier(at),
+                Trigger::At(at) => shift(at),
                 Trigger::On(on) => {
                     let mut on = Some(on);
-                    while let Some(now) = on {
-                        if let Some(since) = &mut now.since {
+                    while let Some(current) = on {
+                        if let Some(since) = &mut current.since {
                             let mut at = Instant::ZERO + *since;
-                            earlier(&mut at);
+                            shift(&mut at);
                             *since = at.since(Instant::ZERO);
                         }
-                        on = now.after.as_deref_mut();
+                        on = current.after.as_deref_mut();
                     }
                 }
             }
         }
-        self.plan.operations.iter_mut().for_each(|operation| earlier(&mut operation.at));
+        self.plan.operations.iter_mut().for_each(|operation| shift(&mut operation.at));
     }
 }
 
-/// Leaves every quantity as it is.
-struct AsItIs;
+/// Identity mapping of quantities.
+struct Unchanged;
 
-impl stormglass_format::units::Pick<Drawn, Drawn> for AsItIs {
+impl stormglass_format::units::Pick<Drawn, Drawn> for Unchanged {
     fn pick<T: stormglass_format::units::Quantum>(&mut self, _: &'static str, from: &T) -> T {
         *from
     }
 }
 
-/// Whoever is gone is replaced by the last one who is left.
+/// Replaces a target that no longer exists with the last remaining member of its role.
 fn clamp(target: &mut Target, members: &dyn Fn(Role) -> u32) {
     match target {
         Target::Member(role @ (Role::Store | Role::Broker), _) if members(*role) == 1 => {
@@ -262,21 +264,21 @@ fn clamp(target: &mut Target, members: &dyn Fn(Role) -> u32) {
     }
 }
 
-/// Numbers between two to be tried, the smallest first, each as a person would write it.
-pub(super) fn smaller(floor: u64, now: u64) -> Vec<u64> {
-    let span = now.saturating_sub(floor);
+/// Returns round numbers strictly between `floor` and `current`, in ascending order.
+pub(super) fn round_numbers_between(floor: u64, current: u64) -> Vec<u64> {
+    let span = current.saturating_sub(floor);
     let mut numbers = Vec::new();
     for divisor in [64, 16, 6, 3, 2] {
         numbers.push(round(floor + span / divisor));
     }
     numbers.push(round(floor + span * 3 / 4));
-    numbers.retain(|n| *n > floor && *n < now && *n > 0);
+    numbers.retain(|n| *n > floor && *n < current && *n > 0);
     numbers.sort_unstable();
     numbers.dedup();
     numbers
 }
 
-/// To one digit.
+/// Rounds to one significant digit.
 fn round(n: u64) -> u64 {
     stormglass_format::units::rounded(n, 1)
 }

@@ -1,15 +1,15 @@
-//! Times, quantities and triggers as a person would write them: `1s` for `1.3746s`, and the first
-//! time for the seventeenth.
+//! Shrink pass that makes times, quantities and triggers easier to read: `1s` instead of `1.3746s`,
+//! the first occurrence of an event instead of the seventeenth.
 
 use stormglass_format::plan::{PlannedFault, Trigger};
-use stormglass_format::scenario::{Awaited, On};
+use stormglass_format::scenario::{PlannedEventTrigger, EventTrigger};
 use stormglass_format::units::{Drawn, Pick, Quantum};
 use stormglass_sim::time::{Instant, Span};
 
 use super::{Candidate, Shrinker};
 
-/// Instants are multiples of one of these, the first that does.
-const STEPS: [Span; 6] = [
+/// Granularities to which times are rounded, coarsest first.
+const TIME_STEPS: [Span; 6] = [
     Span::secs(1),
     Span::millis(500),
     Span::millis(100),
@@ -17,101 +17,102 @@ const STEPS: [Span; 6] = [
     Span::millis(1),
     Span::micros(1),
 ];
-/// What lasts longer may last so long.
-const LASTING: [Span; 4] = [Span::secs(1), Span::secs(2), Span::secs(5), Span::secs(10)];
-/// However long it lasts.
-const ANY: Span = Span::nanos(u64::MAX);
-/// Quantities have so many digits.
+/// Upper limits to try for durations.
+const DURATION_LIMITS: [Span; 4] = [Span::secs(1), Span::secs(2), Span::secs(5), Span::secs(10)];
+const NO_LIMIT: Span = Span::nanos(u64::MAX);
+/// Numbers of significant digits to try for quantities.
 const DIGITS: [u32; 3] = [1, 2, 3];
 
 impl Shrinker<'_> {
-    /// Everything at once, then fault by fault what that was too coarse for.
-    pub(super) fn plain(&mut self) {
+    /// Simplifies triggers, then rounds quantities and times: first for all faults at once, then
+    /// for each fault separately.
+    pub(super) fn simplify(&mut self) {
         let faults = 0..self.best.plan.faults.len();
         for fault in faults.clone() {
-            self.trigger(fault);
+            self.simplify_trigger(fault);
         }
-        self.quantities(&|_| true);
-        faults.clone().for_each(|fault| self.quantities(&|at| at == fault));
-        self.times(&|_| true);
+        self.round_quantities(&|_| true);
+        faults.clone().for_each(|fault| self.round_quantities(&|at| at == fault));
+        self.round_times(&|_| true);
         let count = faults.len() + self.best.plan.operations.len();
-        (0..count).for_each(|one| self.times(&|at| at == one));
-        self.in_order();
+        (0..count).for_each(|one| self.round_times(&|at| at == one));
+        self.sort_faults();
     }
 
-    /// Faults in the order in which they strike; those that wait for something come last.
-    fn in_order(&mut self) {
+    /// Sorts the faults by time, with event-triggered faults last.
+    fn sort_faults(&mut self) {
         let mut next = self.best.clone();
         next.plan.faults.sort_by_key(|fault| fault.at().unwrap_or(Instant::FAR));
-        self.first(vec![next]);
+        self.accept_first(vec![next]);
     }
 
-    /// Shorter and rounder.
-    fn quantities(&mut self, which: &dyn Fn(usize) -> bool) {
-        let with = |pick: Plain| {
+    /// Shortens and rounds the quantities of the selected faults.
+    fn round_quantities(&mut self, is_selected: &dyn Fn(usize) -> bool) {
+        let rounded_with = |pick: Rounding| {
             let mut next = self.best.clone();
-            let chosen = next.plan.faults.iter_mut().enumerate().filter(|(at, _)| which(*at));
+            let chosen = next.plan.faults.iter_mut().enumerate().filter(|(at, _)| is_selected(*at));
             for (_, fault) in chosen {
                 fault.action = fault.action.map(None, &mut { pick });
             }
             next
         };
-        let shorter: Vec<Candidate> = (LASTING.iter())
-            .map(|most| with(Plain { digits: 1, most: *most }))
-            .chain(DIGITS.iter().map(|digits| with(Plain { digits: *digits, most: ANY })))
+        let candidates: Vec<Candidate> = (DURATION_LIMITS.iter())
+            .map(|most| rounded_with(Rounding { digits: 1, max_duration: *most }))
+            .chain(DIGITS.iter().map(|digits| rounded_with(Rounding { digits: *digits, max_duration: NO_LIMIT })))
             .collect();
-        self.first(shorter);
+        self.accept_first(candidates);
     }
 
-    /// Rounder; faults are counted first, operations after them.
-    fn times(&mut self, which: &dyn Fn(usize) -> bool) {
-        let rounder = STEPS.iter().map(|step| {
+    /// Rounds the times of the selected faults and operations. The indices of operations follow
+    /// those of faults.
+    fn round_times(&mut self, is_selected: &dyn Fn(usize) -> bool) {
+        let candidates = TIME_STEPS.iter().map(|step| {
             let mut next = self.best.clone();
             let count = next.plan.faults.len();
-            let faults = next.plan.faults.iter_mut().enumerate().filter(|(at, _)| which(*at));
+            let faults = next.plan.faults.iter_mut().enumerate().filter(|(at, _)| is_selected(*at));
             for (_, fault) in faults {
                 if let Trigger::At(at) = &mut fault.trigger {
-                    *at = nearest(*at, *step);
+                    *at = round_to_step(*at, *step);
                 }
             }
             let operations = next.plan.operations.iter_mut().enumerate();
-            for (_, operation) in operations.filter(|(at, _)| which(count + at)) {
-                operation.at = nearest(operation.at, *step);
+            for (_, operation) in operations.filter(|(at, _)| is_selected(count + at)) {
+                operation.at = round_to_step(operation.at, *step);
             }
             next.plan.operations.sort_by_key(|operation| operation.at);
             next
         });
-        let rounder = rounder.collect();
-        self.first(rounder);
+        let rounder = candidates.collect();
+        self.accept_first(rounder);
     }
 
-    /// A trigger with fewer conditions and smaller numbers; a time if it needs several conditions
-    /// nevertheless and a round time does.
-    fn trigger(&mut self, fault: usize) {
+    /// Removes conditions from a fault's trigger and lowers its numbers. If several conditions
+    /// remain, tries to replace the trigger with a round time.
+    fn simplify_trigger(&mut self, fault: usize) {
         loop {
             let Trigger::On(on) = &self.best.plan.faults[fault].trigger else { return };
             let simpler: Vec<Candidate> =
-                simpler(on).into_iter().map(|on| self.waiting(fault, Trigger::On(on))).collect();
-            if self.first(simpler).is_none() {
+                simpler_triggers(on).into_iter().map(|on| self.with_trigger(fault, Trigger::On(on))).collect();
+            if self.accept_first(simpler).is_none() {
                 break;
             }
         }
         let Trigger::On(on) = &self.best.plan.faults[fault].trigger else { return };
-        if conditions(on) < 2 {
+        if count_conditions(on) < 2 {
             return;
         }
         let Some(outcome) = self.failure.run(&self.best) else { return };
         let Some(resolved) = &outcome.plan.faults[fault].resolved else { return };
-        let times = STEPS
+        let times = TIME_STEPS
             .iter()
             .take(3)
-            .map(|step| self.waiting(fault, Trigger::At(nearest(resolved.at, *step))));
+            .map(|step| self.with_trigger(fault, Trigger::At(round_to_step(resolved.at, *step))));
         let times = times.collect();
-        self.first(times);
+        self.accept_first(times);
     }
 
-    /// The best candidate with another trigger of a fault.
-    fn waiting(&self, fault: usize, trigger: Trigger) -> Candidate {
+    /// Returns the best candidate with the trigger of one fault replaced.
+    fn with_trigger(&self, fault: usize, trigger: Trigger) -> Candidate {
         let mut next = self.best.clone();
         let fault: &mut PlannedFault = &mut next.plan.faults[fault];
         fault.trigger = trigger;
@@ -119,33 +120,33 @@ impl Shrinker<'_> {
     }
 }
 
-/// Simpler triggers, the simplest first.
-fn simpler(on: &Awaited) -> Vec<Awaited> {
-    let plain = |nth| On::new(on.event, nth);
+/// Returns simpler versions of a trigger, the simplest first.
+fn simpler_triggers(on: &PlannedEventTrigger) -> Vec<PlannedEventTrigger> {
+    let plain = |nth| EventTrigger::new(on.event, nth);
     let mut all = vec![plain(1), plain(on.nth)];
-    let mut with = |change: &dyn Fn(&mut Awaited)| {
+    let mut add_variant = |change: &dyn Fn(&mut PlannedEventTrigger)| {
         let mut next = on.clone();
         change(&mut next);
         all.push(next);
     };
-    with(&|on| on.after = None);
-    with(&|on| on.since = None);
-    with(&|on| on.during.clear());
-    with(&|on| on.tasks = None);
-    with(&|on| on.by = None);
-    with(&|on| on.of = None);
-    with(&|on| on.generation = None);
-    with(&|on| on.checkpoint = None);
+    add_variant(&|on| on.after = None);
+    add_variant(&|on| on.since = None);
+    add_variant(&|on| on.during.clear());
+    add_variant(&|on| on.tasks = None);
+    add_variant(&|on| on.reporter = None);
+    add_variant(&|on| on.component = None);
+    add_variant(&|on| on.generation = None);
+    add_variant(&|on| on.checkpoint = None);
     for n in 1..=3 {
-        with(&|on| on.checkpoint = on.checkpoint.map(|id| id.min(n)));
-        with(&|on| on.generation = on.generation.map(|id| id.min(n)));
+        add_variant(&|on| on.checkpoint = on.checkpoint.map(|id| id.min(n)));
+        add_variant(&|on| on.generation = on.generation.map(|id| id.min(n)));
     }
-    for n in super::numbers::smaller(0, on.nth.into()) {
-        with(&|on| on.nth = n as u32);
+    for n in super::numbers::round_numbers_between(0, on.nth.into()) {
+        add_variant(&|on| on.nth = n as u32);
     }
-    for step in STEPS {
-        with(&|on| {
-            let at = on.since.map(|since| nearest(Instant::ZERO + since, step));
+    for step in TIME_STEPS {
+        add_variant(&|on| {
+            let at = on.since.map(|since| round_to_step(Instant::ZERO + since, step));
             on.since = at.map(|at| at.since(Instant::ZERO));
         });
     }
@@ -154,36 +155,37 @@ fn simpler(on: &Awaited) -> Vec<Awaited> {
     all
 }
 
-/// How much there is to say of a trigger besides its event and number.
-fn conditions(on: &Awaited) -> usize {
-    let many = |on: &Awaited| {
+/// Counts the conditions of a trigger and of the triggers it follows, other than event and
+/// occurrence number.
+fn count_conditions(on: &PlannedEventTrigger) -> usize {
+    let count = |on: &PlannedEventTrigger| {
         usize::from(on.tasks.is_some())
             + usize::from(on.checkpoint.is_some())
             + usize::from(on.generation.is_some())
-            + usize::from(on.of.is_some())
-            + usize::from(on.by.is_some())
+            + usize::from(on.component.is_some())
+            + usize::from(on.reporter.is_some())
             + usize::from(on.since.is_some())
             + on.during.len()
             + usize::from(on.after.is_some())
     };
-    on.chain().map(many).sum()
+    on.chain().map(count).sum()
 }
 
-/// The nearest multiple, and not nothing.
-pub(super) fn nearest(at: Instant, step: Span) -> Instant {
+/// Rounds `at` to the nearest nonzero multiple of `step`.
+pub(super) fn round_to_step(at: Instant, step: Span) -> Instant {
     let step = step.as_nanos();
     Instant(((at.nanos() + step / 2) / step).max(1) * step)
 }
 
-/// Quantities that are short and round.
+/// Mapping that caps durations and rounds quantities to `digits` significant digits.
 #[derive(Clone, Copy)]
-struct Plain {
+struct Rounding {
     digits: u32,
-    most: Span,
+    max_duration: Span,
 }
 
-impl Pick<Drawn, Drawn> for Plain {
+impl Pick<Drawn, Drawn> for Rounding {
     fn pick<T: Quantum>(&mut self, _: &'static str, from: &T) -> T {
-        from.at_most(self.most).rounded(self.digits)
+        from.at_most(self.max_duration).rounded(self.digits)
     }
 }

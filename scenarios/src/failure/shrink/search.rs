@@ -1,73 +1,73 @@
-//! The search for a smaller input: which candidates have been tried, and which is the best.
+//! Generic search for a smaller input. Tracks the rejected candidates and the best one.
 
 use std::collections::BTreeSet;
 
-use super::Budget;
+use super::ShrinkBudget;
 use super::ddmin::ddmin;
-use crate::campaign::{Next, first};
+use crate::campaign::{Next, find_first};
 use crate::trial::Failure;
 
-/// The smallest input so far that reproduces a failure.
+/// State of the search for the smallest input that reproduces a failure.
 pub(super) struct Search<'a, F: Failure> {
     pub(super) failure: F,
-    pub(super) budget: Budget,
-    /// Invariant: it reproduces the failure.
+    pub(super) budget: ShrinkBudget,
+    /// Smallest input so far. Invariant: it reproduces the failure.
     pub(super) best: F::Input,
     /// Number of candidates that were run.
     pub(super) runs: u64,
-    /// How often a smaller one was found.
+    /// Number of times `best` was replaced.
     pub(super) accepted: u64,
-    /// What is being tried to leave out.
-    pub(super) trying: &'static str,
-    /// Those that do not reproduce it.
-    tried: BTreeSet<String>,
-    /// Receives the runs, what is being tried, and the best input.
+    /// Name of the current pass.
+    pub(super) pass: &'static str,
+    /// Keys of the candidates that did not reproduce the failure.
+    rejected: BTreeSet<String>,
+    /// Callback that receives the number of runs, the current pass and the best input.
     progress: &'a mut dyn FnMut(u64, &'static str, &F::Input) -> Next,
 }
 
 impl<'a, F: Failure> Search<'a, F> {
     pub(super) fn new(
         failure: F,
-        whole: F::Input,
-        budget: Budget,
+        original: F::Input,
+        budget: ShrinkBudget,
         progress: &'a mut dyn FnMut(u64, &'static str, &F::Input) -> Next,
     ) -> Self {
-        let (runs, accepted, trying, tried) = (0, 0, "", BTreeSet::new());
-        Search { failure, budget, best: whole, runs, accepted, trying, tried, progress }
+        let (runs, accepted, pass, rejected) = (0, 0, "", BTreeSet::new());
+        Search { failure, budget, best: original, runs, accepted, pass, rejected, progress }
     }
 
-    pub(super) fn is_spent(&self) -> bool {
+    pub(super) fn is_exhausted(&self) -> bool {
         self.runs >= self.budget.runs
     }
 
-    /// Reports the progress, and gives up the rest of the budget if the caller says so.
+    /// Reports progress. Drops the remaining budget if the callback returns [`Next::Stop`].
     fn report(&mut self) {
-        if (self.progress)(self.runs, self.trying, &self.best) == Next::Stop {
+        if (self.progress)(self.runs, self.pass, &self.best) == Next::Stop {
             self.budget.runs = self.runs;
         }
     }
 
-    /// Takes the first candidate that reproduces the failure, and says which it was.
-    pub(super) fn first(&mut self, candidates: Vec<F::Input>) -> Option<usize> {
-        let mut fresh: Vec<(usize, String, F::Input)> = Vec::new();
+    /// Makes the first candidate that reproduces the failure the best one, and returns its index.
+    pub(super) fn accept_first(&mut self, candidates: Vec<F::Input>) -> Option<usize> {
+        let mut untested: Vec<(usize, String, F::Input)> = Vec::new();
         for (at, candidate) in candidates.into_iter().enumerate() {
             let key = self.failure.key(&candidate);
             let known =
-                self.tried.contains(&key) || fresh.iter().any(|(_, other, _)| *other == key);
-            if !known && candidate != self.best && self.failure.makes_sense(&candidate) {
-                fresh.push((at, key, candidate));
+                self.rejected.contains(&key) || untested.iter().any(|(_, other, _)| *other == key);
+            if !known && candidate != self.best && self.failure.is_valid(&candidate) {
+                untested.push((at, key, candidate));
             }
         }
         let jobs = self.budget.jobs.max(1);
-        let mut rest = &fresh[..];
-        while !rest.is_empty() && !self.is_spent() {
+        let mut rest = &untested[..];
+        while !rest.is_empty() && !self.is_exhausted() {
             let left = usize::try_from(self.budget.runs - self.runs).unwrap_or(usize::MAX);
-            let (now, later) = rest.split_at(jobs.min(rest.len()).min(left));
-            let found = first(now.len(), jobs, &|at| self.failure.is_reproduced(&now[at].2));
-            let failed = found.unwrap_or(now.len());
-            self.runs += (failed + usize::from(found.is_some())) as u64;
-            self.tried.extend(now[..failed].iter().map(|(_, key, _)| key.clone()));
-            if let Some((at, _, candidate)) = found.map(|found| &now[found]) {
+            let (batch, later) = rest.split_at(jobs.min(rest.len()).min(left));
+            let found = find_first(batch.len(), jobs, &|at| self.failure.is_reproduced(&batch[at].2));
+            let rejected = found.unwrap_or(batch.len());
+            self.runs += (rejected + usize::from(found.is_some())) as u64;
+            self.rejected.extend(batch[..rejected].iter().map(|(_, key, _)| key.clone()));
+            if let Some((at, _, candidate)) = found.map(|found| &batch[found]) {
                 self.best = candidate.clone();
                 self.accepted += 1;
                 self.report();
@@ -79,15 +79,16 @@ impl<'a, F: Failure> Search<'a, F> {
         None
     }
 
-    /// Shrinks one list of the best input.
-    pub(super) fn list<T: Clone>(
+    /// Applies delta debugging to one list of the best input. `items` extracts the list, and
+    /// `with_items` builds an input from a sublist.
+    pub(super) fn shrink_list<T: Clone>(
         &mut self,
         items: impl Fn(&F::Input) -> Vec<T>,
-        with: impl Fn(&F::Input, &[T]) -> F::Input,
+        with_items: impl Fn(&F::Input, &[T]) -> F::Input,
     ) {
-        let whole = self.best.clone();
-        ddmin(items(&whole), &mut |lists| {
-            self.first(lists.iter().map(|kept| with(&whole, kept)).collect())
+        let original = self.best.clone();
+        ddmin(items(&original), &mut |lists| {
+            self.accept_first(lists.iter().map(|kept| with_items(&original, kept)).collect())
         });
     }
 }

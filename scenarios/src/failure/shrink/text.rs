@@ -1,24 +1,25 @@
-//! The text of a scenario as a tree of keys, to be changed key by key.
+//! A scenario's TOML as an editable tree of keys.
 
 use stormglass_format::scenario::SourceText;
 use stormglass_sim::settings::{SettingsTree, TreeEntry, TreeKey, TreeNode};
 
-/// What comes first in a text, in this order.
-const FIRST: [&str; 5] = ["name", "guarantee", "topology", "input", "cluster"];
-/// What a plan has already: who draws it is of no use any more.
-const DRAWN: [&str; 6] = ["summary", "fault", "chaos", "draw", "rare-events", "unusual-settings"];
+/// Top-level keys that are printed first, in this order.
+const LEADING_KEYS: [&str; 5] = ["name", "guarantee", "topology", "input", "cluster"];
+/// Keys that are dropped: the summary, and those whose random draws are already fixed in the plan
+/// and the settings.
+const DROPPED_KEYS: [&str; 6] = ["summary", "fault", "chaos", "draw", "rare-events", "unusual-settings"];
 
 /// The keys of a scenario, with their values.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Text(TreeNode);
+pub(super) struct ScenarioKeys(TreeNode);
 
-impl Text {
-    /// What a scenario's text and settings say, without what its plan has already; none if it was
-    /// built in Rust.
-    pub(super) fn of(origin: &SourceText) -> Option<Text> {
+impl ScenarioKeys {
+    /// Returns the keys of the scenario and its overrides, without [`DROPPED_KEYS`]; `None` if the
+    /// scenario was built in Rust.
+    pub(super) fn from_source(origin: &SourceText) -> Option<ScenarioKeys> {
         let entries = origin.document()?.entries().iter();
-        let kept = entries.filter(|entry| !DRAWN.contains(&entry.key.as_str())).cloned();
-        Some(Text(TreeNode::table(kept.collect())))
+        let retained = entries.filter(|entry| !DROPPED_KEYS.contains(&entry.key.as_str())).cloned();
+        Some(ScenarioKeys(TreeNode::table(retained.collect())))
     }
 
     pub(super) fn set(&mut self, path: &str, value: impl Into<TreeNode>) {
@@ -34,11 +35,11 @@ impl Text {
         *table = value.into();
     }
 
-    /// Takes a key away, and whatever is below it.
+    /// Removes a key and all keys nested in it.
     pub(super) fn remove(&mut self, path: &str) {
-        let (above, key) = path.rsplit_once('.').unwrap_or(("", path));
+        let (parent, key) = path.rsplit_once('.').unwrap_or(("", path));
         let mut table = &mut self.0;
-        for name in above.split('.').filter(|name| !name.is_empty()) {
+        for name in parent.split('.').filter(|name| !name.is_empty()) {
             let SettingsTree::Table(entries) = &mut table.tree else { return };
             let Some(entry) = entries.iter_mut().find(|entry| entry.key == name) else { return };
             table = &mut entry.value;
@@ -48,36 +49,36 @@ impl Text {
         }
     }
 
-    /// The path of every value, in the order of the text.
+    /// Returns the path of every value, in printing order.
     pub(super) fn paths(&self) -> Vec<String> {
         self.lines().into_iter().map(|(path, _)| path).collect()
     }
 
-    /// It as TOML, a value a line: `cluster.workers = 2`.
-    pub(super) fn print(&self) -> String {
+    /// Formats the keys as TOML with one value per line: `cluster.workers = 2`.
+    pub(super) fn to_toml(&self) -> String {
         let lines = self.lines();
         lines.iter().map(|(path, value)| format!("{path} = {value}\n")).collect()
     }
 
     fn lines(&self) -> Vec<(String, &TreeNode)> {
         let mut lines = Vec::new();
-        collect("", &self.0, &mut lines);
-        let place = |path: &str| {
+        flatten("", &self.0, &mut lines);
+        let rank = |path: &str| {
             let key = path.split('.').next().unwrap_or(path);
-            FIRST.iter().position(|first| *first == key).unwrap_or(FIRST.len())
+            LEADING_KEYS.iter().position(|first| *first == key).unwrap_or(LEADING_KEYS.len())
         };
-        lines.sort_by(|(a, _), (b, _)| (place(a), a).cmp(&(place(b), b)));
+        lines.sort_by(|(a, _), (b, _)| (rank(a), a).cmp(&(rank(b), b)));
         lines
     }
 }
 
-fn collect<'a>(path: &str, table: &'a TreeNode, lines: &mut Vec<(String, &'a TreeNode)>) {
+fn flatten<'a>(path: &str, table: &'a TreeNode, lines: &mut Vec<(String, &'a TreeNode)>) {
     for TreeEntry { key, value, .. } in table.entries() {
         let path = format!("{path}{}", TreeKey(key));
         match &value.tree {
-            // An empty one can switch something on: `sink.queue = {}`.
+            // An empty table is a value, because it can enable a feature: `sink.queue = {}`.
             SettingsTree::Table(entries) if !entries.is_empty() => {
-                collect(&format!("{path}."), value, lines);
+                flatten(&format!("{path}."), value, lines);
             }
             _ => lines.push((path, value)),
         }

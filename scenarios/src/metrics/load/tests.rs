@@ -14,16 +14,16 @@ fn second(at: u64) -> Instant {
 fn the_tasks_of_a_component_are_told_apart() {
     let mut builder = words::topology();
     assert!(builder.set_parallelism("count", 2) && builder.set_cpu("count", Span::millis(1)));
-    let storm = Between { min: second(1), max: second(11) };
-    let mut useful = Useful::new(&Arc::new(builder.build().unwrap()), storm);
-    useful.executed(TaskId(1), 3_000);
-    useful.executed(TaskId(2), 1_000);
-    let load = Load {
-        looks: 100,
+    let fault_phase = Between { min: second(1), max: second(11) };
+    let mut useful = WorkTracker::new(&Arc::new(builder.build().unwrap()), fault_phase);
+    useful.on_executed(TaskId(1), 3_000);
+    useful.on_executed(TaskId(2), 1_000);
+    let load = LoadSampler {
+        samples: 100,
         worked_until: second(15),
-        held_up: vec![0, 25],
+        back_pressured: vec![0, 25],
         waiting: vec![600, 50],
-        ..Load::default()
+        ..LoadSampler::default()
     };
     let facts = load.facts(second(5), &useful);
     let count = &facts[0];
@@ -33,43 +33,43 @@ fn the_tasks_of_a_component_are_told_apart() {
     assert_eq!((second.back_pressured, count.all.back_pressured), (250_000, 250_000));
     assert_eq!((first.throughput, count.all.throughput), (300_000, 400_000));
     assert_eq!((first.waiting, second.waiting, count.all.waiting), (6, 0, 6));
-    // 6 of 300 a second, and half a tuple of 100 a second.
+    // 6 tuples wait at 300 per second, and half a tuple at 100 per second.
     assert_eq!((first.wait, second.wait), (Span::millis(20), Span::millis(5)));
 }
 
 #[test]
-fn stores_that_write_all_the_time_need_more_of_it() {
-    let mut load = Load::default();
-    let storing = |load: &Load| load.storing(Span::secs(1));
+fn continuous_store_writes_have_a_throughput() {
+    let mut load = LoadSampler::default();
+    let storing = |load: &LoadSampler| load.store_throughput(Span::secs(1));
     for stored in (0..9).map(|n| n * 1_000) {
         assert_eq!(storing(&load), None);
-        load.look_at_devices((second(5), 0), [].into_iter(), stored);
+        load.sample_devices((second(5), 0), [].into_iter(), stored);
     }
     assert_eq!(storing(&load), Some(8_888));
-    (0..9).for_each(|_| load.look_at_devices((second(5), 0), [].into_iter(), 8_000));
+    (0..9).for_each(|_| load.sample_devices((second(5), 0), [].into_iter(), 8_000));
     assert_eq!(storing(&load), Some(4_444), "a second without a byte is no rest");
-    (0..9).for_each(|_| load.look_at_devices((second(5), 0), [].into_iter(), 8_000));
+    (0..9).for_each(|_| load.sample_devices((second(5), 0), [].into_iter(), 8_000));
     assert_eq!(storing(&load), None);
 }
 
 #[test]
-fn a_device_without_rest_is_busy_at_more_than_nine_of_ten_looks() {
+fn a_saturated_device_is_busy_in_more_than_nine_of_ten_samples() {
     let disk = (MachineId(3), Device::Disk);
-    let look = |load: &mut Load, since, completed, busy: bool| {
+    let sample = |load: &mut LoadSampler, since, completed, busy: bool| {
         let devices = [disk].into_iter().filter(|_| busy);
-        load.look_at_devices((second(since), completed), devices, 0);
+        load.sample_devices((second(since), completed), devices, 0);
     };
-    let found = |load: &Load| load.without_rest(Span::secs(1));
-    let mut load = Load::default();
-    (0..10).for_each(|n| look(&mut load, 5, 0, n > 0));
+    let found = |load: &LoadSampler| load.saturated_device(Span::secs(1));
+    let mut load = LoadSampler::default();
+    (0..10).for_each(|n| sample(&mut load, 5, 0, n > 0));
     assert_eq!(found(&load), None);
-    look(&mut load, 5, 0, true);
+    sample(&mut load, 5, 0, true);
     assert_eq!(found(&load), Some(disk));
-    // A fault has healed since, or a checkpoint has completed: something else keeps the job.
+    // A healed fault or a completed checkpoint discards the earlier samples.
     for (since, completed) in [(6, 0), (6, 1)] {
-        (0..9).for_each(|_| look(&mut load, since, completed, true));
+        (0..9).for_each(|_| sample(&mut load, since, completed, true));
         assert_eq!(found(&load), None);
-        look(&mut load, since, completed, true);
+        sample(&mut load, since, completed, true);
         assert_eq!(found(&load), Some(disk));
     }
 }

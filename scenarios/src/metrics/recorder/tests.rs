@@ -1,10 +1,10 @@
-//! Buckets, lives and parts, told by hand.
+//! Tests of time buckets and process lifetimes.
 
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
-use crate::metrics::recorder::Recorder;
-use crate::metrics::series::Counter;
+use crate::metrics::recorder::HistoryRecorder;
+use crate::metrics::series::SeriesBuilder;
 use crate::outcome::recording::*;
 
 fn at(millis: u64) -> Instant {
@@ -12,34 +12,34 @@ fn at(millis: u64) -> Instant {
 }
 
 #[test]
-fn what_flows_falls_into_its_bucket() {
-    let mut recorder = Recorder::default();
-    recorder.read(at(20), true);
-    recorder.read(at(99), false);
-    recorder.sampled(at(100), 5, 3);
-    recorder.hops(at(100), 1);
-    recorder.visible(at(310), Span::millis(7));
+fn events_are_counted_in_their_bucket() {
+    let mut recorder = HistoryRecorder::default();
+    recorder.on_read(at(20), true);
+    recorder.on_read(at(99), false);
+    recorder.on_sample(at(100), 5, 3);
+    recorder.on_executed(at(100), 1);
+    recorder.on_visible(at(310), Span::millis(7));
     let TimeSeries { width, buckets } = recorder.series();
     assert_eq!((width, buckets.len()), (Span::millis(100), 4));
-    let Bucket { arrived, read, again, hops, lag, .. } = buckets[0];
+    let Bucket { arrived, read, replayed: again, hops, lag, .. } = buckets[0];
     assert_eq!((arrived, read, again, hops, lag), (5, 1, 1, 0, 3));
     assert_eq!((buckets[1].hops, buckets[2]), (1, Bucket::default()));
     assert_eq!((buckets[3].visible, buckets[3].latency.max), (1, Span::millis(7)));
 }
 
-/// Nothing is lost when buckets are merged, and there are never more than so many.
+/// Merging buckets loses no counts, and keeps their number within the limit.
 #[test]
 fn a_long_run_has_wider_buckets() {
     let widths =
         [(100, 100), (119, 100), (121, 500), (601, 1_000), (1_201, 5_000), (6_001, 10_000)];
     for (seconds, width) in widths {
-        let mut counter = Counter::default();
+        let mut counter = SeriesBuilder::default();
         for now in (0..seconds * 10).map(|tenth| at(tenth * 100)) {
-            counter.visible(now, Span::nanos(now.nanos()));
+            counter.on_visible(now, Span::nanos(now.nanos()));
         }
         let series = counter.series();
         assert_eq!(series.width, Span::millis(width), "after {seconds} s");
-        assert!(series.buckets.len() <= TimeSeries::MOST);
+        assert!(series.buckets.len() <= TimeSeries::MAX_BUCKETS);
         assert_eq!(series.buckets.iter().map(|b| b.visible).sum::<u64>(), seconds * 10);
         assert_eq!(series.buckets.iter().map(|b| b.latency.count).sum::<u64>(), seconds * 10);
         let last = series.buckets.last().unwrap().latency.max;
@@ -49,16 +49,16 @@ fn a_long_run_has_wider_buckets() {
 
 #[test]
 fn lives_begin_and_end_when_they_are_seen_to() {
-    let mut recorder = Recorder::default();
+    let mut recorder = HistoryRecorder::default();
     let (one, two) = (NodeId::new(1, 1), NodeId::new(2, 1));
-    recorder.looked(at(100), one, 1, true);
-    recorder.looked(at(100), two, 1, true);
-    recorder.looked(at(150), one, 1, false);
-    recorder.looked(at(200), one, 1, false);
-    recorder.looked(at(300), one, 2, true);
-    // It died and came back between two looks.
-    recorder.looked(at(300), two, 2, true);
-    let life = |node, incarnation, from, until: Option<u64>| Life {
+    recorder.on_liveness(at(100), one, 1, true);
+    recorder.on_liveness(at(100), two, 1, true);
+    recorder.on_liveness(at(150), one, 1, false);
+    recorder.on_liveness(at(200), one, 1, false);
+    recorder.on_liveness(at(300), one, 2, true);
+    // The process crashed and restarted between two samples.
+    recorder.on_liveness(at(300), two, 2, true);
+    let life = |node, incarnation, from, until: Option<u64>| ProcessLifetime {
         node,
         incarnation,
         from: at(from),
@@ -70,5 +70,5 @@ fn lives_begin_and_end_when_they_are_seen_to() {
         life(one, 2, 300, None),
         life(two, 2, 300, None),
     ];
-    assert_eq!(recorder.lives, lives);
+    assert_eq!(recorder.lifetimes, lives);
 }

@@ -11,7 +11,7 @@ fn fault(number: usize, from: u64, until: u64) -> ActiveFault {
     ActiveFault { number, at: at(from), until: at(until) }
 }
 
-/// A restart of which each phase takes a second.
+/// Builds a restart in which each phase takes one second.
 fn restart(fault: usize, began: u64) -> RestartFacts {
     let second = Span::secs(1);
     RestartFacts {
@@ -28,18 +28,18 @@ fn restart(fault: usize, began: u64) -> RestartFacts {
     }
 }
 
-fn late([pending, due, done]: [u64; 3], kind: LateKind) -> Late {
-    Late { pending: at(pending), due: at(due), done: at(done), kind }
+fn late([pending, due, done]: [u64; 3], kind: OverdueKind) -> Overdue {
+    Overdue { waiting_since: at(pending), due: at(due), done: at(done), kind }
 }
 
-fn history<'a>(faults: &'a [ActiveFault], restarts: &'a [RestartFacts]) -> History<'a> {
+fn history<'a>(faults: &'a [ActiveFault], restarts: &'a [RestartFacts]) -> FaultHistory<'a> {
     let (input_ended, ended) = (at(90), at(100));
     let (finished, unfinished) = (at(95), None);
-    History { faults, restarts, restarts_stop: true, finished, input_ended, ended, unfinished }
+    FaultHistory { faults, restarts, restarts_stop: true, finished, input_ended, ended, unfinished }
 }
 
-/// The fault and the seconds in each phase of every recovery.
-fn phases(history: History<'_>, late: &[Late]) -> Vec<(Option<usize>, [i64; 5])> {
+/// Returns the fault and the seconds per phase of every recovery.
+fn phases(history: FaultHistory<'_>, late: &[Overdue]) -> Vec<(Option<usize>, [i64; 5])> {
     let all = history.recoveries_from(late.iter().copied(), &[]);
     all.iter().map(|of| (of.fault, of.phases().map(|phase| phase.as_millis() / 1_000))).collect()
 }
@@ -49,9 +49,9 @@ fn a_recovery_lasts_until_the_last_late_output_or_the_end_of_the_replay() {
     let (faults, restarts) = ([fault(1, 10, 10)], [restart(1, 10)]);
     let crash = history(&faults, &restarts);
     assert_eq!(phases(crash, &[]), [(Some(1), [1, 1, 1, 1, 0])]);
-    let outputs = [late([5, 15, 25], LateKind::Output), late([24, 34, 35], LateKind::Output)];
+    let outputs = [late([5, 15, 25], OverdueKind::Output), late([24, 34, 35], OverdueKind::Output)];
     assert_eq!(phases(crash, &outputs), [(Some(1), [1, 1, 1, 1, 21])]);
-    let copies = History { restarts_stop: false, ..crash };
+    let copies = FaultHistory { restarts_stop: false, ..crash };
     assert_eq!(phases(copies, &[]), [(Some(1), [0; 5])]);
 }
 
@@ -59,7 +59,7 @@ fn a_recovery_lasts_until_the_last_late_output_or_the_end_of_the_replay() {
 fn a_fault_during_a_recovery_prolongs_it_and_a_later_one_has_its_own() {
     let faults = [fault(1, 10, 10), fault(2, 20, 20), fault(3, 50, 55)];
     let restarts = [restart(1, 10), restart(2, 20)];
-    let outputs = [late([5, 15, 30], LateKind::Output), late([29, 52, 56], LateKind::Output)];
+    let outputs = [late([5, 15, 30], OverdueKind::Output), late([29, 52, 56], OverdueKind::Output)];
     let expected = [(Some(1), [2, 2, 2, 2, 12]), (Some(3), [0, 0, 0, 0, 6])];
     assert_eq!(phases(history(&faults, &restarts), &outputs), expected);
 }
@@ -68,9 +68,9 @@ fn a_fault_during_a_recovery_prolongs_it_and_a_later_one_has_its_own() {
 fn a_delay_long_after_all_faults_counts_only_if_chance_does_not_explain_it() {
     let faults = [fault(1, 10, 12)];
     let pause = history(&faults, &[]);
-    assert_eq!(phases(pause, &[late([50, 51, 52], LateKind::Output)]), []);
-    assert_eq!(phases(pause, &[late([10, 11, 13], LateKind::Execution)]), []);
-    let very = [late([50, 51, 60], LateKind::VeryLateOutput)];
+    assert_eq!(phases(pause, &[late([50, 51, 52], OverdueKind::Output)]), []);
+    assert_eq!(phases(pause, &[late([10, 11, 13], OverdueKind::Execution)]), []);
+    let very = [late([50, 51, 60], OverdueKind::VeryLateOutput)];
     assert_eq!(phases(pause, &very), [(Some(1), [0, 0, 0, 0, 50])]);
 }
 
@@ -78,7 +78,7 @@ fn a_delay_long_after_all_faults_counts_only_if_chance_does_not_explain_it() {
 fn a_machine_that_stays_away_or_returns_after_all_work_prolongs_nothing() {
     let spread = RestartFacts { reason: RestartReason::Spread, fault: None, ..restart(2, 96) };
     let (faults, restarts) = ([fault(1, 10, 96)], [restart(1, 10), spread]);
-    let slight = [late([50, 51, 52], LateKind::Output)];
+    let slight = [late([50, 51, 52], OverdueKind::Output)];
     assert_eq!(phases(history(&faults, &restarts), &slight), [(Some(1), [1, 1, 1, 1, 0])]);
 }
 
@@ -97,7 +97,7 @@ fn the_last_recovery_of_a_job_that_does_not_finish_is_unknown() {
     let restarts = [restart(1, 10), restart(2, 50)];
     let unfinished = Some(UnknownRecovery::NotRecovered);
     for (restarts, expected) in [(&restarts[..], &[None, unfinished][..]), (&[], &[unfinished])] {
-        let history = History { unfinished, ..history(&faults, restarts) };
+        let history = FaultHistory { unfinished, ..history(&faults, restarts) };
         let all = history.recoveries_from([].into_iter(), &[]);
         assert_eq!(all.iter().map(|of| of.unknown).collect::<Vec<_>>(), expected);
     }

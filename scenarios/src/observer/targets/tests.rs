@@ -10,119 +10,119 @@ use stormglass_topologies::Registry;
 
 use super::*;
 
-/// A cluster of which nothing is known but what a test tells.
+/// A cluster whose state is built only from the observations of a test.
 struct Cluster {
-    places: Places,
+    layout: ClusterLayout,
     topology: Arc<Topology>,
-    protocols: Protocols,
+    protocols: ProtocolTracker,
 }
 
 impl Cluster {
     fn observed(&mut self, by: NodeId, what: &Observation) {
-        self.protocols.observed(Instant::ZERO, by, what);
+        self.protocols.on_observation(Instant::ZERO, by, what);
     }
     fn resolve(&self, target: &Target, context: TriggerContext) -> Option<NodeId> {
-        let Cluster { places, topology, protocols } = self;
-        TargetResolver { places, topology, protocols }.resolve(target, context)
+        let Cluster { layout: places, topology, protocols } = self;
+        TargetResolver { layout: places, topology, protocols }.resolve(target, context)
     }
 }
 
-fn whom(coordinators: u16) -> Cluster {
+fn new_cluster(coordinators: u16) -> Cluster {
     let text = format!(
         "name = 'x'\ntopology.name = 'word-count'\ncluster.coordinators = {coordinators}\n\
          input = {{ rate = '1k/s', words = {{ count = 10 }} }}"
     );
     let scenario = Scenario::parse(&text, "x.toml").unwrap();
     let topology = scenario.topology(&Registry::default()).unwrap();
-    let protocols = Protocols::new(&topology, false);
-    Cluster { places: Places::new(&scenario), topology, protocols }
+    let protocols = ProtocolTracker::new(&topology, false);
+    Cluster { layout: ClusterLayout::new(&scenario), topology, protocols }
 }
 
-/// Coordinators have the first machines.
+/// Returns a coordinator by number. Coordinators run on the first machines.
 fn coordinator(number: u16) -> NodeId {
     NodeId::new(number - 1, 1)
 }
 
-fn leads(whom: &mut Cluster, number: u16, term: u32) {
-    whom.observed(coordinator(number), &Observation::Leads { term: Term(term) });
+fn leads(cluster: &mut Cluster, number: u16, term: u32) {
+    cluster.observed(coordinator(number), &Observation::Leads { term: Term(term) });
 }
 
-fn leader(whom: &Cluster) -> Option<NodeId> {
-    whom.resolve(&Target::Leader, TriggerContext::default())
+fn leader(cluster: &Cluster) -> Option<NodeId> {
+    cluster.resolve(&Target::Leader, TriggerContext::default())
 }
 
-fn follower(whom: &Cluster, number: u32) -> Option<NodeId> {
-    whom.resolve(&Target::Follower(Some(number)), TriggerContext::default())
+fn follower(cluster: &Cluster, number: u32) -> Option<NodeId> {
+    cluster.resolve(&Target::Follower(Some(number)), TriggerContext::default())
 }
 
 #[test]
 fn a_leader_leads_until_it_steps_down() {
-    let mut whom = whom(3);
-    assert_eq!(leader(&whom), None);
-    leads(&mut whom, 2, 5);
-    assert_eq!(leader(&whom), Some(coordinator(2)));
+    let mut cluster = new_cluster(3);
+    assert_eq!(leader(&cluster), None);
+    leads(&mut cluster, 2, 5);
+    assert_eq!(leader(&cluster), Some(coordinator(2)));
     let down = Observation::Raft(RaftPoint::SteppedDown { term: Term(5) });
-    whom.observed(coordinator(3), &down);
-    assert_eq!(leader(&whom), Some(coordinator(2)), "somebody else did");
-    whom.observed(coordinator(2), &down);
-    assert_eq!(leader(&whom), None);
+    cluster.observed(coordinator(3), &down);
+    assert_eq!(leader(&cluster), Some(coordinator(2)), "somebody else did");
+    cluster.observed(coordinator(2), &down);
+    assert_eq!(leader(&cluster), None);
 }
 
 #[test]
 fn the_newest_leader_counts() {
-    let mut whom = whom(3);
-    leads(&mut whom, 1, 5);
-    leads(&mut whom, 3, 7);
-    leads(&mut whom, 2, 6);
-    assert_eq!(leader(&whom), Some(coordinator(3)), "an older one learns late that it leads");
-    whom.observed(coordinator(1), &Observation::Raft(RaftPoint::SteppedDown { term: Term(5) }));
-    assert_eq!(leader(&whom), Some(coordinator(3)));
+    let mut cluster = new_cluster(3);
+    leads(&mut cluster, 1, 5);
+    leads(&mut cluster, 3, 7);
+    leads(&mut cluster, 2, 6);
+    assert_eq!(leader(&cluster), Some(coordinator(3)), "an older one learns late that it leads");
+    cluster.observed(coordinator(1), &Observation::Raft(RaftPoint::SteppedDown { term: Term(5) }));
+    assert_eq!(leader(&cluster), Some(coordinator(3)));
 }
 
 #[test]
-fn who_dies_does_not_lead() {
+fn a_crashed_coordinator_does_not_lead() {
     let crash = |number| Fault::Crash { node: coordinator(number) };
     let power = |number| Fault::CrashMachine { machine: coordinator(number).machine };
     let pause = Fault::Pause { node: coordinator(2), duration: Span::secs(1) };
-    for (fault, still) in
+    for (fault, still_leads) in
         [(crash(2), false), (crash(1), true), (power(2), false), (power(3), true), (pause, true)]
     {
-        let mut whom = whom(3);
-        leads(&mut whom, 2, 1);
-        whom.protocols.struck(Instant::ZERO, &fault);
-        assert_eq!(leader(&whom).is_some(), still, "{fault:?}");
+        let mut cluster = new_cluster(3);
+        leads(&mut cluster, 2, 1);
+        cluster.protocols.on_fault(Instant::ZERO, &fault);
+        assert_eq!(leader(&cluster).is_some(), still_leads, "{fault:?}");
     }
-    let mut whom = whom(3);
-    leads(&mut whom, 2, 1);
-    let reborn =
+    let mut cluster = new_cluster(3);
+    leads(&mut cluster, 2, 1);
+    let restarted =
         Observation::Raft(RaftPoint::Recovered { term: Term(1), last: Default::default() });
-    whom.observed(coordinator(2), &reborn);
-    assert_eq!(leader(&whom), None, "a new life has forgotten it");
+    cluster.observed(coordinator(2), &restarted);
+    assert_eq!(leader(&cluster), None, "a new life has forgotten it");
 }
 
 #[test]
 fn followers_are_counted_after_the_leader() {
-    let mut whom = whom(4);
-    assert_eq!(follower(&whom, 3), Some(coordinator(3)), "nobody leads: all follow");
-    leads(&mut whom, 3, 1);
-    let all: Vec<_> = (1..=4).map(|number| follower(&whom, number)).collect();
+    let mut cluster = new_cluster(4);
+    assert_eq!(follower(&cluster, 3), Some(coordinator(3)), "nobody leads: all follow");
+    leads(&mut cluster, 3, 1);
+    let all: Vec<_> = (1..=4).map(|number| follower(&cluster, number)).collect();
     assert_eq!(all, [4, 1, 2, 4].map(|number| Some(coordinator(number))));
-    let mut alone = self::whom(1);
+    let mut alone = self::new_cluster(1);
     leads(&mut alone, 1, 1);
     assert_eq!(follower(&alone, 1), None, "the leader does not follow itself");
 }
 
 #[test]
-fn it_is_who_fired_the_trigger() {
-    let whom = whom(3);
-    let context = |number| TriggerContext { by: Some(coordinator(number)), checkpoint: None };
-    assert_eq!(whom.resolve(&Target::It, context(3)), Some(coordinator(3)));
-    assert_eq!(whom.resolve(&Target::It, TriggerContext::default()), None);
+fn target_it_is_the_process_that_fired_the_trigger() {
+    let cluster = new_cluster(3);
+    let context = |number| TriggerContext { reporter: Some(coordinator(number)), checkpoint: None };
+    assert_eq!(cluster.resolve(&Target::Reporter, context(3)), Some(coordinator(3)));
+    assert_eq!(cluster.resolve(&Target::Reporter, TriggerContext::default()), None);
     let other = Target::Other(Role::Coordinator);
-    let others: Vec<_> = (1..=3).map(|number| whom.resolve(&other, context(number))).collect();
+    let others: Vec<_> = (1..=3).map(|number| cluster.resolve(&other, context(number))).collect();
     assert_eq!(others, [2, 3, 1].map(|number| Some(coordinator(number))));
-    let alone = self::whom(1);
+    let alone = self::new_cluster(1);
     assert_eq!(alone.resolve(&other, context(1)), None);
-    let first = whom.places.node(Role::Store, 1);
-    assert_eq!(whom.resolve(&Target::Other(Role::Store), context(1)), first, "it is no store");
+    let first = cluster.layout.node(Role::Store, 1);
+    assert_eq!(cluster.resolve(&Target::Other(Role::Store), context(1)), first, "it is no store");
 }

@@ -1,4 +1,5 @@
-//! Where the oracle runs user code: its own collector, over lanes and arenas of its own.
+//! The oracle's collector, which routes the tuples that user code emits into the oracle's own
+//! channels and arenas.
 
 use std::sync::Arc;
 
@@ -7,182 +8,181 @@ use stormglass_engine::api::topology::{Component, Grouping};
 use stormglass_engine::api::value::{Value, fingerprint};
 use stormglass_engine::model::ids::{Child, Root, TaskId};
 
-use super::repeatability::say;
-use crate::checkers::data_plane::late_tuples::Late;
+use super::repeatability::add_to_digest;
+use crate::checkers::data_plane::late_tuples::LateEntry;
 use crate::checkers::finding::TupleId;
-use crate::oracle::dataflow::{KeySpread, Outlet, Part, Shortcut, hash_fields, owner};
-use crate::oracle::grouping::{Due, Way};
-use crate::oracle::order_free::Waiting;
-use crate::oracle::user_code::Output;
+use crate::oracle::dataflow::{KeyGroupAssigner, Outlet, ComponentRouting, FastPath, hash_fields, owner};
+use crate::oracle::grouping::{ExpectedTargets, GroupingRouter};
+use crate::oracle::order_free::QueuedTuple;
+use crate::oracle::user_code::ExecutionHost;
 
-/// A tuple under way.
+/// A tuple in a channel.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Sent {
+pub(crate) struct SentTuple {
     pub(crate) root: Root,
     pub(crate) child: Child,
-    /// Which of the receiver's inputs.
+    /// Index among the receiver's inputs.
     pub(crate) input: u16,
     pub(crate) arity: u16,
-    pub(crate) contents: Contents,
+    pub(crate) contents: TupleContents,
 }
 
-/// What is kept of the values of a tuple.
+/// Stored form of a tuple's values.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Contents {
-    /// They lie in the arena of the emitter's component, from this place on; with the hash of the
+pub(crate) enum TupleContents {
+    /// The values start at offset `at` in the emitting component's arena. `hash` is the hash of the
     /// grouping fields.
     Values { at: u32, hash: i32 },
-    /// Their fingerprint, if that is all that anybody needs.
-    Print(u64),
+    /// Only the fingerprint, if no subscriber needs the values.
+    Fingerprint(u64),
 }
 
-impl Contents {
-    /// The same, with the hash of the grouping fields.
+impl TupleContents {
+    /// Sets the hash of the grouping fields.
     #[inline(always)]
-    fn with(self, hash: i32) -> Self {
+    fn with_hash(self, hash: i32) -> Self {
         match self {
-            Contents::Values { at, .. } => Contents::Values { at, hash },
-            print => print,
+            TupleContents::Values { at, .. } => TupleContents::Values { at, hash },
+            other => other,
         }
     }
 }
 
-impl Sent {
-    /// Which tuple it is.
+impl SentTuple {
+    /// Returns the tuple's id.
     pub(crate) fn tuple(&self) -> TupleId {
         TupleId { root: self.root, child: self.child }
     }
-    /// The emission as it arrives over an outlet at the task with this index.
-    fn at(self, outlet: &Outlet, index: u16) -> Sent {
-        Sent { child: outlet.child_at(self.child, index), ..self }
+    /// Returns the tuple as it arrives over `outlet` at the subscriber's task `index`.
+    fn for_target(self, outlet: &Outlet, index: u16) -> SentTuple {
+        SentTuple { child: outlet.child_at(self.child, index), ..self }
     }
-    /// As it waits elsewhere, if its values are kept.
-    pub(crate) fn waiting(&self) -> Option<Waiting> {
-        let Sent { root, arity, input, .. } = *self;
+    /// Converts the tuple for the reordered evaluation, if its values are stored.
+    pub(crate) fn to_queued(&self) -> Option<QueuedTuple> {
+        let SentTuple { root, arity, input, .. } = *self;
         match self.contents {
-            Contents::Values { at, hash } => {
-                Some(Waiting { root, hash, at, arity, input, time: BEGINNING })
+            TupleContents::Values { at, hash } => {
+                Some(QueuedTuple { root, hash, arena_offset: at, arity, input, time: BEGINNING })
             }
-            Contents::Print(_) => None,
+            TupleContents::Fingerprint(_) => None,
         }
     }
-    /// The hash of its grouping fields, if its values are kept.
+    /// Returns the hash of the grouping fields; 0 if only the fingerprint is stored.
     #[inline]
     pub(crate) fn hash(&self) -> i32 {
         match self.contents {
-            Contents::Values { hash, .. } => hash,
-            Contents::Print(_) => 0,
+            TupleContents::Values { hash, .. } => hash,
+            TupleContents::Fingerprint(_) => 0,
         }
     }
-    /// Its values, unless only their fingerprint is kept.
+    /// Returns the values; empty if only the fingerprint is stored.
     #[inline]
     pub(crate) fn values<'v>(&self, arena: &'v [Value]) -> &'v [Value] {
         match self.contents {
-            Contents::Values { at, .. } => &arena[at as usize..][..usize::from(self.arity)],
-            Contents::Print(_) => &[],
+            TupleContents::Values { at, .. } => &arena[at as usize..][..usize::from(self.arity)],
+            TupleContents::Fingerprint(_) => &[],
         }
     }
 }
 
 /// The channel between two tasks.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Lane {
-    pub(crate) sent: Vec<Sent>,
-    /// The next one to be consumed.
+pub(crate) struct OracleChannel {
+    pub(crate) sent: Vec<SentTuple>,
+    /// Index of the next tuple to be consumed.
     pub(crate) next: usize,
-    /// How many of them come from earlier epochs.
-    pub(crate) refilled: usize,
-    /// What the receiver consumed in this epoch, if ways to it are loose.
-    pub(crate) taken: Vec<(Root, Child)>,
+    /// Number of leading tuples that come from earlier epochs.
+    pub(crate) carried_over: usize,
+    /// Tuples that the receiver consumed in this epoch. Filled only if its groupings need a router.
+    pub(crate) consumed: Vec<(Root, Child)>,
 }
 
-impl Lane {
-    /// Whether it was taken: as a rule it is the one that was taken next.
-    fn took(&self, TupleId { root, child }: TupleId) -> bool {
-        let name = (root, child);
-        self.taken.get(self.sent.len()) == Some(&name) || self.taken.contains(&name)
+impl OracleChannel {
+    /// Whether the receiver consumed this tuple. Checks the most likely position first.
+    fn was_consumed(&self, TupleId { root, child }: TupleId) -> bool {
+        let id = (root, child);
+        self.consumed.get(self.sent.len()) == Some(&id) || self.consumed.contains(&id)
     }
 }
 
-/// A tuple that took no way that its grouping allows.
+/// A tuple that the engine sent to a target that its grouping does not allow.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Astray {
-    /// Which of the emitter's outlets.
+pub(crate) struct MisroutedTuple {
+    /// Index among the emitter's outlets.
     pub(crate) outlet: u16,
     pub(crate) child: Child,
-    pub(crate) how: Wrong,
+    pub(crate) error: RoutingError,
 }
 
-/// How it went astray.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Wrong {
-    /// To the first index instead of the second.
-    Target(u16, u16),
-    /// The engine told an index that no target has.
-    Index(u64),
+pub(crate) enum RoutingError {
+    /// The actual and the expected task index.
+    WrongTarget(u16, u16),
+    /// The engine reported a task index that does not exist.
+    InvalidIndex(u64),
 }
 
-/// What one task emits with.
+/// Routing state and output buffers of one task.
 pub(crate) struct Emitter<'a> {
-    pub(crate) part: &'a Part,
+    pub(crate) routing: &'a ComponentRouting,
     pub(crate) component: &'a Component,
     /// By outlet.
-    pub(crate) ways: &'a mut [Way],
-    pub(crate) lanes: &'a mut [Lane],
+    pub(crate) routers: &'a mut [GroupingRouter],
+    pub(crate) channels: &'a mut [OracleChannel],
     pub(crate) arena: &'a mut Vec<Value>,
-    pub(crate) spread: KeySpread,
+    pub(crate) assigner: KeyGroupAssigner,
     pub(crate) task: TaskId,
     /// The task's index in its component.
     pub(crate) index: u16,
-    /// What its component finds too late.
-    pub(crate) late: &'a mut Vec<Late>,
+    /// Tuples that bolts have reported as late.
+    pub(crate) late: &'a mut Vec<LateEntry>,
 }
 
-/// What goes on during the executions of a task, one after the other.
+/// Collector for consecutive executions of one task.
 pub(crate) struct OracleCollector<'a> {
     pub(crate) emitter: Emitter<'a>,
     pub(crate) root: Root,
     pub(crate) parent: Child,
-    /// The number of the next emission, and how far the one after it is: more than one where all
-    /// tasks get the tuple, for each may emit something.
-    pub(crate) next: (u32, u32),
-    /// The highest event time in what was emitted, if it is looked for.
-    pub(crate) highest: Option<i64>,
+    /// Number of the next emission, and the step to the following one. The step exceeds 1 if all
+    /// tasks receive the input, because each of them may emit.
+    pub(crate) next_emission: (u32, u32),
+    /// Highest event time among the emitted tuples, for a spout that emits watermarks.
+    pub(crate) max_event_time: Option<i64>,
     pub(crate) watermark: i64,
-    /// Streams over which a tuple reached somebody, one bit each.
+    /// Bit mask of the streams on which a tuple reached a subscriber.
     pub(crate) streams_used: u64,
-    /// The answers of the engine, in order.
-    pub(crate) answers: &'a [u64],
-    /// Those to later inputs.
-    pub(crate) later: &'a [u64],
-    /// How many were asked for.
-    pub(crate) asked: usize,
-    /// The first tuple that went astray.
-    pub(crate) astray: Option<Astray>,
-    /// A digest of what is emitted, if it is compared.
-    pub(crate) said: Option<u64>,
+    /// Nondeterministic values that the engine recorded for the current input, in order.
+    pub(crate) nondet_values: &'a [u64],
+    /// Nondeterministic values of later inputs.
+    pub(crate) later_values: &'a [u64],
+    /// Number of nondeterministic values requested for the current input.
+    pub(crate) nondet_calls: usize,
+    /// The first misrouted tuple.
+    pub(crate) misrouted: Option<MisroutedTuple>,
+    /// Digest of the emitted tuples, while the repeatability check is active.
+    pub(crate) digest: Option<u64>,
 }
 
-impl Output for OracleCollector<'_> {
+impl ExecutionHost for OracleCollector<'_> {
     fn component(&self) -> &Component {
         self.emitter.component
     }
     #[inline]
     fn default_stream(&self) -> Option<u16> {
-        self.emitter.part.default_stream
+        self.emitter.routing.default_stream
     }
     fn task(&self) -> TaskId {
         self.emitter.task
     }
-    fn answer(&mut self) -> u64 {
-        let word = self.answers.get(self.asked).copied().unwrap_or(0);
-        self.asked += 1;
-        word
+    fn next_nondet(&mut self) -> u64 {
+        let value = self.nondet_values.get(self.nondet_calls).copied().unwrap_or(0);
+        self.nondet_calls += 1;
+        value
     }
     fn watermark(&self) -> i64 {
         self.watermark
     }
-    fn late(&mut self, kind: LateKind, time: i64, values: &[Value]) {
+    fn on_late_tuple(&mut self, kind: LateKind, time: i64, values: &[Value]) {
         let (bolt, watermark) = (self.emitter.component.name.clone(), self.watermark);
         let tuple = LateTuple { bolt, kind, time, watermark, values: values.to_vec() };
         self.emitter.late.push(Arc::new((self.root, tuple)));
@@ -190,140 +190,140 @@ impl Output for OracleCollector<'_> {
 
     #[inline(always)]
     fn send(&mut self, stream: Option<u16>, direct: Option<TaskId>, values: &[Value]) {
-        let is_plain = stream == Some(0) && direct.is_none() && self.said.is_none();
-        match self.emitter.part.shortcut {
-            Shortcut::ByKey(field) if is_plain => self.send_by_key(field, values),
-            Shortcut::InTurn if is_plain => self.send_in_turn(values),
+        let is_plain = stream == Some(0) && direct.is_none() && self.digest.is_none();
+        match self.emitter.routing.fast_path {
+            FastPath::ByKey(field) if is_plain => self.send_by_key(field, values),
+            FastPath::Shuffle if is_plain => self.send_shuffled(values),
             _ => self.send_to_each(stream, direct, values),
         }
     }
 }
 
-/// Keeps the values of a tuple in an arena, or only their fingerprint.
+/// Stores the values of a tuple in `arena`, or computes only their fingerprint.
 #[inline(always)]
-fn keep(values: &[Value], printed: bool, arena: &mut Vec<Value>) -> Contents {
-    if printed {
-        return Contents::Print(fingerprint(values));
+fn store_values(values: &[Value], fingerprint_only: bool, arena: &mut Vec<Value>) -> TupleContents {
+    if fingerprint_only {
+        return TupleContents::Fingerprint(fingerprint(values));
     }
     let at = arena.len() as u32;
     for value in values {
         arena.push(value.clone());
     }
-    Contents::Values { at, hash: 0 }
+    TupleContents::Values { at, hash: 0 }
 }
 
 impl<'a> OracleCollector<'a> {
-    /// Before the first input of an epoch, in which the task was given these answers.
-    pub(crate) fn new(emitter: Emitter<'a>, answers: &'a [u64]) -> Self {
+    /// Creates the collector for an epoch in which the task consumed these nondeterministic values.
+    pub(crate) fn new(emitter: Emitter<'a>, nondet_values: &'a [u64]) -> Self {
         OracleCollector {
             emitter,
             root: Root(0),
             parent: Child::ROOT,
-            next: (0, 1),
-            highest: None,
+            next_emission: (0, 1),
+            max_event_time: None,
             watermark: BEGINNING,
             streams_used: 0,
-            answers: &[],
-            later: answers,
-            asked: 0,
-            astray: None,
-            said: None,
+            nondet_values: &[],
+            later_values: nondet_values,
+            nondet_calls: 0,
+            misrouted: None,
+            digest: None,
         }
     }
 
-    /// Begins with the next input, which was given this number of answers.
+    /// Prepares for the next input, which consumed `nondet_count` nondeterministic values.
     #[inline(always)]
-    pub(crate) fn begin(&mut self, TupleId { root, child }: TupleId, answers: u16) {
-        (self.root, self.parent, self.next) = (root, child, (0, 1));
-        (self.streams_used, self.asked) = (0, 0);
-        self.answers = &[];
-        if answers > 0 {
-            self.answers = self.later.split_off(..usize::from(answers)).unwrap_or_default();
+    pub(crate) fn begin_input(&mut self, TupleId { root, child }: TupleId, nondet_count: u16) {
+        (self.root, self.parent, self.next_emission) = (root, child, (0, 1));
+        (self.streams_used, self.nondet_calls) = (0, 0);
+        self.nondet_values = &[];
+        if nondet_count > 0 {
+            self.nondet_values = self.later_values.split_off(..usize::from(nondet_count)).unwrap_or_default();
         }
     }
 
     /// Sends a tuple over the only outlet, to the owner of its key.
     #[inline(never)]
     fn send_by_key(&mut self, field: u16, values: &[Value]) {
-        let Emitter { part, spread, .. } = self.emitter;
+        let Emitter { routing: part, assigner: spread, .. } = self.emitter;
         let hash = hash_fields(values, &[field]);
         self.send_to(owner(spread.group(hash), part.outlets[0].tasks, spread.groups), hash, values);
     }
 
-    /// Sends a tuple over the only outlet, which shuffles.
+    /// Sends a tuple over the only outlet, which has a shuffle grouping.
     #[inline(never)]
-    fn send_in_turn(&mut self, values: &[Value]) {
-        let [Way::Shuffle(shuffle)] = self.emitter.ways else { unreachable!("it shuffles") };
-        let index = shuffle.visit();
+    fn send_shuffled(&mut self, values: &[Value]) {
+        let [GroupingRouter::Shuffle(shuffle)] = self.emitter.routers else { unreachable!("it shuffles") };
+        let index = shuffle.next_target();
         self.send_to(index, 0, values);
     }
 
     #[inline(always)]
     fn send_to(&mut self, index: u16, hash: i32, values: &[Value]) {
-        let (outlet, printed) = (&self.emitter.part.outlets[0], self.emitter.part.printed[0]);
-        let contents = keep(values, printed, self.emitter.arena).with(hash);
+        let (outlet, fingerprint_only) = (&self.emitter.routing.outlets[0], self.emitter.routing.fingerprint_only[0]);
+        let contents = store_values(values, fingerprint_only, self.emitter.arena).with_hash(hash);
         let child = outlet.child_at(self.next_child(), index);
         let (root, arity) = (self.root, values.len() as u16);
         self.streams_used |= 1;
-        let lane = &mut self.emitter.lanes[lane(outlet, self.emitter.index, index)];
-        lane.sent.push(Sent { root, child, arity, contents, input: outlet.input });
+        let channel = &mut self.emitter.channels[channel_index(outlet, self.emitter.index, index)];
+        channel.sent.push(SentTuple { root, child, arity, contents, input: outlet.input });
     }
 
     #[inline(always)]
     fn next_child(&mut self) -> Child {
-        let child = self.parent.step(self.next.0);
-        self.next.0 += self.next.1;
+        let child = self.parent.step(self.next_emission.0);
+        self.next_emission.0 += self.next_emission.1;
         child
     }
 
     /// Sends a tuple over every outlet of its stream.
     #[inline(never)]
     fn send_to_each(&mut self, stream: Option<u16>, direct: Option<TaskId>, values: &[Value]) {
-        if let Some(said) = &mut self.said {
-            *said = say(*said, stream, direct, values);
+        if let Some(digest) = &mut self.digest {
+            *digest = add_to_digest(*digest, stream, direct, values);
         }
         let child = self.next_child();
         let Some(stream) = stream else { return };
-        if stream == self.emitter.part.late {
-            self.note_late(values);
+        if stream == self.emitter.routing.late_stream {
+            self.record_late(values);
         }
-        if let Some((of, field, _)) = self.emitter.component.timing.source
-            && of.0 == stream
+        if let Some((timed_stream, field, _)) = self.emitter.component.timing.source
+            && timed_stream.0 == stream
         {
-            self.highest = self.highest.max(values[usize::from(field)].as_int());
+            self.max_event_time = self.max_event_time.max(values[usize::from(field)].as_int());
         }
-        let part = self.emitter.part;
-        let contents = keep(values, part.printed[usize::from(stream)], self.emitter.arena);
+        let routing = self.emitter.routing;
+        let contents = store_values(values, routing.fingerprint_only[usize::from(stream)], self.emitter.arena);
         let (root, arity) = (self.root, values.len() as u16);
         let mut reached = false;
-        for (nth, outlet) in part.outlets.iter().enumerate().filter(|of| of.1.stream == stream) {
-            let tuple = Sent { root, child, arity, contents, input: outlet.input };
+        for (nth, outlet) in routing.outlets.iter().enumerate().filter(|of| of.1.stream == stream) {
+            let tuple = SentTuple { root, child, arity, contents, input: outlet.input };
             reached |= self.send_over((nth, outlet), tuple, direct, values);
         }
         self.streams_used |= u64::from(reached) << (stream % 64);
     }
 
-    /// Passes on what there is to say of event time.
+    /// Emits a watermark or idleness signal downstream.
     #[cold]
-    pub(crate) fn mark(&mut self, said: Value) {
+    pub(crate) fn emit_time_signal(&mut self, signal: Value) {
         if let Some(stream) = self.emitter.component.timing.stream {
-            self.send(Some(stream.0), None, &[said]);
+            self.send(Some(stream.0), None, &[signal]);
         }
     }
 
     #[cold]
-    fn note_late(&mut self, values: &[Value]) {
+    fn record_late(&mut self, values: &[Value]) {
         let component = self.emitter.component;
-        let fields = &component.streams[usize::from(self.emitter.part.late)].fields;
+        let fields = &component.streams[usize::from(self.emitter.routing.late_stream)].fields;
         let time = fields.index_of("time").and_then(|at| values[at].as_int());
-        self.late(LateKind::Dropped, time.unwrap_or(BEGINNING), values);
+        self.on_late_tuple(LateKind::Dropped, time.unwrap_or(BEGINNING), values);
     }
 
-    /// Sends a tuple over an outlet. Whether it reached somebody.
+    /// Sends a tuple over an outlet. Returns whether it reached any task.
     fn send_over(
         &mut self,
         (nth, outlet): (usize, &Outlet),
-        mut tuple: Sent,
+        mut tuple: SentTuple,
         direct: Option<TaskId>,
         values: &[Value],
     ) -> bool {
@@ -331,76 +331,77 @@ impl<'a> OracleCollector<'a> {
         let to = match (&outlet.grouping, direct) {
             (Grouping::Fields(fields), None) => {
                 let hash = hash_fields(values, fields);
-                tuple.contents = tuple.contents.with(hash);
-                let index = owner(emitter.spread.group(hash), outlet.tasks, emitter.spread.groups);
+                tuple.contents = tuple.contents.with_hash(hash);
+                let index = owner(emitter.assigner.group(hash), outlet.tasks, emitter.assigner.groups);
                 index..index + 1
             }
-            (Grouping::Shuffle, None) if let Way::Shuffle(shuffle) = &mut emitter.ways[nth] => {
-                let index = shuffle.visit();
+            (Grouping::Shuffle, None) if let GroupingRouter::Shuffle(shuffle) = &mut emitter.routers[nth] => {
+                let index = shuffle.next_target();
                 index..index + 1
             }
             (Grouping::All, None) => 0..outlet.tasks,
             (Grouping::Global, None) => 0..1,
             (Grouping::Direct, Some(task)) => {
-                let index = task.0.wrapping_sub(outlet.first);
+                let index = task.0.wrapping_sub(outlet.first_task);
                 if index < outlet.tasks { index..index + 1 } else { 0..0 }
             }
             (Grouping::Direct | Grouping::Shuffle, None) | (_, Some(_)) => 0..0,
             (_, None) => {
-                let mut told = || {
-                    let word = self.answers.get(self.asked).copied().unwrap_or(0);
-                    self.asked += 1;
-                    word
+                let mut reported_target = || {
+                    let value = self.nondet_values.get(self.nondet_calls).copied().unwrap_or(0);
+                    self.nondet_calls += 1;
+                    value
                 };
-                let wrong = emitter.spread(nth, outlet, tuple, values, &mut told);
-                let astray = |how| Astray { outlet: nth as u16, child: tuple.child, how };
-                self.astray = self.astray.or(wrong.map(astray));
+                let error = emitter.route(nth, outlet, tuple, values, &mut reported_target);
+                let misrouted = |how| MisroutedTuple { outlet: nth as u16, child: tuple.child, error: how };
+                self.misrouted = self.misrouted.or(error.map(misrouted));
                 return true;
             }
         };
         let reached = !to.is_empty();
         to.for_each(|index| {
-            emitter.lanes[lane(outlet, emitter.index, index)].sent.push(tuple.at(outlet, index));
+            emitter.channels[channel_index(outlet, emitter.index, index)].sent.push(tuple.for_target(outlet, index));
         });
         reached
     }
 }
 
 impl Emitter<'_> {
-    /// Sends a tuple the way that its outlet demands. Some if the engine's took another.
-    fn spread(
+    /// Sends a tuple to the targets that its router chooses. Returns an error if the engine sent it
+    /// elsewhere.
+    fn route(
         &mut self,
         nth: usize,
         outlet: &Outlet,
-        tuple: Sent,
+        tuple: SentTuple,
         values: &[Value],
-        told: &mut dyn FnMut() -> u64,
-    ) -> Option<Wrong> {
-        let due = match self.ways[nth].next(outlet, self.task, values) {
-            Due::One(index) => vec![index],
-            Due::Each(indices) => indices,
-            Due::Told => match told() {
-                word if word < u64::from(outlet.tasks) => vec![word as u16],
-                word => return Some(Wrong::Index(word)),
+        reported_target: &mut dyn FnMut() -> u64,
+    ) -> Option<RoutingError> {
+        let expected = match self.routers[nth].route(outlet, self.task, values) {
+            ExpectedTargets::One(index) => vec![index],
+            ExpectedTargets::Each(indices) => indices,
+            ExpectedTargets::Reported => match reported_target() {
+                index if index < u64::from(outlet.tasks) => vec![index as u16],
+                index => return Some(RoutingError::InvalidIndex(index)),
             },
         };
-        let lanes = &mut *self.lanes;
-        let at = |index: u16| lane(outlet, self.index, index);
-        let took = |index: &u16| lanes[at(*index)].took(tuple.at(outlet, *index).tuple());
-        let lost = due.iter().copied().find(|index| !took(index));
-        // What nobody took at all is missed when the channel is looked at.
-        let wrong = lost.and_then(|lost| {
-            let mut others = (0..outlet.tasks).filter(|index| !due.contains(index));
-            let name = tuple.at(outlet, lost).tuple();
-            let got = others.find(|other| took(other) || lanes[at(*other)].took(name));
-            got.map(|got| Wrong::Target(got, lost))
+        let channels = &mut *self.channels;
+        let channel_to = |index: u16| channel_index(outlet, self.index, index);
+        let was_consumed = |index: &u16| channels[channel_to(*index)].was_consumed(tuple.for_target(outlet, *index).tuple());
+        let missed = expected.iter().copied().find(|index| !was_consumed(index));
+        // A tuple that no task consumed is reported later, when its channel is checked.
+        let error = missed.and_then(|lost| {
+            let mut others = (0..outlet.tasks).filter(|index| !expected.contains(index));
+            let id = tuple.for_target(outlet, lost).tuple();
+            let actual = others.find(|other| was_consumed(other) || channels[channel_to(*other)].was_consumed(id));
+            actual.map(|got| RoutingError::WrongTarget(got, lost))
         });
-        due.iter().for_each(|index| lanes[at(*index)].sent.push(tuple.at(outlet, *index)));
-        wrong
+        expected.iter().for_each(|index| channels[channel_to(*index)].sent.push(tuple.for_target(outlet, *index)));
+        error
     }
 }
 
 #[inline]
-fn lane(outlet: &Outlet, from: u16, to: u16) -> usize {
-    outlet.lanes as usize + usize::from(from) * usize::from(outlet.tasks) + usize::from(to)
+fn channel_index(outlet: &Outlet, from: u16, to: u16) -> usize {
+    outlet.first_channel as usize + usize::from(from) * usize::from(outlet.tasks) + usize::from(to)
 }

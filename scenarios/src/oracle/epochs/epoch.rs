@@ -1,5 +1,5 @@
-//! One epoch: what lies between two completed checkpoints, evaluated component by component in the
-//! order that the tasks themselves consumed it.
+//! Evaluates one epoch, the interval between two completed checkpoints. Components are evaluated
+//! one after another, and each task executes its inputs in the order in which it consumed them.
 
 use std::sync::Arc;
 
@@ -12,26 +12,27 @@ use stormglass_engine::model::ids::{CheckpointId, Child, Partition, Root, TaskId
 use stormglass_engine::model::log::InputLog;
 use stormglass_sim::time::Instant;
 
-use super::collector::{Contents, Emitter, Lane, OracleCollector, Sent};
+use super::collector::{TupleContents, Emitter, OracleChannel, OracleCollector, SentTuple};
 use super::in_flight::senders;
-use super::repeatability::Twin;
-use super::{Oracle, Stage, reader};
-use crate::checkers::finding::{Disorder, Violation};
-use crate::checkers::recovery::barriers::direct::Due;
-use crate::checkers::recovery::barriers::history::{Entry, History, Look, Mark, TaskHistory};
-use crate::checkers::recovery::barriers::outputs::Output;
-use crate::oracle::dataflow::{Dataflow, KeySpread, NONE, Outlet, owned};
-use crate::oracle::event_time::{Heard, SpoutTime, set_timer};
-use crate::oracle::grouping::Way;
-use crate::oracle::keyed_state::Table;
-use crate::oracle::order_free::{Met, Waiting};
-use crate::oracle::results::Results;
-use crate::oracle::user_code::{Code, Execution, Feed, Output as _, key_of};
+use super::repeatability::ShadowBolt;
+use super::{Oracle, TaskInstance, reader_task};
+use crate::checkers::finding::{OrderViolation, Violation};
+use crate::checkers::recovery::barriers::direct::EpochWrites;
+use crate::checkers::recovery::barriers::history::{ExecutionEntry, History, StateRead, CutPosition, TaskHistory};
+use crate::checkers::recovery::barriers::outputs::SinkOutput;
+use crate::oracle::dataflow::{Dataflow, KeyGroupAssigner, NO_CHANNEL, Outlet, owned_groups};
+use crate::oracle::event_time::{WatermarkMerger, SpoutWatermarks, set_timer};
+use crate::oracle::grouping::GroupingRouter;
+use crate::oracle::keyed_state::OracleTable;
+use crate::oracle::order_free::{TupleWatermark, QueuedTuple};
+use crate::oracle::results::SinkResults;
+use crate::oracle::user_code::{UserCode, Execution, TaskInput, ExecutionHost as _, key_of};
 
-/// Where tuples under way lie while an epoch is evaluated; empty in between, so not worth cloning.
+/// Buffers for in-flight tuples while an epoch is evaluated. They are empty between epochs, so a
+/// clone does not copy them.
 #[derive(Debug, Default)]
 pub(crate) struct Scratch {
-    pub(crate) lanes: Vec<Lane>,
+    pub(crate) channels: Vec<OracleChannel>,
     /// By emitting component.
     pub(crate) arenas: Vec<Vec<Value>>,
 }
@@ -43,49 +44,50 @@ impl Clone for Scratch {
 }
 
 impl Scratch {
-    fn prepare(&mut self, dataflow: &Dataflow) {
-        self.lanes.resize(dataflow.lanes, Lane::default());
-        self.arenas.resize(dataflow.parts.len(), Vec::new());
-        for lane in &mut self.lanes {
-            lane.sent.clear();
-            lane.taken.clear();
-            (lane.next, lane.refilled) = (0, 0);
+    fn reset(&mut self, dataflow: &Dataflow) {
+        self.channels.resize(dataflow.channel_count, OracleChannel::default());
+        self.arenas.resize(dataflow.routing.len(), Vec::new());
+        for channel in &mut self.channels {
+            channel.sent.clear();
+            channel.consumed.clear();
+            (channel.next, channel.carried_over) = (0, 0);
         }
         self.arenas.iter_mut().for_each(Vec::clear);
     }
 
-    /// The lanes that lead to the tasks of a component, each with its sender.
-    fn lanes_to(
+    /// Returns the channels to the tasks of a component, each with its sender.
+    fn channels_to(
         &self,
         dataflow: &Dataflow,
         to: &Component,
-    ) -> impl Iterator<Item = (TaskId, &Lane)> + Clone {
-        let lanes_from = (0..).map(TaskId).zip(&dataflow.parts[usize::from(to.id.0)].lanes_from);
-        lanes_from.filter(|(_, first)| **first != NONE).flat_map(move |(from, first)| {
-            let lanes = &self.lanes[*first as usize..][..usize::from(to.parallelism)];
-            lanes.iter().map(move |lane| (from, lane))
+    ) -> impl Iterator<Item = (TaskId, &OracleChannel)> + Clone {
+        let channels_from = (0..).map(TaskId).zip(&dataflow.routing[usize::from(to.id.0)].channels_from);
+        channels_from.filter(|(_, first)| **first != NO_CHANNEL).flat_map(move |(from, first)| {
+            let channels = &self.channels[*first as usize..][..usize::from(to.parallelism)];
+            channels.iter().map(move |channel| (from, channel))
         })
     }
 
-    /// What spouts sent to a component in this epoch, the last one first.
-    fn add_from_spouts(&self, dataflow: &Dataflow, to: &Component, out: &mut Vec<Waiting>) {
-        for (from, lane) in self.lanes_to(dataflow, to) {
+    /// Appends the tuples that spouts sent to a component in this epoch, each channel in reverse
+    /// order.
+    fn add_from_spouts(&self, dataflow: &Dataflow, to: &Component, out: &mut Vec<QueuedTuple>) {
+        for (from, channel) in self.channels_to(dataflow, to) {
             if dataflow.topology.component_of(from).inputs.is_empty() {
-                out.extend(lane.sent[lane.refilled..].iter().rev().filter_map(Sent::waiting));
+                out.extend(channel.sent[channel.carried_over..].iter().rev().filter_map(SentTuple::to_queued));
             }
         }
     }
 
-    /// Where the tuple alone does not tell its way: notes what was taken off each lane.
-    fn look_ahead(&mut self, dataflow: &Dataflow, history: &History, checkpoint: CheckpointId) {
+    /// Records the tuples consumed from each channel, for components whose groupings need a router.
+    fn record_consumed(&mut self, dataflow: &Dataflow, history: &History, checkpoint: CheckpointId) {
         let components = dataflow.topology.components().iter();
-        for component in components.filter(|c| dataflow.parts[usize::from(c.id.0)].loose) {
+        for component in components.filter(|c| dataflow.routing[usize::from(c.id.0)].needs_router) {
             for (index, task) in (0..).zip(component.tasks()) {
-                let Some(of_task) = history.task(task) else { continue };
-                let Some(mark) = of_task.mark(checkpoint) else { continue };
-                for entry in of_task.entries.until(mark.entries).flatten() {
-                    if let Some(lane) = dataflow.lane(entry.from, component, index) {
-                        self.lanes[lane].taken.push((entry.root, entry.child));
+                let Some(task_history) = history.task(task) else { continue };
+                let Some(cut) = task_history.cut(checkpoint) else { continue };
+                for entry in task_history.entries.until(cut.entries).flatten() {
+                    if let Some(channel) = dataflow.channel(entry.from, component, index) {
+                        self.channels[channel].consumed.push((entry.root, entry.child));
                     }
                 }
             }
@@ -93,15 +95,15 @@ impl Scratch {
     }
 }
 
-/// How far a spout has come: by partition.
-struct Progress<'a> {
+/// Offsets and state of a spout, by partition.
+struct SpoutProgress<'a> {
     positions: &'a mut [u64],
-    time: Option<&'a mut SpoutTime>,
-    /// Empty if it keeps nothing.
-    remembered: &'a mut [Value],
+    time: Option<&'a mut SpoutWatermarks>,
+    /// Empty if the spout is stateless.
+    state: &'a mut [Value],
 }
 
-/// The task at work and its part of the epoch.
+/// Context for re-executing one task's part of an epoch.
 #[derive(Clone, Copy)]
 pub(crate) struct EpochReplay<'a> {
     pub(crate) dataflow: &'a Dataflow,
@@ -111,21 +113,21 @@ pub(crate) struct EpochReplay<'a> {
     pub(crate) component: &'a Component,
     pub(crate) task: TaskId,
     pub(crate) index: u16,
-    pub(crate) of_task: &'a TaskHistory,
-    /// Nothing was on its way, and nothing has been executed.
-    pub(crate) rested: bool,
-    /// Of the input.
+    pub(crate) task_history: &'a TaskHistory,
+    /// Whether the epoch has no in-flight tuples and no executions at all.
+    pub(crate) is_idle_epoch: bool,
+    /// Number of input partitions.
     partitions: usize,
-    mark: Mark,
+    cut: CutPosition,
 }
 
-/// An execution of user code, as the oracle repeats it.
-pub(crate) type Running<'a, 'b> = Execution<'b, &'b mut OracleCollector<'a>>;
+/// An execution of user code in the oracle.
+pub(crate) type OracleExecution<'a, 'b> = Execution<'b, &'b mut OracleCollector<'a>>;
 
-pub(crate) type Judged<T> = Result<T, Box<Violation>>;
+pub(crate) type CheckResult<T> = Result<T, Box<Violation>>;
 
-/// Outputs by key, and what is added to the sums of keys.
-type Written = (Vec<(u64, Output)>, Vec<(u64, i64)>);
+/// Outputs with their keys, and the amounts added to the sums of keys.
+type DirectWrites = (Vec<(u64, SinkOutput)>, Vec<(u64, i64)>);
 
 impl Oracle {
     /// Evaluates the epoch that a checkpoint ends.
@@ -134,22 +136,22 @@ impl Oracle {
         checkpoint: CheckpointId,
         history: &History,
         at: Instant,
-    ) -> Judged<()> {
+    ) -> CheckResult<()> {
         let dataflow = Arc::clone(&self.dataflow);
         let mut scratch = std::mem::take(&mut self.scratch);
-        scratch.prepare(&dataflow);
-        self.refill(&mut scratch);
-        scratch.look_ahead(&dataflow, history, checkpoint);
-        let rested = self.carried.is_empty() && history.rested(checkpoint);
+        scratch.reset(&dataflow);
+        self.restore_in_flight(&mut scratch);
+        scratch.record_consumed(&dataflow, history, checkpoint);
+        let is_idle_epoch = self.in_flight.is_empty() && history.was_idle(checkpoint);
         let is_bolt = |component: &Component| matches!(component.kind, ComponentKind::Bolt(_));
-        for component in dataflow.topology.in_order().filter(|of| !rested || !is_bolt(of)) {
+        for component in dataflow.topology.in_order().filter(|of| !is_idle_epoch || !is_bolt(of)) {
             if let Some(table) = &self.tables[usize::from(component.id.0)] {
-                let lanes = scratch.lanes_to(&dataflow, component).map(|(_, lane)| &lane.sent);
-                table.prefetch(lanes.clone().map(Vec::len).sum(), lanes.flatten().map(Sent::hash));
+                let channels = scratch.channels_to(&dataflow, component).map(|(_, channel)| &channel.sent);
+                table.prefetch(channels.clone().map(Vec::len).sum(), channels.flatten().map(SentTuple::hash));
             }
             for (index, task) in (0..).zip(component.tasks()) {
-                let Some(of_task) = history.task(task) else { continue };
-                let Some(mark) = of_task.mark(checkpoint) else { continue };
+                let Some(task_history) = history.task(task) else { continue };
+                let Some(cut) = task_history.cut(checkpoint) else { continue };
                 let dataflow = &*dataflow;
                 let replay = EpochReplay {
                     dataflow,
@@ -159,83 +161,83 @@ impl Oracle {
                     component,
                     task,
                     index,
-                    of_task,
-                    rested,
+                    task_history,
+                    is_idle_epoch,
                     partitions: self.log.partitions.len(),
-                    mark,
+                    cut,
                 };
-                self.work(replay, &mut scratch)?;
+                self.replay_task(replay, &mut scratch)?;
             }
         }
-        if !rested {
-            if let Some(backwards) = &mut self.backwards {
-                backwards.take(&scratch.arenas, |component, inbox| {
+        if !is_idle_epoch {
+            if let Some(reversed) = &mut self.reversed {
+                reversed.run_emitted(&scratch.arenas, |component, inbox| {
                     scratch.add_from_spouts(&dataflow, component, inbox);
                 });
             }
-            self.carry(&mut scratch);
-            scratch.prepare(&dataflow);
+            self.save_in_flight(&mut scratch);
+            scratch.reset(&dataflow);
         }
         self.scratch = scratch;
         Ok(())
     }
 
-    /// One task's part of the epoch.
-    fn work(&mut self, replay: EpochReplay<'_>, scratch: &mut Scratch) -> Judged<()> {
+    /// Re-executes one task's part of the epoch.
+    fn replay_task(&mut self, replay: EpochReplay<'_>, scratch: &mut Scratch) -> CheckResult<()> {
         let id = usize::from(replay.component.id.0);
         let generation = self.generation;
-        let stage = &mut self.stages[usize::from(replay.task.0)];
-        stage.set_up(&replay);
+        let instance = &mut self.instances[usize::from(replay.task.0)];
+        instance.set_up(&replay);
         let mut arena = std::mem::take(&mut scratch.arenas[id]);
-        let answers = replay.answers();
+        let nondet_values = replay.nondet_values();
         let emitter = Emitter {
-            part: &replay.dataflow.parts[id],
+            routing: &replay.dataflow.routing[id],
             component: replay.component,
-            ways: &mut stage.ways,
-            lanes: &mut scratch.lanes,
+            routers: &mut instance.routers,
+            channels: &mut scratch.channels,
             arena: &mut arena,
-            spread: KeySpread::new(&replay.dataflow.topology),
+            assigner: KeyGroupAssigner::new(&replay.dataflow.topology),
             task: replay.task,
             index: replay.index,
             late: &mut self.late,
         };
-        let mut out = OracleCollector::new(emitter, &answers);
-        match stage.code.as_mut() {
-            Some(Code::Spout(spout)) => {
-                let progress = Progress {
+        let mut out = OracleCollector::new(emitter, &nondet_values);
+        match instance.code.as_mut() {
+            Some(UserCode::Spout(spout)) => {
+                let progress = SpoutProgress {
                     positions: &mut self.positions[id],
-                    time: self.times[id].as_mut(),
-                    remembered: &mut self.remembered[id],
+                    time: self.spout_watermarks[id].as_mut(),
+                    state: &mut self.spout_state[id],
                 };
-                replay.read(&self.log, progress, &mut out, spout.as_mut())?;
+                replay.replay_spout(&self.log, progress, &mut out, spout.as_mut())?;
             }
-            Some(Code::Bolt(bolt)) => {
+            Some(UserCode::Bolt(bolt)) => {
                 let table = self.tables[id].as_mut().map(Arc::make_mut);
-                let own = &mut self.own[usize::from(replay.task.0)];
-                let code: (&mut dyn Bolt, _) = (bolt.as_mut(), stage.twin.as_mut());
-                let met = self.watermarks.get_mut(id).filter(|_| {
+                let operator_state = &mut self.operator_state[usize::from(replay.task.0)];
+                let code: (&mut dyn Bolt, _) = (bolt.as_mut(), instance.shadow.as_mut());
+                let watermarks = self.watermarks.get_mut(id).filter(|_| {
                     let topology = &replay.dataflow.topology;
                     let compares =
                         topology.has_commutative_outputs() || topology.whole_input().is_some();
-                    compares && replay.component.timing.clock.is_some()
+                    compares && replay.component.timing.watermark_slot.is_some()
                 });
-                replay.execute((&scratch.arenas, met), table, own, &mut out, code)?;
+                replay.replay_bolt((&scratch.arenas, watermarks), table, operator_state, &mut out, code)?;
             }
-            Some(Code::Sink) | None => match replay.component.kind {
-                ComponentKind::Sink(delivery) if !delivery.waits() => {
+            Some(UserCode::Sink) | None => match replay.component.kind {
+                ComponentKind::Sink(delivery) if !delivery.is_transactional() => {
                     let (outputs, sums) =
-                        replay.direct(&scratch.arenas, out.emitter.lanes, &mut self.results[id])?;
+                        replay.replay_direct_sink(&scratch.arenas, out.emitter.channels, &mut self.results[id])?;
                     if replay.dataflow.topology.has_commutative_outputs() {
                         let (results, sink) = (&mut self.results[id], replay.component);
                         outputs
                             .iter()
                             .for_each(|(key, output)| _ = results.add(sink, *key, output.2));
                     }
-                    self.direct.push(Due { task: replay.task, outputs, sums });
+                    self.direct_writes.push(EpochWrites { task: replay.task, outputs, sums });
                 }
                 _ => {
                     let outputs =
-                        replay.sink(&scratch.arenas, out.emitter.lanes, &mut self.results[id])?;
+                        replay.replay_sink(&scratch.arenas, out.emitter.channels, &mut self.results[id])?;
                     if replay.dataflow.topology.has_commutative_outputs() {
                         let (results, sink) = (&mut self.results[id], replay.component);
                         outputs.iter().for_each(|output| _ = results.add(sink, 0, output.2));
@@ -245,469 +247,472 @@ impl Oracle {
             },
         }
         scratch.arenas[id] = arena;
-        replay.check_rest(&scratch.lanes)
+        replay.check_in_flight(&scratch.channels)
     }
 }
 
-impl Stage {
-    /// On its first epoch in a generation: a pristine clone of the user's value.
+impl TaskInstance {
+    /// Creates fresh user code and routers in the task's first epoch of a generation.
     fn set_up(&mut self, replay: &EpochReplay<'_>) {
         if self.code.is_some() {
             return;
         }
-        self.code = Some(Code::of(replay.component, replay.task));
-        if self.twin.is_none() {
-            self.twin = Twin::new(Code::of(replay.component, replay.task));
+        self.code = Some(UserCode::new(replay.component, replay.task));
+        if self.shadow.is_none() {
+            self.shadow = ShadowBolt::new(UserCode::new(replay.component, replay.task));
         }
-        let outlets = &replay.dataflow.parts[usize::from(replay.component.id.0)].outlets;
+        let outlets = &replay.dataflow.routing[usize::from(replay.component.id.0)].outlets;
         let generation = replay.history.generation();
-        let node = |task: TaskId| replay.history.task(task).map(|of_task| of_task.node);
-        let way =
-            |outlet: &Outlet| Way::new(replay.dataflow, outlet, replay.task, generation, &node);
-        self.ways = outlets.iter().map(way).collect();
+        let node_of = |task: TaskId| replay.history.task(task).map(|task_history| task_history.node);
+        let router =
+            |outlet: &Outlet| GroupingRouter::new(replay.dataflow, outlet, replay.task, generation, &node_of);
+        self.routers = outlets.iter().map(router).collect();
     }
 }
 
 impl EpochReplay<'_> {
-    /// What the task executed in the epoch, in slices.
-    fn pieces(&self) -> impl Iterator<Item = &[Entry]> {
-        self.of_task.entries.until(self.mark.entries)
+    /// Returns the task's executions in this epoch, as slices.
+    fn entry_chunks(&self) -> impl Iterator<Item = &[ExecutionEntry]> {
+        self.task_history.entries.until(self.cut.entries)
     }
-    /// The tasks that send to it, each with its lane.
-    pub(super) fn channels(&self) -> impl Iterator<Item = (TaskId, usize)> {
-        let lane = |from| Some((from, self.dataflow.lane(from, self.component, self.index)?));
-        senders(&self.dataflow.topology, self.component).filter_map(lane)
+    /// Returns the task's senders, each with the index of its channel.
+    pub(super) fn input_channels(&self) -> impl Iterator<Item = (TaskId, usize)> {
+        let channel = |from| Some((from, self.dataflow.channel(from, self.component, self.index)?));
+        senders(&self.dataflow.topology, self.component).filter_map(channel)
     }
-    /// The answers that the task was given in the epoch.
-    fn answers(&self) -> Vec<u64> {
-        self.of_task.answers.until(self.mark.answers).flatten().copied().collect()
+    /// Returns the nondeterministic values that the task consumed in this epoch.
+    fn nondet_values(&self) -> Vec<u64> {
+        self.task_history.nondet_values.until(self.cut.nondet_values).flatten().copied().collect()
     }
 
-    /// A spout task: the records of its partitions, from where the last checkpoint left off.
+    /// Re-executes a spout task, which must read its partitions from the last checkpoint's offsets
+    /// on.
     #[inline(never)]
-    fn read(
+    fn replay_spout(
         &self,
         log: &InputLog,
-        Progress { positions, mut time, remembered }: Progress<'_>,
+        SpoutProgress { positions, mut time, state: remembered }: SpoutProgress<'_>,
         out: &mut OracleCollector<'_>,
         spout: &mut dyn Spout,
-    ) -> Judged<()> {
+    ) -> CheckResult<()> {
         let task = usize::from(self.index);
         let strategy = self.component.timing.source.map(|(.., strategy)| strategy);
-        let is_end = |at: usize, next: u64| !log.endless && log.partitions[at].len() <= next;
-        // The partition that was read last, and whether it is this task's: records come in batches.
-        let mut last = (Partition(0), self.reads(0, positions));
-        for piece in self.pieces() {
-            for entry in piece {
+        let is_end = |at: usize, next: u64| !log.is_unbounded && log.partitions[at].len() <= next;
+        // Cache the last partition and whether this task reads it, because records arrive in
+        // batches.
+        let mut last = (Partition(0), self.reads_partition(0, positions));
+        for chunk in self.entry_chunks() {
+            for entry in chunk {
                 let (partition, offset) = (entry.root.partition(), entry.root.offset());
                 let at = usize::from(partition.0);
                 if last.0 != partition {
-                    last = (partition, self.reads(at, positions));
+                    last = (partition, self.reads_partition(at, positions));
                 }
-                let mine = last.1;
-                let ticks = entry.child.is_tick() && time.is_some();
-                if !mine || entry.from != TaskId::BROKER || entry.child != Child::ROOT && !ticks {
-                    return Err(self.illegal(entry, Disorder::ForeignPartition));
+                let is_assigned = last.1;
+                let is_tick = entry.child.is_tick() && time.is_some();
+                if !is_assigned || entry.from != TaskId::BROKER || entry.child != Child::ROOT && !is_tick {
+                    return Err(self.order_violation(entry, OrderViolation::ForeignPartition));
                 }
-                if let (Some(time), Some(strategy), true) = (&mut time, &strategy, ticks) {
+                if let (Some(time), Some(strategy), true) = (&mut time, &strategy, is_tick) {
                     let next = Root::new(partition, positions[at]);
                     let number = entry.child.0 & !Child::tick(0).0;
-                    if !time.ticks(task, number) || entry.root != next {
-                        return Err(self.illegal(entry, Disorder::NextRecord(next)));
+                    if !time.on_tick(task, number) || entry.root != next {
+                        return Err(self.order_violation(entry, OrderViolation::NextRecord(next)));
                     }
-                    time.rests(at);
-                    out.begin(entry.tuple(), 0);
-                    let due = time.due(task, strategy, |at| is_end(at, positions[at]));
-                    due.into_iter().for_each(|said| out.mark(said));
+                    time.mark_idle(at);
+                    out.begin_input(entry.tuple(), 0);
+                    let signals = time.poll(task, strategy, |at| is_end(at, positions[at]));
+                    signals.into_iter().for_each(|signal| out.emit_time_signal(signal));
                     continue;
                 }
                 let record = log.partitions[at].records().get(offset as usize);
                 if offset != positions[at] || record.is_none() {
                     let next = Root::new(partition, positions[at]);
-                    return Err(self.illegal(entry, Disorder::NextRecord(next)));
+                    return Err(self.order_violation(entry, OrderViolation::NextRecord(next)));
                 }
                 positions[at] += 1;
-                out.begin(entry.tuple(), entry.answers);
-                if time.as_mut().is_some_and(|time| time.wakes(task, at)) {
-                    out.mark(Value::Bool(true));
+                out.begin_input(entry.tuple(), entry.nondet_count);
+                if time.as_mut().is_some_and(|time| time.mark_active(task, at)) {
+                    out.emit_time_signal(Value::Bool(true));
                 }
-                let own = remembered.get_mut(at..=at).unwrap_or_default();
-                let mut execution = Execution::new(&mut *out, None, own);
+                let partition_state = remembered.get_mut(at..=at).unwrap_or_default();
+                let mut execution = Execution::new(&mut *out, None, partition_state);
                 let outcome = record.map_or(Ok(()), |record| spout.next(record, &mut execution));
                 if let (Some(time), Some(strategy)) = (&mut time, &strategy) {
-                    let may_say = time.read(task, at, execution.out.highest.take());
-                    if may_say || is_end(at, positions[at]) {
-                        let due = time.due(task, strategy, |at| is_end(at, positions[at]));
-                        due.into_iter().for_each(|said| execution.out.mark(said));
+                    let may_advance = time.on_record(task, at, execution.out.max_event_time.take());
+                    if may_advance || is_end(at, positions[at]) {
+                        let signals = time.poll(task, strategy, |at| is_end(at, positions[at]));
+                        signals.into_iter().for_each(|signal| execution.out.emit_time_signal(signal));
                     }
                 }
-                self.check(entry, outcome, execution.out, execution.undeclared)?;
+                self.check_execution(entry, outcome, execution.out, execution.undeclared)?;
             }
         }
-        // A cut names the partitions in order.
-        let mut said = self.of_task.positions(self.checkpoint);
+        // A snapshot lists the partitions in order.
+        let mut reported = self.task_history.positions(self.checkpoint);
         for (at, position) in positions.iter().enumerate() {
-            if reader(self.component, at) == self.task
-                && said.next() != Some(Root::new(Partition(at as u16), *position))
+            if reader_task(self.component, at) == self.task
+                && reported.next() != Some(Root::new(Partition(at as u16), *position))
             {
-                self.wrong_position(at, *position)?;
+                self.check_offset(at, *position)?;
             }
         }
         Ok(())
     }
 
-    fn reads(&self, partition: usize, positions: &[u64]) -> bool {
-        partition < positions.len() && reader(self.component, partition) == self.task
+    fn reads_partition(&self, partition: usize, positions: &[u64]) -> bool {
+        partition < positions.len() && reader_task(self.component, partition) == self.task
     }
 
-    /// A bolt task: its inputs in the order in which it consumed them.
+    /// Re-executes a bolt task's inputs in the order in which it consumed them.
     #[inline(never)]
-    fn execute(
+    fn replay_bolt(
         &self,
-        (arenas, mut met): (&[Vec<Value>], Option<&mut Vec<Met>>),
-        mut table: Option<&mut Table>,
-        own: &mut [Value],
+        (arenas, mut watermarks): (&[Vec<Value>], Option<&mut Vec<TupleWatermark>>),
+        mut table: Option<&mut OracleTable>,
+        operator_state: &mut [Value],
         out: &mut OracleCollector<'_>,
-        (bolt, mut twin): (&mut dyn Bolt, Option<&mut Twin>),
-    ) -> Judged<()> {
-        let feeds = Feed::all(&self.dataflow.topology, self.component);
-        let mut from = self.of_task.entries.start();
-        // From one look at the state to the next, then to the cut.
-        for look in self.of_task.looks(self.mark.entries).map(Some).chain([None]) {
-            let until = look.map_or(self.mark.entries, |look| look.entries.max(from));
-            for mut rest in self.of_task.entries.range(from, until) {
+        (bolt, mut shadow): (&mut dyn Bolt, Option<&mut ShadowBolt>),
+    ) -> CheckResult<()> {
+        let feeds = TaskInput::all(&self.dataflow.topology, self.component);
+        let mut from = self.task_history.entries.start();
+        // Execute up to each state read in turn, and finally up to the snapshot.
+        for read in self.task_history.reads_until(self.cut.entries).map(Some).chain([None]) {
+            let until = read.map_or(self.cut.entries, |look| look.entries.max(from));
+            for mut rest in self.task_history.entries.range(from, until) {
                 while let Some(first) = rest.first() {
-                    out.watermark = watermark(self.component, own);
+                    out.watermark = watermark(self.component, operator_state);
                     if first.root.is_timer() && first.from == self.task {
                         rest = &rest[1..];
-                        self.ring(first, table.as_deref_mut(), own, out, bolt)?;
+                        self.on_processing_timer(first, table.as_deref_mut(), operator_state, out, bolt)?;
                         continue;
                     }
-                    let (entries, lane, at) = self.receive(out.emitter.lanes, &mut rest)?;
-                    // What it emits goes to other lanes.
-                    let all = std::mem::take(&mut out.emitter.lanes[lane].sent);
-                    let feed = &feeds[usize::from(all[at].input)];
-                    let (inputs, arena) = (entries.iter().zip(&all[at..]), &arenas[feed.from][..]);
-                    if feed.timed {
+                    let (entries, channel, at) = self.receive(out.emitter.channels, &mut rest)?;
+                    // The channel can be borrowed, because the bolt emits only to other channels.
+                    let queued = std::mem::take(&mut out.emitter.channels[channel].sent);
+                    let feed = &feeds[usize::from(queued[at].input)];
+                    let (inputs, arena) = (entries.iter().zip(&queued[at..]), &arenas[feed.from][..]);
+                    if feed.carries_watermarks {
                         for (entry, sent) in inputs {
                             let table = table.as_deref_mut();
-                            self.advance(entry, sent.values(arena), table, own, out, bolt)?;
+                            self.on_time_signal(entry, sent.values(arena), table, operator_state, out, bolt)?;
                         }
                     } else {
-                        let lost = table.as_ref().map_or(BEGINNING, |table| table.passed);
+                        let lost_watermark = table.as_ref().map_or(BEGINNING, |table| table.lost_watermark);
                         if let Some(met) =
-                            met.as_mut().filter(|_| out.watermark.max(lost) > BEGINNING)
+                            watermarks.as_mut().filter(|_| out.watermark.max(lost_watermark) > BEGINNING)
                         {
                             met.extend(inputs.clone().map(|(entry, sent)| {
-                                Met::new(
+                                TupleWatermark::new(
                                     entry.root,
                                     (sent.input, sent.values(arena)),
                                     out.watermark,
-                                    lost,
+                                    lost_watermark,
                                 )
                             }));
                         }
-                        twin.take_if(|twin| twin.is_done());
-                        let table = table.as_deref_mut().filter(|_| feed.keyed);
-                        let twin = twin.as_deref_mut();
-                        self.tuples(inputs, (feed, arena), (table, own), out, bolt, twin)?;
+                        shadow.take_if(|twin| twin.is_done());
+                        let table = table.as_deref_mut().filter(|_| feed.is_keyed);
+                        let twin = shadow.as_deref_mut();
+                        self.execute_tuples(inputs, (feed, arena), (table, operator_state), out, bolt, twin)?;
                     }
-                    out.emitter.lanes[lane].sent = all;
+                    out.emitter.channels[channel].sent = queued;
                 }
             }
             from = until;
-            look.map_or(Ok(()), |look| self.look(table.as_deref(), look))?;
+            read.map_or(Ok(()), |look| self.check_read(table.as_deref(), look))?;
         }
         Ok(())
     }
 
-    /// Executes tuples of one input, whose values lie in this arena.
+    /// Executes tuples of one input, whose values are stored in `arena`.
     #[inline(never)]
-    fn tuples<'v>(
+    fn execute_tuples<'v>(
         &self,
-        inputs: impl Iterator<Item = (&'v Entry, &'v Sent)>,
-        (feed, arena): (&Feed<'v>, &'v [Value]),
-        (table, own): (Option<&mut Table>, &mut [Value]),
+        inputs: impl Iterator<Item = (&'v ExecutionEntry, &'v SentTuple)>,
+        (feed, arena): (&TaskInput<'v>, &'v [Value]),
+        (table, operator_state): (Option<&mut OracleTable>, &mut [Value]),
         out: &mut OracleCollector<'_>,
         bolt: &mut dyn Bolt,
-        mut twin: Option<&mut Twin>,
-    ) -> Judged<()> {
-        let (mut tuple, mut gathered) = (feed.tuple(Root(0), &[]), Vec::new());
+        mut shadow: Option<&mut ShadowBolt>,
+    ) -> CheckResult<()> {
+        let (mut tuple, mut key_buffer) = (feed.tuple(Root(0), &[]), Vec::new());
         let Some(table) = table else {
             for (entry, sent) in inputs {
                 (tuple.root, tuple.values) = (entry.root, sent.values(arena));
                 self.check_group(entry, None)?;
-                let execution = Execution::new(&mut *out, None, own);
-                self.run(entry, &tuple, execution, bolt, twin.as_deref_mut()).1?;
+                let execution = Execution::new(&mut *out, None, operator_state);
+                self.execute_tuple(entry, &tuple, execution, bolt, shadow.as_deref_mut()).1?;
             }
             return Ok(());
         };
         for (entry, sent) in inputs {
             (tuple.root, tuple.values) = (entry.root, sent.values(arena));
-            let found = table.find(sent.hash(), key_of(tuple.values, feed.key, &mut gathered));
+            let found = table.find(sent.hash(), key_of(tuple.values, feed.key_fields, &mut key_buffer));
             self.check_group(entry, Some(found.group))?;
             table.change(found, |row| {
-                let execution = Execution::new(&mut *out, Some(row), own);
-                self.run(entry, &tuple, execution, bolt, twin.as_deref_mut())
+                let execution = Execution::new(&mut *out, Some(row), operator_state);
+                self.execute_tuple(entry, &tuple, execution, bolt, shadow.as_deref_mut())
             })?;
         }
         Ok(())
     }
 
-    /// The engine must have updated the group that is due.
+    /// Checks that the engine updated the expected key group.
     #[inline(always)]
-    fn check_group(&self, entry: &Entry, due: Option<u16>) -> Judged<()> {
-        match due == entry.group().map(|group| group.0) {
+    fn check_group(&self, entry: &ExecutionEntry, expected: Option<u16>) -> CheckResult<()> {
+        match expected == entry.group().map(|group| group.0) {
             true => Ok(()),
-            false => Err(self.wrong_group(entry, due)),
+            false => Err(self.key_group_violation(entry, expected)),
         }
     }
 
     /// Executes a tuple. Also returns whether the row may have changed.
     #[inline(always)]
-    fn run(
+    fn execute_tuple(
         &self,
-        entry: &Entry,
+        entry: &ExecutionEntry,
         tuple: &Tuple<'_>,
-        mut execution: Running<'_, '_>,
+        mut execution: OracleExecution<'_, '_>,
         bolt: &mut dyn Bolt,
-        twin: Option<&mut Twin>,
-    ) -> (bool, Judged<()>) {
-        execution.out.begin(entry.tuple(), entry.answers);
-        let judged = match twin.filter(|twin| !twin.is_done()) {
-            Some(twin) => self.run_twice(entry, tuple, &mut execution, bolt, twin),
+        shadow: Option<&mut ShadowBolt>,
+    ) -> (bool, CheckResult<()>) {
+        execution.out.begin_input(entry.tuple(), entry.nondet_count);
+        let result = match shadow.filter(|twin| !twin.is_done()) {
+            Some(shadow) => self.execute_twice(entry, tuple, &mut execution, bolt, shadow),
             None => {
                 let outcome = bolt.execute(tuple, &mut execution);
-                self.check(entry, outcome, execution.out, execution.undeclared)
+                self.check_execution(entry, outcome, execution.out, execution.undeclared)
             }
         };
-        (execution.changed, judged)
+        (execution.changed, result)
     }
 
-    /// Executes a tuple by both copies of a bolt, and compares what they did.
+    /// Executes a tuple on both copies of a bolt, and compares the results.
     #[inline(never)]
-    fn run_twice(
+    fn execute_twice(
         &self,
-        entry: &Entry,
+        entry: &ExecutionEntry,
         tuple: &Tuple<'_>,
-        execution: &mut Running<'_, '_>,
+        execution: &mut OracleExecution<'_, '_>,
         bolt: &mut dyn Bolt,
-        twin: &mut Twin,
-    ) -> Judged<()> {
-        let place = (self.component, execution.out.emitter.part, self.task);
-        let told = (execution.out.answers, execution.out.watermark);
-        let (row, own) = execution.rows();
-        let other = twin.execute(place, tuple, told, row, own);
-        execution.out.said = Some(0);
+        shadow: &mut ShadowBolt,
+    ) -> CheckResult<()> {
+        let context = (self.component, execution.out.emitter.routing, self.task);
+        let recorded = (execution.out.nondet_values, execution.out.watermark);
+        let (row, operator_state) = execution.rows();
+        let other = shadow.execute(context, tuple, recorded, row, operator_state);
+        execution.out.digest = Some(0);
         let outcome = bolt.execute(tuple, execution);
-        let mine = execution.deed();
-        execution.out.said = None;
-        self.check(entry, outcome, execution.out, execution.undeclared)?;
-        other.map_or(Ok(()), |other| self.compare(entry, &mine, &other))
+        let result = execution.result();
+        execution.out.digest = None;
+        self.check_execution(entry, outcome, execution.out, execution.undeclared)?;
+        other.map_or(Ok(()), |other| self.check_repeatable(entry, &result, &other))
     }
 
-    /// Event time comes: the timers that it reaches, in their order, then those behind hear of it.
+    /// Handles a watermark or idleness signal: fires the timers that are due, then forwards the
+    /// change.
     #[cold]
-    fn advance(
+    fn on_time_signal(
         &self,
-        entry: &Entry,
+        entry: &ExecutionEntry,
         values: &[Value],
-        mut table: Option<&mut Table>,
-        own: &mut [Value],
+        mut table: Option<&mut OracleTable>,
+        operator_state: &mut [Value],
         out: &mut OracleCollector<'_>,
         bolt: &mut dyn Bolt,
-    ) -> Judged<()> {
+    ) -> CheckResult<()> {
         let (component, topology) = (self.component, &self.dataflow.topology);
         self.check_group(entry, None)?;
-        out.begin(entry.tuple(), entry.answers);
-        let said = values.first().unwrap_or(&Value::Null);
-        out.next = (self.index.into(), component.parallelism.into());
-        let Some(cell) = component.timing.clock.and_then(|slot| own.get_mut(usize::from(slot)))
+        out.begin_input(entry.tuple(), entry.nondet_count);
+        let signal = values.first().unwrap_or(&Value::Null);
+        out.next_emission = (self.index.into(), component.parallelism.into());
+        let Some(cell) = component.timing.watermark_slot.and_then(|slot| operator_state.get_mut(usize::from(slot)))
         else {
             return Ok(());
         };
-        let heard = Heard::of(topology, component, self.partitions);
-        let before = cell_time(Some(&*cell));
-        let (now, idle) = heard.hear(cell, entry.from, said);
-        out.watermark = watermark(component, own);
-        let of_timers = |of| topology.component(of).timing.timers.is_some();
+        let merger = WatermarkMerger::new(topology, component, self.partitions);
+        let before = cell_watermark(Some(&*cell));
+        let (now, idle) = merger.on_signal(cell, entry.from, signal);
+        out.watermark = watermark(component, operator_state);
+        let has_timers = |of| topology.component(of).timing.timer_slot.is_some();
         if let Some(table) = &mut table
-            && component.inputs.iter().any(|input| of_timers(input.from))
+            && component.inputs.iter().any(|input| has_timers(input.from))
         {
-            let groups = owned(self.index, component.parallelism, out.emitter.spread.groups);
-            table.overtaken |= table.next_timer(TimeDomain::Event, before, groups).is_some();
+            let groups = owned_groups(self.index, component.parallelism, out.emitter.assigner.groups);
+            table.has_late_timer_input |= table.next_timer(TimeDomain::Event, before, groups).is_some();
         }
         let until = now.map(|now| (TimeDomain::Event, now));
-        let (outcome, undeclared) = self.call(until, None, table, own, out, bolt);
-        now.into_iter().for_each(|now| out.mark(Value::Int(now)));
-        idle.into_iter().for_each(|idle| out.mark(Value::Bool(!idle)));
-        self.check(entry, outcome, out, undeclared)
+        let (outcome, undeclared) = self.fire_timers(until, None, table, operator_state, out, bolt);
+        now.into_iter().for_each(|now| out.emit_time_signal(Value::Int(now)));
+        idle.into_iter().for_each(|idle| out.emit_time_signal(Value::Bool(!idle)));
+        self.check_execution(entry, outcome, out, undeclared)
     }
 
-    /// The clock of the machine has reached timers: the task executes them by itself.
+    /// Re-executes a firing of processing-time timers, which a task triggers itself.
     #[cold]
-    fn ring(
+    fn on_processing_timer(
         &self,
-        entry: &Entry,
-        table: Option<&mut Table>,
-        own: &mut [Value],
+        entry: &ExecutionEntry,
+        table: Option<&mut OracleTable>,
+        operator_state: &mut [Value],
         out: &mut OracleCollector<'_>,
         bolt: &mut dyn Bolt,
-    ) -> Judged<()> {
-        out.begin(entry.tuple(), entry.answers);
-        let shown = out.answer();
-        let until = Some((TimeDomain::Processing, (shown / 1_000_000) as i64));
-        let (outcome, undeclared) = self.call(until, Some(shown), table, own, out, bolt);
-        self.check(entry, outcome, out, undeclared)
+    ) -> CheckResult<()> {
+        out.begin_input(entry.tuple(), entry.nondet_count);
+        let wall_clock = out.next_nondet();
+        let until = Some((TimeDomain::Processing, (wall_clock / 1_000_000) as i64));
+        let (outcome, undeclared) = self.fire_timers(until, Some(wall_clock), table, operator_state, out, bolt);
+        self.check_execution(entry, outcome, out, undeclared)
     }
 
-    /// Calls the timers up to a time, in their order. `shown` is what the wall clock has shown.
-    fn call(
+    /// Fires the timers up to `until`, in order. `wall_clock` is the clock reading, if there was
+    /// one. Returns the outcome and any undeclared cell that was written.
+    fn fire_timers(
         &self,
         until: Option<(TimeDomain, i64)>,
-        mut shown: Option<u64>,
-        mut table: Option<&mut Table>,
-        own: &mut [Value],
+        mut wall_clock: Option<u64>,
+        mut table: Option<&mut OracleTable>,
+        operator_state: &mut [Value],
         out: &mut OracleCollector<'_>,
         bolt: &mut dyn Bolt,
     ) -> (Outcome, Option<u16>) {
-        let groups = out.emitter.spread.groups;
-        let owned = owned(self.index, self.component.parallelism, groups);
+        let groups = out.emitter.assigner.groups;
+        let owned = owned_groups(self.index, self.component.parallelism, groups);
         let (mut outcome, mut undeclared) = (Ok(()), None);
         while let Some(((domain, until), table)) = until.zip(table.as_deref_mut())
             && outcome.is_ok()
             && let Some((at, hash, key)) = table.next_timer(domain, until, owned.clone())
         {
-            let slot = self.component.timing.timers.unwrap_or_default();
-            if domain == TimeDomain::Event && at <= table.passed {
-                table.again.push((at, key.clone()));
+            let slot = self.component.timing.timer_slot.unwrap_or_default();
+            if domain == TimeDomain::Event && at <= table.lost_watermark {
+                table.refired_timers.push((at, key.clone()));
             }
             table.with_row(hash, &key, |mut row| {
                 row.update(slot.into(), &mut |cell| set_timer(cell, (domain, at), false));
-                let mut execution = Execution::new(&mut *out, Some(row), own);
-                execution.clock = shown;
+                let mut execution = Execution::new(&mut *out, Some(row), operator_state);
+                execution.clock = wall_clock;
                 outcome = bolt.timer(&Timer { domain, at, key: &key }, &mut execution);
-                (undeclared, shown) = (undeclared.or(execution.undeclared), execution.clock);
+                (undeclared, wall_clock) = (undeclared.or(execution.undeclared), execution.clock);
                 (true, ())
             });
         }
         (outcome, undeclared)
     }
 
-    /// A query read the state: it must have seen the row that the oracle has now.
-    fn look(&self, table: Option<&Table>, look: &Look) -> Judged<()> {
-        match table.map(|table| table.row_print(look.hash, look.key)) {
+    /// Checks that a state read returned the row that the oracle has now.
+    fn check_read(&self, table: Option<&OracleTable>, look: &StateRead) -> CheckResult<()> {
+        match table.map(|table| table.row_fingerprint(look.hash, look.key)) {
             Some(row) if row == look.row => Ok(()),
-            _ => Err(self.wrong_look(look)),
+            _ => Err(self.read_violation(look)),
         }
     }
 
-    /// The second computation of this sink's table, if there is one.
+    /// Returns the reference computation of this sink's table, if there is one.
     fn whole_input(&self) -> Option<&dyn WholeInput> {
         let topology = &self.dataflow.topology;
         topology.whole_input().filter(|_| topology.is_computed(self.component))
     }
 
-    /// A sink task: what has to become visible.
+    /// Re-executes a transactional sink task, and returns the outputs that must become visible.
     #[inline(never)]
-    fn sink(
+    fn replay_sink(
         &self,
         arenas: &[Vec<Value>],
-        lanes: &mut [Lane],
-        results: &mut Results,
-    ) -> Judged<Vec<Output>> {
-        let mut outputs = Vec::with_capacity(self.pieces().map(<[Entry]>::len).sum());
-        let feeds = Feed::all(&self.dataflow.topology, self.component);
-        let whole = self.whole_input();
-        for mut rest in self.pieces() {
+        channels: &mut [OracleChannel],
+        results: &mut SinkResults,
+    ) -> CheckResult<Vec<SinkOutput>> {
+        let mut outputs = Vec::with_capacity(self.entry_chunks().map(<[ExecutionEntry]>::len).sum());
+        let feeds = TaskInput::all(&self.dataflow.topology, self.component);
+        let reference = self.whole_input();
+        for mut rest in self.entry_chunks() {
             while !rest.is_empty() {
-                let (entries, lane, at) = self.receive(lanes, &mut rest)?;
-                let run = &lanes[lane].sent[at..][..entries.len()];
+                let (entries, channel, at) = self.receive(channels, &mut rest)?;
+                let run = &channels[channel].sent[at..][..entries.len()];
                 let arena = &arenas[feeds[usize::from(run[0].input)].from];
                 outputs.extend(run.iter().map(|sent| match sent.contents {
-                    Contents::Print(print) => (sent.root, sent.child, print),
-                    Contents::Values { .. } => {
+                    TupleContents::Fingerprint(hash) => (sent.root, sent.child, hash),
+                    TupleContents::Values { .. } => {
                         (sent.root, sent.child, fingerprint(sent.values(arena)))
                     }
                 }));
-                if let Some(whole) = whole {
-                    run.iter().for_each(|sent| results.change(whole.change(sent.values(arena))));
+                if let Some(whole) = reference {
+                    run.iter().for_each(|sent| results.apply_change(whole.change(sent.values(arena))));
                 }
             }
         }
         Ok(outputs)
     }
 
-    /// A sink task without transactions: what it writes, under which keys, and what it adds to
-    /// which sums.
-    fn direct(
+    /// Re-executes a non-transactional sink task, and returns its expected writes.
+    fn replay_direct_sink(
         &self,
         arenas: &[Vec<Value>],
-        lanes: &mut [Lane],
-        results: &mut Results,
-    ) -> Judged<Written> {
-        let is =
+        channels: &mut [OracleChannel],
+        results: &mut SinkResults,
+    ) -> CheckResult<DirectWrites> {
+        let has_delivery =
             |delivery| matches!(self.component.kind, ComponentKind::Sink(of) if of == delivery);
-        let (keyed, adds) = (is(Delivery::Idempotent), is(Delivery::Aggregating));
-        let (mut outputs, mut sums, mut gathered) = (Vec::new(), Vec::new(), Vec::new());
-        let feeds = Feed::all(&self.dataflow.topology, self.component);
-        let whole = self.whole_input();
-        for entry in self.pieces().flatten() {
-            let (_, lane, at) = self.receive(lanes, &mut std::slice::from_ref(entry))?;
-            let sent = &lanes[lane].sent[at];
+        let (keyed, aggregates) = (has_delivery(Delivery::Idempotent), has_delivery(Delivery::Aggregating));
+        let (mut outputs, mut sums, mut key_buffer) = (Vec::new(), Vec::new(), Vec::new());
+        let feeds = TaskInput::all(&self.dataflow.topology, self.component);
+        let reference = self.whole_input();
+        for entry in self.entry_chunks().flatten() {
+            let (_, channel, at) = self.receive(channels, &mut std::slice::from_ref(entry))?;
+            let sent = &channels[channel].sent[at];
             let feed = &feeds[usize::from(sent.input)];
             let values = sent.values(&arenas[feed.from]);
-            let key = match keyed || adds {
-                true => fingerprint(key_of(values, feed.key, &mut gathered)),
+            let key = match keyed || aggregates {
+                true => fingerprint(key_of(values, feed.key_fields, &mut key_buffer)),
                 false => 0,
             };
-            if adds {
+            if aggregates {
                 sums.push((key, values.last().and_then(Value::as_int).unwrap_or(0)));
             }
             let key = if keyed { key } else { 0 };
             outputs.push((key, (entry.root, entry.child, fingerprint(values))));
-            if let Some(whole) = whole {
-                results.change(whole.change(values));
+            if let Some(whole) = reference {
+                results.apply_change(whole.change(values));
             }
         }
         Ok((outputs, sums))
     }
 
-    /// Takes the first of these executions, and those after it that came the same way, off their
-    /// channel: they must be the first tuples there. Returns them, their lane, and where they begin
-    /// in it.
+    /// Splits off the leading executions of `rest` that share a sender and input, and checks that
+    /// they match the next tuples on that channel. Returns the executions, the channel, and their
+    /// start index in the channel.
     fn receive<'e>(
         &self,
-        lanes: &mut [Lane],
-        rest: &mut &'e [Entry],
-    ) -> Judged<(&'e [Entry], usize, usize)> {
+        channels: &mut [OracleChannel],
+        rest: &mut &'e [ExecutionEntry],
+    ) -> CheckResult<(&'e [ExecutionEntry], usize, usize)> {
         let first = &rest[0];
-        let Some(lane) = self.dataflow.lane(first.from, self.component, self.index) else {
-            return Err(self.out_of_order(None, first));
+        let Some(channel) = self.dataflow.channel(first.from, self.component, self.index) else {
+            return Err(self.channel_violation(None, first));
         };
-        let Lane { sent, next, .. } = &mut lanes[lane];
-        let (at, due) = (*next, &sent[*next..]);
-        let fits = |(entry, sent): &(&Entry, &Sent)| {
-            entry.from == first.from && sent.input == due[0].input && entry.tuple() == sent.tuple()
+        let OracleChannel { sent, next, .. } = &mut channels[channel];
+        let (at, expected) = (*next, &sent[*next..]);
+        let is_match = |(entry, sent): &(&ExecutionEntry, &SentTuple)| {
+            entry.from == first.from && sent.input == expected[0].input && entry.tuple() == sent.tuple()
         };
         let run;
-        (run, *rest) = rest.split_at(rest.iter().zip(due).take_while(fits).count());
+        (run, *rest) = rest.split_at(rest.iter().zip(expected).take_while(is_match).count());
         if run.is_empty() {
-            return Err(self.out_of_order(due.first(), first));
+            return Err(self.channel_violation(expected.first(), first));
         }
         *next += run.len();
-        Ok((run, lane, at))
+        Ok((run, channel, at))
     }
 }
 
-/// The watermark of a task, as its state has it.
+/// Returns the watermark stored in a task's operator state.
 #[inline]
-pub(super) fn watermark(component: &Component, own: &[Value]) -> i64 {
-    cell_time(component.timing.clock.and_then(|slot| own.get(usize::from(slot))))
+pub(super) fn watermark(component: &Component, operator_state: &[Value]) -> i64 {
+    cell_watermark(component.timing.watermark_slot.and_then(|slot| operator_state.get(usize::from(slot))))
 }
 
-/// The same, from the cell that has it.
-fn cell_time(state: Option<&Value>) -> i64 {
+/// Returns the watermark stored in a state cell.
+fn cell_watermark(state: Option<&Value>) -> i64 {
     match state {
         Some(Value::List(all)) => all.first().and_then(Value::as_int).unwrap_or(BEGINNING),
         _ => BEGINNING,

@@ -1,4 +1,4 @@
-//! What a checkpoint leaves on its way between two tasks, and finds there in the next epoch.
+//! Checks the in-flight tuples in a checkpoint, and carries them over to the next epoch.
 
 use stormglass_engine::api::topology::Component;
 use stormglass_engine::api::value::Value;
@@ -6,67 +6,68 @@ use stormglass_engine::model::ids::{Child, Root, TaskId};
 use stormglass_sim::hash::Mixer;
 
 use super::Oracle;
-use super::collector::{Contents, Lane, Sent};
-use super::epoch::{EpochReplay, Judged, Scratch};
+use super::collector::{TupleContents, OracleChannel, SentTuple};
+use super::epoch::{EpochReplay, CheckResult, Scratch};
 use crate::checkers::finding::{Finding, TupleId, Violation, Witness};
 use crate::checkers::pending::Pending;
-use crate::checkers::recovery::barriers::history::InFlight;
-use crate::checkers::recovery::barriers::lineage::Covered;
+use crate::checkers::recovery::barriers::history::ChannelState;
+use crate::checkers::recovery::barriers::lineage::CoveredInput;
 
 /// A tuple that was sent before a completed checkpoint and not executed before it.
 #[derive(Clone, Debug)]
-pub(crate) struct Carried {
-    lane: usize,
+pub(crate) struct InFlightTuple {
+    channel: usize,
     /// The emitter's component.
     component: usize,
-    sent: Sent,
+    sent: SentTuple,
     values: Vec<Value>,
 }
 
 impl Oracle {
-    /// The records that the last completed checkpoint covers.
-    pub(crate) fn covered(&self) -> Covered<'_> {
-        let in_flight = self.carried.iter().map(|carried| carried.sent.root).collect();
-        Covered { positions: &self.positions, in_flight }
+    /// Returns the records that the last completed checkpoint covers.
+    pub(crate) fn covered(&self) -> CoveredInput<'_> {
+        let in_flight = self.in_flight.iter().map(|carried| carried.sent.root).collect();
+        CoveredInput { positions: &self.positions, in_flight }
     }
-    /// Whether it left nothing, as far as it can tell.
+    /// Whether the last completed checkpoint has no in-flight tuples, or the oracle is disabled.
     pub(crate) fn is_drained(&self) -> bool {
-        self.blind || self.carried.is_empty()
+        self.is_disabled || self.in_flight.is_empty()
     }
-    /// How much of it there is, if there is any.
-    pub(crate) fn under_way(&self) -> Option<Pending> {
-        let tuples = self.carried.len() as u64;
+    /// Returns the in-flight tuples of the last completed checkpoint as pending work, if there are
+    /// any.
+    pub(crate) fn pending_in_flight(&self) -> Option<Pending> {
+        let tuples = self.in_flight.len() as u64;
         (!self.is_drained()).then_some(Pending::InFlight { tuples })
     }
 
-    /// Puts what was on its way first on every channel.
-    pub(crate) fn refill(&self, scratch: &mut Scratch) {
-        for Carried { lane, component, sent, values } in &self.carried {
+    /// Puts the in-flight tuples of the last checkpoint at the front of their channels.
+    pub(crate) fn restore_in_flight(&self, scratch: &mut Scratch) {
+        for InFlightTuple { channel: lane, component, sent, values } in &self.in_flight {
             let arena = &mut scratch.arenas[*component];
             let mut sent = *sent;
-            if let Contents::Values { at, .. } = &mut sent.contents {
+            if let TupleContents::Values { at, .. } = &mut sent.contents {
                 *at = arena.len() as u32;
             }
             arena.extend_from_slice(values);
-            scratch.lanes[*lane].sent.push(sent);
-            scratch.lanes[*lane].refilled += 1;
+            scratch.channels[*lane].sent.push(sent);
+            scratch.channels[*lane].carried_over += 1;
         }
     }
 
-    /// Keeps what is on its way when an epoch ends.
-    pub(crate) fn carry(&mut self, scratch: &mut Scratch) {
-        self.carried.clear();
-        let Oracle { dataflow, carried, .. } = self;
+    /// Saves the tuples that are still in flight at the end of an epoch.
+    pub(crate) fn save_in_flight(&mut self, scratch: &mut Scratch) {
+        self.in_flight.clear();
+        let Oracle { dataflow, in_flight: carried, .. } = self;
         for component in dataflow.topology.components() {
             for (index, _) in (0..).zip(component.tasks()) {
                 for from in senders(&dataflow.topology, component) {
-                    let Some(at) = dataflow.lane(from, component, index) else { continue };
-                    let lane = &mut scratch.lanes[at];
-                    for sent in lane.sent.drain(lane.next..) {
+                    let Some(at) = dataflow.channel(from, component, index) else { continue };
+                    let channel = &mut scratch.channels[at];
+                    for sent in channel.sent.drain(channel.next..) {
                         let input = &component.inputs[usize::from(sent.input)];
                         let emitter = usize::from(input.from.0);
                         let values = sent.values(&scratch.arenas[emitter]).to_vec();
-                        carried.push(Carried { lane: at, component: emitter, sent, values });
+                        carried.push(InFlightTuple { channel: at, component: emitter, sent, values });
                     }
                 }
             }
@@ -74,7 +75,7 @@ impl Oracle {
     }
 }
 
-/// The tasks that send to those of a component.
+/// Returns the tasks that send to a component.
 pub(super) fn senders<'a>(
     topology: &'a stormglass_engine::api::topology::Topology,
     component: &'a Component,
@@ -82,60 +83,60 @@ pub(super) fn senders<'a>(
     component.inputs.iter().flat_map(|input| topology.component(input.from).tasks())
 }
 
-/// A fingerprint over the names of tuples, in order.
-fn print(tuples: &[Sent]) -> u64 {
+/// Returns a fingerprint of the tuple ids, in order.
+fn ids_fingerprint(tuples: &[SentTuple]) -> u64 {
     let mut mixer = Mixer::new();
     tuples.iter().for_each(|sent| mixer.pair(sent.root.0, sent.child.0.into()));
     mixer.finish64()
 }
 
 impl EpochReplay<'_> {
-    /// At the cut, a channel holds what the checkpoint holds of it: first what had arrived, which
-    /// the receiving task keeps, then what waited at the emitting one.
-    pub(crate) fn check_rest(&self, lanes: &[Lane]) -> Judged<()> {
-        if self.rested {
+    /// Checks that the checkpoint stores exactly the unconsumed tuples of each input channel: first
+    /// those saved by the receiver, then those saved by the sender.
+    pub(crate) fn check_in_flight(&self, channels: &[OracleChannel]) -> CheckResult<()> {
+        if self.is_idle_epoch {
             return Ok(());
         }
-        for (from, at) in self.channels() {
-            let rest = &lanes[at].sent[lanes[at].next..];
-            let kept: Vec<(TaskId, InFlight)> = [self.task, from]
+        for (from, at) in self.input_channels() {
+            let unconsumed = &channels[at].sent[channels[at].next..];
+            let saved: Vec<(TaskId, ChannelState)> = [self.task, from]
                 .into_iter()
-                .filter_map(|keeper| Some((keeper, self.history.task(keeper)?)))
-                .flat_map(|(keeper, of)| of.in_flight(self.checkpoint).map(move |m| (keeper, m)))
-                .filter(|(_, mark)| (mark.from, mark.to) == (from, self.task))
+                .filter_map(|saver| Some((saver, self.history.task(saver)?)))
+                .flat_map(|(saver, task_history)| task_history.in_flight(self.checkpoint).map(move |m| (saver, m)))
+                .filter(|(_, state)| (state.from, state.to) == (from, self.task))
                 .collect();
-            self.check_kept(from, rest, &kept)?;
+            self.check_channel_state(from, unconsumed, &saved)?;
         }
-        let stray = self.of_task.in_flight(self.checkpoint).find(|mark| {
-            let mine = mark.from == self.task || mark.to == self.task;
-            !mine
-                || !self.dataflow.topology.component_of(mark.to).inputs.iter().any(|input| {
+        let stray = self.task_history.in_flight(self.checkpoint).find(|state| {
+            let is_endpoint = state.from == self.task || state.to == self.task;
+            !is_endpoint
+                || !self.dataflow.topology.component_of(state.to).inputs.iter().any(|input| {
                     self.dataflow
                         .topology
                         .component(input.from)
                         .tasks()
-                        .any(|task| task == mark.from)
+                        .any(|task| task == state.from)
                 })
         });
         match stray {
-            Some(mark) => Err(self.invented(&mark)),
+            Some(state) => Err(self.no_channel_violation(&state)),
             None => Ok(()),
         }
     }
 
-    fn check_kept(&self, from: TaskId, rest: &[Sent], kept: &[(TaskId, InFlight)]) -> Judged<()> {
-        let held: u64 = kept.iter().map(|(_, mark)| u64::from(mark.tuples)).sum();
-        if held != rest.len() as u64 {
-            return Err(match rest.first() {
-                Some(first) if held == 0 => self.undrained(from, first, rest.len() as u64),
-                _ => self.miscounted(from, rest.len() as u64, held, kept),
+    fn check_channel_state(&self, from: TaskId, unconsumed: &[SentTuple], saved: &[(TaskId, ChannelState)]) -> CheckResult<()> {
+        let saved_count: u64 = saved.iter().map(|(_, state)| u64::from(state.tuples)).sum();
+        if saved_count != unconsumed.len() as u64 {
+            return Err(match unconsumed.first() {
+                Some(first) if saved_count == 0 => self.left_out_violation(from, first, unconsumed.len() as u64),
+                _ => self.count_violation(from, unconsumed.len() as u64, saved_count, saved),
             });
         }
-        let mut left = rest;
-        for (keeper, mark) in kept {
-            let (here, tail) = left.split_at(mark.tuples as usize);
-            if print(here) != mark.print {
-                return Err(self.mixed_up(from, *keeper, here, mark));
+        let mut left = unconsumed;
+        for (saver, state) in saved {
+            let (expected, tail) = left.split_at(state.tuples as usize);
+            if ids_fingerprint(expected) != state.fingerprint {
+                return Err(self.contents_violation(from, *saver, expected, state));
             }
             left = tail;
         }
@@ -143,64 +144,64 @@ impl EpochReplay<'_> {
     }
 
     #[cold]
-    fn miscounted(
+    fn count_violation(
         &self,
         from: TaskId,
-        rest: u64,
-        held: u64,
-        kept: &[(TaskId, InFlight)],
+        expected: u64,
+        found: u64,
+        saved: &[(TaskId, ChannelState)],
     ) -> Box<Violation> {
-        let what = Finding::InFlightMiscounted {
+        let finding = Finding::InFlightMiscounted {
             from,
             to: self.task,
             checkpoint: self.checkpoint,
-            found: held,
-            expected: rest,
+            found,
+            expected,
         };
-        self.cut_violation(what, from, kept.iter().map(|(_, mark)| mark.seen).collect())
+        self.cut_violation(finding, from, saved.iter().map(|(_, mark)| mark.witness).collect())
     }
 
     #[cold]
-    fn mixed_up(
+    fn contents_violation(
         &self,
         from: TaskId,
-        keeper: TaskId,
-        here: &[Sent],
-        mark: &InFlight,
+        saver: TaskId,
+        expected: &[SentTuple],
+        state: &ChannelState,
     ) -> Box<Violation> {
         let none = TupleId { root: Root(0), child: Child::ROOT };
-        let what = Finding::InFlightDiffers {
-            task: keeper,
+        let finding = Finding::InFlightDiffers {
+            task: saver,
             from,
             to: self.task,
             checkpoint: self.checkpoint,
-            tuples: here.len() as u64,
-            first: here.first().map_or(none, Sent::tuple),
+            tuples: expected.len() as u64,
+            first: expected.first().map_or(none, SentTuple::tuple),
         };
-        self.cut_violation(what, from, vec![mark.seen])
+        self.cut_violation(finding, from, vec![state.witness])
     }
 
     #[cold]
-    fn invented(&self, mark: &InFlight) -> Box<Violation> {
-        let what = Finding::InFlightInvented {
+    fn no_channel_violation(&self, state: &ChannelState) -> Box<Violation> {
+        let finding = Finding::InFlightInvented {
             task: self.task,
-            from: mark.from,
-            to: mark.to,
+            from: state.from,
+            to: state.to,
             checkpoint: self.checkpoint,
-            tuples: mark.tuples.into(),
+            tuples: state.tuples.into(),
         };
-        self.violation(what, vec![mark.seen])
+        self.violation(finding, vec![state.witness])
     }
 
     pub(crate) fn cut_violation(
         &self,
-        what: Finding,
+        finding: Finding,
         from: TaskId,
         mut events: Vec<Witness>,
     ) -> Box<Violation> {
         let cuts = [from, self.task].map(|task| self.history.cut_witness(task, self.checkpoint));
         events.extend(cuts.into_iter().flatten());
         events.sort_by_key(|witness| witness.at);
-        self.violation(what, events)
+        self.violation(finding, events)
     }
 }

@@ -1,10 +1,11 @@
-//! Verifies: that bolts are repeatable (`repeatable`). The first inputs of each generation are
-//! executed by two copies of a bolt, with the same state. Before the first failure both are new: if
-//! they differ, the bolt depends on the clock, on chance or on the order of a hash map. Later one
-//! of them is the copy that has never been restarted: if they differ, the bolt keeps state in a
-//! field.
+//! Verifies that bolts are repeatable (`repeatable`). Two copies of a bolt execute the first inputs
+//! of each generation on the same state.
 //!
-//! Does not verify: spouts; what shows only after many more inputs.
+//! Before the first failure, both copies are fresh: if they differ, the bolt depends on the clock,
+//! on randomness or on hash map order. After a failure, one copy survives from the previous
+//! generation: if they differ, the bolt keeps state in a field.
+//!
+//! Does not verify: spouts, or differences that appear only after many more inputs.
 
 use smallvec::SmallVec;
 use stormglass_engine::api::component::Bolt;
@@ -13,25 +14,25 @@ use stormglass_engine::api::tuple::Tuple;
 use stormglass_engine::api::value::{Value, fingerprint};
 use stormglass_engine::model::ids::TaskId;
 
-use super::epoch::Running;
-use crate::oracle::dataflow::Part;
+use super::epoch::OracleExecution;
+use crate::oracle::dataflow::ComponentRouting;
 use crate::oracle::keyed_state::KeyRow;
-use crate::oracle::user_code::{Code, Execution, Output};
+use crate::oracle::user_code::{UserCode, Execution, ExecutionHost};
 
 /// Number of inputs per generation that both copies execute.
-const INPUTS: u32 = 200;
+const COMPARED_INPUTS: u32 = 200;
 
-/// The other copy of a task's bolt.
+/// The second copy of a task's bolt.
 #[derive(Clone, Debug)]
-pub(crate) struct Twin {
+pub(crate) struct ShadowBolt {
     bolt: Box<dyn Bolt>,
-    /// Inputs that it is still to execute.
-    left: u32,
-    /// It has never been restarted.
-    survivor: bool,
+    /// Number of inputs still to compare.
+    remaining: u32,
+    /// Whether this copy survived a restart with its fields intact.
+    is_survivor: bool,
 }
 
-/// A copy of a row: most have one cell.
+/// A copy of a row. Most rows have one cell.
 type Cells = SmallVec<[Value; 1]>;
 
 #[inline]
@@ -43,98 +44,98 @@ fn copy(cells: &[Value]) -> Cells {
     }
 }
 
-/// What one copy did with an input.
+/// Emissions and resulting state of one execution.
 #[derive(PartialEq, Eq)]
-pub(crate) struct Deed {
-    /// A digest of all that it emitted.
-    said: u64,
+pub(crate) struct ExecutionResult {
+    /// Digest of the emitted tuples.
+    digest: u64,
     row: Option<Cells>,
-    own: Cells,
+    operator_state: Cells,
 }
 
-impl Running<'_, '_> {
-    /// What was done by the copy that counts.
-    pub(crate) fn deed(&self) -> Deed {
-        let (row, own) = self.rows();
+impl OracleExecution<'_, '_> {
+    /// Returns the result of the primary copy's execution.
+    pub(crate) fn result(&self) -> ExecutionResult {
+        let (row, operator_state) = self.rows();
         let row = row.and_then(KeyRow::existing);
-        Deed { said: self.out.said.unwrap_or(0), row: row.map(copy), own: copy(own) }
+        ExecutionResult { digest: self.out.digest.unwrap_or(0), row: row.map(copy), operator_state: copy(operator_state) }
     }
 }
 
-impl Twin {
-    /// A new copy beside another new one.
-    pub(crate) fn new(code: Code) -> Option<Twin> {
-        let Code::Bolt(bolt) = code else { return None };
-        Some(Twin { bolt, left: INPUTS, survivor: false })
+impl ShadowBolt {
+    /// Wraps a fresh copy of a bolt. Returns `None` for other components.
+    pub(crate) fn new(code: UserCode) -> Option<ShadowBolt> {
+        let UserCode::Bolt(bolt) = code else { return None };
+        Some(ShadowBolt { bolt, remaining: COMPARED_INPUTS, is_survivor: false })
     }
-    /// A copy that lives on while the other one is new.
-    pub(crate) fn survivor(code: Code) -> Option<Twin> {
-        Some(Twin { survivor: true, ..Twin::new(code)? })
+    /// Wraps the copy from the previous generation, for comparison with a fresh copy.
+    pub(crate) fn survivor(code: UserCode) -> Option<ShadowBolt> {
+        Some(ShadowBolt { is_survivor: true, ..ShadowBolt::new(code)? })
     }
 
-    /// Whether it has executed enough inputs.
+    /// Whether enough inputs have been compared.
     #[inline]
     pub(crate) fn is_done(&self) -> bool {
-        self.left == 0
+        self.remaining == 0
     }
 
-    /// Executes the next input on a copy of the state, and says whether it has never been
-    /// restarted; none if there were enough.
+    /// Executes an input on a copy of the state. Returns the result and whether this copy is a
+    /// survivor; `None` if enough inputs have been compared or the bolt fails.
     pub(crate) fn execute(
         &mut self,
-        (component, part, task): (&Component, &Part, TaskId),
+        (component, routing, task): (&Component, &ComponentRouting, TaskId),
         tuple: &Tuple<'_>,
-        (answers, watermark): (&[u64], i64),
+        (nondet_values, watermark): (&[u64], i64),
         row: Option<&KeyRow<'_>>,
-        own: &[Value],
-    ) -> Option<(Deed, bool)> {
-        self.left = self.left.checked_sub(1)?;
-        let (mut row, mut own) = (row.map(|row| (copy(row.cells), *row.exists)), copy(own));
-        let mut said =
-            Said { component, part, task, answers: answers.iter(), watermark, digest: 0 };
+        operator_state: &[Value],
+    ) -> Option<(ExecutionResult, bool)> {
+        self.remaining = self.remaining.checked_sub(1)?;
+        let (mut row, mut own) = (row.map(|row| (copy(row.cells), *row.exists)), copy(operator_state));
+        let mut collector =
+            DigestCollector { component, routing, task, nondet_values: nondet_values.iter(), watermark, digest: 0 };
         let row = row.as_mut().map(|(cells, exists)| KeyRow { cells, exists });
-        let mut execution = Execution::new(&mut said, row, &mut own);
+        let mut execution = Execution::new(&mut collector, row, &mut own);
         if self.bolt.execute(tuple, &mut execution).is_err() {
-            // It gives up, which is no result: in the engine its worker would end.
-            self.left = 0;
+            // A failure is not a result to compare: in the engine, the worker would exit.
+            self.remaining = 0;
             return None;
         }
         let row = execution.rows().0.and_then(KeyRow::existing).map(copy);
-        Some((Deed { said: said.digest, row, own }, self.survivor))
+        Some((ExecutionResult { digest: collector.digest, row, operator_state: own }, self.is_survivor))
     }
 }
 
 /// Adds an emission to a digest.
-pub(crate) fn say(said: u64, stream: Option<u16>, direct: Option<TaskId>, values: &[Value]) -> u64 {
-    let place = u64::from(stream.unwrap_or(u16::MAX)) << 16 | direct.map_or(0, |to| to.0.into());
-    said.rotate_left(7).wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ place ^ fingerprint(values)
+pub(crate) fn add_to_digest(digest: u64, stream: Option<u16>, direct: Option<TaskId>, values: &[Value]) -> u64 {
+    let target = u64::from(stream.unwrap_or(u16::MAX)) << 16 | direct.map_or(0, |to| to.0.into());
+    digest.rotate_left(7).wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ target ^ fingerprint(values)
 }
 
-/// A collector that keeps nothing but a digest.
-struct Said<'a> {
+/// A collector that keeps only a digest of the emitted tuples.
+struct DigestCollector<'a> {
     component: &'a Component,
-    part: &'a Part,
+    routing: &'a ComponentRouting,
     task: TaskId,
-    answers: std::slice::Iter<'a, u64>,
+    nondet_values: std::slice::Iter<'a, u64>,
     watermark: i64,
     digest: u64,
 }
 
-impl Output for Said<'_> {
+impl ExecutionHost for DigestCollector<'_> {
     fn component(&self) -> &Component {
         self.component
     }
     fn default_stream(&self) -> Option<u16> {
-        self.part.default_stream
+        self.routing.default_stream
     }
     fn task(&self) -> TaskId {
         self.task
     }
-    fn answer(&mut self) -> u64 {
-        self.answers.next().copied().unwrap_or(0)
+    fn next_nondet(&mut self) -> u64 {
+        self.nondet_values.next().copied().unwrap_or(0)
     }
     fn send(&mut self, stream: Option<u16>, direct: Option<TaskId>, values: &[Value]) {
-        self.digest = say(self.digest, stream, direct, values);
+        self.digest = add_to_digest(self.digest, stream, direct, values);
     }
     fn watermark(&self) -> i64 {
         self.watermark

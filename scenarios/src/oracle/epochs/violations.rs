@@ -1,14 +1,14 @@
-//! What the oracle says when an epoch is not legal: cold, and careful to name the place.
+//! Builds the violations that the oracle reports for an epoch. Mostly cold code.
 
 use stormglass_engine::api::component::Outcome;
 use stormglass_engine::model::ids::{ComponentId, Partition, TaskId};
 use stormglass_engine::observation::Observation;
 
-use super::collector::{Astray, OracleCollector, Sent, Wrong};
-use super::epoch::{EpochReplay, Judged};
-use super::repeatability::Deed;
-use crate::checkers::finding::{Disorder, Finding, Name, UserText, Violation, Witness};
-use crate::checkers::recovery::barriers::history::{Entry, Look};
+use super::collector::{MisroutedTuple, OracleCollector, SentTuple, RoutingError};
+use super::epoch::{EpochReplay, CheckResult};
+use super::repeatability::ExecutionResult;
+use crate::checkers::finding::{OrderViolation, Finding, Name, UserText, Violation, Witness};
+use crate::checkers::recovery::barriers::history::{ExecutionEntry, StateRead};
 
 impl EpochReplay<'_> {
     pub(crate) fn violation(&self, finding: Finding, events: Vec<Witness>) -> Box<Violation> {
@@ -16,10 +16,10 @@ impl EpochReplay<'_> {
         Box::new(Violation { subject, finding, at: self.at, events })
     }
 
-    /// An execution that the order does not allow.
+    /// Builds the violation for an execution that is out of order.
     #[cold]
-    pub(crate) fn illegal(&self, entry: &Entry, why: Disorder) -> Box<Violation> {
-        let what = Finding::OutOfOrder {
+    pub(crate) fn order_violation(&self, entry: &ExecutionEntry, why: OrderViolation) -> Box<Violation> {
+        let finding = Finding::OutOfOrder {
             task: self.task,
             tuple: entry.tuple(),
             from: entry.from,
@@ -27,109 +27,109 @@ impl EpochReplay<'_> {
             why,
         };
         let events = vec![self.history.witness(self.task, entry)];
-        self.violation(what, events)
+        self.violation(finding, events)
     }
 
-    /// A look at a key that saw another row than the oracle's.
+    /// Builds the violation for a state read that returned a row different from the oracle's.
     #[cold]
-    pub(crate) fn wrong_look(&self, look: &Look) -> Box<Violation> {
+    pub(crate) fn read_violation(&self, read: &StateRead) -> Box<Violation> {
         let generation = self.history.generation();
         let task = self.task;
-        let what = match look.seen.what {
+        let finding = match read.witness.observation {
             Observation::RowSaved { .. } => Finding::SavedRowDiffers { task, generation },
             _ => Finding::QueryDiffers { task, generation },
         };
-        self.violation(what, vec![look.seen])
+        self.violation(finding, vec![read.witness])
     }
 
-    /// An input that is not the first one on its channel.
+    /// Builds the violation for an input that is not the next tuple on its channel.
     #[cold]
-    pub(crate) fn out_of_order(&self, due: Option<&Sent>, entry: &Entry) -> Box<Violation> {
-        if let Some(due) = due {
-            return self.illegal(entry, Disorder::NextTuple(due.tuple()));
+    pub(crate) fn channel_violation(&self, expected: Option<&SentTuple>, entry: &ExecutionEntry) -> Box<Violation> {
+        if let Some(due) = expected {
+            return self.order_violation(entry, OrderViolation::NextTuple(due.tuple()));
         }
         let Some(emitter) = self.history.task(entry.from) else {
-            return self.illegal(entry, Disorder::NoChannel);
+            return self.order_violation(entry, OrderViolation::NoChannel);
         };
-        let Some(cut) = emitter.mark(self.checkpoint) else {
-            return self.illegal(entry, Disorder::NothingSent);
+        let Some(cut) = emitter.cut(self.checkpoint) else {
+            return self.order_violation(entry, OrderViolation::NothingSent);
         };
         let mut later = emitter.entries.range(cut.entries, u64::MAX).flatten();
         let Some(cause) = later.find(|other| other.root == entry.root) else {
-            return self.illegal(entry, Disorder::NothingSent);
+            return self.order_violation(entry, OrderViolation::NothingSent);
         };
         let (task, tuple, from) = (self.task, entry.tuple(), entry.from);
-        let what = Finding::SentAfterSnapshot { task, tuple, from, checkpoint: self.checkpoint };
+        let finding = Finding::SentAfterSnapshot { task, tuple, from, checkpoint: self.checkpoint };
         let mut events = vec![self.history.witness(entry.from, cause)];
         events.extend(self.history.cut_witness(entry.from, self.checkpoint));
         events.push(self.history.witness(self.task, entry));
-        self.violation(what, events)
+        self.violation(finding, events)
     }
 
-    /// Two copies of a bolt executed the same input with the same state.
+    /// Checks that two copies of a bolt produced the same result from the same input and state.
     #[inline]
-    pub(crate) fn compare(
+    pub(crate) fn check_repeatable(
         &self,
-        entry: &Entry,
-        mine: &Deed,
-        (other, survived): &(Deed, bool),
-    ) -> Judged<()> {
-        if mine == other {
+        entry: &ExecutionEntry,
+        result: &ExecutionResult,
+        (other, is_survivor): &(ExecutionResult, bool),
+    ) -> CheckResult<()> {
+        if result == other {
             return Ok(());
         }
         let (component, root) = (self.component.id, entry.root);
-        let what = match *survived {
+        let finding = match *is_survivor {
             true => Finding::StateInField { component, root },
             false => Finding::NotRepeatable { component, root },
         };
-        Err(self.violation(what, vec![self.history.witness(self.task, entry)]))
+        Err(self.violation(finding, vec![self.history.witness(self.task, entry)]))
     }
 
-    /// An update of another key group than the key's.
+    /// Builds the violation for an update of the wrong key group.
     #[cold]
-    pub(crate) fn wrong_group(&self, entry: &Entry, due: Option<u16>) -> Box<Violation> {
+    pub(crate) fn key_group_violation(&self, entry: &ExecutionEntry, expected: Option<u16>) -> Box<Violation> {
         let (task, tuple) = (self.task, entry.tuple());
         let found = entry.group().map(|group| group.0);
-        let what = Finding::WrongKeyGroup { task, tuple, found, expected: due };
+        let finding = Finding::WrongKeyGroup { task, tuple, found, expected };
         let events = vec![self.history.witness(self.task, entry)];
-        self.violation(what, events)
+        self.violation(finding, events)
     }
 
-    /// After an execution: did user code do here what the engine says that it did?
+    /// Checks that user code behaved in the oracle as the engine reported.
     #[inline(always)]
-    pub(crate) fn check(
+    pub(crate) fn check_execution(
         &self,
-        entry: &Entry,
+        entry: &ExecutionEntry,
         outcome: Outcome,
-        after: &OracleCollector<'_>,
+        collector: &OracleCollector<'_>,
         undeclared: Option<u16>,
-    ) -> Judged<()> {
-        let high = || u16::from(after.streams_used >> 15 != 0) << 15;
-        let used = || after.streams_used as u16 & 0x7fff | high();
-        let false_end = entry.ended != 0 && entry.ended & used() != 0;
-        let calm = outcome.is_ok() && after.asked == after.answers.len() && undeclared.is_none();
-        if calm && !false_end && after.astray.is_none() {
+    ) -> CheckResult<()> {
+        let high = || u16::from(collector.streams_used >> 15 != 0) << 15;
+        let used = || collector.streams_used as u16 & 0x7fff | high();
+        let emitted_on_unused = entry.unused_streams != 0 && entry.unused_streams & used() != 0;
+        let is_consistent = outcome.is_ok() && collector.nondet_calls == collector.nondet_values.len() && undeclared.is_none();
+        if is_consistent && !emitted_on_unused && collector.misrouted.is_none() {
             return Ok(());
         }
-        if let Some(astray) = after.astray.filter(|_| after.asked == after.answers.len()) {
-            return Err(self.astray(entry, astray));
+        if let Some(misrouted) = collector.misrouted.filter(|_| collector.nondet_calls == collector.nondet_values.len()) {
+            return Err(self.routing_violation(entry, misrouted));
         }
-        Err(self.disagreement(entry, outcome, after, undeclared))
+        Err(self.execution_violation(entry, outcome, collector, undeclared))
     }
 
     #[cold]
-    fn disagreement(
+    fn execution_violation(
         &self,
-        entry: &Entry,
+        entry: &ExecutionEntry,
         outcome: Outcome,
-        after: &OracleCollector<'_>,
+        collector: &OracleCollector<'_>,
         undeclared: Option<u16>,
     ) -> Box<Violation> {
         let (task, tuple) = (self.task, entry.tuple());
-        let what = if let Err(error) = outcome {
+        let finding = if let Err(error) = outcome {
             Finding::FailsInOracle { task, tuple, error: UserText::from(&error) }
-        } else if after.asked != after.answers.len() {
-            let (found, expected) = (after.answers.len() as u64, after.asked as u64);
+        } else if collector.nondet_calls != collector.nondet_values.len() {
+            let (found, expected) = (collector.nondet_values.len() as u64, collector.nondet_calls as u64);
             Finding::CallsDiffer { task, tuple, found, expected }
         } else if let Some(cell) = undeclared {
             Finding::UndeclaredState { task, tuple, cell }
@@ -137,47 +137,47 @@ impl EpochReplay<'_> {
             Finding::EmitsInOracle { task, tuple }
         };
         let events = vec![self.history.witness(self.task, entry)];
-        self.violation(what, events)
+        self.violation(finding, events)
     }
 
-    /// A tuple took a way that its grouping does not allow.
+    /// Builds the violation for a tuple that was sent to a target that its grouping does not allow.
     #[cold]
-    fn astray(&self, entry: &Entry, astray: Astray) -> Box<Violation> {
-        let part = &self.dataflow.parts[usize::from(self.component.id.0)];
-        let outlet = &part.outlets[usize::from(astray.outlet)];
+    fn routing_violation(&self, entry: &ExecutionEntry, astray: MisroutedTuple) -> Box<Violation> {
+        let routing = &self.dataflow.routing[usize::from(self.component.id.0)];
+        let outlet = &routing.outlets[usize::from(astray.outlet)];
         let (grouping, child) = (Name(outlet.grouping.to_string()), astray.child);
         let (task, tuple) = (self.task, entry.tuple());
-        let target = |index: u16| TaskId(outlet.first + index);
+        let target = |index: u16| TaskId(outlet.first_task + index);
         let mut events = vec![self.history.witness(self.task, entry)];
-        let (found, expected) = match astray.how {
-            Wrong::Target(got, due) => (target(got), target(due)),
-            Wrong::Index(index) => {
+        let (found, expected) = match astray.error {
+            RoutingError::WrongTarget(actual, expected) => (target(actual), target(expected)),
+            RoutingError::InvalidIndex(index) => {
                 let (to, tasks) = (ComponentId(outlet.to), outlet.tasks);
-                let what = Finding::NoSuchTask { task, tuple, child, grouping, to, index, tasks };
-                return self.violation(what, events);
+                let finding = Finding::NoSuchTask { task, tuple, child, grouping, to, index, tasks };
+                return self.violation(finding, events);
             }
         };
-        let what = Finding::Misrouted { task, tuple, child, grouping, found, expected };
-        let taken = self.history.task(found).and_then(|of_task| {
-            let mut entries = of_task.entries.until(u64::MAX).flatten();
+        let finding = Finding::Misrouted { task, tuple, child, grouping, found, expected };
+        let consumed = self.history.task(found).and_then(|task_history| {
+            let mut entries = task_history.entries.until(u64::MAX).flatten();
             entries.find(|other| {
                 (other.from, other.root, other.child) == (self.task, entry.root, child)
             })
         });
-        events.extend(taken.map(|taken| self.history.witness(found, taken)));
-        self.violation(what, events)
+        events.extend(consumed.map(|taken| self.history.witness(found, taken)));
+        self.violation(finding, events)
     }
 
-    /// The offset that the cut of a spout task holds must be the next one to read.
+    /// Checks that the offset in a spout task's snapshot is the next one to read.
     #[cold]
-    pub(crate) fn wrong_position(&self, partition: usize, next: u64) -> Judged<()> {
+    pub(crate) fn check_offset(&self, partition: usize, next: u64) -> CheckResult<()> {
         let partition = Partition(partition as u16);
-        let mut said = self.of_task.positions(self.checkpoint);
-        let found = said.find(|root| root.partition() == partition).map(|root| root.offset());
+        let mut reported = self.task_history.positions(self.checkpoint);
+        let found = reported.find(|root| root.partition() == partition).map(|root| root.offset());
         if found == Some(next) {
             return Ok(());
         }
-        let what = Finding::OffsetDiffers {
+        let finding = Finding::OffsetDiffers {
             task: self.task,
             checkpoint: self.checkpoint,
             generation: self.history.generation(),
@@ -186,18 +186,18 @@ impl EpochReplay<'_> {
             expected: next,
         };
         let events = self.history.cut_witness(self.task, self.checkpoint);
-        Err(self.violation(what, events.into_iter().collect()))
+        Err(self.violation(finding, events.into_iter().collect()))
     }
 
     #[cold]
-    pub(crate) fn undrained(&self, from: TaskId, first: &Sent, rest: u64) -> Box<Violation> {
-        let what = Finding::TuplesLeftOut {
+    pub(crate) fn left_out_violation(&self, from: TaskId, first: &SentTuple, tuples: u64) -> Box<Violation> {
+        let finding = Finding::TuplesLeftOut {
             from,
             to: self.task,
-            tuples: rest,
+            tuples,
             checkpoint: self.checkpoint,
             first: first.tuple(),
         };
-        self.cut_violation(what, from, Vec::new())
+        self.cut_violation(finding, from, Vec::new())
     }
 }

@@ -1,89 +1,87 @@
-//! The rows of a table, found by the hashes of their keys.
+//! Hash table that stores the rows of keyed state.
 
 use stormglass_engine::api::value::Value;
 
-/// The slot that leads nowhere.
-const NOWHERE: u32 = 0;
-/// Minimum number of slots.
-const FEWEST: usize = 8;
+const EMPTY_SLOT: u32 = 0;
+const MIN_SLOTS: usize = 8;
 
-/// Rows in the order in which they came. So frequent keys lie side by side, whatever their groups
-/// are, and looking one up reads little memory.
+/// Rows in insertion order. Frequent keys therefore tend to be adjacent, regardless of their key
+/// groups, which makes lookups cache-friendly.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Rows {
-    /// Of each row the key, then the cells; nulls fill up what is shorter than others.
+    /// Key and cells of each row, padded with nulls to `width`.
     values: Vec<Value>,
-    /// How many values each row has there.
+    /// Number of values per row.
     width: usize,
-    heads: Vec<Head>,
-    /// A row is in the first free slot from the one on that the low bits of its [`mixed`] hash
-    /// name. The slot has one more than the row's number in those bits, and the hash in the others.
-    /// A power of two, at most half of them taken; none without rows.
+    headers: Vec<RowHeader>,
+    /// Index with linear probing, starting at the low bits of the [`mix`]ed hash. A slot holds the
+    /// row number plus one in these low bits, and the hash in the remaining bits. The length is a
+    /// power of two and at least twice the number of rows, or 0 before the first insert.
     slots: Vec<u32>,
 }
 
-/// What there is to know of a row besides its values.
+/// Metadata of a row.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Head {
+pub(super) struct RowHeader {
     pub(super) hash: i32,
     pub(super) group: u16,
     /// Number of values in the key.
-    key: u16,
+    key_len: u16,
 }
 
-/// Neighbouring keys have neighbouring hashes: in the product all bits depend on all.
+/// Scrambles a hash, because similar keys have similar Java hashes.
 #[inline(always)]
-fn mixed(hash: i32) -> usize {
+fn mix(hash: i32) -> usize {
     (u64::from(hash as u32).wrapping_mul(0xd6e8_feb8_6659_fd93) >> 32) as usize
 }
 
-/// Reads each line of the processor's cache that a list lies in.
+/// Reads one element from each CPU cache line of a slice.
 #[inline(always)]
-fn touch<T>(all: &[T], read: impl Fn(&T) -> bool) {
-    let lines = all.iter().step_by(64 / size_of::<T>());
+fn touch<T>(items: &[T], read: impl Fn(&T) -> bool) {
+    let lines = items.iter().step_by(64 / size_of::<T>());
     std::hint::black_box(lines.fold(false, |sum, one| sum ^ read(one)));
 }
 
 impl Rows {
     /// Number of rows.
     pub(super) fn len(&self) -> usize {
-        self.heads.len()
+        self.headers.len()
     }
 
     #[inline(always)]
-    pub(super) fn head(&self, at: usize) -> Head {
-        self.heads[at]
+    pub(super) fn header(&self, row: usize) -> RowHeader {
+        self.headers[row]
     }
-    /// The key of a row, and what follows it: its cells, then perhaps nulls.
+    /// Returns the key of a row and the values after it: the cells, then any padding.
     #[inline(always)]
     pub(super) fn row(&self, at: usize) -> (&[Value], &[Value]) {
-        self.values[at * self.width..][..self.width].split_at(self.heads[at].key.into())
+        self.values[at * self.width..][..self.width].split_at(self.headers[at].key_len.into())
     }
-    /// What follows the key of a row, which has `key` values.
+    /// Returns the values from a row's first cell on.
     #[inline(always)]
-    pub(super) fn after_key(&mut self, at: usize, key: usize) -> &mut [Value] {
-        &mut self.values[at * self.width + key..]
+    pub(super) fn cells_mut(&mut self, at: usize, key_len: usize) -> &mut [Value] {
+        &mut self.values[at * self.width + key_len..]
     }
 
-    /// The number of a key's row.
+    /// Returns the row number of a key.
     #[inline(always)]
     pub(super) fn find(&self, hash: i32, key: &[Value]) -> Option<usize> {
-        let (mask, mixed) = (self.slots.len().checked_sub(1)?, mixed(hash));
+        let (mask, mixed) = (self.slots.len().checked_sub(1)?, mix(hash));
         let mut slot = mixed & mask;
         loop {
-            let link = self.slots[slot] as usize;
-            if link == NOWHERE as usize {
+            let entry = self.slots[slot] as usize;
+            if entry == EMPTY_SLOT as usize {
                 return None;
             }
-            if link ^ mixed <= mask {
-                let at = (link & mask).wrapping_sub(1);
-                let is_it = match key {
+            if entry ^ mixed <= mask {
+                let at = (entry & mask).wrapping_sub(1);
+                let is_match = match key {
                     [one] => {
-                        self.values[at.wrapping_mul(self.width)] == *one && self.heads[at].key == 1
+                        self.values[at.wrapping_mul(self.width)] == *one && self.headers[at].key_len == 1
                     }
                     all => self.row(at).0 == all,
                 };
-                if is_it {
+                if is_match {
                     return Some(at);
                 }
             }
@@ -91,19 +89,19 @@ impl Rows {
         }
     }
 
-    /// Reads the first row that a search for each of these hashes would meet. If they are many for
-    /// the table it reads all of it: memory delivers faster in order.
+    /// Reads the first row that a lookup of each hash would probe. If there are many lookups for
+    /// the size of the table, reads the whole table, because sequential access is faster.
     #[inline(always)]
-    pub(super) fn prefetch(&self, searches: usize, hashes: impl Iterator<Item = i32>) {
+    pub(super) fn prefetch(&self, lookups: usize, hashes: impl Iterator<Item = i32>) {
         let Some(mask) = self.slots.len().checked_sub(1) else { return };
-        if self.values.len() <= 8 * searches {
-            touch(&self.slots, |slot| *slot == NOWHERE);
-            touch(&self.heads, |head| head.key == 0);
+        if self.values.len() <= 8 * lookups {
+            touch(&self.slots, |slot| *slot == EMPTY_SLOT);
+            touch(&self.headers, |head| head.key_len == 0);
             return touch(&self.values, |value| matches!(value, Value::Null));
         }
         let mut nulls = false;
         for hash in hashes {
-            let at = (self.slots[mixed(hash) & mask] as usize & mask).saturating_sub(1);
+            let at = (self.slots[mix(hash) & mask] as usize & mask).saturating_sub(1);
             let first = at.wrapping_mul(self.width);
             if let Some([key, .., cell]) = self.values.get(first..first.wrapping_add(self.width)) {
                 nulls ^= matches!(key, Value::Null) ^ matches!(cell, Value::Null);
@@ -115,12 +113,12 @@ impl Rows {
     /// The numbers of all rows with this hash.
     pub(super) fn with_hash(&self, hash: i32) -> impl Iterator<Item = usize> {
         let slots = self.slots.len();
-        let links = (0..slots).map(move |n| self.slots[(mixed(hash) % slots + n) % slots]);
-        let rows = links.take_while(|link| *link != NOWHERE).map(|link| self.linked(link));
-        rows.filter(move |at| self.heads[*at].hash == hash)
+        let links = (0..slots).map(move |n| self.slots[(mix(hash) % slots + n) % slots]);
+        let rows = links.take_while(|link| *link != EMPTY_SLOT).map(|link| self.row_of_entry(link));
+        rows.filter(move |at| self.headers[*at].hash == hash)
     }
 
-    /// Adds a row whose key is not there, and takes its cells out of these.
+    /// Inserts a row for a new key. Moves the values out of `cells`, leaving nulls.
     pub(super) fn insert(&mut self, (hash, group): (i32, u16), key: &[Value], cells: &mut [Value]) {
         let (at, end) = (self.len(), key.len() + cells.len());
         if end > self.width {
@@ -132,14 +130,14 @@ impl Rows {
         if end < self.width {
             self.values.resize((at + 1) * self.width, Value::Null);
         }
-        self.heads.push(Head { hash, group, key: key.len() as u16 });
+        self.headers.push(RowHeader { hash, group, key_len: key.len() as u16 });
         match self.slots.len() < 2 * self.len() {
-            true => self.index(),
-            false => self.lead(at),
+            true => self.rebuild_index(),
+            false => self.index_row(at),
         }
     }
 
-    /// Gives all rows more room.
+    /// Increases the number of values per row.
     #[cold]
     fn widen(&mut self, width: usize) {
         let mut old = std::mem::take(&mut self.values).into_iter();
@@ -153,62 +151,62 @@ impl Rows {
     fn mask(&self) -> usize {
         self.slots.len() - 1
     }
-    /// The slot that the hash of a row names.
-    fn home(&self, at: usize) -> usize {
-        mixed(self.heads[at].hash) & self.mask()
+    /// Returns the slot at which probing for a row starts.
+    fn home_slot(&self, at: usize) -> usize {
+        mix(self.headers[at].hash) & self.mask()
     }
-    /// What a slot has of a row.
-    fn link(&self, at: usize) -> u32 {
-        (mixed(self.heads[at].hash) & !self.mask() | (at + 1)) as u32
+    /// Returns the slot contents that refer to a row.
+    fn slot_entry(&self, at: usize) -> u32 {
+        (mix(self.headers[at].hash) & !self.mask() | (at + 1)) as u32
     }
-    fn linked(&self, link: u32) -> usize {
-        (link as usize & self.mask()) - 1
+    fn row_of_entry(&self, entry: u32) -> usize {
+        (entry as usize & self.mask()) - 1
     }
 
-    fn lead(&mut self, at: usize) {
-        let mut slot = self.home(at);
-        while self.slots[slot] != NOWHERE {
+    fn index_row(&mut self, at: usize) {
+        let mut slot = self.home_slot(at);
+        while self.slots[slot] != EMPTY_SLOT {
             slot = (slot + 1) & self.mask();
         }
-        self.slots[slot] = self.link(at);
+        self.slots[slot] = self.slot_entry(at);
     }
 
-    fn index(&mut self) {
-        self.slots = vec![NOWHERE; (2 * self.len()).next_power_of_two().max(FEWEST)];
-        (0..self.len()).for_each(|at| self.lead(at));
+    fn rebuild_index(&mut self) {
+        self.slots = vec![EMPTY_SLOT; (2 * self.len()).next_power_of_two().max(MIN_SLOTS)];
+        (0..self.len()).for_each(|at| self.index_row(at));
     }
 
-    /// Removes a row. The last one gets its number.
+    /// Removes a row. The last row takes its number.
     pub(super) fn remove(&mut self, at: usize) {
         let mask = self.mask();
         let mut hole = self.slot_of(at);
         let mut next = (hole + 1) & mask;
-        // What lies behind it moves up, but not before the slot that its hash names.
-        while self.slots[next] != NOWHERE {
-            let home = self.home(self.linked(self.slots[next]));
+        // Shift later entries back, but never to before their home slot.
+        while self.slots[next] != EMPTY_SLOT {
+            let home = self.home_slot(self.row_of_entry(self.slots[next]));
             if next.wrapping_sub(home) & mask >= next.wrapping_sub(hole) & mask {
                 self.slots[hole] = self.slots[next];
                 hole = next;
             }
             next = (next + 1) & mask;
         }
-        self.slots[hole] = NOWHERE;
+        self.slots[hole] = EMPTY_SLOT;
         let last = self.len() - 1;
         let moved = (at < last).then(|| self.slot_of(last));
         for value in 0..self.width {
             self.values.swap(at * self.width + value, last * self.width + value);
         }
         self.values.truncate(last * self.width);
-        self.heads.swap_remove(at);
+        self.headers.swap_remove(at);
         if let Some(slot) = moved {
-            self.slots[slot] = self.link(at);
+            self.slots[slot] = self.slot_entry(at);
         }
     }
 
-    /// The slot that leads to a row.
+    /// Returns the slot that refers to a row.
     fn slot_of(&self, at: usize) -> usize {
-        let mut slot = self.home(at);
-        while self.slots[slot] != self.link(at) {
+        let mut slot = self.home_slot(at);
+        while self.slots[slot] != self.slot_entry(at) {
             slot = (slot + 1) & self.mask();
         }
         slot

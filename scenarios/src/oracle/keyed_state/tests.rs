@@ -1,4 +1,4 @@
-//! The oracle's table against an ordered map.
+//! Compares the oracle's table with an ordered map.
 
 use std::collections::BTreeMap;
 
@@ -6,35 +6,35 @@ use proptest::prelude::*;
 use stormglass_engine::api::value::Value;
 use stormglass_sim::hash;
 
-use super::{KeyRow, Table};
-use crate::oracle::dataflow::{KeySpread, floor_mod, java_hash, owned, owner};
+use super::{KeyRow, OracleTable};
+use crate::oracle::dataflow::{KeyGroupAssigner, floor_mod, java_hash, owned_groups, owner};
 
 const GROUPS: u16 = 3;
 
-/// A row for a key; nothing takes its row away; a look asks for the fingerprints.
+/// `Change` sets or deletes the row of a key. `Compare` checks the fingerprints of all groups.
 #[derive(Clone, Debug)]
 enum Step {
     Change(i64, Option<i64>),
-    Look,
+    Compare,
 }
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
     let step = prop_oneof![
         8 => (0i64..40, any::<i64>()).prop_map(|(key, value)| Step::Change(key, Some(value))),
         1 => (0i64..40).prop_map(|key| Step::Change(key, None)),
-        2 => Just(Step::Look),
+        2 => Just(Step::Compare),
     ];
     prop::collection::vec(step, 0..120)
 }
 
-/// Keys of which some have the same hash: so have a number and its complement. A few have two
-/// values.
+/// Returns a key. Some keys collide, because a number and its complement have the same hash. A few
+/// have two values.
 fn key(number: i64) -> Vec<Value> {
     let first = Value::Int(if number < 20 { number } else { !(number - 20) });
     if number % 10 == 3 { vec![first, Value::Bool(true)] } else { vec![first] }
 }
 
-/// An integer or a string: encodings of several lengths.
+/// Returns a row with an integer or a string, so that encodings differ in length.
 fn row(value: i64) -> Vec<Value> {
     match value.rem_euclid(6) {
         0..3 => vec![Value::Int(value)],
@@ -42,11 +42,11 @@ fn row(value: i64) -> Vec<Value> {
     }
 }
 
-/// By group: its keys and rows, in order.
+/// By key group: the rows, ordered by key.
 type Model = Vec<BTreeMap<Vec<Value>, Vec<Value>>>;
 
-/// The encoding, made from nothing.
-fn fresh(rows: &BTreeMap<Vec<Value>, Vec<Value>>) -> Vec<u8> {
+/// Encodes a key group from scratch.
+fn encode_group(rows: &BTreeMap<Vec<Value>, Vec<Value>>) -> Vec<u8> {
     let mut out = (rows.len() as u32).to_le_bytes().to_vec();
     for values in rows.iter().flat_map(|(key, row)| [key, row]) {
         out.extend((values.len() as u16).to_le_bytes());
@@ -55,13 +55,13 @@ fn fresh(rows: &BTreeMap<Vec<Value>, Vec<Value>>) -> Vec<u8> {
     out
 }
 
-fn set(at: KeyRow<'_>, row: Option<&[Value]>) -> (bool, ()) {
-    at.cells.clone_from_slice(row.unwrap_or(&[Value::Null]));
-    *at.exists = row.is_some();
+fn set(target: KeyRow<'_>, row: Option<&[Value]>) -> (bool, ()) {
+    target.cells.clone_from_slice(row.unwrap_or(&[Value::Null]));
+    *target.exists = row.is_some();
     (true, ())
 }
 
-fn change(table: &mut Table, model: &mut Model, number: i64, value: Option<i64>) {
+fn change(table: &mut OracleTable, model: &mut Model, number: i64, value: Option<i64>) {
     let (key, row) = (key(number), value.map(row));
     let hash = 31 + java_hash(&key[0]);
     let group = floor_mod(hash, GROUPS);
@@ -74,17 +74,17 @@ fn change(table: &mut Table, model: &mut Model, number: i64, value: Option<i64>)
 }
 
 proptest! {
-    /// Whatever happens, a table holds what an ordered map of the same steps says.
+    /// After any sequence of steps, the table equals an ordered map given the same steps.
     #[test]
     fn a_table_is_a_map(steps in steps()) {
-        let mut table = Table::new(KeySpread::plain(GROUPS), 1);
+        let mut table = OracleTable::new(KeyGroupAssigner::plain(GROUPS), 1);
         let mut model = vec![BTreeMap::new(); usize::from(GROUPS)];
         for step in steps {
             match step {
                 Step::Change(number, value) => change(&mut table, &mut model, number, value),
-                Step::Look => for (group, rows) in (0..).zip(&model) {
-                    let due = (rows.len() as u32, hash::checksum(&fresh(rows)));
-                    prop_assert_eq!(table.print(group), due);
+                Step::Compare => for (group, rows) in (0..).zip(&model) {
+                    let expected = (rows.len() as u32, hash::checksum(&encode_group(rows)));
+                    prop_assert_eq!(table.group_fingerprint(group), expected);
                 },
             }
         }
@@ -92,18 +92,18 @@ proptest! {
         all.sort();
         let all = all.into_iter().map(|(key, row)| (key.as_slice(), row.as_slice()));
         prop_assert!(table.rows().eq(all));
-        // The same rows in another order are the same.
-        let (mut again, mut same) = (Table::new(KeySpread::plain(GROUPS), 1), model.clone());
+        // Equality does not depend on insertion order.
+        let (mut reversed, mut reversed_model) = (OracleTable::new(KeyGroupAssigner::plain(GROUPS), 1), model.clone());
         for number in (0..40).rev() {
             let hash = 31 + java_hash(&key(number)[0]);
             if let Some(row) = model[usize::from(floor_mod(hash, GROUPS))].get(&key(number)) {
-                again.with_row(hash, &key(number), |at| set(at, Some(row)));
+                reversed.with_row(hash, &key(number), |at| set(at, Some(row)));
             }
         }
-        prop_assert!(again.equals(&table) && table.equals(&again));
-        change(&mut again, &mut same, 7, Some(100));
+        prop_assert!(reversed.equals(&table) && table.equals(&reversed));
+        change(&mut reversed, &mut reversed_model, 7, Some(100));
         change(&mut table, &mut model, 7, Some(101));
-        prop_assert!(!again.equals(&table));
+        prop_assert!(!reversed.equals(&table));
     }
 }
 
@@ -113,7 +113,7 @@ fn a_task_owns_the_groups_of_which_it_is_the_owner() {
         for group in 0..groups {
             let index = owner(group, tasks, groups);
             for task in 0..tasks {
-                assert_eq!(owned(task, tasks, groups).contains(&group), task == index);
+                assert_eq!(owned_groups(task, tasks, groups).contains(&group), task == index);
             }
         }
     }

@@ -1,7 +1,7 @@
 //! Collects the rows that sinks make visible.
 //!
-//! Observations say which outputs become visible, and when, but have only the fingerprints of their
-//! values. The values come from the batches that sink tasks show when they execute them.
+//! Observations report which outputs become visible and when, but carry only fingerprints. The
+//! values come from the batches that sink tasks execute.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,8 +10,8 @@ use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, Topol
 use stormglass_engine::api::value::{Value, fingerprint};
 use stormglass_engine::message::Data;
 use stormglass_engine::model::ids::{CheckpointId, Child, ComponentId, Generation, Root, TaskId};
-use stormglass_engine::observation::acking::Acking;
-use stormglass_engine::observation::queue::Queueing;
+use stormglass_engine::observation::acking::AckingEvent;
+use stormglass_engine::observation::queue::QueueBrokerEvent;
 use stormglass_engine::observation::table::TableEvent;
 use stormglass_engine::observation::{Observation, Resource};
 use stormglass_engine::operators::changes::RowKind;
@@ -21,50 +21,50 @@ use stormglass_sim::time::Instant;
 
 use super::{FIRST_ROWS, PublishedRow, RowField, SinkRows, VisibleChange};
 
-/// A transaction: the sink task, its generation, and the checkpoint that ends it.
-type TransactionName = (TaskId, Generation, CheckpointId);
-/// An output: the fingerprint of its values, and its tuple.
+/// Identifies a transaction: the sink task, its generation, and the checkpoint that ends it.
+type TransactionKey = (TaskId, Generation, CheckpointId);
+/// Identifies an output: the fingerprint of its values, and the id of its tuple.
 type OutputId = (u64, Root, Child);
 
-/// All fields of an input, and those after the kind of change if it has one.
+/// All fields of an input, and the fields without the change kind if the input has one.
 type InputFields = (Arc<[RowField]>, Option<Arc<[RowField]>>);
 
 /// Collects the rows of all sinks of a topology.
 #[derive(Clone, Debug)]
 pub(crate) struct RowRecorder {
     topology: Arc<Topology>,
-    /// By component; none of spouts and bolts.
+    /// By component; `None` for spouts and bolts.
     sinks: Vec<Option<SinkRecorder>>,
     /// Outputs of transactions that are not visible yet.
-    staged: BTreeMap<TransactionName, Vec<OutputId>>,
+    staged: BTreeMap<TransactionKey, Vec<OutputId>>,
     /// Transactions that are visible. A receiver that restarts may report them again.
-    published: BTreeSet<TransactionName>,
-    /// With changelogs, the same by task: the number of a transaction and of an output in it.
-    announced: BTreeMap<TaskId, Announced>,
+    published: BTreeSet<TransactionKey>,
+    /// With changelogs: how far each task's outputs have been reported, to skip repeated reports.
+    reported: BTreeMap<TaskId, ReportPosition>,
     /// Whether the job was stopped with a savepoint.
     pub(crate) is_stopped: bool,
 }
 
-/// Progress of the reports about the transactions of a task.
+/// Position in the reports of a task, as (transaction number, output number).
 #[derive(Clone, Copy, Debug, Default)]
-struct Announced {
+struct ReportPosition {
     current: (u64, u64),
     furthest: (u64, u64),
 }
 
 /// The system that a sink writes to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Target {
+enum SinkTarget {
     Receiver,
     Database,
     Queue,
-    /// A distributed table: of two writes of a key, that with the later timestamp stays.
+    /// A distributed table, in which the write with the later timestamp wins.
     Table,
 }
 
 /// A tuple that a sink has executed.
 #[derive(Clone, Debug)]
-struct Executed {
+struct ExecutedTuple {
     /// The kind of change, if the tuple has one.
     kind: Option<RowKind>,
     /// Fingerprint of its key, if the sink writes rows under keys.
@@ -72,7 +72,7 @@ struct Executed {
     row: PublishedRow,
 }
 
-/// An output as a target identifies it after a restart.
+/// Identity of an output as the target reports it after a restart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum StoredId {
     Message(Root, Child),
@@ -83,47 +83,48 @@ enum StoredId {
 struct SinkRecorder {
     rows: SinkRows,
     delivery: Delivery,
-    target: Target,
+    target: SinkTarget,
     /// Maximum number of changes that are kept.
     limit: usize,
     inputs: Vec<InputFields>,
-    executed: BTreeMap<OutputId, Executed>,
-    /// The key and the last field of a tuple, by key, if the sink adds them up.
+    executed: BTreeMap<OutputId, ExecutedTuple>,
+    /// For an aggregating sink: a template row (key and last field), by key.
     sums: BTreeMap<u64, PublishedRow>,
     /// Sums from before the savepoint that the run started from.
     earlier_sums: BTreeMap<u64, i64>,
-    /// By key: the position of its latest change.
+    /// By key: index of its latest change.
     latest: BTreeMap<u64, usize>,
-    /// Of a queue or database: the fingerprint of each output, its number of visible copies, and
-    /// the number of those that the target has found since its last restart.
+    /// For a queue or database: each output's fingerprint, its number of visible copies, and the
+    /// number of copies that the target has reported since its last restart.
     stored: BTreeMap<StoredId, (u64, u64, u64)>,
-    /// Of a distributed table: the fingerprint of values by that of their encoding, the encoding of
-    /// each write that is under way, and the timestamp of each key.
+    /// For a distributed table: fingerprint of the values, by fingerprint of their encoding.
     encodings: BTreeMap<u64, u64>,
-    writes: BTreeMap<(u64, i64), u64>,
+    /// For a distributed table: encoding fingerprint of each pending write, by key and timestamp.
+    pending_writes: BTreeMap<(u64, i64), u64>,
+    /// For a distributed table: timestamp of the visible row, by key.
     timestamps: BTreeMap<u64, i64>,
 }
 
 impl RowRecorder {
-    /// Creates a recorder of all rows of the sinks that `whole` chooses, and of the first rows of
-    /// the others if `first` is set.
+    /// Creates a recorder. It keeps all rows of the sinks that `keeps_all` selects, and the first
+    /// rows of the others if `keeps_first` is set.
     pub(crate) fn new(
         scenario: &Scenario,
         topology: &Arc<Topology>,
-        first: bool,
-        whole: impl Fn(&str) -> bool,
+        keeps_first: bool,
+        keeps_all: impl Fn(&str) -> bool,
     ) -> RowRecorder {
         let sink = |component: &Component| {
             let ComponentKind::Sink(delivery) = component.kind else { return None };
             let target = match delivery {
-                Delivery::Idempotent if scenario.cluster.table_nodes > 0 => Target::Table,
-                _ if scenario.sink.database => Target::Database,
-                _ if scenario.sink.queue.is_some() => Target::Queue,
-                _ => Target::Receiver,
+                Delivery::Idempotent if scenario.cluster.table_nodes > 0 => SinkTarget::Table,
+                _ if scenario.sink.database => SinkTarget::Database,
+                _ if scenario.sink.queue.is_some() => SinkTarget::Queue,
+                _ => SinkTarget::Receiver,
             };
-            let limit = match whole(&component.name) {
+            let limit = match keeps_all(&component.name) {
                 true => usize::MAX,
-                false => FIRST_ROWS * usize::from(first),
+                false => FIRST_ROWS * usize::from(keeps_first),
             };
             Some(SinkRecorder::new(topology, component, (delivery, target), limit))
         };
@@ -132,12 +133,12 @@ impl RowRecorder {
             sinks: topology.components().iter().map(sink).collect(),
             staged: BTreeMap::new(),
             published: BTreeSet::new(),
-            announced: BTreeMap::new(),
+            reported: BTreeMap::new(),
             is_stopped: false,
         }
     }
 
-    /// Continues after the changes of the run that took the savepoint.
+    /// Starts with the changes of the run that took the savepoint.
     pub(crate) fn inherit(&mut self, earlier: &[SinkRows]) {
         for sink in self.sinks.iter_mut().flatten().filter(|sink| sink.limit == usize::MAX) {
             let same = earlier.iter().filter(|rows| rows.sink == sink.rows.sink);
@@ -153,23 +154,23 @@ impl RowRecorder {
         }
     }
 
-    /// The changes so far, by sink in the order of their names.
+    /// Returns the changes so far, ordered by sink name.
     pub(crate) fn rows(&self) -> Vec<SinkRows> {
         self.sinks.iter().flatten().map(|sink| sink.rows.clone()).collect()
     }
 
-    /// The changes of one sink so far.
+    /// Returns the changes of one sink so far.
     pub(crate) fn rows_of(&self, sink: ComponentId) -> Option<&SinkRows> {
         self.sinks[usize::from(sink.0)].as_ref().map(|sink| &sink.rows)
     }
 
-    /// The recorder of a task's sink, unless that has all the changes that are wanted.
+    /// Returns the recorder of a task's sink, unless it has reached its limit.
     fn sink(&mut self, task: TaskId) -> Option<&mut SinkRecorder> {
         let component = self.topology.component_of(task).id;
         self.sinks[usize::from(component.0)].as_mut().filter(|sink| !sink.is_full())
     }
 
-    /// A sink task executes a batch.
+    /// Records the values of a batch that a sink task executes.
     pub(crate) fn on_batch(&mut self, data: &Data) {
         let topology = Arc::clone(&self.topology);
         let Some(sink) = self.sink(data.to) else { return };
@@ -182,9 +183,9 @@ impl RowRecorder {
         }
     }
 
-    /// Outputs lie in a transaction.
-    pub(crate) fn on_staged(&mut self, all: &[Observation]) {
-        for one in all {
+    /// Records outputs that were staged in a transaction.
+    pub(crate) fn on_staged(&mut self, observations: &[Observation]) {
+        for one in observations {
             if let Observation::Staged { task, generation, checkpoint, root, child, print } = *one
                 && self.sink(task).is_some()
             {
@@ -197,15 +198,15 @@ impl RowRecorder {
     pub(crate) fn on_observation(&mut self, at: Instant, observation: &Observation) {
         match *observation {
             Observation::PreCommitted { task, generation, checkpoint, records } => {
-                // A receiver that restarts stages them again: the last ones count.
+                // A restarted receiver stages the outputs again; keep only the last `records`.
                 if let Some(outputs) = self.staged.get_mut(&(task, generation, checkpoint)) {
                     outputs.drain(..outputs.len().saturating_sub(records as usize));
                 }
             }
             Observation::Published { task, generation, checkpoint, .. } => {
-                let name = (task, generation, checkpoint);
-                if let Some(outputs) = self.staged.remove(&name)
-                    && self.published.insert(name)
+                let key = (task, generation, checkpoint);
+                if let Some(outputs) = self.staged.remove(&key)
+                    && self.published.insert(key)
                     && let Some(sink) = self.sink(task)
                 {
                     outputs.into_iter().for_each(|id| sink.append(at, id));
@@ -219,18 +220,18 @@ impl RowRecorder {
             } => {
                 self.staged.remove(&(task, generation, ends));
             }
-            Observation::Acking(Acking::Committed { task, number, .. }) => {
-                self.announced.entry(task).or_default().current = (number, 0);
+            Observation::Acking(AckingEvent::Committed { task, number, .. }) => {
+                self.reported.entry(task).or_default().current = (number, 0);
             }
             Observation::Appended { task, root, child, print, .. } => {
-                if self.announced.get_mut(&task).is_none_or(Announced::advance)
+                if self.reported.get_mut(&task).is_none_or(ReportPosition::advance)
                     && let Some(sink) = self.sink(task)
                 {
                     sink.append(at, (print, root, child));
                 }
             }
             Observation::Upserted { task, root, child, print, .. } => {
-                if let Some(sink) = self.sink(task).filter(|sink| sink.target != Target::Table) {
+                if let Some(sink) = self.sink(task).filter(|sink| sink.target != SinkTarget::Table) {
                     sink.write(at, (print, root, child));
                 }
             }
@@ -252,7 +253,7 @@ impl RowRecorder {
             Observation::RowKept { task, key, print, .. } => {
                 self.sink(task).into_iter().for_each(|sink| sink.on_row_found(at, key, print));
             }
-            Observation::Queue(Queueing::Found { task, root, child }) => {
+            Observation::Queue(QueueBrokerEvent::Found { task, root, child }) => {
                 let id = StoredId::Message(root, child);
                 self.sink(task).into_iter().for_each(|sink| sink.on_found(at, id));
             }
@@ -262,8 +263,8 @@ impl RowRecorder {
     }
 }
 
-impl Announced {
-    /// Counts an output of the current transaction. False if it was reported before.
+impl ReportPosition {
+    /// Counts an output of the current transaction. Returns false if it was reported before.
     fn advance(&mut self) -> bool {
         self.current.1 += 1;
         let is_new = self.current > self.furthest;
@@ -276,12 +277,12 @@ impl SinkRecorder {
     fn new(
         topology: &Topology,
         sink: &Component,
-        (delivery, target): (Delivery, Target),
+        (delivery, target): (Delivery, SinkTarget),
         limit: usize,
     ) -> SinkRecorder {
         let (mut inputs, mut fields) = (Vec::new(), Vec::<RowField>::new());
         for input in &sink.inputs {
-            let all = RowField::of(topology, input);
+            let all = RowField::for_input(topology, input);
             let has_changes = RowField::has_changes(topology, input);
             let shown = match delivery {
                 Delivery::Aggregating => sum_fields(&all, &input.key),
@@ -311,7 +312,7 @@ impl SinkRecorder {
             latest: BTreeMap::new(),
             stored: BTreeMap::new(),
             encodings: BTreeMap::new(),
-            writes: BTreeMap::new(),
+            pending_writes: BTreeMap::new(),
             timestamps: BTreeMap::new(),
         }
     }
@@ -321,7 +322,7 @@ impl SinkRecorder {
     }
 
     fn on_tuple(&mut self, id: OutputId, input: usize, key: &[u16], values: &[Value]) {
-        let (all, changed) = &self.inputs[input];
+        let (all, without_kind) = &self.inputs[input];
         if self.delivery == Delivery::Aggregating {
             let values = key_and_last(values, key);
             self.sums.entry(fingerprint(&values[..key.len()])).or_insert_with(|| PublishedRow {
@@ -331,44 +332,44 @@ impl SinkRecorder {
             return;
         }
         let kind = values.first().and_then(Value::as_str).and_then(RowKind::named);
-        // A field `change` that holds no kind of change is an ordinary field.
-        if kind.is_none() && changed.is_some() && !self.rows.fields.contains(&all[0]) {
+        // A `change` field that holds no valid change kind is an ordinary field.
+        if kind.is_none() && without_kind.is_some() && !self.rows.fields.contains(&all[0]) {
             self.rows.fields.insert(0, all[0].clone());
         }
         self.executed.entry(id).or_insert_with(|| {
-            let key = self.delivery.is_keyed().then(|| fingerprint(&pick(values, key)));
-            let (kind, values, fields) = match (kind, changed) {
+            let key = self.delivery.is_keyed().then(|| fingerprint(&project(values, key)));
+            let (kind, values, fields) = match (kind, without_kind) {
                 (Some(kind), Some(fields)) => (Some(kind), &values[1..], fields),
                 _ => (None, values, all),
             };
             let row = PublishedRow { values: values.into(), fields: Arc::clone(fields) };
-            Executed { kind, key, row }
+            ExecutedTuple { kind, key, row }
         });
         let (print, root, child) = id;
         match self.target {
-            Target::Queue => {
+            SinkTarget::Queue => {
                 self.stored.entry(StoredId::Message(root, child)).or_default().0 = print
             }
-            Target::Database => self.stored.entry(StoredId::Row(print)).or_default().0 = print,
-            Target::Table => {
+            SinkTarget::Database => self.stored.entry(StoredId::Row(print)).or_default().0 = print,
+            SinkTarget::Table => {
                 let mut bytes = Vec::new();
                 values.iter().for_each(|value| value.encode(&mut bytes));
                 self.encodings.insert(hash::fingerprint(&bytes), print);
             }
-            Target::Receiver => {}
+            SinkTarget::Receiver => {}
         }
     }
 
-    /// An output with these values, if the sink has executed one.
-    fn with_values(&self, print: u64) -> Option<OutputId> {
-        let (id, _) = self.executed.range((print, Root(0), Child(0))..).next()?;
-        Some(*id).filter(|id| id.0 == print)
+    /// Returns an executed output with this value fingerprint, if there is one.
+    fn find_output(&self, values_hash: u64) -> Option<OutputId> {
+        let (id, _) = self.executed.range((values_hash, Root(0), Child(0))..).next()?;
+        Some(*id).filter(|id| id.0 == values_hash)
     }
 
-    /// An output is appended. With changelogs, those of sinks with keys are, too.
+    /// Makes an appended output visible. With changelogs, keyed sinks also report appends.
     fn append(&mut self, at: Instant, id @ (print, root, child): OutputId) {
         let stored = match self.target {
-            Target::Queue => StoredId::Message(root, child),
+            SinkTarget::Queue => StoredId::Message(root, child),
             _ => StoredId::Row(print),
         };
         if let Some((_, visible, _)) = self.stored.get_mut(&stored) {
@@ -377,9 +378,9 @@ impl SinkRecorder {
         self.write(at, id);
     }
 
-    /// An output becomes visible, in the place of the row with its key if it has one.
+    /// Makes an output visible. It replaces the row with the same key, if it has a key.
     fn write(&mut self, at: Instant, id: OutputId) {
-        let Some(Executed { kind, key, row }) = self.executed.get(&id).cloned() else { return };
+        let Some(ExecutedTuple { kind, key, row }) = self.executed.get(&id).cloned() else { return };
         let kind = kind.unwrap_or_else(|| self.kind_of_write(key));
         self.push(VisibleChange { at, kind, key, row });
     }
@@ -402,7 +403,8 @@ impl SinkRecorder {
         }
     }
 
-    /// The table of an aggregating sink reports the sum of a key, which may be the old one.
+    /// Handles the sum that an aggregating sink's table reports for a key. The sum may be
+    /// unchanged.
     fn on_sum(&mut self, at: Instant, key: u64, sum: i64, records: u64) {
         let Some(PublishedRow { values, fields }) = self.sums.get(&key).cloned() else { return };
         let earlier = self.earlier_sums.get(&key);
@@ -423,12 +425,12 @@ impl SinkRecorder {
     fn on_table_event(&mut self, at: Instant, event: TableEvent) {
         match event {
             TableEvent::Written { key, timestamp, print, .. } => {
-                self.writes.insert((key, timestamp), print);
+                self.pending_writes.insert((key, timestamp), print);
             }
             TableEvent::Acknowledged { key, timestamp, .. } => {
-                let encoding = self.writes.remove(&(key, timestamp));
+                let encoding = self.pending_writes.remove(&(key, timestamp));
                 let print = encoding.and_then(|encoding| self.encodings.get(&encoding));
-                if let Some(id) = print.and_then(|print| self.with_values(*print))
+                if let Some(id) = print.and_then(|print| self.find_output(*print))
                     && self.timestamps.get(&key).is_none_or(|latest| *latest < timestamp)
                 {
                     self.timestamps.insert(key, timestamp);
@@ -439,40 +441,40 @@ impl SinkRecorder {
         }
     }
 
-    /// A receiver that has restarted reports a row of its tables.
-    fn on_row_found(&mut self, at: Instant, key: u64, print: u64) {
+    /// Handles a row that a restarted receiver reports from its tables.
+    fn on_row_found(&mut self, at: Instant, key: u64, values_hash: u64) {
         if self.delivery != Delivery::Idempotent {
-            return self.on_found(at, StoredId::Row(print));
+            return self.on_found(at, StoredId::Row(values_hash));
         }
-        let Some(id) = self.with_values(print) else { return };
-        let Executed { kind, row, .. } = &self.executed[&id];
+        let Some(id) = self.find_output(values_hash) else { return };
+        let ExecutedTuple { kind, row, .. } = &self.executed[&id];
         let is_same = |old: &VisibleChange| old.row == *row && kind.is_none_or(|of| of == old.kind);
         if !self.current(key).is_some_and(is_same) {
             self.write(at, id);
         }
     }
 
-    /// A queue or database that has restarted reports one copy of an output.
+    /// Handles one copy of an output that a restarted queue or database reports.
     fn on_found(&mut self, at: Instant, stored: StoredId) {
         let Some((print, visible, found)) = self.stored.get_mut(&stored) else { return };
         *found += 1;
         if found > visible {
             *visible += 1;
             let print = *print;
-            self.with_values(print).into_iter().for_each(|id| self.write(at, id));
+            self.find_output(print).into_iter().for_each(|id| self.write(at, id));
         }
     }
 }
 
-/// The row of an aggregating sink: the key of a tuple, and its last field.
+/// Returns the row of an aggregating sink: the key of a tuple and its last field.
 fn key_and_last<T: Clone>(all: &[T], key: &[u16]) -> Vec<T> {
-    pick(all, key).into_iter().chain(all.last().cloned()).collect()
+    project(all, key).into_iter().chain(all.last().cloned()).collect()
 }
 
 fn sum_fields(all: &[RowField], key: &[u16]) -> Vec<RowField> {
-    RowField::named(key_and_last(all, key).into_iter().map(|field| (field.name, field.sql_type)))
+    RowField::from_columns(key_and_last(all, key).into_iter().map(|field| (field.name, field.sql_type)))
 }
 
-fn pick<T: Clone>(all: &[T], positions: &[u16]) -> Vec<T> {
+fn project<T: Clone>(all: &[T], positions: &[u16]) -> Vec<T> {
     positions.iter().map(|at| all[usize::from(*at)].clone()).collect()
 }

@@ -1,4 +1,4 @@
-//! From the scenario's settings to the engine's: one place that knows both.
+//! Translates the scenario's settings into the engine's.
 
 use std::sync::Arc;
 
@@ -6,14 +6,14 @@ use stormglass_embedded::store::Redb;
 use stormglass_engine::api::topology::Topology;
 use stormglass_engine::api::value::Value;
 use stormglass_engine::clients::operator::ClientStep;
-use stormglass_engine::clients::query::Queries;
+use stormglass_engine::clients::query::QueryWorkload;
 use stormglass_engine::cluster::{
     Cluster, ControlSettings, LoadSettings, RaftSettings, ReplacementSettings, StateSettings,
     TableCluster,
 };
 use stormglass_engine::coordinator::detector;
-use stormglass_engine::message::Asked;
-use stormglass_engine::model::checkpoint::{Barriers, CheckpointKind};
+use stormglass_engine::message::ClientOperation;
+use stormglass_engine::model::checkpoint::{BarrierMode, CheckpointKind};
 use stormglass_engine::model::command::Command;
 use stormglass_engine::model::input_files::{InputFiles, InputMedium};
 use stormglass_engine::model::log::InputLog;
@@ -30,34 +30,34 @@ use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedSet;
 use stormglass_sim::time::Instant;
 
-use super::Places;
+use super::ClusterLayout;
 
-/// Intervals that the phi-accrual detector remembers of each process.
+/// Number of heartbeat intervals that the phi-accrual detector keeps for each process.
 const PHI_WINDOW: u16 = 100;
 
-/// The engine's setting for it.
+/// Builds the engine's cluster configuration.
 pub(super) fn cluster(
-    places: &Places,
+    layout: &ClusterLayout,
     scenario: &Scenario,
     topology: &Arc<Topology>,
     log: &InputLog,
 ) -> Cluster {
-    let joining = scenario.joining();
-    let supervisors = (1..).zip(places.all(Role::Supervisor));
-    let first = supervisors.filter(|(number, _)| !joining.contains(number));
+    let joining = scenario.joining_supervisors();
+    let supervisors = (1..).zip(layout.nodes(Role::Supervisor));
+    let initial = supervisors.filter(|(number, _)| !joining.contains(number));
     Cluster {
         topology: Arc::clone(topology),
         partitions: log.partitions.len() as u16,
         medium: medium(scenario, log),
-        coordinators: places.all(Role::Coordinator),
-        brokers: places.all(Role::Broker),
-        stores: places.all(Role::Store),
-        receiver: places.single(Role::Receiver),
-        publishes: scenario.sink.queue.is_some(),
-        database: scenario.sink.database,
-        table: table(places, scenario),
-        supervisors: first.map(|(_, node)| node).collect(),
-        slots: places.slots,
+        coordinators: layout.nodes(Role::Coordinator),
+        brokers: layout.nodes(Role::Broker),
+        stores: layout.nodes(Role::Store),
+        receiver: layout.single(Role::Receiver),
+        receiver_is_queue: scenario.sink.queue.is_some(),
+        receiver_is_database: scenario.sink.database,
+        table: table(layout, scenario),
+        supervisors: initial.map(|(_, node)| node).collect(),
+        slots: layout.slots,
         raft: raft(&scenario.raft),
         control: control(&scenario.cluster),
         origin: None,
@@ -67,20 +67,20 @@ pub(super) fn cluster(
         store: scenario.store,
         flow: scenario.flow,
         wire: scenario.wire,
-        // Nobody listens.
+        // A fixed key is enough, because the simulation has no eavesdropper.
         wire_key: [0x5a; 32],
-        recovery: RecoveryMechanism::engine(scenario),
+        recovery: RecoveryMechanism::engine_config(scenario),
         restart: scenario.restart_strategy,
-        directory: places.directory().into(),
+        directory: layout.directory().into(),
     }
 }
 
-fn table(places: &Places, scenario: &Scenario) -> Option<TableCluster> {
-    let zone = |machine| places.stands(machine).map_or(0, |(_, zone)| zone);
-    let nodes: Vec<_> = places.each(Role::Table).map(|of| (of, zone(of.machine))).collect();
-    let workers = places.machines_of(Role::Supervisor).into_iter().map(|of| (of, zone(of)));
+fn table(layout: &ClusterLayout, scenario: &Scenario) -> Option<TableCluster> {
+    let zone = |machine| layout.rack_and_zone(machine).map_or(0, |(_, zone)| zone);
+    let nodes: Vec<_> = layout.iter_nodes(Role::Table).map(|of| (of, zone(of.machine))).collect();
+    let workers = layout.machines_of(Role::Supervisor).into_iter().map(|of| (of, zone(of)));
     let workers = workers.collect();
-    (!nodes.is_empty()).then_some(TableCluster { nodes, workers, settings: scenario.table })
+    (!nodes.is_empty()).then_some(TableCluster { nodes, worker_zones: workers, settings: scenario.table })
 }
 
 fn medium(scenario: &Scenario, log: &InputLog) -> InputMedium {
@@ -108,12 +108,12 @@ fn state(state: &KeyedStateSettings) -> StateSettings {
     StateSettings { backend, incremental, cache, in_flight }
 }
 
-const fn barriers(barriers: &scenario::BarrierSettings) -> Barriers {
+const fn barriers(barriers: &scenario::BarrierSettings) -> BarrierMode {
     match (barriers.mode, barriers.alignment) {
-        (Guarantee::AtLeastOnce | Guarantee::AtMostOnce, _) => Barriers::Tracked,
-        (Guarantee::ExactlyOnce, Alignment::Aligned) => Barriers::Aligned,
+        (Guarantee::AtLeastOnce | Guarantee::AtMostOnce, _) => BarrierMode::Tracked,
+        (Guarantee::ExactlyOnce, Alignment::Aligned) => BarrierMode::Aligned,
         (Guarantee::ExactlyOnce, Alignment::Unaligned) => {
-            Barriers::Unaligned { timeout: barriers.aligned_timeout }
+            BarrierMode::Unaligned { timeout: barriers.aligned_timeout }
         }
     }
 }
@@ -134,17 +134,17 @@ fn raft(raft: &scenario::ConsensusSettings) -> RaftSettings {
 }
 
 fn control(cluster: &scenario::ClusterSettings) -> ControlSettings {
-    let beat = cluster.heartbeat_interval;
+    let interval = cluster.heartbeat_interval;
     ControlSettings {
-        heartbeat_interval: beat,
+        heartbeat_interval: interval,
         detector: match cluster.detector {
             DetectorKind::Fixed => detector::Detector::Fixed { timeout: cluster.heartbeat_timeout },
             DetectorKind::Phi => detector::Detector::Phi {
                 threshold_milli: (cluster.phi_threshold * 1e3 + 0.5) as u32,
                 window: PHI_WINDOW,
-                min_deviation: beat.scale(1, 10),
-                acceptable_pause: beat,
-                first: beat,
+                min_deviation: interval.scale(1, 10),
+                acceptable_pause: interval,
+                first_estimate: interval,
             },
         },
         monitor_interval: cluster.monitor_interval,
@@ -153,18 +153,18 @@ fn control(cluster: &scenario::ClusterSettings) -> ControlSettings {
         deploy_timeout: cluster.deploy_timeout,
         replacement: ReplacementSettings {
             spares: cluster.spares,
-            failed_calls: cluster.heartbeat_failures,
-            deploy: cluster.deploy_time,
-            load: cluster.load_time,
+            heartbeat_failures: cluster.heartbeat_failures,
+            deploy_cpu: cluster.deploy_time,
+            first_deploy_cpu: cluster.load_time,
             tasks_stay: !cluster.spread_tasks,
-            restored: cluster.restore_bandwidth.map(|bandwidth| bandwidth.0),
+            restore_rate: cluster.restore_bandwidth.map(|bandwidth| bandwidth.0),
         },
         scheduler: cluster.scheduler,
         load: LoadSettings::DEFAULT,
     }
 }
 
-/// When a supervisor joins first.
+/// Returns the time at which a supervisor first joins, if the plan has such an operation.
 pub(super) fn joins_at(plan: &Plan, supervisor: u32) -> Option<Instant> {
     let joins = |planned: &&PlannedOperation| {
         matches!(planned.operation, Operation::Join { .. })
@@ -173,11 +173,12 @@ pub(super) fn joins_at(plan: &Plan, supervisor: u32) -> Option<Instant> {
     plan.operations.iter().filter(joins).map(|planned| planned.at).min()
 }
 
-/// The most keys that query clients ask for unless a scenario names them.
-const QUERY_KEYS: usize = 200;
+/// Maximum number of keys that query clients use if the scenario names none.
+const MAX_QUERY_KEYS: usize = 200;
 
-/// What query clients ask for: the keys that the scenario names, or the first words of the input.
-pub(super) fn queries(scenario: &Scenario, topology: &Topology, log: &InputLog) -> Queries {
+/// Builds the workload of query clients: the keys that the scenario names, or else texts of the
+/// first input records.
+pub(super) fn queries(scenario: &Scenario, topology: &Topology, log: &InputLog) -> QueryWorkload {
     let queries = scenario.queries.as_ref().expect("query clients are there to query");
     let key = |text: &str| Vec::from([Value::from(text)]);
     let mut keys: Vec<Key> = queries.keys.iter().map(|text| key(text)).collect();
@@ -185,19 +186,19 @@ pub(super) fn queries(scenario: &Scenario, topology: &Topology, log: &InputLog) 
         let records = log.partitions.iter().flat_map(|partition| partition.records());
         let texts: SortedSet<&str> =
             records.take(1_000).map(|record| record.text.as_str()).collect();
-        keys.extend(texts.into_iter().take(QUERY_KEYS).map(key));
+        keys.extend(texts.into_iter().take(MAX_QUERY_KEYS).map(key));
     }
     let component = topology.find(&queries.component).expect("it was checked").id;
     let until = Instant::ZERO + input::duration(log);
-    Queries { component, keys: keys.into(), pause: queries.pause, until }
+    QueryWorkload { component, keys: keys.into(), pause: queries.pause, until }
 }
 
-/// What the operator asks, in order.
-pub(super) fn script(places: &Places, topology: &Topology, plan: &Plan) -> Arc<[ClientStep]> {
+/// Builds the operator's requests, in order.
+pub(super) fn script(layout: &ClusterLayout, topology: &Topology, plan: &Plan) -> Arc<[ClientStep]> {
     let steps = plan.operations.iter().map(|planned| {
         let supervisor = || -> NodeId {
             let number = planned.operation.supervisor().expect("a scenario names it by number");
-            places.node(Role::Supervisor, number).expect("a scenario names one of its own")
+            layout.node(Role::Supervisor, number).expect("a scenario names one of its own")
         };
         let asked = match &planned.operation {
             Operation::Rebalance { workers, executors } => {
@@ -205,23 +206,23 @@ pub(super) fn script(places: &Places, topology: &Topology, plan: &Plan) -> Arc<[
                     Some((topology.find(component)?.id, *executors))
                 });
                 let executors = executors.collect();
-                Asked::Command(Command::Rebalance { workers: *workers, executors })
+                ClientOperation::Command(Command::Rebalance { workers: *workers, executors })
             }
-            Operation::Leave { .. } => Asked::Command(Command::Leave { supervisor: supervisor() }),
-            Operation::Join { .. } => Asked::Command(Command::Join { supervisor: supervisor() }),
-            Operation::Transfer {} => Asked::Transfer,
-            Operation::Deactivate {} => Asked::Command(Command::Activate { active: false }),
-            Operation::Activate {} => Asked::Command(Command::Activate { active: true }),
-            Operation::Kill {} => Asked::Command(Command::Kill),
-            Operation::Savepoint {} => Asked::Savepoint(CheckpointKind::Savepoint),
-            Operation::StopWithSavepoint {} => Asked::Savepoint(CheckpointKind::StopWithSavepoint),
+            Operation::Leave { .. } => ClientOperation::Command(Command::Leave { supervisor: supervisor() }),
+            Operation::Join { .. } => ClientOperation::Command(Command::Join { supervisor: supervisor() }),
+            Operation::Transfer {} => ClientOperation::Transfer,
+            Operation::Deactivate {} => ClientOperation::Command(Command::Activate { active: false }),
+            Operation::Activate {} => ClientOperation::Command(Command::Activate { active: true }),
+            Operation::Kill {} => ClientOperation::Command(Command::Kill),
+            Operation::Savepoint {} => ClientOperation::Savepoint(CheckpointKind::Savepoint),
+            Operation::StopWithSavepoint {} => ClientOperation::Savepoint(CheckpointKind::StopWithSavepoint),
             Operation::Coordinators { voters, learners } => {
                 let id = |number: &u16| ReplicaId(number - 1);
                 let voters = voters.iter().map(id).collect();
-                Asked::Membership { voters, learners: learners.iter().map(id).collect() }
+                ClientOperation::Membership { voters, learners: learners.iter().map(id).collect() }
             }
         };
-        ClientStep { at: planned.at, asked, patience: planned.patience }
+        ClientStep { at: planned.at, request: asked, timeout: planned.patience }
     });
     steps.collect()
 }

@@ -3,16 +3,17 @@ use std::sync::Arc;
 
 use super::*;
 
-/// The mistake in a scenario with this topic. `own/again.toml` reads it, and is read by it.
-fn wrong(topic: &str) -> String {
+/// Returns the error for a scenario with this `input.topic`. The scenario `own/again.toml` reads
+/// from it, which allows a cycle.
+fn topic_error(topic: &str) -> String {
     let text = |topic: &str| {
         format!("name = 'mine'\ntopology.name = 'page-totals'\ninput.topic = {{ {topic} }}")
     };
-    let (mine, again) = (text(topic), text("from = '../mine.toml', sink = 'publish'"));
-    let scenario = Arc::new(Scenario::parse(&mine, "mine.toml").unwrap());
+    let (downstream, again) = (text(topic), text("from = '../mine.toml', sink = 'publish'"));
+    let scenario = Arc::new(Scenario::parse(&downstream, "mine.toml").unwrap());
     let loader = |name: &str| match name {
         "own/again.toml" => Ok(Cow::Owned(again.clone())),
-        "own/../mine.toml" => Ok(Cow::Owned(mine.clone())),
+        "own/../mine.toml" => Ok(Cow::Owned(downstream.clone())),
         name => Err(format!("there is no `{name}`")),
     };
     let setup = Setup::new(&scenario, &Registry::default(), &loader, 1);
@@ -21,7 +22,7 @@ fn wrong(topic: &str) -> String {
 
 #[test]
 fn a_wrong_topic_is_refused() {
-    let wrong = [
+    let topics = [
         "from = 'own/again.toml'",
         "from = 'own/none.toml'",
         "from = 'page-veiws'",
@@ -30,5 +31,5 @@ fn a_wrong_topic_is_refused() {
         "from = 'word-count', settings = ['input.rate=x']",
         "from = 'word-count', settings = ['rescaled-from.count=2']",
     ];
-    insta::assert_snapshot!(wrong.map(self::wrong).join("\n\n"));
+    insta::assert_snapshot!(topics.map(self::topic_error).join("\n\n"));
 }

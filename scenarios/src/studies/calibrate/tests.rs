@@ -1,4 +1,4 @@
-//! A simulated cluster is measured, and found again.
+//! Tests that calibration recovers the known costs of a simulated cluster.
 
 use stormglass_format::catalog;
 
@@ -28,7 +28,7 @@ fn columns_become_settings() {
     let measured = MeasuredFailures::parse(TABLE, "mine.csv", &scenario()).unwrap();
     let failure = MeasuredFailure {
         line: 2,
-        age: Span::millis(500),
+        checkpoint_age: Span::millis(500),
         recovery: Span::millis(3_100),
         settings: [
             "checkpoint.interval=2s",
@@ -42,18 +42,18 @@ fn columns_become_settings() {
         .to_vec(),
     };
     assert_eq!(measured.failures, [failure]);
-    assert_eq!(measured.unused, ["weather"]);
+    assert_eq!(measured.unused_columns, ["weather"]);
 }
 
 #[test]
 fn mistakes_name_line_and_column() {
-    let says = |table: &str| {
+    let error_text = |table: &str| {
         MeasuredFailures::parse(table, "mine.csv", &scenario()).unwrap_err().to_string()
     };
-    assert!(says("interval_ms,ckpt_age_ms\n").contains("no column `caught_up_ms`"));
-    assert!(says("ckpt_age_ms,caught_up_ms\n1\n").contains("line 2 has 1 values"));
-    assert!(says("ckpt_age_ms,caught_up_ms\n1,soon\n").contains("`caught_up_ms` is `soon`"));
-    assert!(says("ckpt_age_ms,caught_up_ms\n").contains("no failure"));
+    assert!(error_text("interval_ms,ckpt_age_ms\n").contains("no column `caught_up_ms`"));
+    assert!(error_text("ckpt_age_ms,caught_up_ms\n1\n").contains("line 2 has 1 values"));
+    assert!(error_text("ckpt_age_ms,caught_up_ms\n1,soon\n").contains("`caught_up_ms` is `soon`"));
+    assert!(error_text("ckpt_age_ms,caught_up_ms\n").contains("no failure"));
 }
 
 #[test]
@@ -67,24 +67,24 @@ fn costs_of_a_cluster_are_found_by_its_failures() {
     };
     let failure = |age, recovery| MeasuredFailure {
         line: 2,
-        age: Span::millis(age),
+        checkpoint_age: Span::millis(age),
         recovery,
         settings: Vec::new(),
     };
-    let unknown: Vec<_> = [200, 900, 1_600].map(|age| failure(age, Span::secs(5))).to_vec();
+    let placeholders: Vec<_> = [200, 900, 1_600].map(|age| failure(age, Span::secs(5))).to_vec();
     // A cluster that needs 2 s to deploy.
-    let truth = calibration.times(&unknown, (Span::secs(2), Span::ZERO), &mut || ()).unwrap();
-    let known = unknown.iter().zip(&truth);
+    let truth = calibration.recovery_times(&placeholders, (Span::secs(2), Span::ZERO), &mut || ()).unwrap();
+    let known = placeholders.iter().zip(&truth);
     let known = known.map(|(of, time)| MeasuredFailure { recovery: *time, ..of.clone() });
-    let measured = MeasuredFailures { failures: known.collect(), unused: Vec::new() };
-    let mut costs = calibration.repeat(&measured, 3, &mut || ()).unwrap();
-    assert!(costs.differs());
+    let measured = MeasuredFailures { failures: known.collect(), unused_columns: Vec::new() };
+    let mut costs = calibration.replay(&measured, 3, &mut || ()).unwrap();
+    assert!(costs.differs_significantly());
     assert!(costs.failures.iter().all(|of| ratio(of.before, &of.measured) < 0.9));
     let mut runs = 0;
     calibration.fit(&mut costs, &mut || runs += 1).unwrap();
     assert_eq!(runs, Calibration::runs(3, 3));
     let total = (costs.deploy_time + costs.load_time).as_secs_f64();
     assert!((1.8..2.2).contains(&total), "{total}");
-    assert!(costs.error() < 0.05, "{}", costs.error());
-    assert!(!costs.differs());
+    assert!(costs.mean_error() < 0.05, "{}", costs.mean_error());
+    assert!(!costs.differs_significantly());
 }

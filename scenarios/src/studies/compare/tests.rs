@@ -4,8 +4,8 @@ use super::*;
 
 fn variant(name: &str, settings: &[&str], mechanism: RecoveryMechanism) -> Result<Variant, String> {
     let scenario = catalog::load(name, settings).unwrap();
-    let made = Variant::recovery(&scenario, mechanism, &Registry::default());
-    made.map_err(|problem| problem.message)
+    let result = Variant::recovery(&scenario, mechanism, &Registry::default());
+    result.map_err(|problem| problem.message)
 }
 
 #[test]
@@ -16,11 +16,11 @@ fn a_mechanism_is_judged_by_the_strongest_guarantee_that_it_can_keep() {
     for (name, settings, mechanism, guarantee) in [
         ("word-count", &[][..], Checkpoints, ExactlyOnce),
         ("word-count", &[], StatefulBolts, AtLeastOnce),
-        // Its settings of acking have no effect with checkpoints, and its faults wait for events
-        // of stateful bolts.
+        // The scenario's acking settings have no effect with checkpoints, and its faults are
+        // triggered by events of stateful bolts.
         ("stateful-bolts", &[], Checkpoints, ExactlyOnce),
         ("stateful-bolts", &[], StatefulBolts, AtLeastOnce),
-        // This sink repeats outputs.
+        // This sink duplicates outputs.
         ("word-count", &plain, Checkpoints, AtLeastOnce),
     ] {
         let Variant { scenario, .. } = variant(name, settings, mechanism).unwrap();
@@ -34,8 +34,7 @@ fn a_mechanism_that_cannot_run_a_scenario_says_why() {
     assert!(log.unwrap_err().contains("\"stateful-bolts\" commits whole states to files"));
 }
 
-/// Those of `flight-delays` wait for an event, and strike the worker that runs a task of some
-/// component.
+/// The faults of `flight-delays` are triggered by events and target the worker of a component.
 #[test]
 fn the_same_faults_strike_all_variants() {
     let scenario = catalog::load("flight-delays", &["input.csv.limit=2000"]).unwrap();
@@ -44,16 +43,16 @@ fn the_same_faults_strike_all_variants() {
     let variants = all.flat_map(|of| Variant::recovery(&scenario, *of, &registry)).collect();
     let comparison = ScenarioComparison::new(scenario, variants);
     let runs = comparison.run(&registry, &|_, file| catalog::file(file), 3).unwrap();
-    let struck = |run: &ComparedRun| -> Vec<_> {
+    let injected_faults = |run: &ComparedRun| -> Vec<_> {
         let faults = run.outcome.faults.iter().filter(|fault| fault.at.is_some());
         faults.map(|fault| (fault.at, fault.target.clone(), fault.planned.action.words())).collect()
     };
-    assert!(runs.len() > 1 && struck(&runs[0]).len() > 2, "{:?}", struck(&runs[0]));
-    assert!(runs.iter().all(|run| struck(run) == struck(&runs[0])));
+    assert!(runs.len() > 1 && injected_faults(&runs[0]).len() > 2, "{:?}", injected_faults(&runs[0]));
+    assert!(runs.iter().all(|run| injected_faults(run) == injected_faults(&runs[0])));
 }
 
-/// A variant with the very scenario that the faults are from is not run twice; it would be the same
-/// run.
+/// Justifies reusing the reference run for the variant with the same scenario: a second run would
+/// be identical.
 #[test]
 fn faults_by_times_and_processes_give_the_same_run() {
     let scenario = catalog::load("word-count", &["input.words.count=3000"]).unwrap();
@@ -66,7 +65,7 @@ fn faults_by_times_and_processes_give_the_same_run() {
         }
     };
     let first = setup(None).run();
-    let again = setup(Some(first.plan.by_times())).run();
+    let again = setup(Some(first.plan.pinned())).run();
     assert_eq!(first.digest, again.digest);
 }
 

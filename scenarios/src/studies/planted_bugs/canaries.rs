@@ -1,63 +1,61 @@
-//! Canaries: searches that must not end with a catch. If one comes out otherwise, what the matrix
-//! says of the bugs is worth nothing.
+//! Canaries: searches that must not catch a bug. If one ends differently than expected, the results
+//! for the real bugs cannot be trusted.
 
 use stormglass_engine::planted::PlantedBug;
 
-use super::search::Standing;
-use super::{Bug, Checker, Plant};
+use super::search::BugProgress;
+use super::{Bug, ExpectedCheck, BugSite};
 use crate::checkers::finding::Invariant;
 
-/// A search of which it is known how it must end.
+/// A search with a known result.
 #[derive(Clone, Copy, Debug)]
 pub struct Canary {
-    /// What is looked for.
     pub bug: Bug,
-    /// How that must end.
-    pub due: Due,
+    pub expected: SearchVerdict,
 }
 
-/// How a search ends.
+/// Result of the search for a bug.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, serde::Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Due {
-    /// The right judge noticed.
+pub enum SearchVerdict {
+    /// An expected invariant broke.
     Caught,
-    /// Another judge noticed, the right one never did.
+    /// Only other invariants broke.
     CaughtByAnother,
-    /// The bug could act, and nobody noticed.
+    /// The bug was reached, but no invariant broke.
     Missed,
-    /// It could never act.
+    /// The bug was never reached.
     NotReached,
 }
 
-impl Standing {
-    /// How the search has ended so far.
-    pub fn end(&self) -> Due {
-        match (&self.caught, &self.other) {
-            (Some(_), _) => Due::Caught,
-            (None, Some(_)) => Due::CaughtByAnother,
-            (None, None) if self.reached > 0 => Due::Missed,
-            (None, None) => Due::NotReached,
+impl BugProgress {
+    /// Returns the result of the search so far.
+    pub fn verdict(&self) -> SearchVerdict {
+        match (&self.caught, &self.caught_by_other) {
+            (Some(_), _) => SearchVerdict::Caught,
+            (None, Some(_)) => SearchVerdict::CaughtByAnother,
+            (None, None) if self.reached > 0 => SearchVerdict::Missed,
+            (None, None) => SearchVerdict::NotReached,
         }
     }
 }
 
-const fn canary(name: &'static str, story: &'static str, plant: Plant, due: Due) -> Canary {
-    // No record is followed by acking in most worlds: this judge has nothing to say.
-    let checker = Checker::Invariants(&[Invariant::PatientSpout]);
+const fn canary(name: &'static str, description: &'static str, site: BugSite, expected: SearchVerdict) -> Canary {
+    // Most scenarios do not use acking, so this invariant is not expected to break.
+    let checker = ExpectedCheck::Invariants(&[Invariant::PatientSpout]);
     let (scenario, source) = ("storm", "a canary");
     let harmless = Some("a canary");
-    let bug = Bug { name, source, story, plant, scenario, settings: &[], checker, harmless };
-    Canary { bug, due }
+    let bug = Bug { name, source, description, site, scenario, settings: &[], checker, harmless };
+    Canary { bug, expected }
 }
 
-/// All of them.
+/// All canaries.
 pub static ALL: &[Canary] = &[
-    canary("nothing-planted", "the clean engine, taken for a bug", Plant::Nothing, Due::Missed),
+    canary("nothing-planted", "the clean engine, taken for a bug", BugSite::Nothing, SearchVerdict::Missed),
     canary(
         "wrong-judge",
         "a bug that every world shows, and a judge that has nothing to do with it",
-        Plant::Bug(PlantedBug::VisibleBeforeComplete),
-        Due::CaughtByAnother,
+        BugSite::Bug(PlantedBug::VisibleBeforeComplete),
+        SearchVerdict::CaughtByAnother,
     ),
 ];

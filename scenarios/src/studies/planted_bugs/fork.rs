@@ -1,43 +1,44 @@
-//! The comparison of a run with its own clone: it finds what is shared behind the world's back.
+//! Comparison of a run with its own clone, which detects state shared outside the simulated world.
 
 use stormglass_sim::time::{Instant, Span};
 
 use crate::run::{Run, Setup};
 
-/// A run and its clone did not have the same future.
+/// Divergence between a run and its clone.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ForkDiffers {
-    /// Where the run was cloned.
+pub struct ForkDivergence {
+    /// Time at which the run was cloned.
     pub at: Instant,
     /// The digest of the run that was never cloned.
-    pub alone: String,
+    pub baseline: String,
     /// The digest of the clone.
     pub clone: String,
-    /// The digest of the original, which went on after its clone had ended.
+    /// The digest of the original, which continued after its clone had ended.
     pub original: String,
 }
 
-/// Runs a scenario three times: alone, cloned in the middle, and on from there after the clone has
-/// ended. If a user's spouts and bolts are plain values, all three are the same to the byte.
+/// Runs a scenario three times: without cloning, as a clone taken halfway, and as the original
+/// continued after the clone has ended. If the user's spouts and bolts share no state, all three
+/// digests are equal.
 ///
 /// # Errors
-/// If they are not.
-pub fn check_fork(setup: &Setup) -> Result<(), ForkDiffers> {
+/// If the digests differ.
+pub fn check_fork(setup: &Setup) -> Result<(), ForkDivergence> {
     let middle = Instant::ZERO
         + stormglass_format::input::duration(&setup.log).scale(1, 2)
         + Span::millis(1);
-    let alone = Run::new(setup.clone()).finish().digest;
+    let baseline = Run::new(setup.clone()).finish().digest;
     let mut original = Run::new(setup.clone());
     original.advance(middle);
     let clone = original.clone().finish().digest;
     let original = original.finish().digest;
-    if alone == clone && alone == original {
+    if baseline == clone && baseline == original {
         return Ok(());
     }
     let text = |digest: stormglass_sim::hash::Digest| digest.to_string();
-    Err(ForkDiffers {
+    Err(ForkDivergence {
         at: middle,
-        alone: text(alone),
+        baseline: text(baseline),
         clone: text(clone),
         original: text(original),
     })

@@ -1,4 +1,4 @@
-//! The hunt for a planted bug, seed by seed.
+//! Directed search for one planted bug, seed by seed, in the scenario written for it.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -6,67 +6,64 @@ use std::sync::Arc;
 
 use stormglass_engine::planted::PlantedBug;
 use stormglass_format::catalog;
-use stormglass_format::problem::Problem;
+use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::Scenario;
 use stormglass_topologies::{Registry, shared};
 
 use super::fork::check_fork;
-use super::{Bug, Checker, Noticed, Plant, Wording};
+use super::{Bug, ExpectedCheck, BugEvidence, BugSite, DescribeEvidence};
 use crate::campaign::{self, Campaign, Next, SharedLoader};
 use crate::checkers::finding::{Invariant, Violation};
 use crate::outcome::RunOutcome;
 use crate::run::Setup;
 
-/// What became of a planted bug over some seeds.
+/// Result of running a planted bug over a range of seeds.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
 pub struct Hunt {
     /// The bug's name.
     pub bug: &'static str,
-    /// Seeds that were run until it was caught, or at all.
+    /// Number of seeds run, up to the one that caught the bug.
     pub seeds: u64,
-    /// In how many of them its place was reached.
+    /// Number of seeds that reached the bug.
     pub reached: u64,
-    /// How it ended.
     pub result: HuntResult,
-    /// Whether the clean engine passes the seed that caught it, or all seeds if none did.
+    /// Whether the engine without the bug passes the seed that caught the bug, or all seeds if none
+    /// did.
     pub clean_passes: bool,
 }
 
-/// Whether the clean engine passes a seed of a scenario with some settings. Many bugs are caught in
-/// the same run: the clean engine runs it once for all of them.
+/// Cache of whether the engine without bugs passes, by scenario, settings and seed. Many bugs are
+/// caught in the same run, so they can share one clean run.
 #[derive(Clone, Debug, Default)]
 pub struct CleanRuns(BTreeMap<(&'static str, &'static [&'static str], u64), bool>);
 
-/// How the hunt for a bug ended.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
 #[serde(rename_all = "kebab-case", tag = "result")]
 pub enum HuntResult {
-    /// The checker that should noticed.
+    /// The expected check caught the bug.
     Caught {
-        /// By which invariant or check.
+        /// Name of the invariant or check.
         by: String,
-        /// At which seed.
         seed: u64,
-        /// What it said.
+        /// Description of the violation.
         sentence: String,
     },
-    /// Another invariant noticed first.
+    /// Another invariant broke first.
     CaughtByAnother {
-        /// Which.
+        /// Name of the invariant.
         by: String,
-        /// At which seed.
         seed: u64,
-        /// What it said.
+        /// Description of the violation.
         sentence: String,
     },
-    /// Its place was reached, and nobody noticed.
+    /// The bug was reached, but no invariant broke.
     Missed,
-    /// Its place was never reached.
+    /// The bug was never reached.
     NotReached,
 }
 
 impl HuntResult {
-    const fn is_over(&self) -> bool {
+    const fn is_final(&self) -> bool {
         matches!(self, HuntResult::Caught { .. } | HuntResult::CaughtByAnother { .. })
     }
 }
@@ -77,12 +74,12 @@ impl Hunt {
         Hunt { bug: bug.name, seeds: 0, reached: 0, result, clean_passes: true }
     }
 
-    /// Takes note of a run with the bug.
-    fn note(
+    /// Records the outcome of a run with the bug.
+    fn record(
         &mut self,
         invariants: &[Invariant],
         outcome: &RunOutcome,
-        wording: impl FnOnce(&Violation) -> String,
+        describe: impl FnOnce(&Violation) -> String,
     ) {
         self.seeds += 1;
         if outcome.reached.iter().any(|(_, times)| *times > 0) {
@@ -91,7 +88,7 @@ impl Hunt {
         }
         let Some(violation) = outcome.violations().first() else { return };
         let (by, seed) = (violation.invariant().name().to_string(), outcome.seed);
-        let sentence = wording(violation);
+        let sentence = describe(violation);
         self.result = match invariants.contains(&violation.invariant()) {
             true => HuntResult::Caught { by, seed, sentence },
             false => HuntResult::CaughtByAnother { by, seed, sentence },
@@ -100,40 +97,40 @@ impl Hunt {
 }
 
 impl Bug {
-    /// Looks for it, seed by seed, until it is caught; then runs the clean engine on that seed,
-    /// unless that is known. One that nobody can notice is looked for in a few seeds only.
+    /// Runs seeds until the bug is caught, then runs that seed without the bug unless the result is
+    /// cached. A harmless bug gets only a few seeds.
     ///
     /// # Errors
-    /// If its scenario is not well.
+    /// If the bug's scenario is invalid.
     pub fn hunt(
         &self,
         seeds: Range<u64>,
         jobs: usize,
         loader: &SharedLoader<'_>,
-        wording: &Wording<'_>,
+        describe: &DescribeEvidence<'_>,
         clean: &mut CleanRuns,
-    ) -> Result<Hunt, Problem> {
-        /// Seeds for a bug that nobody is to notice.
-        const FEW: u64 = 10;
-        let few = seeds.start..seeds.end.min(seeds.start.saturating_add(FEW));
-        let seeds = if self.harmless.is_some() { few } else { seeds };
-        match (self.plant, self.checker) {
-            (Plant::Bug(bug), Checker::Invariants(invariants)) => {
+    ) -> Result<Hunt, Diagnostic> {
+        /// Maximum number of seeds for a harmless bug.
+        const HARMLESS_SEEDS: u64 = 10;
+        let capped = seeds.start..seeds.end.min(seeds.start.saturating_add(HARMLESS_SEEDS));
+        let seeds = if self.harmless.is_some() { capped } else { seeds };
+        match (self.site, self.checker) {
+            (BugSite::Bug(bug), ExpectedCheck::Invariants(invariants)) => {
                 let scenario = Arc::new(catalog::load(self.scenario, self.settings)?);
                 let planted = (bug, invariants);
                 let mut hunt =
-                    self.hunt_planted(planted, &scenario, &seeds, jobs, loader, wording)?;
-                let same = match hunt.result {
+                    self.hunt_planted(planted, &scenario, &seeds, jobs, loader, describe)?;
+                let clean_seeds = match hunt.result {
                     HuntResult::Caught { seed, .. } | HuntResult::CaughtByAnother { seed, .. } => {
                         seed..seed + 1
                     }
                     HuntResult::Missed | HuntResult::NotReached => seeds,
                 };
-                hunt.clean_passes = self.passes_clean(scenario, same, jobs, loader, clean)?;
+                hunt.clean_passes = self.passes_clean(scenario, clean_seeds, jobs, loader, clean)?;
                 Ok(hunt)
             }
-            (Plant::Topology(topology), _) => self.hunt_fork(topology, seeds, loader, wording),
-            (Plant::Bug(_) | Plant::Nothing, _) => unreachable!("it has no scenario of its own"),
+            (BugSite::Topology(topology), _) => self.hunt_fork(topology, seeds, loader, describe),
+            (BugSite::Bug(_) | BugSite::Nothing, _) => unreachable!("it has no scenario of its own"),
         }
     }
 
@@ -144,49 +141,49 @@ impl Bug {
         seeds: &Range<u64>,
         jobs: usize,
         loader: &SharedLoader<'_>,
-        wording: &Wording<'_>,
-    ) -> Result<Hunt, Problem> {
+        describe: &DescribeEvidence<'_>,
+    ) -> Result<Hunt, Diagnostic> {
         let registry = Registry::default();
         let topology = scenario.topology(&registry)?;
-        let broken = |seed: u64, violation: &Violation| {
+        let describe_violation = |seed: u64, violation: &Violation| {
             let drawn = scenario.drawn(seed);
-            let of_seed = drawn.topology(&registry).unwrap_or_else(|_| topology.clone());
-            wording(Noticed::Broken(violation, &drawn, &of_seed))
+            let seed_topology = drawn.topology(&registry).unwrap_or_else(|_| topology.clone());
+            describe(BugEvidence::Broken(violation, &drawn, &seed_topology))
         };
         // Only the first violation counts.
-        let planted = |seed: u64| {
+        let run_with_bug = |seed: u64| {
             let setup = Setup::new(scenario, &registry, &|file| loader(file), seed)?;
-            Ok(Setup { bugs: vec![bug], hasty: true, ..setup }.run())
+            Ok(Setup { bugs: vec![bug], fail_fast: true, ..setup }.run())
         };
         let mut hunt = Hunt::new(self);
-        campaign::run(&planted, jobs, seeds.clone(), &|_| true, |outcome| {
-            if !hunt.result.is_over() {
-                hunt.note(invariants, &outcome, |violation| broken(outcome.seed, violation));
+        campaign::run(&run_with_bug, jobs, seeds.clone(), &|_| true, |outcome| {
+            if !hunt.result.is_final() {
+                hunt.record(invariants, &outcome, |violation| describe_violation(outcome.seed, violation));
             }
-            if hunt.result.is_over() { Next::Stop } else { Next::Continue }
+            if hunt.result.is_final() { Next::Stop } else { Next::Continue }
         })?;
         Ok(hunt)
     }
 
-    /// Whether the clean engine passes these seeds of its scenario.
+    /// Whether the engine without bugs passes these seeds of the scenario.
     fn passes_clean(
         &self,
         scenario: Arc<Scenario>,
         seeds: Range<u64>,
         jobs: usize,
         loader: &SharedLoader<'_>,
-        CleanRuns(known): &mut CleanRuns,
-    ) -> Result<bool, Problem> {
-        let run = |seed| (self.scenario, self.settings, seed);
+        CleanRuns(cache): &mut CleanRuns,
+    ) -> Result<bool, Diagnostic> {
+        let cache_key = |seed| (self.scenario, self.settings, seed);
         let campaign = Campaign { scenario, seeds: seeds.clone(), jobs, bugs: Vec::new() };
         let unknown: Vec<u64> =
-            seeds.clone().filter(|seed| !known.contains_key(&run(*seed))).collect();
+            seeds.clone().filter(|seed| !cache.contains_key(&cache_key(*seed))).collect();
         let is_unknown = |seed| unknown.contains(&seed);
-        campaign.run_those(&Registry::default(), loader, &is_unknown, |outcome| {
-            known.insert(run(outcome.seed), outcome.violations().is_empty());
+        campaign.run_filtered(&Registry::default(), loader, &is_unknown, |outcome| {
+            cache.insert(cache_key(outcome.seed), outcome.violations().is_empty());
             Next::Continue
         })?;
-        Ok(seeds.into_iter().all(|seed| known[&run(seed)]))
+        Ok(seeds.into_iter().all(|seed| cache[&cache_key(seed)]))
     }
 
     fn hunt_fork(
@@ -194,22 +191,22 @@ impl Bug {
         topology: &'static str,
         seeds: Range<u64>,
         loader: &SharedLoader<'_>,
-        wording: &Wording<'_>,
-    ) -> Result<Hunt, Problem> {
-        let calm = Arc::new(catalog::load(self.scenario, self.settings)?);
-        let mut guilty = (*calm).clone();
-        guilty.topology.name = topology.to_string();
-        let (guilty, registry) = (Arc::new(guilty), shared::register(Registry::default()));
+        describe: &DescribeEvidence<'_>,
+    ) -> Result<Hunt, Diagnostic> {
+        let original = Arc::new(catalog::load(self.scenario, self.settings)?);
+        let mut buggy = (*original).clone();
+        buggy.topology.name = topology.to_string();
+        let (guilty, registry) = (Arc::new(buggy), shared::register(Registry::default()));
         let mut hunt = Hunt { result: HuntResult::Missed, ..Hunt::new(self) };
         for seed in seeds {
-            // Its bolt runs with every record.
+            // The buggy bolt runs for every record, so every seed reaches it.
             (hunt.seeds, hunt.reached) = (hunt.seeds + 1, hunt.reached + 1);
             let load = |file: &str| loader(file);
-            let clean = Setup::new(&calm, &registry, &load, seed)?;
+            let clean = Setup::new(&original, &registry, &load, seed)?;
             hunt.clean_passes &= check_fork(&clean).is_ok();
             let setup = Setup::new(&guilty, &registry, &load, seed)?;
             if let Err(fork) = check_fork(&setup) {
-                let (by, sentence) = ("check-fork".to_string(), wording(Noticed::Fork(&fork)));
+                let (by, sentence) = ("check-fork".to_string(), describe(BugEvidence::Fork(&fork)));
                 hunt.result = HuntResult::Caught { by, seed, sentence };
                 break;
             }

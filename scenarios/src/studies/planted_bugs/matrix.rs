@@ -5,12 +5,12 @@
 
 use stormglass_engine::planted::PlantedBug;
 
-use super::{Bug, Checker, Plant};
+use super::{Bug, ExpectedCheck, BugSite};
 use crate::checkers::finding::Invariant;
 
-/// A bug of the engine: its name, place and source; its description; the scenario and settings that
-/// reach it; the invariant that breaks first there, and those that may in other runs; why no
-/// checker can catch it, if so.
+/// Declares an engine bug: name, variant and source; description; the scenario and settings that
+/// reach it; the invariant that breaks first there, then those that may in other runs; and
+/// optionally why no checker can catch it.
 macro_rules! bug {
     ($name:literal $bug:ident, $source:literal: $story:literal
      in $scenario:literal $(with $settings:expr,)? breaks $($invariant:ident)|+
@@ -18,12 +18,12 @@ macro_rules! bug {
         Bug {
             name: $name,
             source: $source,
-            story: $story,
-            plant: Plant::Bug(PlantedBug::$bug),
+            description: $story,
+            site: BugSite::Bug(PlantedBug::$bug),
             scenario: $scenario,
-            checker: Checker::Invariants(&[$(Invariant::$invariant),+]),
+            checker: ExpectedCheck::Invariants(&[$(Invariant::$invariant),+]),
             $(settings: $settings,)?
-            ..UNNAMED
+            ..DEFAULTS
         }$(.harmless($why))?
     };
 }
@@ -34,20 +34,20 @@ impl Bug {
     }
 }
 
-/// What most bugs have in common: a checker catches them, without further settings.
-const UNNAMED: Bug = Bug {
+/// Default values for the rows of the table.
+const DEFAULTS: Bug = Bug {
     name: "",
     source: "",
-    story: "",
-    plant: Plant::Nothing,
+    description: "",
+    site: BugSite::Nothing,
     scenario: "",
     settings: &[],
-    checker: Checker::CheckFork,
+    checker: ExpectedCheck::CheckFork,
     harmless: None,
 };
 
 /// Checkpoints share files, and only one is retained.
-const INCREMENTS: &[&str] = &[
+const INCREMENTAL: &[&str] = &[
     "state.backend=file",
     "state.incremental=true",
     "checkpoint.retained=1",
@@ -56,14 +56,15 @@ const INCREMENTS: &[&str] = &[
 
 /// State is rebuilt from the input.
 const REPLAY: &[&str] = &["draw=[]", "guarantee=at-least-once", "recovery=replay"];
-/// A quorum of three nodes, and no other choice.
-const TABLE: &[&str] = &["draw=[]"];
+/// Disables the scenario's random choices, which leaves a quorum of three nodes.
+const QUORUM_TABLE: &[&str] = &["draw=[]"];
 /// A distributed table that bolts only read.
 const READ_ONLY: &[&str] = &["topology.settings.updates=false"];
 /// A bolt uses counters, conditional writes and batches of a distributed table.
 const UPDATES: &[&str] = &["draw=[]", "topology.settings.updates=true"];
-/// A bolt uses the state of others. Their worker stands still until another one has taken over.
-const OTHERS: &[&str] = &[
+/// A bolt accesses the state of another component, whose worker is paused until it has been
+/// replaced.
+const FOREIGN_STATE: &[&str] = &[
     "draw=[]",
     "topology={ name='word-initials' }",
     "network.latency=10ms",
@@ -78,11 +79,11 @@ const PREPARED: &[&str] = &[
     "input.medium=database",
     "topology.sinks={ orders = 'transactional', statuses = 'transactional' }",
 ];
-/// Records are read in batches.
+/// Records are read in micro-batches.
 const BATCHES: &[&str] = &["draw=[]", "recovery=micro-batches"];
-/// Positions are committed before their records are emitted.
+/// Offsets are committed before their records are emitted.
 const AT_MOST_ONCE: &[&str] = &["draw=[]", "guarantee=at-most-once", "recovery=acking"];
-/// Many failures in all, few in a row.
+/// Restart strategy that allows many failures in total, but few in quick succession.
 const FAILURE_RATE: &str = "restart-strategy.failure-rate={max-failures-per-interval=3, \
                             failure-rate-interval=\"3s\"}";
 
@@ -108,10 +109,10 @@ pub(super) const ROWS: &[Bug] = &[
     Bug {
         name: "shared-counter",
         source: "a user's mistake",
-        story: "a bolt shares a counter between clones, so copies of a run affect each other",
-        plant: Plant::Topology("shared-counter"),
+        description: "a bolt shares a counter between clones, so copies of a run affect each other",
+        site: BugSite::Topology("shared-counter"),
         scenario: "word-count",
-        ..UNNAMED
+        ..DEFAULTS
     },
     bug!("in-flight-not-persisted" InFlightNotPersisted,
         "an unaligned checkpoint without its channels":
@@ -152,7 +153,7 @@ pub(super) const ROWS: &[Bug] = &[
     bug!("savepoint-subsumes" SavepointSubsumes, "FLINK-21351":
         "a savepoint replaces the last checkpoint, whose files are deleted while tasks still need \
          them"
-        in "savepoints" with INCREMENTS, breaks DurableFiles | Progress | RestoreLatest),
+        in "savepoints" with INCREMENTAL, breaks DurableFiles | Progress | RestoreLatest),
     bug!("file-name-reused" FileNameReused, "FLINK-29095":
         "two attempts write an increment under the same name, and the older file is kept"
         in "increments" with &["cluster.workers=4"], breaks StateEqualsOracle | RestoreLatest),
@@ -486,7 +487,7 @@ pub(super) const ROWS: &[Bug] = &[
         breaks PublishedMessages),
     bug!("hint-counts" HintCounts, "Cassandra's consistency level `ANY`, set by mistake":
         "a write to a distributed table counts when enough replicas have it or get a hint"
-        in "swarm-table" with TABLE, breaks AcknowledgedRows | ReplicasAgree),
+        in "swarm-table" with QUORUM_TABLE, breaks AcknowledgedRows | ReplicasAgree),
     bug!("hint-stamped-anew" HintStampedAnew, "a hint without its timestamp":
         "a hint is delivered with the time of its delivery, and wins against later writes"
         in "table" breaks AcknowledgedRows | ReplicasAgree),
@@ -618,7 +619,7 @@ pub(super) const ROWS: &[Bug] = &[
         "a task's state on its machine's disk has what was never committed"
         in "topics" with &[
             "state.backend=log",
-            // What it sends does not arrive, and then it dies.
+            // The worker's messages are lost, and then it crashes.
             r#"fault=[
                 { at = "30%", isolate = { who = "worker-of:count", for = "2s" } },
                 { at = "8500ms", crash = { who = "worker-of:count" } },
@@ -678,11 +679,11 @@ pub(super) const ROWS: &[Bug] = &[
     bug!("old-owner-answers" OldOwnerAnswers, "a request without its generation":
         "a task that reads state of another component takes the answer of an owner of an older \
          generation"
-        in "swarm-remote" with OTHERS, breaks CurrentAnswers),
+        in "swarm-remote" with FOREIGN_STATE, breaks CurrentAnswers),
     bug!("writes-pass-barriers" WritesPassBarriers, "a write beside the flow of tuples":
         "a task executes what others write to its state even if the channel waits for a barrier, \
          so that it counts again after a restart"
-        in "swarm-remote" with OTHERS, breaks ConsistentCut | LegalOrder | StateEqualsOracle),
+        in "swarm-remote" with FOREIGN_STATE, breaks ConsistentCut | LegalOrder | StateEqualsOracle),
     bug!("counter-unlocked" CounterUnlocked, "a counter without its lock":
         "a node of a distributed table adds to what is durable of a counter, though more is being \
          written"

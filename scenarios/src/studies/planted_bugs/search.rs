@@ -1,24 +1,24 @@
-//! The search for planted bugs in worlds that know nothing of them: many bugs side by side, world
-//! after world, until each is caught.
+//! Blind search for planted bugs, in scenarios that were not written for them. Many bugs are
+//! searched together, seed after seed, until each is caught.
 //!
-//! One run of the clean engine tells which bugs could have acted in a world: up to its first
-//! occasion, a run with a bug is the same as the one without. A world without an occasion is one
-//! more world in which the bug was not caught, and need not be run again.
+//! One clean run shows which bugs a seed reaches, because a run with a bug equals the clean run
+//! until the bug is first reached. A seed that does not reach a bug counts as a miss without being
+//! run again.
 //!
-//! What is found is rows of plain data, one a world and nothing in them of the machine; what a
-//! bug's search came to ([`Standing`]) follows from rows alone, in the order of worlds.
+//! The output is one row of machine-independent data per seed. The result for a bug
+//! ([`BugProgress`]) is derived from the rows alone, in seed order.
 
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde::{Deserialize, Serialize};
 use stormglass_engine::planted::PlantedBug;
-use stormglass_format::problem::Problem;
+use stormglass_format::problem::Diagnostic;
 use stormglass_topologies::{Registry, shared};
 
 use super::fork::check_fork;
-use super::worlds::{Source, Worlds};
-use super::{Bug, Checker, Noticed, Plant, Wording};
+use super::worlds::{CorpusKind, SearchCorpus};
+use super::{Bug, ExpectedCheck, BugEvidence, BugSite, DescribeEvidence};
 use crate::campaign::{self, Next};
 use crate::checkers::finding::Invariant;
 use crate::outcome::RunOutcome;
@@ -27,217 +27,213 @@ use crate::run::Setup;
 #[cfg(test)]
 mod tests;
 
-/// What became of one world.
+/// Results of one seed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct WorldRow {
-    /// Where it comes from.
-    pub source: Source,
-    /// The starting point that it is counted from.
+pub struct SeedRow {
+    /// The corpus that the seed belongs to.
+    pub source: CorpusKind,
+    /// The block of consecutive seeds that this seed is counted in.
     pub block: u64,
-    /// Its number, which is its seed.
+    /// The seed.
     pub number: u64,
-    /// Its scenario.
+    /// Name of the scenario.
     pub scenario: String,
-    /// The verdict on the clean engine.
+    /// Verdict of the clean run.
     pub clean: String,
-    /// The invariant that it broke, if it did: then nothing else was tried.
+    /// The invariant that the clean run broke, if any. No bugs are tried in that case.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub broke: Option<String>,
     /// Kernel events of the clean run.
     pub events: u64,
-    /// Those bugs that were still looked for and could have acted.
+    /// Runs with the bugs that were still uncaught and that the seed reaches.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub tries: Vec<Try>,
+    pub tries: Vec<BugTrial>,
 }
 
 /// A run with a planted bug.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Try {
-    /// The bug.
+pub struct BugTrial {
+    /// Name of the bug.
     pub bug: String,
-    /// Kernel events until something was noticed, or at all.
+    /// Kernel events up to the first violation, or in total.
     pub events: u64,
     /// The invariant that broke first, if one did.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub law: Option<String>,
-    /// What was said of it.
+    /// Description of the violation.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub sentence: String,
 }
 
-/// CPU time that a row took, in whatever unit the stopwatch has.
+/// CPU time spent on a row, in the unit of [`SearchHooks::stopwatch`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Times {
-    /// The clean run.
+pub struct CpuTimes {
+    /// Time of the clean run.
     pub clean: u64,
-    /// Each try.
+    /// Time of each run with a bug.
     pub tries: Vec<u64>,
 }
 
-/// What a search needs from its caller.
+/// Callbacks that the caller of a search provides.
 #[derive(Clone, Copy)]
-pub struct Help<'a> {
+pub struct SearchHooks<'a> {
     /// Reads the CPU time that the calling thread has taken so far.
     pub stopwatch: &'a (dyn Fn() -> u64 + Sync),
-    /// Puts into words what was noticed.
-    pub wording: &'a Wording<'a>,
+    /// Describes the evidence of a bug.
+    pub describe: &'a DescribeEvidence<'a>,
 }
 
-/// How far the search for one bug has come in one block.
+/// Progress of the search for one bug in one block of seeds.
 #[derive(Clone, Debug)]
-pub struct Standing {
-    /// The bug.
+pub struct BugProgress {
     pub bug: &'static Bug,
-    /// Worlds until it was caught, or all of them.
-    pub worlds: u64,
-    /// In how many of them it could have acted.
+    /// Number of seeds searched, up to the one that caught the bug.
+    pub seeds: u64,
+    /// Number of seeds that reached the bug.
     pub reached: u64,
-    /// Who caught it and where.
-    pub caught: Option<Catch>,
-    /// The first time that an invariant broke which is not due.
-    pub other: Option<Catch>,
-    /// Kernel events until then: of the clean run where the bug could not act.
+    /// First violation of an expected invariant.
+    pub caught: Option<BugCatch>,
+    /// First violation of any other invariant.
+    pub caught_by_other: Option<BugCatch>,
+    /// Kernel events spent so far. A seed that does not reach the bug counts with its clean run.
     pub events: u64,
-    /// CPU time, likewise.
+    /// CPU time spent so far, counted like `events`.
     pub cpu: u64,
 }
 
-/// An invariant broke.
+/// An invariant violation caused by a planted bug.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Catch {
-    /// Which.
-    pub law: String,
-    /// In which world.
-    pub number: u64,
-    /// Its scenario.
+pub struct BugCatch {
+    pub invariant: String,
+    pub seed: u64,
+    /// Name of the scenario.
     pub scenario: String,
-    /// What was said of it.
-    pub sentence: String,
-    /// As which world of its block, counted from 1.
-    pub worlds: u64,
+    /// Description of the violation.
+    pub description: String,
+    /// Position of the seed in its block, counted from 1.
+    pub seeds_tried: u64,
 }
 
-impl Standing {
-    /// Before the first world.
-    pub fn new(bug: &'static Bug) -> Standing {
-        Standing { bug, worlds: 0, reached: 0, caught: None, other: None, events: 0, cpu: 0 }
+impl BugProgress {
+    pub fn new(bug: &'static Bug) -> BugProgress {
+        BugProgress { bug, seeds: 0, reached: 0, caught: None, caught_by_other: None, events: 0, cpu: 0 }
     }
 
-    /// Whether it is still to be looked for: one that nobody is to notice, in a few worlds only.
+    /// Whether the search for the bug continues. A harmless bug gets only a few seeds.
     pub fn is_open(&self) -> bool {
-        /// Worlds for a bug that nobody is to notice.
-        const FEW: u64 = 50;
-        self.caught.is_none() && (self.bug.harmless.is_none() || self.worlds < FEW)
+        /// Maximum number of seeds for a harmless bug.
+        const HARMLESS_SEEDS: u64 = 50;
+        self.caught.is_none() && (self.bug.harmless.is_none() || self.seeds < HARMLESS_SEEDS)
     }
 
-    /// Takes note of the next world.
-    pub fn note(&mut self, row: &WorldRow, times: &Times) {
+    /// Records the results of the next seed.
+    pub fn record(&mut self, row: &SeedRow, times: &CpuTimes) {
         if !self.is_open() {
             return;
         }
-        self.worlds += 1;
+        self.seeds += 1;
         let Some(at) = row.tries.iter().position(|tried| tried.bug == self.bug.name) else {
             self.events += row.events;
             self.cpu += times.clean;
             return;
         };
-        let tried = &row.tries[at];
+        let trial = &row.tries[at];
         self.reached += 1;
-        self.events += tried.events;
+        self.events += trial.events;
         self.cpu += times.tries.get(at).copied().unwrap_or_default();
-        let Some(law) = &tried.law else { return };
-        let found = Catch {
-            law: law.clone(),
-            number: row.number,
+        let Some(invariant) = &trial.law else { return };
+        let found = BugCatch {
+            invariant: invariant.clone(),
+            seed: row.number,
             scenario: row.scenario.clone(),
-            sentence: tried.sentence.clone(),
-            worlds: self.worlds,
+            description: trial.sentence.clone(),
+            seeds_tried: self.seeds,
         };
-        match self.bug.checker.is_due(law) {
+        match self.bug.checker.expects(invariant) {
             true => self.caught = Some(found),
-            false => self.other = self.other.take().or(Some(found)),
+            false => self.caught_by_other = self.caught_by_other.take().or(Some(found)),
         }
     }
 }
 
-impl Checker {
-    /// Whether it is this invariant, by its name, that has to notice.
-    fn is_due(self, law: &str) -> bool {
+impl ExpectedCheck {
+    /// Whether the invariant with this name is expected to catch the bug.
+    fn expects(self, invariant: &str) -> bool {
         match self {
-            Checker::Invariants(due) => due.iter().any(|due| due.name() == law),
-            Checker::CheckFork => law == FORK,
+            ExpectedCheck::Invariants(due) => due.iter().any(|due| due.name() == invariant),
+            ExpectedCheck::CheckFork => invariant == FORK_CHECK,
         }
     }
 }
 
-/// The comparison of a run with its clone, where invariants are named.
-const FORK: &str = "check-fork";
+/// Name of the fork check, used in place of an invariant name.
+const FORK_CHECK: &str = "check-fork";
 
-/// Searches the worlds of some numbers for all bugs that are open. Hands each row over in the order
-/// of numbers; ends when no bug is open, or whoever takes rows wants to.
+/// Searches a range of seeds for all open bugs, and passes each row to `on_row` in seed order.
+/// Stops when no bug is open or `on_row` asks to.
 ///
 /// # Errors
-/// None for what is shipped.
+/// If a scenario is invalid, which no shipped scenario is.
 pub fn search(
-    worlds: &Worlds,
+    corpus: &SearchCorpus,
     block: u64,
-    numbers: Range<u64>,
+    seeds: Range<u64>,
     jobs: usize,
-    standings: &mut [Standing],
-    help: Help<'_>,
-    mut each: impl FnMut(&WorldRow, &Times, &[Standing]) -> Next,
-) -> Result<(), Problem> {
-    let bugs: Vec<&'static Bug> = standings.iter().map(|standing| standing.bug).collect();
-    let open: Vec<AtomicBool> = standings.iter().map(|s| AtomicBool::new(s.is_open())).collect();
-    let work = |number: u64| {
+    progress: &mut [BugProgress],
+    hooks: SearchHooks<'_>,
+    mut on_row: impl FnMut(&SeedRow, &CpuTimes, &[BugProgress]) -> Next,
+) -> Result<(), Diagnostic> {
+    let bugs: Vec<&'static Bug> = progress.iter().map(|standing| standing.bug).collect();
+    let open: Vec<AtomicBool> = progress.iter().map(|s| AtomicBool::new(s.is_open())).collect();
+    let work = |seed: u64| {
         let wanted = bugs.iter().zip(&open).filter(|(_, open)| open.load(Ordering::Relaxed));
         let wanted: Vec<&Bug> = wanted.map(|(bug, _)| *bug).collect();
-        world(worlds, block, number, &wanted, help)
+        run_seed(corpus, block, seed, &wanted, hooks)
     };
-    if standings.iter().all(|standing| !standing.is_open()) {
+    if progress.iter().all(|standing| !standing.is_open()) {
         return Ok(());
     }
     let mut stopped = false;
-    campaign::run(&work, jobs, numbers, &|_| true, |(mut row, mut times)| {
-        // What was under way when the search ended does not count.
+    campaign::run(&work, jobs, seeds, &|_| true, |(mut row, mut times)| {
+        // Ignore runs that were in flight when the search ended.
         if stopped {
             return Next::Stop;
         }
-        // Threads run ahead: what they tried of bugs that had been caught before does not count.
-        let is_open: Vec<&str> =
-            standings.iter().filter(|s| s.is_open()).map(|s| s.bug.name).collect();
-        let counts = |tried: &Try| is_open.contains(&tried.bug.as_str());
+        // Threads run ahead, so drop their trials of bugs that an earlier seed has caught.
+        let open_names: Vec<&str> =
+            progress.iter().filter(|s| s.is_open()).map(|s| s.bug.name).collect();
+        let counts = |tried: &BugTrial| open_names.contains(&tried.bug.as_str());
         let kept: Vec<bool> = row.tries.iter().map(counts).collect();
         let (mut tries, mut spent) = (kept.iter(), kept.iter());
         row.tries.retain(|_| *tries.next().expect("one each"));
         times.tries.retain(|_| *spent.next().expect("one each"));
-        for (standing, open) in standings.iter_mut().zip(&open) {
-            standing.note(&row, &times);
-            open.store(standing.is_open(), Ordering::Relaxed);
+        for (entry, open) in progress.iter_mut().zip(&open) {
+            entry.record(&row, &times);
+            open.store(entry.is_open(), Ordering::Relaxed);
         }
-        let over = standings.iter().all(|standing| !standing.is_open());
-        stopped = each(&row, &times, standings) == Next::Stop || over;
+        let is_done = progress.iter().all(|standing| !standing.is_open());
+        stopped = on_row(&row, &times, progress) == Next::Stop || is_done;
         if stopped { Next::Stop } else { Next::Continue }
     })
 }
 
-/// Runs one world with the clean engine, and with each of these bugs that could have acted.
-fn world(
-    worlds: &Worlds,
+/// Runs one seed without bugs, and then with each of `bugs` that the seed reaches.
+fn run_seed(
+    corpus: &SearchCorpus,
     block: u64,
-    number: u64,
+    seed: u64,
     bugs: &[&Bug],
-    help: Help<'_>,
-) -> Result<(WorldRow, Times), Problem> {
-    let setup = Setup { occasions: true, ..worlds.setup(number)? };
-    let mut times = Times::default();
-    let clean = timed(help, &mut times.clean, || setup.clone().run());
-    let mut row = WorldRow {
-        source: worlds.source,
+    hooks: SearchHooks<'_>,
+) -> Result<(SeedRow, CpuTimes), Diagnostic> {
+    let setup = Setup { count_disabled_bugs: true, ..corpus.setup(seed)? };
+    let mut times = CpuTimes::default();
+    let clean = timed(hooks, &mut times.clean, || setup.clone().run());
+    let mut row = SeedRow {
+        source: corpus.kind,
         block,
-        number,
+        number: seed,
         scenario: clean.scenario.clone(),
         clean: clean.verdict.name().to_string(),
         broke: first_broken(&clean).map(|law| law.name().to_string()),
@@ -249,31 +245,31 @@ fn world(
     }
     let registry = shared::register(Registry::default());
     for bug in bugs {
-        let mut took = 0;
-        let tried = timed(help, &mut took, || match bug.plant {
-            Plant::Bug(act) => reached(&clean, act).then(|| plant(bug, &setup, act, help)),
-            Plant::Nothing => Some(outcome(bug, &setup, &setup.clone().run(), help)),
-            Plant::Topology(topology) => {
-                let guilty = worlds.guilty(number, topology, &registry)?;
-                Some(compare(bug, &guilty, &clean, help))
+        let mut cpu_time = 0;
+        let trial = timed(hooks, &mut cpu_time, || match bug.site {
+            BugSite::Bug(planted) => is_reached(&clean, planted).then(|| try_engine_bug(bug, &setup, planted, hooks)),
+            BugSite::Nothing => Some(to_trial(bug, &setup, &setup.clone().run(), hooks)),
+            BugSite::Topology(topology) => {
+                let buggy = corpus.setup_with_topology(seed, topology, &registry)?;
+                Some(try_fork(bug, &buggy, &clean, hooks))
             }
         });
-        if let Some(tried) = tried {
+        if let Some(tried) = trial {
             row.tries.push(tried);
-            times.tries.push(took);
+            times.tries.push(cpu_time);
         }
     }
     Ok((row, times))
 }
 
-fn timed<T>(help: Help<'_>, took: &mut u64, work: impl FnOnce() -> T) -> T {
-    let began = (help.stopwatch)();
-    let done = work();
-    *took = (help.stopwatch)().saturating_sub(began);
-    done
+fn timed<T>(hooks: SearchHooks<'_>, cpu_time: &mut u64, work: impl FnOnce() -> T) -> T {
+    let began = (hooks.stopwatch)();
+    let result = work();
+    *cpu_time = (hooks.stopwatch)().saturating_sub(began);
+    result
 }
 
-fn reached(clean: &RunOutcome, bug: PlantedBug) -> bool {
+fn is_reached(clean: &RunOutcome, bug: PlantedBug) -> bool {
     clean.occasions.iter().any(|(name, _)| *name == bug.name())
 }
 
@@ -281,27 +277,27 @@ fn first_broken(outcome: &RunOutcome) -> Option<Invariant> {
     outcome.violations().first().map(|violation| violation.invariant())
 }
 
-/// Runs a world with a bug, up to the first violation. What broke first is asked of the whole run:
-/// that is what anybody sees who runs it again.
-fn plant(bug: &Bug, setup: &Setup, act: PlantedBug, help: Help<'_>) -> Try {
-    let setup = Setup { bugs: vec![act], occasions: false, hasty: true, ..setup.clone() };
-    let hasty = setup.clone().run();
-    match first_broken(&hasty) {
-        None | Some(Invariant::Progress) => outcome(bug, &setup, &hasty, help),
+/// Runs a seed with a bug. Events are counted up to the first violation, but the reported invariant
+/// comes from a full run, because a user who replays the seed sees that one.
+fn try_engine_bug(bug: &Bug, setup: &Setup, planted: PlantedBug, hooks: SearchHooks<'_>) -> BugTrial {
+    let setup = Setup { bugs: vec![planted], count_disabled_bugs: false, fail_fast: true, ..setup.clone() };
+    let short_run = setup.clone().run();
+    match first_broken(&short_run) {
+        None | Some(Invariant::Progress) => to_trial(bug, &setup, &short_run, hooks),
         Some(_) => {
-            let events = hasty.flow.kernel_events;
-            let whole = Setup { hasty: false, ..setup.clone() }.run();
-            Try { events, ..outcome(bug, &setup, &whole, help) }
+            let events = short_run.flow.kernel_events;
+            let full_run = Setup { fail_fast: false, ..setup.clone() }.run();
+            BugTrial { events, ..to_trial(bug, &setup, &full_run, hooks) }
         }
     }
 }
 
-fn outcome(bug: &Bug, setup: &Setup, outcome: &RunOutcome, help: Help<'_>) -> Try {
+fn to_trial(bug: &Bug, setup: &Setup, outcome: &RunOutcome, hooks: SearchHooks<'_>) -> BugTrial {
     let violation = outcome.violations().first();
     let sentence = violation.map(|violation| {
-        (help.wording)(Noticed::Broken(violation, &setup.scenario, &setup.topology))
+        (hooks.describe)(BugEvidence::Broken(violation, &setup.scenario, &setup.topology))
     });
-    Try {
+    BugTrial {
         bug: bug.name.to_string(),
         events: outcome.flow.kernel_events,
         law: violation.map(|violation| violation.invariant().name().to_string()),
@@ -310,12 +306,12 @@ fn outcome(bug: &Bug, setup: &Setup, outcome: &RunOutcome, help: Help<'_>) -> Tr
 }
 
 /// Compares a run with its own clone.
-fn compare(bug: &Bug, guilty: &Setup, clean: &RunOutcome, help: Help<'_>) -> Try {
-    let differs = check_fork(guilty).err();
-    Try {
+fn try_fork(bug: &Bug, buggy: &Setup, clean: &RunOutcome, hooks: SearchHooks<'_>) -> BugTrial {
+    let differs = check_fork(buggy).err();
+    BugTrial {
         bug: bug.name.to_string(),
         events: 3 * clean.flow.kernel_events,
-        law: differs.as_ref().map(|_| FORK.to_string()),
-        sentence: differs.map_or(String::new(), |fork| (help.wording)(Noticed::Fork(&fork))),
+        law: differs.as_ref().map(|_| FORK_CHECK.to_string()),
+        sentence: differs.map_or(String::new(), |fork| (hooks.describe)(BugEvidence::Fork(&fork))),
     }
 }

@@ -1,24 +1,26 @@
-//! The worlds that planted bugs are looked for in without knowledge of any of them.
+//! The corpus of runs for the blind search for planted bugs.
 //!
-//! *Random* worlds are seeds of the general catalog: of all shipped scenarios but `aimed`, those
-//! that look for single bugs, and those that need another run for their input. The more the seeds
-//! of a scenario differ, the more of them it gets, in a fixed order that is the same for every bug.
-//! *Aimed* worlds are the seeds of `aimed`, which enumerate what can be done to whom in which
-//! phase. A world has a number, and the number is its seed, too.
+//! The *random* corpus consists of seeds of all shipped scenarios, except `aimed`, those written
+//! for a single bug, and those whose input comes from another run. Scenarios whose seeds vary more
+//! get more seeds, in a fixed order that is the same for every bug.
+//!
+//! The *aimed* corpus consists of the seeds of `aimed`, which enumerate combinations of fault,
+//! target and protocol phase. In both, the seed also selects the scenario.
 
 use std::sync::Arc;
 
 use stormglass_format::catalog;
-use stormglass_format::problem::Problem;
+use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{InputSource, Scenario};
 use stormglass_topologies::Registry;
 
 use crate::run::Setup;
 
-/// Has a column of its own.
+/// Name of the scenario that forms a corpus of its own.
 const AIMED: &str = "aimed";
 
-/// Random faults on what every job depends on: coordinators, workers, checkpoints and sinks.
+/// Scenarios with random faults in the core that every job uses: coordinators, workers, checkpoints
+/// and sinks.
 const CORE: [&str; 8] = [
     "swarm",
     "swarm-acking",
@@ -30,8 +32,8 @@ const CORE: [&str; 8] = [
     "swarm-state",
 ];
 
-/// Written faults on the same, at steps of protocols that random faults seldom hit.
-const STORMS: [&str; 8] = [
+/// Scenarios with scripted faults in the core, at protocol steps that random faults seldom hit.
+const SCRIPTED: [&str; 8] = [
     "checkpoint-storm",
     "consensus",
     "coordinator-storm",
@@ -42,74 +44,73 @@ const STORMS: [&str; 8] = [
     "storm",
 ];
 
-/// Where worlds come from.
 #[derive(
     Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, serde::Serialize, serde::Deserialize,
 )]
 #[serde(rename_all = "kebab-case")]
-pub enum Source {
+pub enum CorpusKind {
     /// Seeds of the general catalog.
     Random,
-    /// Enumerated plans.
+    /// Enumerated fault plans.
     Aimed,
 }
 
-/// Numbered worlds.
+/// A mapping from seeds to scenarios.
 #[derive(Clone, Debug)]
-pub struct Worlds {
-    /// Where they come from.
-    pub source: Source,
-    /// World `n` is one of scenario `n % len`.
+pub struct SearchCorpus {
+    pub kind: CorpusKind,
+    /// Seed `n` runs scenario `n % len`.
     scenarios: Vec<Arc<Scenario>>,
     registry: Registry,
 }
 
-impl Worlds {
-    /// The worlds of a source.
+impl SearchCorpus {
+    /// Loads the corpus of this kind from the shipped scenarios.
     ///
     /// # Errors
-    /// None for what is shipped.
-    pub fn of(source: Source) -> Result<Worlds, Problem> {
-        let mut all = Vec::new();
+    /// If a scenario is invalid, which no shipped scenario is.
+    pub fn load(kind: CorpusKind) -> Result<SearchCorpus, Diagnostic> {
+        let mut shipped = Vec::new();
         for entry in catalog::list() {
-            all.push(Arc::new(entry.scenario()?));
+            shipped.push(Arc::new(entry.scenario()?));
         }
-        all.retain(|scenario| !matches!(scenario.input.source, InputSource::Topic { .. }));
-        let (aimed, general): (Vec<_>, Vec<_>) = all.into_iter().partition(|s| s.name == AIMED);
-        let scenarios = match source {
-            Source::Aimed => aimed,
-            Source::Random => round(general),
+        shipped.retain(|scenario| !matches!(scenario.input.source, InputSource::Topic { .. }));
+        let (aimed, general): (Vec<_>, Vec<_>) = shipped.into_iter().partition(|s| s.name == AIMED);
+        let scenarios = match kind {
+            CorpusKind::Aimed => aimed,
+            CorpusKind::Random => weighted_round(general),
         };
-        Ok(Worlds { source, scenarios, registry: Registry::default() })
+        Ok(SearchCorpus { kind, scenarios, registry: Registry::default() })
     }
 
-    /// The scenario of a world.
-    pub fn scenario(&self, number: u64) -> &Arc<Scenario> {
-        &self.scenarios[(number % self.scenarios.len() as u64) as usize]
+    /// Returns the scenario that a seed runs.
+    pub fn scenario(&self, seed: u64) -> &Arc<Scenario> {
+        &self.scenarios[(seed % self.scenarios.len() as u64) as usize]
     }
 
-    /// The names of its scenarios, in their order.
+    /// Returns the scenario names for one round of seeds, in order.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         self.scenarios.iter().map(|scenario| scenario.name.as_str())
     }
 
-    /// A world with the clean engine.
+    /// Returns the setup of a seed, without planted bugs.
     ///
     /// # Errors
-    /// None for what is shipped.
-    pub fn setup(&self, number: u64) -> Result<Setup, Problem> {
-        Setup::new(self.scenario(number), &self.registry, &catalog::file, number)
+    /// If a scenario is invalid, which no shipped scenario is.
+    pub fn setup(&self, seed: u64) -> Result<Setup, Diagnostic> {
+        Setup::new(self.scenario(seed), &self.registry, &catalog::file, seed)
     }
 
-    /// A world with another topology in place of its own, if both are counts of words and it fits.
-    pub(super) fn guilty(&self, number: u64, topology: &str, registry: &Registry) -> Option<Setup> {
-        let scenario = self.scenario(number);
+    /// Returns the setup of a seed with `topology` in place of `word-count`. Returns `None` if the
+    /// scenario has another topology or does not accept the replacement.
+    pub(super) fn setup_with_topology(&self, seed: u64, topology: &str, registry: &Registry) -> Option<Setup> {
+        let scenario = self.scenario(seed);
         if scenario.topology.name != "word-count" {
             return None;
         }
-        let mut guilty = Scenario::clone(&scenario.drawn(number));
-        guilty.topology.name = topology.to_string();
-        Setup::new(&Arc::new(guilty), registry, &catalog::file, number).ok()
+        let mut buggy = Scenario::clone(&scenario.drawn(seed));
+        buggy.topology.name = topology.to_string();
+        Setup::new(&Arc::new(buggy), registry, &catalog::file, seed).ok()
     }
 }
 
@@ -118,13 +119,14 @@ fn weight(scenario: &Scenario) -> u32 {
     match scenario.name.as_str() {
         name if CORE.contains(&name) => 20,
         _ if !scenario.chaos.is_empty() => 6,
-        name if STORMS.contains(&name) => 4,
+        name if SCRIPTED.contains(&name) => 4,
         _ => 1,
     }
 }
 
-/// Each scenario as often as its weight says, evenly spread: a part of a round has the same shares.
-fn round(scenarios: Vec<Arc<Scenario>>) -> Vec<Arc<Scenario>> {
+/// Repeats each scenario by its weight, evenly spread, so that any part of a round has the same
+/// proportions.
+fn weighted_round(scenarios: Vec<Arc<Scenario>>) -> Vec<Arc<Scenario>> {
     let mut turns = Vec::new();
     for scenario in &scenarios {
         let weight = weight(scenario);

@@ -1,6 +1,6 @@
-//! What a sweep keeps of a run, and what of it can be drawn.
+//! Metrics that a sweep stores per run, and the measures that can be plotted from them.
 //!
-//! Everything is a whole number: the same run gives the same facts to the byte, on any machine.
+//! All stored numbers are integers, so the same run gives byte-identical results on any machine.
 
 use std::ops::Range;
 
@@ -17,88 +17,87 @@ use crate::outcome::{Quantiles, RunOutcome, UnknownRecovery};
 #[cfg(test)]
 mod tests;
 
-/// What a sweep keeps of a run. Times are in nanoseconds of virtual time.
+/// Metrics of one run of a sweep. Times are in nanoseconds of virtual time.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct SweepFacts {
     /// `holds`, `broken` or `could-not-judge`.
     pub verdict: String,
-    /// The digest of the run.
     pub digest: String,
-    /// How long it lasted.
+    /// Duration of the run.
     pub ended_ns: u64,
-    /// Faults that took effect.
+    /// Number of faults that took effect.
     pub faults: u64,
-    /// Useful work in millionths of the CPU time there was.
+    /// Useful work in millionths of the available CPU time.
     pub useful_ppm: u64,
-    /// What the formula's own model makes of the very failures of the run, in millionths: a
-    /// checkpoint at the end of each period, all work since the last one lost. None without a
-    /// fixed interval, or where the formula has nothing to say.
+    /// Useful work, in millionths, that the formula's model predicts for the actual failure times
+    /// of the run. The model takes a checkpoint at the end of each period and loses all work since
+    /// the last one. `None` if the interval is not fixed or the formula does not apply.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub model_ppm: Option<u64>,
     /// Number of restarts.
     pub restarts: u64,
     /// The number of restarts after a failure, and the sum of their downtimes.
     pub downtime: (u64, u64),
-    /// The phases of the longest recovery, whose sum is the recovery time: detection, decision,
-    /// restore, replay, catch-up. None without faults, or if it is unknown or was not measured.
+    /// Durations of the phases of the longest recovery: detection, decision, restore, replay,
+    /// catch-up. Their sum is the recovery time. `None` if there were no faults, or the recovery
+    /// time is unknown or was not measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery: Option<[u64; 5]>,
-    /// Why the recovery time is unknown, if it is.
+    /// Reason why the recovery time is unknown, if it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery_unknown: Option<UnknownRecovery>,
-    /// Suspicions of workers, right or wrong.
+    /// Number of times a worker was suspected, rightly or wrongly.
     pub suspicions: u64,
-    /// Those of workers that were alive, moving and reachable.
+    /// Number of suspicions of workers that were alive, running and reachable.
     pub wrong_suspicions: u64,
-    /// From a worker's death to its suspicion: how many, half of them, 95 of 100, all.
+    /// Time from a worker's death until it is suspected: count, p50, p95, max.
     pub noticed: [u64; 4],
-    /// From a record's arrival to its visible output: how many, half of them, 95 and 99 of 100,
-    /// all.
+    /// Time from a record's arrival until its output is visible: count, p50, p95, p99, max.
     pub latency: [u64; 5],
-    /// Checkpoints triggered.
+    /// Number of checkpoints triggered.
     pub triggered: u64,
-    /// Those completed.
+    /// Number of checkpoints completed.
     pub completed: u64,
-    /// Those that took too long.
+    /// Number of checkpoints that timed out.
     pub expired: u64,
-    /// Those given up, for whatever reason.
+    /// Number of checkpoints aborted for any reason.
     pub aborted: u64,
-    /// From trigger to completion: how many, half of them, 95 of 100, all.
+    /// Checkpoint duration from trigger to completion: count, p50, p95, max.
     pub checkpoint: [u64; 4],
     /// Logical size of the state in the last completed checkpoint, in bytes.
     pub state_bytes: u64,
-    /// In-flight data that all checkpoints hold, in bytes.
+    /// Total in-flight data stored by all checkpoints.
     #[serde(default)]
     pub in_flight_bytes: u64,
-    /// The interval between checkpoints at the end, where it follows what is observed.
+    /// Final checkpoint interval, if the interval is adaptive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub interval_ns: Option<u64>,
-    /// Records read, those read again among them.
+    /// Number of records read, including replays.
     pub read: u64,
-    /// Records read again.
+    /// Number of records read again.
     pub replayed: u64,
-    /// Records a second, in thousandths.
+    /// Throughput in thousandths of a record per second.
     pub rate_milli: u64,
-    /// The most records that waited to be read.
+    /// Maximum number of records waiting to be read.
     pub max_lag: u64,
-    /// Outputs that were visible before.
+    /// Number of duplicate outputs.
     pub duplicates: u64,
-    /// Tuples that came too late for their windows.
+    /// Number of tuples that arrived too late for their windows.
     #[serde(default)]
     pub late: u64,
-    /// Records that were read; each counts once, however many spouts read it.
+    /// Number of distinct records read. A record counts once even if several spouts read it.
     #[serde(default)]
     pub records: u64,
     /// Bytes sent from one machine to another.
     #[serde(default)]
     pub network_bytes: u64,
-    /// Bytes that disks read and wrote.
+    /// Bytes read from and written to disks.
     #[serde(default)]
     pub disk_bytes: u64,
-    /// Time that cores worked.
+    /// Total busy time of all cores.
     #[serde(default)]
     pub cpu_ns: u64,
-    /// The most memory that all processes together held.
+    /// Peak total memory of all processes.
     #[serde(default)]
     pub memory_bytes: u64,
 }
@@ -107,19 +106,19 @@ pub struct SweepFacts {
 macro_rules! measures {
     ($($(#[$doc:meta])* $measure:ident = $name:literal, $label:literal in $unit:ident,)+) => {
         names! {
-            /// What can be drawn of runs.
+            /// A quantity that can be plotted for the runs of a sweep.
             Measure, "a measure", "measures":
             $($(#[$doc])* $measure = $name,)+
         }
 
         impl Measure {
-            /// What it is counted in.
+            /// Returns the unit of the samples.
             pub const fn unit(self) -> Unit {
                 match self {
                     $(Measure::$measure => Unit::$unit,)+
                 }
             }
-            /// Its name on the axis of a figure.
+            /// Returns the label for the axis of a figure.
             pub const fn label(self) -> &'static str {
                 match self {
                     $(Measure::$measure => $label,)+
@@ -130,60 +129,60 @@ macro_rules! measures {
 }
 
 measures! {
-    /// CPU time spent on what counts, of the CPU time there was.
+    /// Share of the available CPU time that is spent on useful work.
     UsefulWork = "useful-work", "useful work" in Share,
-    /// What is missing of useful work.
+    /// Share of the available CPU time that is not useful work.
     Overhead = "overhead", "overhead" in Share,
     /// From a fault until outputs are as timely as without faults: the longest recovery of a run.
     RecoveryTime = "recovery-time", "recovery time" in Seconds,
-    /// Of that recovery: until a coordinator noticed the failure.
+    /// Phase of the longest recovery: until a coordinator noticed the failure.
     Detection = "detection", "detection" in Seconds,
-    /// Of that recovery: until the new generation was applied.
+    /// Phase of the longest recovery: until the new generation was applied.
     Decision = "decision", "decision" in Seconds,
-    /// Of that recovery: until the last task ran with restored state.
+    /// Phase of the longest recovery: until the last task ran with restored state.
     Restore = "restore", "restore" in Seconds,
-    /// Of that recovery: until the records since the checkpoint were processed again.
+    /// Phase of the longest recovery: until the records since the checkpoint were processed again.
     Replay = "replay", "replay" in Seconds,
-    /// Of that recovery: until outputs were on time again.
+    /// Phase of the longest recovery: until outputs were on time again.
     CatchUp = "catch-up", "catch-up" in Seconds,
-    /// Of that recovery: until the last task ran with restored state.
+    /// Detection, decision and restore of the longest recovery together.
     Down = "down", "downtime" in Seconds,
-    /// Of that recovery: from there until outputs were on time again.
+    /// Replay and catch-up of the longest recovery together.
     Arrears = "arrears", "replay and catch-up" in Seconds,
-    /// From a worker's death to its suspicion, in the median of a run.
+    /// Median time from a worker's death until it is suspected.
     Noticed = "noticed", "time to detect a failure" in Seconds,
-    /// Suspicions of workers that were well, an hour.
+    /// Suspicions of healthy workers per hour.
     FalseSuspicions = "false-suspicions", "false suspicions per hour" in PerHour,
-    /// From a record's arrival to its visible output, in the median of a run.
+    /// Median time from a record's arrival to its visible output.
     LatencyMedian = "latency-p50", "latency p50" in Seconds,
-    /// The same for 95 of 100.
+    /// 95th percentile of the time from a record's arrival to its visible output.
     Latency95 = "latency-p95", "latency p95" in Seconds,
-    /// The same for 99 of 100.
+    /// 99th percentile of the time from a record's arrival to its visible output.
     Latency99 = "latency-p99", "latency p99" in Seconds,
-    /// From trigger to completion of a checkpoint, in the median of a run; nothing where half of
-    /// all expire, of which that cannot be said.
+    /// Median time from trigger to completion of a checkpoint; undefined if at least half of the
+    /// checkpoints expire.
     CheckpointDuration = "checkpoint-duration", "checkpoint duration" in Seconds,
-    /// In-flight data that a checkpoint holds, in the mean of a run.
+    /// Mean in-flight data per checkpoint.
     InFlight = "in-flight", "in-flight data per checkpoint" in Bytes,
     /// The share of checkpoints that took too long.
     Expired = "expired", "expired checkpoints" in Share,
-    /// Checkpoints completed an hour.
+    /// Checkpoints completed per hour.
     Completed = "completed", "completed checkpoints per hour" in PerHour,
     /// Logical size of the state.
     StateBytes = "state", "state size" in Bytes,
-    /// The interval between checkpoints at the end, where it follows what is observed.
+    /// Final checkpoint interval, if the interval is adaptive.
     Interval = "interval", "final checkpoint interval" in Seconds,
-    /// Records a second.
+    /// Records per second.
     Throughput = "throughput", "throughput in records/s" in PerSecond,
     /// The share of records that were read again.
     Replayed = "replayed", "replayed records" in Share,
-    /// The most records that waited to be read.
+    /// Maximum number of records waiting to be read.
     MaxLag = "max-lag", "max lag in records" in Number,
     /// The share of records that did not come too late for their windows.
     Completeness = "completeness", "completeness of windows" in Share,
-    /// What is missing of completeness.
+    /// Share of records that came too late for their windows.
     Late = "late", "late records" in Share,
-    /// Outputs that were visible before.
+    /// Number of duplicate outputs.
     Duplicates = "duplicates", "duplicate outputs" in Number,
     /// Records that were read again.
     ReadAgain = "read-again", "records read again" in Number,
@@ -191,17 +190,17 @@ measures! {
     Network = "network", "network traffic" in Bytes,
     /// Bytes that disks read and wrote.
     Disk = "disk", "disk traffic" in Bytes,
-    /// Time that all cores worked.
+    /// Total busy time of all cores.
     Cpu = "cpu", "CPU time" in Seconds,
-    /// The most memory that all processes together held.
+    /// Peak total memory of all processes.
     Memory = "memory", "peak memory" in Bytes,
 }
 
 impl SweepFacts {
-    /// Of a run.
+    /// Extracts the metrics of a run.
     pub fn of(outcome: &RunOutcome, scenario: &Scenario) -> SweepFacts {
         let RunOutcome { checkpoints, detection, flow, resources, .. } = outcome;
-        let four = |of: &Quantiles| [of.count, nanos(of.p50), nanos(of.p95), nanos(of.max)];
+        let to_array = |quantiles: &Quantiles| [quantiles.count, nanos(quantiles.p50), nanos(quantiles.p95), nanos(quantiles.max)];
         let latency = &flow.latency;
         let failures = outcome.failovers().into_iter();
         let downtimes: Vec<u64> = failures.map(|restart| nanos(restart.downtime())).collect();
@@ -212,14 +211,14 @@ impl SweepFacts {
             ended_ns: outcome.ended.nanos(),
             faults: outcome.effective_faults() as u64,
             useful_ppm: outcome.useful_work.ppm,
-            model_ppm: work::model(outcome, scenario),
+            model_ppm: work::model_ppm(outcome, scenario),
             restarts: outcome.restarts.len() as u64,
             downtime: (downtimes.len() as u64, downtimes.iter().sum()),
             recovery: outcome.recovery_time.known().map(|_| phases),
             recovery_unknown: outcome.recovery_time.unknown(),
             suspicions: detection.suspicions,
             wrong_suspicions: detection.wrong,
-            noticed: four(&detection.delay),
+            noticed: to_array(&detection.delay),
             latency: [
                 latency.count,
                 nanos(latency.p50),
@@ -231,7 +230,7 @@ impl SweepFacts {
             completed: checkpoints.completed,
             expired: checkpoints.aborted.get(&AbortReason::Expired).copied().unwrap_or(0),
             aborted: outcome.aborted_checkpoints(),
-            checkpoint: four(&checkpoints.duration),
+            checkpoint: to_array(&checkpoints.duration),
             state_bytes: checkpoints.last_bytes,
             in_flight_bytes: checkpoints.in_flight_bytes,
             interval_ns: checkpoints.intervals.last().map(|fact| nanos(fact.interval)),
@@ -255,7 +254,8 @@ fn nanos(span: Span) -> u64 {
 }
 
 impl Measure {
-    /// Reads a name. `outage` and `late-outputs` are former names of `recovery-time`.
+    /// Parses the name of a measure. `outage` and `late-outputs` are former names of
+    /// `recovery-time`.
     ///
     /// # Errors
     /// If no measure has that name.
@@ -266,7 +266,8 @@ impl Measure {
         }
     }
 
-    /// The phases of a recovery that it adds up, if it is the recovery time or a part of it.
+    /// Returns the indices of the recovery phases that this measure sums, if it is the recovery
+    /// time or a part of it.
     pub const fn phases(self) -> Option<Range<usize>> {
         Some(match self {
             Measure::RecoveryTime => 0..5,
@@ -281,8 +282,8 @@ impl Measure {
         })
     }
 
-    /// Whether runs are told by their mean: counts and shares of what is rare, of which half the
-    /// runs have none.
+    /// Whether runs are summarized by the mean instead of the median. True for measures of rare
+    /// occurrences, which are zero in half of the runs.
     pub const fn is_averaged(self) -> bool {
         matches!(
             self,
@@ -295,8 +296,8 @@ impl Measure {
         )
     }
 
-    /// What is missing of a share, if that is a measure too.
-    pub const fn missing(self) -> Option<Measure> {
+    /// Returns the measure that equals 1 minus this one, if there is one.
+    pub const fn complement(self) -> Option<Measure> {
         match self {
             Measure::UsefulWork => Some(Measure::Overhead),
             Measure::Completeness => Some(Measure::Late),
@@ -304,7 +305,7 @@ impl Measure {
         }
     }
 
-    /// The sample that a run gives; none where there was nothing to be measured.
+    /// Returns the run's sample of this measure; empty if there was nothing to measure.
     pub fn samples(self, facts: &SweepFacts) -> Vec<f64> {
         let seconds = |ns: u64| ns as f64 / 1e9;
         let hours = seconds(facts.ended_ns) / 3_600.0;
@@ -322,7 +323,7 @@ impl Measure {
             | Measure::Down
             | Measure::Arrears => {
                 let both = facts.recovery.zip(self.phases());
-                both.map(|(all, those)| seconds(all[those].iter().sum())).into_iter().collect()
+                both.map(|(all, phases)| seconds(all[phases].iter().sum())).into_iter().collect()
             }
             Measure::InFlight => {
                 if_any(facts.triggered, facts.in_flight_bytes as f64 / facts.triggered as f64)
@@ -335,8 +336,8 @@ impl Measure {
             Measure::Latency95 => if_any(facts.latency[0], seconds(facts.latency[2])),
             Measure::Latency99 => if_any(facts.latency[0], seconds(facts.latency[3])),
             Measure::CheckpointDuration => {
-                let most = 2 * facts.expired < facts.triggered;
-                if_any(facts.checkpoint[0] * u64::from(most), seconds(facts.checkpoint[1]))
+                let has_median = 2 * facts.expired < facts.triggered;
+                if_any(facts.checkpoint[0] * u64::from(has_median), seconds(facts.checkpoint[1]))
             }
             Measure::Expired => share(facts.expired, facts.triggered),
             Measure::Completed => if_any(facts.ended_ns, facts.completed as f64 / hours),
@@ -359,7 +360,7 @@ impl Measure {
     }
 }
 
-/// When the storm's failures struck.
-pub(super) fn failures(outcome: &RunOutcome) -> impl Iterator<Item = Instant> {
+/// Returns the times at which faults were injected.
+pub(super) fn fault_times(outcome: &RunOutcome) -> impl Iterator<Item = Instant> {
     outcome.faults.iter().filter_map(|fault| fault.at)
 }

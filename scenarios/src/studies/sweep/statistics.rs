@@ -1,33 +1,30 @@
-//! What is said of many samples, and curves through points.
+//! Summary statistics and curve fitting.
 
 use serde::Serialize;
 
 #[cfg(test)]
 mod tests;
 
-/// Some samples in a few numbers; all zero without a sample.
+/// Summary statistics of samples. All fields are zero if there are no samples.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct Summary {
-    /// How many there are.
+    /// Number of samples.
     pub samples: u64,
-    /// Their mean.
     pub mean: f64,
-    /// Its standard error; 0 for fewer than two.
+    /// Standard error of the mean; 0 for fewer than two samples.
     pub error: f64,
-    /// The least.
     pub min: f64,
-    /// 5 of 100 are less.
+    /// 5th percentile.
     pub p5: f64,
-    /// Half of them are less.
+    /// Median.
     pub p50: f64,
-    /// 95 of 100 are less.
+    /// 95th percentile.
     pub p95: f64,
-    /// The greatest.
     pub max: f64,
 }
 
 impl Summary {
-    /// Of samples in any order.
+    /// Summarizes samples given in any order.
     pub fn of(samples: &[f64]) -> Summary {
         let mut sorted = samples.to_vec();
         sorted.sort_by(f64::total_cmp);
@@ -49,7 +46,7 @@ impl Summary {
     }
 }
 
-/// The mean and its standard error.
+/// Returns the mean and its standard error.
 pub fn mean(samples: &[f64]) -> (f64, f64) {
     if samples.is_empty() {
         return (0.0, 0.0);
@@ -63,109 +60,108 @@ pub fn mean(samples: &[f64]) -> (f64, f64) {
     }
 }
 
-/// Of sorted samples, in a straight line between the two that are nearest.
-pub(crate) fn quantile(sorted: &[f64], part: f64) -> f64 {
-    let at = part * (sorted.len() - 1) as f64;
+/// Returns a quantile of sorted samples, with linear interpolation between the two nearest.
+pub(crate) fn quantile(sorted: &[f64], fraction: f64) -> f64 {
+    let at = fraction * (sorted.len() - 1) as f64;
     let (below, rest) = (at as usize, at - libm::floor(at));
     let above = sorted[(below + 1).min(sorted.len() - 1)];
     sorted[below] + (above - sorted[below]) * rest
 }
 
-/// The typical difference between two values that were measured under the same conditions.
+/// Median difference between paired measurements, with a confidence interval.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
-pub struct Difference {
+pub struct PairedDifference {
     /// Number of pairs.
     pub pairs: u64,
-    /// The median of their differences.
+    /// Median of the differences.
     pub median: f64,
-    /// Contains the true median with a probability of at least 95 %: the interval of the sign test,
-    /// which assumes nothing about the distribution. None for fewer than six pairs.
+    /// 95 % confidence interval of the median, from the sign test, which assumes nothing about the
+    /// distribution. `None` for fewer than six pairs.
     pub interval: Option<(f64, f64)>,
 }
 
-impl Difference {
-    /// Of the differences of pairs, in any order.
-    pub fn of(differences: &[f64]) -> Difference {
+impl PairedDifference {
+    /// Summarizes the differences of pairs, given in any order.
+    pub fn of(differences: &[f64]) -> PairedDifference {
         let mut sorted = differences.to_vec();
         sorted.sort_by(f64::total_cmp);
         if sorted.is_empty() {
-            return Difference::default();
+            return PairedDifference::default();
         }
         let ends = |skipped: usize| (sorted[skipped], sorted[sorted.len() - 1 - skipped]);
-        Difference {
+        PairedDifference {
             pairs: sorted.len() as u64,
             median: quantile(&sorted, 0.5),
-            interval: outside(sorted.len()).map(ends),
+            interval: sign_test_cutoff(sorted.len()).map(ends),
         }
     }
 
-    /// Whether chance alone hardly explains it: the interval does not contain zero.
-    pub fn is_beyond_chance(&self) -> bool {
+    /// Whether the confidence interval excludes zero.
+    pub fn is_significant(&self) -> bool {
         self.interval.is_some_and(|(low, high)| low > 0.0 || high < 0.0)
     }
 }
 
-/// How many differences lie below the interval of the sign test, and as many above it. Each pair
-/// is below the true median with a probability of one half, so no more than these are below it with
-/// a probability of at most 2.5 %. None if even zero are more probable.
-fn outside(n: usize) -> Option<usize> {
-    // Each number of heads is as likely as these weights say. The one in the middle has weight 1,
-    // so that none becomes too great for many throws.
-    let mut below = Vec::with_capacity(n / 2 + 1);
+/// Returns how many of `n` sorted differences the sign test's interval excludes at each end.
+///
+/// This is the largest `k` with `P(X <= k) <= 2.5 %`, where `X` is the number of heads in `n` fair
+/// coin tosses. `None` if even `k = 0` is more probable.
+fn sign_test_cutoff(n: usize) -> Option<usize> {
+    // Binomial coefficients, scaled so that the middle one is 1, to avoid overflow for large `n`.
+    let mut weights = Vec::with_capacity(n / 2 + 1);
     let mut weight = 1.0;
     for heads in (0..=n / 2).rev() {
-        below.push(weight);
+        weights.push(weight);
         weight *= heads as f64 / (n - heads + 1) as f64;
     }
-    let half: f64 = below.iter().sum();
-    let whole = if n.is_multiple_of(2) { 2.0 * half - 1.0 } else { 2.0 * half };
+    let half: f64 = weights.iter().sum();
+    let total = if n.is_multiple_of(2) { 2.0 * half - 1.0 } else { 2.0 * half };
     let mut sum = 0.0;
-    let unlikely = below.iter().rev().take_while(|weight| {
+    let unlikely = weights.iter().rev().take_while(|weight| {
         sum += **weight;
-        sum <= 0.025 * whole
+        sum <= 0.025 * total
     });
     unlikely.count().checked_sub(1)
 }
 
-/// A point that a curve is drawn through.
+/// A data point for curve fitting.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Measured {
-    /// Where. Invariant: above 0.
+pub struct DataPoint {
+    /// Invariant: greater than 0.
     pub x: f64,
-    /// What was measured there.
     pub y: f64,
-    /// Its standard error; 0 if it is not known.
+    /// Standard error of `y`; 0 if unknown.
     pub error: f64,
 }
 
-/// A cubic in the logarithm of `x`, through points as near as their errors allow.
+/// A cubic polynomial in `ln(x)`, fitted to data points.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Cubic {
-    /// Of the powers 0 to 3 of the centred and scaled logarithm.
+    /// Coefficients of the powers 0 to 3 of `(ln(x) - centre) / scale`.
     coefficients: [f64; 4],
     centre: f64,
     scale: f64,
-    /// The ends of the points.
-    ends: (f64, f64),
+    /// Minimum and maximum `x` of the data points.
+    x_range: (f64, f64),
 }
 
 impl Cubic {
-    /// Steps in which its greatest value is looked for.
+    /// Number of steps in the search for the maximum.
     const STEPS: usize = 2_000;
 
-    /// By least squares, each point weighed by its error. None for fewer than four different
-    /// points.
-    pub fn fit(points: &[Measured]) -> Option<Cubic> {
+    /// Fits by least squares, weighted by inverse variance if all errors are known. Returns `None`
+    /// for fewer than four distinct `x` values.
+    pub fn fit(points: &[DataPoint]) -> Option<Cubic> {
         let logs: Vec<f64> = points.iter().map(|point| libm::log(point.x)).collect();
         let low = logs.iter().copied().fold(f64::INFINITY, f64::min);
         let high = logs.iter().copied().fold(f64::NEG_INFINITY, f64::max);
         let (centre, scale) = ((low + high) / 2.0, (high - low) / 2.0);
-        let known = points.iter().all(|point| point.error > 0.0);
+        let errors_known = points.iter().all(|point| point.error > 0.0);
         let (mut matrix, mut right) = ([[0.0; 4]; 4], [0.0; 4]);
         for (point, log) in points.iter().zip(&logs) {
             let z = (log - centre) / scale;
             let powers = [1.0, z, z * z, z * z * z];
-            let weight = if known { 1.0 / (point.error * point.error) } else { 1.0 };
+            let weight = if errors_known { 1.0 / (point.error * point.error) } else { 1.0 };
             for row in 0..4 {
                 right[row] += weight * powers[row] * point.y;
                 for column in 0..4 {
@@ -174,42 +170,42 @@ impl Cubic {
             }
         }
         let coefficients = solve(matrix, right).filter(|_| scale > 0.0)?;
-        Some(Cubic { coefficients, centre, scale, ends: (libm::exp(low), libm::exp(high)) })
+        Some(Cubic { coefficients, centre, scale, x_range: (libm::exp(low), libm::exp(high)) })
     }
 
-    /// Its value.
-    pub fn at(&self, x: f64) -> f64 {
+    /// Evaluates the curve at `x`.
+    pub fn value_at(&self, x: f64) -> f64 {
         let z = (libm::log(x) - self.centre) / self.scale;
         let [a, b, c, d] = self.coefficients;
         a + z * (b + z * (c + z * d))
     }
 
-    /// Where it is greatest between the ends of its points.
-    pub fn greatest(&self) -> f64 {
-        let (low, high) = self.ends;
+    /// Returns the `x` within the range of the data points at which the curve is highest.
+    pub fn argmax(&self) -> f64 {
+        let (low, high) = self.x_range;
         let x = |step: usize| low * libm::pow(high / low, step as f64 / Self::STEPS as f64);
         let steps = (0..=Self::STEPS).map(x);
-        steps.max_by(|a, b| self.at(*a).total_cmp(&self.at(*b))).expect("there are steps")
+        steps.max_by(|a, b| self.value_at(*a).total_cmp(&self.value_at(*b))).expect("there are steps")
     }
 }
 
-/// Solves four linear equations; none if they do not determine the unknowns.
+/// Solves four linear equations by Gaussian elimination; `None` if the matrix is singular.
 fn solve(mut matrix: [[f64; 4]; 4], mut right: [f64; 4]) -> Option<[f64; 4]> {
     for column in 0..4 {
         let size = |row: &usize| libm::fabs(matrix[*row][column]);
         let pivot = (column..4).max_by(|a, b| size(a).total_cmp(&size(b)))?;
-        let whole = matrix[0][0].max(f64::MIN_POSITIVE);
-        let least = whole * 1e-12;
-        if size(&pivot).is_nan() || size(&pivot) <= least {
+        let scale = matrix[0][0].max(f64::MIN_POSITIVE);
+        let tolerance = scale * 1e-12;
+        if size(&pivot).is_nan() || size(&pivot) <= tolerance {
             return None;
         }
         matrix.swap(column, pivot);
         right.swap(column, pivot);
         for row in column + 1..4 {
-            let times = matrix[row][column] / matrix[column][column];
+            let factor = matrix[row][column] / matrix[column][column];
             let above = matrix[column];
-            matrix[row].iter_mut().zip(above).for_each(|(cell, above)| *cell -= times * above);
-            right[row] -= times * right[column];
+            matrix[row].iter_mut().zip(above).for_each(|(cell, above)| *cell -= factor * above);
+            right[row] -= factor * right[column];
         }
     }
     let mut unknowns = [0.0; 4];

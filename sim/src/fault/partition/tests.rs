@@ -6,8 +6,8 @@ fn machines(count: u16) -> Vec<MachineId> {
     (0..count).map(MachineId).collect()
 }
 
-/// Whom each machine hears, itself included.
-fn hears(count: u16, cut: &Links) -> Vec<BTreeSet<MachineId>> {
+/// Returns, for each machine, the machines that it can receive from, including itself.
+fn reachable(count: u16, cut: &Links) -> Vec<BTreeSet<MachineId>> {
     let all = machines(count);
     all.iter()
         .map(|to| all.iter().filter(|from| !cut.covers(**from, *to)).copied().collect())
@@ -17,10 +17,10 @@ fn hears(count: u16, cut: &Links) -> Vec<BTreeSet<MachineId>> {
 #[test]
 fn each_on_the_ring_hears_a_majority_and_no_two_the_same() {
     for count in 3..12 {
-        let seen = hears(count, &majorities_ring(&machines(count)));
-        for (at, heard) in seen.iter().enumerate() {
-            assert_eq!(heard.len(), usize::from(count) / 2 + 1, "{count} machines, number {at}");
-            assert!(heard.contains(&MachineId(at as u16)));
+        let seen = reachable(count, &majorities_ring(&machines(count)));
+        for (at, senders) in seen.iter().enumerate() {
+            assert_eq!(senders.len(), usize::from(count) / 2 + 1, "{count} machines, number {at}");
+            assert!(senders.contains(&MachineId(at as u16)));
         }
         assert_eq!(seen.iter().collect::<BTreeSet<_>>().len(), usize::from(count));
     }
@@ -34,7 +34,7 @@ fn each_on_the_ring_hears_a_majority_and_no_two_the_same() {
 #[test]
 fn a_minority_is_as_large_as_it_can_be() {
     for (count, few) in [(1, 0), (2, 0), (3, 1), (4, 1), (5, 2), (6, 2), (7, 3)] {
-        let seen = hears(count, &minority(&machines(count)));
+        let seen = reachable(count, &minority(&machines(count)));
         let small = seen.iter().filter(|heard| heard.len() * 2 <= usize::from(count)).count();
         assert_eq!(small, few, "{count} machines");
     }
@@ -44,7 +44,7 @@ fn a_minority_is_as_large_as_it_can_be() {
 fn a_bridge_sees_both_sides_and_they_do_not_see_each_other() {
     let all = machines(5);
     let cut = bridge(&all[..3], MachineId(2), &all[2..]);
-    let sizes: Vec<usize> = hears(5, &cut).iter().map(BTreeSet::len).collect();
+    let sizes: Vec<usize> = reachable(5, &cut).iter().map(BTreeSet::len).collect();
     assert_eq!(sizes, [3, 3, 5, 3, 3]);
 }
 
@@ -67,7 +67,7 @@ fn links_are_the_same_listed_and_asked_for() {
             for to in machines(4) {
                 assert_eq!(links.covers(from, to), pairs.contains(&(from, to)), "{links:?}");
             }
-            assert_eq!(links.leave(from), pairs.iter().any(|p| p.0 == from), "{links:?} {from}");
+            assert_eq!(links.has_outgoing(from), pairs.iter().any(|p| p.0 == from), "{links:?} {from}");
         }
         pairs.len()
     });

@@ -10,10 +10,10 @@ fn sec(n: u64) -> Instant {
 fn a_clock_runs_at_its_rate_before_and_after_a_drift() {
     let mut clock = Clock::new(0, Span::secs(100));
     clock.drift(sec(10), 100_000, Span::secs(20));
-    for (truth, local) in [(0, 0), (10, 10), (20, 21), (30, 32), (40, 42)] {
-        if truth >= 10 {
-            assert_eq!(clock.monotonic(sec(truth)), sec(local), "at {truth} s");
-            assert_eq!(clock.wall(sec(truth)), sec(100 + local));
+    for (true_secs, local) in [(0, 0), (10, 10), (20, 21), (30, 32), (40, 42)] {
+        if true_secs >= 10 {
+            assert_eq!(clock.monotonic(sec(true_secs)), sec(local), "at {true_secs} s");
+            assert_eq!(clock.wall(sec(true_secs)), sec(100 + local));
         }
     }
     let mut slow = Clock::new(-100_000, Span::ZERO);
@@ -26,10 +26,10 @@ fn a_clock_runs_at_its_rate_before_and_after_a_drift() {
 fn a_timer_knows_the_end_of_a_drift() {
     let mut clock = Clock::new(0, Span::ZERO);
     clock.drift(sec(10), 1_000_000, Span::secs(5));
-    assert_eq!(clock.when(sec(10), Span::secs(4)), sec(12), "twice as fast");
-    assert_eq!(clock.when(sec(10), Span::secs(10)), sec(15), "just to the end");
-    assert_eq!(clock.when(sec(14), Span::secs(3)), sec(16), "half of it after the end");
-    assert_eq!(clock.when(sec(20), Span::secs(3)), sec(23));
+    assert_eq!(clock.deadline(sec(10), Span::secs(4)), sec(12), "twice as fast");
+    assert_eq!(clock.deadline(sec(10), Span::secs(10)), sec(15), "just to the end");
+    assert_eq!(clock.deadline(sec(14), Span::secs(3)), sec(16), "half of it after the end");
+    assert_eq!(clock.deadline(sec(20), Span::secs(3)), sec(23));
 }
 
 #[test]
@@ -58,7 +58,7 @@ fn a_frozen_wall_clock_jumps_or_resumes() {
         clock.freeze_wall(sec(10), Span::secs(4), jumps);
         assert_eq!([10, 12, 13].map(|at| clock.wall(sec(at))), [10; 3].map(sec));
         assert_eq!([14, 20].map(|at| clock.wall(sec(at))), then.map(sec));
-        // whatever happens later, what is over stays as it was
+        // Later changes do not alter the effect of an expired freeze.
         clock.drift(sec(20), 1_000_000, Span::secs(10));
         clock.step_wall(sec(22), i128::from(SECOND));
         assert_eq!(clock.wall(sec(24)), sec(then[1] + 9));
@@ -95,10 +95,10 @@ fn smears_and_strobes_add_up() {
     clock.smear_wall(sec(10), -5 * second, Span::secs(10));
     assert_eq!([10, 12, 20, 22].map(|at| clock.wall(sec(at))), [110, 111, 115, 117].map(sec));
     clock.strobe_wall(sec(12), 40 * second, Span::secs(2), Span::secs(7));
-    let shows = [(12, 151), (13, 151), (14, 112), (16, 153), (18, 114), (19, 114), (30, 125)];
-    for (at, shown) in shows {
+    let readings = [(12, 151), (13, 151), (14, 112), (16, 153), (18, 114), (19, 114), (30, 125)];
+    for (at, reading) in readings {
         let half = at % 2;
-        let expected = Instant(shown * SECOND + half * SECOND / 2);
+        let expected = Instant(reading * SECOND + half * SECOND / 2);
         assert_eq!(clock.wall(sec(at)), expected, "at {at} s");
     }
     clock.step_wall(sec(30), second);
@@ -127,7 +127,7 @@ proptest::proptest! {
             let shows = clock.monotonic(Instant(now));
             assert!(before <= shows && shows.since(before).0 <= fastest);
             before = shows;
-            let when = clock.when(Instant(now), Span(after));
+            let when = clock.deadline(Instant(now), Span(after));
             assert!(clock.monotonic(when) >= shows + Span(after), "not too early");
             let earlier = Instant(when.0.saturating_sub(1)).max(Instant(now));
             let early = clock.monotonic(earlier) >= shows + Span(after);

@@ -1,19 +1,19 @@
 use alloc::vec::Vec;
 
 use super::*;
-use crate::chance::{Chance, Purpose};
+use crate::chance::{RngRoot, Purpose};
 
 const MIN: Span = Span(1_000);
 const MAX: Span = Span(1_000_000);
 
 fn sample(latency: Latency) -> Vec<u64> {
-    let draws = Chance::new(1).draws(Purpose::Link, 7);
+    let draws = RngRoot::new(1).draws(Purpose::Link, 7);
     let mut all: Vec<u64> = (0..100_000).map(|n| latency.draw(draws, n, 0).0).collect();
     all.sort_unstable();
     all
 }
 
-/// The share of the draws above a time, in thousandths.
+/// Returns the fraction of the samples above `time`, in thousandths.
 fn above(all: &[u64], time: u64) -> usize {
     (all.len() - all.partition_point(|t| *t <= time)) * 1_000 / all.len()
 }
@@ -48,7 +48,7 @@ fn the_bits_of_a_tail_are_the_same_everywhere() {
     let soft = Latency::Exponential { min: MIN, mean: Span(10_000), max: MAX };
     let words = [0, 1 << 20, u64::MAX / 3, u64::MAX / 2, u64::MAX];
     let golden: Vec<(u64, u64)> =
-        words.iter().map(|word| (heavy.tail(*word).0, soft.tail(*word).0)).collect();
+        words.iter().map(|word| (heavy.sample_tail(*word).0, soft.sample_tail(*word).0)).collect();
     assert_eq!(golden, GOLDEN);
 }
 
@@ -62,9 +62,9 @@ const GOLDEN: [(u64, u64); 5] = [
 
 #[test]
 fn what_has_no_member_is_not_sound() {
-    assert!(!Latency::Uniform { min: MAX, max: MIN }.is_sound());
-    assert!(!Latency::Exponential { min: MAX, mean: MIN, max: MIN }.is_sound());
-    assert!(!Latency::Pareto { min: Span::ZERO, shape: 100, max: MAX }.is_sound());
-    assert!(!Latency::Pareto { min: MIN, shape: 0, max: MAX }.is_sound());
-    assert!(Latency::Pareto { min: MIN, shape: 1, max: MAX }.is_sound());
+    assert!(!Latency::Uniform { min: MAX, max: MIN }.is_valid());
+    assert!(!Latency::Exponential { min: MAX, mean: MIN, max: MIN }.is_valid());
+    assert!(!Latency::Pareto { min: Span::ZERO, shape: 100, max: MAX }.is_valid());
+    assert!(!Latency::Pareto { min: MIN, shape: 0, max: MAX }.is_valid());
+    assert!(Latency::Pareto { min: MIN, shape: 1, max: MAX }.is_valid());
 }

@@ -1,17 +1,17 @@
-//! Connections: order, buffers, cuts, patience, resets.
+//! Tests of connections: order, buffers, cuts, timeouts and resets.
 
 use super::*;
-use crate::conn::Body;
+use crate::conn::SegmentBody;
 use crate::node::{CloseReason, ConnId, WriteError};
 use crate::world::kernel::Envelope;
 use crate::world::{Ended, WorldStep};
 
-/// Connects to B and writes `0..20` when asked to by a timer's token, or at once.
-fn caller(me: &mut Actor, _: Lane, event: Event<Say>, cx: Cx<'_>) {
+/// Connects to B and writes `0..20` when the connection opens.
+fn caller(me: &mut Actor, _: Lane, event: Event<Numbered>, cx: Cx<'_>) {
     match event {
         Event::Start => me.memory.push(cx.connect(B).0),
         Event::Opened { conn, .. } => {
-            (0..20).for_each(|n| assert!(cx.write(conn, say(n)).is_ok()));
+            (0..20).for_each(|n| assert!(cx.write(conn, numbered(n)).is_ok()));
         }
         _ => {}
     }
@@ -33,47 +33,47 @@ fn opening_takes_a_round_trip_and_early_writes_leave_then() {
         |_, _, event, cx| {
             if let Event::Start = event {
                 let conn = cx.connect(B);
-                assert!(cx.write(conn, say(0)).is_ok());
-                assert!(cx.write(conn, say(1)).is_ok());
+                assert!(cx.write(conn, numbered(0)).is_ok());
+                assert!(cx.write(conn, numbered(1)).is_ok());
             }
         },
         |_, _, event, cx| {
             if let Event::Received { conn, .. } = event {
-                assert!(cx.write(conn, say(9)).is_ok());
+                assert!(cx.write(conn, numbered(9)).is_ok());
             }
         },
     );
     lab.run_until(ms(10));
-    assert_eq!(lab.when(B, "Accepted"), ms(1));
-    assert_eq!(lab.when(A, "Opened"), ms(2));
-    assert_eq!(lab.when(B, "Received"), ms(3));
-    assert_eq!(lab.heard(B), [0, 1]);
-    assert_eq!(lab.heard(A), [9, 9]);
+    assert_eq!(lab.time_of(B, "Accepted"), ms(1));
+    assert_eq!(lab.time_of(A, "Opened"), ms(2));
+    assert_eq!(lab.time_of(B, "Received"), ms(3));
+    assert_eq!(lab.received(B), [0, 1]);
+    assert_eq!(lab.received(A), [9, 9]);
 }
 
 #[test]
-fn nobody_there_refuses() {
+fn connecting_to_an_unused_address_is_refused() {
     let mut lab = lab(
         |_, _, event, cx| {
             if let Event::Start = event {
                 let conn = cx.connect(C);
-                assert!(cx.write(conn, say(0)).is_ok());
+                assert!(cx.write(conn, numbered(0)).is_ok());
             }
         },
         quiet,
     );
     assert_eq!(lab.run_until(ms(10)), Ended::Idle);
     assert!(lab.seen(A)[1].contains("Refused"));
-    assert_eq!((lab.when(A, "Closed"), lab.connections()), (ms(2), 0));
+    assert_eq!((lab.time_of(A, "Closed"), lab.connections()), (ms(2), 0));
 }
 
 #[test]
 fn messages_arrive_once_and_in_order_whatever_is_lost() {
     for seed in 0..20 {
         let mut lab = lab_with(lossy(), caller, quiet);
-        lab.kernel.chance = crate::chance::Chance::new(seed);
+        lab.kernel.rng = crate::chance::RngRoot::new(seed);
         lab.run_until(ms(60_000));
-        assert_eq!(lab.heard(B), numbers(20), "seed {seed}");
+        assert_eq!(lab.received(B), numbers(20), "seed {seed}");
     }
 }
 
@@ -85,12 +85,12 @@ fn a_cut_holds_what_is_in_flight_and_healing_sends_it_again_in_order() {
             lab.run_until(ms(start * 5));
             lab.cut(MA, MB, symmetric, Span::secs(3));
             lab.run_until(ms(1_000));
-            let before = lab.heard(B).len();
+            let before = lab.received(B).len();
             lab.cut(MA, MB, symmetric, Span::secs(3));
             lab.run_until(ms(3_900));
-            assert_eq!(lab.heard(B).len(), before, "the second cut still holds");
+            assert_eq!(lab.received(B).len(), before, "the second cut still holds");
             lab.run_until(ms(60_000));
-            assert_eq!(lab.heard(B), numbers(20));
+            assert_eq!(lab.received(B), numbers(20));
             assert!(!lab.seen(A).iter().any(|text| text.starts_with("Closed")));
         }
     }
@@ -102,9 +102,9 @@ fn the_cut_says_how_many_messages_it_met() {
     lab.run_until(Instant(2_500_000));
     assert_eq!(lab.cut(MA, MB, true, Span::millis(10)).messages_lost, 20);
     lab.run_until(ms(13));
-    assert_eq!(lab.heard(B), Vec::<u64>::new());
+    assert_eq!(lab.received(B), Vec::<u64>::new());
     lab.run_until(ms(14));
-    assert_eq!(lab.heard(B), numbers(20));
+    assert_eq!(lab.received(B), numbers(20));
 }
 
 #[test]
@@ -115,7 +115,7 @@ fn each_end_times_out_by_its_own_data_and_the_other_learns_when_it_sends() {
             cx.set_timer(Lane(0), Span::millis(8), 0);
         }
         Event::Timer { .. } => {
-            assert!(cx.write(ConnId(me.memory[0]), say(1)).is_ok());
+            assert!(cx.write(ConnId(me.memory[0]), numbered(1)).is_ok());
         }
         _ => {}
     };
@@ -124,7 +124,7 @@ fn each_end_times_out_by_its_own_data_and_the_other_learns_when_it_sends() {
             cx.set_timer(Lane(0), Span::secs(30), conn.0);
         }
         Event::Timer { token, .. } => {
-            assert!(cx.write(ConnId(token), say(2)).is_ok());
+            assert!(cx.write(ConnId(token), numbered(2)).is_ok());
         }
         _ => {}
     });
@@ -132,11 +132,11 @@ fn each_end_times_out_by_its_own_data_and_the_other_learns_when_it_sends() {
     lab.cut(MA, MB, true, Span::secs(40));
     lab.run_until(ms(39_000));
     assert!(lab.seen(A).last().is_some_and(|text| text.contains("TimedOut")));
-    assert_eq!(lab.when(A, "Closed"), ms(15_010));
+    assert_eq!(lab.time_of(A, "Closed"), ms(15_010));
     assert!(!lab.seen(B).iter().any(|text| text.starts_with("Closed")));
     assert_eq!(lab.run_until(ms(50_000)), Ended::Idle);
     assert!(lab.seen(B).last().is_some_and(|text| text.contains("Reset")));
-    assert_eq!((lab.when(B, "Closed"), lab.connections()), (ms(40_006), 0));
+    assert_eq!((lab.time_of(B, "Closed"), lab.connections()), (ms(40_006), 0));
 }
 
 #[test]
@@ -145,9 +145,9 @@ fn without_acknowledgements_data_arrives_and_its_sender_times_out() {
     lab.run_until(Instant(2_500_000));
     lab.cut(MB, MA, false, Span::secs(60));
     lab.run_until(ms(59_000));
-    assert_eq!(lab.heard(B), numbers(20));
-    assert_eq!(lab.when(A, "Closed"), ms(15_002));
-    assert!(lab.when(B, "Closed") < ms(15_010), "the reset passes the way that is open");
+    assert_eq!(lab.received(B), numbers(20));
+    assert_eq!(lab.time_of(A, "Closed"), ms(15_002));
+    assert!(lab.time_of(B, "Closed") < ms(15_010), "the reset passes the way that is open");
 }
 
 #[test]
@@ -155,17 +155,16 @@ fn a_request_that_never_passes_times_out() {
     let mut lab = lab(caller, quiet);
     lab.cut(MA, MB, true, Span::secs(60));
     assert_eq!(lab.run_until(ms(70_000)), Ended::Idle);
-    assert_eq!(lab.when(A, "Closed"), ms(15_000));
+    assert_eq!(lab.time_of(A, "Closed"), ms(15_000));
     assert_eq!((lab.seen(B), lab.connections()), (Vec::from(["Start"]), 0));
 }
 
-/// A worker with a megabyte of state wrote a few words to its store, and then the megabyte. The
-/// buffer was less than half full, so it was told that there was room, was refused, was told, at
-/// the same instant, for ever: time stood still.
+/// Regression test. A worker wrote a few bytes and then a megabyte of state. The buffer was less
+/// than half full, so `Writable` and a refused write alternated forever at the same instant.
 #[test]
-fn what_does_not_fit_beside_a_little_waits_until_it_does() {
+fn a_refused_write_waits_until_it_fits() {
     const SIZES: [u64; 8] = [450, 600, 450, 900, 450, 1_000, 450, 50_000];
-    let mut network = calm();
+    let mut network = reliable_network();
     network.send_buffer = 1_000;
     let mut lab = lab_with(
         network,
@@ -173,7 +172,7 @@ fn what_does_not_fit_beside_a_little_waits_until_it_does() {
             if let Event::Opened { conn, .. } | Event::Writable { conn } = event {
                 while let Some(size) = SIZES.get(me.memory.len()) {
                     let number = me.memory.len() as u64;
-                    let Ok(()) = cx.write(conn, Say { number, size: *size, lane: 0 }) else {
+                    let Ok(()) = cx.write(conn, Numbered { number, size: *size, lane: 0 }) else {
                         return;
                     };
                     me.memory.push(number);
@@ -185,12 +184,12 @@ fn what_does_not_fit_beside_a_little_waits_until_it_does() {
         quiet,
     );
     assert_eq!(lab.run_until(ms(100)), Ended::Idle);
-    assert_eq!(lab.heard(B), numbers(8));
+    assert_eq!(lab.received(B), numbers(8));
 }
 
 #[test]
 fn a_full_buffer_refuses_and_says_when_there_is_room() {
-    let mut network = calm();
+    let mut network = reliable_network();
     network.send_buffer = 1_000;
     let mut lab = lab_with(
         network,
@@ -198,9 +197,9 @@ fn a_full_buffer_refuses_and_says_when_there_is_room() {
             if let Event::Opened { conn, .. } | Event::Writable { conn } = event {
                 loop {
                     let next = me.memory.len() as u64;
-                    match cx.write(conn, say(next)) {
+                    match cx.write(conn, numbered(next)) {
                         Ok(()) => me.memory.push(next),
-                        Err(WriteError::Full(back)) => return assert_eq!(back, say(next)),
+                        Err(WriteError::Full(back)) => return assert_eq!(back, numbered(next)),
                         Err(WriteError::Gone(_)) => panic!("it is open"),
                     }
                 }
@@ -211,19 +210,19 @@ fn a_full_buffer_refuses_and_says_when_there_is_room() {
         quiet,
     );
     lab.run_until(Instant(3_100_000));
-    assert_eq!(lab.heard(B), numbers(10));
+    assert_eq!(lab.received(B), numbers(10));
     let after = lab.run_until(ms(103));
     assert_eq!(after, Ended::Reached);
-    let heard = lab.heard(B);
-    assert_eq!(heard, numbers(heard.len() as u64));
-    // a buffer for each round trip of 2 ms
-    assert!((450..=520).contains(&heard.len()), "{}", heard.len());
-    // a cut stops it, healing starts it again
+    let received = lab.received(B);
+    assert_eq!(received, numbers(received.len() as u64));
+    // One full buffer per round trip of 2 ms.
+    assert!((450..=520).contains(&received.len()), "{}", received.len());
+    // A cut stops the flow, and healing resumes it.
     lab.cut(MA, MB, true, Span::millis(50));
     lab.run_until(ms(153));
-    let during = lab.heard(B).len();
+    let during = lab.received(B).len();
     lab.run_until(ms(203));
-    assert!(during <= heard.len() + 10 && lab.heard(B).len() > during + 200);
+    assert!(during <= received.len() + 10 && lab.received(B).len() > during + 200);
 }
 
 #[test]
@@ -232,19 +231,19 @@ fn closing_in_good_order_delivers_everything_first() {
         |_, _, event, cx| {
             if let Event::Start = event {
                 let conn = cx.connect(B);
-                (0..5).for_each(|n| assert!(cx.write(conn, say(n)).is_ok()));
+                (0..5).for_each(|n| assert!(cx.write(conn, numbered(n)).is_ok()));
                 cx.close(conn);
-                assert!(matches!(cx.write(conn, say(9)), Err(WriteError::Gone(_))));
+                assert!(matches!(cx.write(conn, numbered(9)), Err(WriteError::Gone(_))));
             }
         },
         |_, _, event, cx| {
             if let Event::Received { conn, .. } = event {
-                let _ = cx.write(conn, say(77));
+                let _ = cx.write(conn, numbered(77));
             }
         },
     );
     assert_eq!(lab.run_until(ms(20)), Ended::Idle);
-    assert_eq!(lab.heard(B), numbers(5));
+    assert_eq!(lab.received(B), numbers(5));
     assert!(lab.seen(B).last().is_some_and(|text| text.contains("reason: Closed")));
     assert_eq!((lab.seen(A), lab.connections()), (Vec::from(["Start"]), 0));
 }
@@ -253,19 +252,19 @@ fn closing_in_good_order_delivers_everything_first() {
 fn a_crash_resets_after_what_was_sent_and_the_next_life_hears_nothing_old() {
     let mut lab = lab(caller, |_, _, event, cx| match event {
         Event::Accepted { conn, .. } if cx.incarnation() == 1 => {
-            (0..3).for_each(|n| assert!(cx.write(conn, say(n)).is_ok()));
+            (0..3).for_each(|n| assert!(cx.write(conn, numbered(n)).is_ok()));
             cx.spend(Lane(0), Span::millis(5));
-            assert!(cx.write(conn, say(3)).is_ok());
+            assert!(cx.write(conn, numbered(3)).is_ok());
         }
         _ => {}
     });
     lab.run_until(ms(1));
-    lab.hurt(Fault::Crash { node: B });
-    lab.hurt(Fault::Start { node: B });
+    lab.apply_fault(Fault::Crash { node: B });
+    lab.apply_fault(Fault::Start { node: B });
     assert_eq!(lab.run_until(ms(100)), Ended::Idle);
-    assert_eq!(lab.heard(A), [0, 1, 2]);
+    assert_eq!(lab.received(A), [0, 1, 2]);
     assert!(lab.seen(A).last().is_some_and(|text| text.contains("Reset")));
-    assert_eq!(lab.when(A, "Closed").since(lab.when(A, "Received")), Span(3));
+    assert_eq!(lab.time_of(A, "Closed").since(lab.time_of(A, "Received")), Span(3));
     assert_eq!(lab.seen(B).len(), 3, "start, accepted, start");
     assert_eq!(lab.connections(), 0);
 }
@@ -284,7 +283,7 @@ fn processes_of_one_machine_see_resets_too() {
     lab.boot(peer, actor(quiet));
     lab.run_until(ms(1));
     lab.cut(MA, MA, true, Span::secs(9));
-    lab.hurt(Fault::Crash { node: peer });
+    lab.apply_fault(Fault::Crash { node: peer });
     lab.run_until(ms(2));
     assert!(lab.seen(A).last().is_some_and(|text| text.contains("Reset")));
 }
@@ -294,30 +293,30 @@ fn a_crash_behind_a_cut_is_learnt_when_it_heals() {
     let mut lab = lab(caller, quiet);
     lab.run_until(ms(50));
     lab.cut(MA, MB, true, Span::secs(5));
-    lab.hurt(Fault::Crash { node: B });
+    lab.apply_fault(Fault::Crash { node: B });
     lab.run_until(ms(5_049));
     assert!(!lab.seen(A).iter().any(|text| text.starts_with("Closed")));
     lab.run_until(ms(5_052));
-    assert_eq!(lab.when(A, "Closed"), ms(5_051));
+    assert_eq!(lab.time_of(A, "Closed"), ms(5_051));
 }
 
 #[test]
 fn a_machine_dies_silently_and_answers_with_resets_when_it_is_back() {
     let mut lab = lab(caller, quiet);
     lab.run_until(Instant(2_500_000));
-    let effect = lab.hurt(Fault::CrashMachine { machine: MB });
+    let effect = lab.apply_fault(Fault::CrashMachine { machine: MB });
     assert_eq!((effect.processes_lost, effect.messages_lost), (1, 20));
     let mut other = lab.clone();
     lab.run_until(ms(5_000));
     assert!(!lab.seen(A).iter().any(|text| text.starts_with("Closed")));
-    lab.hurt(Fault::StartMachine { machine: MB });
+    lab.apply_fault(Fault::StartMachine { machine: MB });
     lab.run_until(ms(5_010));
     assert!(lab.seen(A).last().is_some_and(|text| text.contains("Reset")));
     assert_eq!((lab.seen(B).len(), lab.incarnation(B)), (3, 2));
     assert_eq!(lab.connections(), 0);
-    // and if it does not come back, by patience
+    // If the machine stays down, the connection times out.
     other.run_until(ms(60_000));
-    assert_eq!(other.when(A, "Closed"), ms(15_002));
+    assert_eq!(other.time_of(A, "Closed"), ms(15_002));
     assert!(other.seen(A).last().is_some_and(|text| text.contains("TimedOut")));
 }
 
@@ -325,8 +324,8 @@ fn a_machine_dies_silently_and_answers_with_resets_when_it_is_back() {
 fn both_ends_may_die_at_once() {
     let mut lab = lab(caller, quiet);
     lab.run_until(Instant(2_500_000));
-    lab.hurt(Fault::Crash { node: A });
-    lab.hurt(Fault::Crash { node: B });
+    lab.apply_fault(Fault::Crash { node: A });
+    lab.apply_fault(Fault::Crash { node: B });
     assert_eq!(lab.connections(), 0);
     assert_eq!(lab.run_until(ms(100)), Ended::Idle);
     let reason = CloseReason::Reset;
@@ -341,7 +340,7 @@ fn an_acceptor_learns_of_a_crash_whenever_it_comes() {
             cx.set_timer(Lane(0), Span::micros(300), 0);
         }
         Event::Timer { .. } => {
-            let _ = cx.write(ConnId(me.memory[0]), say(1));
+            let _ = cx.write(ConnId(me.memory[0]), numbered(1));
             cx.set_timer(Lane(0), Span::micros(300), 0);
         }
         _ => {}
@@ -349,9 +348,9 @@ fn an_acceptor_learns_of_a_crash_whenever_it_comes() {
     for at in 1..200 {
         let mut lab =
             lab_with(NetworkSpec::uniform(Span::millis(1), Span::millis(9)), eager, quiet);
-        lab.kernel.chance = crate::chance::Chance::new(at);
+        lab.kernel.rng = crate::chance::RngRoot::new(at);
         lab.run_until(Instant(at * 100_000));
-        lab.hurt(Fault::Crash { node: A });
+        lab.apply_fault(Fault::Crash { node: A });
         assert_eq!(lab.run_until(ms(100)), Ended::Idle);
         assert_eq!(lab.connections(), 0, "crashed at {at}00 us");
         let count = |what: &str| lab.seen(B).iter().filter(|t| t.starts_with(what)).count();
@@ -359,9 +358,9 @@ fn an_acceptor_learns_of_a_crash_whenever_it_comes() {
     }
 }
 
-/// Most messages go past `Kernel::segment`, which handles all cases.
+/// Most messages take a fast path that bypasses the kernel's general handling of segments.
 #[test]
-fn the_short_way_delivers_a_message_only_where_the_general_one_does() {
+fn the_fast_path_agrees_with_the_general_path() {
     let slow: Script = |me, _, event, cx| {
         if let Event::Received { conn, .. } = event {
             cx.spend(Lane(0), Span::micros(400));
@@ -371,23 +370,23 @@ fn the_short_way_delivers_a_message_only_where_the_general_one_does() {
             }
         }
     };
-    let (mut short, mut general) = (0, 0);
+    let (mut fast, mut general) = (0, 0);
     for crash_after in 0..40 {
         let mut lab = lab_with(lossy(), caller, slow);
         while lab.step() != WorldStep::Idle {
             if lab.events() == crash_after {
-                lab.hurt(Fault::Crash { node: B });
-                lab.hurt(Fault::Start { node: B });
+                lab.apply_fault(Fault::Crash { node: B });
+                lab.apply_fault(Fault::Start { node: B });
             }
             for envelope in lab.kernel.queue.items() {
                 let Envelope::Segment { conn, pipe, body } = envelope else { continue };
-                let Body::Data(message) = body else { continue };
-                let Some(taken) = lab.kernel.receiver(*conn, *pipe, message) else {
+                let SegmentBody::Data(message) = body else { continue };
+                let Some(taken) = lab.kernel.ready_receiver(*conn, *pipe, message) else {
                     general += 1;
                     continue;
                 };
-                short += 1;
-                let delivery = lab.kernel.clone().segment(*conn, (*pipe).into(), body.clone());
+                fast += 1;
+                let delivery = lab.kernel.clone().on_segment(*conn, (*pipe).into(), body.clone());
                 let Some((slot, lane, Event::Received { peer, .. })) = delivery else {
                     panic!("after a crash at event {crash_after}: {delivery:?}");
                 };
@@ -396,5 +395,5 @@ fn the_short_way_delivers_a_message_only_where_the_general_one_does() {
             }
         }
     }
-    assert!(short > 0 && general > 0, "{short} and {general} messages");
+    assert!(fast > 0 && general > 0, "{fast} and {general} messages");
 }

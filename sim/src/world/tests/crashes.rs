@@ -1,12 +1,12 @@
-//! Processes that launch, kill, exit, crash and come back; machines that lose power.
+//! Tests of launching, killing, exiting, crashing and restarting processes, and of power losses.
 
 use super::*;
 use crate::world::Ended;
 
 const CHILD: NodeId = NodeId::new(0, 5);
 
-/// Launches a child at start; kills it at a timer.
-fn parent(_: &mut Actor, _: Lane, event: Event<Say>, cx: Cx<'_>) {
+/// Launches a child at start, and kills it after 50 ms.
+fn parent(_: &mut Actor, _: Lane, event: Event<Numbered>, cx: Cx<'_>) {
     match event {
         Event::Start => {
             let child: Script = |_, _, event, cx| {
@@ -26,11 +26,11 @@ fn parent(_: &mut Actor, _: Lane, event: Event<Say>, cx: Cx<'_>) {
 
 #[test]
 fn a_parent_hears_how_its_child_ended() {
-    let end = |what: fn(&mut Lab)| {
+    let end = |action: fn(&mut TestWorld)| {
         let mut lab = lab(parent, |_, _, _, _| {});
         lab.run_until(ms(1));
         assert!(lab.is_up(CHILD));
-        what(&mut lab);
+        action(&mut lab);
         assert_eq!(lab.run_until(ms(100)), Ended::Idle);
         assert!(!lab.is_up(CHILD));
         let lines = lab.watcher().lines.iter();
@@ -41,7 +41,7 @@ fn a_parent_hears_how_its_child_ended() {
     let killed = end(|_| {});
     assert_eq!(killed, ("Exited { node: m0:5, exit: Killed }".to_string(), ms(50)));
     let crashed = end(|lab| {
-        lab.hurt(Fault::Crash { node: CHILD });
+        lab.apply_fault(Fault::Crash { node: CHILD });
     });
     assert_eq!(crashed, ("Exited { node: m0:5, exit: Crashed }".to_string(), ms(1)));
 }
@@ -51,7 +51,7 @@ fn an_exit_waits_for_the_work_before_it() {
     let mut lab = lab(quiet, |_, _, event, cx| {
         if let Event::Start = event {
             cx.spend(Lane(0), Span::millis(4));
-            cx.send(A, say(1));
+            cx.send(A, numbered(1));
             cx.exit();
         }
     });
@@ -59,19 +59,19 @@ fn an_exit_waits_for_the_work_before_it() {
     assert!(lab.is_up(B));
     lab.run_until(ms(50));
     assert!(!lab.is_up(B));
-    assert_eq!(lab.heard(A), [1]);
+    assert_eq!(lab.received(A), [1]);
 }
 
 #[test]
 fn a_machine_that_starts_boots_its_services_and_no_children() {
     let mut lab = lab(parent, quiet);
     lab.run_until(ms(1));
-    let effect = lab.hurt(Fault::CrashMachine { machine: MA });
+    let effect = lab.apply_fault(Fault::CrashMachine { machine: MA });
     assert_eq!((effect.took_effect, effect.processes_lost), (true, 2));
-    assert!(!lab.hurt(Fault::CrashMachine { machine: MA }).took_effect);
+    assert!(!lab.apply_fault(Fault::CrashMachine { machine: MA }).took_effect);
     assert!(!lab.is_machine_up(MA) && !lab.is_up(A) && !lab.is_up(CHILD));
     lab.run_until(ms(200));
-    lab.hurt(Fault::StartMachine { machine: MA });
+    lab.apply_fault(Fault::StartMachine { machine: MA });
     lab.run_until(ms(201));
     assert_eq!((lab.incarnation(A), lab.incarnation(CHILD)), (2, 2), "relaunched by its parent");
     assert!(!lab.seen(A).iter().any(|text| text.starts_with("Exited") || text.contains("Timer")));
@@ -91,9 +91,9 @@ fn every_life_begins_with_the_pristine_image() {
         quiet,
     );
     lab.run_until(ms(5));
-    lab.hurt(Fault::Crash { node: A });
-    lab.hurt(Fault::Start { node: A });
-    lab.hurt(Fault::Start { node: A });
+    lab.apply_fault(Fault::Crash { node: A });
+    lab.apply_fault(Fault::Start { node: A });
+    lab.apply_fault(Fault::Start { node: A });
     lab.run_until(ms(10));
     let lengths: Vec<&str> = lab.seen(A).into_iter().filter(|t| t.len() == 1).collect();
     assert_eq!(lengths, ["1", "2", "1", "2"]);
@@ -112,8 +112,8 @@ fn timers_of_a_dead_life_never_fire_in_the_next() {
         quiet,
     );
     lab.run_until(ms(5));
-    lab.hurt(Fault::Crash { node: A });
-    lab.hurt(Fault::Start { node: A });
+    lab.apply_fault(Fault::Crash { node: A });
+    lab.apply_fault(Fault::Start { node: A });
     lab.run_until(ms(50));
     let timers: Vec<&str> = lab.seen(A).into_iter().filter(|t| t.contains("token")).collect();
     assert_eq!(timers.len(), 1);

@@ -1,12 +1,12 @@
-//! A run as a value: clones, forks, ties, watchers, digests.
+//! Tests of whole runs: clones, forks, tie-breaking, watchers and digests.
 
 use super::*;
 use crate::divergence::first_divergence_before;
-use crate::fault::{Links, Weather};
+use crate::fault::{Links, Impairment};
 use crate::world::{Ended, WorldStep};
 
-/// Sends at random to everybody, for ever.
-fn gossip(_: &mut Actor, _: Lane, event: Event<Say>, cx: Cx<'_>) {
+/// Sends random numbers to random processes, forever.
+fn gossip(_: &mut Actor, _: Lane, event: Event<Numbered>, cx: Cx<'_>) {
     match event {
         Event::Start => {
             cx.connect(if cx.me() == A { B } else { A });
@@ -15,18 +15,18 @@ fn gossip(_: &mut Actor, _: Lane, event: Event<Say>, cx: Cx<'_>) {
         Event::Timer { .. } => {
             let to = [A, B][cx.below(2) as usize];
             let number = cx.random();
-            cx.send(to, say(number));
+            cx.send(to, numbered(number));
             cx.set_timer(Lane(0), Span(1 + number % 1_000_000), 0);
         }
         Event::Opened { conn, .. } | Event::Received { conn, .. } => {
             let number = cx.random();
-            let _ = cx.write(conn, say(number));
+            let _ = cx.write(conn, numbered(number));
         }
         _ => {}
     }
 }
 
-fn stormy(seed: u64) -> Lab {
+fn lossy_world(seed: u64) -> TestWorld {
     let mut network = NetworkSpec::uniform(Span::micros(500), Span::millis(9));
     network.loss_ppm = 50_000;
     network.duplicate_ppm = 50_000;
@@ -43,7 +43,7 @@ fn stormy(seed: u64) -> Lab {
 #[test]
 fn the_same_seed_gives_the_same_run_and_another_does_not() {
     let digest = |seed| {
-        let mut lab = stormy(seed);
+        let mut lab = lossy_world(seed);
         assert_eq!(lab.run_until(ms(300)), Ended::Reached);
         (lab.digest(), lab.events())
     };
@@ -53,14 +53,14 @@ fn the_same_seed_gives_the_same_run_and_another_does_not() {
 
 #[test]
 fn slices_and_single_steps_make_no_difference() {
-    let mut whole = stormy(3);
+    let mut whole = lossy_world(3);
     whole.run_until(ms(200));
-    let mut sliced = stormy(3);
+    let mut sliced = lossy_world(3);
     for slice in 1..=2_000 {
         sliced.run_until(Instant(slice * 100_000));
     }
     assert_eq!(whole.digest(), sliced.digest());
-    let mut stepped = stormy(3);
+    let mut stepped = lossy_world(3);
     while stepped.events() < whole.events() {
         assert_eq!(stepped.step(), WorldStep::Handled);
     }
@@ -68,16 +68,16 @@ fn slices_and_single_steps_make_no_difference() {
 }
 
 #[test]
-fn a_clone_goes_on_alike_in_either_order() {
+fn a_clone_continues_identically_in_either_order() {
     for at in (0..200).step_by(7) {
-        let mut one = stormy(4);
+        let mut one = lossy_world(4);
         one.run_until(ms(at));
         let mut other = one.clone();
         let crash = Fault::Crash { node: A };
         if at % 2 == 0 {
-            one.hurt(crash.clone());
+            one.apply_fault(crash.clone());
             one.run_until(ms(250));
-            other.hurt(crash);
+            other.apply_fault(crash);
             other.run_until(ms(250));
         } else {
             other.run_until(ms(250));
@@ -90,9 +90,9 @@ fn a_clone_goes_on_alike_in_either_order() {
 
 #[test]
 fn forks_share_a_past_and_differ_in_their_future() {
-    let mut lab = stormy(5);
+    let mut lab = lossy_world(5);
     lab.run_until(ms(50));
-    let digest_at = |mut lab: Lab, at| {
+    let digest_at = |mut lab: TestWorld, at| {
         lab.run_until(ms(at));
         lab.digest()
     };
@@ -104,7 +104,7 @@ fn forks_share_a_past_and_differ_in_their_future() {
 
 #[test]
 fn describing_events_does_not_change_them() {
-    let (mut plain, mut described) = (stormy(6), stormy(6));
+    let (mut plain, mut described) = (lossy_world(6), lossy_world(6));
     described.describe_events(true);
     plain.run_until(ms(100));
     described.run_until(ms(100));
@@ -115,12 +115,12 @@ fn describing_events_does_not_change_them() {
 
 #[test]
 fn the_first_divergence_shows_both_sides() {
-    let mut one = stormy(7);
+    let mut one = lossy_world(7);
     one.run_until(ms(50));
     let mut other = one.clone();
     assert_eq!(first_divergence_before(one.clone(), other.clone(), ms(120)), None);
-    let weather = Weather::slow(Span::millis(3));
-    other.hurt(Fault::Weather { links: Links::Of(MB), weather, duration: Span::secs(1) });
+    let impairment = Impairment::slow(Span::millis(3));
+    other.apply_fault(Fault::Impair { links: Links::Of(MB), impairment, duration: Span::secs(1) });
     other.kernel.trace = one.kernel.trace.clone();
     let found = first_divergence_before(one.clone(), other, ms(120)).expect("they differ");
     assert!(found.event > one.events());
@@ -149,13 +149,13 @@ fn a_watcher_that_yields_stops_time_after_the_handler() {
     let mut lab = lab(
         |_, _, event, cx| {
             if let Event::Start = event {
-                cx.send(B, say(1));
+                cx.send(B, numbered(1));
             }
         },
         |_, _, event, cx| {
             if let Event::Datagram { .. } = event {
                 note(cx, "after");
-                cx.send(A, say(2));
+                cx.send(A, numbered(2));
             }
         },
     );
@@ -165,7 +165,7 @@ fn a_watcher_that_yields_stops_time_after_the_handler() {
     assert_eq!(lab.seen(B).last(), Some(&"\"after\""));
     lab.watcher_mut().pause = None;
     assert_eq!(lab.run_until(ms(10)), Ended::Idle);
-    assert_eq!(lab.heard(A), [2]);
+    assert_eq!(lab.received(A), [2]);
 }
 
 #[test]
@@ -174,12 +174,12 @@ fn a_watcher_that_stops_crashes_exactly_there() {
         if let Event::Start = event
             && cx.incarnation() == 1
         {
-            cx.send(A, say(1));
+            cx.send(A, numbered(1));
             cx.spend(Lane(0), Span::millis(1));
-            cx.send(A, say(2));
+            cx.send(A, numbered(2));
             note(cx, "vote");
             note(cx, "unseen");
-            cx.send(A, say(3));
+            cx.send(A, numbered(3));
             cx.disk(Lane(0), crate::node::DiskOp::SyncDir);
             cx.set_timer(Lane(0), Span::millis(1), 0);
             cx.launch(4, actor(quiet));
@@ -191,8 +191,8 @@ fn a_watcher_that_stops_crashes_exactly_there() {
     assert!(!lab.is_up(B) && lab.process(B).is_none());
     assert_eq!(lab.run_until(ms(50)), Ended::Idle);
     assert_eq!(lab.seen(B), ["Start", "\"vote\""]);
-    assert_eq!(lab.heard(A), [1]);
-    lab.hurt(Fault::Start { node: B });
+    assert_eq!(lab.received(A), [1]);
+    lab.apply_fault(Fault::Start { node: B });
     lab.run_until(ms(60));
     assert_eq!((lab.incarnation(B), lab.is_up(B)), (2, true));
 }
@@ -202,52 +202,52 @@ fn planted_bugs_act_only_where_they_are_enabled_and_probes_count() {
     let mut lab = lab(
         |_, _, event, cx| {
             if let Event::Start = event {
-                cx.probe(Quirk::Odd);
-                cx.probe(Quirk::Odd);
-                let answers = (cx.bug(Quirk::Odd), cx.bug(Quirk::Even), cx.bug(Quirk::Even));
+                cx.probe(TestName::Odd);
+                cx.probe(TestName::Odd);
+                let answers = (cx.bug(TestName::Odd), cx.bug(TestName::Even), cx.bug(TestName::Even));
                 note(cx, answers);
             }
         },
         quiet,
     );
-    lab.enable_bug(Quirk::Even);
+    lab.enable_bug(TestName::Even);
     lab.run_until(ms(1));
     assert_eq!(lab.seen(A)[1], "(false, true, true)");
-    assert_eq!((lab.bug_occasions(Quirk::Odd), lab.bug_occasions(Quirk::Even)), (1, 2));
-    assert_eq!((lab.probe_hits(Quirk::Odd), lab.probe_hits(Quirk::Even)), (2, 0));
+    assert_eq!((lab.bug_occasions(TestName::Odd), lab.bug_occasions(TestName::Even)), (1, 2));
+    assert_eq!((lab.probe_hits(TestName::Odd), lab.probe_hits(TestName::Even)), (2, 0));
 }
 
 #[test]
 fn rare_events_are_drawn_by_name_process_and_number() {
     let fired = |seed, ppm, nodes: &[NodeId]| {
-        let asking: Script = |_, _, event, cx| {
+        let script: Script = |_, _, event, cx| {
             if let Event::Start = event {
-                let answers: Vec<bool> = (0..64).map(|_| cx.rare(Quirk::Odd)).collect();
+                let answers: Vec<bool> = (0..64).map(|_| cx.rare(TestName::Odd)).collect();
                 note(cx, answers);
             }
         };
-        let mut lab: Lab = World::new(seed, calm(), Log::default());
+        let mut lab: TestWorld = World::new(seed, reliable_network(), Log::default());
         lab.add_machine(MachineSpec::default());
         lab.add_machine(MachineSpec::default());
-        lab.enable_rare_event(Quirk::Odd, ppm);
-        nodes.iter().for_each(|node| lab.boot(*node, actor(asking)));
+        lab.enable_rare_event(TestName::Odd, ppm);
+        nodes.iter().for_each(|node| lab.boot(*node, actor(script)));
         lab.run_until(ms(1));
-        let told: Vec<String> = nodes.iter().map(|node| lab.seen(*node)[1].to_string()).collect();
-        (told, lab.rare_event_fired(Quirk::Odd))
+        let results: Vec<String> = nodes.iter().map(|node| lab.seen(*node)[1].to_string()).collect();
+        (results, lab.rare_event_fired(TestName::Odd))
     };
-    let (told, times) = fired(1, 250_000, &[A, B]);
+    let (results, times) = fired(1, 250_000, &[A, B]);
     assert!((10..=60).contains(&times), "{times} of 128");
-    assert_eq!(told.iter().map(|told| told.matches("true").count()).sum::<usize>() as u64, times);
-    assert_ne!(told[0], told[1], "each process has draws of its own");
-    assert_eq!(fired(1, 250_000, &[B]).0[0], told[1], "whoever else asks changes nothing");
-    assert_ne!(fired(2, 250_000, &[A]).0[0], told[0], "another seed");
+    assert_eq!(results.iter().map(|told| told.matches("true").count()).sum::<usize>() as u64, times);
+    assert_ne!(results[0], results[1], "each process has draws of its own");
+    assert_eq!(fired(1, 250_000, &[B]).0[0], results[1], "whoever else asks changes nothing");
+    assert_ne!(fired(2, 250_000, &[A]).0[0], results[0], "another seed");
     assert_eq!((fired(1, 0, &[A]).1, fired(1, 1_000_000, &[A]).1), (0, 64));
 }
 
 #[test]
 fn scrambled_ties_change_the_order_of_equals_and_nothing_ordered() {
     let run = |seed, scramble| {
-        let mut lab: Lab = World::new(seed, calm(), Log::default());
+        let mut lab: TestWorld = World::new(seed, reliable_network(), Log::default());
         lab.add_machine(MachineSpec::default());
         lab.add_machine(MachineSpec::default());
         lab.boot(B, actor(quiet));
@@ -255,19 +255,19 @@ fn scrambled_ties_change_the_order_of_equals_and_nothing_ordered() {
             A,
             actor(|_, _, event, cx| match event {
                 Event::Start => {
-                    (0..20).for_each(|n| cx.send(B, say(n)));
-                    (0..20).for_each(|n| cx.post(Lane(1), say(n)));
+                    (0..20).for_each(|n| cx.send(B, numbered(n)));
+                    (0..20).for_each(|n| cx.post(Lane(1), numbered(n)));
                     cx.connect(B);
                 }
                 Event::Opened { conn, .. } => {
-                    (100..120).for_each(|n| assert!(cx.write(conn, say(n)).is_ok()));
+                    (100..120).for_each(|n| assert!(cx.write(conn, numbered(n)).is_ok()));
                 }
                 _ => {}
             }),
         );
         lab.scramble_ties(scramble);
         lab.run_until(ms(50));
-        (lab.heard(A), lab.heard(B))
+        (lab.received(A), lab.received(B))
     };
     let in_order: Vec<u64> = (0..20).collect();
     let (posts, plain) = run(1, false);
@@ -283,35 +283,35 @@ fn scrambled_ties_change_the_order_of_equals_and_nothing_ordered() {
 #[test]
 fn memory_follows_what_is_alive() {
     let mut lab = lab_with(
-        calm(),
+        reliable_network(),
         |_, _, event, cx| match event {
             Event::Start => {
                 cx.connect(B);
-                cx.send(B, say(1));
+                cx.send(B, numbered(1));
             }
             Event::Opened { conn, .. } | Event::Received { conn, .. } => {
                 let far = cx.set_timer(Lane(0), Span::secs(100), 0);
-                assert!(cx.write(conn, say(1)).is_ok());
+                assert!(cx.write(conn, numbered(1)).is_ok());
                 assert!(cx.cancel_timer(far));
             }
-            Event::Datagram { from, .. } => cx.send(from, say(1)),
+            Event::Datagram { from, .. } => cx.send(from, numbered(1)),
             _ => {}
         },
         |_, _, event, cx| match event {
-            Event::Received { conn, .. } => assert!(cx.write(conn, say(2)).is_ok()),
-            Event::Datagram { from, .. } => cx.send(from, say(2)),
+            Event::Received { conn, .. } => assert!(cx.write(conn, numbered(2)).is_ok()),
+            Event::Datagram { from, .. } => cx.send(from, numbered(2)),
             _ => {}
         },
     );
-    let mut room = 0;
+    let mut capacity = 0;
     for second in 1..=20 {
         lab.run_until(ms(second * 1_000));
         lab.watcher_mut().lines.clear();
         if second == 2 {
-            room = lab.event_room();
+            capacity = lab.event_capacity();
         }
     }
     assert!(lab.events() > 35_000);
-    assert_eq!(lab.event_room(), room);
-    assert!(room < 10 && lab.connections() == 1);
+    assert_eq!(lab.event_capacity(), capacity);
+    assert!(capacity < 10 && lab.connections() == 1);
 }

@@ -1,71 +1,72 @@
-//! What faults do to connections: ends that die, cuts, silence.
+//! Effects of faults on connections: crashed ends, cut links and silent drops.
 
 use alloc::vec::Vec;
 
-use super::NOBODY;
-use crate::conn::{Body, Conn, End, Held, Phase, Segment};
-use crate::disk::Owner;
+use super::NO_SLOT;
+use crate::conn::{SegmentBody, Conn, Endpoint, HeldSegment, Phase, Segment};
+use crate::disk::ProcessId;
 use crate::fault::{Break, Effect, Party};
 use crate::node::{CloseReason, ConnId, Event, MachineId, MessageOf, Process};
 use crate::time::{Instant, Span};
 use crate::world::kernel::{Envelope, Kernel};
 
 impl<P: Process> Kernel<P> {
-    /// Both ends see a reset; nothing more travels.
-    pub(super) fn break_off(&mut self, id: u64, departs: Instant) {
+    /// Resets both ends of a connection and drops everything in flight.
+    pub(super) fn abort_connection(&mut self, id: u64, departs: Instant) {
         let (one, other) = self.route(id, 0);
-        let at = departs.max(self.now) + self.shortest(one, other);
+        let at = departs.max(self.now) + self.min_latency(one, other);
         let ends = self.conn(id).ends;
         for (end, peer) in [(ends[0], ends[1].node), (ends[1], ends[0].node)] {
-            if matches!(end.phase, Phase::Opening | Phase::Open) && end.slot != NOBODY {
-                let owner = Owner { slot: end.slot, incarnation: end.incarnation };
+            if matches!(end.phase, Phase::Opening | Phase::Open) && end.slot != NO_SLOT {
+                let owner = ProcessId { slot: end.slot, incarnation: end.incarnation };
                 let (conn, reason) = (ConnId(id), CloseReason::Reset);
-                self.tell(at, owner, Event::Closed { conn, peer, reason });
+                self.schedule_event(at, owner, Event::Closed { conn, peer, reason });
             }
         }
         for end in &mut self.conn(id).ends {
             end.phase = Phase::Gone;
         }
-        self.tidy(id);
+        self.remove_if_closed(id);
     }
 
-    /// A life of a process ended: its ends of connections are gone.
-    pub(crate) fn connections_end(&mut self, owner: Owner, silent: bool) {
-        let is = |end: &End| end.slot == owner.slot && end.incarnation == owner.incarnation;
-        for id in self.conns.ids(|c| c.ends.iter().any(is)) {
-            for at in 0..2 {
+    /// Closes the connection ends of an incarnation that has ended. If `silent`, the peers receive
+    /// no reset.
+    pub(crate) fn drop_connections(&mut self, owner: ProcessId, silent: bool) {
+        let is_owned = |end: &Endpoint| end.slot == owner.slot && end.incarnation == owner.incarnation;
+        for id in self.conns.ids(|c| c.ends.iter().any(is_owned)) {
+            for side in 0..2 {
                 let alive = self
                     .conns
                     .get(id)
-                    .is_some_and(|c| is(&c.ends[at]) && c.ends[at].phase != Phase::Gone);
+                    .is_some_and(|c| is_owned(&c.ends[side]) && c.ends[side].phase != Phase::Gone);
                 if alive {
-                    self.end_dies(id, at, silent);
+                    self.drop_end(id, side, silent);
                 }
             }
-            self.tidy(id);
+            self.remove_if_closed(id);
         }
     }
 
-    /// What a life of a process has not sent yet leaves later.
-    pub(crate) fn connections_wait(&mut self, owner: Owner, duration: Span) {
+    /// Delays by `duration` all segments of a paused incarnation that have not departed yet.
+    pub(crate) fn delay_connections(&mut self, owner: ProcessId, duration: Span) {
         let now = self.now;
-        let is = |end: &End| end.slot == owner.slot && end.incarnation == owner.incarnation;
-        for id in self.conns.ids(|c| c.ends.iter().any(is)) {
+        let is_owned = |end: &Endpoint| end.slot == owner.slot && end.incarnation == owner.incarnation;
+        for id in self.conns.ids(|c| c.ends.iter().any(is_owned)) {
             for pipe in 0..2 {
                 let conn = self.conns.get(id).expect("it was just found");
-                if !is(&conn.ends[pipe]) {
+                if !is_owned(&conn.ends[pipe]) {
                     continue;
                 }
-                let line = &mut conn.pipes[pipe];
-                line.held
+                let state = &mut conn.pipes[pipe];
+                state.held
                     .iter_mut()
                     .filter(|h| h.departs > now)
                     .for_each(|h| h.departs += duration);
-                for segment in line.flight.iter_mut().filter(|s| s.departs > now) {
+                for segment in state.in_flight.iter_mut().filter(|s| s.departs > now) {
                     segment.departs += duration;
                     segment.arrives += duration;
-                    line.last = segment.arrives;
-                    let envelope = self.queue.recall(segment.handle).expect("it has not arrived");
+                    state.last_arrival = segment.arrives;
+                    let envelope = self.queue.remove_queued(segment.handle).expect("it has not arrived");
                     let cause = self.queue.cause(segment.handle);
                     segment.handle = self.queue.push(segment.arrives, envelope);
                     self.queue.set_cause(segment.handle, cause);
@@ -74,163 +75,166 @@ impl<P: Process> Kernel<P> {
         }
     }
 
-    fn end_dies(&mut self, id: u64, at: usize, silent: bool) {
+    fn drop_end(&mut self, id: u64, side: usize, silent: bool) {
         let now = self.now;
-        let finished = self.conn(id).ends[at].phase == Phase::Finished;
-        let mut asked = at == 1 || self.conn(id).ends[0].granted;
+        let finished = self.conn(id).ends[side].phase == Phase::Finished;
+        let mut peer_knows = side == 1 || self.conn(id).ends[0].granted;
         let mut unsent_finish = false;
-        // what had not left is lost
-        while let Some(segment) = self.conn(id).pipes[at].flight.back().copied() {
+        // Segments that have not departed are lost.
+        while let Some(segment) = self.conn(id).pipes[side].in_flight.back().copied() {
             if segment.departs <= now {
                 break;
             }
-            let lost = self.queue.recall(segment.handle);
+            let lost = self.queue.remove_queued(segment.handle);
             if let Some(Envelope::Segment { body, .. }) = lost {
-                unsent_finish |= matches!(body, Body::Finish);
+                unsent_finish |= matches!(body, SegmentBody::Finish);
             }
-            let line = &mut self.conn(id).pipes[at];
-            line.unfly(now);
-            line.bytes -= segment.bytes;
+            let state = &mut self.conn(id).pipes[side];
+            state.drop_last(now);
+            state.unacked_bytes -= segment.bytes;
         }
         let conn = self.conn(id);
-        asked |= !conn.pipes[at].flight.is_empty() || conn.ends[1].slot != NOBODY;
+        peer_knows |= !conn.pipes[side].in_flight.is_empty() || conn.ends[1].slot != NO_SLOT;
         if finished && !silent && !unsent_finish {
-            let line = &mut conn.pipes[at];
-            let before = line.held.len();
-            line.held.retain(|h| h.departs <= now);
-            if line.held.len() == before {
+            let state = &mut conn.pipes[side];
+            let before = state.held.len();
+            state.held.retain(|h| h.departs <= now);
+            if state.held.len() == before {
                 return; // the operating system sends the rest
             }
         }
-        conn.ends[at].phase = Phase::Gone;
-        self.empty(id, at);
-        if !asked {
-            self.conn(id).ends[1 - at].phase = Phase::Gone;
+        conn.ends[side].phase = Phase::Gone;
+        self.clear_pipe(id, side);
+        if !peer_knows {
+            self.conn(id).ends[1 - side].phase = Phase::Gone;
         } else if !silent {
-            self.reset(id, at);
+            self.reset(id, side);
         }
     }
 
-    fn between(&self, one: MachineId, other: MachineId) -> Vec<u64> {
+    fn conns_between(&self, one: MachineId, other: MachineId) -> Vec<u64> {
         self.conns.ids(|c| {
             let [a, b] = [c.ends[0].node.machine, c.ends[1].node.machine];
             (a == one && b == other) || (a == other && b == one)
         })
     }
 
-    /// Takes what is in flight from one machine to another out of the air; gives back how many
-    /// messages that were. The link is cut, or the receiver down, already or right after.
-    fn meet_cut(&mut self, id: u64, to: MachineId) -> u64 {
-        let mut met = 0;
+    /// Moves a connection's segments in flight to machine `to` back into the send buffer, and
+    /// returns the number of messages among them. Called when the link is cut or the receiver goes
+    /// down.
+    fn recall_towards(&mut self, id: u64, to: MachineId) -> u64 {
+        let mut recalled = 0;
         for pipe in 0..2 {
             let (from, target) = self.route(id, pipe);
             self.acknowledge(id, pipe);
             if target == to && from != to {
-                met += self.take_down(id, pipe);
+                recalled += self.recall_in_flight(id, pipe);
             }
         }
-        met
+        recalled
     }
 
-    /// Takes what is in flight in a pipe out of the air; it is held again. Gives back how many
-    /// messages that were.
-    fn take_down(&mut self, id: u64, pipe: usize) -> u64 {
-        let (now, mut met) = (self.now, 0);
-        for at in (0..self.conn(id).pipes[pipe].flight.len()).rev() {
-            let segment = self.conn(id).pipes[pipe].flight[at];
-            let Some(Envelope::Segment { body, .. }) = self.queue.recall(segment.handle) else {
-                break; // it has arrived, and so has all before it
+    /// Moves a pipe's segments in flight back into its send buffer, and returns the number of
+    /// messages among them.
+    fn recall_in_flight(&mut self, id: u64, pipe: usize) -> u64 {
+        let (now, mut recalled) = (self.now, 0);
+        for at in (0..self.conn(id).pipes[pipe].in_flight.len()).rev() {
+            let segment = self.conn(id).pipes[pipe].in_flight[at];
+            let Some(Envelope::Segment { body, .. }) = self.queue.remove_queued(segment.handle) else {
+                break; // This segment and all earlier ones have arrived.
             };
-            met += u64::from(matches!(body, Body::Data(_)));
+            recalled += u64::from(matches!(body, SegmentBody::Data(_)));
             let cause = self.queue.cause(segment.handle);
-            let line = &mut self.conn(id).pipes[pipe];
-            line.unfly(now);
+            let state = &mut self.conn(id).pipes[pipe];
+            state.drop_last(now);
             let Segment { bytes, departs, .. } = segment;
-            line.held.push_front(Held { body, bytes, departs, extra: Span::ZERO, cause });
+            state.held.push_front(HeldSegment { body, bytes, departs, extra_latency: Span::ZERO, cause });
         }
-        met
+        recalled
     }
 
-    /// A link is about to be cut; gives back how many messages of connections meet it.
-    pub(crate) fn link_cuts(&mut self, from: MachineId, to: MachineId) -> u64 {
-        let ids = self.between(from, to);
-        ids.into_iter().map(|id| self.meet_cut(id, to)).sum()
+    /// Recalls the segments in flight on a link that is about to be cut. Returns the number of
+    /// messages affected.
+    pub(crate) fn on_link_cut(&mut self, from: MachineId, to: MachineId) -> u64 {
+        let ids = self.conns_between(from, to);
+        ids.into_iter().map(|id| self.recall_towards(id, to)).sum()
     }
 
-    /// The links between two machines changed: whatever waits for that moves, or starts waiting.
-    pub(crate) fn links_changed(&mut self, one: MachineId, other: MachineId) {
-        for id in self.between(one, other) {
-            self.conn_changed(id);
+    /// Resumes or stalls the connections between two machines after a link was healed or cut.
+    pub(crate) fn on_links_changed(&mut self, one: MachineId, other: MachineId) {
+        for id in self.conns_between(one, other) {
+            self.refresh_conn(id);
         }
     }
 
-    fn conn_changed(&mut self, id: u64) {
+    fn refresh_conn(&mut self, id: u64) {
         for pipe in 0..2 {
             self.flush(id, pipe);
-            self.look_for_room(id, pipe);
+            self.schedule_writable_check(id, pipe);
         }
     }
 
-    fn touching(&self, machine: MachineId) -> Vec<u64> {
+    fn conns_of_machine(&self, machine: MachineId) -> Vec<u64> {
         self.conns.ids(|c| c.ends.iter().any(|e| e.node.machine == machine))
     }
 
-    /// A machine went down, after its processes: what flies to it is lost.
-    pub(crate) fn machine_silent(&mut self, machine: MachineId) -> u64 {
-        let mut met = 0;
-        for id in self.touching(machine) {
-            met += self.meet_cut(id, machine);
+    /// Recalls the segments in flight to a machine that went down, and returns the number of
+    /// messages affected. Called after the machine's processes have ended.
+    pub(crate) fn on_machine_down(&mut self, machine: MachineId) -> u64 {
+        let mut recalled = 0;
+        for id in self.conns_of_machine(machine) {
+            recalled += self.recall_towards(id, machine);
             for pipe in 0..2 {
-                self.watch_over(id, pipe);
+                self.update_timeout(id, pipe);
             }
         }
-        met
+        recalled
     }
 
-    /// A machine came up: it knows nothing of its old connections, and says so.
-    pub(crate) fn machine_answers(&mut self, machine: MachineId) {
-        for id in self.touching(machine) {
-            for at in 0..2 {
+    /// Resets the old connections of a machine that has rebooted.
+    pub(crate) fn on_machine_up(&mut self, machine: MachineId) {
+        for id in self.conns_of_machine(machine) {
+            for side in 0..2 {
                 let conn = self.conn(id);
-                let end = conn.ends[at];
+                let end = conn.ends[side];
                 if end.node.machine == machine && end.phase == Phase::Gone {
-                    conn.pipes[at].broken = false;
-                    self.reset(id, at);
+                    conn.pipes[side].broken = false;
+                    self.reset(id, side);
                 }
             }
-            self.conn_changed(id);
+            self.refresh_conn(id);
         }
     }
 
-    /// Connections between two parties break.
+    /// Breaks the connections between two parties.
     pub(crate) fn break_connections(&mut self, one: Party, other: Party, how: Break) -> Effect {
-        let known = |end: &End| matches!(end.phase, Phase::Opening | Phase::Open);
-        let first = |c: &Conn<MessageOf<P>>| {
+        let is_open = |end: &Endpoint| matches!(end.phase, Phase::Opening | Phase::Open);
+        let side_of_one = |c: &Conn<MessageOf<P>>| {
             let [a, b] = [c.ends[0].node, c.ends[1].node];
             match () {
-                () if one.has(a) && other.has(b) => Some(0),
-                () if one.has(b) && other.has(a) => Some(1),
+                () if one.contains(a) && other.contains(b) => Some(0),
+                () if one.contains(b) && other.contains(a) => Some(1),
                 () => None,
             }
         };
         let mut effect = Effect::default();
-        for id in self.conns.ids(|c| !c.silent && c.ends.iter().any(known) && first(c).is_some()) {
-            let at = first(self.conn(id)).expect("it was just found");
+        for id in self.conns.ids(|c| !c.silent && c.ends.iter().any(is_open) && side_of_one(c).is_some()) {
+            let side = side_of_one(self.conn(id)).expect("it was just found");
             match how {
                 Break::Reset => {
                     effect.messages_lost += self.undelivered(id, 0) + self.undelivered(id, 1);
                     let now = self.now;
-                    self.break_off(id, now);
+                    self.abort_connection(id, now);
                 }
-                Break::HalfOpen if !known(&self.conn(id).ends[at]) => continue,
-                Break::HalfOpen => effect.messages_lost += self.forget(id, at),
+                Break::HalfOpen if !is_open(&self.conn(id).ends[side]) => continue,
+                Break::HalfOpen => effect.messages_lost += self.make_half_open(id, side),
                 Break::Silent => {
                     self.acknowledge(id, 0);
                     self.acknowledge(id, 1);
                     self.conn(id).silent = true;
-                    effect.messages_lost += self.take_down(id, 0) + self.take_down(id, 1);
-                    self.watch_over(id, 0);
-                    self.watch_over(id, 1);
+                    effect.messages_lost += self.recall_in_flight(id, 0) + self.recall_in_flight(id, 1);
+                    self.update_timeout(id, 0);
+                    self.update_timeout(id, 1);
                 }
             }
             effect.took_effect = true;
@@ -238,31 +242,31 @@ impl<P: Process> Kernel<P> {
         effect
     }
 
-    /// One end knows nothing of a connection any more, and its process is told; the other is not.
-    /// Gives back how many messages can never arrive.
-    fn forget(&mut self, id: u64, at: usize) -> u64 {
-        let before = self.undelivered(id, at);
-        let (end, peer) = (self.conn(id).ends[at], self.conn(id).ends[1 - at].node);
-        self.end_dies(id, at, true);
-        let lost = before - self.undelivered(id, at) + self.undelivered(id, 1 - at);
-        if end.slot != NOBODY {
-            let owner = Owner { slot: end.slot, incarnation: end.incarnation };
+    /// Makes a connection half-open: one end is dropped and its process sees a reset, but the peer
+    /// is not notified. Returns the number of messages that can no longer arrive.
+    fn make_half_open(&mut self, id: u64, side: usize) -> u64 {
+        let before = self.undelivered(id, side);
+        let (end, peer) = (self.conn(id).ends[side], self.conn(id).ends[1 - side].node);
+        self.drop_end(id, side, true);
+        let lost = before - self.undelivered(id, side) + self.undelivered(id, 1 - side);
+        if end.slot != NO_SLOT {
+            let owner = ProcessId { slot: end.slot, incarnation: end.incarnation };
             let (conn, reason) = (ConnId(id), CloseReason::Reset);
-            self.tell(self.now, owner, Event::Closed { conn, peer, reason });
+            self.schedule_event(self.now, owner, Event::Closed { conn, peer, reason });
         }
-        self.watch_over(id, 1 - at);
-        self.tidy(id);
+        self.update_timeout(id, 1 - side);
+        self.remove_if_closed(id);
         lost
     }
 
-    /// Messages in a pipe that have not arrived.
+    /// Returns the number of messages in a pipe that have not arrived.
     fn undelivered(&self, id: u64, pipe: usize) -> u64 {
-        let line = &self.conns.look(id).expect("the connection is known").pipes[pipe];
-        let flies = |s: &&Segment| {
+        let state = &self.conns.peek(id).expect("the connection is known").pipes[pipe];
+        let is_in_flight = |s: &&Segment| {
             let envelope = self.queue.get(s.handle);
-            matches!(envelope, Some(Envelope::Segment { body: Body::Data(_), .. }))
+            matches!(envelope, Some(Envelope::Segment { body: SegmentBody::Data(_), .. }))
         };
-        let held = line.held.iter().filter(|h| matches!(h.body, Body::Data(_)));
-        (line.flight.iter().filter(flies).count() + held.count()) as u64
+        let held = state.held.iter().filter(|h| matches!(h.body, SegmentBody::Data(_)));
+        (state.in_flight.iter().filter(is_in_flight).count() + held.count()) as u64
     }
 }

@@ -1,4 +1,4 @@
-//! The bank: see the table's documentation.
+//! The bank that the disk fault tests run. The parent module describes it.
 
 use stormglass_sim::hash::{Mixer, fingerprint};
 use stormglass_sim::node::{
@@ -12,40 +12,41 @@ pub(crate) const PEER: NodeId = NodeId::new(1, 1);
 pub(crate) const CLIENT: NodeId = NodeId::new(2, 1);
 
 const MAIN: Lane = Lane(0);
-/// Two sectors; the amount is in the second one.
-const RECORD: usize = 1024;
-/// Records of a log before a snapshot takes their place.
-const LONG: u64 = 8;
+/// Size of a record in bytes: two sectors, with the amount in the second.
+const RECORD_BYTES: usize = 1024;
+/// Number of log records that triggers a snapshot.
+const SNAPSHOT_EVERY: u64 = 8;
 
 /// A set of protections.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Guards(pub(crate) u16);
 
 impl Guards {
-    /// Records have a checksum. A bad one ends the log if it is the last: it was torn.
+    /// Records have a checksum. A bad last record counts as torn and ends the log.
     pub(crate) const CHECKSUM: Guards = Guards(1);
     /// A deposit is synced before it is answered.
     pub(crate) const SYNC: Guards = Guards(1 << 1);
     /// The directory is synced after a rename.
     pub(crate) const SYNC_DIR: Guards = Guards(1 << 2);
-    /// What was written is read again before it is answered.
+    /// Each write is read back and compared before the reply.
     pub(crate) const READ_BACK: Guards = Guards(1 << 3);
-    /// A record says of which file it is, and which one there.
+    /// Each record names its file and its sequence number.
     pub(crate) const STAMP: Guards = Guards(1 << 4);
-    /// A disk error is noticed: what failed is not answered, what cannot be read is not empty.
+    /// Disk errors are checked: a failed write is not acknowledged, and an unreadable file does not
+    /// count as empty.
     pub(crate) const ERRORS: Guards = Guards(1 << 5);
-    /// After an error the bank begins anew with what the disk has; without, it tries syncs again.
+    /// After a failed sync the bank recovers from disk. Without this guard, it retries the sync.
     pub(crate) const FATAL: Guards = Guards(1 << 6);
-    /// A write that found no space is noticed.
+    /// Writes that fail on a full disk are detected.
     pub(crate) const SPACE: Guards = Guards(1 << 7);
-    /// The answer leaves when the disk is done; without, as soon as it has been asked: a sync takes
-    /// half as long as the way to the client.
-    pub(crate) const PATIENCE: Guards = Guards(1 << 8);
-    /// A deposit that was done before is not done again.
+    /// The reply is sent after the disk completes. Without this guard it is sent at once, on the
+    /// assumption that a sync takes half the latency to the client.
+    pub(crate) const AWAIT_DISK: Guards = Guards(1 << 8);
+    /// Deposits are deduplicated by sequence number.
     pub(crate) const SEQUENCE: Guards = Guards(1 << 9);
-    /// A second bank on another machine has every deposit before it is answered, and is asked at
-    /// the start.
-    pub(crate) const TWIN: Guards = Guards(1 << 10);
+    /// A replica on another machine stores every deposit before the reply, and is queried at
+    /// startup.
+    pub(crate) const REPLICA: Guards = Guards(1 << 10);
     pub(crate) const ALL: Guards = Guards((1 << 11) - 1);
 
     pub(crate) const fn without(self, other: Guards) -> Guards {
@@ -59,7 +60,7 @@ impl Guards {
     }
 }
 
-/// An account: how many deposits, and their sum.
+/// Number of deposits into an account, and their sum.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Account {
     pub(crate) count: u64,
@@ -67,34 +68,34 @@ pub(crate) struct Account {
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum Say {
-    /// Put the amount into an account, as its deposit of this number.
+pub(crate) enum BankMessage {
+    /// Requests deposit `number` into an account.
     Deposit {
         account: u64,
         number: u64,
     },
-    /// The account is like this.
+    /// Reports the state of an account to the client.
     Answer {
         account: u64,
-        is: Account,
+        state: Account,
     },
-    /// For the twin: do as I did.
-    Copy {
+    /// Replicates a deposit to the replica.
+    Replicate {
         account: u64,
         number: u64,
     },
-    Copied {
+    Replicated {
         account: u64,
-        is: Account,
+        state: Account,
     },
-    /// To the twin: what do you have?
-    Ask,
-    Have {
+    /// Requests the replica's accounts.
+    FetchState,
+    State {
         accounts: [Account; 2],
     },
 }
 
-impl Message for Say {
+impl Message for BankMessage {
     fn wire_size(&self) -> u64 {
         64
     }
@@ -104,8 +105,8 @@ impl Message for Say {
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Said(&'static str);
-impl Observation for Said {
+pub(crate) struct ErrorReport(&'static str);
+impl Observation for ErrorReport {
     fn digest(&self, into: &mut Mixer) {
         into.bytes(self.0.as_bytes());
     }
@@ -122,25 +123,25 @@ pub(crate) struct Server {
     guards: Guards,
     peer: NodeId,
     accounts: [Account; 2],
-    /// How many deposits the snapshots hold.
+    /// Number of deposits in each account's snapshot.
     snapshots: [u64; 2],
-    /// It has read its disk, and heard of its twin if it has one.
-    open: bool,
-    /// Its own files cannot be believed.
-    unsound: bool,
-    /// Why it does not go on.
+    /// Whether recovery is complete: the disk is read, and the replica, if any, has replied.
+    is_open: bool,
+    /// Whether the local files are corrupt.
+    is_corrupt: bool,
+    /// Reason for which the bank has stopped.
     pub(crate) closed: Option<&'static str>,
-    /// Who waits for the twin.
+    /// Client and account of the deposit that awaits the replica's acknowledgement.
     waiting: Option<(NodeId, u64)>,
 }
 
-/// Why a disk's contents, or what it said, cannot be gone on with.
-type Why = &'static str;
+/// Reason for a storage failure.
+type StorageFailure = &'static str;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Client {
     accounts: [Account; 2],
-    /// What was answered that cannot be.
+    /// Description of the first wrong reply.
     pub(crate) lie: Option<String>,
 }
 
@@ -151,8 +152,8 @@ pub(crate) fn amount(account: u64, number: u64) -> u64 {
 }
 
 impl Protocol for Bank {
-    type Message = Say;
-    type Observation = Said;
+    type Message = BankMessage;
+    type Observation = ErrorReport;
     type Probe = NoName;
     type PlantedBug = NoName;
     type RareEvent = NoName;
@@ -163,7 +164,7 @@ impl Protocol for Bank {
 impl Process for Bank {
     type Protocol = Self;
 
-    fn on_event(&mut self, _: Lane, event: Event<Say>, cx: Cx<'_>) {
+    fn on_event(&mut self, _: Lane, event: Event<BankMessage>, cx: Cx<'_>) {
         match self {
             Bank::Server(server) => server.on_event(event, cx),
             Bank::Client(client) => client.on_event(event, cx),
@@ -178,8 +179,8 @@ impl Bank {
             peer,
             accounts: Default::default(),
             snapshots: [0; 2],
-            open: false,
-            unsound: false,
+            is_open: false,
+            is_corrupt: false,
             closed: None,
             waiting: None,
         })
@@ -194,39 +195,39 @@ impl Client {
         self.accounts.iter().map(|a| a.count).sum()
     }
 
-    fn on_event(&mut self, event: Event<Say>, cx: Cx<'_>) {
+    fn on_event(&mut self, event: Event<BankMessage>, cx: Cx<'_>) {
         match event {
             Event::Start => drop(cx.set_timer(MAIN, Span::millis(20), 0)),
             Event::Timer { token, .. } => {
                 cx.set_timer(MAIN, Span::millis(20), self.answered());
                 if token != self.answered() {
-                    return; // something came meanwhile
+                    return; // There was progress since the timer was set.
                 }
             }
-            Event::Datagram { message: Say::Answer { account, is }, .. } => {
-                let mine = &mut self.accounts[account as usize];
+            Event::Datagram { message: BankMessage::Answer { account, state: is }, .. } => {
+                let known = &mut self.accounts[account as usize];
                 let next = Account {
-                    count: mine.count + 1,
-                    balance: mine.balance + amount(account, mine.count + 1),
+                    count: known.count + 1,
+                    balance: known.balance + amount(account, known.count + 1),
                 };
-                if is != *mine && is != next {
+                if is != *known && is != next {
                     self.lie.get_or_insert(format!("{is:?} for {next:?}"));
                 }
                 if is != next {
                     return;
                 }
-                *mine = next;
+                *known = next;
             }
             _ => return,
         }
         let account = self.answered() % 2;
         let number = self.accounts[account as usize].count + 1;
-        cx.send(SERVER, Say::Deposit { account, number });
+        cx.send(SERVER, BankMessage::Deposit { account, number });
     }
 }
 
 impl Server {
-    /// Records in an account's log.
+    /// Returns the number of records in an account's log.
     pub(crate) fn logged(&self, account: usize) -> u64 {
         self.accounts[account].count - self.snapshots[account]
     }
@@ -234,180 +235,180 @@ impl Server {
         self.accounts.iter().map(|a| a.count).sum()
     }
 
-    fn on_event(&mut self, event: Event<Say>, cx: Cx<'_>) {
+    fn on_event(&mut self, event: Event<BankMessage>, cx: Cx<'_>) {
         match event {
-            Event::Start => self.begin(cx),
-            Event::Timer { .. } => self.ask(cx),
-            Event::Datagram { from, message } => self.hear(from, message, cx),
+            Event::Start => self.recover(cx),
+            Event::Timer { .. } => self.query_replica(cx),
+            Event::Datagram { from, message } => self.on_message(from, message, cx),
             _ => {}
         }
     }
 
-    fn begin(&mut self, cx: Cx<'_>) {
-        (self.open, self.unsound, self.waiting) = (false, false, None);
+    fn recover(&mut self, cx: Cx<'_>) {
+        (self.is_open, self.is_corrupt, self.waiting) = (false, false, None);
         for account in 0..2 {
             match self.read(account, cx.blocking_disk(MAIN)) {
                 Ok((found, snapshot)) => {
                     self.accounts[account as usize] = found;
                     self.snapshots[account as usize] = snapshot;
                 }
-                Err(why) if self.guards.has(Guards::TWIN) => {
-                    cx.observe(Said(why));
-                    self.unsound = true;
+                Err(why) if self.guards.has(Guards::REPLICA) => {
+                    cx.observe(ErrorReport(why));
+                    self.is_corrupt = true;
                 }
                 Err(why) => return self.close(why, cx),
             }
         }
-        self.open = !self.guards.has(Guards::TWIN);
-        self.ask(cx);
+        self.is_open = !self.guards.has(Guards::REPLICA);
+        self.query_replica(cx);
     }
 
-    fn close(&mut self, why: Why, cx: Cx<'_>) {
-        self.open = false;
-        self.closed = Some(why);
-        cx.observe(Said(why));
+    fn close(&mut self, reason: StorageFailure, cx: Cx<'_>) {
+        self.is_open = false;
+        self.closed = Some(reason);
+        cx.observe(ErrorReport(reason));
     }
 
-    /// Asks the twin until it has answered.
-    fn ask(&mut self, cx: Cx<'_>) {
-        if !self.open && self.closed.is_none() {
-            cx.send(self.peer, Say::Ask);
+    /// Requests the replica's state, and retries until the bank is open or closed.
+    fn query_replica(&mut self, cx: Cx<'_>) {
+        if !self.is_open && self.closed.is_none() {
+            cx.send(self.peer, BankMessage::FetchState);
             cx.set_timer(MAIN, Span::millis(10), 0);
         }
     }
 
-    fn hear(&mut self, from: NodeId, message: Say, cx: Cx<'_>) {
+    fn on_message(&mut self, from: NodeId, message: BankMessage, cx: Cx<'_>) {
         match message {
-            Say::Ask if !self.unsound => {
-                cx.send(from, Say::Have { accounts: self.accounts });
+            BankMessage::FetchState if !self.is_corrupt => {
+                cx.send(from, BankMessage::State { accounts: self.accounts });
             }
-            Say::Have { accounts } if !self.open && self.closed.is_none() => {
-                self.compare(accounts, cx);
+            BankMessage::State { accounts } if !self.is_open && self.closed.is_none() => {
+                self.on_replica_state(accounts, cx);
             }
-            Say::Deposit { account, number } if self.open => {
+            BankMessage::Deposit { account, number } if self.is_open => {
                 let old = self.accounts[account as usize];
                 let fits = number == old.count + 1 || !self.guards.has(Guards::SEQUENCE);
                 if !fits {
-                    cx.send(from, Say::Answer { account, is: old });
+                    cx.send(from, BankMessage::Answer { account, state: old });
                 } else if self.waiting.is_none_or(|(_, of)| of != account) || number != old.count {
                     self.deposit(from, account, number, cx);
                 }
             }
-            Say::Copy { account, number } => {
+            BankMessage::Replicate { account, number } => {
                 let old = self.accounts[account as usize].count;
                 if number == old + 1
                     && let Err(why) = self.put(account, number, cx.blocking_disk(MAIN))
                 {
                     return self.close(why, cx);
                 }
-                let is = self.accounts[account as usize];
-                cx.send(from, Say::Copied { account, is });
+                let state = self.accounts[account as usize];
+                cx.send(from, BankMessage::Replicated { account, state });
             }
-            Say::Copied { account, is } => {
+            BankMessage::Replicated { account, state: is } => {
                 if is == self.accounts[account as usize]
                     && let Some((client, _)) = self.waiting.take_if(|(_, of)| *of == account)
                 {
-                    cx.send(client, Say::Answer { account, is });
+                    cx.send(client, BankMessage::Answer { account, state: is });
                 }
             }
             _ => {}
         }
     }
 
-    /// The twin's accounts take the place of those that are behind, or cannot be believed.
-    fn compare(&mut self, accounts: [Account; 2], cx: Cx<'_>) {
+    /// Adopts the replica's state for accounts that are behind or corrupt.
+    fn on_replica_state(&mut self, accounts: [Account; 2], cx: Cx<'_>) {
         for (account, theirs) in (0..2).zip(accounts) {
-            if self.unsound || theirs.count > self.accounts[account as usize].count {
+            if self.is_corrupt || theirs.count > self.accounts[account as usize].count {
                 self.accounts[account as usize] = theirs;
                 if let Err(why) = self.snapshot(account, cx.blocking_disk(MAIN)) {
-                    cx.observe(Said(why));
-                    return; // the timer asks again
+                    cx.observe(ErrorReport(why));
+                    return; // The timer retries.
                 }
             }
         }
-        (self.open, self.unsound) = (true, false);
+        (self.is_open, self.is_corrupt) = (true, false);
     }
 
     fn deposit(&mut self, client: NodeId, account: u64, number: u64, cx: Cx<'_>) {
         let old = self.accounts[account as usize];
-        let is = Account { count: old.count + 1, balance: old.balance + amount(account, number) };
-        if !self.guards.has(Guards::PATIENCE) {
-            cx.send(client, Say::Answer { account, is });
+        let state = Account { count: old.count + 1, balance: old.balance + amount(account, number) };
+        if !self.guards.has(Guards::AWAIT_DISK) {
+            cx.send(client, BankMessage::Answer { account, state });
         }
         match self.put(account, number, cx.blocking_disk(MAIN)) {
-            Ok(()) if self.guards.has(Guards::TWIN) => {
+            Ok(()) if self.guards.has(Guards::REPLICA) => {
                 self.waiting = Some((client, account));
-                cx.send(self.peer, Say::Copy { account, number: is.count });
+                cx.send(self.peer, BankMessage::Replicate { account, number: state.count });
             }
-            Ok(()) if self.guards.has(Guards::PATIENCE) => {
-                cx.send(client, Say::Answer { account, is });
+            Ok(()) if self.guards.has(Guards::AWAIT_DISK) => {
+                cx.send(client, BankMessage::Answer { account, state });
             }
             Ok(()) => {}
-            // what it had promised is on the disk; what it was about to do is asked for again
+            // Acknowledged deposits are on disk. The client retries the current one.
             Err(why) => {
-                cx.observe(Said(why));
-                self.begin(cx);
+                cx.observe(ErrorReport(why));
+                self.recover(cx);
             }
         }
     }
 
     /// Makes a deposit durable.
-    fn put(&mut self, account: u64, number: u64, disk: &mut dyn BlockingDisk) -> Result<(), Why> {
-        let at = self.logged(account as usize) * RECORD as u64;
-        let file = self.log_of(account);
+    fn put(&mut self, account: u64, number: u64, disk: &mut dyn BlockingDisk) -> Result<(), StorageFailure> {
+        let at = self.logged(account as usize) * RECORD_BYTES as u64;
+        let file = self.log_name(account);
         let number_here = self.accounts[account as usize].count + 1;
         let amount = amount(account, number);
         let record = self.encode(&file, number_here, amount);
         let written = disk.write_at(&file, at, &record);
-        self.noticed(written)?;
+        self.check_result(written)?;
         let first = at == 0 && self.guards.has(Guards::SYNC_DIR);
         if first {
             let synced = disk.sync_dir();
-            self.noticed(synced)?;
+            self.check_result(synced)?;
         }
         self.sync(&file, disk)?;
         if self.guards.has(Guards::READ_BACK) {
-            let mut found = vec![0; RECORD];
+            let mut found = vec![0; RECORD_BYTES];
             let read = disk.read_at(&file, at, &mut found);
-            self.noticed(read)?;
+            self.check_result(read)?;
             if found != record {
                 return Err("what was written is not there");
             }
         }
         let old = &mut self.accounts[account as usize];
         *old = Account { count: old.count + 1, balance: old.balance + amount };
-        if self.logged(account as usize) >= LONG { self.snapshot(account, disk) } else { Ok(()) }
+        if self.logged(account as usize) >= SNAPSHOT_EVERY { self.snapshot(account, disk) } else { Ok(()) }
     }
 
     /// Writes an account's snapshot, and begins a new log.
-    fn snapshot(&mut self, account: u64, disk: &mut dyn BlockingDisk) -> Result<(), Why> {
+    fn snapshot(&mut self, account: u64, disk: &mut dyn BlockingDisk) -> Result<(), StorageFailure> {
         let Account { count, balance } = self.accounts[account as usize];
         let (new, file) = (format!("bank/{account}.new"), format!("bank/{account}.snapshot"));
-        let old_log = self.log_of(account);
+        let old_log = self.log_name(account);
         let record = self.encode(&file, count, balance);
         let written = disk.write_at(&new, 0, &record);
-        self.noticed(written)?;
+        self.check_result(written)?;
         self.sync(&new, disk)?;
         if self.guards.has(Guards::READ_BACK) {
-            let mut found = vec![0; RECORD];
+            let mut found = vec![0; RECORD_BYTES];
             let read = disk.read_at(&new, 0, &mut found);
-            self.noticed(read)?;
+            self.check_result(read)?;
             if found != record {
                 return Err("what was written is not there");
             }
         }
         let renamed = disk.rename(&new, &file);
-        self.noticed(renamed)?;
+        self.check_result(renamed)?;
         if self.guards.has(Guards::SYNC_DIR) {
             let synced = disk.sync_dir();
-            self.noticed(synced)?;
+            self.check_result(synced)?;
         }
         self.snapshots[account as usize] = count;
         let _ = disk.remove(&old_log);
         Ok(())
     }
 
-    fn sync(&self, file: &str, disk: &mut dyn BlockingDisk) -> Result<(), Why> {
+    fn sync(&self, file: &str, disk: &mut dyn BlockingDisk) -> Result<(), StorageFailure> {
         if !self.guards.has(Guards::SYNC) {
             return Ok(());
         }
@@ -415,10 +416,10 @@ impl Server {
         while synced.is_err() && !self.guards.has(Guards::FATAL) {
             synced = disk.sync(file);
         }
-        self.noticed(synced)
+        self.check_result(synced)
     }
 
-    fn noticed<T>(&self, result: Result<T, DiskError>) -> Result<(), Why> {
+    fn check_result<T>(&self, result: Result<T, DiskError>) -> Result<(), StorageFailure> {
         match result {
             Err(DiskError::Full) if self.guards.has(Guards::SPACE) => Err("no space"),
             Err(DiskError::Full) | Ok(_) => Ok(()),
@@ -427,12 +428,12 @@ impl Server {
         }
     }
 
-    fn log_of(&self, account: u64) -> String {
+    fn log_name(&self, account: u64) -> String {
         format!("bank/{account}.log.{}", self.snapshots[account as usize])
     }
 
-    /// An account as the disk has it, and how many deposits of it are in its snapshot.
-    fn read(&mut self, account: u64, disk: &mut dyn BlockingDisk) -> Result<(Account, u64), Why> {
+    /// Reads an account from disk. Also returns the number of deposits in its snapshot.
+    fn read(&mut self, account: u64, disk: &mut dyn BlockingDisk) -> Result<(Account, u64), StorageFailure> {
         let mut found = Account::default();
         let file = format!("bank/{account}.snapshot");
         let records = self.records(&file, disk)?;
@@ -442,14 +443,14 @@ impl Server {
         }
         let snapshot = found.count;
         self.snapshots[account as usize] = snapshot;
-        let file = self.log_of(account);
+        let file = self.log_name(account);
         let records = self.records(&file, disk)?;
         for (n, record) in (1..).zip(&records) {
             match self.decode(&file, Some(snapshot + n), record) {
                 Ok((_, amount)) => {
                     found = Account { count: found.count + 1, balance: found.balance + amount };
                 }
-                // torn: nobody was told of it
+                // A torn last record was never acknowledged.
                 Err(BAD_SUM) if n as usize == records.len() => {}
                 Err(why) => return Err(why),
             }
@@ -457,9 +458,9 @@ impl Server {
         Ok((found, snapshot))
     }
 
-    /// The records of a file, a last one that is not whole filled up with zeros. What looks wrong
-    /// is read a second time.
-    fn records(&self, file: &str, disk: &mut dyn BlockingDisk) -> Result<Vec<Vec<u8>>, Why> {
+    /// Reads the records of a file, padding a partial last record with zeros. A record that fails
+    /// to read or decode is read once more.
+    fn records(&self, file: &str, disk: &mut dyn BlockingDisk) -> Result<Vec<Vec<u8>>, StorageFailure> {
         let len = match disk.len(file) {
             Ok(len) => len as usize,
             Err(DiskError::NotFound) => 0,
@@ -471,33 +472,34 @@ impl Server {
             Err(_) => 0,
         };
         let mut records = vec![];
-        for at in (0..len).step_by(RECORD) {
-            let mut record = vec![0; RECORD];
-            let there = RECORD.min(len - at);
-            let mut read = disk.read_at(file, at as u64, &mut record[..there]);
+        for at in (0..len).step_by(RECORD_BYTES) {
+            let mut record = vec![0; RECORD_BYTES];
+            let available = RECORD_BYTES.min(len - at);
+            let mut read = disk.read_at(file, at as u64, &mut record[..available]);
             if read.is_err() || self.decode(file, None, &record).is_err() {
-                read = disk.read_at(file, at as u64, &mut record[..there]);
+                read = disk.read_at(file, at as u64, &mut record[..available]);
             }
-            self.noticed(read)?;
+            self.check_result(read)?;
             records.push(record);
         }
         Ok(records)
     }
 
-    /// Checksum, stamp, number, and words that make the amount together: every bit counts.
+    /// Encodes a record: checksum, file stamp, number, and words whose XOR is the amount, so that
+    /// any flipped bit matters.
     fn encode(&self, file: &str, number: u64, amount: u64) -> Vec<u8> {
-        let mut record = vec![0; RECORD];
+        let mut record = vec![0; RECORD_BYTES];
         let stamp = if self.guards.has(Guards::STAMP) { stamp(file) } else { 0 };
         record[8..16].copy_from_slice(&stamp.to_le_bytes());
         record[16..24].copy_from_slice(&number.to_le_bytes());
-        record[RECORD - 8..].copy_from_slice(&amount.to_le_bytes());
+        record[RECORD_BYTES - 8..].copy_from_slice(&amount.to_le_bytes());
         let sum = fingerprint(&record[8..]);
         record[..8].copy_from_slice(&sum.to_le_bytes());
         record
     }
 
-    /// Number and amount of a record.
-    fn decode(&self, file: &str, number: Option<u64>, record: &[u8]) -> Result<(u64, u64), Why> {
+    /// Returns the number and the amount of a record.
+    fn decode(&self, file: &str, number: Option<u64>, record: &[u8]) -> Result<(u64, u64), StorageFailure> {
         let word = |at: usize| u64::from_le_bytes(record[at..at + 8].try_into().expect("a word"));
         if self.guards.has(Guards::CHECKSUM) && fingerprint(&record[8..]) != word(0) {
             return Err(BAD_SUM);
@@ -506,11 +508,11 @@ impl Server {
         if self.guards.has(Guards::STAMP) && wrong {
             return Err("a record from elsewhere");
         }
-        Ok((word(16), (24..RECORD).step_by(8).map(word).fold(0, |all, word| all ^ word)))
+        Ok((word(16), (24..RECORD_BYTES).step_by(8).map(word).fold(0, |all, word| all ^ word)))
     }
 }
 
-const BAD_SUM: Why = "a bad checksum";
+const BAD_SUM: StorageFailure = "a bad checksum";
 
 fn stamp(file: &str) -> u64 {
     fingerprint(file.as_bytes())

@@ -1,9 +1,8 @@
-//! A replicated register: a client writes numbers, each done when two of three replicas have it,
-//! and reads in the end what the replicas have that answer: two at least.
+//! A replicated register: a client writes numbers, each complete once two of three replicas have
+//! it. At the end it reads from at least two replicas.
 //!
-//! Protections: replicas that write what they acknowledge to their disks, and sync it; that learn
-//! from the others what they have forgotten before they serve; that know when their disk is not
-//! theirs any more; and stand in different racks and zones.
+//! Protections: replicas write and sync values before they acknowledge them, catch up from their
+//! peers before they serve, detect a wiped disk, and are spread over racks and zones.
 
 use std::collections::BTreeSet;
 
@@ -14,78 +13,78 @@ use stormglass_sim::payload::Payload;
 use stormglass_sim::time::Span;
 use stormglass_sim::world::World;
 
-use super::{Cx, Log, MAIN, Plan, Row, Say, Told, Verdict, jitter, machine, machines, nothing, on};
+use super::{Cx, Log, MAIN, Plan, Row, TestMessage, NamedValue, Verdict, jitter, machine, machines, no_faults, node_on};
 
-const REPLICAS: [NodeId; 3] = [on(0), on(1), on(2)];
-const CLIENT: NodeId = on(3);
-/// The client writes so many numbers, one each millisecond at most.
+const REPLICAS: [NodeId; 3] = [node_on(0), node_on(1), node_on(2)];
+const CLIENT: NodeId = node_on(3);
+/// Number of writes, at most one per millisecond.
 const WRITES: u64 = 30;
-/// When the client reads, on its clock.
+/// Time of the read, on the client's clock.
 const READ_AT: Span = Span::millis(400);
-/// A read is the question with this number; a replica that learns asks with another.
+/// Request tag of the client's read. A replica that catches up uses `LEARN`.
 const READ: u64 = 1;
 const LEARN: u64 = 2;
 
-/// What a replica does with what it acknowledges.
+/// Durability of a value at the time a replica acknowledges it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Keeps {
+enum Durability {
     InMemory,
     Written,
     Synced,
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Way {
-    keeps: Keeps,
-    /// In which of its lives it learns from the others first.
-    learns: Learns,
+pub(super) struct Config {
+    durability: Durability,
+    /// Condition under which a replica catches up from its peers before it serves.
+    catch_up: CatchUp,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Learns {
+enum CatchUp {
     Never,
-    /// In every life but the first.
+    /// After every restart.
     Always,
-    /// If its disk is empty, though it is not its first life.
+    /// After a restart with an empty disk.
     Wiped,
 }
 
 #[derive(Clone, Debug)]
 pub(super) enum Actor {
     Replica(Replica),
-    Client { done: u64, had: BTreeSet<NodeId>, read: Vec<(NodeId, u64)>, over: bool },
+    Client { done: u64, acks: BTreeSet<NodeId>, read: Vec<(NodeId, u64)>, finished: bool },
 }
 
 #[derive(Clone, Debug)]
 pub(super) struct Replica {
-    way: Way,
+    config: Config,
     value: u64,
-    serves: bool,
+    is_serving: bool,
     learned: BTreeSet<NodeId>,
-    /// What is acknowledged when the disk has done its part.
-    due: Vec<(DiskTicket, u64)>,
+    /// Writes to acknowledge when their disk operation completes.
+    pending_acks: Vec<(DiskTicket, u64)>,
 }
 
 impl Actor {
-    pub(super) fn on_event(&mut self, event: Event<Say>, cx: &mut Cx<'_>) {
+    pub(super) fn on_event(&mut self, event: Event<TestMessage>, cx: &mut Cx<'_>) {
         match self {
             Actor::Replica(replica) => replica.on_event(event, cx),
             client => client.client(event, cx),
         }
     }
 
-    fn client(&mut self, event: Event<Say>, cx: &mut Cx<'_>) {
-        let Actor::Client { done, had, read, over } = self else { return };
+    fn client(&mut self, event: Event<TestMessage>, cx: &mut Cx<'_>) {
+        let Actor::Client { done, acks: had, read, finished: over } = self else { return };
         match event {
-            Event::Datagram { from, message: Say::Done(number) } if number == *done + 1 => {
+            Event::Datagram { from, message: TestMessage::Done(number) } if number == *done + 1 => {
                 had.insert(from);
                 if had.len() == 2 {
                     had.clear();
                     *done = number;
-                    cx.observe(Told("done", number));
+                    cx.observe(NamedValue("done", number));
                 }
             }
-            Event::Datagram { from, message: Say::Answer(value, READ) } => {
+            Event::Datagram { from, message: TestMessage::Answer(value, READ) } => {
                 read.push((from, value));
             }
             Event::Start | Event::Timer { .. } => {
@@ -94,13 +93,13 @@ impl Actor {
                 if known.len() >= 2 && !*over {
                     *over = true;
                     let value = read.iter().map(|(_, value)| *value).max().unwrap_or(0);
-                    cx.observe(Told("read", value));
+                    cx.observe(NamedValue("read", value));
                 }
                 for node in REPLICAS {
                     if reads && !*over {
-                        cx.send(node, Say::Ask(READ));
+                        cx.send(node, TestMessage::Ask(READ));
                     } else if !reads && *done < WRITES {
-                        cx.send(node, Say::Do(*done + 1, 0));
+                        cx.send(node, TestMessage::Do(*done + 1, 0));
                     }
                 }
                 let pause = if reads { Span::millis(20) } else { Span::millis(1) };
@@ -116,74 +115,74 @@ fn file() -> FileName {
 }
 
 impl Replica {
-    fn on_event(&mut self, event: Event<Say>, cx: &mut Cx<'_>) {
+    fn on_event(&mut self, event: Event<TestMessage>, cx: &mut Cx<'_>) {
         match event {
-            Event::Start if self.way.keeps == Keeps::InMemory => self.begin(true, cx),
+            Event::Start if self.config.durability == Durability::InMemory => self.on_loaded(true, cx),
             Event::Start => drop(cx.disk(MAIN, DiskOp::Read { file: file() })),
             Event::Disk { result: Ok(DiskReply::Data(data)), .. } => {
                 self.value = u64::from_le_bytes(data.bytes().try_into().unwrap_or_default());
-                self.begin(false, cx);
+                self.on_loaded(false, cx);
             }
-            Event::Disk { result: Err(DiskError::NotFound), .. } => self.begin(true, cx),
+            Event::Disk { result: Err(DiskError::NotFound), .. } => self.on_loaded(true, cx),
             Event::Disk { ticket, result: Ok(_) } => {
-                let done = self.due.iter().filter(|(of, _)| *of == ticket);
-                done.for_each(|(_, number)| cx.send(CLIENT, Say::Done(*number)));
-                self.due.retain(|(of, _)| *of != ticket);
+                let done = self.pending_acks.iter().filter(|(of, _)| *of == ticket);
+                done.for_each(|(_, number)| cx.send(CLIENT, TestMessage::Done(*number)));
+                self.pending_acks.retain(|(of, _)| *of != ticket);
             }
             Event::Timer { .. } => self.learn(cx),
-            Event::Datagram { from, message: Say::Answer(value, LEARN) } => {
+            Event::Datagram { from, message: TestMessage::Answer(value, LEARN) } => {
                 self.value = self.value.max(value);
                 self.learned.insert(from);
-                self.serves |= self.learned.len() == 2;
+                self.is_serving |= self.learned.len() == 2;
             }
-            Event::Datagram { message: Say::Do(number, _), .. } if self.serves => {
+            Event::Datagram { message: TestMessage::Do(number, _), .. } if self.is_serving => {
                 self.put(number, cx);
             }
-            Event::Datagram { from, message: Say::Ask(what) } if self.serves => {
-                cx.send(from, Say::Answer(self.value, what));
+            Event::Datagram { from, message: TestMessage::Ask(tag) } if self.is_serving => {
+                cx.send(from, TestMessage::Answer(self.value, tag));
             }
             _ => {}
         }
     }
 
-    /// It knows what its disk has.
-    fn begin(&mut self, empty: bool, cx: &mut Cx<'_>) {
-        self.serves = cx.incarnation() == 1
-            || match self.way.learns {
-                Learns::Never => true,
-                Learns::Always => false,
-                Learns::Wiped => !empty,
+    /// Starts serving or catching up, once the disk has been read.
+    fn on_loaded(&mut self, empty: bool, cx: &mut Cx<'_>) {
+        self.is_serving = cx.incarnation() == 1
+            || match self.config.catch_up {
+                CatchUp::Never => true,
+                CatchUp::Always => false,
+                CatchUp::Wiped => !empty,
             };
         self.learn(cx);
     }
 
-    /// Asks the others for what it does not know.
+    /// Requests the peers' values, and retries until the replica is serving.
     fn learn(&mut self, cx: &mut Cx<'_>) {
-        if !self.serves {
+        if !self.is_serving {
             let me = cx.me();
             let others = REPLICAS.into_iter().filter(|node| *node != me);
-            others.for_each(|node| cx.send(node, Say::Ask(LEARN)));
+            others.for_each(|node| cx.send(node, TestMessage::Ask(LEARN)));
             cx.set_timer(MAIN, Span::millis(5), 0);
         }
     }
 
     fn put(&mut self, number: u64, cx: &mut Cx<'_>) {
         self.value = self.value.max(number);
-        if self.way.keeps == Keeps::InMemory {
-            return cx.send(CLIENT, Say::Done(number));
+        if self.config.durability == Durability::InMemory {
+            return cx.send(CLIENT, TestMessage::Done(number));
         }
         let data = Payload::new(self.value.to_le_bytes());
         let mut last = cx.disk(MAIN, DiskOp::Write { file: file(), data });
-        if self.way.keeps == Keeps::Synced {
+        if self.config.durability == Durability::Synced {
             cx.disk(MAIN, DiskOp::Sync { file: file() });
             last = cx.disk(MAIN, DiskOp::SyncDir);
         }
-        self.due.push((last, number));
+        self.pending_acks.push((last, number));
     }
 }
 
-fn cluster(seed: u64, way: Way, spread: bool) -> World<super::Actor, Log> {
-    // The client stands apart in any case.
+fn cluster(seed: u64, config: Config, spread: bool) -> World<super::Actor, Log> {
+    // The client is always in a rack and zone of its own.
     let place = |number: u16| if number == 3 { 9 } else { number * u16::from(spread) };
     let spec = |number| {
         let (rack, zone) = (place(number), place(number));
@@ -192,11 +191,11 @@ fn cluster(seed: u64, way: Way, spread: bool) -> World<super::Actor, Log> {
     let mut world = machines(seed, 4, spec);
     for node in REPLICAS {
         let (learned, due) = (BTreeSet::new(), Vec::new());
-        let replica = Replica { way, value: 0, serves: false, learned, due };
+        let replica = Replica { config, value: 0, is_serving: false, learned, pending_acks: due };
         world.boot(node, super::Actor::Register(Actor::Replica(replica)));
     }
     let (had, read) = (BTreeSet::new(), Vec::new());
-    let client = Actor::Client { done: 0, had, read, over: false };
+    let client = Actor::Client { done: 0, acks: had, read, finished: false };
     world.boot(CLIENT, super::Actor::Register(client));
     world
 }
@@ -210,29 +209,29 @@ fn verdict(log: &Log) -> Verdict {
     }
 }
 
-const FORGETFUL: Way = Way { keeps: Keeps::InMemory, learns: Learns::Never };
+const FORGETFUL: Config = Config { durability: Durability::InMemory, catch_up: CatchUp::Never };
 
-fn kept(keeps: Keeps) -> Way {
-    Way { keeps, ..FORGETFUL }
+fn with_durability(durability: Durability) -> Config {
+    Config { durability, ..FORGETFUL }
 }
 
-/// Something happens to every replica at one instant, and they start again later.
-fn all(seed: u64, fault: fn(NodeId) -> Fault, start: fn(NodeId) -> Fault) -> Plan {
+/// Injects a fault into all replicas at once, and restarts them 50 ms later.
+fn fail_all(seed: u64, fault: fn(NodeId) -> Fault, start: fn(NodeId) -> Fault) -> Plan {
     let at = 200_000 + jitter(seed);
-    let strikes = REPLICAS.map(|node| (at, fault(node)));
-    strikes.into_iter().chain(REPLICAS.map(|node| (at + 50_000, start(node)))).collect()
+    let faults = REPLICAS.map(|node| (at, fault(node)));
+    faults.into_iter().chain(REPLICAS.map(|node| (at + 50_000, start(node)))).collect()
 }
 
-/// The power of the first replica's rack or zone fails.
-fn power(seed: u64, domain: Domain) -> Plan {
+/// Cuts the power of a rack or zone, and restores it 50 ms later.
+fn power_outage(seed: u64, domain: Domain) -> Plan {
     let at = 200_000 + jitter(seed);
     let start = Fault::StartDomain { domain, stagger: Span::millis(5) };
     Vec::from([(at, Fault::CrashDomain { domain }), (at + 50_000, start)])
 }
 
-/// The second replica is away while the first and the third have the last writes; then the third
-/// is away for a long time.
-fn taking_turns(seed: u64) -> Plan {
+/// Takes the second replica down while the other two store the last writes, then takes the third
+/// down for a long time.
+fn staggered_outages(seed: u64) -> Plan {
     let (second, third) = (machine(1), machine(2));
     let at = 20_000 + jitter(seed) / 2;
     Vec::from([
@@ -243,8 +242,8 @@ fn taking_turns(seed: u64) -> Plan {
     ])
 }
 
-/// The first loses its disk meanwhile, and joins again.
-fn wiped(_: u64) -> Plan {
+/// Wipes and reboots the first replica during the third one's outage.
+fn wipe_first(_: u64) -> Plan {
     let machine = machine(0);
     Vec::from([
         (260_000, Fault::CrashMachine { machine }),
@@ -253,8 +252,8 @@ fn wiped(_: u64) -> Plan {
     ])
 }
 
-/// Each is started anew, one after the other.
-fn rolling(seed: u64) -> Plan {
+/// Restarts the replicas one after the other.
+fn rolling_restart(seed: u64) -> Plan {
     let mut plan = Plan::new();
     for (number, node) in (0..).zip(REPLICAS) {
         let at = 200_000 + jitter(seed) + number * 40_000;
@@ -268,62 +267,62 @@ pub(super) fn rows() -> Vec<Row> {
     let row = |name, world, plan| Row {
         name,
         world,
-        given: nothing,
+        base_plan: no_faults,
         plan,
         verdict,
-        bites: super::SEEDS,
+        min_failures: super::SEEDS,
         may_stop: false,
     };
     Vec::from([
         row(
             "every process crashes",
-            |seed, on| {
-                cluster(seed, kept([Keeps::InMemory, Keeps::Written][usize::from(on)]), true)
+            |seed, protected| {
+                cluster(seed, with_durability([Durability::InMemory, Durability::Written][usize::from(protected)]), true)
             },
-            |seed| all(seed, |node| Fault::Crash { node }, |node| Fault::Start { node }),
+            |seed| fail_all(seed, |node| Fault::Crash { node }, |node| Fault::Start { node }),
         ),
-        // Some of what is not synced may be left.
+        // Some unsynced data may survive.
         Row {
-            bites: 5,
+            min_failures: 5,
             ..row(
                 "every machine loses power",
-                |seed, on| {
-                    cluster(seed, kept([Keeps::Written, Keeps::Synced][usize::from(on)]), true)
+                |seed, protected| {
+                    cluster(seed, with_durability([Durability::Written, Durability::Synced][usize::from(protected)]), true)
                 },
                 |seed| {
                     let crash = |node: NodeId| Fault::CrashMachine { machine: node.machine };
-                    all(seed, crash, |node| Fault::StartMachine { machine: node.machine })
+                    fail_all(seed, crash, |node| Fault::StartMachine { machine: node.machine })
                 },
             )
         },
         row(
             "the power of a rack fails",
             |seed, spread| cluster(seed, FORGETFUL, spread),
-            |seed| power(seed, Domain::Rack(0)),
+            |seed| power_outage(seed, Domain::Rack(0)),
         ),
         row(
             "the power of a zone fails",
             |seed, spread| cluster(seed, FORGETFUL, spread),
-            |seed| power(seed, Domain::Zone(0)),
+            |seed| power_outage(seed, Domain::Zone(0)),
         ),
         row(
             "every process is started anew, one by one",
-            |seed, on| {
-                let learns = if on { Learns::Always } else { Learns::Never };
-                cluster(seed, Way { learns, ..FORGETFUL }, true)
+            |seed, protected| {
+                let learns = if protected { CatchUp::Always } else { CatchUp::Never };
+                cluster(seed, Config { catch_up: learns, ..FORGETFUL }, true)
             },
-            rolling,
+            rolling_restart,
         ),
         Row {
-            given: taking_turns,
+            base_plan: staggered_outages,
             may_stop: true,
             ..row(
                 "a disk is wiped, and its machine joins again",
-                |seed, on| {
-                    let learns = if on { Learns::Wiped } else { Learns::Never };
-                    cluster(seed, Way { keeps: Keeps::Synced, learns }, true)
+                |seed, protected| {
+                    let learns = if protected { CatchUp::Wiped } else { CatchUp::Never };
+                    cluster(seed, Config { durability: Durability::Synced, catch_up: learns }, true)
                 },
-                wiped,
+                wipe_first,
             )
         },
     ])

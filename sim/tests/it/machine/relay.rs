@@ -1,7 +1,7 @@
-//! A relay: it takes what a producer gives, says so, and hands it on to a slow consumer.
+//! A relay: it acknowledges a producer's items and forwards them to a slow consumer.
 //!
-//! Protections: it takes no more than it has room for, so that the producer waits (back-pressure);
-//! and it does not take what it has been refused the memory for.
+//! Protections: a bounded buffer that makes the producer wait (back-pressure), and no
+//! acknowledgement for an item whose allocation failed.
 
 use std::collections::BTreeSet;
 
@@ -10,51 +10,51 @@ use stormglass_sim::node::{Event, NodeId};
 use stormglass_sim::time::Span;
 use stormglass_sim::world::World;
 
-use super::{Cx, Log, MAIN, Row, Say, Site, Told, Verdict, jitter, machines, nothing, on, plain};
+use super::{Cx, Log, MAIN, Row, TestMessage, Site, NamedValue, Verdict, jitter, machines, no_faults, node_on, default_spec};
 
-const PRODUCER: NodeId = on(0);
-const RELAY: NodeId = on(1);
-const CONSUMER: NodeId = on(2);
+const PRODUCER: NodeId = node_on(0);
+const RELAY: NodeId = node_on(1);
+const CONSUMER: NodeId = node_on(2);
 const ITEMS: u64 = 100;
-/// Bytes of one.
+/// Size of an item in bytes.
 const SIZE: u64 = 1_024;
-/// Items that a careful relay has room for.
-const ROOM: usize = 10;
+/// Capacity of a bounded relay, in items.
+const CAPACITY: usize = 10;
 
 #[derive(Clone, Debug)]
 pub(super) enum Actor {
-    /// Repeats what was not taken, all of it.
+    /// Resends all unacknowledged items periodically.
     Producer {
-        left: BTreeSet<u64>,
+        unacked: BTreeSet<u64>,
     },
     Relay {
         bounded: bool,
-        asks: bool,
+        checks_allocation: bool,
         buffer: BTreeSet<u64>,
-        gone: BTreeSet<u64>,
+        forwarded: BTreeSet<u64>,
     },
     Consumer {
-        got: BTreeSet<u64>,
+        received: BTreeSet<u64>,
     },
 }
 
 impl Actor {
-    pub(super) fn on_event(&mut self, event: Event<Say>, cx: &mut Cx<'_>) {
+    pub(super) fn on_event(&mut self, event: Event<TestMessage>, cx: &mut Cx<'_>) {
         match (self, event) {
-            (Actor::Producer { left }, Event::Start | Event::Timer { .. }) => {
-                left.iter().for_each(|item| cx.send(RELAY, Say::Do(*item, 0)));
+            (Actor::Producer { unacked: left }, Event::Start | Event::Timer { .. }) => {
+                left.iter().for_each(|item| cx.send(RELAY, TestMessage::Do(*item, 0)));
                 cx.set_timer(MAIN, Span::millis(20), 0);
             }
-            (Actor::Producer { left }, Event::Datagram { message: Say::Done(item), .. }) => {
+            (Actor::Producer { unacked: left }, Event::Datagram { message: TestMessage::Done(item), .. }) => {
                 left.remove(&item);
-                cx.observe(Told("taken", item));
+                cx.observe(NamedValue("taken", item));
             }
-            (relay @ Actor::Relay { .. }, Event::Datagram { message: Say::Do(item, _), .. }) => {
-                relay.take(item, cx);
+            (relay @ Actor::Relay { .. }, Event::Datagram { message: TestMessage::Do(item, _), .. }) => {
+                relay.on_item(item, cx);
             }
             (
-                Actor::Relay { buffer, gone, .. },
-                Event::Datagram { message: Say::Done(item), .. },
+                Actor::Relay { buffer, forwarded: gone, .. },
+                Event::Datagram { message: TestMessage::Done(item), .. },
             ) => {
                 buffer.remove(&item);
                 gone.insert(item);
@@ -62,24 +62,24 @@ impl Actor {
             }
             (Actor::Relay { buffer, .. }, Event::Start | Event::Timer { .. }) => {
                 if let Some(item) = buffer.first() {
-                    cx.send(CONSUMER, Say::Do(*item, 0));
+                    cx.send(CONSUMER, TestMessage::Do(*item, 0));
                 }
                 cx.set_timer(MAIN, Span::millis(5), 0);
             }
-            (Actor::Consumer { got }, Event::Datagram { from, message: Say::Do(item, _) }) => {
+            (Actor::Consumer { received: got }, Event::Datagram { from, message: TestMessage::Do(item, _) }) => {
                 if got.insert(item) {
-                    cx.observe(Told("got", item));
+                    cx.observe(NamedValue("got", item));
                 }
-                cx.send(from, Say::Done(item));
+                cx.send(from, TestMessage::Done(item));
             }
             _ => {}
         }
     }
 
-    fn take(&mut self, item: u64, cx: &mut Cx<'_>) {
-        let Actor::Relay { bounded, asks, buffer, gone } = self else { return };
+    fn on_item(&mut self, item: u64, cx: &mut Cx<'_>) {
+        let Actor::Relay { bounded, checks_allocation: asks, buffer, forwarded: gone } = self else { return };
         if !buffer.contains(&item) && !gone.contains(&item) {
-            if *bounded && buffer.len() == ROOM {
+            if *bounded && buffer.len() == CAPACITY {
                 return;
             }
             let granted = cx.reserve(Site::Buffer, 0, (buffer.len() as u64 + 1) * SIZE);
@@ -89,19 +89,19 @@ impl Actor {
                 return;
             }
         }
-        cx.send(PRODUCER, Say::Done(item));
+        cx.send(PRODUCER, TestMessage::Done(item));
     }
 }
 
-fn three(seed: u64, bounded: bool, asks: bool) -> World<super::Actor, Log> {
-    let mut world = machines(seed, 3, plain);
+fn pipeline(seed: u64, bounded: bool, checks_allocation: bool) -> World<super::Actor, Log> {
+    let mut world = machines(seed, 3, default_spec);
     let actors = [
-        Actor::Producer { left: (0..ITEMS).collect() },
-        Actor::Relay { bounded, asks, buffer: BTreeSet::new(), gone: BTreeSet::new() },
-        Actor::Consumer { got: BTreeSet::new() },
+        Actor::Producer { unacked: (0..ITEMS).collect() },
+        Actor::Relay { bounded, checks_allocation, buffer: BTreeSet::new(), forwarded: BTreeSet::new() },
+        Actor::Consumer { received: BTreeSet::new() },
     ];
     for (number, actor) in (0..).zip(actors) {
-        world.boot(on(number), super::Actor::Relay(actor));
+        world.boot(node_on(number), super::Actor::Relay(actor));
     }
     world
 }
@@ -120,8 +120,8 @@ pub(super) fn rows() -> Vec<Row> {
     Vec::from([
         Row {
             name: "memory is limited",
-            world: |seed, protected| three(seed, protected, true),
-            given: nothing,
+            world: |seed, protected| pipeline(seed, protected, true),
+            base_plan: no_faults,
             plan: |seed| {
                 let at = jitter(seed);
                 let (node, bytes, duration) = (RELAY, 20 * SIZE, Span::secs(2));
@@ -129,20 +129,20 @@ pub(super) fn rows() -> Vec<Row> {
                 Vec::from([(at, limit), (at + 100_000, Fault::Start { node })])
             },
             verdict,
-            bites: super::SEEDS,
+            min_failures: super::SEEDS,
             may_stop: false,
         },
         Row {
             name: "memory is refused",
-            world: |seed, protected| three(seed, true, protected),
-            given: nothing,
+            world: |seed, protected| pipeline(seed, true, protected),
+            base_plan: no_faults,
             plan: |seed| {
                 let (node, site, count) = (RELAY, 0, 30);
                 let refuse = Fault::RefuseMemory { node, site, count };
                 Vec::from([(100 + jitter(seed), refuse)])
             },
             verdict,
-            bites: super::SEEDS,
+            min_failures: super::SEEDS,
             may_stop: false,
         },
     ])

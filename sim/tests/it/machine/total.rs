@@ -1,47 +1,48 @@
-//! A total: a worker hands its numbers over one by one, from the first on in each of its lives; a
+//! A sum: a worker sends its numbers one by one, from the first in each incarnation, and a
 //! collector adds them up.
 //!
-//! Protection: the life is part of what is said, and only the numbers of one life make a total.
+//! Protection: each message carries the incarnation, and only numbers of one incarnation are
+//! summed.
 
 use stormglass_sim::fault::Fault;
 use stormglass_sim::node::{Event, NodeId};
 use stormglass_sim::time::Span;
 use stormglass_sim::world::World;
 
-use super::{Cx, Log, MAIN, Row, Say, Told, Verdict, jitter, machines, nothing, on, plain};
+use super::{Cx, Log, MAIN, Row, TestMessage, NamedValue, Verdict, jitter, machines, no_faults, node_on, default_spec};
 
-const WORKER: NodeId = on(0);
-const COLLECTOR: NodeId = on(1);
-/// The numbers are those below.
+const WORKER: NodeId = node_on(0);
+const COLLECTOR: NodeId = node_on(1);
+/// Exclusive upper bound of the numbers sent.
 const NUMBERS: u64 = 20;
 
 #[derive(Clone, Debug)]
 pub(super) enum Actor {
     Worker { next: u64 },
-    Collector { by_life: bool, life: u64, sum: u64 },
+    Collector { per_incarnation: bool, incarnation: u64, sum: u64 },
 }
 
 impl Actor {
-    pub(super) fn on_event(&mut self, event: Event<Say>, cx: &mut Cx<'_>) {
-        let life = u64::from(cx.incarnation());
+    pub(super) fn on_event(&mut self, event: Event<TestMessage>, cx: &mut Cx<'_>) {
+        let incarnation = u64::from(cx.incarnation());
         match (self, event) {
             (Actor::Worker { next }, Event::Start | Event::Timer { .. }) if *next < NUMBERS => {
-                cx.send(COLLECTOR, Say::Do(*next, life));
+                cx.send(COLLECTOR, TestMessage::Do(*next, incarnation));
                 *next += 1;
                 cx.set_timer(MAIN, Span::millis(1), 0);
             }
             (
-                Actor::Collector { by_life, life, sum },
-                Event::Datagram { message: Say::Do(number, of), .. },
+                Actor::Collector { per_incarnation: by_life, incarnation: life, sum },
+                Event::Datagram { message: TestMessage::Do(number, sender), .. },
             ) => {
-                if *by_life && of > *life {
-                    (*life, *sum) = (of, 0);
+                if *by_life && sender > *life {
+                    (*life, *sum) = (sender, 0);
                 }
-                if !*by_life || of == *life {
+                if !*by_life || sender == *life {
                     *sum += number;
                 }
                 if number + 1 == NUMBERS {
-                    cx.observe(Told("total", *sum));
+                    cx.observe(NamedValue("total", *sum));
                 }
             }
             _ => {}
@@ -49,9 +50,9 @@ impl Actor {
     }
 }
 
-fn two(seed: u64, protected: bool) -> World<super::Actor, Log> {
-    let mut world = machines(seed, 2, plain);
-    let collector = Actor::Collector { by_life: protected, life: 0, sum: 0 };
+fn pair(seed: u64, protected: bool) -> World<super::Actor, Log> {
+    let mut world = machines(seed, 2, default_spec);
+    let collector = Actor::Collector { per_incarnation: protected, incarnation: 0, sum: 0 };
     for (node, actor) in [(WORKER, Actor::Worker { next: 0 }), (COLLECTOR, collector)] {
         world.boot(node, super::Actor::Total(actor));
     }
@@ -69,15 +70,15 @@ fn verdict(log: &Log) -> Verdict {
 pub(super) fn rows() -> Vec<Row> {
     Vec::from([Row {
         name: "a worker dies again and again",
-        world: two,
-        given: nothing,
+        world: pair,
+        base_plan: no_faults,
         plan: |seed| {
             let (after, restart) = (Span::micros(1_000 + jitter(seed) / 2), Span::millis(5));
             Vec::from([(500, Fault::CrashLoop { node: WORKER, times: 3, after, restart })])
         },
         verdict,
-        // The first life may have said nothing but nought.
-        bites: super::SEEDS - 4,
+        // The first incarnation may have sent only zero.
+        min_failures: super::SEEDS - 4,
         may_stop: false,
     }])
 }

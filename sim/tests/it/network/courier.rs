@@ -1,5 +1,5 @@
-//! A courier: a client brings two loads of numbered items to a server, over datagrams. The server
-//! has to take each item once, in order, as it was sent.
+//! A courier: a client sends two loads of numbered items to a server over datagrams. The server
+//! must accept each item once, in order, and unmodified.
 
 use stormglass_sim::hash::Mixer;
 use stormglass_sim::machine::MachineSpec;
@@ -10,34 +10,34 @@ use stormglass_sim::node::{
 use stormglass_sim::time::Span;
 use stormglass_sim::world::World;
 
-use super::{Strike, Verdict, ms, weathered};
+use super::{TimedFault, Verdict, ms, run_with_faults};
 
 pub(crate) const CLIENT: NodeId = NodeId::new(0, 1);
 pub(crate) const SERVER: NodeId = NodeId::new(1, 1);
 
-/// Items in a load.
+/// Number of items per load.
 const ITEMS: u64 = 20;
 const LOADS: u64 = 2;
-const PACE: Span = Span::millis(2);
-const PATIENCE: Span = Span::millis(25);
+const SEND_INTERVAL: Span = Span::millis(2);
+const ACK_TIMEOUT: Span = Span::millis(25);
 
-/// What a courier can do without, until the network turns foul.
+/// Disabled protection. None of them is needed on a fault-free network.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Lacks {
-    /// A check over the contents.
+    /// Checksum over the contents.
     Checksum,
-    /// Repetition of what is not acknowledged in time.
-    Repetition,
-    /// Order and uniqueness by number: whatever comes is taken.
-    Numbers,
-    /// A look at which load an item belongs to.
+    /// Retransmission of items that are not acknowledged in time.
+    Retransmission,
+    /// Ordering and deduplication by sequence number.
+    Sequencing,
+    /// Check of the load that an item belongs to.
     Session,
 }
 
 #[derive(Clone, Debug)]
 enum Parcel {
     Item { load: u64, number: u64, value: u64, check: u64 },
-    Taken { load: u64, number: u64 },
+    Ack { load: u64, number: u64 },
 }
 
 fn value(load: u64, number: u64) -> u64 {
@@ -61,10 +61,10 @@ impl Message for Parcel {
                 into.pair(*load, *number);
                 into.word(*value);
             }
-            Parcel::Taken { load, number } => into.pair(*load, *number),
+            Parcel::Ack { load, number } => into.pair(*load, *number),
         }
     }
-    /// Headers have a check of their own, as UDP's have; the contents do not.
+    /// Corrupts only the value: the header is assumed to have its own checksum, as in UDP.
     fn corrupt(&self, bit: u64) -> Option<Parcel> {
         match self {
             Parcel::Item { load, number, value, check } => Some(Parcel::Item {
@@ -73,22 +73,22 @@ impl Message for Parcel {
                 value: value ^ (1 << (bit % 64)),
                 check: *check,
             }),
-            Parcel::Taken { .. } => None,
+            Parcel::Ack { .. } => None,
         }
     }
 }
 
-/// Nothing is told.
+/// Observation type of protocols that report nothing.
 #[derive(Clone, Debug)]
-pub(crate) struct Silence;
-impl Observation for Silence {
+pub(crate) struct NoObservation;
+impl Observation for NoObservation {
     fn digest(&self, _: &mut Mixer) {}
 }
 
 #[derive(Clone, Debug)]
 enum Courier {
     Client { lacks: Option<Lacks>, load: u64, next: u64, unacknowledged: Vec<(u64, TimerId)> },
-    Server { lacks: Option<Lacks>, load: u64, early: Vec<(u64, u64)>, taken: Vec<u64> },
+    Server { lacks: Option<Lacks>, load: u64, out_of_order: Vec<(u64, u64)>, accepted: Vec<u64> },
 }
 
 fn item(load: u64, number: u64) -> Parcel {
@@ -96,12 +96,12 @@ fn item(load: u64, number: u64) -> Parcel {
     Parcel::Item { load, number, value, check: checksum(load, number, value) }
 }
 
-/// The token of the timer by which the next item leaves; others repeat the item of their number.
+/// Token of the timer that sends the next item. Any other token is an item to retransmit.
 const NEXT: u64 = u64::MAX;
 
 impl Protocol for Courier {
     type Message = Parcel;
-    type Observation = Silence;
+    type Observation = NoObservation;
     type Probe = NoName;
     type PlantedBug = NoName;
     type RareEvent = NoName;
@@ -114,43 +114,43 @@ impl Process for Courier {
 
     fn on_event(&mut self, _: Lane, event: Event<Parcel>, cx: &mut dyn Context<Self>) {
         match self {
-            Courier::Client { .. } => self.bring(event, cx),
-            Courier::Server { .. } => self.take(event, cx),
+            Courier::Client { .. } => self.on_client_event(event, cx),
+            Courier::Server { .. } => self.on_server_event(event, cx),
         }
     }
 }
 
 impl Courier {
-    fn bring(&mut self, event: Event<Parcel>, cx: &mut dyn Context<Self>) {
+    fn on_client_event(&mut self, event: Event<Parcel>, cx: &mut dyn Context<Self>) {
         let Courier::Client { lacks, load, next, unacknowledged } = self else { unreachable!() };
         match event {
             Event::Start => {
-                cx.set_timer(Lane(0), PACE, NEXT);
+                cx.set_timer(Lane(0), SEND_INTERVAL, NEXT);
             }
             Event::Timer { token: NEXT, .. } => {
                 if *next == ITEMS {
-                    // Whoever does not repeat does not wait either.
-                    let done = unacknowledged.is_empty() || *lacks == Some(Lacks::Repetition);
+                    // A client without retransmission does not wait for acknowledgements.
+                    let done = unacknowledged.is_empty() || *lacks == Some(Lacks::Retransmission);
                     if done && *load + 1 < LOADS {
                         (*load, *next) = (*load + 1, 0);
                         unacknowledged.clear();
                     }
                 } else {
                     cx.send(SERVER, item(*load, *next));
-                    let timer = cx.set_timer(Lane(0), PATIENCE, *next);
+                    let timer = cx.set_timer(Lane(0), ACK_TIMEOUT, *next);
                     unacknowledged.push((*next, timer));
                     *next += 1;
                 }
-                cx.set_timer(Lane(0), PACE, NEXT);
+                cx.set_timer(Lane(0), SEND_INTERVAL, NEXT);
             }
-            Event::Timer { token: number, .. } if *lacks != Some(Lacks::Repetition) => {
-                let open = unacknowledged.iter_mut().find(|(open, _)| *open == number);
-                if let Some((_, timer)) = open {
+            Event::Timer { token: number, .. } if *lacks != Some(Lacks::Retransmission) => {
+                let pending = unacknowledged.iter_mut().find(|(open, _)| *open == number);
+                if let Some((_, timer)) = pending {
                     cx.send(SERVER, item(*load, number));
-                    *timer = cx.set_timer(Lane(0), PATIENCE, number);
+                    *timer = cx.set_timer(Lane(0), ACK_TIMEOUT, number);
                 }
             }
-            Event::Datagram { message: Parcel::Taken { load: of, number }, .. } if of == *load => {
+            Event::Datagram { message: Parcel::Ack { load: of, number }, .. } if of == *load => {
                 for (_, timer) in unacknowledged.extract_if(.., |(open, _)| *open == number) {
                     cx.cancel_timer(timer);
                 }
@@ -159,23 +159,23 @@ impl Courier {
         }
     }
 
-    fn take(&mut self, event: Event<Parcel>, cx: &mut dyn Context<Self>) {
-        let Courier::Server { lacks, load, early, taken } = self else { unreachable!() };
-        let Event::Datagram { from, message: Parcel::Item { load: of, number, value, check } } =
+    fn on_server_event(&mut self, event: Event<Parcel>, cx: &mut dyn Context<Self>) {
+        let Courier::Server { lacks, load, out_of_order: early, accepted: taken } = self else { unreachable!() };
+        let Event::Datagram { from, message: Parcel::Item { load: item_load, number, value, check } } =
             event
         else {
             return;
         };
         let lacks = *lacks;
-        if lacks != Some(Lacks::Checksum) && check != checksum(of, number, value) {
+        if lacks != Some(Lacks::Checksum) && check != checksum(item_load, number, value) {
             return;
         }
-        let of = if lacks == Some(Lacks::Session) { *load } else { of };
+        let of = if lacks == Some(Lacks::Session) { *load } else { item_load };
         if of > *load {
-            return; // it comes again when this load is complete
+            return; // The client retransmits it until the current load is complete.
         }
-        cx.send(from, Parcel::Taken { load: of, number });
-        if lacks == Some(Lacks::Numbers) {
+        cx.send(from, Parcel::Ack { load: of, number });
+        if lacks == Some(Lacks::Sequencing) {
             taken.push(value);
         } else if of == *load && early.iter().all(|(other, _)| *other != number) {
             early.push((number, value));
@@ -190,25 +190,25 @@ impl Courier {
     }
 }
 
-/// Over a network without checksums.
-pub(crate) fn run(seed: u64, lacks: Option<Lacks>, strikes: &[Strike]) -> Verdict {
-    run_over(NetworkSpec { checksums: false, ..NetworkSpec::default() }, seed, lacks, strikes)
+/// Runs the courier over a network without checksums.
+pub(crate) fn run(seed: u64, lacks: Option<Lacks>, faults: &[TimedFault]) -> Verdict {
+    run_over(NetworkSpec { checksums: false, ..NetworkSpec::default() }, seed, lacks, faults)
 }
 
 pub(crate) fn run_over(
     network: NetworkSpec,
     seed: u64,
     lacks: Option<Lacks>,
-    strikes: &[Strike],
+    faults: &[TimedFault],
 ) -> Verdict {
     let mut world = World::new(seed, network, ());
     (0..3).for_each(|_| _ = world.add_machine(MachineSpec::default()));
     world.boot(CLIENT, Courier::Client { lacks, load: 0, next: 0, unacknowledged: vec![] });
-    world.boot(SERVER, Courier::Server { lacks, load: 0, early: vec![], taken: vec![] });
-    let hit = weathered(&mut world, strikes, ms(3_000));
-    let Some(Courier::Server { taken, .. }) = world.process(SERVER) else { unreachable!() };
-    let whole: Vec<u64> =
+    world.boot(SERVER, Courier::Server { lacks, load: 0, out_of_order: vec![], accepted: vec![] });
+    let hit = run_with_faults(&mut world, faults, ms(3_000));
+    let Some(Courier::Server { accepted: taken, .. }) = world.process(SERVER) else { unreachable!() };
+    let expected: Vec<u64> =
         (0..LOADS).flat_map(|load| (0..ITEMS).map(move |n| value(load, n))).collect();
-    let right = if *taken == whole { Ok(()) } else { Err(format!("it took {taken:?}")) };
-    Verdict { right, hit }
+    let outcome = if *taken == expected { Ok(()) } else { Err(format!("it took {taken:?}")) };
+    Verdict { outcome, all_hit: hit }
 }

@@ -1,4 +1,4 @@
-//! Queries.
+//! Execution of `SELECT` statements.
 
 use std::cmp::Ordering;
 
@@ -10,27 +10,26 @@ use super::syntax::{Comparison, Relation, Select, Selector};
 use super::types::{Datum, Literal, Type};
 use super::{Answer, Node, Refused, refuse};
 
-/// A row that was found; without a key if its partition has static columns only.
+/// Row read from the table. `key` is `None` if the partition has only static columns.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Found {
+pub(super) struct SelectedRow {
     pub(super) partition: PartitionKey,
     pub(super) key: Option<RowKey>,
     pub(super) row: LiveRow,
-    pub(super) fixed: LiveRow,
+    pub(super) static_row: LiveRow,
 }
 
-impl Found {
-    /// The value of a column.
+impl SelectedRow {
     pub(super) fn value(&self, column: &Column) -> Option<Datum> {
         match column.role {
             Role::Partition(at) => self.partition.1.get(at).cloned(),
             Role::Clustering(at) => self.key.as_ref()?.get(at).cloned(),
-            Role::Static => column.value(&self.fixed),
+            Role::Static => column.value(&self.static_row),
             Role::Regular => column.value(&self.row),
         }
     }
 
-    /// Some columns as JSON.
+    /// Returns the given columns as a JSON object.
     pub(super) fn json(&self, columns: &[&Column]) -> Value {
         let value =
             |column: &&Column| (column.name.clone(), column.kind.json(self.value(column).as_ref()));
@@ -39,7 +38,7 @@ impl Found {
 }
 
 impl Column {
-    /// The value of a column in a row. A collection without elements has none.
+    /// Returns this column's value in a row. An empty collection has no value.
     pub(super) fn value(&self, row: &LiveRow) -> Option<Datum> {
         let cells = row.cells.iter().filter(|((id, _), _)| *id == self.id);
         let mut cells =
@@ -48,7 +47,7 @@ impl Column {
             Type::List(of) => cells.map(|(_, value)| of.decode(value)).collect(),
             Type::Set(of) => cells.map(|(path, _)| of.decode(path)).collect(),
             Type::Map(key, of) => cells
-                .map(|(path, value)| Datum::Many(vec![key.decode(path), of.decode(value)]))
+                .map(|(path, value)| Datum::Collection(vec![key.decode(path), of.decode(value)]))
                 .collect(),
             single => return cells.next().map(|(_, value)| single.decode(value)),
         };
@@ -56,24 +55,24 @@ impl Column {
         if !matches!(self.kind, Type::List(_)) {
             elements.sort();
         }
-        (!elements.is_empty()).then_some(Datum::Many(elements))
+        (!elements.is_empty()).then_some(Datum::Collection(elements))
     }
 }
 
-/// The values of some columns that relations allow, by equality or one by one. None if a column has
-/// no such relation.
-pub(super) fn allowed(
+/// Returns all combinations of values that `=` and `IN` relations allow for `columns`, or `None` if
+/// a column has no such relation.
+pub(super) fn allowed_keys(
     columns: &[&Column],
     relations: &[Relation],
 ) -> Result<Option<Vec<Vec<Datum>>>, Refused> {
     let mut all = vec![Vec::new()];
     for column in columns {
-        let is_meant = |of: &&Relation| {
+        let restricts_column = |of: &&Relation| {
             of.columns == [column.name.as_str()]
-                && !of.of_token
+                && !of.is_token
                 && matches!(of.comparison, Comparison::Equal | Comparison::In)
         };
-        let Some(relation) = relations.iter().find(is_meant) else { return Ok(None) };
+        let Some(relation) = relations.iter().find(restricts_column) else { return Ok(None) };
         let mut values = Vec::new();
         for literal in &relation.values {
             match column.kind.value(literal)? {
@@ -105,7 +104,7 @@ pub(super) fn compare(comparison: Comparison, left: &Datum, right: &Datum) -> bo
 }
 
 impl Schema {
-    /// The order of rows in a partition.
+    /// Compares two row keys in clustering order.
     fn order(&self, left: &RowKey, right: &RowKey) -> Ordering {
         let columns = left.iter().zip(right).zip(&self.descending);
         let mut orders = columns.map(
@@ -116,9 +115,9 @@ impl Schema {
         orders.find(|order| order.is_ne()).unwrap_or(Ordering::Equal)
     }
 
-    /// Whether a row is as a relation wants it.
-    fn holds(&self, relation: &Relation, found: &Found) -> Result<bool, Refused> {
-        if relation.of_token {
+    /// Returns whether a row satisfies a relation.
+    fn holds(&self, relation: &Relation, found: &SelectedRow) -> Result<bool, Refused> {
+        if relation.is_token {
             let tokens = relation.values.iter().map(|value| Type::Int(8).value(value));
             let token = Datum::Int(found.partition.0);
             let tokens = tokens.collect::<Result<Vec<_>, _>>()?;
@@ -135,18 +134,18 @@ impl Schema {
             let wanted = columns.iter().zip(parts).map(|(column, part)| column.kind.value(part));
             let wanted: Option<Vec<Datum>> = wanted.collect::<Result<_, _>>()?;
             let Some(wanted) = wanted else { return refuse("a relation with null") };
-            let is_so = |values: &Vec<Datum>| {
-                compare(relation.comparison, &Datum::Many(values.clone()), &Datum::Many(wanted))
+            let satisfies = |values: &Vec<Datum>| {
+                compare(relation.comparison, &Datum::Collection(values.clone()), &Datum::Collection(wanted))
             };
-            if values.as_ref().is_some_and(is_so) {
+            if values.as_ref().is_some_and(satisfies) {
                 return Ok(true);
             }
         }
         Ok(false)
     }
 
-    /// Refuses a query that would have to read more than it returns.
-    fn check(&self, select: &Select, has_partition: bool) -> Result<(), Refused> {
+    /// Refuses a query that needs `ALLOW FILTERING`.
+    fn check_filtering(&self, select: &Select, has_partition: bool) -> Result<(), Refused> {
         let restricted = |name: &str| {
             select.relations.iter().find(|of| of.columns.iter().any(|column| column == name))
         };
@@ -162,40 +161,40 @@ impl Schema {
             let of_partition = matches!(column.role, Role::Partition(_));
             let needs = matches!(column.role, Role::Static | Role::Regular)
                 || of_partition && !has_partition;
-            if restricted(&column.name).is_some_and(|of| needs && !of.of_token) {
+            if restricted(&column.name).is_some_and(|of| needs && !of.is_token) {
                 return refuse(format!("{} needs filtering", column.name));
             }
         }
         Ok(())
     }
 
-    /// Whether rows are wanted in the other order.
+    /// Returns whether the query asks for the reverse of the clustering order.
     fn is_reversed(&self, select: &Select, has_partition: bool) -> Result<bool, Refused> {
         if select.order.is_empty() {
             return Ok(false);
         }
         let key = self.clustering();
-        let mut turned = Vec::new();
+        let mut reversed = Vec::new();
         for (at, (name, down)) in select.order.iter().enumerate() {
             if key.get(at).is_none_or(|column| column.name != *name) {
                 return refuse(format!("rows have no order by {name}"));
             }
-            turned.push(*down != self.descending[at]);
+            reversed.push(*down != self.descending[at]);
         }
-        if !has_partition || turned.iter().any(|of| *of != turned[0]) {
+        if !has_partition || reversed.iter().any(|of| *of != reversed[0]) {
             return refuse("rows have no such order");
         }
-        Ok(turned[0])
+        Ok(reversed[0])
     }
 }
 
 impl Node {
     pub(super) fn select(&self, select: &Select) -> Result<Answer, Refused> {
         let schema = &self.schema;
-        let keys = allowed(&schema.partition(), &select.relations)?;
+        let keys = allowed_keys(&schema.partition(), &select.relations)?;
         let has_partition = keys.is_some();
-        if !select.filters {
-            schema.check(select, has_partition)?;
+        if !select.allows_filtering {
+            schema.check_filtering(select, has_partition)?;
         }
         let is_reversed = schema.is_reversed(select, has_partition)?;
         let partitions: Vec<PartitionKey> = match keys {
@@ -213,10 +212,10 @@ impl Node {
         let mut all = Vec::new();
         for partition in partitions {
             let live = self.table.read(&partition, self.second());
-            let fixed = live.fixed.clone().unwrap_or_default();
+            let fixed = live.static_row.clone().unwrap_or_default();
             let with =
-                |key, row| Found { partition: partition.clone(), key, row, fixed: fixed.clone() };
-            let mut rows: Vec<Found> =
+                |key, row| SelectedRow { partition: partition.clone(), key, row, static_row: fixed.clone() };
+            let mut rows: Vec<SelectedRow> =
                 live.rows.into_iter().map(|(key, row)| with(Some(key), row)).collect();
             rows.sort_by(|a, b| match (&a.key, &b.key) {
                 (Some(a), Some(b)) => schema.order(a, b),
@@ -225,7 +224,7 @@ impl Node {
             if is_reversed {
                 rows.reverse();
             }
-            if rows.is_empty() && live.fixed.is_some() && !selects_rows {
+            if rows.is_empty() && live.static_row.is_some() && !selects_rows {
                 rows.push(with(None, LiveRow::default()));
             }
             let mut kept = Vec::new();
@@ -235,8 +234,8 @@ impl Node {
                     kept.push(row);
                 }
             }
-            let most = if select.distinct { Some(1) } else { select.per_partition };
-            kept.truncate(most.unwrap_or(usize::MAX));
+            let limit = if select.distinct { Some(1) } else { select.per_partition_limit };
+            kept.truncate(limit.unwrap_or(usize::MAX));
             all.extend(kept);
         }
         if !select.order.is_empty() {
@@ -249,7 +248,7 @@ impl Node {
         self.answer(select, all)
     }
 
-    fn answer(&self, select: &Select, mut rows: Vec<Found>) -> Result<Answer, Refused> {
+    fn answer(&self, select: &Select, mut rows: Vec<SelectedRow>) -> Result<Answer, Refused> {
         let limit = select.limit.unwrap_or(usize::MAX);
         if select.items.is_empty() {
             let columns: Vec<&Column> = self.schema.columns.iter().collect();
@@ -277,7 +276,7 @@ impl Node {
         rows.truncate(limit);
         let mut answer = Vec::new();
         for row in &rows {
-            let mut of_row = json!({});
+            let mut result_row = json!({});
             for (item, name) in &select.items {
                 if let Selector::Column(column) = item
                     && select.distinct
@@ -288,14 +287,14 @@ impl Node {
                 {
                     return refuse("DISTINCT is for partitions");
                 }
-                of_row[name] = self.item(item, row)?;
+                result_row[name] = self.item(item, row)?;
             }
-            answer.push(of_row);
+            answer.push(result_row);
         }
         Ok(answer)
     }
 
-    fn item(&self, item: &Selector, row: &Found) -> Result<Value, Refused> {
+    fn item(&self, item: &Selector, row: &SelectedRow) -> Result<Value, Refused> {
         let (function, arguments) = match item {
             Selector::Column(name) => {
                 return Ok(row.json(&[self.schema.column(name)?])[name].clone());
@@ -311,8 +310,8 @@ impl Node {
         if !matches!(column.role, Role::Static | Role::Regular) {
             return refuse(format!("{name} has no time"));
         }
-        let of = if column.role == Role::Static { &row.fixed } else { &row.row };
-        let written = of.cells.get(&(column.id, Vec::new())).map(|cell| cell.written);
+        let source_row = if column.role == Role::Static { &row.static_row } else { &row.row };
+        let written = source_row.cells.get(&(column.id, Vec::new())).map(|cell| cell.written);
         match function {
             "writetime" => Ok(json!(written.map(|written| written.timestamp))),
             "ttl" => {
@@ -323,7 +322,7 @@ impl Node {
         }
     }
 
-    fn aggregate(&self, item: &Selector, rows: &[Found]) -> Result<Value, Refused> {
+    fn aggregate(&self, item: &Selector, rows: &[SelectedRow]) -> Result<Value, Refused> {
         let Selector::Function(function, arguments) = item else { return Ok(json!(rows.len())) };
         let Some(name) = arguments.first() else { return refuse("an argument is missing") };
         let column = self.schema.column(name)?;
@@ -352,7 +351,7 @@ impl Node {
                 }
             }
         };
-        // A sum has the type of its column, and its number of bytes.
+        // A sum has the type of its column, and wraps at that type's width.
         result = result.map(|value| column.kind.decode(&column.kind.encode(&value)));
         Ok(column.kind.json(result.as_ref()))
     }

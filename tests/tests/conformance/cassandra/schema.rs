@@ -6,17 +6,16 @@ use super::syntax::Parser;
 use super::types::{Datum, Type, token};
 use super::{Refused, refuse};
 
-/// The key of a partition: its token, and its columns.
+/// Token and column values of a partition key.
 pub(super) type PartitionKey = (i64, Vec<Datum>);
-/// The key of a row in its partition. What begins with fewer columns comes first.
+/// Clustering key of a row. A prefix sorts before its extensions.
 pub(super) type RowKey = Vec<Datum>;
 
-/// What a column is there for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Role {
     /// The n-th column of the partition key.
     Partition(usize),
-    /// The n-th column of the row key.
+    /// The n-th clustering column.
     Clustering(usize),
     Static,
     Regular,
@@ -33,7 +32,7 @@ pub(super) struct Column {
 #[derive(Clone, Debug)]
 pub(super) struct Schema {
     pub(super) columns: Vec<Column>,
-    /// Whether rows are ordered by each column of their key the other way round.
+    /// For each clustering column, whether its order is descending.
     pub(super) descending: Vec<bool>,
     pub(super) default_ttl: i64,
     /// Columns that were dropped.
@@ -41,7 +40,7 @@ pub(super) struct Schema {
 }
 
 impl Schema {
-    /// Reads `t (k int PRIMARY KEY, v text)`.
+    /// Parses a definition such as `t (k int PRIMARY KEY, v text)`.
     pub(super) fn read(parser: &mut Parser) -> Result<Schema, Refused> {
         let (mut columns, mut partition, mut clustering) = (Vec::new(), Vec::new(), Vec::new());
         parser.name()?;
@@ -61,7 +60,7 @@ impl Schema {
                     parser.expect(")")?;
                 }
             } else {
-                let (name, kind) = (parser.name()?, parser.kind()?);
+                let (name, kind) = (parser.name()?, parser.cql_type()?);
                 let role = if parser.eat("static") { Role::Static } else { Role::Regular };
                 if parser.eat("primary") {
                     parser.expect("key")?;
@@ -116,12 +115,12 @@ impl Schema {
         found.ok_or_else(|| Refused(format!("there is no column {name}")))
     }
 
-    /// The columns of the partition key, in order.
+    /// Returns the partition key columns, in order.
     pub(super) fn partition(&self) -> Vec<&Column> {
         self.key(|role| if let Role::Partition(at) = role { Some(at) } else { None })
     }
 
-    /// The columns of the row key, in order.
+    /// Returns the clustering columns, in order.
     pub(super) fn clustering(&self) -> Vec<&Column> {
         self.key(|role| if let Role::Clustering(at) = role { Some(at) } else { None })
     }
@@ -133,12 +132,12 @@ impl Schema {
         key
     }
 
-    /// Whether it has counters, and nothing else besides its key.
-    pub(super) fn counts(&self) -> bool {
+    /// Returns whether this is a counter table, in which all non-key columns are counters.
+    pub(super) fn is_counter_table(&self) -> bool {
         self.columns.iter().any(|column| column.kind == Type::Counter)
     }
 
-    /// The key of a partition with its token.
+    /// Computes the token of a partition key.
     pub(super) fn partition_key(&self, key: Vec<Datum>) -> PartitionKey {
         let parts = self.partition().into_iter().zip(&key);
         let parts: Vec<Vec<u8>> = parts.map(|(column, value)| column.kind.encode(value)).collect();
@@ -154,7 +153,7 @@ impl Schema {
         (token(&bytes), key)
     }
 
-    /// Drops a column, and returns its number.
+    /// Drops a column and returns its id.
     pub(super) fn drop(&mut self, name: &str) -> Result<TableColumn, Refused> {
         let column = self.column(name)?.clone();
         if !matches!(column.role, Role::Static | Role::Regular) {
@@ -165,9 +164,9 @@ impl Schema {
         Ok(column.id)
     }
 
-    /// Adds a column. One that was dropped comes back, and must have its old type.
+    /// Adds a column. A previously dropped column gets its old id back, and must have its old type.
     pub(super) fn add(&mut self, name: &str, kind: Type) -> Result<(), Refused> {
-        if self.column(name).is_ok() || self.counts() != (kind == Type::Counter) {
+        if self.column(name).is_ok() || self.is_counter_table() != (kind == Type::Counter) {
             return refuse(format!("{name} cannot be added"));
         }
         let before = self.dropped.iter().rev().find(|column| column.name == name);

@@ -1,4 +1,4 @@
-//! Statements of CQL, as far as the cases need them.
+//! Parser for the subset of CQL that the recorded cases use.
 
 use serde_json::Value;
 
@@ -20,13 +20,13 @@ pub(super) enum Statement {
     Write(Write),
     Batch(Batch, Vec<Write>),
     Truncate,
-    /// A column is dropped.
-    Drop(String),
-    /// A column is added.
-    Add(String, Type),
+    /// `ALTER TABLE ... DROP column`
+    DropColumn(String),
+    /// `ALTER TABLE ... ADD column type`
+    AddColumn(String, Type),
 }
 
-/// What holds for all statements of a batch.
+/// Options that apply to all statements of a batch.
 #[derive(Debug)]
 pub(super) struct Batch {
     /// "", "unlogged" or "counter".
@@ -37,14 +37,14 @@ pub(super) struct Batch {
 #[derive(Debug, Default)]
 pub(super) struct Select {
     pub(super) distinct: bool,
-    /// What is selected, with the name that it gets; nothing for all columns.
+    /// Selectors with their result column names. Empty for `SELECT *`.
     pub(super) items: Vec<(Selector, String)>,
     pub(super) relations: Vec<Relation>,
-    /// Columns, and whether the order is descending.
+    /// `ORDER BY` columns, each with a flag for descending order.
     pub(super) order: Vec<(String, bool)>,
-    pub(super) per_partition: Option<usize>,
+    pub(super) per_partition_limit: Option<usize>,
     pub(super) limit: Option<usize>,
-    pub(super) filters: bool,
+    pub(super) allows_filtering: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -66,7 +66,8 @@ pub(super) enum WriteKind {
 pub(super) struct Write {
     pub(super) kind: WriteKind,
     pub(super) changes: Vec<(String, Change)>,
-    /// `INSERT ... JSON`, and whether columns that it does not name stay as they are.
+    /// Row of an `INSERT ... JSON`, and whether omitted columns keep their values (`DEFAULT
+    /// UNSET`).
     pub(super) json: Option<(Value, bool)>,
     pub(super) relations: Vec<Relation>,
     pub(super) timestamp: Option<i64>,
@@ -74,7 +75,7 @@ pub(super) struct Write {
     pub(super) condition: Condition,
 }
 
-/// What happens to a column.
+/// Modification of one column.
 #[derive(Clone, PartialEq, Debug)]
 pub(super) enum Change {
     Set(Literal),
@@ -95,7 +96,8 @@ pub(super) enum Condition {
     None,
     Exists,
     NotExists,
-    /// All of these: a column, or an element of it, compared with values.
+    /// Conjunction of comparisons, each as (column, optional collection element, operator,
+    /// operands).
     Columns(Vec<(String, Option<Literal>, Comparison, Vec<Literal>)>),
 }
 
@@ -110,26 +112,27 @@ pub(super) enum Comparison {
     In,
 }
 
-/// `c > 1`, `(c, d) > (1, 2)`, `token(k) > 1`, `k IN (1, 2)`.
+/// One restriction of a `WHERE` clause: `c > 1`, `(c, d) > (1, 2)`, `token(k) > 1`, `k IN (1, 2)`.
 #[derive(Clone, Debug)]
 pub(super) struct Relation {
     pub(super) columns: Vec<String>,
-    pub(super) of_token: bool,
+    pub(super) is_token: bool,
     pub(super) comparison: Comparison,
-    /// Several for `IN`. Each is a tuple if there are several columns.
+    /// Right-hand side: one value, or several for `IN`. Values are tuples if the relation has
+    /// several columns.
     pub(super) values: Vec<Literal>,
 }
 
 pub(super) struct Parser {
     tokens: Vec<Token>,
-    at: usize,
+    position: usize,
 }
 
 impl Parser {
     pub(super) fn new(text: &str) -> Result<Self, Refused> {
         let (mut tokens, mut rest) = (Vec::new(), text);
         while let Some(first) = rest.chars().next() {
-            let word = |c: char| c.is_alphanumeric() || c == '_';
+            let is_word_char = |c: char| c.is_alphanumeric() || c == '_';
             let end = match first {
                 _ if first.is_whitespace() => first.len_utf8(),
                 '\'' | '"' => {
@@ -152,12 +155,12 @@ impl Parser {
                     end
                 }
                 _ if first.is_ascii_digit() => {
-                    let end = rest.find(|c| !word(c) && c != '.').unwrap_or(rest.len());
+                    let end = rest.find(|c| !is_word_char(c) && c != '.').unwrap_or(rest.len());
                     tokens.push(Token::Number(rest[..end].into()));
                     end
                 }
-                _ if word(first) => {
-                    let end = rest.find(|c| !word(c)).unwrap_or(rest.len());
+                _ if is_word_char(first) => {
+                    let end = rest.find(|c| !is_word_char(c)).unwrap_or(rest.len());
                     tokens.push(Token::Word(rest[..end].to_lowercase()));
                     end
                 }
@@ -171,18 +174,18 @@ impl Parser {
             };
             rest = &rest[end..];
         }
-        Ok(Parser { tokens, at: 0 })
+        Ok(Parser { tokens, position: 0 })
     }
 
-    /// Takes a keyword or a symbol, if it is next.
+    /// Consumes the next token if it is this keyword or symbol. Returns whether it was.
     pub(super) fn eat(&mut self, text: &str) -> bool {
         let is_next = self.is_next(text);
-        self.at += usize::from(is_next);
+        self.position += usize::from(is_next);
         is_next
     }
 
     fn is_next(&self, text: &str) -> bool {
-        let next = self.tokens.get(self.at);
+        let next = self.tokens.get(self.position);
         matches!(next, Some(Token::Word(next) | Token::Symbol(next)) if next == text)
     }
 
@@ -190,24 +193,24 @@ impl Parser {
         if self.eat(text) {
             Ok(())
         } else {
-            refuse(format!("no `{text}` before {:?}", self.next()))
+            refuse(format!("no `{text}` before {:?}", self.peek()))
         }
     }
 
-    fn next(&self) -> Option<&Token> {
-        self.tokens.get(self.at)
+    fn peek(&self) -> Option<&Token> {
+        self.tokens.get(self.position)
     }
 
     pub(super) fn name(&mut self) -> Result<String, Refused> {
-        let Some(Token::Word(name)) = self.next() else {
-            return refuse(format!("{:?} is no name", self.next()));
+        let Some(Token::Word(name)) = self.peek() else {
+            return refuse(format!("{:?} is no name", self.peek()));
         };
         let name = name.clone();
-        self.at += 1;
+        self.position += 1;
         Ok(name)
     }
 
-    /// Names up to a symbol.
+    /// Parses comma-separated names up to and including `end`.
     pub(super) fn names(&mut self, end: &str) -> Result<Vec<String>, Refused> {
         self.list(end, Parser::name)
     }
@@ -215,16 +218,16 @@ impl Parser {
     fn list<T>(
         &mut self,
         end: &str,
-        mut one: impl FnMut(&mut Parser) -> Result<T, Refused>,
+        mut parse_item: impl FnMut(&mut Parser) -> Result<T, Refused>,
     ) -> Result<Vec<T>, Refused> {
-        let mut all = Vec::new();
+        let mut items = Vec::new();
         while !self.eat(end) {
-            if !all.is_empty() {
+            if !items.is_empty() {
                 self.expect(",")?;
             }
-            all.push(one(self)?);
+            items.push(parse_item(self)?);
         }
-        Ok(all)
+        Ok(items)
     }
 
     pub(super) fn number(&mut self) -> Result<i64, Refused> {
@@ -236,15 +239,14 @@ impl Parser {
         }
     }
 
-    /// A type.
-    pub(super) fn kind(&mut self) -> Result<Type, Refused> {
+    pub(super) fn cql_type(&mut self) -> Result<Type, Refused> {
         let name = self.name()?;
         if !self.eat("<") {
-            return Type::named(&name);
+            return Type::from_name(&name);
         }
-        let mut of = self.list(">", Parser::kind)?;
-        let last = Box::new(of.pop().ok_or(Refused("a collection of nothing".into()))?);
-        Ok(match (name.as_str(), of.pop()) {
+        let mut arguments = self.list(">", Parser::cql_type)?;
+        let last = Box::new(arguments.pop().ok_or(Refused("a collection of nothing".into()))?);
+        Ok(match (name.as_str(), arguments.pop()) {
             ("list", None) => Type::List(last),
             ("set", None) => Type::Set(last),
             ("frozen", None) => Type::Frozen(last),
@@ -255,8 +257,8 @@ impl Parser {
 
     fn literal(&mut self) -> Result<Literal, Refused> {
         let sign = if self.eat("-") { "-" } else { "" };
-        let Some(token) = self.next().cloned() else { return refuse("a value is missing") };
-        self.at += 1;
+        let Some(token) = self.peek().cloned() else { return refuse("a value is missing") };
+        self.position += 1;
         Ok(match token {
             Token::Number(text) => Literal::Number(format!("{sign}{text}")),
             Token::Text(text) => Literal::Text(text),
@@ -305,16 +307,16 @@ impl Parser {
             self.expect("table")?;
             self.name()?;
             if self.eat("drop") {
-                Statement::Drop(self.name()?)
+                Statement::DropColumn(self.name()?)
             } else {
                 self.expect("add")?;
-                Statement::Add(self.name()?, self.kind()?)
+                Statement::AddColumn(self.name()?, self.cql_type()?)
             }
         } else {
             Statement::Write(self.write()?)
         };
         self.eat(";");
-        match self.next() {
+        match self.peek() {
             None => Ok(statement),
             Some(more) => refuse(format!("{more:?} is one too many")),
         }
@@ -325,7 +327,7 @@ impl Parser {
         if self.eat("*") {
             self.expect("from")?;
         } else {
-            select.items = self.list("from", Parser::item)?;
+            select.items = self.list("from", Parser::selector)?;
         }
         self.name()?;
         select.relations = self.relations()?;
@@ -343,42 +345,43 @@ impl Parser {
         if self.eat("per") {
             self.expect("partition")?;
             self.expect("limit")?;
-            select.per_partition = Some(self.number()? as usize);
+            select.per_partition_limit = Some(self.number()? as usize);
         }
         if self.eat("limit") {
             select.limit = Some(self.number()? as usize);
         }
         if self.eat("allow") {
             self.expect("filtering")?;
-            select.filters = true;
+            select.allows_filtering = true;
         }
         Ok(select)
     }
 
-    /// What is selected, with its name: functions of Cassandra have one of their own.
-    fn item(&mut self) -> Result<(Selector, String), Refused> {
+    /// Parses a selector and returns it with its result column name: the alias, or the name that
+    /// Cassandra generates.
+    fn selector(&mut self) -> Result<(Selector, String), Refused> {
         let name = self.name()?;
-        let (item, mut called) = if !self.eat("(") {
+        let (item, mut label) = if !self.eat("(") {
             (Selector::Column(name.clone()), name)
         } else if name == "count" && (self.eat("*") || self.eat_one()) {
             self.expect(")")?;
             (Selector::Count, name)
         } else {
-            let of = self.names(")")?;
+            let arguments = self.names(")")?;
             let prefix = if name == "writetime" || name == "ttl" { "" } else { "system." };
-            let called = format!("{prefix}{name}({})", of.join(", "));
-            (Selector::Function(name, of), called)
+            let called = format!("{prefix}{name}({})", arguments.join(", "));
+            (Selector::Function(name, arguments), called)
         };
         if self.eat("as") {
-            called = self.name()?;
+            label = self.name()?;
         }
-        Ok((item, called))
+        Ok((item, label))
     }
 
-    /// The argument of `count(1)`.
+    /// Consumes the `1` of `count(1)`, if it is next.
     fn eat_one(&mut self) -> bool {
-        let is_one = self.next() == Some(&Token::Number("1".into()));
-        self.at += usize::from(is_one);
+        let is_one = self.peek() == Some(&Token::Number("1".into()));
+        self.position += usize::from(is_one);
         is_one
     }
 
@@ -388,10 +391,10 @@ impl Parser {
             return Ok(relations);
         }
         loop {
-            let of_token = self.eat("token");
+            let is_token = self.eat("token");
             let columns = if self.eat("(") { self.names(")")? } else { vec![self.name()?] };
             let (comparison, values) = self.comparison()?;
-            relations.push(Relation { columns, of_token, comparison, values });
+            relations.push(Relation { columns, is_token, comparison, values });
             if !self.eat("and") {
                 return Ok(relations);
             }
@@ -403,7 +406,7 @@ impl Parser {
             self.expect("(")?;
             return Ok((Comparison::In, self.list(")", Parser::literal)?));
         }
-        let all = [
+        let operators = [
             ("=", Comparison::Equal),
             ("!=", Comparison::NotEqual),
             ("<", Comparison::Less),
@@ -411,13 +414,13 @@ impl Parser {
             (">", Comparison::Greater),
             (">=", Comparison::GreaterOrEqual),
         ];
-        let Some((_, comparison)) = all.into_iter().find(|(symbol, _)| self.eat(symbol)) else {
-            return refuse(format!("{:?} is no comparison", self.next()));
+        let Some((_, comparison)) = operators.into_iter().find(|(symbol, _)| self.eat(symbol)) else {
+            return refuse(format!("{:?} is no comparison", self.peek()));
         };
         Ok((comparison, vec![self.literal()?]))
     }
 
-    /// `USING TIMESTAMP 1 AND TTL 2`.
+    /// Parses an optional `USING TIMESTAMP 1 AND TTL 2` into (timestamp, TTL).
     fn using(&mut self) -> Result<(Option<i64>, Option<i64>), Refused> {
         let (mut timestamp, mut ttl) = (None, None);
         if self.eat("using") {
@@ -447,18 +450,18 @@ impl Parser {
             self.expect("exists")?;
             return Ok(Condition::NotExists);
         }
-        let mut all = Vec::new();
+        let mut comparisons = Vec::new();
         loop {
             let (name, element) = (self.name()?, self.element()?);
             let (comparison, values) = self.comparison()?;
-            all.push((name, element, comparison, values));
+            comparisons.push((name, element, comparison, values));
             if !self.eat("and") {
-                return Ok(Condition::Columns(all));
+                return Ok(Condition::Columns(comparisons));
             }
         }
     }
 
-    /// `[x]` behind the name of a collection.
+    /// Parses an optional `[x]` after the name of a collection.
     fn element(&mut self) -> Result<Option<Literal>, Refused> {
         if !self.eat("[") {
             return Ok(None);
@@ -478,8 +481,8 @@ impl Parser {
             if self.eat("json") {
                 let Literal::Text(text) = self.literal()? else { return refuse("JSON is a text") };
                 let row = serde_json::from_str(&text).map_err(|why| Refused(why.to_string()))?;
-                let keeps = self.eat("default") && !self.eat("null") && self.eat("unset");
-                json = Some((row, keeps));
+                let default_unset = self.eat("default") && !self.eat("null") && self.eat("unset");
+                json = Some((row, default_unset));
             } else {
                 self.expect("(")?;
                 let names = self.names(")")?;
@@ -532,12 +535,12 @@ impl Parser {
             match element {
                 Some(element) => Change::SetAt(element, self.literal()?),
                 None if self.eat(&name) => {
-                    let is_more = self.eat("+");
-                    if !is_more {
+                    let is_plus = self.eat("+");
+                    if !is_plus {
                         self.expect("-")?;
                     }
                     let value = self.literal()?;
-                    if is_more { Change::Plus(value) } else { Change::Minus(value) }
+                    if is_plus { Change::Plus(value) } else { Change::Minus(value) }
                 }
                 None => {
                     let value = self.literal()?;

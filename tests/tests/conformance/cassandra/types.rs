@@ -1,4 +1,4 @@
-//! Types and values of CQL: from literals to bytes, and back to JSON.
+//! CQL types and values, with conversions from literals, to and from bytes, and to JSON.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -7,10 +7,9 @@ use serde_json::{Value, json};
 
 use super::{Refused, refuse};
 
-/// A type.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Type {
-    /// A number of so many bytes.
+    /// Integer with this width in bytes.
     Int(usize),
     Counter,
     Double,
@@ -23,7 +22,7 @@ pub(super) enum Type {
     Frozen(Box<Type>),
 }
 
-/// A literal, as a statement has it.
+/// An untyped literal as written in a statement.
 #[derive(Clone, PartialEq, Debug)]
 pub(super) enum Literal {
     Null,
@@ -31,22 +30,22 @@ pub(super) enum Literal {
     Text(String),
     Boolean(bool),
     List(Vec<Literal>),
-    /// `{1, 2}`, and `{}`, which can be a map, too.
+    /// `{1, 2}`, or `{}`, which may also be an empty map.
     Set(Vec<Literal>),
     Map(Vec<(Literal, Literal)>),
     Tuple(Vec<Literal>),
 }
 
-/// A value, in the order of its type.
+/// A typed value. Values sort in the order of their CQL type.
 #[derive(Clone, Debug)]
 pub(super) enum Datum {
     Int(i64),
     Double(f64),
     Boolean(bool),
     Text(String),
-    Many(Vec<Datum>),
-    /// After all other values.
-    End,
+    Collection(Vec<Datum>),
+    /// Sentinel that sorts after all other values.
+    Max,
 }
 
 impl Ord for Datum {
@@ -56,22 +55,22 @@ impl Ord for Datum {
             (Datum::Double(a), Datum::Double(b)) => a.total_cmp(b),
             (Datum::Boolean(a), Datum::Boolean(b)) => a.cmp(b),
             (Datum::Text(a), Datum::Text(b)) => a.cmp(b),
-            (Datum::Many(a), Datum::Many(b)) => a.cmp(b),
+            (Datum::Collection(a), Datum::Collection(b)) => a.cmp(b),
             (a, b) => a.rank().cmp(&b.rank()),
         }
     }
 }
 
 impl Datum {
-    /// The order of values of different types, which no column mixes.
+    /// Returns the sort order of the variant. No column mixes types.
     const fn rank(&self) -> u8 {
         match self {
             Datum::Int(_) => 0,
             Datum::Double(_) => 1,
             Datum::Boolean(_) => 2,
             Datum::Text(_) => 3,
-            Datum::Many(_) => 4,
-            Datum::End => 5,
+            Datum::Collection(_) => 4,
+            Datum::Max => 5,
         }
     }
 }
@@ -91,8 +90,8 @@ impl PartialEq for Datum {
 impl Eq for Datum {}
 
 impl Type {
-    /// The type of a name without arguments.
-    pub(super) fn named(name: &str) -> Result<Type, Refused> {
+    /// Looks up a type without type arguments by name.
+    pub(super) fn from_name(name: &str) -> Result<Type, Refused> {
         Ok(match name {
             "int" => Type::Int(4),
             "bigint" => Type::Int(8),
@@ -106,19 +105,19 @@ impl Type {
         })
     }
 
-    /// Whether a column of this type has elements that are written one by one.
+    /// Whether this is a non-frozen collection, whose elements are written individually.
     pub(super) const fn is_collection(&self) -> bool {
         matches!(self, Type::List(_) | Type::Set(_) | Type::Map(..))
     }
 
-    /// The value of a literal; none for null.
+    /// Converts a literal to a value of this type. Returns `None` for null.
     pub(super) fn value(&self, literal: &Literal) -> Result<Option<Datum>, Refused> {
-        let all = |of: &Type, all: &[Literal]| -> Result<Vec<Datum>, Refused> {
-            let some = |literal| match of.value(literal)? {
+        let convert_all = |element_type: &Type, all: &[Literal]| -> Result<Vec<Datum>, Refused> {
+            let non_null = |literal| match element_type.value(literal)? {
                 Some(value) => Ok(value),
                 None => refuse("null is no element of a collection"),
             };
-            all.iter().map(some).collect()
+            all.iter().map(non_null).collect()
         };
         Ok(Some(match (self, literal) {
             (_, Literal::Null) => return Ok(None),
@@ -137,34 +136,33 @@ impl Type {
             (Type::Boolean, Literal::Boolean(value)) => Datum::Boolean(*value),
             (Type::Text, Literal::Text(text)) => Datum::Text(text.clone()),
             (Type::Frozen(of), literal) => return of.value(literal),
-            (Type::List(of), Literal::List(elements)) => Datum::Many(all(of, elements)?),
+            (Type::List(of), Literal::List(elements)) => Datum::Collection(convert_all(of, elements)?),
             (Type::Set(of), Literal::Set(elements)) => {
-                let mut elements = all(of, elements)?;
+                let mut elements = convert_all(of, elements)?;
                 elements.sort();
                 elements.dedup();
-                Datum::Many(elements)
+                Datum::Collection(elements)
             }
-            (Type::Map(..), Literal::Set(none)) if none.is_empty() => Datum::Many(Vec::new()),
+            (Type::Map(..), Literal::Set(none)) if none.is_empty() => Datum::Collection(Vec::new()),
             (Type::Map(key, value), Literal::Map(entries)) => {
                 let mut map = BTreeMap::new();
                 for (k, v) in entries {
                     let entry = (
-                        all(key, std::slice::from_ref(k))?.remove(0),
-                        all(value, std::slice::from_ref(v))?,
+                        convert_all(key, std::slice::from_ref(k))?.remove(0),
+                        convert_all(value, std::slice::from_ref(v))?,
                     );
                     map.insert(entry.0, entry.1);
                 }
                 let entry = |(key, mut value): (Datum, Vec<Datum>)| {
                     value.insert(0, key);
-                    Datum::Many(value)
+                    Datum::Collection(value)
                 };
-                Datum::Many(map.into_iter().map(entry).collect())
+                Datum::Collection(map.into_iter().map(entry).collect())
             }
             _ => return refuse(format!("{literal:?} is no {self:?}")),
         }))
     }
 
-    /// The bytes of a value.
     pub(super) fn encode(&self, value: &Datum) -> Vec<u8> {
         match (self, value) {
             (Type::Int(bytes), Datum::Int(number)) => number.to_be_bytes()[8 - bytes..].to_vec(),
@@ -173,7 +171,7 @@ impl Type {
             (_, Datum::Boolean(value)) => vec![u8::from(*value)],
             (_, Datum::Text(text)) => text.as_bytes().to_vec(),
             (Type::Frozen(of), value) => of.encode(value),
-            (_, Datum::Many(elements)) => {
+            (_, Datum::Collection(elements)) => {
                 let mut bytes = (elements.len() as u32).to_be_bytes().to_vec();
                 let mut put = |of: &Type, value: &Datum| {
                     let element = of.encode(value);
@@ -182,7 +180,7 @@ impl Type {
                 };
                 for element in elements {
                     match (self, element) {
-                        (Type::Map(key, of), Datum::Many(entry)) => {
+                        (Type::Map(key, of), Datum::Collection(entry)) => {
                             put(key, &entry[0]);
                             put(of, &entry[1]);
                         }
@@ -192,43 +190,43 @@ impl Type {
                 }
                 bytes
             }
-            (_, Datum::End) => Vec::new(),
+            (_, Datum::Max) => Vec::new(),
         }
     }
 
-    /// The value of bytes that [`Type::encode`] made.
+    /// Decodes bytes produced by [`Type::encode`].
     pub(super) fn decode(&self, bytes: &[u8]) -> Datum {
         match self {
             Type::Int(_) | Type::Counter => {
                 let sign = bytes.first().map_or(0, |first| (*first as i8 >> 7) as u8);
-                let mut all = [sign; 8];
-                all[8 - bytes.len()..].copy_from_slice(bytes);
-                Datum::Int(i64::from_be_bytes(all))
+                let mut extended = [sign; 8];
+                extended[8 - bytes.len()..].copy_from_slice(bytes);
+                Datum::Int(i64::from_be_bytes(extended))
             }
             Type::Double => Datum::Double(f64::from_be_bytes(bytes.try_into().unwrap_or_default())),
             Type::Boolean => Datum::Boolean(bytes == [1]),
             Type::Text => Datum::Text(String::from_utf8_lossy(bytes).into_owned()),
             Type::Frozen(of) => of.decode(bytes),
             Type::List(of) | Type::Set(of) => {
-                Datum::Many(parts(bytes).iter().map(|part| of.decode(part)).collect())
+                Datum::Collection(split_elements(bytes).iter().map(|part| of.decode(part)).collect())
             }
             Type::Map(key, of) => {
-                let parts = parts(bytes);
+                let parts = split_elements(bytes);
                 let entry =
-                    |entry: &[&[u8]]| Datum::Many(vec![key.decode(entry[0]), of.decode(entry[1])]);
-                Datum::Many(parts.chunks_exact(2).map(entry).collect())
+                    |entry: &[&[u8]]| Datum::Collection(vec![key.decode(entry[0]), of.decode(entry[1])]);
+                Datum::Collection(parts.chunks_exact(2).map(entry).collect())
             }
         }
     }
 
-    /// A value as the recorder writes it. It knows no missing collection.
+    /// Formats a value as the recorder does. A missing collection is written as an empty one.
     pub(super) fn json(&self, value: Option<&Datum>) -> Value {
         match (self, value) {
             (Type::Frozen(of), value) => of.json(value),
             (Type::Map(key, of), value) => {
-                let Some(Datum::Many(entries)) = value else { return json!({}) };
+                let Some(Datum::Collection(entries)) = value else { return json!({}) };
                 let entry = |entry: &Datum| {
-                    let Datum::Many(entry) = entry else { return (String::new(), Value::Null) };
+                    let Datum::Collection(entry) = entry else { return (String::new(), Value::Null) };
                     let key = key.json(Some(&entry[0]));
                     let key = key.as_str().map_or_else(|| key.to_string(), str::to_string);
                     (key, of.json(Some(&entry[1])))
@@ -236,20 +234,20 @@ impl Type {
                 Value::Object(entries.iter().map(entry).collect())
             }
             (Type::List(of) | Type::Set(of), value) => {
-                let Some(Datum::Many(elements)) = value else { return json!([]) };
+                let Some(Datum::Collection(elements)) = value else { return json!([]) };
                 elements.iter().map(|element| of.json(Some(element))).collect()
             }
             (_, Some(Datum::Int(number))) => json!(number),
             (_, Some(Datum::Double(number))) => json!(number),
             (_, Some(Datum::Boolean(value))) => json!(value),
             (_, Some(Datum::Text(text))) => json!(text),
-            (_, Some(Datum::Many(_) | Datum::End) | None) => Value::Null,
+            (_, Some(Datum::Collection(_) | Datum::Max) | None) => Value::Null,
         }
     }
 }
 
-/// The parts of an encoded collection.
-fn parts(bytes: &[u8]) -> Vec<&[u8]> {
+/// Splits an encoded collection into its length-prefixed elements.
+fn split_elements(bytes: &[u8]) -> Vec<&[u8]> {
     let (mut parts, mut rest) = (Vec::new(), bytes.get(4..).unwrap_or_default());
     while let Some((len, more)) = rest.split_first_chunk::<4>() {
         let (part, more) = more.split_at(u32::from_be_bytes(*len) as usize);
@@ -259,20 +257,20 @@ fn parts(bytes: &[u8]) -> Vec<&[u8]> {
     parts
 }
 
-/// The token of a partition key: the first half of MurmurHash3 for 128 bits, as Cassandra has it
-/// (it extends the signs of the last bytes).
+/// Returns the token of a partition key: the first 64 bits of the 128-bit MurmurHash3, in
+/// Cassandra's variant, which sign-extends the tail bytes.
 pub(super) fn token(key: &[u8]) -> i64 {
     const C1: u64 = 0x87c3_7b91_1142_53d5;
     const C2: u64 = 0x4cf5_ad43_2745_937f;
-    let first = |k: u64| k.wrapping_mul(C1).rotate_left(31).wrapping_mul(C2);
-    let second = |k: u64| k.wrapping_mul(C2).rotate_left(33).wrapping_mul(C1);
+    let mix_k1 = |k: u64| k.wrapping_mul(C1).rotate_left(31).wrapping_mul(C2);
+    let mix_k2 = |k: u64| k.wrapping_mul(C2).rotate_left(33).wrapping_mul(C1);
     let (mut h1, mut h2) = (0_u64, 0_u64);
     let (blocks, tail) = key.as_chunks::<16>();
     for block in blocks {
         let half = |at: usize| u64::from_le_bytes(block[at..at + 8].try_into().unwrap_or_default());
-        h1 = (h1 ^ first(half(0))).rotate_left(27).wrapping_add(h2);
+        h1 = (h1 ^ mix_k1(half(0))).rotate_left(27).wrapping_add(h2);
         h1 = h1.wrapping_mul(5).wrapping_add(0x52dc_e729);
-        h2 = (h2 ^ second(half(8))).rotate_left(31).wrapping_add(h1);
+        h2 = (h2 ^ mix_k2(half(8))).rotate_left(31).wrapping_add(h1);
         h2 = h2.wrapping_mul(5).wrapping_add(0x3849_5ab5);
     }
     let half = |bytes: &[u8]| {
@@ -280,8 +278,8 @@ pub(super) fn token(key: &[u8]) -> i64 {
         bytes.iter().enumerate().map(signed).fold(0, |all, byte| all ^ byte)
     };
     let (low, high) = tail.split_at(tail.len().min(8));
-    h2 ^= second(half(high));
-    h1 ^= first(half(low));
+    h2 ^= mix_k2(half(high));
+    h1 ^= mix_k1(half(low));
     h1 ^= key.len() as u64;
     h2 ^= key.len() as u64;
     h1 = h1.wrapping_add(h2);

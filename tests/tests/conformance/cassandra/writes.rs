@@ -1,4 +1,4 @@
-//! Insertions, updates, deletions, and batches of them.
+//! Execution of `INSERT`, `UPDATE`, `DELETE` and `BATCH` statements.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -9,33 +9,31 @@ use stormglass_engine::connectors::cassandra::model::cell::WriteTime;
 use stormglass_engine::connectors::cassandra::model::change::TableChange;
 use stormglass_engine::connectors::cassandra::model::replica::LivePartition;
 
-use super::reads::{Found, allowed, compare};
+use super::reads::{SelectedRow, allowed_keys, compare};
 use super::schema::{Column, PartitionKey, Role, RowKey};
 use super::syntax::{Batch, Change, Comparison, Condition, Relation, Write, WriteKind};
 use super::types::{Datum, Literal, Type};
 use super::{Answer, Node, Refused, refuse};
 
-/// The place of an element of a collection, and its value.
+/// Cell path and encoded value of a collection element.
 type Element = (Vec<u8>, Vec<u8>);
 
-/// Twenty years, the longest time to live.
-const LONGEST_TTL: i64 = 630_720_000;
+/// Cassandra's maximum time to live in seconds (twenty years).
+const MAX_TTL: i64 = 630_720_000;
 
-/// Which rows of a partition a statement concerns.
+/// Rows of a partition that a statement addresses.
 enum Rows {
-    /// None: it is about static columns, or the whole partition.
+    /// No clustering restriction: the statement addresses static columns or the whole partition.
     All,
     Keys(Vec<RowKey>),
     Range(Bound<RowKey>, Bound<RowKey>),
 }
 
-/// A statement that has passed all checks.
-struct Checked<'a> {
+struct ValidatedWrite<'a> {
     partitions: Vec<PartitionKey>,
     rows: Rows,
-    /// What happens to columns.
     changes: Vec<(Column, Change)>,
-    written: WriteTime,
+    write_time: WriteTime,
     write: &'a Write,
 }
 
@@ -47,25 +45,25 @@ impl Node {
         batch: Option<&Batch>,
     ) -> Result<Option<Answer>, Refused> {
         let kind = batch.map_or("unlogged", |batch| batch.kind);
-        let counts = self.schema.counts();
-        if counts && kind.is_empty() || !counts && kind == "counter" {
+        let has_counters = self.schema.is_counter_table();
+        if has_counters && kind.is_empty() || !has_counters && kind == "counter" {
             return refuse("counters have batches of their own");
         }
-        let of_batch = batch.and_then(|batch| batch.timestamp);
+        let batch_timestamp = batch.and_then(|batch| batch.timestamp);
         let is_conditional = writes.iter().any(|write| write.condition != Condition::None);
-        let has_time = of_batch.is_some() || writes.iter().any(|write| write.timestamp.is_some());
-        if has_time && (is_conditional || counts) {
+        let has_timestamp = batch_timestamp.is_some() || writes.iter().any(|write| write.timestamp.is_some());
+        if has_timestamp && (is_conditional || has_counters) {
             return refuse("the timestamp is the node's");
         }
-        if of_batch.is_some() && writes.iter().any(|write| write.timestamp.is_some()) {
+        if batch_timestamp.is_some() && writes.iter().any(|write| write.timestamp.is_some()) {
             return refuse("the batch has a timestamp");
         }
-        let checked = writes.iter().map(|write| self.check(write, of_batch));
+        let checked = writes.iter().map(|write| self.validate_write(write, batch_timestamp));
         let checked = checked.collect::<Result<Vec<_>, _>>()?;
         let mut changes: BTreeMap<PartitionKey, Vec<TableChange<RowKey>>> = BTreeMap::new();
-        for of in &checked {
-            for partition in &of.partitions {
-                let new = self.changes(of, partition)?;
+        for write in &checked {
+            for partition in &write.partitions {
+                let new = self.partition_changes(write, partition)?;
                 changes.entry(partition.clone()).or_default().extend(new);
             }
         }
@@ -81,28 +79,28 @@ impl Node {
         self.write_if(&checked, batch.is_some(), partition, changes).map(Some)
     }
 
-    fn check<'a>(&self, write: &'a Write, of_batch: Option<i64>) -> Result<Checked<'a>, Refused> {
+    fn validate_write<'a>(&self, write: &'a Write, batch_timestamp: Option<i64>) -> Result<ValidatedWrite<'a>, Refused> {
         let (mut relations, mut changes) = (write.relations.clone(), Vec::new());
-        let mut all = write.changes.clone();
-        if let Some((row, keeps)) = &write.json {
+        let mut assignments = write.changes.clone();
+        if let Some((row, default_unset)) = &write.json {
             for column in &self.schema.columns {
                 match row.get(&column.name) {
                     Some(value) => {
-                        all.push((column.name.clone(), Change::Set(literal(value, &column.kind))))
+                        assignments.push((column.name.clone(), Change::Set(literal(value, &column.kind))))
                     }
-                    None if *keeps => {}
-                    None => all.push((column.name.clone(), Change::Set(Literal::Null))),
+                    None if *default_unset => {}
+                    None => assignments.push((column.name.clone(), Change::Set(Literal::Null))),
                 }
             }
         }
-        for (name, change) in all {
+        for (name, change) in assignments {
             let column = self.schema.column(&name)?;
             match (column.role, change) {
                 (Role::Static | Role::Regular, change) => changes.push((column.clone(), change)),
                 (_, Change::Set(value)) if write.kind == WriteKind::Insert => {
                     relations.push(Relation {
                         columns: vec![name],
-                        of_token: false,
+                        is_token: false,
                         comparison: Comparison::Equal,
                         values: vec![value],
                     });
@@ -110,38 +108,38 @@ impl Node {
                 _ => return refuse(format!("{name} is part of the primary key")),
             }
         }
-        let Some(keys) = allowed(&self.schema.partition(), &relations)? else {
+        let Some(keys) = allowed_keys(&self.schema.partition(), &relations)? else {
             return refuse("the partition is not known");
         };
         if keys.iter().flatten().any(|part| *part == Datum::Text(String::new())) {
             return refuse("a key is empty");
         }
-        let rows = self.rows(&relations)?;
+        let rows = self.select_rows(&relations)?;
         let sets_rows = changes.iter().any(|(column, _)| column.role == Role::Regular);
         let only_static = !changes.is_empty() && !sets_rows;
-        let is_known = match (&rows, write.kind) {
+        let is_valid_target = match (&rows, write.kind) {
             (Rows::Keys(_), WriteKind::Insert) => true,
             (Rows::Keys(_), _) => !only_static || self.schema.clustering().is_empty(),
             (Rows::All, WriteKind::Delete) => !sets_rows,
             (Rows::All, _) => only_static,
             (Rows::Range(..), kind) => kind == WriteKind::Delete && changes.is_empty(),
         };
-        if !is_known {
+        if !is_valid_target {
             return refuse("the rows are not known");
         }
         if write.condition != Condition::None {
-            let of_rows = match &write.condition {
+            let tests_regular = match &write.condition {
                 Condition::Columns(all) => all.iter().any(|(name, ..)| {
                     self.schema.column(name).is_ok_and(|column| column.role == Role::Regular)
                 }),
                 _ => false,
             };
-            let is_one = match &rows {
+            let is_single_row = match &rows {
                 Rows::Keys(keys) => keys.len() == 1,
-                Rows::All => !of_rows,
+                Rows::All => !tests_regular,
                 Rows::Range(..) => false,
             };
-            if !is_one || keys.len() > 1 || self.schema.counts() {
+            if !is_single_row || keys.len() > 1 || self.schema.is_counter_table() {
                 return refuse("a condition is about one row without counters");
             }
         }
@@ -150,47 +148,47 @@ impl Node {
             (None, WriteKind::Delete) => 0,
             (ttl, _) => ttl.unwrap_or(self.schema.default_ttl),
         };
-        if !(0..=LONGEST_TTL).contains(&ttl) || self.schema.counts() && ttl != 0 {
+        if !(0..=MAX_TTL).contains(&ttl) || self.schema.is_counter_table() && ttl != 0 {
             return refuse("no such time to live");
         }
-        if self.schema.counts() && write.kind == WriteKind::Insert {
+        if self.schema.is_counter_table() && write.kind == WriteKind::Insert {
             return refuse("counters are only updated");
         }
-        let timestamp = write.timestamp.or(of_batch).unwrap_or(self.now);
+        let timestamp = write.timestamp.or(batch_timestamp).unwrap_or(self.now);
         let expires = (ttl > 0).then(|| self.second() + ttl);
         let partitions = keys.into_iter().map(|key| self.schema.partition_key(key)).collect();
         let written = WriteTime { timestamp, expires };
-        Ok(Checked { partitions, rows, changes, written, write })
+        Ok(ValidatedWrite { partitions, rows, changes, write_time: written, write })
     }
 
-    /// The rows that relations allow.
-    fn rows(&self, relations: &[Relation]) -> Result<Rows, Refused> {
+    /// Resolves the restrictions on clustering columns to the rows that they select.
+    fn select_rows(&self, relations: &[Relation]) -> Result<Rows, Refused> {
         let key = self.schema.clustering();
-        let of_key = |relation: &&Relation| {
+        let is_clustering = |relation: &&Relation| {
             relation.columns.iter().any(|name| key.iter().any(|column| column.name == *name))
         };
-        let mine: Vec<&Relation> = relations.iter().filter(of_key).collect();
-        let known = self.schema.partition().len() + mine.len();
-        if relations.iter().any(|of| of.of_token || of.columns.len() > 1) || relations.len() > known
+        let restrictions: Vec<&Relation> = relations.iter().filter(is_clustering).collect();
+        let max_relations = self.schema.partition().len() + restrictions.len();
+        if relations.iter().any(|of| of.is_token || of.columns.len() > 1) || relations.len() > max_relations
         {
             return refuse("a relation is of no use here");
         }
-        if let Some(keys) = allowed(&key, relations)? {
+        if let Some(keys) = allowed_keys(&key, relations)? {
             return Ok(Rows::Keys(keys));
         }
-        if mine.is_empty() {
+        if restrictions.is_empty() {
             return Ok(Rows::All);
         }
-        // All rows whose key begins with some values, and has the next one in a range.
+        // Range of rows: a prefix of the clustering key is fixed, and the next column is bounded.
         let is_equal = |column: &&Column| {
-            mine.iter().any(|of| of.columns[0] == column.name && of.comparison == Comparison::Equal)
+            restrictions.iter().any(|of| of.columns[0] == column.name && of.comparison == Comparison::Equal)
         };
         let fixed = key.iter().take_while(|column| is_equal(column)).count();
-        let prefix = allowed(&key[..fixed], relations)?.unwrap_or_default().remove(0);
-        let with = |more: &[Datum]| [prefix.as_slice(), more].concat();
-        let mut range = (Bound::Included(with(&[])), Bound::Included(with(&[Datum::End])));
+        let prefix = allowed_keys(&key[..fixed], relations)?.unwrap_or_default().remove(0);
+        let with_prefix = |more: &[Datum]| [prefix.as_slice(), more].concat();
+        let mut range = (Bound::Included(with_prefix(&[])), Bound::Included(with_prefix(&[Datum::Max])));
         for relation in
-            mine.iter().filter(|of| key[..fixed].iter().all(|c| c.name != of.columns[0]))
+            restrictions.iter().filter(|of| key[..fixed].iter().all(|c| c.name != of.columns[0]))
         {
             let Some(value) = key[fixed].kind.value(&relation.values[0])? else {
                 return refuse("a range with null");
@@ -198,7 +196,7 @@ impl Node {
             if relation.columns[0] != key[fixed].name {
                 return refuse("a column before is not known");
             }
-            let (first, last) = (with(std::slice::from_ref(&value)), with(&[value, Datum::End]));
+            let (first, last) = (with_prefix(std::slice::from_ref(&value)), with_prefix(&[value, Datum::Max]));
             match relation.comparison {
                 Comparison::Greater => range.0 = Bound::Excluded(last),
                 Comparison::GreaterOrEqual => range.0 = Bound::Included(first),
@@ -210,15 +208,15 @@ impl Node {
         Ok(Rows::Range(range.0, range.1))
     }
 
-    /// What a statement changes in one of its partitions.
-    fn changes(
+    /// Translates a statement into table changes for one of its partitions.
+    fn partition_changes(
         &mut self,
-        of: &Checked<'_>,
+        statement: &ValidatedWrite<'_>,
         partition: &PartitionKey,
     ) -> Result<Vec<TableChange<RowKey>>, Refused> {
-        let (mut all, timestamp) = (Vec::new(), of.written.timestamp);
-        let deletes_rows = of.write.kind == WriteKind::Delete && of.changes.is_empty();
-        let keys = match &of.rows {
+        let (mut changes, timestamp) = (Vec::new(), statement.write_time.timestamp);
+        let deletes_rows = statement.write.kind == WriteKind::Delete && statement.changes.is_empty();
+        let keys = match &statement.rows {
             Rows::Range(from, to) => {
                 let (from, to) = (from.clone(), to.clone());
                 return Ok(vec![TableChange::DeleteRows { from, to, timestamp }]);
@@ -230,26 +228,27 @@ impl Node {
         for row in keys {
             if deletes_rows {
                 let (from, to) = (Bound::Included(row.clone()), Bound::Included(row.clone()));
-                all.push(TableChange::DeleteRows { from, to, timestamp });
-            } else if of.write.kind == WriteKind::Insert {
-                all.push(TableChange::Insert { row: row.clone(), written: of.written });
+                changes.push(TableChange::DeleteRows { from, to, timestamp });
+            } else if statement.write.kind == WriteKind::Insert {
+                changes.push(TableChange::Insert { row: row.clone(), written: statement.write_time });
             }
         }
-        for (column, change) in &of.changes {
+        for (column, change) in &statement.changes {
             if column.role == Role::Static {
-                all.extend(self.change(column, change, None, partition, of.written)?);
+                changes.extend(self.column_changes(column, change, None, partition, statement.write_time)?);
                 continue;
             }
             for row in keys {
                 let row = Some(row.clone());
-                all.extend(self.change(column, change, row, partition, of.written)?);
+                changes.extend(self.column_changes(column, change, row, partition, statement.write_time)?);
             }
         }
-        Ok(all)
+        Ok(changes)
     }
 
-    /// What becomes of a column of a row, or of a static one.
-    fn change(
+    /// Translates the modification of one column into table changes. `row` is `None` for a static
+    /// column.
+    fn column_changes(
         &mut self,
         column: &Column,
         change: &Change,
@@ -287,46 +286,46 @@ impl Node {
                 _ => return refuse(format!("{} is no collection", column.name)),
             }]);
         }
-        let mut all = Vec::new();
+        let mut changes = Vec::new();
         match change {
-            Change::Delete => all.push(delete(timestamp)),
+            Change::Delete => changes.push(delete(timestamp)),
             Change::Set(value) => {
-                all.push(delete(timestamp - 1));
-                let elements = self.elements(column, value, false)?;
-                all.extend(elements.into_iter().map(|(path, value)| set(path, Some(value))));
+                changes.push(delete(timestamp - 1));
+                let elements = self.encode_elements(column, value, false)?;
+                changes.extend(elements.into_iter().map(|(path, value)| set(path, Some(value))));
             }
             Change::Plus(value) | Change::Prepend(value) => {
-                let before = matches!(change, Change::Prepend(_));
-                if before && !matches!(column.kind, Type::List(_)) {
+                let prepend = matches!(change, Change::Prepend(_));
+                if prepend && !matches!(column.kind, Type::List(_)) {
                     return refuse("only lists have a beginning");
                 }
-                let elements = self.elements(column, value, before)?;
-                all.extend(elements.into_iter().map(|(path, value)| set(path, Some(value))));
+                let elements = self.encode_elements(column, value, prepend)?;
+                changes.extend(elements.into_iter().map(|(path, value)| set(path, Some(value))));
             }
             Change::Minus(value) => {
                 let paths = match &column.kind {
                     Type::List(_) => {
-                        let gone = self.elements(column, value, false)?;
-                        let old = self.list(column, row.as_ref(), partition);
-                        let is_gone =
-                            |old: &(Vec<u8>, Vec<u8>)| gone.iter().any(|of| of.1 == old.1);
-                        old.into_iter().filter(is_gone).map(|(path, _)| path).collect()
+                        let removed = self.encode_elements(column, value, false)?;
+                        let old = self.stored_list(column, row.as_ref(), partition);
+                        let is_removed =
+                            |old: &(Vec<u8>, Vec<u8>)| removed.iter().any(|of| of.1 == old.1);
+                        old.into_iter().filter(is_removed).map(|(path, _)| path).collect()
                     }
                     Type::Map(key, _) => match Type::Set(key.clone()).value(value)? {
-                        Some(Datum::Many(keys)) => keys.iter().map(|of| key.encode(of)).collect(),
+                        Some(Datum::Collection(keys)) => keys.iter().map(|of| key.encode(of)).collect(),
                         _ => Vec::new(),
                     },
-                    _ => self.elements(column, value, false)?.into_iter().map(|of| of.0).collect(),
+                    _ => self.encode_elements(column, value, false)?.into_iter().map(|of| of.0).collect(),
                 };
-                all.extend(paths.into_iter().map(|path| set(path, None)));
+                changes.extend(paths.into_iter().map(|path| set(path, None)));
             }
-            Change::SetAt(at, _) | Change::DeleteAt(at) => {
-                let (path, of) = match &column.kind {
-                    Type::Map(key, of) => (key.value(at)?.map(|at| key.encode(&at)), of),
-                    Type::Set(of) => (of.value(at)?.map(|at| of.encode(&at)), of),
+            Change::SetAt(index, _) | Change::DeleteAt(index) => {
+                let (path, value_type) = match &column.kind {
+                    Type::Map(key, of) => (key.value(index)?.map(|at| key.encode(&at)), of),
+                    Type::Set(of) => (of.value(index)?.map(|at| of.encode(&at)), of),
                     Type::List(of) => {
-                        let old = self.list(column, row.as_ref(), partition);
-                        let at = match Type::Int(4).value(at)? {
+                        let old = self.stored_list(column, row.as_ref(), partition);
+                        let at = match Type::Int(4).value(index)? {
                             Some(Datum::Int(at)) => usize::try_from(at).ok(),
                             _ => None,
                         };
@@ -336,52 +335,52 @@ impl Node {
                 };
                 let Some(path) = path else { return refuse("there is no such element") };
                 let value = match change {
-                    Change::SetAt(_, value) => of.value(value)?.map(|value| of.encode(&value)),
+                    Change::SetAt(_, value) => value_type.value(value)?.map(|value| value_type.encode(&value)),
                     _ => None,
                 };
-                all.push(set(path, value));
+                changes.push(set(path, value));
             }
         }
-        Ok(all)
+        Ok(changes)
     }
 
-    /// The elements of a collection, with their places. Each element of a list has a new one, which
-    /// comes after or before all others.
-    fn elements(
+    /// Encodes the elements of a collection literal with their cell paths. List elements get fresh
+    /// paths that sort after all existing ones, or before them if `prepend` is set.
+    fn encode_elements(
         &mut self,
         column: &Column,
         literal: &Literal,
-        before: bool,
+        prepend: bool,
     ) -> Result<Vec<Element>, Refused> {
-        let Some(Datum::Many(elements)) = column.kind.value(literal)? else {
+        let Some(Datum::Collection(elements)) = column.kind.value(literal)? else {
             return Ok(Vec::new());
         };
         let first = self.elements + 1;
         self.elements += elements.len() as i64;
-        let place = |at: usize| {
-            let at = if before { at as i64 - self.elements } else { first + at as i64 };
+        let list_path = |at: usize| {
+            let at = if prepend { at as i64 - self.elements } else { first + at as i64 };
             (at ^ i64::MIN).to_be_bytes().to_vec()
         };
         let element = |(at, element): (usize, &Datum)| match (&column.kind, element) {
-            (Type::Map(key, of), Datum::Many(entry)) => {
+            (Type::Map(key, of), Datum::Collection(entry)) => {
                 (key.encode(&entry[0]), of.encode(&entry[1]))
             }
-            (Type::List(of), element) => (place(at), of.encode(element)),
+            (Type::List(of), element) => (list_path(at), of.encode(element)),
             (Type::Set(of), element) => (of.encode(element), Vec::new()),
             _ => (Vec::new(), Vec::new()),
         };
         Ok(elements.iter().enumerate().map(element).collect())
     }
 
-    /// The elements of a list that is there, with their places.
-    fn list(
+    /// Returns the stored elements of a list with their cell paths.
+    fn stored_list(
         &self,
         column: &Column,
         row: Option<&RowKey>,
         partition: &PartitionKey,
     ) -> Vec<(Vec<u8>, Vec<u8>)> {
         let live = self.table.read(partition, self.second());
-        let row = row.map_or(live.fixed.as_ref(), |row| live.rows.get(row));
+        let row = row.map_or(live.static_row.as_ref(), |row| live.rows.get(row));
         let cells =
             row.into_iter().flat_map(|row| &row.cells).filter(|((id, _), _)| *id == column.id);
         cells
@@ -391,22 +390,23 @@ impl Node {
             .collect()
     }
 
-    /// Applies changes if all conditions hold; else returns the rows that are in the way.
+    /// Applies the changes if all conditions hold (a lightweight transaction). Otherwise returns
+    /// the conflicting rows.
     fn write_if(
         &mut self,
-        checked: &[Checked<'_>],
+        checked: &[ValidatedWrite<'_>],
         is_batch: bool,
         partition: PartitionKey,
         changes: Vec<TableChange<RowKey>>,
     ) -> Result<Answer, Refused> {
         let mut conditions: Vec<(Option<RowKey>, &Condition)> = Vec::new();
-        for of in checked.iter().filter(|of| of.write.condition != Condition::None) {
-            let row = match &of.rows {
+        for statement in checked.iter().filter(|of| of.write.condition != Condition::None) {
+            let row = match &statement.rows {
                 Rows::Keys(keys) => keys.first().cloned(),
                 _ => None,
             };
             let kind = |of: &Condition| std::mem::discriminant(of);
-            let condition = &of.write.condition;
+            let condition = &statement.write.condition;
             if conditions.iter().any(|(of, other)| *of == row && kind(other) != kind(condition)) {
                 return refuse("two kinds of conditions for one row");
             }
@@ -416,7 +416,7 @@ impl Node {
         let live = self.table.read(&partition, now);
         let mut holds = true;
         for (row, condition) in &conditions {
-            holds &= self.holds(condition, &found(&partition, row.as_ref(), &live))?;
+            holds &= self.holds(condition, &find_row(&partition, row.as_ref(), &live))?;
         }
         if self.table.apply_if(&partition, now, |_| holds, changes) {
             return Ok(vec![json!({"applied": true})]);
@@ -439,14 +439,14 @@ impl Node {
         rows.sort();
         rows.dedup();
         rows.retain(|row| row.as_ref().is_some_and(|row| live.rows.contains_key(row)));
-        if rows.is_empty() && live.fixed.is_some() {
+        if rows.is_empty() && live.static_row.is_some() {
             rows.push(None);
         }
         let mut answer: Answer = Vec::new();
         for row in rows {
-            let mut of_row = found(&partition, row.as_ref(), &live).json(&columns);
-            of_row["applied"] = json!(false);
-            answer.push(of_row);
+            let mut row_json = find_row(&partition, row.as_ref(), &live).json(&columns);
+            row_json["applied"] = json!(false);
+            answer.push(row_json);
         }
         if answer.is_empty() {
             answer.push(json!({"applied": false}));
@@ -454,28 +454,28 @@ impl Node {
         Ok(answer)
     }
 
-    /// Whether a condition holds for a row. What is missing is null.
-    fn holds(&self, condition: &Condition, row: &Found) -> Result<bool, Refused> {
-        let all = match condition {
+    /// Whether a condition holds for a row. Missing values count as null.
+    fn holds(&self, condition: &Condition, row: &SelectedRow) -> Result<bool, Refused> {
+        let comparisons = match condition {
             Condition::None => return Ok(true),
             Condition::Exists => return Ok(row.key.is_some()),
             Condition::NotExists => return Ok(row.key.is_none()),
             Condition::Columns(all) => all,
         };
         let mut holds = true;
-        for (name, element, comparison, wanted) in all {
+        for (name, element, comparison, wanted) in comparisons {
             let column = self.schema.column(name)?;
             let (mut value, mut kind) = (row.value(column), &column.kind);
             if let Some(element) = element {
                 let elements = match value {
-                    Some(Datum::Many(elements)) => elements,
+                    Some(Datum::Collection(elements)) => elements,
                     _ => Vec::new(),
                 };
                 (value, kind) = match kind {
                     Type::Map(key, of) => {
                         let key = key.value(element)?;
                         let found = elements.into_iter().find_map(|entry| match entry {
-                            Datum::Many(entry) if entry.first() == key.as_ref() => {
+                            Datum::Collection(entry) if entry.first() == key.as_ref() => {
                                 entry.last().cloned()
                             }
                             _ => None,
@@ -493,7 +493,7 @@ impl Node {
             for wanted in wanted {
                 let wanted = kind.value(wanted)?;
                 let wanted =
-                    wanted.filter(|of| !kind.is_collection() || *of != Datum::Many(Vec::new()));
+                    wanted.filter(|of| !kind.is_collection() || *of != Datum::Collection(Vec::new()));
                 any |= match (&value, &wanted) {
                     (Some(value), Some(wanted)) => compare(*comparison, value, wanted),
                     (value, wanted) => match comparison {
@@ -510,18 +510,18 @@ impl Node {
     }
 }
 
-/// A row, or the static columns of its partition if it is not there.
-fn found(partition: &PartitionKey, row: Option<&RowKey>, live: &LivePartition<RowKey>) -> Found {
+/// Looks up a row. If the row does not exist, the result has only the partition's static columns.
+fn find_row(partition: &PartitionKey, row: Option<&RowKey>, live: &LivePartition<RowKey>) -> SelectedRow {
     let key = row.filter(|row| live.rows.contains_key(*row)).cloned();
-    Found {
+    SelectedRow {
         partition: partition.clone(),
         row: key.as_ref().map(|key| live.rows[key].clone()).unwrap_or_default(),
         key,
-        fixed: live.fixed.clone().unwrap_or_default(),
+        static_row: live.static_row.clone().unwrap_or_default(),
     }
 }
 
-/// A value of JSON as the literal of a type.
+/// Converts a JSON value to a literal of the given type.
 fn literal(value: &Value, kind: &Type) -> Literal {
     match (value, kind) {
         (value, Type::Frozen(of)) => literal(value, of),

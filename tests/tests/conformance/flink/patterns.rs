@@ -1,4 +1,4 @@
-//! Patterns as the recorded cases write them: `a+ greedy followedBy b within 10 s`.
+//! Parser for the pattern notation of the recorded cases: `a+ greedy followedBy b within 10 s`.
 
 use serde_json::{Map, Value as Json, json};
 use stormglass_engine::api::harness::Emitted;
@@ -7,13 +7,13 @@ use stormglass_engine::api::value::Value;
 use stormglass_engine::operators::pattern::{Candidate, Pattern, PatternBolt, Skip, TIMED_OUT};
 use stormglass_sim::time::Span;
 
-use super::plain;
+use super::to_json;
 
-/// The name that recordings give a stage which begins with the same letter as an earlier one.
-const SECOND: &str = "z";
+/// Name that recordings use for a stage whose letter an earlier stage already has.
+const DUPLICATE_STAGE: &str = "z";
 
-/// Events whose value begins with one of these.
-fn fits(names: &str) -> impl Fn(&Candidate<'_>) -> bool + Send + Sync + 'static {
+/// Returns a predicate for events whose value starts with one of `names` (`a or b`).
+fn has_prefix(names: &str) -> impl Fn(&Candidate<'_>) -> bool + Send + Sync + 'static {
     let names: Vec<String> = names.split(" or ").map(ToString::to_string).collect();
     move |event| {
         let value = event.get("value").as_str().unwrap_or_default();
@@ -21,7 +21,7 @@ fn fits(names: &str) -> impl Fn(&Candidate<'_>) -> bool + Send + Sync + 'static 
     }
 }
 
-/// The words of a pattern; `(a or b)` is one.
+/// Splits a pattern into words. `(a or b)` counts as one word.
 fn words(text: &str) -> Vec<String> {
     let mut words: Vec<String> = Vec::new();
     for word in text.split(' ') {
@@ -36,7 +36,8 @@ fn words(text: &str) -> Vec<String> {
     words
 }
 
-/// A quantifier in the word after a name, and what is behind it.
+/// Applies the quantifiers in `word`: an optional `times(..)` or `timesOrMore(..)`, then any of
+/// `+`, `*` and `?`.
 fn quantify(pattern: Pattern, word: &str) -> Option<Pattern> {
     let (count, rest) = match word.split_once(')') {
         Some((call, rest)) if call.contains("times") => {
@@ -61,13 +62,13 @@ fn quantify(pattern: Pattern, word: &str) -> Option<Pattern> {
     })
 }
 
-/// The text of a pattern with all stages that its recorded matches have. A description can end
-/// before the last stages, which then follow with `followedBy`.
-pub(super) fn completed(text: &str, output: &Json) -> String {
+/// Appends, with `followedBy`, the stages that occur in the recorded matches but not in the pattern
+/// text. Some descriptions omit the last stages.
+pub(super) fn add_missing_stages(text: &str, output: &Json) -> String {
     let rows = output.as_array().into_iter().flatten();
     let stages = rows.filter_map(|row| row["match"].as_object()).flat_map(Map::keys);
     let mut text = text.to_string();
-    for stage in stages.filter(|stage| *stage != SECOND) {
+    for stage in stages.filter(|stage| *stage != DUPLICATE_STAGE) {
         if !text.split(|sign: char| !sign.is_alphanumeric()).any(|word| word == stage) {
             text += &format!(" followedBy {stage}");
         }
@@ -75,27 +76,27 @@ pub(super) fn completed(text: &str, output: &Json) -> String {
     text
 }
 
-/// The bolt of a case.
+/// Builds the bolt for a pattern and an after-match skip strategy.
 pub(super) fn bolt(text: &str, skip: Option<&str>) -> Option<PatternBolt> {
-    let mut taken = Vec::new();
+    let mut used_names = Vec::new();
     let words = words(text);
     let mut words = words.iter().map(String::as_str);
     let mut pattern: Option<Pattern> = None;
     while let Some(word) = words.next() {
-        let how = pattern.as_ref().map(|_| word);
-        let is_stage = how.is_none_or(|how| {
+        let contiguity = pattern.as_ref().map(|_| word);
+        let is_stage = contiguity.is_none_or(|how| {
             matches!(how, "next" | "followedBy" | "followedByAny" | "notNext" | "notFollowedBy")
         });
         if is_stage {
-            let stage = if how.is_some() { words.next()? } else { word };
+            let stage = if contiguity.is_some() { words.next()? } else { word };
             let end = stage.rfind(|sign: char| sign.is_alphanumeric() || sign == ')')? + 1;
             let (names, signs) = stage.split_at(end);
             let names = names.trim_matches(['(', ')']);
             let name = names.split(' ').next()?;
-            let name = if taken.contains(&name) { SECOND } else { name };
-            taken.push(name);
-            let test = fits(names);
-            let stages = match (pattern, how) {
+            let name = if used_names.contains(&name) { DUPLICATE_STAGE } else { name };
+            used_names.push(name);
+            let test = has_prefix(names);
+            let stages = match (pattern, contiguity) {
                 (Some(before), Some("next")) => before.next(name, test),
                 (Some(before), Some("followedBy")) => before.followed_by(name, test),
                 (Some(before), Some("followedByAny")) => before.followed_by_any(name, test),
@@ -112,7 +113,7 @@ pub(super) fn bolt(text: &str, skip: Option<&str>) -> Option<PatternBolt> {
             "consecutive" => before.consecutive(),
             "allowCombinations" => before.allow_combinations(),
             "optional" => before.optional(),
-            "until" => before.until(fits(words.next()?.trim_matches(['(', ')']))),
+            "until" => before.until(has_prefix(words.next()?.trim_matches(['(', ')']))),
             "within" => {
                 let (number, unit) = (words.next()?.parse().ok()?, words.next()?);
                 let time = if unit == "ms" { Span::millis(number) } else { Span::secs(number) };
@@ -127,7 +128,7 @@ pub(super) fn bolt(text: &str, skip: Option<&str>) -> Option<PatternBolt> {
             word => quantify(before, word)?,
         });
     }
-    let to = |name: &str| {
+    let skip_target = |name: &str| {
         let stage = skip?.strip_prefix(name)?.strip_prefix('(')?.strip_suffix(')')?;
         Some(stage.into())
     };
@@ -135,17 +136,17 @@ pub(super) fn bolt(text: &str, skip: Option<&str>) -> Option<PatternBolt> {
         None | Some("noSkip") => Skip::None,
         Some("skipToNext") => Skip::ToNext,
         Some("skipPastLastEvent") => Skip::PastLast,
-        _ => to("skipToFirst").map(Skip::ToFirst).or(to("skipToLast").map(Skip::ToLast))?,
+        _ => skip_target("skipToFirst").map(Skip::ToFirst).or(skip_target("skipToLast").map(Skip::ToLast))?,
     };
     Some(pattern?.skip(skip).detect(&["key"], "time", &["value"]))
 }
 
-/// A match in the form of the recording.
+/// Converts a match to the format of the recording.
 pub(super) fn row(after: usize, emitted: &Emitted, fields: &Fields) -> Json {
     let stages = fields.0.iter().zip(&emitted.values).skip(2);
-    let some = stages.filter(|(_, events)| !matches!(events, Value::List(all) if all.is_empty()));
+    let non_empty = stages.filter(|(_, events)| !matches!(events, Value::List(all) if all.is_empty()));
     let stages: Map<String, Json> =
-        some.map(|(name, events)| (name.to_string(), plain(events))).collect();
-    let what = if emitted.stream == TIMED_OUT { "timed_out" } else { "match" };
-    json!({"after": after, "timestamp": plain(&emitted.values[1]), what: stages})
+        non_empty.map(|(name, events)| (name.to_string(), to_json(events))).collect();
+    let kind = if emitted.stream == TIMED_OUT { "timed_out" } else { "match" };
+    json!({"after": after, "timestamp": to_json(&emitted.values[1]), kind: stages})
 }

@@ -1,4 +1,4 @@
-//! SQL against that of Apache Flink: columns, change logs and final tables.
+//! Compares SQL results with Apache Flink's: columns, change logs and final tables.
 
 use std::collections::BTreeMap;
 
@@ -14,15 +14,15 @@ use stormglass_sql::SqlPlan;
 
 use crate::{Outcome, entries, ordered, root};
 
-/// Our own rules, and how to recognise each in a query. A rule explains only a result that is
-/// that of the case's other system.
-const RULES: [(&str, &str); 2] = [
+/// Intended deviations from Flink, as (text that identifies the query, rule). A rule applies only
+/// if our result equals that of the case's second reference system.
+const DEVIATIONS: [(&str, &str); 2] = [
     ("RANK()", "rows of one time have the rank of the first of them, as the standard says"),
     ("LAG(", "the row before is another row, also among rows of one time, as the standard says"),
 ];
 
-/// Syntax that Stormglass does not have, by the message with which it is refused.
-const MISSING: [(&str, &str); 5] = [
+/// Unsupported syntax, as (start of the error message, name of the feature).
+const UNSUPPORTED: [(&str, &str); 5] = [
     ("GROUPING SETS is not supported", "GROUPING SETS"),
     ("ROLLUP is not supported", "ROLLUP"),
     ("CUBE is not supported", "CUBE"),
@@ -30,17 +30,16 @@ const MISSING: [(&str, &str); 5] = [
     ("UNNEST is not supported", "arrays"),
 ];
 
-/// Tables of a case, by name, and the records of each.
+/// An input table of a case, and the position up to which it was read.
 struct Table {
     name: String,
-    /// Lines as a spout reads them, each with its time, if the table has watermarks.
+    /// Lines as a spout reads them, each with its event time if the table has watermarks.
     records: Vec<(String, Option<i64>)>,
-    next: usize,
-    latest: i64,
+    next_record: usize,
+    watermark: i64,
 }
 
-/// A value as a field of a record.
-fn field(value: &Json) -> String {
+fn csv_field(value: &Json) -> String {
     match value {
         Json::Null => String::new(),
         Json::String(text) => format!("\"{}\"", text.replace('"', "\"\"")),
@@ -53,21 +52,21 @@ fn pairs(value: &Json) -> impl Iterator<Item = (&str, &Json)> {
     pairs.filter_map(|pair| Some((pair[0].as_str()?, &pair[1])))
 }
 
-/// The statement that declares a table.
-fn declaration(name: &str, of: &Json, rows: &[&Json]) -> String {
-    let mut parts: Vec<String> = pairs(&of["schema"])
+/// Builds the `CREATE TABLE` statement of an input table.
+fn declaration(name: &str, table: &Json, rows: &[&Json]) -> String {
+    let mut parts: Vec<String> = pairs(&table["schema"])
         .map(|(column, ty)| format!("`{column}` {}", ty.as_str().unwrap_or_default()))
         .collect();
-    if let Some(watermark) = of["watermark"].as_str() {
+    if let Some(watermark) = table["watermark"].as_str() {
         parts.push(format!("WATERMARK FOR {watermark}"));
     }
     let key: Vec<&str> =
-        of["primary_key"].as_array().into_iter().flatten().filter_map(Json::as_str).collect();
+        table["primary_key"].as_array().into_iter().flatten().filter_map(Json::as_str).collect();
     if !key.is_empty() {
         parts.push(format!("PRIMARY KEY ({}) NOT ENFORCED", key.join(", ")));
     }
     let kinds = || rows.iter().map(|row| &row[0]);
-    let mode = if kinds().all(|kind| kind == "+I") && of["updating"] != true {
+    let mode = if kinds().all(|kind| kind == "+I") && table["updating"] != true {
         "insert"
     } else if kinds().all(|kind| kind != "-U") && !key.is_empty() {
         "upsert"
@@ -78,8 +77,8 @@ fn declaration(name: &str, of: &Json, rows: &[&Json]) -> String {
     format!("CREATE TABLE {name} ({}) WITH ({options});\n", parts.join(", "))
 }
 
-/// Milliseconds since 1970 of a time such as `2026-01-01 01:00:00.100`.
-fn time(text: &str) -> Option<i64> {
+/// Parses a time such as `2026-01-01 01:00:00.100` into milliseconds since 1970.
+fn parse_time(text: &str) -> Option<i64> {
     let mut numbers: Vec<i64> =
         text.split(['-', ' ', ':', '.']).map(|part| part.parse().ok()).collect::<Option<_>>()?;
     numbers.resize(7, 0);
@@ -90,7 +89,7 @@ fn time(text: &str) -> Option<i64> {
     Some(seconds * 1_000 + rest)
 }
 
-fn plain(value: &Value) -> Json {
+fn to_json(value: &Value) -> Json {
     match value {
         Value::Null => Json::Null,
         Value::Bool(is) => json!(is),
@@ -101,33 +100,34 @@ fn plain(value: &Value) -> Json {
     }
 }
 
-/// A value as recordings have it: timestamps of any type have three digits after the point.
+/// Converts a value to the format of the recordings, where all timestamps have three fractional
+/// digits.
 fn recorded_form(value: &Value, ty: &str) -> Json {
     let Some(text) = value.as_str().filter(|_| ty.starts_with("TIMESTAMP")) else {
-        return plain(value);
+        return to_json(value);
     };
     let (time, zone) = text.split_at(text.trim_end_matches('Z').len());
     let (seconds, rest) = time.split_once('.').unwrap_or((time, ""));
     json!(format!("{seconds}.{:0<3}{zone}", rest.trim_end_matches('0')))
 }
 
-/// What a change log adds up to, in the order of its text.
-fn table(changes: &[Change]) -> Vec<Json> {
+/// Folds a change log into the final table, with rows sorted by their text.
+fn materialize(changes: &[Change]) -> Vec<Json> {
     let mut rows: BTreeMap<String, (i64, Json)> = BTreeMap::new();
     for (_, change) in changes {
         let row = json!(change[1..]);
         let adds = change[0] == "+I" || change[0] == "+U";
         rows.entry(row.to_string()).or_insert((0, row)).0 += if adds { 1 } else { -1 };
     }
-    let times = |(times, row): (i64, Json)| (0..times).map(move |_| row.clone());
-    rows.into_values().flat_map(times).collect()
+    let repeat = |(times, row): (i64, Json)| (0..times).map(move |_| row.clone());
+    rows.into_values().flat_map(repeat).collect()
 }
 
-/// A change, and the number of rows that were handed over before it.
+/// Number of input rows fed before a change was emitted, and the change.
 type Change = (usize, Vec<Json>);
 
-/// Runs a case: its columns and changes.
-fn changes(case: &Json) -> Result<(Vec<String>, Vec<Change>), String> {
+/// Runs the query of a case and returns its columns and its change log.
+fn run_query(case: &Json) -> Result<(Vec<String>, Vec<Change>), String> {
     let folders = || entries(&root()).into_iter().filter(|path| path.is_dir());
     let input = case["input"].as_str().map(|name| {
         let file = folders().map(|folder| folder.join(name)).find(|file| file.is_file());
@@ -140,38 +140,38 @@ fn changes(case: &Json) -> Result<(Vec<String>, Vec<Change>), String> {
     let events: Vec<&Json> = input["events"].as_array().into_iter().flatten().collect();
     let is_word = |letter: char| letter.is_alphanumeric() || letter == '_';
     let (mut script, mut tables) = (String::new(), Vec::new());
-    for (name, of) in pairs(&input["tables"]) {
-        // Others are in no plan.
+    for (name, table) in pairs(&input["tables"]) {
+        // Skip tables that the query does not mention.
         if !query.split(|letter| !is_word(letter)).any(|word| word == name) {
             continue;
         }
-        let rows: Vec<&Json> = of["rows"].as_array().into_iter().flatten().collect();
-        script += &declaration(name, of, &rows);
-        let stored: Vec<&str> = pairs(&of["schema"])
+        let rows: Vec<&Json> = table["rows"].as_array().into_iter().flatten().collect();
+        script += &declaration(name, table, &rows);
+        let stored: Vec<&str> = pairs(&table["schema"])
             .filter(|(_, ty)| !ty.as_str().is_some_and(|ty| ty.starts_with("AS ")))
             .map(|(column, _)| column)
             .collect();
-        let timed = of["watermark"].as_str().and_then(|text| text.split(' ').next());
-        let at = stored.iter().position(|column| Some(*column) == timed);
-        let is_plain = rows.iter().all(|row| row[0] == "+I") && of["updating"] != true;
-        let own = events.iter().copied().filter(|event| event[0] == name);
-        let records = rows.iter().copied().chain(own).map(|row| {
-            let values = row.as_array().map_or(&[][..], |row| &row[usize::from(is_plain)..]);
-            let line: Vec<String> = values.iter().map(field).collect();
-            (line.join(","), at.and_then(|at| time(row[at + 1].as_str()?)))
+        let time_column = table["watermark"].as_str().and_then(|text| text.split(' ').next());
+        let time_index = stored.iter().position(|column| Some(*column) == time_column);
+        let is_insert_only = rows.iter().all(|row| row[0] == "+I") && table["updating"] != true;
+        let table_events = events.iter().copied().filter(|event| event[0] == name);
+        let records = rows.iter().copied().chain(table_events).map(|row| {
+            let values = row.as_array().map_or(&[][..], |row| &row[usize::from(is_insert_only)..]);
+            let line: Vec<String> = values.iter().map(csv_field).collect();
+            (line.join(","), time_index.and_then(|at| parse_time(row[at + 1].as_str()?)))
         });
         tables.push(Table {
             name: name.to_string(),
             records: records.collect(),
-            next: 0,
-            latest: i64::MIN,
+            next_record: 0,
+            watermark: i64::MIN,
         });
     }
     script += &query;
     let plan = SqlPlan::read(&script).map_err(|mistake| {
-        format!("{} ({}) at `{}`", mistake.message, mistake.help, &script[mistake.place])
+        format!("{} ({}) at `{}`", mistake.message, mistake.help, &script[mistake.span])
     })?;
-    let behind = |name: &str| plan.watermark(name).unwrap_or(0);
+    let delay = |name: &str| plan.watermark(name).unwrap_or(0);
     let topology = plan.topology("case").map_err(|mistake| mistake.message)?;
     let topology = topology.build().map_err(|error| error.to_string())?;
     let mut harness = TopologyHarness::new(&topology);
@@ -179,8 +179,8 @@ fn changes(case: &Json) -> Result<(Vec<String>, Vec<Change>), String> {
     let mut order: Vec<usize> = Vec::new();
     let named = input["order"].as_array().into_iter().flatten().filter_map(Json::as_str);
     let named = named.chain(events.iter().filter_map(|event| event[0].as_str()));
-    let place = |name: &str| tables.iter().position(|table| table.name == name);
-    order.extend(named.filter_map(place));
+    let table_index = |name: &str| tables.iter().position(|table| table.name == name);
+    order.extend(named.filter_map(table_index));
     for (at, table) in tables.iter().enumerate() {
         let known = order.iter().filter(|other| **other == at).count();
         order.extend((known..table.records.len()).map(|_| at));
@@ -188,9 +188,9 @@ fn changes(case: &Json) -> Result<(Vec<String>, Vec<Change>), String> {
     let columns = plan.columns();
     let change = |kind: &Value, row: &[Value]| -> Vec<Json> {
         let values = row.iter().zip(&columns).map(|(value, (_, ty))| recorded_form(value, ty));
-        [plain(kind)].into_iter().chain(values).collect()
+        [to_json(kind)].into_iter().chain(values).collect()
     };
-    let (mut all, mut read) = (Vec::new(), Vec::new());
+    let (mut changelog, mut read) = (Vec::new(), Vec::new());
     let steps = order.len();
     let ends = (0..tables.len()).map(|at| (steps + 1, at, true));
     for (after, at, ends) in (1..).zip(order).map(|(n, at)| (n, at, false)).chain(ends) {
@@ -201,21 +201,21 @@ fn changes(case: &Json) -> Result<(Vec<String>, Vec<Change>), String> {
         } else if ends {
             harness.watermark(&name, END)
         } else {
-            let (line, time) = &table.records[table.next];
+            let (line, time) = &table.records[table.next_record];
             let record = Record { arrival: Instant::ZERO, text: line.as_str().into() };
-            read.push((name.clone(), record, table.latest));
-            table.next += 1;
+            read.push((name.clone(), record, table.watermark));
+            table.next_record += 1;
             harness.record(&name, line).and_then(|()| match time {
-                Some(time) if time - behind(&name) > table.latest => {
-                    table.latest = time - behind(&name);
-                    harness.watermark(&name, table.latest)
+                Some(time) if time - delay(&name) > table.watermark => {
+                    table.watermark = time - delay(&name);
+                    harness.watermark(&name, table.watermark)
                 }
                 _ => Ok(()),
             })
         };
         result.map_err(|error| error.0)?;
         let published = harness.take_published();
-        all.extend(published.iter().map(|row| (after, change(&row[0], &row[1..]))));
+        changelog.extend(published.iter().map(|row| (after, change(&row[0], &row[1..]))));
     }
     let input = read.iter().map(|(spout, record, watermark)| {
         let (spout, partition, watermark) = (spout.as_str(), Partition(0), *watermark);
@@ -223,25 +223,26 @@ fn changes(case: &Json) -> Result<(Vec<String>, Vec<Change>), String> {
     });
     let (input, late) = (input.collect::<Vec<_>>(), harness.late());
     let run = WholeRun { sink: "publish", input: &input, in_order: true, late: &late };
-    let whole = topology.whole_input().and_then(|whole| whole.table(&run).ok());
-    if let Some(rows) = whole {
+    let batch_result = topology.whole_input().and_then(|whole| whole.table(&run).ok());
+    if let Some(rows) = batch_result {
         let insert = |row: Vec<Value>| (0, change(&"+I".into(), &row));
-        let (once, step) = (table(&rows.into_iter().map(insert).collect::<Vec<_>>()), table(&all));
-        if once != step {
-            return Err(format!("all at once\n    got      {}", json!(once)));
+        let (batch, streamed) = (materialize(&rows.into_iter().map(insert).collect::<Vec<_>>()), materialize(&changelog));
+        if batch != streamed {
+            return Err(format!("all at once\n    got      {}", json!(batch)));
         }
     }
     let columns = columns.iter().map(|(name, ty)| format!("{name} {ty}"));
-    Ok((columns.collect(), all))
+    Ok((columns.collect(), changelog))
 }
 
-/// Changes of one step in the order of their text: Flink has them in that of a hash table.
+/// Sorts the changes of each step by their text, because Flink emits them in hash table order.
 fn sorted(mut changes: Vec<Change>) -> Vec<Change> {
     changes.sort_by_cached_key(|(after, change)| (*after, json!(change).to_string()));
     changes
 }
 
-/// Runs a case. A difference is put down to its settings only if one of them changes results.
+/// Runs a case. A difference counts as "not run" only if the case uses an unsupported setting that
+/// affects results.
 pub(super) fn run(case: &Json) -> Outcome {
     let outcome = compare(case);
     let mut settings = case["config"].as_object().into_iter().flatten();
@@ -259,32 +260,32 @@ pub(super) fn run(case: &Json) -> Outcome {
 
 fn compare(case: &Json) -> Outcome {
     let query = case["query"].as_str().unwrap_or_default();
-    let rule = RULES.iter().find(|(word, _)| query.contains(word)).map(|(_, rule)| *rule);
-    let (columns, changes) = match changes(case) {
+    let rule = DEVIATIONS.iter().find(|(word, _)| query.contains(word)).map(|(_, rule)| *rule);
+    let (columns, changes) = match run_query(case) {
         Ok(found) => found,
         Err(why) => {
-            let missing = MISSING.iter().find(|(refusal, _)| why.starts_with(refusal));
+            let missing = UNSUPPORTED.iter().find(|(refusal, _)| why.starts_with(refusal));
             return missing
                 .map_or(Outcome::Differs(format!("  {why}")), |of| Outcome::NotRun(of.1));
         }
     };
-    let result = json!(table(&changes));
+    let result = json!(materialize(&changes));
     let list = |name: &str| case[name].as_array().cloned().unwrap_or_default();
-    let plain = |column: &Json| {
+    let strip_modifiers = |column: &Json| {
         let column = column.as_str().unwrap_or_default();
         column.replace(" NOT NULL", "").replace(" *ROWTIME*", "")
     };
-    let recorded: Vec<String> = list("columns").iter().map(plain).collect();
+    let recorded: Vec<String> = list("columns").iter().map(strip_modifiers).collect();
     if columns != recorded {
         return Outcome::Differs(format!(
             "  columns\n    recorded {recorded:?}\n    got      {columns:?}"
         ));
     }
-    // Where Flink gives up the standard, another system says what would be right.
+    // Where Flink deviates from the standard, a second system supplies the expected result.
     if let Some(rule) = rule
         && result == case["elsewhere"]["result"]
     {
-        return Outcome::OnPurpose(rule);
+        return Outcome::DiffersByDesign(rule);
     }
     let (got, recorded) = match case["result_only"] == true {
         true => (result.as_array().cloned().unwrap_or_default(), list("result")),

@@ -1,4 +1,4 @@
-//! Steps of producers and consumers.
+//! Replay of producer and consumer steps.
 
 use serde_json::{Value, json};
 use smol_str::SmolStr;
@@ -13,21 +13,21 @@ use stormglass_engine::connectors::kafka::model::record::{
     StoredRecord, TopicPartition, TopicRecord,
 };
 
-use super::play::{Failure, Play, isolation};
-use super::step::{Step, Unknown, duration};
+use super::play::{Failure, Replayer, isolation};
+use super::step::{Step, CaseError, duration};
 
-impl<'a> Play<'a> {
+impl<'a> Replayer<'a> {
     pub(crate) fn produce(&mut self, step: Step<'a>, at: &TopicPartition) -> Result<(), Failure> {
-        let name = step.text_of("producer").unwrap_or("p");
-        let settings = self.producer(name)?;
+        let name = step.optional_text("producer").unwrap_or("p");
+        let settings = self.producer_settings(name)?;
         let mut producer =
             self.producers.remove(name).unwrap_or_else(|| TopicProducer::new(settings));
         let now = self.now;
-        let done = match step.text("do")? {
+        let result = match step.text("do")? {
             "send" => self.send(&mut producer, step, at),
             "send_offsets" => self.send_offsets(&mut producer, step, at),
             call => {
-                step.only("producer")?;
+                step.check_fields("producer")?;
                 let topics = &mut self.topics;
                 let done = match call {
                     "init" => producer.init(topics, now),
@@ -46,7 +46,7 @@ impl<'a> Play<'a> {
             }
         };
         self.producers.insert(name, producer);
-        done
+        result
     }
 
     fn send(
@@ -55,26 +55,26 @@ impl<'a> Play<'a> {
         step: Step<'_>,
         at: &TopicPartition,
     ) -> Result<(), Failure> {
-        step.only("producer topic partition key value timestamp size records")?;
-        let one = [Value::Object(step.0.clone())];
+        step.check_fields("producer topic partition key value timestamp size records")?;
+        let single = [Value::Object(step.0.clone())];
         let records = step.0.get("records").and_then(Value::as_array);
         let mut outgoing = Vec::new();
-        for record in records.map_or(&one[..], Vec::as_slice) {
+        for record in records.map_or(&single[..], Vec::as_slice) {
             let record = Step::new(record)?;
-            record.only("producer topic partition key value timestamp size")?;
-            let timestamp = match record.text_of("timestamp") {
+            record.check_fields("producer topic partition key value timestamp size")?;
+            let timestamp = match record.optional_text("timestamp") {
                 Some(relative) => self.now + duration(relative)?,
-                None => record.number_of("timestamp").unwrap_or(self.now),
+                None => record.optional_number("timestamp").unwrap_or(self.now),
             };
-            let dots = ".".repeat(record.number_of("size").unwrap_or(0) as usize);
-            let value = record.text_of("value").map(|value| format!("{value}{dots}"));
-            let partition = record.number_of("partition").map(|partition| partition as u32);
+            let dots = ".".repeat(record.optional_number("size").unwrap_or(0) as usize);
+            let value = record.optional_text("value").map(|value| format!("{value}{dots}"));
+            let partition = record.optional_number("partition").map(|partition| partition as u32);
             outgoing.push(OutgoingRecord {
                 topic: at.topic.clone(),
-                partition: partition.or((!self.is("partitioner")).then_some(0)),
+                partition: partition.or((!self.has_flag("partitioner")).then_some(0)),
                 record: TopicRecord::new(
                     timestamp,
-                    record.text_of("key").map(str::as_bytes),
+                    record.optional_text("key").map(str::as_bytes),
                     value.as_deref().map(str::as_bytes),
                 ),
             });
@@ -84,28 +84,28 @@ impl<'a> Play<'a> {
                 Ok(sent) => {
                     let mut row = json!({"offset": sent.offset});
                     if self.topics.topic(&at.topic)?.partitions() > 1 {
-                        row["partition"] = self.shown(sent.partition.partition);
+                        row["partition"] = self.partition_label(sent.partition.partition);
                     }
-                    self.timed_row(row, sent.timestamp);
+                    self.output_timed(row, sent.timestamp);
                 }
-                Err(error) => self.row(json!({"error": error.exception()})),
+                Err(error) => self.output(json!({"error": error.exception()})),
             }
         }
         Ok(())
     }
 
-    /// A partition's number, or where the partitioner draws it, its place in the order in which
-    /// partitions appeared.
-    fn shown(&mut self, partition: u32) -> Value {
-        if !self.is("partitions_by_appearance") {
+    /// Returns a partition's label in the output: its number or, if the partitioner chooses at
+    /// random, its rank by first appearance.
+    fn partition_label(&mut self, partition: u32) -> Value {
+        if !self.has_flag("partitions_by_appearance") {
             return partition.into();
         }
-        let known = self.appeared.iter().position(|one| *one == partition);
-        let place = known.unwrap_or_else(|| {
-            self.appeared.push(partition);
-            self.appeared.len() - 1
+        let known = self.seen_partitions.iter().position(|one| *one == partition);
+        let rank = known.unwrap_or_else(|| {
+            self.seen_partitions.push(partition);
+            self.seen_partitions.len() - 1
         });
-        format!("p{place}").into()
+        format!("p{rank}").into()
     }
 
     fn send_offsets(
@@ -114,13 +114,13 @@ impl<'a> Play<'a> {
         step: Step<'a>,
         at: &TopicPartition,
     ) -> Result<(), Failure> {
-        step.only("producer topic partition group member remembered offset")?;
+        step.check_fields("producer topic partition group member remembered offset")?;
         let offset = step.number("offset")?.cast_unsigned();
-        let remembered = step.text_of("remembered").map(|name| self.remembered.get(name));
-        let member = step.text_of("member").map(|name| self.members.get(name)?.member.as_ref());
-        let group = step.text_of("group").unwrap_or("g").into();
-        let nobody = GroupMember { group, name: SmolStr::default(), generation: 0 };
-        let member = remembered.or(member).unwrap_or(Some(&nobody));
+        let remembered = step.optional_text("remembered").map(|name| self.saved_members.get(name));
+        let member = step.optional_text("member").map(|name| self.members.get(name)?.member.as_ref());
+        let group = step.optional_text("group").unwrap_or("g").into();
+        let anonymous = GroupMember { group, name: SmolStr::default(), generation: 0 };
+        let member = remembered.or(member).unwrap_or(Some(&anonymous));
         let member = member.ok_or("there is no such member")?;
         producer.send_offset(&mut self.topics, member, (at, offset), self.now)?;
         Ok(())
@@ -135,21 +135,21 @@ impl<'a> Play<'a> {
         }
         let name = step.text("member")?;
         let mut member = self.members.remove(name).ok_or("there is no such member")?;
-        let done = match step.text("do")? {
+        let result = match step.text("do")? {
             "leave" => {
-                step.only("member")?;
+                step.check_fields("member")?;
                 member.close(&mut self.topics, now);
-                self.settle();
+                self.await_rebalance();
                 return Ok(());
             }
             "remember" => {
-                step.only("member as")?;
-                self.remembered.extend(step.text_of("as").zip(member.member.clone()));
+                step.check_fields("member as")?;
+                self.saved_members.extend(step.optional_text("as").zip(member.member.clone()));
                 Ok(())
             }
             "commit_offsets" => {
-                step.only("member topic partition offset")?;
-                let done = match step.number_of("offset") {
+                step.check_fields("member topic partition offset")?;
+                let done = match step.optional_number("offset") {
                     Some(offset) => {
                         member.commit_offset(&mut self.topics, (at, offset.cast_unsigned()), now)
                     }
@@ -158,34 +158,34 @@ impl<'a> Play<'a> {
                 done.map_err(Failure::from)
             }
             "position" => {
-                step.only("member topic partition")?;
+                step.check_fields("member topic partition")?;
                 let position = self.position(&mut member, at, 60_000);
                 position
-                    .map(|position| self.row(json!({"member": name, "position": position})))
+                    .map(|position| self.output(json!({"member": name, "position": position})))
                     .map_err(Failure::from)
             }
             _ => self.poll(&mut member, step),
         };
         self.members.insert(name, member);
-        done
+        result
     }
 
     fn join(&mut self, step: Step<'a>) -> Result<(), Failure> {
-        step.only("member group protocol isolation reset max auto_commit")?;
+        step.check_fields("member group protocol isolation reset max auto_commit")?;
         let name = step.text("member")?;
-        let group = step.text_of("group").unwrap_or("g").into();
-        let all: Vec<SmolStr> = self.names.iter().map(|name| self.full(name).into()).collect();
+        let group = step.optional_text("group").unwrap_or("g").into();
+        let subscribed: Vec<SmolStr> = self.topic_names.iter().map(|name| self.full_name(name).into()).collect();
         let (settings, now) = (settings(step)?, self.now);
         let names = (&group, &name.into());
-        let member = TopicConsumer::join(settings, &mut self.topics, names, &all, now);
+        let member = TopicConsumer::join(settings, &mut self.topics, names, &subscribed, now);
         self.members.insert(name, member);
-        self.settle();
+        self.await_rebalance();
         Ok(())
     }
 
-    /// Lets the members take over their partitions for as long as the recorder does, and shows who
-    /// has which.
-    fn settle(&mut self) {
+    /// Lets the group rebalance for as long as the recorder waits, then outputs each member's
+    /// assignment.
+    fn await_rebalance(&mut self) {
         for _ in 0..16 {
             for (name, mut member) in std::mem::take(&mut self.members) {
                 match member.update(&mut self.topics, self.now) {
@@ -194,22 +194,23 @@ impl<'a> Play<'a> {
                     }
                     Err(error) => {
                         member.close(&mut self.topics, self.now);
-                        self.row(json!({"member": name, "error": error.exception()}));
+                        self.output(json!({"member": name, "error": error.exception()}));
                     }
                 }
             }
-            self.pass(100);
+            self.advance(100);
         }
         let assignments = self.members.iter().map(|(name, member)| {
-            let owns = member.assignment().iter().map(|one| self.short(one)).collect::<Vec<_>>();
+            let owns = member.assignment().iter().map(|one| self.short_name(one)).collect::<Vec<_>>();
             json!({"member": name, "owns": owns})
         });
         for row in assignments.collect::<Vec<_>>() {
-            self.row(row);
+            self.output(row);
         }
     }
 
-    /// The next offset of a consumer, which waits for it as Kafka's client does.
+    /// Returns a consumer's next offset. Like Kafka's client, waits up to `timeout` milliseconds
+    /// until it is known.
     fn position(
         &mut self,
         consumer: &mut TopicConsumer,
@@ -222,41 +223,41 @@ impl<'a> Play<'a> {
             match consumer.position(at) {
                 Some(position) => return Ok(position),
                 None if self.now >= end => return Err(TopicError::Timeout),
-                None => self.pass(100),
+                None => self.advance(100),
             }
         }
     }
 
-    /// One call of `poll`, which waits up to 0.1 s for records.
+    /// Calls `poll` once, which waits up to 0.1 s for records.
     fn poll_once(
         &mut self,
         consumer: &mut TopicConsumer,
     ) -> Result<Vec<(TopicPartition, StoredRecord)>, TopicError> {
         let polled = consumer.poll(&mut self.topics, self.now)?;
-        self.pass(if polled.is_empty() { 100 } else { 1 });
+        self.advance(if polled.is_empty() { 100 } else { 1 });
         Ok(polled)
     }
 
     fn read(&mut self, step: Step<'_>, at: &TopicPartition) -> Result<(), Failure> {
-        step.only("topic partition from reset isolation max protocol")?;
-        let from = step.number_of("from").map(i64::cast_unsigned);
+        step.check_fields("topic partition from reset isolation max protocol")?;
+        let from = step.optional_number("from").map(i64::cast_unsigned);
         let mut reader = TopicConsumer::assign(settings(step)?, [(at.clone(), from)]);
         let (start, end) = (self.now, self.topics.log(at)?.range(isolation(step)?).end);
         while self.now < start + 500
             || self.position(&mut reader, at, 5_000)? < end && self.now < start + 10_000
         {
             for record in self.poll_once(&mut reader)? {
-                self.show(&record, None);
+                self.output_consumed(&record, None);
             }
         }
         let position = self.position(&mut reader, at, 5_000)?;
-        self.row(json!({"position": position}));
+        self.output(json!({"position": position}));
         Ok(())
     }
 
     fn poll(&mut self, member: &mut TopicConsumer, step: Step<'_>) -> Result<(), Failure> {
-        step.only("member ms once")?;
-        let (start, ms, once) = (self.now, step.number_of("ms"), step.is("once"));
+        step.check_fields("member ms once")?;
+        let (start, ms, once) = (self.now, step.optional_number("ms"), step.has_flag("once"));
         let isolation = member.settings.isolation;
         let mut ends = Vec::new();
         for partition in member.assignment() {
@@ -282,30 +283,31 @@ impl<'a> Play<'a> {
             seen.sort_by(|(a, first), (b, second)| (a, first.offset).cmp(&(b, second.offset)));
         }
         for record in seen {
-            self.show(&record, step.text_of("member"));
+            self.output_consumed(&record, step.optional_text("member"));
         }
         Ok(())
     }
 
-    fn show(&mut self, (partition, stored): &(TopicPartition, StoredRecord), member: Option<&str>) {
+    fn output_consumed(&mut self, (partition, stored): &(TopicPartition, StoredRecord), member: Option<&str>) {
         let mut row = json!({"offset": stored.offset});
         if let Some(member) = member {
             row["member"] = member.into();
         }
-        if self.names.len() > 1 {
-            let name = self.short(partition);
+        if self.topic_names.len() > 1 {
+            let name = self.short_name(partition);
             row["topic"] = name.rsplit_once('-').map_or("", |(topic, _)| topic).into();
         }
         if self.topics.topic(&partition.topic).map_or(1, Topic::partitions) > 1 {
             row["partition"] = partition.partition.into();
         }
-        self.record_row(row, &stored.record);
+        self.output_record(row, &stored.record);
     }
 }
 
-/// Settings of a consumer. The recorder's defaults are not Kafka's.
-fn settings(step: Step<'_>) -> Result<ConsumerSettings, Unknown> {
-    let reset = match step.text_of("reset") {
+/// Reads the consumer settings of a step. The defaults are the recorder's, which differ from
+/// Kafka's.
+fn settings(step: Step<'_>) -> Result<ConsumerSettings, CaseError> {
+    let reset = match step.optional_text("reset") {
         None | Some("earliest") => ResetPolicy::Earliest,
         Some("latest") => ResetPolicy::Latest,
         Some("none") => ResetPolicy::None,
@@ -314,7 +316,7 @@ fn settings(step: Step<'_>) -> Result<ConsumerSettings, Unknown> {
             ResetPolicy::ByDuration(by.ok_or(format!("the policy `{other}` is not known"))??)
         }
     };
-    let protocol = match step.text_of("protocol") {
+    let protocol = match step.optional_text("protocol") {
         None | Some("classic") => GroupProtocol::Classic,
         Some("consumer") => GroupProtocol::Consumer,
         Some(other) => return Err(format!("the protocol `{other}` is not known")),
@@ -322,8 +324,8 @@ fn settings(step: Step<'_>) -> Result<ConsumerSettings, Unknown> {
     Ok(ConsumerSettings {
         isolation: isolation(step)?,
         reset,
-        max_poll_records: step.number_of("max").map_or(500, |max| max as usize),
-        auto_commit: step.is("auto_commit").then_some(5_000),
+        max_poll_records: step.optional_number("max").map_or(500, |max| max as usize),
+        auto_commit: step.has_flag("auto_commit").then_some(5_000),
         protocol,
     })
 }

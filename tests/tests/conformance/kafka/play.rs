@@ -1,4 +1,4 @@
-//! Plays the steps of a case in virtual time.
+//! Replays the steps of a case in virtual time.
 
 use std::collections::BTreeMap;
 
@@ -17,21 +17,21 @@ use stormglass_engine::connectors::kafka::model::settings::{
 };
 use stormglass_engine::connectors::kafka::model::transactions::TransactionState;
 
-use super::step::{Step, Unknown, plain};
+use super::step::{Step, CaseError, setting_text};
 
 /// The time at which each case starts, in milliseconds since 1970.
 const START: i64 = 1_800_000_000_000;
 
-/// Settings of topics that change how Kafka stores records, not what a client sees.
-const NO_EFFECT: [&str; 5] =
+/// Topic settings that affect only how Kafka stores records and are invisible to clients.
+const IGNORED_SETTINGS: [&str; 5] =
     ["compression.type", "file.delete.delay.ms", "flush.ms", "index.interval.bytes", "preallocate"];
 
-/// Why a step did not work.
+/// Reason why a step failed.
 pub(crate) enum Failure {
-    /// As it was to be; the case may expect it.
+    /// A regular Kafka error, which the case may expect.
     Error(TopicError),
-    /// The test cannot play the step.
-    Unknown(Unknown),
+    /// The test does not support the step.
+    Unknown(CaseError),
 }
 
 impl From<TopicError> for Failure {
@@ -46,33 +46,33 @@ impl From<&str> for Failure {
     }
 }
 
-impl From<Unknown> for Failure {
-    fn from(unknown: Unknown) -> Self {
+impl From<CaseError> for Failure {
+    fn from(unknown: CaseError) -> Self {
         Failure::Unknown(unknown)
     }
 }
 
-pub(crate) struct Play<'a> {
+pub(crate) struct Replayer<'a> {
     pub(crate) topics: Topics,
     pub(crate) now: i64,
     parameters: &'a Value,
-    /// The recorder gave topics names of their own; Kafka orders partitions by the whole name.
+    /// Prefix that the recorder added to topic names. Kafka orders partitions by the full name.
     prefix: String,
-    /// Names of the topics without prefix.
-    pub(crate) names: Vec<String>,
+    /// Topic names without the prefix.
+    pub(crate) topic_names: Vec<String>,
     pub(crate) producers: BTreeMap<&'a str, TopicProducer>,
     pub(crate) members: BTreeMap<&'a str, TopicConsumer>,
-    pub(crate) remembered: BTreeMap<&'a str, GroupMember>,
+    pub(crate) saved_members: BTreeMap<&'a str, GroupMember>,
     pub(crate) rows: Vec<Value>,
     /// Partitions in the order in which the partitioner chose them.
-    pub(crate) appeared: Vec<u32>,
+    pub(crate) seen_partitions: Vec<u32>,
     step: usize,
-    /// Milliseconds between two looks for idle producers and groups.
-    expiry_check: i64,
+    /// Interval in milliseconds between checks for expired producer ids and group offsets.
+    expiry_interval: i64,
 }
 
-impl<'a> Play<'a> {
-    pub(crate) fn new(case: &'a Value) -> Result<Self, Unknown> {
+impl<'a> Replayer<'a> {
+    pub(crate) fn new(case: &'a Value) -> Result<Self, CaseError> {
         let parameters = &case["parameters"];
         let known = ["topics", "producers", "broker", "timestamps", "partitioner"];
         for name in parameters.as_object().into_iter().flat_map(Map::keys) {
@@ -82,7 +82,7 @@ impl<'a> Play<'a> {
         }
         let (mut broker, mut expiry_check) = (BrokerSettings::default(), 600_000);
         for (name, value) in parameters["broker"].as_object().into_iter().flatten() {
-            let value = plain(value);
+            let value = setting_text(value);
             match name.as_str() {
                 "producer.id.expiration.check.interval.ms"
                 | "offsets.retention.check.interval.ms" => {
@@ -91,19 +91,19 @@ impl<'a> Play<'a> {
                 _ => broker.set(name, &value).map_err(|error| format!("{name}: {error}"))?,
             }
         }
-        let mut play = Play {
+        let mut play = Replayer {
             topics: Topics::new(broker),
             now: START,
             parameters,
             prefix: format!("{}.0.", case["case"].as_str().unwrap_or_default()),
-            names: Vec::new(),
+            topic_names: Vec::new(),
             producers: BTreeMap::new(),
             members: BTreeMap::new(),
-            remembered: BTreeMap::new(),
+            saved_members: BTreeMap::new(),
             rows: Vec::new(),
-            appeared: Vec::new(),
+            seen_partitions: Vec::new(),
             step: 0,
-            expiry_check,
+            expiry_interval: expiry_check,
         };
         let default = json!({"t": {}});
         let topics = parameters.get("topics").unwrap_or(&default);
@@ -113,57 +113,58 @@ impl<'a> Play<'a> {
             for (name, value) in values.as_object().into_iter().flatten() {
                 match (name.as_str(), value.as_u64()) {
                     ("partitions", Some(count)) => partitions = count as u32,
-                    _ => set(&mut settings, name, value)?,
+                    _ => apply_setting(&mut settings, name, value)?,
                 }
             }
-            let created = play.topics.create(&play.full(name).into(), partitions, settings, START);
+            let created = play.topics.create(&play.full_name(name).into(), partitions, settings, START);
             created.map_err(|error| error.to_string())?;
-            play.names.push(name.clone());
+            play.topic_names.push(name.clone());
         }
         Ok(play)
     }
 
-    pub(crate) fn all(mut self, steps: &'a [Value]) -> Result<Vec<Value>, Unknown> {
+    pub(crate) fn run_all(mut self, steps: &'a [Value]) -> Result<Vec<Value>, CaseError> {
         for (number, value) in steps.iter().enumerate() {
             self.step = number;
             match self.run(Step::new(value)?) {
                 Ok(()) => {}
-                Err(Failure::Error(error)) => self.row(json!({"error": error.exception()})),
+                Err(Failure::Error(error)) => self.output(json!({"error": error.exception()})),
                 Err(Failure::Unknown(what)) => return Err(format!("step {number}: {what}")),
             }
-            self.pass(5);
+            self.advance(5);
         }
         Ok(self.rows)
     }
 
-    pub(crate) fn full(&self, topic: &str) -> String {
+    pub(crate) fn full_name(&self, topic: &str) -> String {
         format!("{}{topic}", self.prefix)
     }
 
-    pub(crate) fn is(&self, parameter: &str) -> bool {
+    pub(crate) fn has_flag(&self, parameter: &str) -> bool {
         self.parameters[parameter] == true
     }
 
-    pub(crate) fn short(&self, partition: &TopicPartition) -> String {
+    pub(crate) fn short_name(&self, partition: &TopicPartition) -> String {
         format!("{}-{}", &partition.topic[self.prefix.len()..], partition.partition)
     }
 
     /// Adds a row of output for the current step.
-    pub(crate) fn row(&mut self, mut row: Value) {
+    pub(crate) fn output(&mut self, mut row: Value) {
         row["after"] = self.step.into();
         self.rows.push(row);
     }
 
-    /// A timestamp as the recorder shows it.
-    pub(crate) fn time(&self, time: i64) -> Value {
+    /// Formats a timestamp as the recorder does: times close to the start of the case become "now".
+    pub(crate) fn format_time(&self, time: i64) -> Value {
         match time - START {
             -1_000..600_000 => "now".into(),
             _ => time.into(),
         }
     }
 
-    /// Lets time pass, and the broker do what it does periodically. Intervals are the recorder's.
-    pub(crate) fn pass(&mut self, ms: i64) {
+    /// Advances virtual time and runs the broker's periodic tasks at the intervals that the
+    /// recorder configured.
+    pub(crate) fn advance(&mut self, ms: i64) {
         let end = self.now + ms;
         while self.now < end {
             self.now = end.min((self.now / 100 + 1) * 100);
@@ -177,30 +178,30 @@ impl<'a> Play<'a> {
             if due(300) {
                 self.topics.apply_retention(self.now);
             }
-            if due(self.expiry_check) {
+            if due(self.expiry_interval) {
                 self.topics.forget_expired(self.now);
             }
         }
     }
 
-    /// Waits until retention and compaction have left the partition alone for two seconds.
+    /// Waits until retention and compaction have not changed the partition for two seconds.
     fn settle_log(&mut self, partition: &TopicPartition) -> Result<(), TopicError> {
-        let (mut before, mut same) = (Vec::new(), 0);
-        while same < 20 {
-            self.pass(100);
+        let (mut before, mut stable_rounds) = (Vec::new(), 0);
+        while stable_rounds < 20 {
+            self.advance(100);
             let segments = self.topics.log(partition)?.segments().iter();
-            let now: Vec<_> = segments.map(|one| (one.base, one.batches.clone())).collect();
-            same = if now == before { same + 1 } else { 0 };
-            before = now;
+            let current: Vec<_> = segments.map(|one| (one.base, one.batches.clone())).collect();
+            stable_rounds = if current == before { stable_rounds + 1 } else { 0 };
+            before = current;
         }
         Ok(())
     }
 
-    pub(crate) fn producer(&self, name: &str) -> Result<ProducerSettings, Unknown> {
+    pub(crate) fn producer_settings(&self, name: &str) -> Result<ProducerSettings, CaseError> {
         let mut settings = ProducerSettings::default();
         for (name, value) in self.parameters["producers"][name].as_object().into_iter().flatten() {
             if !["linger.ms", "compression.type"].contains(&name.as_str()) {
-                let set = settings.set(name, &plain(value));
+                let set = settings.set(name, &setting_text(value));
                 set.map_err(|_| format!("the producer's setting `{name}` is not known"))?;
             }
         }
@@ -208,9 +209,9 @@ impl<'a> Play<'a> {
     }
 
     fn run(&mut self, step: Step<'a>) -> Result<(), Failure> {
-        let topic = step.text_of("topic").unwrap_or(&self.names[0]).to_owned();
-        let partition = step.number_of("partition").unwrap_or(0) as u32;
-        let at = TopicPartition { topic: self.full(&topic).into(), partition };
+        let topic = step.optional_text("topic").unwrap_or(&self.topic_names[0]).to_owned();
+        let partition = step.optional_number("partition").unwrap_or(0) as u32;
+        let at = TopicPartition { topic: self.full_name(&topic).into(), partition };
         let now = self.now;
         match step.text("do")? {
             "send" | "init" | "begin" | "commit" | "abort" | "close" | "send_offsets" => {
@@ -220,8 +221,8 @@ impl<'a> Play<'a> {
                 return self.consume(step, &at);
             }
             "transaction" => {
-                step.only("producer")?;
-                let settings = self.producer(step.text_of("producer").unwrap_or("p"))?;
+                step.check_fields("producer")?;
+                let settings = self.producer_settings(step.optional_text("producer").unwrap_or("p"))?;
                 let (state, epoch) = self.topics.transaction(&settings.transactional_id)?;
                 let state = match state {
                     TransactionState::Empty => "Empty",
@@ -229,136 +230,137 @@ impl<'a> Play<'a> {
                     TransactionState::Complete(Marker::Commit) => "CompleteCommit",
                     TransactionState::Complete(Marker::Abort) => "CompleteAbort",
                 };
-                self.row(json!({"state": state, "epoch": epoch}));
+                self.output(json!({"state": state, "epoch": epoch}));
             }
             "offsets" => {
-                step.only("topic partition")?;
+                step.check_fields("topic partition")?;
                 let log = self.topics.log(&at)?;
                 let stable = log.range(Isolation::ReadCommitted).end;
                 let all = log.range(Isolation::ReadUncommitted);
-                self.row(json!({"beginning": all.start, "end_read_uncommitted": all.end,
+                self.output(json!({"beginning": all.start, "end_read_uncommitted": all.end,
                     "end_read_committed": stable}));
             }
             "find_time" => {
-                step.only("topic partition timestamp isolation")?;
+                step.check_fields("topic partition timestamp isolation")?;
                 let isolation = isolation(step)?;
                 let log = self.topics.log(&at)?;
-                let found = log.find_time(step.number("timestamp")?, isolation);
-                self.row(match found {
-                    Some((offset, time)) => json!({"found": offset, "timestamp": self.time(time)}),
+                let found = log.offset_for_time(step.number("timestamp")?, isolation);
+                self.output(match found {
+                    Some((offset, time)) => json!({"found": offset, "timestamp": self.format_time(time)}),
                     None => json!({"found": null}),
                 });
             }
             "find_latest_timestamp" => {
-                step.only("topic partition")?;
-                let found = self.topics.log(&at)?.find_newest();
+                step.check_fields("topic partition")?;
+                let found = self.topics.log(&at)?.offset_of_max_timestamp();
                 let (offset, time) = found.map_or((-1, -1), |(offset, time)| (offset as i64, time));
-                self.row(json!({"found": offset, "timestamp": self.time(time)}));
+                self.output(json!({"found": offset, "timestamp": self.format_time(time)}));
             }
             "delete_records" => {
-                step.only("topic partition before")?;
+                step.check_fields("topic partition before")?;
                 let before = u64::try_from(step.number("before")?).ok();
                 let beginning = self.topics.delete_records(&at, before)?;
-                self.row(json!({"beginning": beginning}));
+                self.output(json!({"beginning": beginning}));
             }
             "log" => {
-                step.only("topic partition")?;
-                self.log(&at)?;
+                step.check_fields("topic partition")?;
+                self.dump_log(&at)?;
             }
             "wait" => {
-                step.only("topic partition ms")?;
-                match step.number_of("ms") {
-                    Some(ms) => self.pass(ms),
+                step.check_fields("topic partition ms")?;
+                match step.optional_number("ms") {
+                    Some(ms) => self.advance(ms),
                     None => self.settle_log(&at)?,
                 }
             }
             "configure" => {
-                step.only("topic set")?;
+                step.check_fields("topic set")?;
                 let settings = &mut self.topics.topic_mut(&at.topic)?.settings;
                 for (name, value) in step.0["set"].as_object().into_iter().flatten() {
-                    set(settings, name, value)?;
+                    apply_setting(settings, name, value)?;
                 }
             }
             "partitions" => {
-                step.only("topic count")?;
+                step.check_fields("topic count")?;
                 self.topics.add_partitions(&at.topic, step.number("count")? as u32, now)?;
             }
             "create_again" => {
-                step.only("topic")?;
+                step.check_fields("topic")?;
                 let partitions = self.topics.topic(&at.topic)?.partitions();
                 self.topics.delete(&at.topic)?;
                 let settings = TopicSettings { retention: -1, ..TopicSettings::default() };
                 self.topics.create(&at.topic, partitions, settings, now)?;
             }
             "committed" => {
-                step.only("group")?;
-                let group = step.text_of("group").unwrap_or("g").into();
+                step.check_fields("group")?;
+                let group = step.optional_text("group").unwrap_or("g").into();
                 let group = self.topics.group(&group).into_iter();
                 let offsets = group.flat_map(|group| group.offsets());
-                let all = offsets.map(|(at, offset)| (self.short(at), Value::from(offset)));
+                let all = offsets.map(|(at, offset)| (self.short_name(at), Value::from(offset)));
                 let row = Value::Object(all.collect());
-                self.row(row);
+                self.output(row);
             }
             what => return Err(format!("the step `{what}` is not known").into()),
         }
         Ok(())
     }
 
-    fn log(&mut self, partition: &TopicPartition) -> Result<(), TopicError> {
+    fn dump_log(&mut self, partition: &TopicPartition) -> Result<(), TopicError> {
         for segment in self.topics.log(partition)?.segments().to_vec() {
             let base = segment.base;
             for batch in &segment.batches {
                 if batch.is_empty() {
-                    let range = [batch.first, batch.last];
-                    self.row(json!({"segment": base, "empty_batch": range}));
+                    let range = [batch.base_offset, batch.last_offset];
+                    self.output(json!({"segment": base, "empty_batch": range}));
                 }
                 if let BatchContent::Control(Some(marker)) = batch.content {
                     let marker = if marker == Marker::Commit { "commit" } else { "abort" };
-                    let row = json!({"segment": base, "offset": batch.last, "marker": marker});
-                    self.timed_row(row, batch.timestamp);
+                    let row = json!({"segment": base, "offset": batch.last_offset, "marker": marker});
+                    self.output_timed(row, batch.max_timestamp);
                 }
                 for stored in batch.records() {
                     let row = json!({"segment": base, "offset": stored.offset});
-                    self.record_row(row, &stored.record);
+                    self.output_record(row, &stored.record);
                 }
             }
             if segment.batches.is_empty() {
-                self.row(json!({"segment": base, "empty": true}));
+                self.output(json!({"segment": base, "empty": true}));
             }
         }
         Ok(())
     }
 
-    /// A row that ends with a record. The recorder removes the dots that fill a value up.
-    pub(crate) fn record_row(&mut self, mut row: Value, record: &TopicRecord) {
+    /// Outputs a row with the fields of a record added. Strips the dots that pad the value, as the
+    /// recorder does.
+    pub(crate) fn output_record(&mut self, mut row: Value, record: &TopicRecord) {
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         if let Some(key) = &record.key {
             row["key"] = text(key).into();
         }
         let value = record.value.as_ref().map(|value| text(value).trim_end_matches('.').to_owned());
         row["value"] = value.into();
-        self.timed_row(row, record.timestamp);
+        self.output_timed(row, record.timestamp);
     }
 
-    pub(crate) fn timed_row(&mut self, mut row: Value, time: i64) {
-        if self.is("timestamps") {
-            row["timestamp"] = self.time(time);
+    pub(crate) fn output_timed(&mut self, mut row: Value, time: i64) {
+        if self.has_flag("timestamps") {
+            row["timestamp"] = self.format_time(time);
         }
-        self.row(row);
+        self.output(row);
     }
 }
 
-pub(crate) fn isolation(step: Step<'_>) -> Result<Isolation, Unknown> {
-    match step.text_of("isolation") {
+pub(crate) fn isolation(step: Step<'_>) -> Result<Isolation, CaseError> {
+    match step.optional_text("isolation") {
         None | Some("read_uncommitted") => Ok(Isolation::ReadUncommitted),
         Some("read_committed") => Ok(Isolation::ReadCommitted),
         Some(other) => Err(format!("the isolation level `{other}` is not known")),
     }
 }
 
-fn set(settings: &mut TopicSettings, name: &str, value: &Value) -> Result<(), Unknown> {
-    match settings.set(name, &plain(value)) {
-        Err(_) if !NO_EFFECT.contains(&name) => Err(format!("`{name}` = {value} is not known")),
+fn apply_setting(settings: &mut TopicSettings, name: &str, value: &Value) -> Result<(), CaseError> {
+    match settings.set(name, &setting_text(value)) {
+        Err(_) if !IGNORED_SETTINGS.contains(&name) => Err(format!("`{name}` = {value} is not known")),
         _ => Ok(()),
     }
 }

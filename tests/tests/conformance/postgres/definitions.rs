@@ -1,4 +1,4 @@
-//! Definitions of tables and publications.
+//! DDL statements for tables and publications.
 
 use std::sync::Arc;
 
@@ -17,57 +17,56 @@ use super::session::Server;
 use super::syntax::{Parser, Token};
 use super::{Failure, refused, unknown};
 
-/// What a table has beside its schema.
+/// Table metadata that the engine's schema does not hold.
 #[derive(Clone, Default)]
-pub(super) struct Details {
+pub(super) struct TableMetadata {
     pub(super) columns: Vec<String>,
     pub(super) types: Vec<SqlType>,
     pub(super) defaults: Vec<Expression>,
     pub(super) generated: Vec<Option<Expression>>,
-    /// The last number that a column got which counts rows.
-    pub(super) counter: i64,
+    /// Last value generated for a serial or identity column.
+    pub(super) last_serial: i64,
     pub(super) checks: Vec<Expression>,
-    /// The names of its unique keys.
-    keys: Vec<String>,
-    /// What decides in which partition a row is.
+    /// Names of the unique keys.
+    key_names: Vec<String>,
+    /// Expressions that determine the partition of a row.
     pub(super) partition_key: Vec<Expression>,
     pub(super) bound: Bound,
 }
 
-/// Which rows a partition has.
+/// Partition bound: the keys that belong to a partition.
 #[derive(Clone, Default)]
 pub(super) enum Bound {
-    /// Those that no other has.
+    /// Keys that belong to no other partition.
     #[default]
     Default,
-    /// Those with one of these keys.
     List(Vec<Value>),
-    /// Those with keys from the first to before the second; none for no limit.
+    /// Keys from the lower bound (inclusive) to the upper bound (exclusive). `None` is unbounded.
     Range(Vec<Option<Value>>, Vec<Option<Value>>),
 }
 
-/// The default of a column that counts rows.
-pub(super) fn next_number() -> Expression {
+/// Returns the default expression of a serial or identity column.
+pub(super) fn nextval() -> Expression {
     Expression::Call("nextval".into(), Vec::new())
 }
 
-impl Details {
+impl TableMetadata {
     pub(super) fn column(&self, name: &str) -> Result<usize, Failure> {
         let at = self.columns.iter().position(|own| own == name);
         at.ok_or_else(|| Failure::Refused(format!("there is no column {name}")))
     }
 
-    fn columns_in(&self, parser: &mut Parser) -> Result<Vec<usize>, Failure> {
-        parser.list_in(|parser| self.column(&parser.name()?))
+    fn parse_columns(&self, parser: &mut Parser) -> Result<Vec<usize>, Failure> {
+        parser.paren_list(|parser| self.column(&parser.name()?))
     }
 
-    /// The number of the unique key with this name.
+    /// Returns the index of the unique key with this name.
     pub(super) fn named_key(&self, name: &str) -> Result<usize, Failure> {
-        let at = self.keys.iter().position(|own| own == name);
+        let at = self.key_names.iter().position(|own| own == name);
         at.ok_or_else(|| Failure::Refused(format!("there is no unique key {name}")))
     }
 
-    /// The number of the unique key with these columns.
+    /// Returns the index of the unique key with these columns.
     pub(super) fn key(&self, table: &TableSchema, columns: &[usize]) -> Result<usize, Failure> {
         let is_same = |key: &Vec<usize>| {
             key.len() == columns.len() && columns.iter().all(|column| key.contains(column))
@@ -77,16 +76,16 @@ impl Details {
     }
 }
 
-fn add_key(table: &mut TableSchema, details: &mut Details, name: Option<String>, key: Vec<usize>) {
+fn add_key(table: &mut TableSchema, details: &mut TableMetadata, name: Option<String>, key: Vec<usize>) {
     let columns: Vec<&str> = key.iter().map(|at| details.columns[*at].as_str()).collect();
     let name = name.unwrap_or_else(|| format!("{}_{}_key", table.name, columns.join("_")));
-    details.keys.push(name);
+    details.key_names.push(name);
     table.unique_keys.push(key);
 }
 
 fn add_primary_key(
     table: &mut TableSchema,
-    details: &mut Details,
+    details: &mut TableMetadata,
     name: Option<String>,
     key: Vec<usize>,
 ) {
@@ -98,14 +97,14 @@ fn add_primary_key(
 
 fn storage(parser: &mut Parser) -> Result<ColumnStorage, Failure> {
     Ok(match parser.name()?.as_str() {
-        "external" => ColumnStorage::Outside,
+        "external" => ColumnStorage::External,
         "extended" | "default" => ColumnStorage::Compressed,
         _ => ColumnStorage::Inline,
     })
 }
 
 impl Server {
-    /// The table that comes next.
+    /// Parses a table name and looks up the table.
     pub(super) fn table(&self, parser: &mut Parser) -> Result<TableId, Failure> {
         let (namespace, name) = parser.table()?;
         let mut all = self.database.schema().tables.iter();
@@ -115,26 +114,26 @@ impl Server {
 
     fn define(
         &mut self,
-        by: DatabaseTransaction,
+        txn: DatabaseTransaction,
         id: TableId,
         table: TableSchema,
-        details: Details,
+        details: TableMetadata,
     ) -> Result<(), Failure> {
         self.details.insert(id, details);
-        Ok(self.database.change_schema(Some(by), |schema| {
+        Ok(self.database.change_schema(Some(txn), |schema| {
             schema.tables.insert(id, table);
         })?)
     }
 
     pub(super) fn create(
         &mut self,
-        by: DatabaseTransaction,
+        txn: DatabaseTransaction,
         parser: &mut Parser,
     ) -> Result<(), Failure> {
         parser.eat_any(&["global", "local"]);
         let kind = parser.eat_any(&["unlogged", "temporary", "temp"]);
         if parser.eat("table") {
-            return self.create_table(by, kind.is_some(), parser);
+            return self.create_table(txn, kind.is_some(), parser);
         }
         if parser.eat("publication") {
             let name = parser.name()?;
@@ -145,7 +144,7 @@ impl Server {
             if parser.eat("with") {
                 options(&mut publication, parser)?;
             }
-            return Ok(self.database.change_schema(Some(by), |schema| {
+            return Ok(self.database.change_schema(Some(txn), |schema| {
                 schema.publications.insert(name.into(), publication);
             })?);
         }
@@ -153,7 +152,7 @@ impl Server {
         if parser.eat("index") {
             parser.eat("concurrently");
             parser.eat("if not exists");
-            let name = if parser.is("on") { None } else { Some(parser.name()?) };
+            let name = if parser.is_next("on") { None } else { Some(parser.name()?) };
             parser.expect("on")?;
             let id = self.table(parser)?;
             let mut details = self.details[&id].clone();
@@ -161,12 +160,12 @@ impl Server {
                 parser.name()?;
             }
             if is_unique
-                && let Ok(key) = details.columns_in(parser)
-                && !parser.is("where")
+                && let Ok(key) = details.parse_columns(parser)
+                && !parser.is_next("where")
             {
                 let mut table = self.database.schema().tables[&id].clone();
                 add_key(&mut table, &mut details, name, key);
-                return self.define(by, id, table, details);
+                return self.define(txn, id, table, details);
             }
             return Ok(());
         }
@@ -190,7 +189,7 @@ impl Server {
 
     fn create_table(
         &mut self,
-        by: DatabaseTransaction,
+        txn: DatabaseTransaction,
         is_unlogged: bool,
         parser: &mut Parser,
     ) -> Result<(), Failure> {
@@ -200,7 +199,7 @@ impl Server {
         }
         let (namespace, name) = parser.table()?;
         let id = self.database.schema().next_table();
-        let (mut table, mut details) = (TableSchema::default(), Details::default());
+        let (mut table, mut details) = (TableSchema::default(), TableMetadata::default());
         if parser.eat("partition of") {
             let parent = self.table(parser)?;
             table = self.database.schema().tables[&parent].clone();
@@ -208,67 +207,67 @@ impl Server {
             (table.partition_of, table.is_partitioned) = (Some(parent), false);
             table.identity = ReplicaIdentity::Default;
             parser.skip_parentheses();
-            details.bound = bound(parser)?;
-            for key in &mut details.keys {
+            details.bound = parse_bound(parser)?;
+            for key in &mut details.key_names {
                 *key = key.replacen(table.name.as_str(), &name, 1);
             }
         }
         (table.namespace, table.name) = (namespace.into(), name.into());
         table.is_unlogged = is_unlogged;
         if parser.eat("(") && !parser.eat(")") {
-            parser.list(|parser| self.element(parser, id, &mut table, &mut details))?;
+            parser.list(|parser| self.table_element(parser, id, &mut table, &mut details))?;
             parser.expect(")")?;
         }
         if parser.eat("partition by") {
             if parser.name()? == "hash" {
                 return unknown("partitions by hash");
             }
-            details.partition_key = parser.list_in(Parser::expression)?;
+            details.partition_key = parser.paren_list(Parser::expression)?;
             table.is_partitioned = true;
         }
         if parser.eat("inherits") {
             return unknown("inheritance");
         }
         if !parser.eat("as") {
-            return self.define(by, id, table, details);
+            return self.define(txn, id, table, details);
         }
-        let (columns, rows) = self.results(by, parser)?;
+        let (columns, rows) = self.query(txn, parser)?;
         table.columns = columns.iter().map(|name| ColumnSchema::new(name)).collect();
         details.types = vec![SqlType::Text; columns.len()];
         details.defaults = vec![Expression::Value(Value::Null); columns.len()];
         details.generated = vec![None; columns.len()];
         details.columns = columns;
-        self.define(by, id, table, details)?;
+        self.define(txn, id, table, details)?;
         let mut rows = rows.into_iter();
         Ok(self
             .database
-            .execute(by, |to| rows.try_for_each(|row| to.insert(id, row).map(|_| ())))?)
+            .execute(txn, |to| rows.try_for_each(|row| to.insert(id, row).map(|_| ())))?)
     }
 
-    /// A column or a constraint of a table.
-    fn element(
+    /// Parses a column definition or a table constraint.
+    fn table_element(
         &self,
         parser: &mut Parser,
         id: TableId,
         table: &mut TableSchema,
-        details: &mut Details,
+        details: &mut TableMetadata,
     ) -> Result<(), Failure> {
         let name = if parser.eat("constraint") { Some(parser.name()?) } else { None };
         if parser.eat("primary key") {
-            let key = details.columns_in(parser)?;
+            let key = details.parse_columns(parser)?;
             add_primary_key(table, details, name, key);
         } else if parser.eat("unique") {
-            let key = details.columns_in(parser)?;
+            let key = details.parse_columns(parser)?;
             add_key(table, details, name, key);
         } else if parser.eat("foreign key") {
-            let columns = details.columns_in(parser)?;
+            let columns = details.parse_columns(parser)?;
             parser.expect("references")?;
             self.references(parser, id, table, details, columns)?;
         } else if parser.eat("check") {
             details.checks.push(parser.expression()?);
         } else if parser.eat("like") {
             let other = self.table(parser)?;
-            let Details { columns, types, defaults, generated, .. } = self.details[&other].clone();
+            let TableMetadata { columns, types, defaults, generated, .. } = self.details[&other].clone();
             table.columns.extend(self.database.schema().tables[&other].columns.iter().cloned());
             details.columns.extend(columns);
             details.types.extend(types);
@@ -279,13 +278,13 @@ impl Server {
                     let other = &self.database.schema().tables[&other];
                     table.unique_keys.clone_from(&other.unique_keys);
                     table.primary_key = other.primary_key;
-                    details.keys = other.unique_keys.iter().map(|_| String::new()).collect();
+                    details.key_names = other.unique_keys.iter().map(|_| String::new()).collect();
                 }
             }
         } else {
             self.column(parser, id, table, details)?;
         }
-        skip_timing(parser);
+        skip_deferrable(parser);
         Ok(())
     }
 
@@ -294,10 +293,10 @@ impl Server {
         parser: &mut Parser,
         id: TableId,
         table: &mut TableSchema,
-        details: &mut Details,
+        details: &mut TableMetadata,
     ) -> Result<(), Failure> {
         let name = parser.name()?;
-        let counts = ["serial", "bigserial", "smallserial"].iter().any(|kind| parser.is(kind));
+        let is_serial = ["serial", "bigserial", "smallserial"].iter().any(|kind| parser.is_next(kind));
         let kind = parser.sql_type()?;
         let at = table.columns.len();
         table.columns.push(ColumnSchema::new(&name));
@@ -308,8 +307,8 @@ impl Server {
         details.types.push(kind);
         details.defaults.push(Expression::Value(Value::Null));
         details.generated.push(None);
-        if counts {
-            details.defaults[at] = next_number();
+        if is_serial {
+            details.defaults[at] = nextval();
         }
         loop {
             let name = if parser.eat("constraint") { Some(parser.name()?) } else { None };
@@ -333,7 +332,7 @@ impl Server {
             {
                 if parser.eat("identity") {
                     parser.skip_parentheses();
-                    details.defaults[at] = next_number();
+                    details.defaults[at] = nextval();
                     table.columns[at].is_required = true;
                 } else {
                     details.generated[at] = Some(parser.expression()?);
@@ -342,31 +341,31 @@ impl Server {
                     table.columns[at].generated =
                         if is_stored { GeneratedColumn::Stored } else { GeneratedColumn::Virtual };
                 }
-            } else if !parser.eat("null") && !skip_timing(parser) {
+            } else if !parser.eat("null") && !skip_deferrable(parser) {
                 return Ok(());
             }
         }
     }
 
-    /// What columns refer to.
+    /// Parses the rest of a `REFERENCES` clause and adds the foreign key on `columns`.
     fn references(
         &self,
         parser: &mut Parser,
         id: TableId,
         table: &mut TableSchema,
-        details: &Details,
+        details: &TableMetadata,
         columns: Vec<usize>,
     ) -> Result<(), Failure> {
         let to_itself =
             parser.clone().table()? == (table.namespace.to_string(), table.name.to_string());
-        let to = if to_itself { parser.table().map(|_| id)? } else { self.table(parser)? };
+        let target = if to_itself { parser.table().map(|_| id)? } else { self.table(parser)? };
         let schema = self.database.schema();
-        let (other, own) = match schema.tables.get(&to) {
-            Some(other) if to != id => (other, &self.details[&to]),
+        let (other, other_details) = match schema.tables.get(&target) {
+            Some(other) if target != id => (other, &self.details[&target]),
             _ => (&*table, details),
         };
         let primary = || other.primary_key.map(|key| other.unique_keys[key].clone());
-        let key = if parser.is("(") { Some(own.columns_in(parser)?) } else { primary() };
+        let key = if parser.is_next("(") { Some(other_details.parse_columns(parser)?) } else { primary() };
         let key = key.map_or(refused("there is no primary key to refer to"), Ok)?;
         let (mut on_delete, mut on_update) = Default::default();
         while let Some(when) = parser.eat_any(&["on delete", "on update", "match"]) {
@@ -383,45 +382,46 @@ impl Server {
             };
             *(if when == "on delete" { &mut on_delete } else { &mut on_update }) = action;
         }
-        table.foreign_keys.push(ForeignKey { columns, table: to, key, on_delete, on_update });
+        table.foreign_keys.push(ForeignKey { columns, table: target, referenced_columns: key, on_delete, on_update });
         Ok(())
     }
 
     pub(super) fn alter(
         &mut self,
-        by: DatabaseTransaction,
+        txn: DatabaseTransaction,
         parser: &mut Parser,
     ) -> Result<(), Failure> {
         if parser.eat("publication") {
-            return self.alter_publication(by, parser);
+            return self.alter_publication(txn, parser);
         }
         if !parser.eat("table") {
             return unknown(format!("ALTER {:?}", parser.next()));
         }
         parser.eat("if exists");
         let id = self.table(parser)?;
-        // Partitions get the same columns, and have identities of their own.
+        // Column changes also apply to the partitions. Each partition has its own replica identity
+        // and name.
         let schema = Arc::clone(self.database.schema());
         let partitions = schema.tables.iter().filter(|(_, table)| table.partition_of == Some(id));
-        let own = ["replica", "rename to", "attach", "detach"].iter().any(|what| parser.is(what));
-        let partitions = partitions.map(|(id, _)| *id).filter(|_| !own);
+        let is_table_only = ["replica", "rename to", "attach", "detach"].iter().any(|what| parser.is_next(what));
+        let partitions = partitions.map(|(id, _)| *id).filter(|_| !is_table_only);
         for id in [id].into_iter().chain(partitions) {
             let mut parser = parser.clone();
             let mut table = self.database.schema().tables[&id].clone();
             let mut details = self.details[&id].clone();
-            parser.list(|parser| self.alteration(by, parser, id, &mut table, &mut details))?;
-            self.define(by, id, table, details)?;
+            parser.list(|parser| self.alteration(txn, parser, id, &mut table, &mut details))?;
+            self.define(txn, id, table, details)?;
         }
         Ok(())
     }
 
     fn alteration(
         &mut self,
-        by: DatabaseTransaction,
+        txn: DatabaseTransaction,
         parser: &mut Parser,
         id: TableId,
         table: &mut TableSchema,
-        details: &mut Details,
+        details: &mut TableMetadata,
     ) -> Result<(), Failure> {
         if parser.eat("replica identity") {
             table.identity = if parser.eat("using index") {
@@ -434,15 +434,15 @@ impl Server {
                     _ => ReplicaIdentity::Default,
                 }
             };
-        } else if let Some(what) = parser.eat_any(&["attach partition", "detach partition"]) {
+        } else if let Some(action) = parser.eat_any(&["attach partition", "detach partition"]) {
             let other = self.table(parser)?;
             let mut partition = self.database.schema().tables[&other].clone();
-            let mut of = self.details[&other].clone();
-            partition.partition_of = (what == "attach partition").then_some(id);
+            let mut metadata = self.details[&other].clone();
+            partition.partition_of = (action == "attach partition").then_some(id);
             if partition.partition_of.is_some() {
-                of.bound = bound(parser)?;
+                metadata.bound = parse_bound(parser)?;
             }
-            self.define(by, other, partition, of)?;
+            self.define(txn, other, partition, metadata)?;
         } else if parser.eat("rename") {
             if parser.eat("to") {
                 table.name = parser.name()?.into();
@@ -457,7 +457,7 @@ impl Server {
             parser.eat("column");
             parser.eat("if not exists");
             let before = table.columns.len();
-            self.element(parser, id, table, details)?;
+            self.table_element(parser, id, table, details)?;
             if let Some(column) = table.columns.get_mut(before)
                 && !matches!(details.defaults[before], Expression::Call(_, _))
             {
@@ -477,9 +477,9 @@ impl Server {
             let at = details.column(&name)?;
             details.columns[at] = String::new();
             (table.columns[at].is_dropped, table.columns[at].is_required) = (true, false);
-            let keys = details.keys.iter().zip(&table.unique_keys);
-            let gone = keys.filter(|(_, key)| key.contains(&at)).map(|(name, _)| name.clone());
-            let gone: Vec<String> = gone.collect();
+            let keys = details.key_names.iter().zip(&table.unique_keys);
+            let dropped = keys.filter(|(_, key)| key.contains(&at)).map(|(name, _)| name.clone());
+            let gone: Vec<String> = dropped.collect();
             gone.iter().for_each(|name| drop_key(table, details, name));
         } else if parser.eat("alter") {
             parser.eat("column");
@@ -510,7 +510,7 @@ impl Server {
 
     pub(super) fn drop(
         &mut self,
-        by: DatabaseTransaction,
+        txn: DatabaseTransaction,
         parser: &mut Parser,
     ) -> Result<(), Failure> {
         let kind = parser.name()?;
@@ -518,37 +518,37 @@ impl Server {
         parser.eat("if exists");
         match kind.as_str() {
             "table" => {
-                let gone = parser.list(|parser| self.table(parser))?;
-                Ok(self.database.change_schema(Some(by), |schema| {
-                    let goes = |id: &TableId, table: &TableSchema| {
-                        gone.contains(id) || table.partition_of.is_some_and(|of| gone.contains(&of))
+                let dropped = parser.list(|parser| self.table(parser))?;
+                Ok(self.database.change_schema(Some(txn), |schema| {
+                    let is_dropped = |id: &TableId, table: &TableSchema| {
+                        dropped.contains(id) || table.partition_of.is_some_and(|of| dropped.contains(&of))
                     };
-                    schema.tables.retain(|id, table| !goes(id, table));
+                    schema.tables.retain(|id, table| !is_dropped(id, table));
                     for table in schema.tables.values_mut() {
-                        table.foreign_keys.retain(|key| !gone.contains(&key.table));
+                        table.foreign_keys.retain(|key| !dropped.contains(&key.table));
                     }
                 })?)
             }
             "publication" => {
                 let name = parser.name()?;
-                Ok(self.database.change_schema(Some(by), |schema| {
+                Ok(self.database.change_schema(Some(txn), |schema| {
                     schema.publications.remove(name.as_str());
                 })?)
             }
             "index" => {
                 let (_, name) = parser.table()?;
-                let has = |(_, details): &(&TableId, &Details)| details.keys.contains(&name);
-                let Some((id, details)) = self.details.iter().find(has) else { return Ok(()) };
+                let has_index = |(_, details): &(&TableId, &TableMetadata)| details.key_names.contains(&name);
+                let Some((id, details)) = self.details.iter().find(has_index) else { return Ok(()) };
                 let (id, mut details) = (*id, details.clone());
                 let mut table = self.database.schema().tables[&id].clone();
                 drop_key(&mut table, &mut details, &name);
-                self.define(by, id, table, details)
+                self.define(txn, id, table, details)
             }
             _ => Ok(()),
         }
     }
 
-    /// Tables and namespaces of a publication.
+    /// Parses a list of tables and schemas and adds them to a publication.
     fn add_published(
         &self,
         publication: &mut Publication,
@@ -562,7 +562,7 @@ impl Server {
                     parser.eat("table");
                     self.table(parser)
                 };
-                except = parser.list_in(table)?;
+                except = parser.paren_list(table)?;
             }
             publication.all_except = Some(except);
             return Ok(());
@@ -582,7 +582,7 @@ impl Server {
             }
             let table = self.table(parser)?;
             let details = &self.details[&table];
-            let columns = if parser.is("(") { Some(details.columns_in(parser)?) } else { None };
+            let columns = if parser.is_next("(") { Some(details.parse_columns(parser)?) } else { None };
             let mut filter = None;
             if parser.eat("where") {
                 let condition = parser.expression()?;
@@ -603,53 +603,52 @@ impl Server {
 
     fn alter_publication(
         &mut self,
-        by: DatabaseTransaction,
+        txn: DatabaseTransaction,
         parser: &mut Parser,
     ) -> Result<(), Failure> {
         let name = parser.name()?;
         let found = self.database.schema().publications.get(name.as_str()).cloned();
         let mut publication = found.map_or(refused("there is no such publication"), Ok)?;
         match parser.eat_any(&["add", "drop", "set"]) {
-            Some("set") if parser.is("(") => options(&mut publication, parser)?,
+            Some("set") if parser.is_next("(") => options(&mut publication, parser)?,
             Some("set") => {
                 (publication.tables, publication.namespaces) = Default::default();
                 self.add_published(&mut publication, parser)?;
             }
             Some("add") => self.add_published(&mut publication, parser)?,
             Some("drop") => {
-                let mut gone = Publication::default();
-                self.add_published(&mut gone, parser)?;
-                let stays = |of: &PublishedTable| gone.tables.iter().all(|g| g.table != of.table);
+                let mut dropped = Publication::default();
+                self.add_published(&mut dropped, parser)?;
+                let stays = |of: &PublishedTable| dropped.tables.iter().all(|g| g.table != of.table);
                 publication.tables.retain(stays);
-                publication.namespaces.retain(|name| !gone.namespaces.contains(name));
+                publication.namespaces.retain(|name| !dropped.namespaces.contains(name));
             }
             _ => return unknown(format!("ALTER PUBLICATION {:?}", parser.next())),
         }
-        Ok(self.database.change_schema(Some(by), |schema| {
+        Ok(self.database.change_schema(Some(txn), |schema| {
             schema.publications.insert(name.into(), publication);
         })?)
     }
 }
 
-/// Passes when a constraint is checked. Tells whether something was there.
-fn skip_timing(parser: &mut Parser) -> bool {
-    let all = ["not deferrable", "deferrable", "initially deferred", "initially immediate"];
+/// Skips the deferrability clauses of a constraint. Returns whether there were any.
+fn skip_deferrable(parser: &mut Parser) -> bool {
+    let clauses = ["not deferrable", "deferrable", "initially deferred", "initially immediate"];
     let mut found = false;
-    while parser.eat_any(&all).is_some() {
+    while parser.eat_any(&clauses).is_some() {
         found = true;
     }
     found
 }
 
-fn drop_key(table: &mut TableSchema, details: &mut Details, name: &str) {
-    let Some(at) = details.keys.iter().position(|own| own == name) else { return };
-    details.keys[at].clear();
+fn drop_key(table: &mut TableSchema, details: &mut TableMetadata, name: &str) {
+    let Some(at) = details.key_names.iter().position(|own| own == name) else { return };
+    details.key_names[at].clear();
     table.unique_keys[at].clear();
     table.primary_key = table.primary_key.filter(|key| *key != at);
 }
 
-/// Which rows a partition has.
-fn bound(parser: &mut Parser) -> Result<Bound, Failure> {
+fn parse_bound(parser: &mut Parser) -> Result<Bound, Failure> {
     if parser.eat("default") {
         return Ok(Bound::Default);
     }
@@ -659,17 +658,17 @@ fn bound(parser: &mut Parser) -> Result<Bound, Failure> {
         None => parser.expression()?.evaluate(&[]).map(Some),
     };
     if parser.eat("in") {
-        return Ok(Bound::List(parser.list_in(value)?.into_iter().flatten().collect()));
+        return Ok(Bound::List(parser.paren_list(value)?.into_iter().flatten().collect()));
     }
     parser.expect("from")?;
-    let from = parser.list_in(value)?;
+    let from = parser.paren_list(value)?;
     parser.expect("to")?;
-    Ok(Bound::Range(from, parser.list_in(value)?))
+    Ok(Bound::Range(from, parser.paren_list(value)?))
 }
 
-/// The options of a publication.
+/// Parses the `WITH` options of a publication.
 fn options(publication: &mut Publication, parser: &mut Parser) -> Result<(), Failure> {
-    parser.list_in(|parser| {
+    parser.paren_list(|parser| {
         let name = parser.name()?;
         let value = if parser.eat("=") { parser.next() } else { None };
         let value = match value {

@@ -1,21 +1,20 @@
-//! Expressions.
+//! Parsing and evaluation of SQL expressions.
 
 use stormglass_engine::api::value::Value;
 
 use super::syntax::{Parser, Token};
 use super::{Failure, refused, unknown};
 
-/// The type of a column.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum SqlType {
     Int,
     Bool,
     Float,
-    /// With a number of decimals.
+    /// Fixed-point number with this many decimal places.
     Numeric(usize),
-    /// Padded with blanks.
+    /// Text padded with spaces to this length.
     Char(usize),
-    /// Anything else.
+    /// Text, and every type without a variant of its own.
     Text,
 }
 
@@ -27,16 +26,17 @@ pub(super) enum Expression {
     /// A function or an operator.
     Call(String, Vec<Expression>),
     Cast(Box<Expression>, SqlType),
-    /// Conditions with their results, and another result.
+    /// `WHEN` conditions with their results, and the `ELSE` result.
     Case(Vec<(Expression, Expression)>, Box<Expression>),
     /// `DEFAULT`
     Default,
 }
 
-/// What names mean: rows with the names of their tables and columns. The first that fits counts.
+/// Rows in which column names are resolved, each as (table name, column names, values). The first
+/// match wins.
 pub(super) type Scope<'a> = [(&'a str, &'a [String], &'a [Value])];
 
-/// Binary operators, those that bind less first.
+/// Binary operators, from lowest to highest precedence.
 const OPERATORS: &[&[&str]] = &[
     &["or"],
     &["and"],
@@ -45,7 +45,7 @@ const OPERATORS: &[&[&str]] = &[
     &["+", "-"],
     &["*", "/", "%"],
 ];
-const COMPARISONS: usize = 2;
+const COMPARISON_LEVEL: usize = 2;
 
 impl Parser {
     pub(super) fn expression(&mut self) -> Result<Expression, Failure> {
@@ -54,15 +54,15 @@ impl Parser {
 
     fn binary(&mut self, level: usize) -> Result<Expression, Failure> {
         let Some(operators) = OPERATORS.get(level) else { return self.unary() };
-        if level == COMPARISONS && self.eat("not") {
+        if level == COMPARISON_LEVEL && self.eat("not") {
             return Ok(call("not", vec![self.binary(level)?]));
         }
         let mut left = self.binary(level + 1)?;
         loop {
             if let Some(operator) = self.eat_any(operators) {
                 left = call(operator, vec![left, self.binary(level + 1)?]);
-            } else if level == COMPARISONS
-                && let Some(test) = self.test(&left)?
+            } else if level == COMPARISON_LEVEL
+                && let Some(test) = self.postfix_predicate(&left)?
             {
                 left = test;
             } else {
@@ -71,33 +71,33 @@ impl Parser {
         }
     }
 
-    /// `is null`, `in (...)`, `between` and `like`, behind what they are about.
-    fn test(&mut self, of: &Expression) -> Result<Option<Expression>, Failure> {
-        let of = || of.clone();
+    /// Parses an optional `is null`, `in (...)`, `between` or `like` that follows `operand`.
+    fn postfix_predicate(&mut self, operand: &Expression) -> Result<Option<Expression>, Failure> {
+        let of = || operand.clone();
         if self.eat("is") {
             let is_not = self.eat("not");
             let test = if self.eat("distinct from") {
-                call("not", vec![call("same", vec![of(), self.binary(COMPARISONS + 1)?])])
+                call("not", vec![call("same", vec![of(), self.binary(COMPARISON_LEVEL + 1)?])])
             } else {
                 call("same", vec![of(), self.primary()?])
             };
             return Ok(Some(if is_not { call("not", vec![test]) } else { test }));
         }
-        let is_not = ["not in", "not between", "not like"].iter().any(|test| self.is(test));
+        let is_not = ["not in", "not between", "not like"].iter().any(|test| self.is_next(test));
         if is_not {
             self.next();
         }
         let test = if self.eat("in") {
             let equal = |one| call("=", vec![of(), one]);
-            let all = self.list_in(Parser::expression)?.into_iter().map(equal);
+            let all = self.paren_list(Parser::expression)?.into_iter().map(equal);
             all.reduce(|one, other| call("or", vec![one, other]))
         } else if self.eat("between") {
-            let low = call(">=", vec![of(), self.binary(COMPARISONS + 1)?]);
+            let low = call(">=", vec![of(), self.binary(COMPARISON_LEVEL + 1)?]);
             self.expect("and")?;
-            let high = call("<=", vec![of(), self.binary(COMPARISONS + 1)?]);
+            let high = call("<=", vec![of(), self.binary(COMPARISON_LEVEL + 1)?]);
             Some(call("and", vec![low, high]))
         } else if self.eat("like") {
-            Some(call("like", vec![of(), self.binary(COMPARISONS + 1)?]))
+            Some(call("like", vec![of(), self.binary(COMPARISON_LEVEL + 1)?]))
         } else {
             None
         };
@@ -137,7 +137,7 @@ impl Parser {
             "null" => return Ok(Expression::Value(Value::Null)),
             "true" | "false" => return Ok(Expression::Value((word == "true").into())),
             "default" => return Ok(Expression::Default),
-            "row" if self.is("(") => return unknown("row values"),
+            "row" if self.is_next("(") => return unknown("row values"),
             "case" => return self.case(),
             "cast" => {
                 self.expect("(")?;
@@ -166,30 +166,30 @@ impl Parser {
     }
 
     fn case(&mut self) -> Result<Expression, Failure> {
-        let of = if self.is("when") { None } else { Some(self.expression()?) };
+        let operand = if self.is_next("when") { None } else { Some(self.expression()?) };
         let mut cases = Vec::new();
         while self.eat("when") {
             let when = self.expression()?;
-            let when = of.iter().fold(when, |when, of| call("=", vec![of.clone(), when]));
+            let when = operand.iter().fold(when, |when, of| call("=", vec![of.clone(), when]));
             self.expect("then")?;
             cases.push((when, self.expression()?));
         }
-        let other =
+        let otherwise =
             if self.eat("else") { self.expression()? } else { Expression::Value(Value::Null) };
         self.expect("end")?;
-        Ok(Expression::Case(cases, Box::new(other)))
+        Ok(Expression::Case(cases, Box::new(otherwise)))
     }
 
     pub(super) fn sql_type(&mut self) -> Result<SqlType, Failure> {
         let name = self.name()?;
         self.eat_any(&["precision", "varying"]);
         let mut numbers = Vec::new();
-        if self.is("(") {
+        if self.is_next("(") {
             let number = |parser: &mut Parser| match parser.next() {
                 Some(Token::Number(number)) => Ok(number.parse().unwrap_or_default()),
                 other => unknown(format!("{other:?} in a type")),
             };
-            numbers = self.list_in(number)?;
+            numbers = self.paren_list(number)?;
         }
         self.eat_any(&["with time zone", "without time zone"]);
         if self.eat("[") {
@@ -214,7 +214,7 @@ fn call(name: &str, arguments: Vec<Expression>) -> Expression {
 }
 
 impl Expression {
-    /// The names of the columns in it.
+    /// Returns the names of the columns that the expression references.
     pub(super) fn columns(&self) -> Vec<&str> {
         match self {
             Expression::Value(_) | Expression::Default => Vec::new(),
@@ -233,14 +233,14 @@ impl Expression {
             Expression::Value(value) => Ok(value.clone()),
             Expression::Default => unknown("DEFAULT in an expression"),
             Expression::Column(table, name) => {
-                let of = |(of, _, _): &&(&str, &[String], &[Value])| {
+                let matches_table = |(of, _, _): &&(&str, &[String], &[Value])| {
                     table.as_deref().is_none_or(|table| table == *of)
                 };
                 let value = |(_, names, values): &(&str, &[String], &[Value])| {
                     let at = names.iter().position(|own| own == name)?;
                     Some(values.get(at)?.clone())
                 };
-                let found = scope.iter().filter(of).find_map(value);
+                let found = scope.iter().filter(matches_table).find_map(value);
                 found.ok_or_else(|| Failure::Unknown(format!("the column {name}")))
             }
             Expression::Cast(value, to) => cast(value.evaluate(scope)?, *to),
@@ -260,12 +260,12 @@ impl Expression {
     }
 }
 
-/// Whether a condition holds for a row; it does if there is none.
+/// Whether a condition is true for a row. An absent condition is true.
 pub(super) fn holds(condition: Option<&Expression>, scope: &Scope) -> Result<bool, Failure> {
     condition.map_or(Ok(true), |of| Ok(of.evaluate(scope)? == Value::Bool(true)))
 }
 
-/// A value as PostgreSQL writes it.
+/// Formats a value as PostgreSQL does.
 pub(super) fn text(value: &Value) -> String {
     match value {
         Value::Bool(value) => if *value { "t" } else { "f" }.into(),
@@ -282,7 +282,6 @@ fn number(value: &Value) -> Option<f64> {
     }
 }
 
-/// Turns a value into one of a type.
 pub(super) fn cast(value: Value, to: SqlType) -> Result<Value, Failure> {
     if value == Value::Null {
         return Ok(value);
@@ -307,7 +306,7 @@ pub(super) fn cast(value: Value, to: SqlType) -> Result<Value, Failure> {
     })
 }
 
-/// A function or an operator.
+/// Applies a function or an operator to evaluated arguments.
 fn apply(name: &str, values: &[Value]) -> Result<Value, Failure> {
     match (name, values) {
         ("same", [one, other]) => return Ok((one == other).into()),
@@ -388,7 +387,7 @@ fn apply(name: &str, values: &[Value]) -> Result<Value, Failure> {
     })
 }
 
-/// Whether a text has a form in which `%` stands for anything and `_` for one character.
+/// Whether `text` matches a `LIKE` pattern, in which `%` matches any string and `_` one character.
 fn is_like(text: &str, pattern: &str) -> bool {
     let mut rest = pattern.chars();
     match rest.next() {
@@ -398,9 +397,9 @@ fn is_like(text: &str, pattern: &str) -> bool {
             starts.any(|at| is_like(&text[at..], rest.as_str()))
         }
         Some(first) => {
-            let mut all = text.chars();
-            all.next().is_some_and(|own| first == '_' || first == own)
-                && is_like(all.as_str(), rest.as_str())
+            let mut chars = text.chars();
+            chars.next().is_some_and(|own| first == '_' || first == own)
+                && is_like(chars.as_str(), rest.as_str())
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Statements that change rows.
+//! DML statements: `INSERT`, `UPDATE`, `DELETE`, `TRUNCATE` and `MERGE`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,21 +10,21 @@ use stormglass_engine::connectors::postgres::model::statement::Statement;
 use stormglass_engine::connectors::postgres::model::table::TableId;
 use stormglass_engine::connectors::postgres::model::transactions::DatabaseError;
 
-use super::definitions::{Bound, Details};
+use super::definitions::{Bound, TableMetadata};
 use super::expression::{Expression, Scope, cast, holds};
 use super::session::Server;
 use super::syntax::{Parser, Token};
 use super::{Failure, refused, unknown};
 
-/// Columns that get a new value.
+/// A `SET` clause: column indexes with their new values.
 type Assignments = Vec<(usize, Expression)>;
 
-/// Rows that a statement uses.
+/// A source of rows for a statement, with its alias.
 #[derive(Clone)]
 pub(super) struct Source {
     kind: SourceKind,
     name: String,
-    /// Names of its columns, if it gives them.
+    /// Column aliases. Empty if the statement gives none.
     columns: Vec<String>,
 }
 
@@ -32,14 +32,14 @@ pub(super) struct Source {
 pub(super) enum SourceKind {
     Table(TableId),
     Rows(Vec<Vec<Expression>>),
-    /// Numbers from the first to the second, in steps.
+    /// `generate_series(first, last, step)`
     Series(Expression, Expression, Expression),
     Query(Box<Query>),
-    /// The rows of a table that meet a condition. They are deleted as they are read.
+    /// `DELETE ... RETURNING *`: the matching rows of a table, which are deleted as they are read.
     Deleted(TableId, Option<Expression>),
 }
 
-/// The name of a result.
+/// Returns the name of the result column for a select item.
 fn column_name(item: &Expression) -> String {
     match item {
         Expression::Column(_, name) => name.clone(),
@@ -49,7 +49,7 @@ fn column_name(item: &Expression) -> String {
 
 #[derive(Clone)]
 pub(super) struct Query {
-    /// None for all columns.
+    /// Select items, or `None` for `SELECT *`.
     items: Option<Vec<Expression>>,
     from: Option<Source>,
     filter: Option<Expression>,
@@ -61,12 +61,12 @@ struct Insert {
     name: String,
     columns: Vec<usize>,
     source: Source,
-    /// With a row that has the same values in one of these unique keys: what changes in it, and on
-    /// which condition.
+    /// The `ON CONFLICT` clause: unique keys to check, assignments to the conflicting row, and
+    /// their `WHERE` condition.
     conflict: Option<(Vec<usize>, Assignments, Option<Expression>)>,
 }
 
-/// What a statement of MERGE does with a row.
+/// Action of a `WHEN` clause of `MERGE`.
 enum MergeAction {
     Nothing,
     Delete,
@@ -74,24 +74,23 @@ enum MergeAction {
     Insert(Vec<usize>, Vec<Expression>),
 }
 
-/// Which rows it is for, on which condition, and what happens.
+/// A `WHEN` clause: whether it applies to matched rows, its extra condition, and its action.
 type MergeCase = (bool, Option<Expression>, MergeAction);
 
-/// What is done with a row.
-type Then<'a, W> = dyn FnMut(&mut W, Vec<Value>) -> Result<(), Failure> + 'a;
+type RowCallback<'a, W> = dyn FnMut(&mut W, Vec<Value>) -> Result<(), Failure> + 'a;
 
 impl Server {
-    /// Executes a statement whose first word is read.
+    /// Executes a DML statement whose first keyword has already been consumed.
     pub(super) fn write(
         &mut self,
-        by: DatabaseTransaction,
-        word: &str,
+        txn: DatabaseTransaction,
+        keyword: &str,
         parser: &mut Parser,
     ) -> Result<(), Failure> {
-        match word {
+        match keyword {
             "insert" => {
                 let insert = self.insert(parser)?;
-                self.run(by, |writer| writer.insert(&insert))
+                self.run(txn, |writer| writer.insert(&insert))
             }
             "truncate" => {
                 parser.eat("table");
@@ -102,9 +101,9 @@ impl Server {
                 let restart = parser.eat("restart identity");
                 parser.eat("continue identity");
                 let cascade = parser.eat("cascade");
-                self.run(by, |writer| Ok(writer.statement.truncate(&tables, cascade, restart)?))
+                self.run(txn, |writer| Ok(writer.statement.truncate(&tables, cascade, restart)?))
             }
-            "merge" => self.merge(by, parser),
+            "merge" => self.merge(txn, parser),
             "with" => {
                 let name = parser.name()?;
                 parser.expect("as (")?;
@@ -118,25 +117,25 @@ impl Server {
                     self.rows(parser)?
                 };
                 parser.expect(")")?;
-                self.named.insert(name, kind);
+                self.ctes.insert(name, kind);
                 let word = parser.name()?;
-                let result = self.write(by, &word, parser);
-                self.named.clear();
+                let result = self.write(txn, &word, parser);
+                self.ctes.clear();
                 result
             }
             _ => {
                 parser.eat("from");
                 let (table, name) = self.target(parser)?;
-                let set = if word == "update" {
+                let set = if keyword == "update" {
                     parser.expect("set")?;
                     self.assignments(table, parser)?
                 } else {
                     Vec::new()
                 };
-                let uses = parser.eat_any(&["from", "using"]).is_some();
-                let source = if uses { Some(self.source(parser)?) } else { None };
+                let has_source = parser.eat_any(&["from", "using"]).is_some();
+                let source = if has_source { Some(self.source(parser)?) } else { None };
                 let filter = if parser.eat("where") { Some(parser.expression()?) } else { None };
-                self.run(by, |writer| {
+                self.run(txn, |writer| {
                     let others = match &source {
                         Some(source) => writer.read(source)?,
                         None => (Vec::new(), vec![Vec::new()]),
@@ -150,7 +149,7 @@ impl Server {
                             if !holds(filter.as_ref(), &scope)? {
                                 continue;
                             }
-                            if word == "update" {
+                            if keyword == "update" {
                                 writer.update(leaf, id, &old, &set, &scope)?;
                             } else {
                                 writer.statement.delete(leaf, id)?;
@@ -166,12 +165,12 @@ impl Server {
 
     fn run(
         &mut self,
-        by: DatabaseTransaction,
+        txn: DatabaseTransaction,
         run: impl FnOnce(&mut Writer) -> Result<(), Failure>,
     ) -> Result<(), Failure> {
         let schema = Arc::clone(self.database.schema());
         let (details, mut failure) = (&mut self.details, None);
-        let result = self.database.execute(by, |statement| {
+        let result = self.database.execute(txn, |statement| {
             run(&mut Writer { statement, details, schema }).map_err(|error| {
                 failure = Some(error);
                 DatabaseError::Unknown
@@ -180,43 +179,43 @@ impl Server {
         failure.map_or(result.map_err(Failure::from), Err)
     }
 
-    /// A table that changes, and its name in the statement.
+    /// Parses a target table and its optional alias.
     fn target(&self, parser: &mut Parser) -> Result<(TableId, String), Failure> {
         let table = self.table(parser)?;
         let name = self.database.schema().tables[&table].name.to_string();
         Ok((table, alias(parser, name)?))
     }
 
-    /// `a = 1, (b, c) = (2, 3)`
+    /// Parses a `SET` list such as `a = 1, (b, c) = (2, 3)`.
     fn assignments(&self, table: TableId, parser: &mut Parser) -> Result<Assignments, Failure> {
         let details = &self.details[&table];
         let all = parser.list(|parser| {
-            if !parser.is("(") {
+            if !parser.is_next("(") {
                 let at = details.column(&parser.name()?)?;
                 parser.expect("=")?;
                 return Ok(vec![(at, parser.expression()?)]);
             }
-            let columns = parser.list_in(|parser| details.column(&parser.name()?))?;
+            let columns = parser.paren_list(|parser| details.column(&parser.name()?))?;
             parser.expect("=")?;
             parser.eat("row");
-            Ok(columns.into_iter().zip(parser.list_in(Parser::expression)?).collect())
+            Ok(columns.into_iter().zip(parser.paren_list(Parser::expression)?).collect())
         })?;
         Ok(all.concat())
     }
 
     fn source(&self, parser: &mut Parser) -> Result<Source, Failure> {
         let kind = if parser.eat("generate_series") {
-            let mut numbers = parser.list_in(Parser::expression)?;
+            let mut numbers = parser.paren_list(Parser::expression)?;
             numbers.push(Expression::Value(Value::Int(1)));
             SourceKind::Series(numbers.remove(0), numbers.remove(0), numbers.remove(0))
         } else if parser.eat("(") {
             let kind = self.rows(parser)?;
             parser.expect(")")?;
             kind
-        } else if parser.is("values") || parser.is("select") {
+        } else if parser.is_next("values") || parser.is_next("select") {
             self.rows(parser)?
         } else if let Some(Token::Word(name)) = parser.peek()
-            && let Some(kind) = self.named.get(name).cloned()
+            && let Some(kind) = self.ctes.get(name).cloned()
         {
             let name = parser.name()?;
             return Ok(Source { kind, name: alias(parser, name)?, columns: Vec::new() });
@@ -226,18 +225,18 @@ impl Server {
         };
         let name = alias(parser, String::new())?;
         let mut columns = Vec::new();
-        if parser.is("(") {
-            columns = parser.list_in(Parser::name)?;
+        if parser.is_next("(") {
+            columns = parser.paren_list(Parser::name)?;
         } else if matches!(kind, SourceKind::Series(..)) {
             columns.push(name.clone());
         }
         Ok(Source { kind, name, columns })
     }
 
-    /// `VALUES ...` or `SELECT ...`
+    /// Parses `VALUES ...` or `SELECT ...`.
     fn rows(&self, parser: &mut Parser) -> Result<SourceKind, Failure> {
         if parser.eat("values") {
-            let rows = parser.list(|parser| parser.list_in(Parser::expression))?;
+            let rows = parser.list(|parser| parser.paren_list(Parser::expression))?;
             return Ok(SourceKind::Rows(rows));
         }
         parser.expect("select")?;
@@ -255,7 +254,7 @@ impl Server {
         };
         let from = if parser.eat("from") { Some(self.source(parser)?) } else { None };
         let filter = if parser.eat("where") { Some(parser.expression()?) } else { None };
-        if parser.is("group by") || parser.is("join") || parser.is(",") {
+        if parser.is_next("group by") || parser.is_next("join") || parser.is_next(",") {
             return unknown("joins and groups");
         }
         if parser.eat("order by") {
@@ -269,15 +268,15 @@ impl Server {
         Ok(SourceKind::Query(Box::new(Query { items, from, filter, limit })))
     }
 
-    /// The columns and rows of a query.
-    pub(super) fn results(
+    /// Parses and runs a query. Returns its column names and rows.
+    pub(super) fn query(
         &mut self,
-        by: DatabaseTransaction,
+        txn: DatabaseTransaction,
         parser: &mut Parser,
     ) -> Result<(Vec<String>, Vec<Vec<Value>>), Failure> {
         let source = Source { kind: self.rows(parser)?, name: String::new(), columns: Vec::new() };
         let mut result = Default::default();
-        self.run(by, |writer| {
+        self.run(txn, |writer| {
             result = writer.read(&source)?;
             Ok(())
         })?;
@@ -291,12 +290,12 @@ impl Server {
         let name = if parser.eat("as") { parser.name()? } else { schema.name.to_string() };
         let details = &self.details[&table];
         let column = |parser: &mut Parser| details.column(&parser.name()?);
-        let is_listed = parser.is("(") && !parser.is("( select") && !parser.is("( values");
+        let is_listed = parser.is_next("(") && !parser.is_next("( select") && !parser.is_next("( values");
         let columns = if is_listed {
-            parser.list_in(column)?
+            parser.paren_list(column)?
         } else {
-            let is_there = |at: &usize| !schema.columns[*at].is_dropped;
-            (0..schema.columns.len()).filter(is_there).collect()
+            let exists = |at: &usize| !schema.columns[*at].is_dropped;
+            (0..schema.columns.len()).filter(exists).collect()
         };
         parser.eat_any(&["overriding system value", "overriding user value"]);
         let source = if parser.eat("default values") {
@@ -308,8 +307,8 @@ impl Server {
         let mut conflict = None;
         if parser.eat("on conflict") {
             let mut keys: Vec<usize> = (0..schema.unique_keys.len()).collect();
-            if parser.is("(") {
-                keys = vec![details.key(schema, &parser.list_in(column)?)?];
+            if parser.is_next("(") {
+                keys = vec![details.key(schema, &parser.paren_list(column)?)?];
             } else if parser.eat("on constraint") {
                 keys = vec![details.named_key(&parser.name()?)?];
             }
@@ -334,7 +333,7 @@ impl Server {
         Ok(rows)
     }
 
-    fn merge(&mut self, by: DatabaseTransaction, parser: &mut Parser) -> Result<(), Failure> {
+    fn merge(&mut self, txn: DatabaseTransaction, parser: &mut Parser) -> Result<(), Failure> {
         parser.expect("into")?;
         let (table, name) = self.target(parser)?;
         parser.expect("using")?;
@@ -357,25 +356,25 @@ impl Server {
                 Some("insert") => {
                     let details = &self.details[&table];
                     let mut columns = (0..details.columns.len()).collect();
-                    if parser.is("(") {
-                        columns = parser.list_in(|parser| details.column(&parser.name()?))?;
+                    if parser.is_next("(") {
+                        columns = parser.paren_list(|parser| details.column(&parser.name()?))?;
                     }
                     parser.expect("values")?;
-                    MergeAction::Insert(columns, parser.list_in(Parser::expression)?)
+                    MergeAction::Insert(columns, parser.paren_list(Parser::expression)?)
                 }
                 _ => MergeAction::Nothing,
             };
             cases.push((is_matched, condition, action));
         }
-        self.run(by, |writer| {
+        self.run(txn, |writer| {
             let (columns, rows) = writer.read(&source)?;
-            let own = writer.details[&table].columns.clone();
+            let target_columns = writer.details[&table].columns.clone();
             let targets = writer.rows(table)?;
             for row in &rows {
                 let mut matches: Vec<Option<&(TableId, RowId, Vec<Value>)>> = Vec::new();
                 for target in &targets {
                     let scope =
-                        [(&name[..], &own[..], &target.2[..]), (&source.name, &columns, row)];
+                        [(&name[..], &target_columns[..], &target.2[..]), (&source.name, &columns, row)];
                     if holds(Some(&on), &scope)? {
                         matches.push(Some(target));
                     }
@@ -385,11 +384,11 @@ impl Server {
                 }
                 for target in matches {
                     let old = target.map_or(&[][..], |(_, _, old)| old);
-                    let scope = [(&name[..], &own[..], old), (&source.name, &columns, row)];
+                    let scope = [(&name[..], &target_columns[..], old), (&source.name, &columns, row)];
                     let mut action = None;
-                    for (is_matched, condition, of) in &cases {
+                    for (is_matched, condition, case_action) in &cases {
                         if *is_matched == target.is_some() && holds(condition.as_ref(), &scope)? {
-                            action = Some(of);
+                            action = Some(case_action);
                             break;
                         }
                     }
@@ -414,7 +413,7 @@ impl Server {
     }
 }
 
-/// The name of a table in a statement.
+/// Parses an optional table alias. Returns `name` if there is none.
 fn alias(parser: &mut Parser, name: String) -> Result<String, Failure> {
     const KEYWORDS: &[&str] = &[
         "set",
@@ -441,22 +440,22 @@ fn alias(parser: &mut Parser, name: String) -> Result<String, Failure> {
     }
 }
 
-/// A table and all its partitions.
+/// Returns a table and all its partitions, recursively.
 fn with_partitions(schema: &DatabaseSchema, table: TableId) -> Vec<TableId> {
     let parts = schema.tables.iter().filter(|(_, of)| of.partition_of == Some(table));
     let parts = parts.flat_map(|(id, _)| with_partitions(schema, *id));
     [table].into_iter().chain(parts).collect()
 }
 
-/// Changes rows in a statement.
+/// Executes the row changes of one statement.
 struct Writer<'a, 'b> {
     statement: &'a mut Statement<'b>,
-    details: &'a mut BTreeMap<TableId, Details>,
+    details: &'a mut BTreeMap<TableId, TableMetadata>,
     schema: Arc<DatabaseSchema>,
 }
 
 impl Writer<'_, '_> {
-    /// The rows of a table, with the partition in which each is.
+    /// Returns the rows of a table, each with the partition that stores it.
     fn rows(&self, table: TableId) -> Result<Vec<(TableId, RowId, Vec<Value>)>, Failure> {
         let mut all = Vec::new();
         for leaf in with_partitions(&self.schema, table) {
@@ -466,7 +465,7 @@ impl Writer<'_, '_> {
         Ok(all)
     }
 
-    /// The columns of a source.
+    /// Returns the column names of a source.
     fn columns(&self, source: &Source) -> Vec<String> {
         let mut columns = match &source.kind {
             SourceKind::Table(table) | SourceKind::Deleted(table, _) => {
@@ -485,35 +484,35 @@ impl Writer<'_, '_> {
         columns
     }
 
-    /// The columns and rows of a source.
+    /// Reads the column names and all rows of a source.
     fn read(&mut self, source: &Source) -> Result<(Vec<String>, Vec<Vec<Value>>), Failure> {
         let mut rows = Vec::new();
-        self.each(source, &mut |_, row| {
+        self.for_each_row(source, &mut |_, row| {
             rows.push(row);
             Ok(())
         })?;
         Ok((self.columns(source), rows))
     }
 
-    /// Does something with each row of a source, before the next one is read.
-    fn each(&mut self, source: &Source, then: &mut Then<'_, Self>) -> Result<(), Failure> {
+    /// Calls `on_row` for each row of a source before reading the next row.
+    fn for_each_row(&mut self, source: &Source, on_row: &mut RowCallback<'_, Self>) -> Result<(), Failure> {
         match &source.kind {
             SourceKind::Table(table) => {
-                self.rows(*table)?.into_iter().try_for_each(|(_, _, row)| then(self, row))
+                self.rows(*table)?.into_iter().try_for_each(|(_, _, row)| on_row(self, row))
             }
             SourceKind::Deleted(table, filter) => {
                 let columns = self.details[table].columns.clone();
                 for (leaf, id, row) in self.rows(*table)? {
                     if holds(filter.as_ref(), &[("", &columns, &row)])? {
                         self.statement.delete(leaf, id)?;
-                        then(self, row)?;
+                        on_row(self, row)?;
                     }
                 }
                 Ok(())
             }
             SourceKind::Rows(rows) => rows.iter().try_for_each(|row| {
                 let row = row.iter().map(|value| value.evaluate(&[]));
-                then(self, row.collect::<Result<_, _>>()?)
+                on_row(self, row.collect::<Result<_, _>>()?)
             }),
             SourceKind::Series(first, last, step) => {
                 let number = |of: &Expression| of.evaluate(&[]).map(|value| value.as_int());
@@ -523,44 +522,44 @@ impl Writer<'_, '_> {
                     return unknown("a series of other values");
                 };
                 let mut all = (first..=last).step_by(step.max(1) as usize);
-                all.try_for_each(|number| then(self, vec![Value::Int(number)]))
+                all.try_for_each(|number| on_row(self, vec![Value::Int(number)]))
             }
             SourceKind::Query(query) => {
                 let columns = query.from.as_ref().map_or_else(Vec::new, |from| self.columns(from));
-                let (name, mut left) =
+                let (name, mut remaining) =
                     (query.from.as_ref().map_or("", |from| &from.name), query.limit);
-                let mut one = |writer: &mut Self, row: Vec<Value>| {
+                let mut process_row = |writer: &mut Self, row: Vec<Value>| {
                     let scope = [(name, &columns[..], &row[..])];
-                    if left == 0 || !holds(query.filter.as_ref(), &scope)? {
+                    if remaining == 0 || !holds(query.filter.as_ref(), &scope)? {
                         return Ok(());
                     }
-                    left -= 1;
-                    let Some(items) = &query.items else { return then(writer, row) };
+                    remaining -= 1;
+                    let Some(items) = &query.items else { return on_row(writer, row) };
                     let row = items.iter().map(|item| item.evaluate(&scope));
-                    then(writer, row.collect::<Result<_, _>>()?)
+                    on_row(writer, row.collect::<Result<_, _>>()?)
                 };
                 match &query.from {
-                    Some(from) => self.each(from, &mut one),
-                    None => one(self, Vec::new()),
+                    Some(from) => self.for_each_row(from, &mut process_row),
+                    None => process_row(self, Vec::new()),
                 }
             }
         }
     }
 
-    /// The value of a column that gets none.
-    fn default(&mut self, table: TableId, at: usize) -> Result<Value, Failure> {
+    fn default_value(&mut self, table: TableId, at: usize) -> Result<Value, Failure> {
         let details = self.details.entry(table).or_default();
         match &details.defaults[at] {
             Expression::Call(name, _) if name == "nextval" => {
-                details.counter += 1;
-                Ok(Value::Int(details.counter))
+                details.last_serial += 1;
+                Ok(Value::Int(details.last_serial))
             }
             default => default.evaluate(&[]),
         }
     }
 
-    /// Gives values the types of their columns, computes what follows from others, and checks them.
-    fn complete(&self, table: TableId, values: &mut [Value]) -> Result<(), Failure> {
+    /// Casts values to their column types, computes generated columns, and evaluates `CHECK`
+    /// constraints.
+    fn finish_row(&self, table: TableId, values: &mut [Value]) -> Result<(), Failure> {
         let details = &self.details[&table];
         for (value, kind) in values.iter_mut().zip(&details.types) {
             *value = cast(value.clone(), *kind)?;
@@ -590,15 +589,15 @@ impl Writer<'_, '_> {
         for at in 0..self.details[&table].columns.len() {
             let given = columns.iter().position(|column| *column == at).and_then(|n| given.get(n));
             values.push(match given {
-                None | Some(Expression::Default) => self.default(table, at)?,
+                None | Some(Expression::Default) => self.default_value(table, at)?,
                 Some(given) => given.evaluate(scope)?,
             });
         }
-        self.complete(table, &mut values)?;
+        self.finish_row(table, &mut values)?;
         Ok(values)
     }
 
-    /// The partition that has a row with these values.
+    /// Returns the leaf partition to which a row with these values belongs.
     fn partition(&self, table: TableId, values: &[Value]) -> Result<TableId, Failure> {
         if !self.schema.tables[&table].is_partitioned {
             return Ok(table);
@@ -609,7 +608,7 @@ impl Writer<'_, '_> {
         let key = key.collect::<Result<Vec<Value>, Failure>>()?;
         let parts = self.schema.tables.iter().filter(|(_, of)| of.partition_of == Some(table));
         let parts: Vec<TableId> = parts.map(|(id, _)| *id).collect();
-        let has = |id: &&TableId| match &self.details[*id].bound {
+        let contains_key = |id: &&TableId| match &self.details[*id].bound {
             Bound::Default => false,
             Bound::List(all) => all.contains(&key[0]),
             Bound::Range(from, to) => {
@@ -618,13 +617,13 @@ impl Writer<'_, '_> {
                         key.iter().zip(limit).find(|(key, limit)| Some(*key) != limit.as_ref());
                     differs.map(|(key, limit)| limit.as_ref().map(|limit| key > limit))
                 };
-                // No limit stands for the lowest value below, and for the highest above.
+                // `None` means `MINVALUE` in the lower bound and `MAXVALUE` in the upper bound.
                 reaches(from).is_none_or(|beyond| beyond.unwrap_or(true))
                     && reaches(to).is_some_and(|beyond| !beyond.unwrap_or(false))
             }
         };
-        let rest = |id: &&TableId| matches!(self.details[*id].bound, Bound::Default);
-        match parts.iter().find(has).or_else(|| parts.iter().find(rest)) {
+        let is_default = |id: &&TableId| matches!(self.details[*id].bound, Bound::Default);
+        match parts.iter().find(contains_key).or_else(|| parts.iter().find(is_default)) {
             Some(part) => self.partition(*part, values),
             None => refused("no partition has such rows"),
         }
@@ -634,7 +633,7 @@ impl Writer<'_, '_> {
         if let SourceKind::Rows(rows) = &insert.source.kind {
             return rows.iter().try_for_each(|row| self.insert_row(insert, row));
         }
-        self.each(&insert.source, &mut |writer, row| {
+        self.for_each_row(&insert.source, &mut |writer, row| {
             let row: Vec<Expression> = row.into_iter().map(Expression::Value).collect();
             writer.insert_row(insert, &row)
         })
@@ -665,7 +664,7 @@ impl Writer<'_, '_> {
         Ok(())
     }
 
-    /// Gives a row new values. It may move to another partition.
+    /// Updates a row, moving it to another partition if its partition key requires that.
     fn update(
         &mut self,
         table: TableId,
@@ -676,24 +675,24 @@ impl Writer<'_, '_> {
     ) -> Result<(), Failure> {
         let mut values = old.to_vec();
         let mut changed = Vec::new();
-        for (at, to) in set {
-            // A column that gets its own value is left alone.
-            let own = &self.details[&table].columns[*at];
-            let is_own =
-                |of: &Option<String>, name| name == own && of.as_deref() != Some("excluded");
-            if let Expression::Column(of, name) = to
-                && is_own(of, name)
-                && to.evaluate(scope)? == old[*at]
+        for (at, expression) in set {
+            // A column that is assigned to itself does not count as changed.
+            let column_name = &self.details[&table].columns[*at];
+            let is_same_column =
+                |of: &Option<String>, name| name == column_name && of.as_deref() != Some("excluded");
+            if let Expression::Column(of, name) = expression
+                && is_same_column(of, name)
+                && expression.evaluate(scope)? == old[*at]
             {
                 continue;
             }
-            values[*at] = match to {
-                Expression::Default => self.default(table, *at)?,
+            values[*at] = match expression {
+                Expression::Default => self.default_value(table, *at)?,
                 to => to.evaluate(scope)?,
             };
             changed.push(*at);
         }
-        self.complete(table, &mut values)?;
+        self.finish_row(table, &mut values)?;
         let generated = self.details[&table].generated.iter().enumerate();
         changed.extend(generated.filter(|(_, of)| of.is_some()).map(|(at, _)| at));
         if let Some(parent) = self.schema.tables[&table].partition_of {

@@ -6,26 +6,25 @@ use stormglass_engine::connectors::postgres::model::rows::DatabaseTransaction;
 use stormglass_engine::connectors::postgres::model::table::TableId;
 use stormglass_engine::connectors::postgres::model::transactions::Database;
 
-use super::definitions::Details;
+use super::definitions::TableMetadata;
 use super::rows::SourceKind;
-use super::syntax::{Parser, Token, tokens};
+use super::syntax::{Parser, Token, tokenize};
 use super::{Failure, unknown};
 
-/// A server with its connections.
 #[derive(Default)]
 pub(super) struct Server {
     pub(super) database: Database,
-    pub(super) details: BTreeMap<TableId, Details>,
-    /// The transaction of each connection that has begun one.
-    open: BTreeMap<String, DatabaseTransaction>,
-    /// What a statement gives names to.
-    pub(super) named: BTreeMap<String, SourceKind>,
-    /// Statements that were refused, with the reason.
+    pub(super) details: BTreeMap<TableId, TableMetadata>,
+    /// Open transactions, by connection.
+    transactions: BTreeMap<String, DatabaseTransaction>,
+    /// Common table expressions (`WITH`) of the current statement, by name.
+    pub(super) ctes: BTreeMap<String, SourceKind>,
+    /// Rejected statements, each with the reason.
     pub(super) refusals: Vec<String>,
 }
 
-/// Statements that change no row that can be read.
-const WITHOUT_EFFECT: &[&str] = &[
+/// Statements that are skipped because they do not affect the change stream.
+const IGNORED_STATEMENTS: &[&str] = &[
     "select",
     "set",
     "reset",
@@ -49,9 +48,9 @@ const WITHOUT_EFFECT: &[&str] = &[
 ];
 
 impl Server {
-    /// Executes statements on a connection. One that is refused has no effect.
+    /// Executes statements on a connection. A rejected statement has no effect.
     pub(super) fn execute(&mut self, connection: &str, text: &str) -> Result<(), Failure> {
-        for statement in tokens(text)?.split(|token| *token == Token::Symbol(";")) {
+        for statement in tokenize(text)?.split(|token| *token == Token::Symbol(";")) {
             let mut parser = Parser::new(statement.to_vec());
             if parser.is_done() {
                 continue;
@@ -65,81 +64,82 @@ impl Server {
     }
 
     fn statement(&mut self, connection: &str, parser: &mut Parser) -> Result<(), Failure> {
-        if parser.eat_any(WITHOUT_EFFECT).is_some() {
+        if parser.eat_any(IGNORED_STATEMENTS).is_some() {
             return Ok(());
         }
         if let Some(decision) = parser.eat_any(&["commit prepared", "rollback prepared"]) {
-            return Ok(self.database.decide(&parser.text()?, decision == "commit prepared")?);
+            return Ok(self.database.finish_prepared(&parser.text()?, decision == "commit prepared")?);
         }
-        let open = self.open.get(connection).copied();
+        let open = self.transactions.get(connection).copied();
         if parser.eat_any(&["begin", "start transaction"]).is_some() {
             if open.is_none() {
-                let by = self.database.begin();
-                self.open.insert(connection.into(), by);
+                let txn = self.database.begin();
+                self.transactions.insert(connection.into(), txn);
             }
             return Ok(());
         }
-        if let Some(by) = open
-            && let Some(result) = self.control(connection, by, parser)?
+        if let Some(txn) = open
+            && let Some(result) = self.transaction_control(connection, txn, parser)?
         {
             return result;
         }
-        let by = open.unwrap_or_else(|| self.database.begin());
-        let result = self.change(by, parser);
+        let txn = open.unwrap_or_else(|| self.database.begin());
+        let result = self.change(txn, parser);
         if open.is_none() {
             match result {
-                Ok(()) => self.database.commit(by)?,
-                Err(_) => self.database.roll_back(by),
+                Ok(()) => self.database.commit(txn)?,
+                Err(_) => self.database.roll_back(txn),
             }
         }
         result
     }
 
-    /// Ends a transaction, or does something with its savepoints. None if it is another statement.
-    fn control(
+    /// Executes a statement that ends a transaction or manages its savepoints. Returns `None` for
+    /// any other statement.
+    fn transaction_control(
         &mut self,
         connection: &str,
-        by: DatabaseTransaction,
+        txn: DatabaseTransaction,
         parser: &mut Parser,
     ) -> Result<Option<Result<(), Failure>>, Failure> {
         let database = &mut self.database;
         let result = if parser.eat_any(&["commit", "end"]).is_some() {
-            self.open.remove(connection);
-            database.commit(by)
+            self.transactions.remove(connection);
+            database.commit(txn)
         } else if parser.eat_any(&["rollback", "abort"]).is_some() {
             parser.eat_any(&["work", "transaction"]);
             if parser.eat("to") {
                 parser.eat("savepoint");
-                database.undo_to(by, &parser.name()?)
+                database.roll_back_to(txn, &parser.name()?)
             } else {
-                self.open.remove(connection);
-                database.roll_back(by);
+                self.transactions.remove(connection);
+                database.roll_back(txn);
                 Ok(())
             }
         } else if parser.eat("savepoint") {
-            database.save(by, &parser.name()?)
+            database.savepoint(txn, &parser.name()?)
         } else if parser.eat("release") {
             parser.eat("savepoint");
-            database.release(by, &parser.name()?)
+            database.release(txn, &parser.name()?)
         } else if parser.eat("prepare transaction") {
-            self.open.remove(connection);
-            database.prepare(by, &parser.text()?)
+            self.transactions.remove(connection);
+            database.prepare(txn, &parser.text()?)
         } else {
             return Ok(None);
         };
         Ok(Some(result.map_err(Failure::from)))
     }
 
-    /// Changes rows or the schema.
-    fn change(&mut self, by: DatabaseTransaction, parser: &mut Parser) -> Result<(), Failure> {
+    /// Executes a DML or DDL statement.
+    fn change(&mut self, txn: DatabaseTransaction, parser: &mut Parser) -> Result<(), Failure> {
         let word = parser.name()?;
         match word.as_str() {
             "insert" | "update" | "delete" | "truncate" | "merge" | "with" => {
-                self.write(by, &word, parser)
+                self.write(txn, &word, parser)
             }
-            "create" => self.create(by, parser),
-            "alter" => self.alter(by, parser),
-            "drop" => self.drop(by, parser),
+            "create" => self.create(txn, parser),
+            "alter" => self.alter(txn, parser),
+            "drop" => self.drop(txn, parser),
             // Without a transaction these only cause a warning.
             "commit" | "end" | "rollback" | "abort" => Ok(()),
             _ => unknown(format!("the statement {word}")),

@@ -1,4 +1,4 @@
-//! Tokens, and what all statements have in common.
+//! SQL tokenizer and the parser primitives that all statements share.
 
 use super::{Failure, unknown};
 
@@ -11,14 +11,13 @@ pub(super) enum Token {
     Symbol(&'static str),
 }
 
-/// Symbols, those with more characters first.
+/// Symbols, longer ones before their prefixes.
 const SYMBOLS: &[&str] = &[
     "::", "||", "<=", ">=", "<>", "!=", "->>", "->", "(", ")", "[", "]", ",", ";", ".", "+", "-",
     "*", "/", "%", "=", "<", ">", ":",
 ];
 
-/// The tokens of a text.
-pub(super) fn tokens(text: &str) -> Result<Vec<Token>, Failure> {
+pub(super) fn tokenize(text: &str) -> Result<Vec<Token>, Failure> {
     let mut tokens = Vec::new();
     let mut rest = text.trim_start();
     while let Some(first) = rest.chars().next() {
@@ -55,7 +54,8 @@ pub(super) fn tokens(text: &str) -> Result<Vec<Token>, Failure> {
     Ok(tokens)
 }
 
-/// What stands between quotes, and its length with them. A quote in it is written twice.
+/// Parses a quoted string and returns its content and its length including the quotes. A doubled
+/// quote is an escaped quote.
 fn quoted(text: &str, quote: char) -> Result<(String, usize), Failure> {
     let mut end = 1;
     while let Some(at) = text[end..].find(quote) {
@@ -69,50 +69,50 @@ fn quoted(text: &str, quote: char) -> Result<(String, usize), Failure> {
     unknown(format!("no end of {text}"))
 }
 
-/// Reads a statement.
+/// Cursor over the tokens of one statement.
 #[derive(Clone)]
 pub(super) struct Parser {
     tokens: Vec<Token>,
-    at: usize,
+    position: usize,
 }
 
 impl Parser {
     pub(super) const fn new(tokens: Vec<Token>) -> Parser {
-        Parser { tokens, at: 0 }
+        Parser { tokens, position: 0 }
     }
 
     pub(super) fn peek(&self) -> Option<&Token> {
-        self.tokens.get(self.at)
+        self.tokens.get(self.position)
     }
 
     pub(super) fn next(&mut self) -> Option<Token> {
-        self.at += 1;
-        self.tokens.get(self.at - 1).cloned()
+        self.position += 1;
+        self.tokens.get(self.position - 1).cloned()
     }
 
     pub(super) fn is_done(&self) -> bool {
-        self.at >= self.tokens.len()
+        self.position >= self.tokens.len()
     }
 
-    /// Whether words or symbols come next, separated by blanks.
-    pub(super) fn is(&self, what: &str) -> bool {
-        what.split(' ').enumerate().all(|(at, part)| match self.tokens.get(self.at + at) {
+    /// Whether the next tokens are the given space-separated words or symbols.
+    pub(super) fn is_next(&self, expected: &str) -> bool {
+        expected.split(' ').enumerate().all(|(at, part)| match self.tokens.get(self.position + at) {
             Some(Token::Word(word)) => word == part,
             Some(Token::Symbol(symbol)) => *symbol == part,
             _ => false,
         })
     }
 
-    /// Passes words or symbols, if they come next.
-    pub(super) fn eat(&mut self, what: &str) -> bool {
-        let is = self.is(what);
-        self.at += if is { what.split(' ').count() } else { 0 };
-        is
+    /// Consumes the given words or symbols if they are next. Returns whether they were.
+    pub(super) fn eat(&mut self, expected: &str) -> bool {
+        let is_next = self.is_next(expected);
+        self.position += if is_next { expected.split(' ').count() } else { 0 };
+        is_next
     }
 
-    /// Passes one of several, and tells which.
-    pub(super) fn eat_any(&mut self, all: &[&'static str]) -> Option<&'static str> {
-        all.iter().find(|what| self.eat(what)).copied()
+    /// Consumes and returns the first of the alternatives that is next.
+    pub(super) fn eat_any(&mut self, alternatives: &[&'static str]) -> Option<&'static str> {
+        alternatives.iter().find(|what| self.eat(what)).copied()
     }
 
     pub(super) fn expect(&mut self, what: &str) -> Result<(), Failure> {
@@ -121,7 +121,7 @@ impl Parser {
         }
         unknown(format!(
             "{:?} where {what} is expected",
-            &self.tokens[self.at.min(self.tokens.len())..]
+            &self.tokens[self.position.min(self.tokens.len())..]
         ))
     }
 
@@ -139,7 +139,7 @@ impl Parser {
         }
     }
 
-    /// The name of a table: its namespace and its name there.
+    /// Parses a table name into (schema, name). The default schema is `public`.
     pub(super) fn table(&mut self) -> Result<(String, String), Failure> {
         self.eat("only");
         let first = self.name()?;
@@ -148,7 +148,7 @@ impl Parser {
         Ok(table)
     }
 
-    /// Things that are separated by commas.
+    /// Parses a comma-separated list of at least one item.
     pub(super) fn list<T>(
         &mut self,
         mut item: impl FnMut(&mut Parser) -> Result<T, Failure>,
@@ -160,8 +160,8 @@ impl Parser {
         Ok(all)
     }
 
-    /// Such a list in parentheses.
-    pub(super) fn list_in<T>(
+    /// Parses a comma-separated list in parentheses.
+    pub(super) fn paren_list<T>(
         &mut self,
         item: impl FnMut(&mut Parser) -> Result<T, Failure>,
     ) -> Result<Vec<T>, Failure> {
@@ -171,10 +171,10 @@ impl Parser {
         Ok(all)
     }
 
-    /// Passes something in parentheses, if it comes next.
+    /// Skips a parenthesized group, if one is next.
     pub(super) fn skip_parentheses(&mut self) {
         let mut depth = 0;
-        while self.is("(") || depth > 0 {
+        while self.is_next("(") || depth > 0 {
             match self.next() {
                 Some(Token::Symbol("(")) => depth += 1,
                 Some(Token::Symbol(")")) => depth -= 1,

@@ -1,4 +1,5 @@
-//! The operators of an application: the engine's windows, and bolts as users write them.
+//! Operators of a Kafka Streams application, built from the engine's windows and from user-style
+//! bolts.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -14,35 +15,35 @@ use stormglass_engine::api::value::Value;
 use stormglass_engine::operators::window::{COLLECT, LATE, Window, WindowTrigger};
 use stormglass_sim::time::Span;
 
-/// What is between two operators: a key, a time and a value. The key of a windowed result is a list
-/// with its window.
+/// A record between two operators: key, time and value. The key of a windowed result is the list of
+/// key, window start and window end.
 pub(crate) type Record = (Value, i64, Value);
 
 const FIELDS: [&str; 3] = ["key", "time", "value"];
 
-/// A task with its part of event time.
+/// A bolt task and its event-time settings.
 pub(crate) struct Operator {
     pub(crate) task: BoltHarness,
-    /// Event time continues after a restart.
+    /// Whether event time survives a restart.
     pub(crate) keeps_time: bool,
-    /// How far its watermark stays behind the highest timestamp.
+    /// Distance in milliseconds between the highest timestamp and the watermark.
     lag: i64,
-    /// The watermark moves before a record is processed.
-    first: bool,
-    /// Records without a value are dropped.
+    /// Whether the watermark advances before a record is processed.
+    watermark_first: bool,
+    /// Whether records with a null value are dropped.
     needs_value: bool,
-    /// It is the same for all keys.
+    /// Whether all keys share one state.
     is_global: bool,
 }
 
 impl Operator {
     fn new(bolt: impl Bolt + 'static) -> Self {
         let task = BoltHarness::new(bolt, &FIELDS, &FIELDS[..1]);
-        let (keeps_time, first, needs_value, is_global) = (false, false, false, false);
-        Operator { task, keeps_time, lag: 0, first, needs_value, is_global }
+        let (keeps_time, watermark_first, needs_value, is_global) = (false, false, false, false);
+        Operator { task, keeps_time, lag: 0, watermark_first, needs_value, is_global }
     }
 
-    /// What a record gives; none if it is dropped.
+    /// Processes a record and returns the results, or `None` if the record is dropped.
     pub(crate) fn process(&mut self, record: Record) -> Result<Option<Vec<Record>>, String> {
         let (key, time, value) = record;
         if self.needs_value && value == Value::Null {
@@ -51,10 +52,10 @@ impl Operator {
         let key = if self.is_global { Value::Null } else { key };
         let (task, watermark) = (&mut self.task, time - self.lag);
         let done = (|| {
-            if self.first {
+            if self.watermark_first {
                 task.watermark((0, 0), watermark)?;
             }
-            // The windows of this engine keep one field: the value with its time.
+            // The engine's windows keep one field, so pack the value with its time.
             let value = Value::List(Arc::new([value, time.into()].into()));
             task.execute(0, &[key, time.into(), value])?;
             task.watermark((0, 0), watermark)
@@ -62,15 +63,15 @@ impl Operator {
         done.map_err(|error| error.to_string())?;
         let emitted = self.task.take_emitted();
         let is_late = emitted.iter().any(|one| one.stream == LATE);
-        Ok((!is_late).then(|| emitted.iter().map(result).collect()))
+        Ok((!is_late).then(|| emitted.iter().map(to_record).collect()))
     }
 }
 
-fn result(emitted: &Emitted) -> Record {
+fn to_record(emitted: &Emitted) -> Record {
     match &emitted.values[..] {
         [key, start, end, _, Value::List(all)] => {
-            let times = all.iter().filter_map(|one| parts(one).1.as_int());
-            let joined = all.iter().map(|one| parts(one).0.clone()).reduce(|a, b| join(&a, &b));
+            let times = all.iter().filter_map(|one| unpack(one).1.as_int());
+            let joined = all.iter().map(|one| unpack(one).0.clone()).reduce(|a, b| join(&a, &b));
             let key = Value::List(Arc::new([key.clone(), start.clone(), end.clone()].into()));
             (key, times.max().unwrap_or_default(), joined.unwrap_or(Value::Null))
         }
@@ -78,8 +79,8 @@ fn result(emitted: &Emitted) -> Record {
     }
 }
 
-/// A value and its time.
-fn parts(value: &Value) -> (&Value, &Value) {
+/// Unpacks a value and its time.
+fn unpack(value: &Value) -> (&Value, &Value) {
     match value {
         Value::List(both) => (&both[0], &both[1]),
         other => (other, &Value::Null),
@@ -97,7 +98,7 @@ fn join(one: &Value, other: &Value) -> Value {
     format!("{} {}", text(one), text(other)).into()
 }
 
-/// A result in the form of the recording.
+/// Converts a result to the format of the recording.
 pub(crate) fn row((key, time, value): &Record) -> Json {
     let plain = |value: &Value| match value {
         Value::Null => Json::Null,
@@ -117,20 +118,21 @@ pub(crate) fn row((key, time, value): &Record) -> Json {
     }
 }
 
-/// The operators that the parameters of a case describe; none if they are not known.
+/// Builds the operators that a case's parameters describe. Returns `None` if they are not
+/// supported.
 pub(crate) fn operators(parameters: &Json, retention: Span) -> Option<VecDeque<Operator>> {
-    let mut left = parameters.as_object()?.clone();
-    let mut take = |name: &str| left.remove(name);
+    let mut remaining = parameters.as_object()?.clone();
+    let mut take = |name: &str| remaining.remove(name);
     let mut number = |name: &str| take(name).and_then(|value| value.as_i64());
     let (size, advance) = (number("size_ms"), number("advance_ms"));
     let (grace, limit, interval) = (number("grace_ms"), number("limit_ms"), number("interval_ms"));
-    // They change what is restored, and not what comes out.
+    // These parameters affect recovery, not the choice of operators.
     for name in ["processing_guarantee", "transactional_stores", "failure"] {
         take(name);
     }
     let mut texts = ["window", "emit", "aggregate", "each row", "table", "suppress", "punctuation"]
         .map(|name| take(name).map_or(String::new(), |value| value.as_str().unwrap_or("?").into()));
-    if take("group").is_some_and(|group| group != "stream by key") || !left.is_empty() {
+    if take("group").is_some_and(|group| group != "stream by key") || !remaining.is_empty() {
         return None;
     }
     let names = texts.each_mut().map(|text| text.as_str());
@@ -151,8 +153,8 @@ pub(crate) fn operators(parameters: &Json, retention: Span) -> Option<VecDeque<O
             match emit {
                 "on_window_update" | "on_window_close" => Some([windows].into()),
                 "on_window_update, suppressed until the window closes" => {
-                    let holds = Operator::new(Suppress { wait: grace });
-                    Some([windows, holds].into())
+                    let suppress = Operator::new(Suppress { wait: grace });
+                    Some([windows, suppress].into())
                 }
                 _ => None,
             }
@@ -163,19 +165,19 @@ pub(crate) fn operators(parameters: &Json, retention: Span) -> Option<VecDeque<O
                 "joined by a space; the value end deletes" => true,
                 _ => return None,
             };
-            let joined = Operator::new(Joined { deletes });
+            let joined = Operator::new(Concat { deletes });
             Some([Operator { needs_value: true, ..joined }].into())
         }
         ["", "", "", "stream time that a processor sees", "", "", ""] => {
             let seen = Operator::new(StreamTime);
-            Some([Operator { keeps_time: true, first: true, ..seen }].into())
+            Some([Operator { keeps_time: true, watermark_first: true, ..seen }].into())
         }
         ["", "", "", "", "in", "until_time_limit", ""] => {
             Some([Operator::new(Suppress { wait: limit? })].into())
         }
         ["", "", "", "", "", "", "stream_time"] => {
-            let calls = Operator::new(Punctuation { interval: interval? });
-            Some([Operator { keeps_time: true, first: true, is_global: true, ..calls }].into())
+            let punctuation = Operator::new(Punctuation { interval: interval? });
+            Some([Operator { keeps_time: true, watermark_first: true, is_global: true, ..punctuation }].into())
         }
         _ => None,
     }
@@ -184,18 +186,18 @@ pub(crate) fn operators(parameters: &Json, retention: Span) -> Option<VecDeque<O
 const VALUE: ValueState = ValueState::new(0, "value");
 const TIME: ValueState = ValueState::new(1, "time");
 
-/// Joins the values of a key; the word "end" can delete them.
+/// Concatenates the values of a key. If `deletes` is set, the value "end" deletes the key.
 #[derive(Clone, Debug)]
-struct Joined {
+struct Concat {
     deletes: bool,
 }
 
-impl Bolt for Joined {
+impl Bolt for Concat {
     fn declare(&self, declarer: &mut Declarer) {
         declarer.stream(&FIELDS).state(VALUE).state(TIME);
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        let (new, _) = parts(&tuple.values[2]);
+        let (new, _) = unpack(&tuple.values[2]);
         let time = cx.get(TIME).max(Some(&tuple.values[1])).cloned().unwrap_or(Value::Null);
         let value = match cx.get(VALUE) {
             Some(_) if self.deletes && *new == Value::from("end") => Value::Null,
@@ -214,7 +216,8 @@ impl Bolt for Joined {
     }
 }
 
-/// Holds the newest value of a key back for a time; that of a window until it closes.
+/// Holds back the newest value of a key for `wait` milliseconds, or that of a window until the
+/// window closes.
 #[derive(Clone, Debug)]
 struct Suppress {
     wait: i64,
@@ -237,14 +240,14 @@ impl Bolt for Suppress {
     }
     fn timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let held = cx.get(VALUE).cloned().unwrap_or(Value::Null);
-        let (value, time) = parts(&held);
+        let (value, time) = unpack(&held);
         cx.emit(&[timer.key[0].clone(), time.clone(), value.clone()]);
         cx.clear();
         Ok(())
     }
 }
 
-/// Passes records on with the event time that it sees.
+/// Forwards each record together with the current stream time.
 #[derive(Clone, Debug)]
 struct StreamTime;
 
@@ -253,21 +256,21 @@ impl Bolt for StreamTime {
         declarer.stream(&FIELDS).state(VALUE).timers();
     }
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        let (value, time) = parts(&tuple.values[2]);
+        let (value, time) = unpack(&tuple.values[2]);
         let seen = Value::List(Arc::new([value.clone(), cx.watermark().into()].into()));
         cx.emit(&[tuple.values[0].clone(), time.clone(), seen]);
         Ok(())
     }
 }
 
-/// Is called with the first record, and when event time has passed a multiple of an interval.
+/// Emits on the first record and whenever event time passes a multiple of the interval.
 #[derive(Clone, Debug)]
 struct Punctuation {
     interval: i64,
 }
 
 impl Punctuation {
-    fn call(&self, cx: &mut dyn BoltContext) {
+    fn punctuate(&self, cx: &mut dyn BoltContext) {
         let now = cx.watermark();
         cx.emit(&[Value::Null, now.into(), now.into()]);
         cx.put(VALUE, true.into());
@@ -281,12 +284,12 @@ impl Bolt for Punctuation {
     }
     fn execute(&mut self, _: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         if cx.get(VALUE).is_none() {
-            self.call(cx);
+            self.punctuate(cx);
         }
         Ok(())
     }
     fn timer(&mut self, _: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        self.call(cx);
+        self.punctuate(cx);
         Ok(())
     }
 }

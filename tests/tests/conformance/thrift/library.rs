@@ -1,4 +1,4 @@
-//! Random values, written by the Rust library of Thrift and by the engine.
+//! Differential test: encodes random values with Thrift's Rust library and with the engine.
 
 use stormglass_engine::wire::thrift::binary::BinaryProtocol;
 use stormglass_engine::wire::thrift::compact::CompactProtocol;
@@ -12,7 +12,7 @@ use thrift::protocol::{
     TStructIdentifier, TType,
 };
 
-use super::tree::{Tree, read_again, write_struct};
+use super::tree::{Tree, assert_round_trip, write_struct};
 
 const TYPES: [ThriftType; 12] = [
     ThriftType::Bool,
@@ -29,8 +29,8 @@ const TYPES: [ThriftType; 12] = [
     ThriftType::Struct,
 ];
 
-fn theirs(of: ThriftType) -> TType {
-    match of {
+fn to_ttype(kind: ThriftType) -> TType {
+    match kind {
         ThriftType::Bool => TType::Bool,
         ThriftType::I8 => TType::I08,
         ThriftType::I16 => TType::I16,
@@ -46,18 +46,18 @@ fn theirs(of: ThriftType) -> TType {
     }
 }
 
-/// Any type; below some depth none that has others inside.
-fn kind(draw: &mut RandomStream, depth: u32) -> ThriftType {
-    TYPES[draw.below(if depth == 0 { 8 } else { 12 }) as usize]
+/// Picks a random type, without container types if `depth` is 0.
+fn random_type(rng: &mut RandomStream, depth: u32) -> ThriftType {
+    TYPES[rng.below(if depth == 0 { 8 } else { 12 }) as usize]
 }
 
-fn value(of: ThriftType, draw: &mut RandomStream, depth: u32) -> Tree {
-    // As many short numbers as long ones.
-    let number = draw.next_u64() as i64 >> draw.below(64);
-    let len = draw.below(if depth == 0 { 200 } else { 18 }) as usize;
+fn random_value(of: ThriftType, rng: &mut RandomStream, depth: u32) -> Tree {
+    // The shift makes all bit lengths equally likely.
+    let number = rng.next_u64() as i64 >> rng.below(64);
+    let len = rng.below(if depth == 0 { 200 } else { 18 }) as usize;
     let deeper = depth.saturating_sub(1);
-    let many = |draw: &mut RandomStream, of| -> Vec<Tree> {
-        (0..len).map(|_| value(of, draw, deeper)).collect()
+    let random_items = |draw: &mut RandomStream, of| -> Vec<Tree> {
+        (0..len).map(|_| random_value(of, draw, deeper)).collect()
     };
     match of {
         ThriftType::Bool => Tree::Bool(number & 1 == 1),
@@ -66,104 +66,104 @@ fn value(of: ThriftType, draw: &mut RandomStream, depth: u32) -> Tree {
         ThriftType::I32 => Tree::I32(number as i32),
         ThriftType::I64 => Tree::I64(number),
         ThriftType::Double => Tree::Double(number as f64 / 8.0),
-        ThriftType::Binary => Tree::Binary((0..len).map(|_| draw.next_u64() as u8).collect()),
+        ThriftType::Binary => Tree::Binary((0..len).map(|_| rng.next_u64() as u8).collect()),
         ThriftType::Uuid => Tree::Uuid([number as u8; 16]),
         ThriftType::List => {
-            let of = kind(draw, deeper);
-            Tree::List(of, many(draw, of))
+            let of = random_type(rng, deeper);
+            Tree::List(of, random_items(rng, of))
         }
         ThriftType::Set => {
-            let of = kind(draw, 0);
-            Tree::set(of, many(draw, of))
+            let of = random_type(rng, 0);
+            Tree::set(of, random_items(rng, of))
         }
         ThriftType::Map => {
-            let of = [kind(draw, 0), kind(draw, deeper)];
-            let keys = many(draw, of[0]);
-            let entry = |key| (key, value(of[1], draw, deeper));
+            let of = [random_type(rng, 0), random_type(rng, deeper)];
+            let keys = random_items(rng, of[0]);
+            let entry = |key| (key, random_value(of[1], rng, deeper));
             Tree::map(of, keys.into_iter().map(entry).collect())
         }
-        ThriftType::Struct => Tree::Struct(fields(draw, deeper)),
+        ThriftType::Struct => Tree::Struct(random_fields(rng, deeper)),
     }
 }
 
-fn fields(draw: &mut RandomStream, depth: u32) -> Vec<(i16, Tree)> {
-    let (mut number, mut all) = (0_i16, Vec::new());
-    for _ in 0..draw.below(8) {
-        number += 1 + (draw.below(20) * draw.below(20)) as i16;
-        let of = kind(draw, depth);
-        all.push((number, value(of, draw, depth)));
+fn random_fields(rng: &mut RandomStream, depth: u32) -> Vec<(i16, Tree)> {
+    let (mut number, mut fields) = (0_i16, Vec::new());
+    for _ in 0..rng.below(8) {
+        number += 1 + (rng.below(20) * rng.below(20)) as i16;
+        let of = random_type(rng, depth);
+        fields.push((number, random_value(of, rng, depth)));
     }
-    all
+    fields
 }
 
-fn write(tree: &Tree, to: &mut dyn TOutputProtocol) -> thrift::Result<()> {
+fn write(tree: &Tree, protocol: &mut dyn TOutputProtocol) -> thrift::Result<()> {
     match tree {
-        Tree::Bool(value) => to.write_bool(*value),
-        Tree::I8(n) => to.write_i8(*n),
-        Tree::I16(n) => to.write_i16(*n),
-        Tree::I32(n) => to.write_i32(*n),
-        Tree::I64(n) => to.write_i64(*n),
-        Tree::Double(x) => to.write_double(*x),
-        Tree::Binary(bytes) => to.write_bytes(bytes),
-        Tree::Uuid(bytes) => to.write_uuid(&uuid::Uuid::from_bytes(*bytes)),
+        Tree::Bool(value) => protocol.write_bool(*value),
+        Tree::I8(n) => protocol.write_i8(*n),
+        Tree::I16(n) => protocol.write_i16(*n),
+        Tree::I32(n) => protocol.write_i32(*n),
+        Tree::I64(n) => protocol.write_i64(*n),
+        Tree::Double(x) => protocol.write_double(*x),
+        Tree::Binary(bytes) => protocol.write_bytes(bytes),
+        Tree::Uuid(bytes) => protocol.write_uuid(&uuid::Uuid::from_bytes(*bytes)),
         Tree::List(of, items) => {
-            to.write_list_begin(&TListIdentifier::new(theirs(*of), items.len() as i32))?;
-            items.iter().try_for_each(|item| write(item, to))
+            protocol.write_list_begin(&TListIdentifier::new(to_ttype(*of), items.len() as i32))?;
+            items.iter().try_for_each(|item| write(item, protocol))
         }
         Tree::Set(of, items) => {
-            to.write_set_begin(&TSetIdentifier::new(theirs(*of), items.len() as i32))?;
-            items.iter().try_for_each(|item| write(item, to))
+            protocol.write_set_begin(&TSetIdentifier::new(to_ttype(*of), items.len() as i32))?;
+            items.iter().try_for_each(|item| write(item, protocol))
         }
         Tree::Map(of, entries) => {
-            let [key, value] = of.map(theirs);
-            to.write_map_begin(&TMapIdentifier::new(key, value, entries.len() as i32))?;
+            let [key, value] = of.map(to_ttype);
+            protocol.write_map_begin(&TMapIdentifier::new(key, value, entries.len() as i32))?;
             entries.iter().try_for_each(|(key, value)| {
-                write(key, to)?;
-                write(value, to)
+                write(key, protocol)?;
+                write(value, protocol)
             })
         }
         Tree::Struct(fields) => {
-            to.write_struct_begin(&TStructIdentifier::new(""))?;
+            protocol.write_struct_begin(&TStructIdentifier::new(""))?;
             for (number, value) in fields {
-                to.write_field_begin(&TFieldIdentifier::new("", theirs(value.kind()), *number))?;
-                write(value, to)?;
-                to.write_field_end()?;
+                protocol.write_field_begin(&TFieldIdentifier::new("", to_ttype(value.kind()), *number))?;
+                write(value, protocol)?;
+                protocol.write_field_end()?;
             }
-            to.write_field_stop()?;
-            to.write_struct_end()
+            protocol.write_field_stop()?;
+            protocol.write_struct_end()
         }
     }
 }
 
-/// A message with a struct, as the library and as the engine write it.
+/// Asserts that the library and the engine encode a message with this struct identically.
 fn compare<P: ThriftProtocol>(
     tree: &Tree,
     number: i32,
-    theirs: impl FnOnce(&mut Vec<u8>) -> Box<dyn TOutputProtocol + '_>,
+    new_protocol: impl FnOnce(&mut Vec<u8>) -> Box<dyn TOutputProtocol + '_>,
 ) {
     let Tree::Struct(fields) = tree else { unreachable!("it was made so") };
     let mut expected = Vec::new();
     {
-        let mut to = theirs(&mut expected);
+        let mut to = new_protocol(&mut expected);
         let head = TMessageIdentifier::new("deliver", TMessageType::OneWay, number);
         to.write_message_begin(&head).expect("it can be written");
         write(tree, &mut *to).expect("it can be written");
     }
     let (kind, name) = (ThriftMessageKind::Oneway, "deliver");
     let mut ours = Vec::new();
-    P::write_message(&ThriftMessage { kind, name, number }, &mut ours);
+    P::write_message(&ThriftMessage { kind, name, sequence_id: number }, &mut ours);
     let head = ours.len();
     write_struct::<P>(fields, &mut ours);
     assert_eq!(ours, expected, "{tree:?}");
-    read_again::<P>(&ours[head..]);
+    assert_round_trip::<P>(&ours[head..]);
 }
 
 #[test]
 fn thrift_is_written_as_by_its_library() {
     for seed in 0..100 {
-        let mut draw = RandomStream::new(seed, &[]);
-        let tree = Tree::Struct(fields(&mut draw, 2));
-        let number = draw.next_u64() as i32 >> draw.below(32);
+        let mut rng = RandomStream::new(seed, &[]);
+        let tree = Tree::Struct(random_fields(&mut rng, 2));
+        let number = rng.next_u64() as i32 >> rng.below(32);
         compare::<CompactProtocol>(&tree, number, |to| Box::new(TCompactOutputProtocol::new(to)));
         compare::<BinaryProtocol>(&tree, number, |to| {
             Box::new(TBinaryOutputProtocol::new(to, true))

@@ -1,8 +1,7 @@
-//! Any value of Thrift.
+//! Dynamically typed Thrift values.
 
 use stormglass_engine::wire::thrift::{ThriftProtocol, ThriftType, skip, write_stop};
 
-/// A value.
 #[derive(Clone, PartialEq, PartialOrd, Debug)]
 pub(crate) enum Tree {
     Bool(bool),
@@ -37,14 +36,14 @@ impl Tree {
         }
     }
 
-    /// A set, sorted as the Rust library does it.
+    /// Creates a set, sorted as in the Rust library.
     pub(crate) fn set(of: ThriftType, mut items: Vec<Tree>) -> Tree {
         items.sort_by(|a, b| a.partial_cmp(b).expect("no NaN"));
         items.dedup();
         Tree::Set(of, items)
     }
 
-    /// A map, sorted as the Rust library does it.
+    /// Creates a map, sorted as in the Rust library.
     pub(crate) fn map(of: [ThriftType; 2], mut entries: Vec<(Tree, Tree)>) -> Tree {
         entries.sort_by(|a, b| a.0.partial_cmp(&b.0).expect("no NaN"));
         entries.dedup_by(|a, b| a.0 == b.0);
@@ -53,7 +52,7 @@ impl Tree {
 
     fn write<P: ThriftProtocol>(&self, to: &mut Vec<u8>) {
         match self {
-            Tree::Bool(value) => P::write_flag(*value, to),
+            Tree::Bool(value) => P::write_bool(*value, to),
             Tree::I8(n) => P::write_integer::<1>((*n).into(), to),
             Tree::I16(n) => P::write_integer::<2>((*n).into(), to),
             Tree::I32(n) => P::write_integer::<4>((*n).into(), to),
@@ -78,7 +77,7 @@ impl Tree {
 
     fn read<P: ThriftProtocol>(of: ThriftType, from: &mut &[u8]) -> Option<Tree> {
         Some(match of {
-            ThriftType::Bool => Tree::Bool(P::read_flag(from)?),
+            ThriftType::Bool => Tree::Bool(P::read_bool(from)?),
             ThriftType::I8 => Tree::I8(P::read_integer::<1>(from)? as i8),
             ThriftType::I16 => Tree::I16(P::read_integer::<2>(from)? as i16),
             ThriftType::I32 => Tree::I32(P::read_integer::<4>(from)? as i32),
@@ -107,11 +106,11 @@ impl Tree {
             ThriftType::Struct => {
                 let (mut last, mut fields) = (0, Vec::new());
                 while let Some(field) = P::read_field(&mut last, from)? {
-                    let value = match field.of {
-                        ThriftType::Bool => Tree::Bool(P::read_flag_of(&field, from)?),
+                    let value = match field.field_type {
+                        ThriftType::Bool => Tree::Bool(P::read_bool_field(&field, from)?),
                         of => Tree::read::<P>(of, from)?,
                     };
-                    fields.push((field.number, value));
+                    fields.push((field.id, value));
                 }
                 Tree::Struct(fields)
             }
@@ -123,7 +122,7 @@ pub(crate) fn write_struct<P: ThriftProtocol>(fields: &[(i16, Tree)], to: &mut V
     let mut last = 0;
     for (number, value) in fields {
         if let Tree::Bool(value) = value {
-            P::write_flag_field(&mut last, *number, *value, to);
+            P::write_bool_field(&mut last, *number, *value, to);
             continue;
         }
         P::write_field(&mut last, *number, value.kind(), to);
@@ -132,15 +131,15 @@ pub(crate) fn write_struct<P: ThriftProtocol>(fields: &[(i16, Tree)], to: &mut V
     write_stop(to);
 }
 
-/// What is read from the bytes of a struct gives the same bytes again. A reader that does not know
-/// the struct skips it, and no beginning of it is taken for all of it.
-pub(crate) fn read_again<P: ThriftProtocol>(bytes: &[u8]) {
+/// Asserts that an encoded struct re-encodes to the same bytes, that a reader can skip it as an
+/// unknown field, and that truncated input is rejected.
+pub(crate) fn assert_round_trip<P: ThriftProtocol>(bytes: &[u8]) {
     let mut rest = bytes;
     let read = Tree::read::<P>(ThriftType::Struct, &mut rest).expect("it can be read");
     assert!(rest.is_empty());
-    let mut again = Vec::new();
-    read.write::<P>(&mut again);
-    assert_eq!(again, bytes);
+    let mut reencoded = Vec::new();
+    read.write::<P>(&mut reencoded);
+    assert_eq!(reencoded, bytes);
 
     let mut unknown = Vec::new();
     write_struct::<P>(&[(3, read)], &mut unknown);

@@ -4,216 +4,217 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use serde_json::{Value as Json, json};
 use stormglass_engine::micro_batches::batch_table::{BatchTable, TableKind};
-use stormglass_engine::micro_batches::batches::{BatchAttempt, BatchStep, Batches};
+use stormglass_engine::micro_batches::batches::{BatchAttempt, BatchStep, BatchCoordinator};
 use stormglass_engine::micro_batches::spouts::PartitionBatches;
 use stormglass_engine::model::ids::{Partition, Txid};
 
 use super::columns::{self, Row};
-use super::{kind, names, stored};
+use super::{kind, output_fields, stored};
 
-/// The key of a value that is not grouped.
-const ALL: &str = "$all";
+/// Key of an ungrouped aggregate.
+const GLOBAL_KEY: &str = "$all";
 
-/// Why a batch does not go on.
+/// Reason why a batch attempt stops.
 enum Stop {
-    /// The case wants it to fail here.
+    /// The case injects a failure here.
     Failed,
-    /// The test cannot play it.
+    /// The test does not support the case.
     Unknown(String),
 }
 
-/// A topology: a spout, a table, and what the case shows.
-struct Play<'a> {
+/// Replays a case on a spout and a table.
+struct Replayer<'a> {
     case: &'a Json,
-    /// For each partition, what it has: the rows of a step, or single rows.
+    /// Entries of each partition. An entry holds the rows of one step, or a single row.
     log: Vec<Vec<Vec<Row>>>,
-    /// An opaque spout reads single rows, if it has one partition.
-    single: bool,
+    /// Whether each entry is a single row, as for an opaque spout with one partition.
+    has_single_rows: bool,
     spout: PartitionBatches,
     kind: TableKind,
     table: BatchTable<String, i64>,
-    takes_back: bool,
-    fails: BTreeSet<&'a str>,
-    names: BTreeSet<&'a str>,
-    /// The rows that the batch under way has of each partition.
-    parts: Vec<Vec<Row>>,
-    now: BatchAttempt,
+    undoes_attempts: bool,
+    failure_points: BTreeSet<&'a str>,
+    output_fields: BTreeSet<&'a str>,
+    /// Rows of the current batch, per partition.
+    batch_rows: Vec<Vec<Row>>,
+    current: BatchAttempt,
     rows: Vec<Json>,
 }
 
-fn new(case: &Json, takes_back: bool) -> Play<'_> {
+fn new(case: &Json, undoes_attempts: bool) -> Replayer<'_> {
     let parameters = &case["parameters"];
     let opaque = parameters["spout"] == "opaque";
-    let several = parameters.get("partitions").is_some() || parameters.get("spouts").is_some();
+    let is_partitioned = parameters.get("partitions").is_some() || parameters.get("spouts").is_some();
     let mut log: Vec<Vec<Vec<Row>>> = Vec::new();
     for step in case["input"].as_array().into_iter().flatten() {
         let rows = |of: &Json| of.as_array().into_iter().flatten().map(columns::row).collect();
         let parts: Vec<Vec<Row>> = match step["rows"].as_array() {
-            Some(parts) if several => parts.iter().map(rows).collect(),
+            Some(parts) if is_partitioned => parts.iter().map(rows).collect(),
             _ => vec![rows(&step["rows"])],
         };
         log.resize(parts.len(), Vec::new());
-        for (of, part) in log.iter_mut().zip(parts) {
-            match opaque && !several {
-                true => of.extend(part.into_iter().map(|row| vec![row])),
-                false => of.push(part),
+        for (entries, part) in log.iter_mut().zip(parts) {
+            match opaque && !is_partitioned {
+                true => entries.extend(part.into_iter().map(|row| vec![row])),
+                false => entries.push(part),
             }
         }
     }
     let fails = parameters["fails"].as_array().into_iter().flatten().filter_map(Json::as_str);
     let spout = if opaque { PartitionBatches::opaque() } else { PartitionBatches::transactional() };
-    Play {
+    Replayer {
         case,
         log,
-        single: opaque && !several,
+        has_single_rows: opaque && !is_partitioned,
         spout,
         kind: kind(case),
         table: BatchTable::new(kind(case)),
-        takes_back,
-        fails: fails.collect(),
-        names: names(case),
-        parts: Vec::new(),
-        now: BatchAttempt { txid: Txid(0), attempt: 0 },
+        undoes_attempts,
+        failure_points: fails.collect(),
+        output_fields: output_fields(case),
+        batch_rows: Vec::new(),
+        current: BatchAttempt { txid: Txid(0), attempt: 0 },
         rows: Vec::new(),
     }
 }
 
-/// One batch at a time.
-pub(crate) fn play(case: &Json, takes_back: bool) -> Result<Vec<Json>, String> {
-    let mut play = new(case, takes_back);
-    let mut batches = Batches::new(1);
+/// Replays a case with one batch in flight at a time.
+pub(crate) fn replay(case: &Json, undoes_attempts: bool) -> Result<Vec<Json>, String> {
+    let mut play = new(case, undoes_attempts);
+    let mut batches = BatchCoordinator::new(1);
     let last = case["parameters"]["batches"].as_u64().unwrap_or(play.steps());
     loop {
-        let steps = batches.steps(|txid| u64::from(txid.0) <= last);
+        let steps = batches.next_steps(|txid| u64::from(txid.0) <= last);
         if steps.is_empty() {
             return Ok(play.rows);
         }
         for step in steps {
-            let (of, done) = match step {
+            let (attempt, result) = match step {
                 BatchStep::Emit(of) => (of, play.process(of)),
                 BatchStep::Commit(of) => (of, play.commit()),
             };
-            match done {
+            match result {
                 Err(Stop::Unknown(what)) => return Err(what),
-                Err(Stop::Failed) => _ = batches.failed(of),
-                Ok(()) if batches.done(of) => play.spout.committed(of.txid),
+                Err(Stop::Failed) => _ = batches.on_step_failed(attempt),
+                Ok(()) if batches.on_step_done(attempt) => play.spout.on_committed(attempt.txid),
                 Ok(()) => {}
             }
         }
     }
 }
 
-/// Several batches under way: a task processes one after the other, and a state hears of commits.
-pub(crate) fn several(case: &Json) -> Result<Vec<Json>, String> {
+/// Replays a case with several batches in flight. One task processes them in order, and the state
+/// receives the commits.
+pub(crate) fn replay_pipelined(case: &Json) -> Result<Vec<Json>, String> {
     let mut play = new(case, true);
-    let most = case["parameters"]["maxSpoutPending"].as_u64().ok_or("no number of batches")?;
-    let (mut batches, last) = (Batches::new(most as u32), play.steps());
+    let max_pending = case["parameters"]["maxSpoutPending"].as_u64().ok_or("no number of batches")?;
+    let (mut batches, last) = (BatchCoordinator::new(max_pending as u32), play.steps());
     let (mut emitted, mut processed, mut committed) = (Vec::new(), Vec::new(), Vec::new());
     let (mut queue, mut counts) = (VecDeque::new(), BTreeMap::new());
     loop {
-        let steps = batches.steps(|txid| u64::from(txid.0) <= last);
-        let nothing = steps.is_empty();
+        let steps = batches.next_steps(|txid| u64::from(txid.0) <= last);
+        let is_idle = steps.is_empty();
         for step in steps {
-            let (BatchStep::Emit(of) | BatchStep::Commit(of)) = step;
-            let BatchAttempt { txid: Txid(txid), attempt } = of;
+            let (BatchStep::Emit(batch_attempt) | BatchStep::Commit(batch_attempt)) = step;
+            let BatchAttempt { txid: Txid(txid), attempt } = batch_attempt;
             let batch = json!({"batch": txid, "attempt": attempt});
             if matches!(step, BatchStep::Emit(_)) {
-                play.read(of);
-                emitted.extend(play.parts.iter().map(|_| batch.clone()));
-                let rows = play.parts.concat().len();
-                counts.insert(of.txid, rows);
-                queue.push_back((of, batch, rows));
+                play.read(batch_attempt);
+                emitted.extend(play.batch_rows.iter().map(|_| batch.clone()));
+                let rows = play.batch_rows.concat().len();
+                counts.insert(batch_attempt.txid, rows);
+                queue.push_back((batch_attempt, batch, rows));
                 continue;
             }
-            let rows = counts[&of.txid];
-            // A state does not hear of a batch without rows.
+            let rows = counts[&batch_attempt.txid];
+            // The state is not notified of an empty batch.
             if rows > 0 {
                 let update = vec![json!([txid, attempt]); rows];
                 committed.extend([json!({"begin": txid}), json!({"update": update})]);
                 committed.push(json!({"commit": txid}));
             }
-            if batches.done(of) {
-                play.spout.committed(of.txid);
+            if batches.on_step_done(batch_attempt) {
+                play.spout.on_committed(batch_attempt.txid);
             }
         }
-        if !nothing {
+        if !is_idle {
             continue;
         }
-        let Some((of, batch, rows)) = queue.pop_front() else {
+        let Some((attempt, batch, rows)) = queue.pop_front() else {
             return Ok([emitted, processed, committed].concat());
         };
         processed.extend(vec![batch; rows]);
-        let place = format!("{}/{}@fail", of.txid.0, of.attempt);
-        match rows > 0 && play.fails.remove(place.as_str()) {
-            true => _ = batches.failed(of),
-            false => _ = batches.done(of),
+        let failure_point = format!("{}/{}@fail", attempt.txid.0, attempt.attempt);
+        match rows > 0 && play.failure_points.remove(failure_point.as_str()) {
+            true => _ = batches.on_step_failed(attempt),
+            false => _ = batches.on_step_done(attempt),
         }
     }
 }
 
-impl<'a> Play<'a> {
+impl<'a> Replayer<'a> {
     fn steps(&self) -> u64 {
         self.case["input"].as_array().map_or(0, Vec::len) as u64
     }
 
-    fn show(&mut self, more: Json) {
-        let BatchAttempt { txid, attempt } = self.now;
+    fn output(&mut self, fields: Json) {
+        let BatchAttempt { txid, attempt } = self.current;
         let after = u64::from(txid.0 - 1).min(self.steps() - 1);
         let mut row = json!({"after": after, "batch": txid.0, "attempt": attempt});
-        if let (Json::Object(row), Json::Object(more)) = (&mut row, more) {
+        if let (Json::Object(row), Json::Object(more)) = (&mut row, fields) {
             row.extend(more);
         }
         self.rows.push(row);
     }
 
-    /// Whether the attempt fails at a place; it does so once.
-    fn fails(&mut self, place: &str) -> Result<(), Stop> {
-        let BatchAttempt { txid, attempt } = self.now;
-        if self.fails.remove(format!("{}/{attempt}@{place}", txid.0).as_str()) {
-            self.show(json!({"fails": place}));
+    /// Fails the attempt if the case injects a failure at this point. Each failure fires once.
+    fn maybe_fail(&mut self, place: &str) -> Result<(), Stop> {
+        let BatchAttempt { txid, attempt } = self.current;
+        if self.failure_points.remove(format!("{}/{attempt}@{place}", txid.0).as_str()) {
+            self.output(json!({"fails": place}));
             return Err(Stop::Failed);
         }
         Ok(())
     }
 
-    /// Reads a batch. A partition can be away.
-    fn read(&mut self, of: BatchAttempt) {
-        self.now = of;
-        let away = |at: usize| format!("{}/{}#{at}", of.txid.0, of.attempt);
-        let there = (0..self.log.len()).filter(|at| !self.fails.contains(away(*at).as_str()));
-        let there: Vec<Partition> = there.map(|at| Partition(at as u16)).collect();
-        let count = if self.single { 2 + u64::from(of.attempt) } else { 1 };
+    /// Reads a batch from the partitions that are available.
+    fn read(&mut self, attempt: BatchAttempt) {
+        self.current = attempt;
+        let outage_key = |at: usize| format!("{}/{}#{at}", attempt.txid.0, attempt.attempt);
+        let available = (0..self.log.len()).filter(|at| !self.failure_points.contains(outage_key(*at).as_str()));
+        let there: Vec<Partition> = available.map(|at| Partition(at as u16)).collect();
+        let count = if self.has_single_rows { 2 + u64::from(attempt.attempt) } else { 1 };
         let log = &self.log;
-        let ranges = self.spout.read(of.txid, &there, |partition, from| {
+        let ranges = self.spout.read(attempt.txid, &there, |partition, from| {
             (from + count).min(log[usize::from(partition.0)].len() as u64)
         });
         let rows = |(at, log): (usize, &Vec<Vec<Row>>)| {
             let range = ranges.get(&Partition(at as u16)).cloned().unwrap_or_default();
             log[range.start as usize..range.end as usize].concat()
         };
-        self.parts = self.log.iter().enumerate().map(rows).collect();
+        self.batch_rows = self.log.iter().enumerate().map(rows).collect();
     }
 
-    /// An attempt of a batch, up to what is stored.
-    fn process(&mut self, of: BatchAttempt) -> Result<(), Stop> {
-        if of.attempt > 0 && self.takes_back {
-            self.table.take_back(of.txid);
+    /// Runs the processing phase of a batch attempt, which precedes the commit.
+    fn process(&mut self, attempt: BatchAttempt) -> Result<(), Stop> {
+        if attempt.attempt > 0 && self.undoes_attempts {
+            self.table.roll_back(attempt.txid);
         }
-        self.read(of);
-        if self.names.contains("emits") {
-            for (at, rows) in self.parts.clone().into_iter().enumerate() {
+        self.read(attempt);
+        if self.output_fields.contains("emits") {
+            for (at, rows) in self.batch_rows.clone().into_iter().enumerate() {
                 match self.case["parameters"].get("partitions") {
-                    Some(_) => self.show(json!({"partition": at, "emits": rows})),
-                    None => self.show(json!({"emits": rows})),
+                    Some(_) => self.output(json!({"partition": at, "emits": rows})),
+                    None => self.output(json!({"emits": rows})),
                 }
             }
         }
-        let rows = self.parts.concat();
+        let rows = self.batch_rows.concat();
         if !rows.is_empty() {
-            self.fails("each")?;
+            self.maybe_fail("each")?;
         }
-        for name in self.names.clone() {
-            let made = match name {
+        for name in self.output_fields.clone() {
+            let results = match name {
                 "after" | "batch" | "attempt" | "partition" | "emits" | "fails" => continue,
                 "stores" | "new" | "newValues" | "update" => continue,
                 "query" => {
@@ -222,10 +223,10 @@ impl<'a> Play<'a> {
                     };
                     rows.iter().map(query).collect()
                 }
-                _ => columns::aggregate(name, self.width(name), &self.parts)
+                _ => columns::aggregate(name, self.width(name), &self.batch_rows)
                     .ok_or_else(|| Stop::Unknown(format!("unknown rows `{name}`")))?,
             };
-            self.give(name, made)?;
+            self.emit(name, results)?;
         }
         Ok(())
     }
@@ -236,32 +237,32 @@ impl<'a> Play<'a> {
         rows.filter_map(|row| row[name].as_array()).map(Vec::len).next().unwrap_or_default()
     }
 
-    /// Gives rows out, one after the other. Behind them the batch can fail.
-    fn give(&mut self, name: &str, rows: Vec<Json>) -> Result<(), Stop> {
+    /// Emits rows one by one. The batch can fail after each row.
+    fn emit(&mut self, name: &str, rows: Vec<Json>) -> Result<(), Stop> {
         for row in rows {
-            self.show(json!({name: row}));
-            self.fails("after")?;
+            self.output(json!({name: row}));
+            self.maybe_fail("after")?;
         }
         Ok(())
     }
 
-    /// What is stored, and what comes out behind it.
+    /// Runs the commit phase: stores the batch and emits the new values.
     fn commit(&mut self) -> Result<(), Stop> {
-        if self.names.contains("update") {
-            // Each partition with rows gives them to its state in one call.
-            for rows in self.parts.clone().into_iter().filter(|rows| !rows.is_empty()) {
-                self.show(json!({"update": rows}));
-                self.give("newValues", vec![json!([rows.len()])])?;
+        if self.output_fields.contains("update") {
+            // Each non-empty partition passes its rows to the state in one call.
+            for rows in self.batch_rows.clone().into_iter().filter(|rows| !rows.is_empty()) {
+                self.output(json!({"update": rows}));
+                self.emit("newValues", vec![json!([rows.len()])])?;
             }
             return Ok(());
         }
-        if !self.names.contains("stores") {
+        if !self.output_fields.contains("stores") {
             return Ok(());
         }
         let recorded = self.case["output"].as_array().into_iter().flatten();
-        let all = recorded.filter_map(|row| row["stores"].get(ALL)).next().map(|_| ALL);
-        let sums = columns::sums(&self.parts.concat(), all);
-        self.table.begin(self.now.txid);
+        let global_key = recorded.filter_map(|row| row["stores"].get(GLOBAL_KEY)).next().map(|_| GLOBAL_KEY);
+        let sums = columns::sums(&self.batch_rows.concat(), global_key);
+        self.table.begin(self.current.txid);
         let (mut changed, mut new) = (serde_json::Map::new(), Vec::new());
         for (key, sum) in sums {
             let written = self.table.update(key.clone(), |old| old.unwrap_or(&0) + sum);
@@ -269,13 +270,13 @@ impl<'a> Play<'a> {
             if written.map_err(|refused| Stop::Unknown(refused.to_string()))? {
                 changed.insert(key.clone(), stored(self.kind, row));
             }
-            new.push(if all.is_some() { json!([row.value]) } else { json!([key, row.value]) });
+            new.push(if global_key.is_some() { json!([row.value]) } else { json!([key, row.value]) });
         }
         if !changed.is_empty() {
-            self.show(json!({"stores": changed}));
-            self.fails("afterStore")?;
+            self.output(json!({"stores": changed}));
+            self.maybe_fail("afterStore")?;
         }
-        let name = ["new", "newValues"].into_iter().find(|name| self.names.contains(name));
-        name.map_or(Ok(()), |name| self.give(name, new))
+        let name = ["new", "newValues"].into_iter().find(|name| self.output_fields.contains(name));
+        name.map_or(Ok(()), |name| self.emit(name, new))
     }
 }

@@ -1,11 +1,11 @@
-//! A plain spout, which hears of single records.
+//! An ordinary spout, which receives acks and fails for individual records.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value as Json, json};
 use stormglass_engine::acker::pending::PendingRecords;
 use stormglass_engine::micro_batches::batch_table::BatchTable;
-use stormglass_engine::micro_batches::batches::{BatchStep, Batches};
+use stormglass_engine::micro_batches::batches::{BatchStep, BatchCoordinator};
 use stormglass_engine::micro_batches::spouts::RecordBatches;
 use stormglass_engine::model::ids::{Partition, Root};
 
@@ -13,10 +13,10 @@ use super::columns::{self, Row};
 use super::{kind, stored};
 
 /// Number of records that the spout emits for a batch.
-const BATCH: usize = 2;
+const BATCH_SIZE: usize = 2;
 
-/// All batches until the last record is acked.
-pub(crate) fn play(case: &Json) -> Result<Vec<Json>, String> {
+/// Runs batches until the last record is acked.
+pub(crate) fn replay(case: &Json) -> Result<Vec<Json>, String> {
     let (mut log, kind): (Vec<(Row, usize)>, _) = (Vec::new(), kind(case));
     for (step, input) in case["input"].as_array().into_iter().flatten().enumerate() {
         let rows = input["rows"].as_array().into_iter().flatten();
@@ -26,41 +26,41 @@ pub(crate) fn play(case: &Json) -> Result<Vec<Json>, String> {
     let mut fails: BTreeSet<&str> = fails.filter_map(Json::as_str).collect();
     let root = |offset: usize| Root::new(Partition(0), offset as u64);
     let (mut spout, mut pending) = (RecordBatches::default(), PendingRecords::new(&[root(0)]));
-    let (mut batches, mut table) = (Batches::new(1), BatchTable::new(kind));
+    let (mut batches, mut table) = (BatchCoordinator::new(1), BatchTable::new(kind));
     let (mut next, mut after, mut rows) = (0, 0, Vec::new());
-    let (mut batch, mut tries): (Vec<Row>, BTreeMap<Root, u16>) = Default::default();
+    let (mut batch, mut attempts): (Vec<Row>, BTreeMap<Root, u16>) = Default::default();
     while pending.positions() != [(Partition(0), log.len() as u64)] {
-        for step in batches.steps(|_| true) {
+        for step in batches.next_steps(|_| true) {
             let row = |root: Root| &log[root.offset() as usize].0;
             match step {
-                BatchStep::Emit(of) => {
-                    for failed in spout.begin(of.txid) {
+                BatchStep::Emit(attempt) => {
+                    for failed in spout.begin(attempt.txid) {
                         rows.push(json!({"after": after, "spoutFail": row(failed)}));
-                        pending.failed(failed, tries[&failed]);
+                        pending.on_failed(failed, attempts[&failed]);
                     }
                     batch.clear();
-                    for _ in 0..BATCH {
-                        let again = pending.waiting().next();
+                    for _ in 0..BATCH_SIZE {
+                        let retry = pending.replay_queue().next();
                         let new = (next < log.len()).then(|| root(next));
-                        let Some(one) = again.or(new) else { break };
-                        next += usize::from(again.is_none());
-                        tries.insert(one, pending.emitted(one));
-                        spout.emitted(of.txid, one);
-                        after = log[one.offset() as usize].1;
-                        rows.push(json!({"after": after, "spoutEmits": row(one)}));
-                        batch.push(row(one).clone());
+                        let Some(record) = retry.or(new) else { break };
+                        next += usize::from(retry.is_none());
+                        attempts.insert(record, pending.on_emitted(record));
+                        spout.on_emitted(attempt.txid, record);
+                        after = log[record.offset() as usize].1;
+                        rows.push(json!({"after": after, "spoutEmits": row(record)}));
+                        batch.push(row(record).clone());
                     }
                     let fail =
                         batch.iter().find(|(key, n)| fails.remove(format!("{key}={n}").as_str()));
                     if let Some(row) = fail {
                         rows.push(json!({"after": after, "fails": row}));
-                        batches.failed(of);
+                        batches.on_step_failed(attempt);
                     } else {
-                        batches.done(of);
+                        batches.on_step_done(attempt);
                     }
                 }
-                BatchStep::Commit(of) => {
-                    table.begin(of.txid);
+                BatchStep::Commit(attempt) => {
+                    table.begin(attempt.txid);
                     let mut changed = serde_json::Map::new();
                     for (key, sum) in columns::sums(&batch, None) {
                         let written = table.update(key.clone(), |old| old.unwrap_or(&0) + sum);
@@ -72,10 +72,10 @@ pub(crate) fn play(case: &Json) -> Result<Vec<Json>, String> {
                     if !changed.is_empty() {
                         rows.push(json!({"after": after, "stores": changed}));
                     }
-                    batches.done(of);
-                    for done in spout.committed(of.txid) {
+                    batches.on_step_done(attempt);
+                    for done in spout.on_committed(attempt.txid) {
                         rows.push(json!({"after": after, "spoutAck": row(done)}));
-                        pending.acked(done, tries[&done]);
+                        pending.on_acked(done, attempts[&done]);
                     }
                 }
             }

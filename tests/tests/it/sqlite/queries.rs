@@ -2,21 +2,21 @@
 //!
 //! One text holds both dialects: `«A¦B»` is `A` for Stormglass and `B` for SQLite.
 
-use super::Dice;
+use super::TestRng;
 use super::tables::Table;
 
-/// A query for Stormglass.
+/// Renders a query in Stormglass's (Flink's) dialect.
 pub(super) fn in_flink(text: &str) -> String {
     in_dialect(text, 0)
 }
 
-/// A query for SQLite.
+/// Renders a query in SQLite's dialect.
 pub(super) fn in_sqlite(text: &str) -> String {
     in_dialect(text, 1)
 }
 
 fn in_dialect(text: &str, dialect: usize) -> String {
-    // The dialect of each open bracket.
+    // Stack of open brackets, each with the dialect of its current branch.
     let (mut open, mut result) = (Vec::new(), String::new());
     for letter in text.chars() {
         match letter {
@@ -30,7 +30,8 @@ fn in_dialect(text: &str, dialect: usize) -> String {
     result
 }
 
-/// In a stream, aggregates without `GROUP BY` have no row if their input has none.
+/// `HAVING` condition that makes SQLite behave like a stream, where an aggregate without `GROUP BY`
+/// has no row for empty input.
 const NOT_EMPTY: &str = "«TRUE¦COUNT(*) > 0»";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -47,20 +48,20 @@ use Type::{Double, Int, Text, Time};
 /// An expression with its type.
 type Typed = (String, Type);
 
-/// Something that can stand after `FROM`.
+/// A table or subquery that can follow `FROM`.
 #[derive(Clone)]
 struct Relation {
     text: String,
     columns: Vec<Typed>,
-    /// Number of the first columns in which any two rows differ, if that is known.
+    /// Number of leading columns that form a unique key, if known.
     key: Option<usize>,
 }
 
-/// `FROM` with its text, and the columns that expressions can name.
+/// An aliased `FROM` item and the columns that expressions can reference.
 struct Source {
     text: String,
     columns: Vec<Typed>,
-    /// Columns in which any two rows differ, unless they are equal.
+    /// Columns that tell apart any two rows that are not identical.
     key: Vec<String>,
 }
 
@@ -72,31 +73,31 @@ impl Source {
 
 struct Generator<'a> {
     tables: &'a [Table],
-    dice: &'a mut Dice,
-    /// The query that `WITH` names.
-    named: Option<Relation>,
+    rng: &'a mut TestRng,
+    /// The common table expression defined by `WITH`, if any.
+    cte: Option<Relation>,
     aliases: usize,
     /// Number of joins, subqueries and set operations that may still be added.
     branches: usize,
 }
 
-/// A query over some of these tables.
-pub(super) fn query(tables: &[Table], dice: &mut Dice) -> String {
-    let mut generator = Generator { tables, dice, named: None, aliases: 0, branches: 3 };
+/// Generates a query over some of these tables.
+pub(super) fn query(tables: &[Table], rng: &mut TestRng) -> String {
+    let mut generator = Generator { tables, rng, cte: None, aliases: 0, branches: 3 };
     let mut with = String::new();
-    if generator.dice.percent(12) {
+    if generator.rng.percent(12) {
         let relation = generator.relation(1);
         with = format!("WITH named AS (SELECT * FROM {}) ", relation.text);
-        generator.named = Some(Relation { text: "named".into(), ..relation });
+        generator.cte = Some(Relation { text: "named".into(), ..relation });
     }
-    let depth = 1 + generator.dice.below(3);
+    let depth = 1 + generator.rng.below(3);
     let source = generator.source(depth);
-    let shown = source.columns.iter().map(|(name, ty)| match ty {
+    let items = source.columns.iter().map(|(name, ty)| match ty {
         Time => seconds(name),
         _ => name.clone(),
     });
-    let mut shown: Vec<String> = shown.collect();
-    if generator.dice.percent(20) {
+    let mut shown: Vec<String> = items.collect();
+    if generator.rng.percent(20) {
         shown.push(generator.condition(&source.columns, 2));
     }
     if !source.text.contains("named") {
@@ -113,7 +114,7 @@ fn interval(seconds: usize) -> String {
     format!("«INTERVAL '{seconds}' SECOND¦{seconds}»")
 }
 
-/// A query that selects these expressions as `c0`, `c1` and so on.
+/// Builds a query that selects these expressions as `c0`, `c1` and so on.
 fn select(head: &str, items: &[Typed], rest: &str) -> Relation {
     let named = items.iter().enumerate().map(|(at, (text, _))| format!("{text} AS c{at}"));
     let text = format!("({head} {} FROM {rest})", named.collect::<Vec<_>>().join(", "));
@@ -125,14 +126,14 @@ fn list(all: &[Typed]) -> String {
     all.iter().map(|(text, _)| text.as_str()).collect::<Vec<_>>().join(", ")
 }
 
-/// The same columns, with times as numbers.
+/// Returns the columns with event times converted to seconds.
 fn without_time(columns: &[Typed]) -> Vec<Typed> {
     let plain =
         |(name, ty): &Typed| if *ty == Time { (seconds(name), Int) } else { (name.clone(), *ty) };
     columns.iter().map(plain).collect()
 }
 
-/// Expressions.
+/// Generation of expressions.
 impl Generator<'_> {
     fn literal(&mut self, ty: Type) -> String {
         let all: &[&str] = match ty {
@@ -140,38 +141,38 @@ impl Generator<'_> {
             Double => &["0.5e0", "1e0", "2.5e0"],
             _ => &["0", "1", "1", "2", "2", "3", "(-1)", "CAST(NULL AS INT)"],
         };
-        self.dice.pick(all).into()
+        self.rng.pick(all).into()
     }
 
-    /// A column of a type, or a literal if there is none.
+    /// Picks a column of a type, or a literal if there is none.
     fn column(&mut self, scope: &[Typed], ty: Type) -> String {
         let mut all = without_time(scope);
         all.retain(|(_, other)| *other == ty);
-        if all.is_empty() { self.literal(ty) } else { self.dice.pick(&all).0 }
+        if all.is_empty() { self.literal(ty) } else { self.rng.pick(&all).0 }
     }
 
     fn any_column(&mut self, scope: &[Typed]) -> Typed {
-        self.dice.pick(&without_time(scope))
+        self.rng.pick(&without_time(scope))
     }
 
     fn value(&mut self, scope: &[Typed], ty: Type, depth: usize) -> String {
-        if depth == 0 || self.dice.percent(45) {
-            return if self.dice.percent(85) { self.column(scope, ty) } else { self.literal(ty) };
+        if depth == 0 || self.rng.percent(45) {
+            return if self.rng.percent(85) { self.column(scope, ty) } else { self.literal(ty) };
         }
         let (a, b) = (self.value(scope, ty, depth - 1), self.value(scope, ty, depth - 1));
         let other = if ty == Int { Text } else { Int };
         let c = self.value(scope, other, depth - 1);
-        match (ty, self.dice.below(14)) {
+        match (ty, self.rng.below(14)) {
             (_, 0) => format!("COALESCE({a}, {b})"),
             (_, 1) => format!("NULLIF({a}, {b})"),
             (_, 2) => {
                 format!("CASE WHEN {} THEN {a} ELSE {b} END", self.condition(scope, depth - 1))
             }
             (_, 3) => format!("CASE {c} WHEN {} THEN {a} END", self.literal(other)),
-            (_, 4) => format!("{}({a}, {b})", self.dice.pick(&["«GREATEST¦MAX»", "«LEAST¦MIN»"])),
+            (_, 4) => format!("{}({a}, {b})", self.rng.pick(&["«GREATEST¦MAX»", "«LEAST¦MIN»"])),
             (Text, 5 | 6) => format!("({a} || {b})"),
-            (Text, 7 | 8) => format!("{}({a})", self.dice.pick(&["UPPER", "LOWER"])),
-            (Text, 9) => format!("SUBSTR({a}, {}, 1)", 1 + self.dice.below(2)),
+            (Text, 7 | 8) => format!("{}({a})", self.rng.pick(&["UPPER", "LOWER"])),
+            (Text, 9) => format!("SUBSTR({a}, {}, 1)", 1 + self.rng.below(2)),
             (Text, 10) => format!("REPLACE({a}, 'a', {b})"),
             (Text, 11) => format!("LTRIM({a}, 'a')"),
             (Text, _) => format!("CAST({c} AS «STRING¦TEXT»)"),
@@ -180,7 +181,7 @@ impl Generator<'_> {
             (_, 8) => format!("ABS({a})"),
             (_, 9) => format!("({a} * 2)"),
             (Double, _) => format!("({a} + {c})"),
-            (_, 10) => format!("({a} {} NULLIF({b}, 0))", self.dice.pick(&["/", "%"])),
+            (_, 10) => format!("({a} {} NULLIF({b}, 0))", self.rng.pick(&["/", "%"])),
             (_, 11) => format!("«CHAR_LENGTH¦LENGTH»({c})"),
             (_, 12) => format!("CAST({} AS INT)", self.column(scope, Double)),
             (_, _) => format!("(- {a})"),
@@ -193,22 +194,22 @@ impl Generator<'_> {
     }
 
     fn condition(&mut self, scope: &[Typed], depth: usize) -> String {
-        let not = self.dice.pick(&["", "NOT "]);
-        if depth > 0 && self.dice.percent(55) {
+        let not = self.rng.pick(&["", "NOT "]);
+        if depth > 0 && self.rng.percent(55) {
             let (a, b) = (self.condition(scope, depth - 1), self.condition(scope, depth - 1));
-            return match self.dice.below(8) {
+            return match self.rng.below(8) {
                 0 => format!("({a} AND {b})"),
                 1 | 2 => format!("({a} OR {b})"),
                 3 => format!("(NOT ({a} AND {b}))"),
                 4 => format!("(NOT {a})"),
-                5 | 6 => format!("({a} IS {not}{})", self.dice.pick(&["TRUE", "FALSE"])),
-                _ => format!("({a} = {})", self.dice.pick(&["TRUE", "FALSE", &b])),
+                5 | 6 => format!("({a} IS {not}{})", self.rng.pick(&["TRUE", "FALSE"])),
+                _ => format!("({a} = {})", self.rng.pick(&["TRUE", "FALSE", &b])),
             };
         }
         let (a, ty) = self.any_value(scope, depth.min(1));
-        let b = if self.dice.percent(50) { self.literal(ty) } else { self.value(scope, ty, 0) };
-        let sign = self.dice.pick(&["=", "<>", "<>", "<", "<=", ">", ">="]);
-        match self.dice.below(11) {
+        let b = if self.rng.percent(50) { self.literal(ty) } else { self.value(scope, ty, 0) };
+        let sign = self.rng.pick(&["=", "<>", "<>", "<", "<=", ">", ">="]);
+        match self.rng.below(11) {
             0 | 1 => format!("({a} IS {not}NULL)"),
             2 => format!("({a} {not}BETWEEN {b} AND {})", self.value(scope, ty, 0)),
             3 => format!("({a} {not}IN ({b}, {}))", self.literal(ty)),
@@ -216,7 +217,7 @@ impl Generator<'_> {
             5 if ty == Text => {
                 let like =
                     ["«LIKE 'a%'¦GLOB 'a*'»", "«LIKE '_'¦GLOB '?'»", "«LIKE '%a'¦GLOB '*a'»"];
-                format!("({a} {not}{})", self.dice.pick(&like))
+                format!("({a} {not}{})", self.rng.pick(&like))
             }
             5 => format!("({a} {sign} 1.5)"),
             _ => format!("({a} {sign} {b})"),
@@ -225,10 +226,10 @@ impl Generator<'_> {
 
     fn aggregate(&mut self, scope: &[Typed]) -> Typed {
         let ((any, ty), number) = (self.any_value(scope, 1), self.value(scope, Int, 1));
-        match self.dice.below(12) {
+        match self.rng.below(12) {
             0..=2 => ("COUNT(*)".into(), Int),
-            3 => (format!("COUNT({}{any})", self.dice.pick(&["", "DISTINCT "])), Int),
-            4 => (format!("SUM({}{number})", self.dice.pick(&["", "", "DISTINCT "])), Int),
+            3 => (format!("COUNT({}{any})", self.rng.pick(&["", "DISTINCT "])), Int),
+            4 => (format!("SUM({}{number})", self.rng.pick(&["", "", "DISTINCT "])), Int),
             5 | 6 => (format!("MIN({any})"), ty),
             7 | 8 => (format!("MAX({any})"), ty),
             9 => (format!("«AVG({number})¦CAST(AVG({number}) AS INT)»"), Int),
@@ -237,55 +238,55 @@ impl Generator<'_> {
         }
     }
 
-    /// One to three expressions, and the event time if there is one.
+    /// Generates one to three expressions, usually followed by the event time if there is one.
     fn items(&mut self, source: &Source) -> Vec<Typed> {
-        let count = 1 + self.dice.below(3);
+        let count = 1 + self.rng.below(3);
         let mut all: Vec<Typed> = (0..count).map(|_| self.any_value(&source.columns, 2)).collect();
-        all.extend(source.time().filter(|_| self.dice.percent(70)).map(|time| (time, Time)));
+        all.extend(source.time().filter(|_| self.rng.percent(70)).map(|time| (time, Time)));
         all
     }
 
     fn direction(&mut self) -> &'static str {
-        self.dice.pick(&["", "", "", " DESC", " DESC", " DESC", " NULLS LAST", " DESC NULLS FIRST"])
+        self.rng.pick(&["", "", "", " DESC", " DESC", " DESC", " NULLS LAST", " DESC NULLS FIRST"])
     }
 
-    /// An order in which only equal rows are peers.
+    /// Generates an ordering under which only identical rows tie.
     fn total_order(&mut self, source: &Source) -> String {
         let mut by = source.key.clone();
-        if self.dice.percent(60) {
-            by.insert(0, self.dice.pick(&source.columns).0);
+        if self.rng.percent(60) {
+            by.insert(0, self.rng.pick(&source.columns).0);
         }
         by.iter().map(|by| format!("{by}{}", self.direction())).collect::<Vec<_>>().join(", ")
     }
 
-    /// An equality of two sides, mostly of their first integers.
+    /// Generates an equality between two sides, mostly on their first integer columns.
     fn equality(&mut self, left: &[Typed], right: &[Typed]) -> String {
         let has = |side: &[Typed], ty| without_time(side).iter().any(|(_, of)| *of == ty);
         let types = [Int, Text, Double].into_iter().filter(|ty| has(left, *ty) && has(right, *ty));
         let types: Vec<Type> = types.collect();
         let Some(first) = types.first() else { return "TRUE".into() };
-        let ty = if self.dice.percent(70) { *first } else { self.dice.pick(&types) };
+        let ty = if self.rng.percent(70) { *first } else { self.rng.pick(&types) };
         let mut column = |side: &[Typed]| match side.iter().find(|(_, of)| *of == ty) {
-            Some((name, _)) if self.dice.percent(60) => name.clone(),
+            Some((name, _)) if self.rng.percent(60) => name.clone(),
             _ => self.column(side, ty),
         };
         let (a, b) = (column(left), column(right));
-        match ty == Int && self.dice.percent(15) {
-            true => format!("{a} = CAST({b} AS {})", self.dice.pick(&["BIGINT", "DECIMAL(12, 1)"])),
+        match ty == Int && self.rng.percent(15) {
+            true => format!("{a} = CAST({b} AS {})", self.rng.pick(&["BIGINT", "DECIMAL(12, 1)"])),
             false => format!("{a} = {b}"),
         }
     }
 
-    /// `WHERE` with a condition, or nothing.
-    fn filter(&mut self, scope: &[Typed], chance: usize) -> String {
-        match self.dice.percent(chance) {
+    /// Generates a `WHERE` clause with a probability of `percent`, or else an empty string.
+    fn filter(&mut self, scope: &[Typed], percent: usize) -> String {
+        match self.rng.percent(percent) {
             true => format!(" WHERE {}", self.condition(scope, 2)),
             false => String::new(),
         }
     }
 }
 
-/// Relations.
+/// Generation of relations.
 impl Generator<'_> {
     fn table(&self, at: usize) -> Relation {
         let table = &self.tables[at];
@@ -299,11 +300,11 @@ impl Generator<'_> {
         Relation { text: table.name.into(), columns, key }
     }
 
-    /// A table with event time, if there is one.
+    /// Picks a table with event time, if there is one.
     fn timed_table(&mut self) -> Option<Source> {
         let is_timed = |at: &usize| self.tables[*at].is_timed();
         let all: Vec<usize> = (0..self.tables.len()).filter(is_timed).collect();
-        let at = (!all.is_empty()).then(|| self.dice.pick(&all))?;
+        let at = (!all.is_empty()).then(|| self.rng.pick(&all))?;
         let table = self.table(at);
         Some(self.aliased(table))
     }
@@ -325,15 +326,15 @@ impl Generator<'_> {
 
     fn relation(&mut self, depth: usize) -> Relation {
         let Some(depth) = depth.checked_sub(1) else {
-            let at = self.dice.below(self.tables.len());
+            let at = self.rng.below(self.tables.len());
             return self
-                .named
+                .cte
                 .clone()
-                .filter(|_| self.dice.percent(70))
+                .filter(|_| self.rng.percent(70))
                 .unwrap_or_else(|| self.table(at));
         };
         loop {
-            let kind = self.dice.below(if self.branches > 0 { 21 } else { 11 });
+            let kind = self.rng.below(if self.branches > 0 { 21 } else { 11 });
             self.branches -= usize::from(kind >= 11);
             let found = match kind {
                 0 => Some(self.projection(depth)),
@@ -358,7 +359,7 @@ impl Generator<'_> {
         let source = self.source(depth);
         let (items, rest) = (self.items(&source), self.filter(&source.columns, 60));
         let rest = source.text + &rest;
-        if self.dice.percent(50) {
+        if self.rng.percent(50) {
             return select("SELECT", &items, &rest);
         }
         select("SELECT DISTINCT", &without_time(&items), &rest)
@@ -368,15 +369,15 @@ impl Generator<'_> {
         let source = self.source(depth);
         let scope = &source.columns;
         let mut keys: Vec<Typed> = Vec::new();
-        for _ in 0..self.dice.pick(&[0, 1, 1, 1, 2]) {
+        for _ in 0..self.rng.pick(&[0, 1, 1, 1, 2]) {
             let (column, ty) = self.any_column(scope);
-            keys.push(match self.dice.percent(20) {
+            keys.push(match self.rng.percent(20) {
                 true => (format!("COALESCE({column}, {})", self.value(scope, ty, 1)), ty),
                 false => (column, ty),
             });
         }
         let mut items = keys.clone();
-        for _ in 0..self.dice.below(3).max(usize::from(keys.is_empty())) {
+        for _ in 0..self.rng.below(3).max(usize::from(keys.is_empty())) {
             items.push(self.aggregate(scope));
         }
         let mut rest = source.text.clone() + &self.filter(scope, 25);
@@ -384,19 +385,19 @@ impl Generator<'_> {
             rest += &format!(" GROUP BY {}", list(&keys));
         }
         rest += &format!(" HAVING {NOT_EMPTY}");
-        if self.dice.percent(30) {
+        if self.rng.percent(30) {
             let of = [self.aggregate(scope), ("COUNT(*)".into(), Int)];
             rest += &format!(" AND {}", self.condition(&of, 0));
         }
-        if self.branches > 0 && self.dice.percent(8) {
+        if self.branches > 0 && self.rng.percent(8) {
             self.branches -= 1;
             let other = self.source(0);
             let value = self.column(&other.columns, Int);
             rest += &format!(" AND COUNT(*) > (SELECT MIN({value}) FROM {})", other.text);
         }
-        if !keys.is_empty() && self.dice.percent(20) {
+        if !keys.is_empty() && self.rng.percent(20) {
             let by = format!("{}{}", self.aggregate(scope).0, self.direction());
-            rest += &format!(" ORDER BY {by}, {} LIMIT {}", list(&keys), 1 + self.dice.below(3));
+            rest += &format!(" ORDER BY {by}, {} LIMIT {}", list(&keys), 1 + self.rng.below(3));
         }
         Relation { key: Some(keys.len().max(1)), ..select("SELECT", &items, &rest) }
     }
@@ -405,14 +406,14 @@ impl Generator<'_> {
         let source = self.source(depth);
         let items = without_time(&self.items(&source));
         let mut order = self.total_order(&source);
-        match self.dice.below(6) {
+        match self.rng.below(6) {
             0 => {
-                order = format!("{}{}, {order}", 1 + self.dice.below(items.len()), self.direction())
+                order = format!("{}{}, {order}", 1 + self.rng.below(items.len()), self.direction())
             }
             1 => order = format!("c0{}, {order}", self.direction()),
             _ => {}
         }
-        let (limit, offset) = (1 + self.dice.below(4), self.dice.pick(&["", "", "", " OFFSET 1"]));
+        let (limit, offset) = (1 + self.rng.below(4), self.rng.pick(&["", "", "", " OFFSET 1"]));
         let filter = self.filter(&source.columns, 20);
         select(
             "SELECT",
@@ -424,8 +425,8 @@ impl Generator<'_> {
     fn partition(&mut self, source: &Source) -> String {
         let plain: Vec<Typed> =
             source.columns.iter().filter(|(_, ty)| *ty != Time).cloned().collect();
-        match self.dice.percent(60) {
-            true => format!("PARTITION BY {} ", self.dice.pick(&plain).0),
+        match self.rng.percent(60) {
+            true => format!("PARTITION BY {} ", self.rng.pick(&plain).0),
             false => String::new(),
         }
     }
@@ -439,29 +440,29 @@ impl Generator<'_> {
         let limits =
             ["= 1", "= 1", "<= 1", "<= 2", "< 4", "= 2", "BETWEEN 2 AND 3", "< 2.5", "> 1"];
         let rest =
-            format!("{text} WHERE {} {}", columns[items.len() - 1].0, self.dice.pick(&limits));
-        if self.dice.percent(50) {
+            format!("{text} WHERE {} {}", columns[items.len() - 1].0, self.rng.pick(&limits));
+        if self.rng.percent(50) {
             columns.pop();
         }
         select("SELECT", &columns, &rest)
     }
 
     fn over(&mut self, depth: usize) -> Relation {
-        let timed = if self.dice.percent(40) { self.timed_table() } else { None };
+        let timed = if self.rng.percent(40) { self.timed_table() } else { None };
         let frames = ["ROWS 2".to_string(), format!("RANGE {}", interval(5))];
-        let frame = timed.as_ref().map(|_| self.dice.pick(&frames));
+        let frame = timed.as_ref().map(|_| self.rng.pick(&frames));
         let source = timed.unwrap_or_else(|| self.source(depth));
         let number = self.column(&source.columns, Int);
-        let function = format!("{}({number})", self.dice.pick(&["SUM", "COUNT", "MIN", "MAX"]));
-        let (function, order) = match (frame, self.dice.below(4)) {
+        let function = format!("{}({number})", self.rng.pick(&["SUM", "COUNT", "MIN", "MAX"]));
+        let (function, order) = match (frame, self.rng.below(4)) {
             (Some(frame), _) => (function, format!("{} {frame} PRECEDING", source.key[0])),
             (None, 0) => (format!("LAG({number})"), self.total_order(&source)),
             (None, 1) => {
-                let function = self.dice.pick(&["RANK()", "DENSE_RANK()"]).into();
-                (function, self.dice.pick(&source.columns).0 + self.direction())
+                let function = self.rng.pick(&["RANK()", "DENSE_RANK()"]).into();
+                (function, self.rng.pick(&source.columns).0 + self.direction())
             }
             (None, _) => {
-                (function, source.time().unwrap_or_else(|| self.dice.pick(&source.columns).0))
+                (function, source.time().unwrap_or_else(|| self.rng.pick(&source.columns).0))
             }
         };
         let mut items = self.items(&source);
@@ -469,11 +470,11 @@ impl Generator<'_> {
         select("SELECT", &items, &source.text)
     }
 
-    /// Aggregates in windows of `TUMBLE` or `HOP`.
+    /// Generates an aggregation over `TUMBLE` or `HOP` windows.
     fn windows(&mut self, depth: usize) -> Option<Relation> {
         self.tables.iter().find(|table| table.is_timed())?;
         let input = self.relation(depth);
-        let (slide, times) = (self.dice.pick(&[3, 5]), 1 + self.dice.below(2));
+        let (slide, times) = (self.rng.pick(&[3, 5]), 1 + self.rng.below(2));
         let Some((time, _)) = input.columns.iter().find(|(_, ty)| *ty == Time) else {
             return Some(input);
         };
@@ -496,7 +497,8 @@ impl Generator<'_> {
         Some(Relation { key: Some(2), ..select("SELECT", &items, &rest) })
     }
 
-    /// Selects from a join. The event time is that of the left side, if all rows have one.
+    /// Selects from a join. The result keeps the left side's event time unless the join can make it
+    /// null.
     fn joined(&mut self, sides: [&Source; 2], kind: &str, rest: &str) -> Relation {
         let mut columns = match kind {
             "RIGHT" | "FULL" => without_time(&sides[0].columns),
@@ -512,27 +514,27 @@ impl Generator<'_> {
 
     fn join(&mut self, depth: usize) -> Relation {
         let mut left = self.source(depth);
-        if self.branches > 0 && self.dice.percent(25) {
+        if self.branches > 0 && self.rng.percent(25) {
             // Three tables in one `FROM`.
             self.branches -= 1;
             let (middle, kind) =
-                (self.source(0), self.dice.pick(&["INNER", "LEFT", "RIGHT", "FULL"]));
+                (self.source(0), self.rng.pick(&["INNER", "LEFT", "RIGHT", "FULL"]));
             let on = self.equality(&left.columns, &middle.columns);
             left.text += &format!(" {kind} JOIN {} ON {on}", middle.text);
             left.columns = without_time(&[left.columns, middle.columns].concat());
         }
-        let mut kind = self.dice.pick(&["INNER", "INNER", "LEFT", "LEFT", "RIGHT", "FULL"]);
-        let right = if self.dice.percent(8) {
-            kind = self.dice.pick(&["INNER", "LEFT"]);
+        let mut kind = self.rng.pick(&["INNER", "INNER", "LEFT", "LEFT", "RIGHT", "FULL"]);
+        let right = if self.rng.percent(8) {
+            kind = self.rng.pick(&["INNER", "LEFT"]);
             let columns = [("«EXPR$0¦column1»".into(), Int), ("«EXPR$1¦column2»".into(), Text)];
             self.aliased(select("SELECT", &columns, "(VALUES (1, 'a'), (2, 'bb'), (2, NULL))"))
         } else {
-            let depth = self.dice.below(depth + 1);
+            let depth = self.rng.below(depth + 1);
             self.source(depth)
         };
         let equality = self.equality(&left.columns, &right.columns);
         let other = self.condition(&[&left.columns[..], &right.columns].concat(), 1);
-        let on = match self.dice.below(10) {
+        let on = match self.rng.below(10) {
             0 => equality.replace(" = ", " IS NOT DISTINCT FROM "),
             1 => equality.replace(" = ", " < "),
             2..=4 => format!("{equality} AND {other}"),
@@ -544,10 +546,10 @@ impl Generator<'_> {
     fn interval_join(&mut self) -> Option<Relation> {
         let (left, right) = (self.timed_table()?, self.timed_table()?);
         let (a, b) = (left.time()?, right.time()?);
-        let (before, after) = (interval(self.dice.below(6)), interval(1 + self.dice.below(6)));
+        let (before, after) = (interval(self.rng.below(6)), interval(1 + self.rng.below(6)));
         let equality = self.equality(&left.columns[1..], &right.columns[1..]);
         let on = format!("{equality} AND {b} BETWEEN {a} - {before} AND {a} + {after}");
-        let kind = self.dice.pick(&["INNER", "LEFT", "RIGHT", "FULL"]);
+        let kind = self.rng.pick(&["INNER", "LEFT", "RIGHT", "FULL"]);
         Some(self.joined([&left, &right], kind, &format!("{} ON {on}", right.text)))
     }
 
@@ -562,30 +564,30 @@ impl Generator<'_> {
             "{key} = {alias}.k«¦ AND {alias}.kind <> '-D' AND {alias}.ts = \
              (SELECT MAX(ts) FROM {name}_versions WHERE k = {key} AND ts <= {time})»"
         );
-        if self.dice.percent(40) {
+        if self.rng.percent(40) {
             on += &format!(
                 " AND {}",
                 self.condition(&[&left.columns[..], &right.columns].concat(), 0)
             );
         }
-        let kind = self.dice.pick(&["INNER", "LEFT"]);
+        let kind = self.rng.pick(&["INNER", "LEFT"]);
         Some(self.joined([&left, &right], kind, &format!("{} ON {on}", right.text)))
     }
 
     fn subquery(&mut self, depth: usize) -> Relation {
         let outer = self.source(depth);
-        let depth = self.dice.below(depth + 1);
+        let depth = self.rng.below(depth + 1);
         let inner = self.source(depth);
         let equality = self.equality(&outer.columns, &inner.columns);
-        let is_correlated = equality != "TRUE" && self.dice.percent(60);
+        let is_correlated = equality != "TRUE" && self.rng.percent(60);
         let mut from = inner.text.clone();
         from += &format!(" WHERE {}", if is_correlated { &equality } else { "TRUE" });
-        if self.dice.percent(30) {
+        if self.rng.percent(30) {
             from += &format!(" AND {}", self.condition(&inner.columns, 1));
         }
-        let (mut items, not) = (self.items(&outer), self.dice.pick(&["", "NOT "]));
+        let (mut items, not) = (self.items(&outer), self.rng.pick(&["", "NOT "]));
         let (column, ty) = self.any_column(&inner.columns);
-        let condition = match self.dice.below(6) {
+        let condition = match self.rng.below(6) {
             0 | 1 => {
                 let value = self.column(&outer.columns, ty);
                 format!("{value} {not}IN (SELECT {column} FROM {from})")
@@ -601,17 +603,17 @@ impl Generator<'_> {
             }
             _ => {
                 let (mut value, ty) = self.aggregate(&inner.columns);
-                if self.dice.percent(30) {
+                if self.rng.percent(30) {
                     value = format!("COALESCE({value}, {})", self.literal(ty));
                 }
                 let having =
                     if is_correlated { String::new() } else { format!(" HAVING {NOT_EMPTY}") };
                 let value = format!("(SELECT {value} FROM {from}{having})");
-                if self.dice.percent(50) {
+                if self.rng.percent(50) {
                     items.push((value, ty));
                     "TRUE".into()
                 } else {
-                    let sign = self.dice.pick(&["=", "<>", "<=", ">=", "IS DISTINCT FROM"]);
+                    let sign = self.rng.pick(&["=", "<>", "<=", ">=", "IS DISTINCT FROM"]);
                     format!("{} {sign} {value}", self.column(&outer.columns, ty))
                 }
             }
@@ -621,16 +623,16 @@ impl Generator<'_> {
 
     fn set_operation(&mut self, depth: usize) -> Relation {
         let left = self.source(depth);
-        let depth = self.dice.below(depth + 1);
+        let depth = self.rng.below(depth + 1);
         let right = self.source(depth);
         let mut sides = [Vec::new(), Vec::new()];
-        for _ in 0..1 + self.dice.below(2) {
+        for _ in 0..1 + self.rng.below(2) {
             let (column, ty) = self.any_column(&left.columns);
             sides[0].push((column, ty));
             sides[1].push((self.value(&right.columns, ty, 1), ty));
         }
         let (operator, all) =
-            (self.dice.pick(&["UNION", "INTERSECT", "EXCEPT"]), self.dice.percent(50));
+            (self.rng.pick(&["UNION", "INTERSECT", "EXCEPT"]), self.rng.percent(50));
         if let (Some(a), Some(b), "UNION", true) = (left.time(), right.time(), operator, all) {
             sides[0].push((a, Time));
             sides[1].push((b, Time));
@@ -641,7 +643,7 @@ impl Generator<'_> {
         let text = match (operator, all) {
             (_, false) => format!("(SELECT * FROM {a} {operator} SELECT * FROM {b})"),
             ("UNION", true) => format!("(SELECT * FROM {a} UNION ALL SELECT * FROM {b})"),
-            // SQLite lacks them: equal rows get numbers there.
+            // SQLite has no `INTERSECT ALL` or `EXCEPT ALL`. Emulate them by numbering equal rows.
             (_, true) => {
                 let numbered = format!("SELECT *, ROW_NUMBER() OVER (PARTITION BY {names}) FROM");
                 format!(

@@ -1,11 +1,11 @@
 //! Random tables: their records for Stormglass, and their final rows for SQLite.
 
-use super::Dice;
+use super::TestRng;
 
-/// The values of `k`, `v`, `s`, `d` and `t` as literals of SQL.
+/// Values of `k`, `v`, `s`, `d` and `t` as SQL literals.
 type Row = [String; 5];
 
-/// The kinds of changes that a table has.
+/// Changelog mode of a table.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Mode {
     Insert,
@@ -17,8 +17,8 @@ enum Mode {
     Upsert,
 }
 
-/// A table with few different values, so that rows meet. `t` is a number of seconds that no other
-/// new row of the table has, and `ts` the same as event time.
+/// A table with few distinct values, so that rows often match. `t` is a number of seconds that is
+/// unique among the table's new rows, and `ts` is that number as event time.
 pub(super) struct Table {
     pub(super) name: &'static str,
     mode: Mode,
@@ -27,43 +27,43 @@ pub(super) struct Table {
     rows: Vec<Row>,
 }
 
-fn random_row(dice: &mut Dice, is_keyed: bool, time: usize) -> Row {
-    let k = dice.pick(&["0", "1", "1", "2", "2", "3", "4", "NULL"][..if is_keyed { 7 } else { 8 }]);
-    let v = dice.pick(&["-3", "-1", "0", "1", "1", "2", "3", "5", "NULL", "NULL"]);
-    let s = dice.pick(&["'a'", "'a'", "'ab'", "'b'", "'Ba'", "''", "NULL"]);
-    let d = dice.pick(&["-1.5", "0.25", "1.0", "2.5", "NULL"]);
+fn random_row(rng: &mut TestRng, is_keyed: bool, time: usize) -> Row {
+    let k = rng.pick(&["0", "1", "1", "2", "2", "3", "4", "NULL"][..if is_keyed { 7 } else { 8 }]);
+    let v = rng.pick(&["-3", "-1", "0", "1", "1", "2", "3", "5", "NULL", "NULL"]);
+    let s = rng.pick(&["'a'", "'a'", "'ab'", "'b'", "'Ba'", "''", "NULL"]);
+    let d = rng.pick(&["-1.5", "0.25", "1.0", "2.5", "NULL"]);
     [k.into(), v.into(), s.into(), d.into(), time.to_string()]
 }
 
 impl Table {
-    pub(super) fn new(name: &'static str, dice: &mut Dice) -> Table {
+    pub(super) fn new(name: &'static str, rng: &mut TestRng) -> Table {
         use Mode::{Insert, KeyedRetract, Retract, Upsert};
-        let mode = dice.pick(&[Insert, Insert, Insert, Retract, KeyedRetract, Upsert]);
-        let (changes, rows, has_watermark) = (Vec::new(), Vec::new(), dice.percent(60));
+        let mode = rng.pick(&[Insert, Insert, Insert, Retract, KeyedRetract, Upsert]);
+        let (changes, rows, has_watermark) = (Vec::new(), Vec::new(), rng.percent(60));
         let mut table = Table { name, mode, has_watermark, changes, rows };
-        let mut times: Vec<usize> = (0..5 + dice.below(9)).map(|n| 2 * n + dice.below(2)).collect();
+        let mut times: Vec<usize> = (0..5 + rng.below(9)).map(|n| 2 * n + rng.below(2)).collect();
         if mode == Insert {
             // Out of order, but never late.
-            times.chunks_exact_mut(2).filter(|_| dice.percent(40)).for_each(|pair| pair.swap(0, 1));
+            times.chunks_exact_mut(2).filter(|_| rng.percent(40)).for_each(|pair| pair.swap(0, 1));
         }
-        let deletes = dice.pick(&[0, 40, 60]);
+        let deletes = rng.pick(&[0, 40, 60]);
         for time in times {
-            let new = random_row(dice, table.is_keyed(), time);
+            let new = random_row(rng, table.is_keyed(), time);
             let old = match mode {
                 Insert => None,
                 Retract => {
-                    Some(dice.below(2 * table.rows.len() + 1)).filter(|at| *at < table.rows.len())
+                    Some(rng.below(2 * table.rows.len() + 1)).filter(|at| *at < table.rows.len())
                 }
                 _ => table.rows.iter().position(|row| row[0] == new[0]),
             };
             let old = old.map(|at| table.rows.remove(at));
             match old {
-                Some(_) if mode == Upsert && dice.percent(deletes) => {
+                Some(_) if mode == Upsert && rng.percent(deletes) => {
                     let null = || "NULL".to_string();
                     let [key, .., time] = new;
                     table.changes.push(("-D", [key, null(), null(), null(), time]));
                 }
-                Some(old) if mode != Upsert && dice.percent(deletes) => {
+                Some(old) if mode != Upsert && rng.percent(deletes) => {
                     table.changes.push(("-D", old))
                 }
                 old => {
@@ -81,13 +81,13 @@ impl Table {
         matches!(self.mode, Mode::KeyedRetract | Mode::Upsert)
     }
 
-    /// Whether it has event time, and no row is ever late.
+    /// Whether the table has event time and no late rows.
     pub(super) fn is_timed(&self) -> bool {
         self.has_watermark && self.mode == Mode::Insert
     }
 
-    /// Whether a temporal join can read it. The deletion in a retract stream has the time of the
-    /// deleted row, so it is late.
+    /// Whether a temporal join can read the table. A deletion in a retract stream has the time of
+    /// the deleted row, so it would be late.
     pub(super) fn has_versions(&self) -> bool {
         let deletes = self.changes.iter().any(|(kind, _)| *kind == "-D");
         self.has_watermark && self.is_keyed() && (self.mode == Mode::Upsert || !deletes)
@@ -110,7 +110,7 @@ impl Table {
         format!("CREATE TABLE {} ({parts}) WITH ('changelog-mode' = '{mode}'{topic});\n", self.name)
     }
 
-    /// Statements that create its final rows, and all its versions as `NAME_versions`.
+    /// Returns statements that create the final rows, and all row versions as `NAME_versions`.
     pub(super) fn in_sqlite(&self) -> String {
         let (name, columns) = (self.name, "k INT, v INT, s TEXT, d REAL, t INT, ts INT");
         let mut script = format!(
@@ -127,12 +127,13 @@ impl Table {
     }
 }
 
-/// The file of a topic that these tables read. The records of each table keep their order.
-pub(super) fn file(tables: &[&Table], dice: &mut Dice) -> String {
+/// Returns the input file of a topic that these tables share. Records are interleaved at random but
+/// keep their order within a table.
+pub(super) fn file(tables: &[&Table], rng: &mut TestRng) -> String {
     let mut rest: Vec<_> = tables.iter().map(|table| (table, table.changes.iter())).collect();
     let mut text = "record\n".to_string();
     while !rest.is_empty() {
-        let at = dice.below(rest.len());
+        let at = rng.below(rest.len());
         let (table, changes) = &mut rest[at];
         let Some((kind, row)) = changes.next() else {
             drop(rest.remove(at));

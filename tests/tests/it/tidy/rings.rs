@@ -1,41 +1,41 @@
-//! Rings of files that import each other.
+//! Detects cycles of files that import each other.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use stormglass_tests::sources::Source;
 
-/// As many files may be in a ring.
-const MOST: usize = 5;
+/// Maximum number of files in an import cycle.
+const MAX_CYCLE_SIZE: usize = 5;
 
-/// Modules by their paths within a crate, with the modules that each imports.
+/// Imported modules of each module. Modules are identified by their path within the crate.
 type Imports = BTreeMap<Vec<String>, BTreeSet<Vec<String>>>;
 
-/// Rings in the engine and in the crates of scenarios.
-pub(super) fn rings(tree: &[Source]) -> Vec<String> {
+/// Reports oversized import cycles in the engine and the scenario crates.
+pub(super) fn find_cycles(tree: &[Source]) -> Vec<String> {
     let mut crates: BTreeMap<&str, Vec<&Source>> = BTreeMap::new();
     for source in tree.iter().filter(|source| source.is_product()) {
         let Some((root, _)) = source.path.split_once("/src/") else { continue };
-        if matches!(source.room(), "engine" | "scenarios") {
+        if matches!(source.top_folder(), "engine" | "scenarios") {
             crates.entry(root).or_default().push(source);
         }
     }
-    let rings = crates.iter().flat_map(|(root, files)| {
+    let cycles = crates.iter().flat_map(|(root, files)| {
         let imports = imports(root, files);
         let reached: BTreeMap<_, _> =
-            imports.keys().map(|from| (from, all(from, &imports))).collect();
+            imports.keys().map(|from| (from, reachable_from(from, &imports))).collect();
         let mut rings = BTreeSet::new();
         for (from, to) in &reached {
             let back = to.iter().filter(|other| reached[other].contains(*from));
-            let ring: Vec<String> = back.map(|module| module.join("::")).collect();
-            rings.extend((ring.len() > MOST).then(|| format!("{root}: {}", ring.join(", "))));
+            let cycle: Vec<String> = back.map(|module| module.join("::")).collect();
+            rings.extend((cycle.len() > MAX_CYCLE_SIZE).then(|| format!("{root}: {}", cycle.join(", "))));
         }
         rings
     });
-    rings.collect()
+    cycles.collect()
 }
 
-/// All modules that one reaches.
-fn all(from: &[String], imports: &Imports) -> BTreeSet<Vec<String>> {
+/// Returns all modules that `from` imports, directly or indirectly.
+fn reachable_from(from: &[String], imports: &Imports) -> BTreeSet<Vec<String>> {
     let (mut reached, mut next) = (BTreeSet::new(), vec![from.to_vec()]);
     while let Some(module) = next.pop() {
         for to in &imports[&module] {
@@ -52,21 +52,21 @@ fn imports(root: &str, files: &[&Source]) -> Imports {
         let path = &source.path[root.len() + "/src/".len()..source.path.len() - ".rs".len()];
         path.split('/').filter(|part| *part != "lib").map(str::to_string).collect()
     };
-    let (mut own, mut passed) = (BTreeMap::new(), BTreeMap::new());
+    let (mut used_paths, mut reexports) = (BTreeMap::new(), BTreeMap::new());
     for source in files {
         let lines: Vec<String> = source.code().into_iter().map(|(_, line)| line).collect();
         let code = lines.join(" ");
         let mut parts = code.split("pub use ");
         let mut needed = parts.next().unwrap_or_default().to_string();
-        // What a file passes on it does not need itself.
+        // A re-export does not count as an import.
         for (exports, rest) in parts.filter_map(|part| part.split_once(';')) {
             for path in paths(exports) {
                 let name = path.last().cloned().unwrap_or_default();
-                passed.insert((module(source), name), path);
+                reexports.insert((module(source), name), path);
             }
             needed += rest;
         }
-        own.insert(module(source), paths(&needed));
+        used_paths.insert(module(source), paths(&needed));
     }
     let resolve = |from: &Vec<String>, path: &Vec<String>| {
         let (mut at, mut path) = (from.clone(), path.clone());
@@ -81,7 +81,7 @@ fn imports(root: &str, files: &[&Source]) -> Imports {
                 "super" => drop(at.pop()),
                 child => {
                     at.push(child.to_string());
-                    if !own.contains_key(&at) {
+                    if !used_paths.contains_key(&at) {
                         return None;
                     }
                 }
@@ -91,13 +91,13 @@ fn imports(root: &str, files: &[&Source]) -> Imports {
                 at.push(part.to_string());
                 if *part == "super" {
                     at.truncate(at.len() - 2);
-                } else if !own.contains_key(&at) {
+                } else if !used_paths.contains_key(&at) {
                     at.pop();
                     break;
                 }
                 parts.next();
             }
-            let next = parts.next().and_then(|name| passed.get(&(at.clone(), name.clone())));
+            let next = parts.next().and_then(|name| reexports.get(&(at.clone(), name.clone())));
             match next {
                 Some(next) => path = next.clone(),
                 None => break,
@@ -105,14 +105,14 @@ fn imports(root: &str, files: &[&Source]) -> Imports {
         }
         Some(at)
     };
-    let all = own.iter().map(|(from, paths)| {
+    let all = used_paths.iter().map(|(from, paths)| {
         let to = paths.iter().filter_map(|path| resolve(from, path));
         (from.clone(), to.filter(|to| to != from).collect())
     });
     all.collect()
 }
 
-/// All paths in code, those of `use` trees one by one.
+/// Returns all paths in `code`, with `use` trees flattened.
 fn paths(code: &str) -> Vec<Vec<String>> {
     let (mut found, mut path, mut outer) = (Vec::new(), Vec::<String>::new(), Vec::new());
     let mut rest = code;

@@ -4,51 +4,50 @@ use alloc::sync::Arc;
 
 use crate::model::codec::{Decode, Encode};
 
-/// Before all timestamps.
+/// Timestamp lower than all others.
 pub(super) const NEVER: i64 = i64::MIN;
 
-/// When something was written, and when it expires.
+/// Write timestamp and expiry time of a value.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
 pub struct WriteTime {
     /// Timestamp in microseconds.
     pub timestamp: i64,
-    /// Second at which it expires, on the replica's clock; none if it lasts.
+    /// Expiry time in seconds on the replica's clock; `None` if the value does not expire.
     pub expires: Option<i64>,
 }
 
 impl WriteTime {
-    /// Whether it is there at a second, if everything up to a timestamp is deleted.
-    pub(super) fn is_live(&self, deleted: i64, now: i64) -> bool {
-        self.timestamp > deleted && self.expires.is_none_or(|expires| now < expires)
+    /// Whether the write is newer than the deletion timestamp and has not expired at second `now`.
+    pub(super) fn is_live(&self, deleted_until: i64, now: i64) -> bool {
+        self.timestamp > deleted_until && self.expires.is_none_or(|expires| now < expires)
     }
 }
 
-/// A value, or the deletion of one.
+/// A value or a tombstone.
 ///
-/// Of two writes the later one stays. With the same timestamp a deletion wins, then a value that
-/// expires, the one that does so later, and the larger bytes (`Cells.resolveRegular`). So an
-/// expired value can hide a lasting one.
+/// The later of two writes wins. Ties are won by a tombstone, then by an expiring value, then by
+/// the later expiry, then by the larger bytes (`Cells.resolveRegular`). An expired value can
+/// therefore hide one that does not expire.
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
 pub struct StoredCell {
-    /// When it was written.
     pub written: WriteTime,
-    /// The bytes; none if it was deleted.
+    /// `None` for a tombstone.
     pub value: Option<Arc<[u8]>>,
 }
 
 impl StoredCell {
-    /// The share of a counter.
-    pub(crate) fn number(&self) -> i64 {
+    /// Decodes the value as a counter shard; 0 if it is not 8 bytes long.
+    pub(crate) fn counter_value(&self) -> i64 {
         let bytes = self.value.as_deref().and_then(|value| value.try_into().ok());
         bytes.map_or(0, i64::from_le_bytes)
     }
 
-    /// The bytes that can be read at a second.
+    /// Returns the value, unless it is deleted or has expired at second `now`.
     pub(crate) fn read(&self, now: i64) -> Option<&[u8]> {
         self.value.as_deref().filter(|_| self.written.is_live(NEVER, now))
     }
 
-    /// The cell with the higher rank stays.
+    /// Returns the precedence for conflict resolution: the cell with the higher rank wins.
     pub(super) fn rank(&self) -> impl Ord + '_ {
         let WriteTime { timestamp, expires } = self.written;
         let is_deleted = self.value.is_none();

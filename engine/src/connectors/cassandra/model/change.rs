@@ -1,4 +1,4 @@
-//! What can be asked of a table.
+//! Mutations of a table.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -13,46 +13,39 @@ pub struct TableColumn(pub u16);
 /// A change of one partition. `R` is the key of a row; static columns belong to no row.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum TableChange<R> {
-    /// Makes a row that is there even if it has no values. Values alone make a row, too, which is
-    /// gone with the last of them.
+    /// Creates a row that exists even without values. Setting a value also creates a row, but such
+    /// a row disappears with its last value.
     Insert {
-        /// The row.
         row: R,
-        /// When it is written.
         written: WriteTime,
     },
     /// Writes or deletes an element of a column.
     Set {
         /// The row; none for a static column.
         row: Option<R>,
-        /// The column.
         column: TableColumn,
-        /// Place of the element in a collection; empty for a single value.
+        /// Path of the element in a collection; empty for a single value.
         path: Vec<u8>,
-        /// The bytes; none deletes the element.
+        /// New value; `None` deletes the element.
         value: Option<Arc<[u8]>>,
-        /// When it is written.
         written: WriteTime,
     },
     /// Adds to a counter.
     Add {
         /// The row; none for a static column.
         row: Option<R>,
-        /// The column.
         column: TableColumn,
-        /// The number, which can be negative.
+        /// Amount to add, which can be negative.
         number: i64,
-        /// When it is written.
         timestamp: i64,
     },
-    /// Deletes a column of a row, with all elements. To replace a collection, delete what was
-    /// written before, and write the new elements.
+    /// Deletes a column of a row, with all its elements. To replace a collection, delete the
+    /// earlier writes and write the new elements.
     DeleteColumn {
         /// The row; none for a static column.
         row: Option<R>,
-        /// The column.
         column: TableColumn,
-        /// What was written until then is gone.
+        /// Writes up to this timestamp are deleted.
         timestamp: i64,
     },
     /// Deletes rows. Static columns stay.
@@ -61,21 +54,21 @@ pub enum TableChange<R> {
         from: Bound<R>,
         /// The last row.
         to: Bound<R>,
-        /// What was written until then is gone.
+        /// Writes up to this timestamp are deleted.
         timestamp: i64,
     },
     /// Deletes the whole partition.
     DeletePartition {
-        /// What was written until then is gone.
+        /// Writes up to this timestamp are deleted.
         timestamp: i64,
     },
 }
 
 impl<R> TableChange<R> {
-    /// The same change in a conditional write: rows are deleted just before the rest is written,
-    /// whatever the order of the statements.
+    /// Adapts the change to a conditional write, in which deletions of rows and partitions take
+    /// effect just before the other changes, regardless of statement order.
     #[must_use]
-    pub(super) fn of_conditional(mut self) -> Self {
+    pub(super) fn into_conditional(mut self) -> Self {
         if let TableChange::DeleteRows { timestamp, .. }
         | TableChange::DeletePartition { timestamp } = &mut self
         {

@@ -1,11 +1,11 @@
-//! A table on several replicas, as a coordinator of Cassandra sees it.
+//! A replicated table, from the view of a Cassandra coordinator.
 //!
-//! A write goes to all replicas. What one of them misses is kept as a hint, and delivered when it
-//! is back. A read asks as many replicas as its consistency level says, and gives those the newest
-//! of what they have (read repair).
+//! A write is sent to all replicas. A write that a replica misses is stored as a hint and delivered
+//! when the replica is back. A read queries the number of replicas that its consistency level
+//! requires, and updates them with the newest data among them (read repair).
 //!
-//! With a quorum for both, a read sees each write that succeeded. With less it may not, until the
-//! hints are delivered. Counters of several replicas are not added up.
+//! If both use a quorum, a read sees every successful write. With a lower level it may miss writes
+//! until the hints are delivered. Counters are not summed across replicas.
 
 use alloc::vec::Vec;
 
@@ -26,7 +26,7 @@ stormglass_sim::names! {
 }
 
 impl Consistency {
-    /// How many these are, of a number of replicas.
+    /// Returns the number of replies that this level requires out of `replicas`.
     pub const fn needed(self, replicas: usize) -> usize {
         match self {
             Consistency::One => 1,
@@ -36,23 +36,24 @@ impl Consistency {
     }
 }
 
-/// What a coordinator can expect of a replica.
+/// State of a replica, as it affects a coordinator.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ReplicaHealth {
-    /// It answers.
+    /// Replies to requests.
     Up,
-    /// It counts as up, but does not answer.
+    /// Considered up, but does not reply.
     Silent,
-    /// It is known to be down.
+    /// Known to be down.
     Down,
 }
 
-/// Why a request failed.
+/// Reason why a request failed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum QuorumError {
-    /// Too few replicas count as up: nothing was done.
+    /// Too few replicas are considered up. Nothing was written.
     Unavailable,
-    /// Too few replicas have answered. A write is on some replicas, and will come to the others.
+    /// Too few replicas replied. A write may be on some replicas, and reaches the others through
+    /// hints.
     TimedOut,
 }
 
@@ -65,7 +66,7 @@ pub struct ReplicatedTable<P, R> {
 }
 
 impl<P: Ord + Clone, R: Ord + Clone> ReplicatedTable<P, R> {
-    /// An empty table with this number of replicas.
+    /// Creates an empty table with this number of replicas.
     pub fn new(replicas: usize) -> Self {
         ReplicatedTable {
             replicas: (0..replicas).map(|_| TableReplica::new(true)).collect(),
@@ -73,11 +74,11 @@ impl<P: Ord + Clone, R: Ord + Clone> ReplicatedTable<P, R> {
         }
     }
 
-    /// How many replicas have to answer, and those that do.
+    /// Returns the number of replies required, and the indexes of the replicas that reply.
     ///
     /// # Errors
-    /// If too few count as up.
-    fn ask(
+    /// [`QuorumError::Unavailable`] if too few replicas are considered up.
+    fn responders(
         &self,
         level: Consistency,
         health: &[ReplicaHealth],
@@ -101,7 +102,7 @@ impl<P: Ord + Clone, R: Ord + Clone> ReplicatedTable<P, R> {
         level: Consistency,
         health: &[ReplicaHealth],
     ) -> Result<(), QuorumError> {
-        let (needed, up) = self.ask(level, health)?;
+        let (needed, up) = self.responders(level, health)?;
         for (at, replica) in self.replicas.iter_mut().enumerate() {
             if up.contains(&at) {
                 replica.apply(partition, changes.iter().cloned());
@@ -112,7 +113,7 @@ impl<P: Ord + Clone, R: Ord + Clone> ReplicatedTable<P, R> {
         if up.len() >= needed { Ok(()) } else { Err(QuorumError::TimedOut) }
     }
 
-    /// Reads a partition at a second.
+    /// Reads a partition at second `now`, and repairs the replicas that were read.
     ///
     /// # Errors
     /// If too few replicas answer.
@@ -123,7 +124,7 @@ impl<P: Ord + Clone, R: Ord + Clone> ReplicatedTable<P, R> {
         level: Consistency,
         health: &[ReplicaHealth],
     ) -> Result<LivePartition<R>, QuorumError> {
-        let (needed, up) = self.ask(level, health)?;
+        let (needed, up) = self.responders(level, health)?;
         let Some(up) = up.get(..needed) else { return Err(QuorumError::TimedOut) };
         let mut newest = TableReplica::new(true);
         up.iter().for_each(|at| newest.merge(partition, &self.replicas[*at]));
@@ -131,7 +132,7 @@ impl<P: Ord + Clone, R: Ord + Clone> ReplicatedTable<P, R> {
         Ok(newest.read(partition, now))
     }
 
-    /// A replica is back: it gets what it has missed.
+    /// Delivers the writes that a replica missed while it was unreachable.
     pub fn deliver_hints(&mut self, replica: usize) {
         for (partition, changes) in core::mem::take(&mut self.hints[replica]) {
             self.replicas[replica].apply(&partition, changes);

@@ -8,28 +8,28 @@ use super::cell::{NEVER, StoredCell};
 use super::change::{TableChange, TableColumn};
 use super::row::StoredRow;
 
-/// What can be read of a row: the elements of its columns. All of them have a value.
+/// The live cells of a row. Each has a value.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct LiveRow {
     /// By column and path.
     pub cells: BTreeMap<(TableColumn, Vec<u8>), StoredCell>,
 }
 
-/// What can be read of a partition.
+/// The live data of a partition.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LivePartition<R> {
     /// The static columns, if they have any values.
-    pub fixed: Option<LiveRow>,
+    pub static_row: Option<LiveRow>,
     /// The rows, ascending.
     pub rows: BTreeMap<R, LiveRow>,
 }
 
-/// A partition with all that was deleted.
+/// A partition, including its tombstones.
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct StoredPartition<R> {
-    deleted: i64,
-    ranges: Vec<(Bound<R>, Bound<R>, i64)>,
-    fixed: StoredRow,
+    deleted_until: i64,
+    range_tombstones: Vec<(Bound<R>, Bound<R>, i64)>,
+    static_row: StoredRow,
     rows: BTreeMap<R, StoredRow>,
 }
 
@@ -37,76 +37,76 @@ struct StoredPartition<R> {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct TableReplica<P, R> {
     partitions: BTreeMap<P, StoredPartition<R>>,
-    /// Columns that were dropped, and until when their values are gone.
-    dropped: BTreeMap<TableColumn, i64>,
-    /// Whether counters are cached.
-    has_cache: bool,
+    /// Dropped columns, each with the timestamp of the drop.
+    dropped_columns: BTreeMap<TableColumn, i64>,
+    has_counter_cache: bool,
 }
 
 impl<P: Ord + Clone, R: Ord + Clone> TableReplica<P, R> {
-    /// An empty table. Whether counters are cached decides what an increment does after the
-    /// counter's row was deleted: with a cache, the old number comes back.
-    pub fn new(has_cache: bool) -> Self {
-        TableReplica { partitions: BTreeMap::new(), dropped: BTreeMap::new(), has_cache }
+    /// Creates an empty table. With a counter cache, an increment after the deletion of the
+    /// counter's row continues from the old value.
+    pub fn new(has_counter_cache: bool) -> Self {
+        TableReplica { partitions: BTreeMap::new(), dropped_columns: BTreeMap::new(), has_counter_cache }
     }
 
     /// Changes a partition. The order of changes does not matter, except for counters.
     pub fn apply(&mut self, partition: &P, changes: impl IntoIterator<Item = TableChange<R>>) {
         let new = || StoredPartition {
-            deleted: NEVER,
-            ranges: Vec::new(),
-            fixed: StoredRow::default(),
+            deleted_until: NEVER,
+            range_tombstones: Vec::new(),
+            static_row: StoredRow::default(),
             rows: BTreeMap::new(),
         };
-        let of = self.partitions.entry(partition.clone()).or_insert_with(new);
-        changes.into_iter().for_each(|change| of.apply(change, self.has_cache));
+        let stored = self.partitions.entry(partition.clone()).or_insert_with(new);
+        changes.into_iter().for_each(|change| stored.apply(change, self.has_counter_cache));
     }
 
-    /// Changes a partition if a condition holds for what can be read of it (a lightweight
-    /// transaction). All changes have one timestamp; in such a write the deletion of a row does not
-    /// cover what is written with it. True says that the condition held, not that the changes can
-    /// be seen: something with a later timestamp may hide them.
+    /// Applies changes if `condition` holds for the partition's live data (a lightweight
+    /// transaction). All changes have one timestamp, and the deletion of a row does not cover the
+    /// values written with it.
+    ///
+    /// Returns whether the condition held. Data with a later timestamp may still hide the changes.
     pub fn apply_if(
         &mut self,
         partition: &P,
         now: i64,
-        holds: impl FnOnce(&LivePartition<R>) -> bool,
+        condition: impl FnOnce(&LivePartition<R>) -> bool,
         changes: impl IntoIterator<Item = TableChange<R>>,
     ) -> bool {
-        let holds = holds(&self.read(partition, now));
+        let holds = condition(&self.read(partition, now));
         if holds {
-            self.apply(partition, changes.into_iter().map(TableChange::of_conditional));
+            self.apply(partition, changes.into_iter().map(TableChange::into_conditional));
         }
         holds
     }
 
-    /// Deletes everything. Only this makes counters start again in any case.
+    /// Deletes all data. This is the only operation that reliably resets counters.
     pub fn truncate(&mut self) {
         self.partitions.clear();
     }
 
-    /// Drops a column. What was written to it until then is gone, also if it is written later, and
-    /// if there is a new column with its number.
+    /// Drops a column. Writes up to `timestamp` are hidden, even if they arrive later or a new
+    /// column reuses the number.
     pub fn drop_column(&mut self, column: TableColumn, timestamp: i64) {
-        self.dropped.insert(column, timestamp);
+        self.dropped_columns.insert(column, timestamp);
     }
 
-    /// Takes over what another replica has of a partition.
+    /// Merges another replica's copy of a partition into this one.
     pub(super) fn merge(&mut self, partition: &P, other: &TableReplica<P, R>) {
-        let Some(theirs) = other.partitions.get(partition) else { return };
-        let Some(mine) = self.partitions.get_mut(partition) else {
-            self.partitions.insert(partition.clone(), theirs.clone());
+        let Some(remote) = other.partitions.get(partition) else { return };
+        let Some(local) = self.partitions.get_mut(partition) else {
+            self.partitions.insert(partition.clone(), remote.clone());
             return;
         };
-        mine.deleted = mine.deleted.max(theirs.deleted);
-        for range in &theirs.ranges {
-            if !mine.ranges.contains(range) {
-                mine.ranges.push(range.clone());
+        local.deleted_until = local.deleted_until.max(remote.deleted_until);
+        for range in &remote.range_tombstones {
+            if !local.range_tombstones.contains(range) {
+                local.range_tombstones.push(range.clone());
             }
         }
-        mine.fixed.merge(&theirs.fixed);
-        for (key, row) in &theirs.rows {
-            mine.rows.entry(key.clone()).or_default().merge(row);
+        local.static_row.merge(&remote.static_row);
+        for (key, row) in &remote.rows {
+            local.rows.entry(key.clone()).or_default().merge(row);
         }
     }
 
@@ -115,35 +115,35 @@ impl<P: Ord + Clone, R: Ord + Clone> TableReplica<P, R> {
         self.partitions.keys()
     }
 
-    /// What can be read of a partition at a second.
+    /// Returns the live data of a partition at second `now`.
     pub fn read(&self, partition: &P, now: i64) -> LivePartition<R> {
-        let Some(of) = self.partitions.get(partition) else {
-            return LivePartition { fixed: None, rows: BTreeMap::new() };
+        let Some(stored) = self.partitions.get(partition) else {
+            return LivePartition { static_row: None, rows: BTreeMap::new() };
         };
         let live = |(key, row): (&R, &StoredRow)| {
-            let row = row.read(of.deleted_until(key), now, &self.dropped)?;
+            let row = row.read(stored.covering_deletion(key), now, &self.dropped_columns)?;
             Some((key.clone(), row))
         };
         LivePartition {
-            fixed: of.fixed.read(of.deleted, now, &self.dropped),
-            rows: of.rows.iter().filter_map(live).collect(),
+            static_row: stored.static_row.read(stored.deleted_until, now, &self.dropped_columns),
+            rows: stored.rows.iter().filter_map(live).collect(),
         }
     }
 }
 
 impl<R: Ord + Clone> StoredPartition<R> {
-    /// What was written to a row until then is gone with others.
-    fn deleted_until(&self, row: &R) -> i64 {
+    /// Returns the latest timestamp of the partition and range tombstones that cover a row.
+    fn covering_deletion(&self, row: &R) -> i64 {
         let ranges =
-            self.ranges.iter().filter(|(from, to, _)| (from.as_ref(), to.as_ref()).contains(row));
-        ranges.map(|(_, _, timestamp)| *timestamp).fold(self.deleted, i64::max)
+            self.range_tombstones.iter().filter(|(from, to, _)| (from.as_ref(), to.as_ref()).contains(row));
+        ranges.map(|(_, _, timestamp)| *timestamp).fold(self.deleted_until, i64::max)
     }
 
     /// The row, or the static columns.
     fn row(&mut self, row: Option<R>) -> &mut StoredRow {
         match row {
             Some(row) => self.rows.entry(row).or_default(),
-            None => &mut self.fixed,
+            None => &mut self.static_row,
         }
     }
 
@@ -154,7 +154,7 @@ impl<R: Ord + Clone> StoredPartition<R> {
                 self.row(row).set(column, &path, StoredCell { written, value });
             }
             TableChange::Add { row, column, number, timestamp } => {
-                let deleted = row.as_ref().map_or(self.deleted, |row| self.deleted_until(row));
+                let deleted = row.as_ref().map_or(self.deleted_until, |row| self.covering_deletion(row));
                 self.row(row).add(column, number, timestamp, deleted, has_cache);
             }
             TableChange::DeleteColumn { row, column, timestamp } => {
@@ -166,13 +166,13 @@ impl<R: Ord + Clone> StoredPartition<R> {
                 timestamp,
             } if row == to => {
                 let row = self.row(Some(row));
-                row.deleted = row.deleted.max(timestamp);
+                row.deleted_until = row.deleted_until.max(timestamp);
             }
             TableChange::DeleteRows { from, to, timestamp } => {
-                self.ranges.push((from, to, timestamp));
+                self.range_tombstones.push((from, to, timestamp));
             }
             TableChange::DeletePartition { timestamp } => {
-                self.deleted = self.deleted.max(timestamp);
+                self.deleted_until = self.deleted_until.max(timestamp);
             }
         }
     }

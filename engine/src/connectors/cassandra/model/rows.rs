@@ -1,4 +1,4 @@
-//! Rows as the nodes of a table keep and exchange them: a single value each.
+//! Single-value rows, as table nodes store and exchange them.
 
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::sorted::SortedMap;
@@ -7,62 +7,63 @@ use super::cell::StoredCell;
 use crate::model::codec::{Decode, Encode};
 use crate::model::ids::ComponentId;
 
-/// What tells a row from all others.
+/// Unique key of a row.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Encode, Decode)]
 pub struct RowKey {
-    /// The sink that writes it.
+    /// Sink that writes the row.
     pub table: ComponentId,
-    /// Fingerprint of its key.
+    /// Fingerprint of the row's key.
     pub key: u64,
 }
 
-/// Tables from this one on have what only nodes see of a row.
-const INNER: u16 = 1 << 13;
+/// First table id for internal rows (counter shards and Paxos state), which clients do not see.
+const INTERNAL_TABLES: u16 = 1 << 13;
 
 impl RowKey {
-    const fn inner(self, kind: u16, key: u64) -> RowKey {
-        RowKey { table: ComponentId(self.table.0 | (kind * INNER)), key }
+    const fn internal(self, kind: u16, key: u64) -> RowKey {
+        RowKey { table: ComponentId(self.table.0 | (kind * INTERNAL_TABLES)), key }
     }
-    /// All shares of a counter.
-    pub(crate) const fn shares(self) -> RowKey {
-        self.inner(1, self.key)
+    /// Returns the key that selects all shards of this counter.
+    pub(crate) const fn all_shards(self) -> RowKey {
+        self.internal(1, self.key)
     }
-    /// What one node has added to a counter.
-    pub(crate) const fn share(self, node: u16) -> RowKey {
-        self.inner(1, self.key.wrapping_add(1 + node as u64))
+    /// Returns the key of one node's shard of this counter.
+    pub(crate) const fn shard(self, node: u16) -> RowKey {
+        self.internal(1, self.key.wrapping_add(1 + node as u64))
     }
-    /// The newest ballot that a node has promised to heed.
+    /// Returns the key of the highest Paxos ballot that a node has promised for this row.
     pub(crate) const fn promise(self) -> RowKey {
-        self.inner(2, self.key)
+        self.internal(2, self.key)
     }
-    /// The last value that a node has accepted, with its ballot.
+    /// Returns the key of the last Paxos value that a node has accepted for this row, and its
+    /// ballot.
     pub(crate) const fn vote(self) -> RowKey {
-        self.inner(3, self.key)
+        self.internal(3, self.key)
     }
-    /// Whether only nodes see it.
-    pub const fn is_inner(&self) -> bool {
-        self.table.0 >= INNER
+    /// Whether the row is hidden from clients.
+    pub const fn is_internal(&self) -> bool {
+        self.table.0 >= INTERNAL_TABLES
     }
 }
 
-/// Maximum number of nodes that a table can have.
-const NODES_MOST: u16 = 16;
+/// Maximum number of nodes of a table.
+const MAX_NODES: u16 = 16;
 
-/// Rows, each with its last write. It does not matter in which order these came.
+/// The latest write of each row, independent of the order of arrival.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Encode, Decode)]
 pub struct LatestRows(SortedMap<RowKey, StoredCell>);
 
 impl LatestRows {
-    /// Writes a row, unless there is a later write of it. True if that has changed anything.
+    /// Writes a row, unless it has a later write. Returns whether the row changed.
     pub fn write(&mut self, key: RowKey, cell: StoredCell) -> bool {
-        let is_last = self.0.get(&key).is_none_or(|old| old.rank() < cell.rank());
-        if is_last {
+        let is_newer = self.0.get(&key).is_none_or(|old| old.rank() < cell.rank());
+        if is_newer {
             self.0.insert(key, cell);
         }
-        is_last
+        is_newer
     }
 
-    /// Takes over what others have written later. True if that has changed anything.
+    /// Merges the later writes of `other`. Returns whether any row changed.
     pub fn merge(&mut self, other: &LatestRows) -> bool {
         let writes = other.0.iter().map(|(key, cell)| self.write(*key, cell.clone()));
         writes.fold(false, |any, one| any | one)
@@ -73,20 +74,20 @@ impl LatestRows {
         self.0.get(key)
     }
 
-    /// One row of these, if it is there; or all shares of a counter.
+    /// Returns the row with this key, if present, or all shards if the key selects a counter.
     #[must_use]
-    pub fn only(&self, key: &RowKey) -> LatestRows {
+    pub fn select(&self, key: &RowKey) -> LatestRows {
         let row = |key: RowKey| Some((key, self.0.get(&key)?.clone()));
-        let shares = if key.is_inner() { 0..NODES_MOST } else { 0..0 };
-        let shares =
-            shares.map(|node| RowKey { key: key.key.wrapping_add(1 + u64::from(node)), ..*key });
-        LatestRows(shares.chain([*key]).filter_map(row).collect())
+        let nodes = if key.is_internal() { 0..MAX_NODES } else { 0..0 };
+        let shards =
+            nodes.map(|node| RowKey { key: key.key.wrapping_add(1 + u64::from(node)), ..*key });
+        LatestRows(shards.chain([*key]).filter_map(row).collect())
     }
 
-    /// What a node has promised and accepted for a row.
+    /// Returns the Paxos state of a row: the promised ballot and the accepted value.
     pub(crate) fn ballots(&self, row: &RowKey) -> LatestRows {
-        let known = |key: RowKey| Some((key, self.0.get(&key)?.clone()));
-        LatestRows([row.promise(), row.vote()].into_iter().filter_map(known).collect())
+        let lookup = |key: RowKey| Some((key, self.0.get(&key)?.clone()));
+        LatestRows([row.promise(), row.vote()].into_iter().filter_map(lookup).collect())
     }
 
     /// All rows, ascending.
@@ -94,12 +95,11 @@ impl LatestRows {
         self.0.iter()
     }
 
-    /// The sum of shares of a counter.
+    /// Returns the sum of all rows, read as counter shards.
     pub(crate) fn sum(&self) -> i64 {
-        self.0.values().map(StoredCell::number).sum()
+        self.0.values().map(StoredCell::counter_value).sum()
     }
 
-    /// Whether there is none.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -110,17 +110,16 @@ impl LatestRows {
         self.0.values().map(size).sum()
     }
 
-    /// Fingerprint of all of them.
-    pub(crate) fn print(&self) -> u64 {
+    pub(crate) fn fingerprint(&self) -> u64 {
         fingerprint(&self.encode())
     }
 
-    /// Gives all rows another time.
-    pub(crate) fn restamp(&mut self, timestamp: i64) {
+    /// Sets the write timestamp of all rows.
+    pub(crate) fn set_timestamps(&mut self, timestamp: i64) {
         self.0.values_mut().for_each(|cell| cell.written.timestamp = timestamp);
     }
 
-    /// Takes over what others have, even if it was written earlier.
+    /// Copies all rows of `other`, even those that are older. Always returns true.
     pub(crate) fn overwrite(&mut self, other: &LatestRows) -> bool {
         other.iter().for_each(|(key, cell)| _ = self.0.insert(*key, cell.clone()));
         true

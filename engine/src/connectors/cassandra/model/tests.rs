@@ -21,7 +21,7 @@ fn set(row: u8, value: &str, written: WriteTime) -> TableChange<u8> {
     TableChange::Set { row: Some(row), column: V, path: Vec::new(), value, written }
 }
 
-/// The value of a row at a second: "" if the row has none, "-" if it is not there.
+/// Returns the value of a row at second `now`: "" if it has no value, "-" if it does not exist.
 fn read(table: &TableReplica<u8, u8>, row: u8, now: i64) -> alloc::string::String {
     value(&table.read(&P, now), row)
 }
@@ -49,17 +49,17 @@ fn changes_in_any_order_make_the_same_table() {
         TableChange::DeleteColumn { row: Some(3), column: V, timestamp: 9 },
         TableChange::DeletePartition { timestamp: 3 },
     ];
-    let see = |order: &mut dyn Iterator<Item = usize>| {
+    let read_after = |order: &mut dyn Iterator<Item = usize>| {
         let mut table = TableReplica::new(false);
         order.for_each(|at| table.apply(&P, [changes[at].clone()]));
         [0, 3].map(|now| [1, 2, 3].map(|row| read(&table, row, now)))
     };
     let expected = [["a", "", "-"], ["-", "", "-"]];
-    // All rotations of the list, forwards and backwards, in steps that meet each change once.
+    // Try every start and stride. The length is prime, so each order visits every change once.
     for first in 0..changes.len() {
         for step in 1..changes.len() {
             let mut order = (0..changes.len()).map(|n| (first + n * step) % changes.len());
-            assert_eq!(see(&mut order), expected, "from {first} in steps of {step}");
+            assert_eq!(read_after(&mut order), expected, "from {first} in steps of {step}");
         }
     }
 }
@@ -96,9 +96,9 @@ fn a_deleted_counter_comes_back_with_a_cache_or_never() {
     assert_eq!(count(true, column), None);
 }
 
-/// Three replicas, of which one is not well.
-fn without(replica: usize, is: ReplicaHealth) -> [ReplicaHealth; 3] {
-    core::array::from_fn(|at| if at == replica { is } else { ReplicaHealth::Up })
+/// Returns the health of three replicas, all of which are up except `replica`.
+fn all_up_except(replica: usize, health: ReplicaHealth) -> [ReplicaHealth; 3] {
+    core::array::from_fn(|at| if at == replica { health } else { ReplicaHealth::Up })
 }
 
 #[test]
@@ -107,7 +107,7 @@ fn a_quorum_reads_what_a_quorum_wrote() {
     let mut stale = 0;
     for (first, second, reader) in (0..27).map(|n| (n % 3, n / 3 % 3, n / 9)) {
         let mut table = ReplicatedTable::new(3);
-        let down = |replica| without(replica, ReplicaHealth::Down);
+        let down = |replica| all_up_except(replica, ReplicaHealth::Down);
         table.write(&P, &[set(1, "old", at(1))], Quorum, &down(first)).unwrap();
         table.write(&P, &[set(1, "new", at(2))], Quorum, &down(second)).unwrap();
         let one = table.clone().read(&P, 0, One, &down(reader)).unwrap();
@@ -126,9 +126,9 @@ fn a_write_that_timed_out_may_take_effect() {
     let mut table = ReplicatedTable::new(3);
     let mut write =
         |health: &[ReplicaHealth]| table.write(&P, &[set(1, "a", at(1))], Consistency::All, health);
-    assert_eq!(write(&without(1, ReplicaHealth::Down)), Err(QuorumError::Unavailable));
-    assert_eq!(write(&without(1, ReplicaHealth::Silent)), Err(QuorumError::TimedOut));
-    let up = without(3, ReplicaHealth::Up);
+    assert_eq!(write(&all_up_except(1, ReplicaHealth::Down)), Err(QuorumError::Unavailable));
+    assert_eq!(write(&all_up_except(1, ReplicaHealth::Silent)), Err(QuorumError::TimedOut));
+    let up = all_up_except(3, ReplicaHealth::Up);
     let read = table.read(&P, 0, Consistency::Quorum, &up).unwrap();
     assert_eq!(value(&read, 1), "a");
 }
@@ -141,11 +141,11 @@ fn rows_are_the_same_in_whatever_order_they_come() {
         StoredCell { written: WriteTime { timestamp, expires: Some(9) }, value }
     };
     let writes = [(1, cell("old", 1)), (1, cell("new", 2)), (2, cell("b", 1)), (2, cell("a", 1))];
-    let (mut rows, mut back) = (LatestRows::default(), LatestRows::default());
+    let (mut rows, mut reversed) = (LatestRows::default(), LatestRows::default());
     writes.iter().for_each(|(key, cell)| _ = rows.write(row(*key), cell.clone()));
-    writes.iter().rev().for_each(|(key, cell)| _ = back.write(row(*key), cell.clone()));
-    assert_eq!(rows, back);
+    writes.iter().rev().for_each(|(key, cell)| _ = reversed.write(row(*key), cell.clone()));
+    assert_eq!(rows, reversed);
     let read = |key, now| rows.get(&row(key)).and_then(|cell| cell.read(now));
     assert_eq!([read(1, 8), read(2, 8), read(1, 9)], [Some(&b"new"[..]), Some(b"b"), None]);
-    assert!(!rows.merge(&back) && rows.only(&row(2)).iter().len() == 1);
+    assert!(!rows.merge(&reversed) && rows.select(&row(2)).iter().len() == 1);
 }

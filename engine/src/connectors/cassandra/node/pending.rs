@@ -1,60 +1,60 @@
-//! A request that waits for the answers of replicas.
+//! A request that waits for replies from replicas.
 
 use stormglass_sim::time::Instant;
 
-use super::{Asker, RowKey};
+use super::{ReplyTo, RowKey};
 use crate::connectors::cassandra::model::quorum::Consistency;
 use crate::connectors::cassandra::model::rows::LatestRows;
 use crate::model::files::Replicas;
 use crate::planted::PlantedBug;
 use crate::protocol::Cx;
 
-/// The request.
+/// A read or write that this node coordinates.
 #[derive(Clone, Debug)]
-pub(super) struct Pending {
-    /// The worker that waits; none if it was answered, and for a hint.
-    pub(super) client: Option<Asker>,
+pub(super) struct ReplicaRequest {
+    /// Waiting worker; `None` after the reply and for a hint.
+    pub(super) client: Option<ReplyTo>,
     pub(super) level: Consistency,
-    /// The row that is read; none if some are written.
-    pub(super) reads: Option<RowKey>,
-    /// What is written, or the latest of what was found.
+    /// Row to read; `None` for a write.
+    pub(super) read_key: Option<RowKey>,
+    /// Rows to write, or the latest rows read so far.
     pub(super) rows: LatestRows,
-    /// Whether replicas have different writes of the row that is read.
-    pub(super) differ: bool,
-    /// Whether the worker waits for what is written here, since it was found.
-    pub(super) repairs: bool,
-    /// Whether it is written here first, and everywhere when it is durable.
-    pub(super) first: bool,
-    /// The replicas that are asked, all of them if there is none; and those that have answered.
-    pub(super) to: Replicas,
-    pub(super) answered: Replicas,
-    /// When those that have not answered are given up.
-    pub(super) until: Instant,
+    /// Whether the replicas returned different writes of the row.
+    pub(super) has_mismatch: bool,
+    /// Whether the reply includes the written rows, as for a read repair or a conditional write.
+    pub(super) returns_rows: bool,
+    /// Whether the write goes to this node first, and to all replicas once it is durable here.
+    pub(super) is_local_first: bool,
+    /// Replicas to contact; empty means all.
+    pub(super) targets: Replicas,
+    pub(super) replied: Replicas,
+    /// Time at which the request times out.
+    pub(super) deadline: Instant,
 }
 
-impl Pending {
-    /// A write of rows to all replicas.
-    pub(super) fn new(client: Option<Asker>, rows: LatestRows, level: Consistency) -> Self {
-        Pending {
+impl ReplicaRequest {
+    /// Creates a write of rows to all replicas.
+    pub(super) fn new(client: Option<ReplyTo>, rows: LatestRows, level: Consistency) -> Self {
+        ReplicaRequest {
             client,
             level,
-            reads: None,
+            read_key: None,
             rows,
-            differ: false,
-            repairs: false,
-            first: false,
-            to: Replicas::default(),
-            answered: Replicas::default(),
-            until: Instant::ZERO,
+            has_mismatch: false,
+            returns_rows: false,
+            is_local_first: false,
+            targets: Replicas::default(),
+            replied: Replicas::default(),
+            deadline: Instant::ZERO,
         }
     }
 
-    /// A replica has answered what it has of the row.
-    pub(super) fn found(&mut self, rows: &LatestRows, cx: &mut Cx) {
-        if self.answered == Replicas::default() {
+    /// Merges a replica's reply to a read.
+    pub(super) fn merge_reply(&mut self, rows: &LatestRows, cx: &mut Cx) {
+        if self.replied == Replicas::default() {
             self.rows = rows.clone();
         } else if self.rows != *rows && !cx.bug(PlantedBug::FirstAnswerCounts) {
-            self.differ = true;
+            self.has_mismatch = true;
             self.rows.merge(rows);
         }
     }

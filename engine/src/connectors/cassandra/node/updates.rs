@@ -1,14 +1,15 @@
-//! Writes that depend on what is there: counters and conditional writes.
+//! Read-modify-write operations: counters and conditional writes.
 //!
-//! **Counters:** each node has a share of a counter, to which it alone adds, and the counter is the
-//! sum of all. So increments need no agreement. Other nodes get a share when it is durable here.
+//! **Counters:** each node has a shard of a counter, to which only that node adds. The counter is
+//! the sum of all shards, so increments need no consensus. A shard is replicated once it is durable
+//! on its own node.
 //!
-//! **Conditional writes** have one order for each row, by ballots (Paxos). The node that is asked
-//! has the replicas promise to heed no older ballot. A majority of them tells the last value that
-//! can have been chosen. If it is the expected one, the node proposes the new value, else the same
-//! again, so that what it has seen stays. When a majority has accepted the proposal, it is written
-//! to the row. A ballot that is refused is followed by a higher one, after a random wait that
-//! doubles with each refusal: otherwise writers of one row keep refusing each other.
+//! **Conditional writes** are ordered per row by Paxos ballots. The coordinating node asks the
+//! replicas to promise to ignore older ballots. A majority reveals the last value that may have
+//! been chosen. If that is the expected value, the node proposes the new one; otherwise it proposes
+//! the same value again, so that the value it has read is stable. Once a majority accepts the
+//! proposal, it is written to the row. A refused ballot is retried with a higher one after a random
+//! wait that doubles with each refusal, so that writers of one row do not livelock.
 
 use alloc::collections::{BTreeSet, VecDeque};
 use alloc::sync::Arc;
@@ -16,8 +17,8 @@ use alloc::vec::Vec;
 
 use stormglass_sim::time::{Instant, Span};
 
-use super::pending::Pending;
-use super::{Asker, TableNode, reply};
+use super::pending::ReplicaRequest;
+use super::{ReplyTo, TableNode, reply};
 use crate::cluster::TableCluster;
 use crate::connectors::cassandra::model::cell::{StoredCell, WriteTime};
 use crate::connectors::cassandra::model::quorum::Consistency;
@@ -28,30 +29,30 @@ use crate::model::files::Replicas;
 use crate::planted::PlantedBug;
 use crate::protocol::Cx;
 
-/// Ballots of a microsecond: one for each node.
-const BALLOTS: i64 = 16;
+/// Number of ballots per microsecond; each node has its own.
+const BALLOTS_PER_MICRO: i64 = 16;
 
-/// How late a copy of a request may come (RFC 9293, 3.4.1: how long a segment may live).
-const LATEST_COPY: Span = Span::secs(120);
+/// Maximum delay of a duplicated request (maximum segment lifetime, RFC 9293, 3.4.1).
+const DEDUP_WINDOW: Span = Span::secs(120);
 
-/// The increments that came of late: who asked for each, and how often before.
+/// Recently received increments, by requester and attempt, for dropping network duplicates.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Increments {
-    known: BTreeSet<(Asker, u32)>,
-    /// In the order in which they came.
-    recent: VecDeque<(Instant, (Asker, u32))>,
+pub(super) struct SeenIncrements {
+    known: BTreeSet<(ReplyTo, u32)>,
+    /// Increments in order of arrival.
+    recent: VecDeque<(Instant, (ReplyTo, u32))>,
 }
 
-impl Increments {
-    /// Takes note of an increment. False if it is a copy of one that came before.
-    pub(super) fn is_new(&mut self, one: (Asker, u32), now: Instant) -> bool {
-        let is_old = |(came, _): &mut (Instant, _)| now.since(*came) > LATEST_COPY;
+impl SeenIncrements {
+    /// Records an increment. Returns false if it duplicates an earlier one.
+    pub(super) fn insert(&mut self, increment: (ReplyTo, u32), now: Instant) -> bool {
+        let is_old = |(arrived_at, _): &mut (Instant, _)| now.since(*arrived_at) > DEDUP_WINDOW;
         while let Some((_, old)) = self.recent.pop_front_if(is_old) {
             self.known.remove(&old);
         }
-        let is_new = self.known.insert(one);
+        let is_new = self.known.insert(increment);
         if is_new {
-            self.recent.push_back((now, one));
+            self.recent.push_back((now, increment));
         }
         is_new
     }
@@ -60,66 +61,66 @@ impl Increments {
 /// A conditional write that waits for votes.
 #[derive(Clone, Debug)]
 pub(super) struct ConditionalWrite {
-    client: Asker,
+    client: ReplyTo,
     row: RowKey,
-    /// The value that the row must have, and the new one.
+    /// Expected value of the row, and the new value.
     change: (Option<Arc<[u8]>>, Arc<[u8]>),
     ballot: i64,
-    /// What is proposed; none while replicas promise.
+    /// Proposed value; `None` during the prepare phase.
     proposed: Option<StoredCell>,
     votes: Replicas,
-    /// The value with the highest ballot that replicas have accepted.
+    /// Accepted value with the highest ballot among the replies.
     newest: Option<StoredCell>,
-    /// A replica has promised to heed this ballot, which is newer.
+    /// Higher ballot that a replica has promised, if this one was refused.
     refused: Option<i64>,
-    /// Number of its ballots that were refused before.
+    /// Number of earlier ballots of this write that were refused.
     refusals: u32,
-    until: Instant,
+    deadline: Instant,
 }
 
 fn cell(timestamp: i64, value: Option<Arc<[u8]>>) -> StoredCell {
     StoredCell { written: WriteTime { timestamp, expires: None }, value }
 }
 
-/// This node's place in the table.
-fn place(table: &TableCluster, cx: &Cx) -> u16 {
+/// Returns this node's index in the table.
+fn own_index(table: &TableCluster, cx: &Cx) -> u16 {
     table.nodes.iter().position(|(node, _)| *node == cx.me()).unwrap_or_default() as u16
 }
 
 impl TableNode {
-    /// What this node has of a row, durable or not.
+    /// Returns this node's latest write of a row, durable or not.
     fn latest(&self, row: &RowKey) -> Option<&StoredCell> {
-        let known = [self.rows.newest().get(row), self.next.0.get(row)];
+        let known = [self.rows.newest().get(row), self.queued.0.get(row)];
         known.into_iter().flatten().max_by_key(|cell| cell.written.timestamp)
     }
 
-    /// Adds to this node's share of a counter.
-    pub(super) fn add(
+    /// Adds to this node's shard of a counter.
+    pub(super) fn increment(
         &mut self,
-        client: Asker,
-        (counter, number): (RowKey, i64),
+        client: ReplyTo,
+        (counter, amount): (RowKey, i64),
         table: &TableCluster,
         cx: &mut Cx,
     ) {
-        let me = place(table, cx);
-        let share = counter.share(me);
+        let me = own_index(table, cx);
+        let shard = counter.shard(me);
         let last = match cx.bug(PlantedBug::CounterUnlocked) {
-            true => self.rows().get(&share),
-            false => self.latest(&share),
+            true => self.rows().get(&shard),
+            false => self.latest(&shard),
         };
-        let (count, sum) = last.map_or((0, 0), |cell| (cell.written.timestamp, cell.number()));
-        let sum = (sum + number).to_le_bytes();
+        let (count, sum) = last.map_or((0, 0), |cell| (cell.written.timestamp, cell.counter_value()));
+        let sum = (sum + amount).to_le_bytes();
         let mut rows = LatestRows::default();
-        rows.write(share, cell(count + 1, Some(Arc::from(&sum[..]))));
-        self.next.0.merge(&rows);
-        let here = Pending::new(Some(client), rows, table.settings.write);
-        self.begin(Pending { to: Replicas::one(me), first: true, ..here }, table, cx);
+        rows.write(shard, cell(count + 1, Some(Arc::from(&sum[..]))));
+        self.queued.0.merge(&rows);
+        let local = ReplicaRequest::new(Some(client), rows, table.settings.write);
+        self.send_to_replicas(ReplicaRequest { targets: Replicas::one(me), is_local_first: true, ..local }, table, cx);
     }
 
-    /// Writes a row if it has a value.
+    /// Starts a conditional write, which changes a row only if it has the expected value.
     pub(super) fn write_if(
         &mut self,
-        client: Asker,
+        client: ReplyTo,
         row: RowKey,
         change: (Option<Arc<[u8]>>, Arc<[u8]>),
         table: &TableCluster,
@@ -135,118 +136,118 @@ impl TableNode {
             newest: None,
             refused: None,
             refusals: 0,
-            until: cx.now() + table.settings.timeout,
+            deadline: cx.now() + table.settings.timeout,
         };
         self.prepare(write, 0, table, cx);
     }
 
-    /// Begins with a ballot that is newer than another one.
-    fn prepare(&mut self, of: ConditionalWrite, than: i64, table: &TableCluster, cx: &mut Cx) {
+    /// Starts the prepare phase with a ballot higher than `above`.
+    fn prepare(&mut self, write: ConditionalWrite, above: i64, table: &TableCluster, cx: &mut Cx) {
         let now = (cx.wall_clock().nanos() / 1_000) as i64;
-        let ballot = now.max(than / BALLOTS + 1) * BALLOTS + i64::from(place(table, cx));
-        let what = TableRequest::Prepare(of.row, ballot);
-        let of = ConditionalWrite { ballot, proposed: None, newest: None, ..of };
-        self.ask_for_votes(of, what, table, cx);
+        let ballot = now.max(above / BALLOTS_PER_MICRO + 1) * BALLOTS_PER_MICRO + i64::from(own_index(table, cx));
+        let body = TableRequest::Prepare(write.row, ballot);
+        let of = ConditionalWrite { ballot, proposed: None, newest: None, ..write };
+        self.ask_for_votes(of, body, table, cx);
     }
 
     fn ask_for_votes(
         &mut self,
-        of: ConditionalWrite,
-        what: TableRequest,
+        write: ConditionalWrite,
+        body: TableRequest,
         table: &TableCluster,
         cx: &mut Cx,
     ) {
-        self.number += 1;
-        let request = TableRequestId { life: cx.incarnation(), number: self.number };
-        let call = Arc::new(TableCall { request, what });
+        self.last_request += 1;
+        let request = TableRequestId { epoch: cx.incarnation(), number: self.last_request };
+        let call = Arc::new(TableCall { request, operation: body });
         for (node, _) in &table.nodes {
             cx.send(*node, Message::TableCall(Arc::clone(&call)));
         }
-        let of = ConditionalWrite { votes: Replicas::default(), refused: None, ..of };
-        self.conditional.insert(self.number, of);
+        let of = ConditionalWrite { votes: Replicas::default(), refused: None, ..write };
+        self.conditional.insert(self.last_request, of);
     }
 
-    /// Another node asks for a promise, or to accept a value. The answer shows both when they are
-    /// durable; one with a newer promise is a refusal.
-    pub(super) fn vote(
+    /// Handles a Paxos prepare, or an accept if `proposal` is set. The reply carries the promise
+    /// and the accepted value once they are durable; a reply with a higher promise is a refusal.
+    pub(super) fn on_ballot(
         &mut self,
-        asker: Asker,
+        reply_to: ReplyTo,
         (row, ballot): (RowKey, i64),
-        accepts: Option<&StoredCell>,
+        proposal: Option<&StoredCell>,
         cx: &mut Cx,
     ) {
         let promised = self.latest(&row.promise()).map_or(0, |of| of.written.timestamp);
         if ballot < promised {
             let mut rows = LatestRows::default();
             rows.write(row.promise(), cell(promised, None));
-            return reply(asker, rows, cx);
+            return reply(reply_to, rows, cx);
         }
-        // A question that comes twice is answered once.
-        if ballot == promised && accepts.is_none() {
+        // A duplicated prepare gets only one reply.
+        if ballot == promised && proposal.is_none() {
             return;
         }
-        self.next.0.write(row.promise(), cell(ballot, None));
-        if let Some(accepted) = accepts {
-            self.next.0.write(row.vote(), accepted.clone());
+        self.queued.0.write(row.promise(), cell(ballot, None));
+        if let Some(accepted) = proposal {
+            self.queued.0.write(row.vote(), accepted.clone());
         }
-        self.next.1.push((asker, Some(row)));
-        self.write(cx);
+        self.queued.1.push((reply_to, Some(row)));
+        self.flush(cx);
     }
 
-    /// A replica has answered what it has promised and accepted.
-    pub(super) fn voted(
+    /// Handles a replica's reply with its promised ballot and accepted value.
+    pub(super) fn on_vote(
         &mut self,
         (at, number): (u16, u32),
         rows: &LatestRows,
         table: &TableCluster,
         cx: &mut Cx,
     ) {
-        let Some(of) = self.conditional.get_mut(&number) else { return };
-        let promised = rows.get(&of.row.promise()).map_or(0, |of| of.written.timestamp);
-        if promised != of.ballot {
-            of.refused = of.refused.max(Some(promised));
+        let Some(write) = self.conditional.get_mut(&number) else { return };
+        let promised = rows.get(&write.row.promise()).map_or(0, |of| of.written.timestamp);
+        if promised != write.ballot {
+            write.refused = write.refused.max(Some(promised));
             return;
         }
-        of.votes = of.votes.with(at);
-        if of.proposed.is_none()
-            && let Some(accepted) = rows.get(&of.row.vote())
+        write.votes = write.votes.with(at);
+        if write.proposed.is_none()
+            && let Some(accepted) = rows.get(&write.row.vote())
         {
-            let known = of.newest.as_ref().map(|newest| newest.written.timestamp);
+            let known = write.newest.as_ref().map(|newest| newest.written.timestamp);
             let ignores = known.is_some() && cx.bug(PlantedBug::FirstBallotCounts);
             if known < Some(accepted.written.timestamp) && !ignores {
-                of.newest = Some(accepted.clone());
+                write.newest = Some(accepted.clone());
             }
         }
-        if !table.is_enough(Consistency::Quorum, of.votes, cx.me()) {
+        if !table.meets_consistency(Consistency::Quorum, write.votes, cx.me()) {
             return;
         }
-        let Some(mut of) = self.conditional.remove(&number) else { return };
-        if let Some(chosen) = of.proposed {
+        let Some(mut write) = self.conditional.remove(&number) else { return };
+        if let Some(chosen) = write.proposed {
             let mut rows = LatestRows::default();
-            rows.write(of.row, chosen);
-            let write = Pending::new(Some(of.client), rows, table.settings.write);
-            return self.begin(Pending { repairs: true, ..write }, table, cx);
+            rows.write(write.row, chosen);
+            let write = ReplicaRequest::new(Some(write.client), rows, table.settings.write);
+            return self.send_to_replicas(ReplicaRequest { returns_rows: true, ..write }, table, cx);
         }
-        let (from, to) = &of.change;
-        let value = of.newest.take().and_then(|newest| newest.value);
+        let (from, to) = &write.change;
+        let value = write.newest.take().and_then(|newest| newest.value);
         let value = if value == *from { Some(Arc::clone(to)) } else { value };
-        let proposal = cell(of.ballot, value);
-        let what = TableRequest::Accept(of.row, proposal.clone());
-        of.proposed = Some(proposal);
-        self.ask_for_votes(of, what, table, cx);
+        let proposal = cell(write.ballot, value);
+        let body = TableRequest::Accept(write.row, proposal.clone());
+        write.proposed = Some(proposal);
+        self.ask_for_votes(write, body, table, cx);
     }
 
-    /// Gives up what has waited for too long, and begins anew with what was refused.
-    pub(super) fn vote_again(&mut self, table: &TableCluster, cx: &mut Cx) {
+    /// Drops the conditional writes that timed out, and retries refused ones with random backoff.
+    pub(super) fn retry_ballots(&mut self, table: &TableCluster, cx: &mut Cx) {
         let now = cx.now();
-        self.conditional.retain(|_, of| of.until > now);
+        self.conditional.retain(|_, of| of.deadline > now);
         let refused = self.conditional.iter().filter_map(|(at, of)| {
-            let than = of.refused?;
-            (cx.random().trailing_zeros() > of.refusals).then_some((*at, than))
+            let promised = of.refused?;
+            (cx.random().trailing_zeros() > of.refusals).then_some((*at, promised))
         });
-        for (number, than) in refused.collect::<Vec<_>>() {
-            if let Some(of) = self.conditional.remove(&number) {
-                self.prepare(ConditionalWrite { refusals: of.refusals + 1, ..of }, than, table, cx);
+        for (number, promised) in refused.collect::<Vec<_>>() {
+            if let Some(write) = self.conditional.remove(&number) {
+                self.prepare(ConditionalWrite { refusals: write.refusals + 1, ..write }, promised, table, cx);
             }
         }
     }

@@ -1,13 +1,12 @@
-//! The names of the file system: folders, their files, and who may append to each.
+//! Namespace of the file system, without I/O: folders, files and leases.
 //!
-//! It decides without I/O. A file consists of blocks, and its name is the offset of its first
-//! record. Who opens the newest file of a folder gets a lease: a number that is higher than all
-//! before it. Nobody else can append from then on, until the writer has not renewed its leases for
-//! so long that another one may take the file over.
+//! A file consists of blocks and is named after the offset of its first record. A writer that opens
+//! the newest file of a folder gets a lease, a number higher than all earlier ones. No other writer
+//! can append until the holder fails to renew its leases in time and another takes the file over.
 //!
-//! A file can also be written under a temporary name, as file sinks do: readers see it only when it
-//! is complete and renamed. What a lost writer left under such a name is deleted, and written anew.
-//! The blocks of a deleted file are freed later, since a reader may have them open.
+//! A file can also be written under a temporary name, as file sinks do. Readers see it only once it
+//! is complete and renamed. A lost writer's temporary file is deleted and written again. The blocks
+//! of a deleted file are freed later, because a reader may have them open.
 
 use alloc::format;
 use alloc::vec::Vec;
@@ -22,33 +21,32 @@ use crate::model::files::{FileId, FileRef};
 #[derive(Clone, Default, Debug, Encode, Decode)]
 pub struct Namespace {
     files: SortedMap<SmolStr, GrowingFile>,
-    /// The number of the last lease.
-    leases: u32,
-    /// Blocks of files that were deleted, and the stores that still have them.
+    last_lease: u32,
+    /// Blocks of deleted files, with the stores that still have them.
     deleted: Vec<FileRef>,
 }
 
 /// A file to which one writer at a time appends.
 #[derive(Clone, Debug, Encode, Decode)]
 struct GrowingFile {
-    /// The offset of its first record.
+    /// Offset of the file's first record.
     first: u64,
     blocks: Vec<FileBlock>,
-    /// The lease that counts, and who has it.
+    /// Current lease, held by `writer`.
     lease: u32,
     writer: u16,
-    /// It has grown to its full length.
+    /// Whether the file has reached its full length.
     closed: bool,
 }
 
-/// A block of a file: some records that were appended together.
+/// A block of a file: records that were appended together.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
 pub struct FileBlock {
-    /// What the stores know it as.
+    /// Reference to the block's data in the stores.
     pub file: FileRef,
-    /// The offset of its first record.
+    /// Offset of the first record.
     pub from: u64,
-    /// One past the last.
+    /// Offset after the last record.
     pub to: u64,
 }
 
@@ -58,67 +56,68 @@ impl GrowingFile {
     }
 }
 
-/// The first character of a temporary name. It comes after all digits.
-const TEMPORARY: &str = "_";
+/// Prefix of a temporary name. Sorts after all digits.
+const TEMP_PREFIX: &str = "_";
 
 fn is_temporary(path: &str) -> bool {
-    path.rsplit('/').next().is_some_and(|name| name.starts_with(TEMPORARY))
+    path.rsplit('/').next().is_some_and(|name| name.starts_with(TEMP_PREFIX))
 }
 
 impl Namespace {
-    /// The files of a folder, by name.
+    /// Returns the files of a folder, sorted by name.
     fn list(&self, folder: &str) -> impl DoubleEndedIterator<Item = (&SmolStr, &GrowingFile)> {
         let is_in =
             move |path: &str| path.strip_prefix(folder).is_some_and(|name| name.starts_with('/'));
         self.files.iter().filter(move |(path, _)| is_in(path))
     }
 
-    /// The offset after the last record in a folder.
+    /// Returns the offset after the last record in a folder.
     pub fn end(&self, folder: &str) -> u64 {
         self.list(folder).next_back().map_or(0, |(_, file)| file.end())
     }
 
-    /// The lease of the newest file of a folder.
+    /// Returns the lease of the newest file in a folder.
     pub fn lease(&self, folder: &str) -> Option<u32> {
         self.list(folder).next_back().map(|(_, file)| file.lease)
     }
 
-    /// The offset after the last record in the files of a folder that are not temporary.
+    /// Returns the offset after the last record in a folder, ignoring temporary files.
     pub fn complete_end(&self, folder: &str) -> u64 {
         let mut complete = self.list(folder).filter(|(path, _)| !is_temporary(path));
         complete.next_back().map_or(0, |(_, file)| file.end())
     }
 
-    /// Opens the newest file of a folder for a writer, or makes one if all have their full length.
-    /// A temporary one is always new. Gives back the new lease. None while another writer that
-    /// lives has the file.
+    /// Opens the newest file of a folder for a writer, or creates one if all are closed. A
+    /// temporary file is always created from scratch. Returns the new lease, or `None` while
+    /// another live writer holds the file.
     pub fn open(
         &mut self,
         folder: &str,
         writer: u16,
         temporary: bool,
-        lives: impl Fn(u16) -> bool,
+        is_alive: impl Fn(u16) -> bool,
     ) -> Option<u32> {
         let newest = self.list(folder).next_back();
         let open = newest.filter(|(_, file)| !file.closed);
-        if open.is_some_and(|(_, file)| file.writer != writer && lives(file.writer)) {
+        if open.is_some_and(|(_, file)| file.writer != writer && is_alive(file.writer)) {
             return None;
         }
         let mut path = open.map(|(path, _)| path.clone());
-        if temporary && let Some(left) = path.take() {
-            self.delete(&left);
+        if temporary && let Some(abandoned) = path.take() {
+            self.delete(&abandoned);
         }
-        let (first, mark) = (self.end(folder), if temporary { TEMPORARY } else { "" });
-        let path = path.unwrap_or_else(|| SmolStr::from(format!("{folder}/{mark}{first:010}")));
-        self.leases += 1;
-        let (lease, blocks, closed) = (self.leases, Vec::new(), false);
+        let (first, prefix) = (self.end(folder), if temporary { TEMP_PREFIX } else { "" });
+        let path = path.unwrap_or_else(|| SmolStr::from(format!("{folder}/{prefix}{first:010}")));
+        self.last_lease += 1;
+        let (lease, blocks, closed) = (self.last_lease, Vec::new(), false);
         let new = GrowingFile { first, blocks, lease, writer, closed };
         let file = self.files.entry(path).or_insert(new);
         (file.lease, file.writer) = (lease, writer);
         Some(lease)
     }
 
-    /// Appends a block to the newest file of a folder. False if that has another lease.
+    /// Appends a block to the newest file of a folder. Returns false if the file has another lease
+    /// or is closed.
     pub fn append(&mut self, folder: &str, lease: u32, block: FileBlock, closes: bool) -> bool {
         let newest = self.list(folder).next_back().map(|(path, _)| path.clone());
         let file = newest.and_then(|path| self.files.get_mut(&path));
@@ -130,13 +129,13 @@ impl Namespace {
         true
     }
 
-    /// Gives the temporary file of a folder its final name: it is complete. False if it has another
-    /// lease.
+    /// Closes a folder's temporary file and gives it its final name. Returns false if there is no
+    /// such file with this lease.
     pub fn complete(&mut self, folder: &str, lease: u32) -> bool {
         let newest = self.list(folder).next_back().filter(|(path, _)| is_temporary(path));
         let newest = newest.filter(|(_, file)| file.lease == lease).map(|(path, _)| path.clone());
         let Some(path) = newest else { return false };
-        let name = SmolStr::from(path.replace(TEMPORARY, ""));
+        let name = SmolStr::from(path.replace(TEMP_PREFIX, ""));
         let renamed = self.rename(&path, &name);
         if let Some(file) = self.files.get_mut(&name).filter(|_| renamed) {
             file.closed = true;
@@ -144,8 +143,8 @@ impl Namespace {
         renamed
     }
 
-    /// Gives a file another name, with its lease if it is open. False if there is no such file, or
-    /// if another one has the name.
+    /// Renames a file, which keeps its lease. Returns false if `from` does not exist or `to`
+    /// exists.
     pub fn rename(&mut self, from: &SmolStr, to: &SmolStr) -> bool {
         if self.files.contains_key(to) {
             return false;
@@ -154,8 +153,8 @@ impl Namespace {
         file.map(|file| self.files.insert(to.clone(), file)).is_some()
     }
 
-    /// Deletes a file. Its blocks stay in the stores until they are [freed](Namespace::freed).
-    /// False if there is no such file.
+    /// Deletes a file. Its blocks stay in the stores until they are [freed](Namespace::on_freed).
+    /// Returns false if the file does not exist.
     pub fn delete(&mut self, path: &SmolStr) -> bool {
         let file = self.files.remove(path);
         let blocks = file.iter().flat_map(|file| &file.blocks).map(|block| block.file);
@@ -163,20 +162,20 @@ impl Namespace {
         file.is_some()
     }
 
-    /// The blocks of deleted files that stores still have.
+    /// Returns the blocks of deleted files that stores still have.
     pub fn deleted(&self) -> &[FileRef] {
         &self.deleted
     }
 
-    /// A store does not have a block of a deleted file any more.
-    pub fn freed(&mut self, id: FileId, store: u16) {
+    /// Records that a store has freed a block of a deleted file.
+    pub fn on_freed(&mut self, id: FileId, store: u16) {
         for block in self.deleted.iter_mut().filter(|block| block.id == id) {
             block.replicas = block.replicas.without(store);
         }
         self.deleted.retain(|block| block.replicas.count() > 0);
     }
 
-    /// The block of a folder that has the record at an offset, unless its file is temporary.
+    /// Returns the block that holds the record at an offset, unless its file is temporary.
     pub fn block(&self, folder: &str, offset: u64) -> Option<&FileBlock> {
         let mut files = self.list(folder).filter(|(path, _)| !is_temporary(path));
         let (_, file) = files.find(|(_, file)| offset < file.end())?;

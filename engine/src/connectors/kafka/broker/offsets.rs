@@ -1,8 +1,8 @@
-//! The positions of readers: for each component and partition, the record below which nothing will
-//! be asked for again.
+//! Committed offsets: for each component and partition, the offset below which no record will be
+//! fetched again.
 //!
-//! They lie in one small [file](crate::services::durable_value). A position counts as kept when that is
-//! durable. Positions never fall: every record below one is finished.
+//! The offsets are stored in one small [file](crate::services::durable_value), and a commit counts
+//! once that is durable. Offsets never decrease, because every record below them is finished.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -15,132 +15,133 @@ use crate::message::{Message, acking};
 use crate::model::ids::{ComponentId, Partition, Root};
 use crate::model::log::InputLog;
 use crate::observation::Observation;
-use crate::observation::acking::Acking;
+use crate::observation::acking::AckingEvent;
 use crate::protocol::Cx;
-use crate::services::durable_value::{KeptValue, Unknown};
+use crate::services::durable_value::{DurableValue, UnknownDiskState};
 use crate::services::replies::Replies;
 
 type Positions = SortedMap<(ComponentId, Partition), u64>;
-type Asked = Arc<acking::Offsets>;
+type SharedRequest = Arc<acking::Offsets>;
 
-/// They, as far as they are durable.
+/// Store of committed offsets.
 #[derive(Clone, Debug)]
-pub(crate) struct Offsets {
-    kept: KeptValue<Positions>,
-    /// Who waits for the file that is being written.
-    asked: Vec<(ConnId, Asked)>,
-    /// What came meanwhile.
-    waiting: Vec<(ConnId, Asked)>,
+pub(crate) struct OffsetStore {
+    /// Committed offsets that are on disk.
+    committed: DurableValue<Positions>,
+    /// Commit requests covered by the write in progress.
+    in_flight: Vec<(ConnId, SharedRequest)>,
+    /// Commit requests for the next write.
+    queued: Vec<(ConnId, SharedRequest)>,
 }
 
-impl Default for Offsets {
+impl Default for OffsetStore {
     fn default() -> Self {
-        let kept = KeptValue::new("broker/offsets", "broker/offsets.new");
-        Offsets { kept, asked: Vec::new(), waiting: Vec::new() }
+        let committed = DurableValue::new("broker/offsets", "broker/offsets.new");
+        OffsetStore { committed, in_flight: Vec::new(), queued: Vec::new() }
     }
 }
 
-impl Offsets {
-    /// Reads the file.
+impl OffsetStore {
+    /// Starts loading the file.
     pub(crate) fn start(&mut self, cx: &mut Cx) {
-        self.kept.start(cx);
+        self.committed.start(cx);
     }
 
-    /// Whether the file has been read, and what was read is durable.
+    /// Whether the file is loaded and durable.
     pub(crate) const fn is_ready(&self) -> bool {
-        self.kept.is_ready()
+        self.committed.is_ready()
     }
 
-    /// A source asks for its positions, or has some kept.
-    pub(crate) fn asked(
+    /// Handles a source's request to read or commit its offsets.
+    pub(crate) fn on_request(
         &mut self,
-        asked: Asked,
+        request: SharedRequest,
         conn: ConnId,
         log: &InputLog,
         replies: &mut Replies,
         cx: &mut Cx,
     ) {
-        match asked.request {
+        match request.request {
             OffsetsRequest::Commit => {
-                self.waiting.push((conn, asked));
+                self.queued.push((conn, request));
                 self.write(cx);
             }
-            OffsetsRequest::Committed => self.answer(&asked, |kept| kept, conn, replies, cx),
+            OffsetsRequest::Committed => self.reply(&request, |kept| kept, conn, replies, cx),
             OffsetsRequest::Before(window) => {
                 let before = |(partition, next): (Partition, u64)| {
                     let log = &log.partitions[usize::from(partition.0)];
-                    (partition, log.before(next, window))
+                    (partition, log.window_start(next, window))
                 };
-                self.answer(&asked, before, conn, replies, cx);
+                self.reply(&request, before, conn, replies, cx);
             }
         }
     }
 
-    fn answer(
+    fn reply(
         &self,
-        asked: &Asked,
-        place: impl Fn((Partition, u64)) -> (Partition, u64),
+        query: &SharedRequest,
+        adjust: impl Fn((Partition, u64)) -> (Partition, u64),
         conn: ConnId,
         replies: &mut Replies,
         cx: &mut Cx,
     ) {
-        let acking::Offsets { task, generation, component, request, lane, .. } = **asked;
-        let commit = request == OffsetsRequest::Commit;
-        let of_it = self.kept.get().iter().filter(|((reader, _), _)| *reader == component);
-        // Who has positions kept hears of those alone.
-        let mine = of_it.map(|((_, partition), offset)| (*partition, *offset)).filter(|(p, _)| {
-            !commit || asked.positions.iter().any(|(partition, _)| partition == p)
+        let acking::Offsets { task, generation, component, request, lane, .. } = **query;
+        let is_commit = request == OffsetsRequest::Commit;
+        let of_component = self.committed.get().iter().filter(|((reader, _), _)| *reader == component);
+        // The reply to a commit lists only the partitions of that commit.
+        let relevant = of_component.map(|((_, partition), offset)| (*partition, *offset)).filter(|(p, _)| {
+            !is_commit || query.positions.iter().any(|(partition, _)| partition == p)
         });
-        let positions = mine.map(place).collect();
+        let positions = relevant.map(adjust).collect();
         let answer = acking::Offsets { task, generation, component, positions, request, lane };
         replies.write(conn, Message::Offsets(Arc::new(answer)), cx);
     }
 
-    /// Writes a new file if something waits for it, one at a time.
+    /// Writes the queued commits, unless a write is in progress.
     fn write(&mut self, cx: &mut Cx) {
-        if self.kept.is_writing() || self.waiting.is_empty() {
+        if self.committed.is_writing() || self.queued.is_empty() {
             return;
         }
-        self.asked = core::mem::take(&mut self.waiting);
-        let mut new = self.kept.get().clone();
-        for (_, asked) in &self.asked {
-            for (partition, offset) in &asked.positions {
-                let position = new.entry((asked.component, *partition)).or_default();
+        self.in_flight = core::mem::take(&mut self.queued);
+        let mut new = self.committed.get().clone();
+        for (_, request) in &self.in_flight {
+            for (partition, offset) in &request.positions {
+                let position = new.entry((request.component, *partition)).or_default();
                 *position = (*position).max(*offset);
             }
         }
-        self.kept.write(new, cx);
+        self.committed.write(new, cx);
     }
 
-    /// A disk operation is done.
+    /// Handles a completed disk operation.
     ///
     /// # Errors
-    /// If it failed: the process must start again.
+    /// If the operation failed; the process must restart.
     pub(crate) fn on_disk(
         &mut self,
         ticket: DiskTicket,
         result: Result<&DiskReply, &DiskError>,
         replies: &mut Replies,
         cx: &mut Cx,
-    ) -> Result<(), Unknown> {
-        if let Some(before) = self.kept.on_disk(ticket, result, cx)? {
-            self.tell(&before, cx);
-            let asked = core::mem::take(&mut self.asked);
-            for (conn, asked) in &asked {
-                self.answer(asked, |kept| kept, *conn, replies, cx);
+    ) -> Result<(), UnknownDiskState> {
+        if let Some(before) = self.committed.on_disk(ticket, result, cx)? {
+            self.report_committed(&before, cx);
+            let requests = core::mem::take(&mut self.in_flight);
+            for (conn, request) in &requests {
+                self.reply(request, |kept| kept, *conn, replies, cx);
             }
             self.write(cx);
         }
         Ok(())
     }
 
-    /// These are durable from now on. A life tells of all that it found: the one before may have
-    /// died between the sync and its word.
-    fn tell(&self, before: &Positions, cx: &mut Cx) {
-        for ((component, partition), offset) in self.kept.get().iter() {
+    /// Reports the offsets that have become durable. After a restart these are all loaded offsets,
+    /// because the previous incarnation may have crashed between the sync and its report.
+    fn report_committed(&self, before: &Positions, cx: &mut Cx) {
+        for ((component, partition), offset) in self.committed.get().iter() {
             if before.get(&(*component, *partition)) != Some(offset) {
                 let (component, next) = (*component, Root::new(*partition, *offset));
-                cx.observe(Observation::Acking(Acking::Kept { component, next }));
+                cx.observe(Observation::Acking(AckingEvent::Kept { component, next }));
             }
         }
     }

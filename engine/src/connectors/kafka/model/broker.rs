@@ -7,11 +7,11 @@ use stormglass_sim::sorted::{SortedMap, SortedSet};
 
 use crate::connectors::kafka::model::error::{TopicError, TopicResult};
 use crate::connectors::kafka::model::groups::{ConsumerGroup, GroupMember, GroupProtocol};
-use crate::connectors::kafka::model::log::{BatchRefusal, ProducerBatch, TopicLog};
+use crate::connectors::kafka::model::log::{BatchError, ProducerBatch, TopicLog};
 use crate::connectors::kafka::model::record::{Marker, ProducerIdentity, TopicPartition};
 use crate::connectors::kafka::model::settings::{BrokerSettings, TimestampType, TopicSettings};
 use crate::connectors::kafka::model::transactions::{Participant, TransactionState, Transactions};
-use crate::planted::{PlantedBug, Switches};
+use crate::planted::{PlantedBug, BugSwitches};
 
 /// All topics of a broker, with its producers, transactions and consumer groups.
 ///
@@ -21,20 +21,19 @@ use crate::planted::{PlantedBug, Switches};
 pub struct Topics {
     settings: BrokerSettings,
     topics: SortedMap<SmolStr, Topic>,
-    /// Number of topics that were created.
-    created: u64,
+    /// Number of topics ever created; the source of topic ids.
+    topics_created: u64,
     transactions: Transactions,
     groups: SortedMap<SmolStr, ConsumerGroup>,
-    /// The planted bugs that are on.
-    pub planted: Switches,
+    /// Planted bugs that are enabled.
+    pub planted: BugSwitches,
 }
 
-/// A topic.
 #[derive(Clone, Debug)]
 pub struct Topic {
-    /// Differs from that of an earlier topic with the same name.
+    /// Unique id, which differs from that of an earlier topic with the same name.
     pub(super) id: u64,
-    /// They can be changed at any time.
+    /// Settings, which may be changed at any time.
     pub settings: TopicSettings,
     partitions: Vec<TopicLog>,
 }
@@ -47,12 +46,12 @@ impl Topic {
 }
 
 impl Topics {
-    /// A broker without topics.
+    /// Creates a broker without topics.
     pub fn new(settings: BrokerSettings) -> Self {
         Topics { settings, ..Topics::default() }
     }
 
-    /// Creates a topic. Fails if there is one with this name.
+    /// Creates a topic. Fails if the name is taken.
     pub fn create(
         &mut self,
         name: &SmolStr,
@@ -63,9 +62,9 @@ impl Topics {
         if self.topics.contains_key(name) {
             return Err(TopicError::TopicExists);
         }
-        self.created += 1;
+        self.topics_created += 1;
         let partitions = (0..partitions).map(|_| TopicLog::new(now)).collect();
-        self.topics.insert(name.clone(), Topic { id: self.created, settings, partitions });
+        self.topics.insert(name.clone(), Topic { id: self.topics_created, settings, partitions });
         Ok(())
     }
 
@@ -76,7 +75,7 @@ impl Topics {
         Ok(())
     }
 
-    /// Raises the number of partitions of a topic. Fails if it would not rise.
+    /// Increases the number of partitions of a topic to `count`. Fails unless `count` is larger.
     pub fn add_partitions(&mut self, name: &SmolStr, count: u32, now: i64) -> TopicResult {
         let partitions = &mut self.topic_mut(name)?.partitions;
         if count as usize <= partitions.len() {
@@ -86,30 +85,30 @@ impl Topics {
         Ok(())
     }
 
-    /// A topic.
     pub fn topic(&self, name: &SmolStr) -> TopicResult<&Topic> {
         self.topics.get(name).ok_or(TopicError::UnknownTopicOrPartition)
     }
 
-    /// A topic, to change its settings.
+    /// Returns a topic so that its settings can be changed.
     pub fn topic_mut(&mut self, name: &SmolStr) -> TopicResult<&mut Topic> {
         self.topics.get_mut(name).ok_or(TopicError::UnknownTopicOrPartition)
     }
 
-    /// The log of a partition, to read it.
-    pub fn log(&self, of: &TopicPartition) -> TopicResult<&TopicLog> {
-        let log = self.topic(&of.topic)?.partitions.get(of.partition as usize);
+    /// Returns the log of a partition.
+    pub fn log(&self, partition: &TopicPartition) -> TopicResult<&TopicLog> {
+        let log = self.topic(&partition.topic)?.partitions.get(partition.partition as usize);
         log.ok_or(TopicError::UnknownTopicOrPartition)
     }
 
-    fn log_mut(&mut self, of: &TopicPartition) -> TopicResult<(&mut TopicLog, &TopicSettings)> {
-        let Topic { partitions, settings, .. } = self.topic_mut(&of.topic)?;
-        let log = partitions.get_mut(of.partition as usize);
+    fn log_mut(&mut self, partition: &TopicPartition) -> TopicResult<(&mut TopicLog, &TopicSettings)> {
+        let Topic { partitions, settings, .. } = self.topic_mut(&partition.topic)?;
+        let log = partitions.get_mut(partition.partition as usize);
         Ok((log.ok_or(TopicError::UnknownTopicOrPartition)?, settings))
     }
 
-    /// Deletes all records before an offset, none being the end. Returns the new beginning. Fails
-    /// if the offset is beyond the end, or the topic is only compacted.
+    /// Deletes all records before an offset (`None`: the log end), and returns the new log start
+    /// offset. Fails if the offset is beyond the end, or if the cleanup policy does not include
+    /// `delete`.
     pub fn delete_records(
         &mut self,
         partition: &TopicPartition,
@@ -121,22 +120,23 @@ impl Topics {
         }
     }
 
-    /// Registers a producer. With a transactional id it fences the producer that had the id before,
-    /// and aborts its transaction. `timeout` is its `transaction.timeout.ms`.
-    pub(super) fn start_producer(
+    /// Registers a producer (`InitProducerId`). With a transactional id, fences the previous
+    /// producer of that id and aborts its transaction. `timeout` is the producer's
+    /// `transaction.timeout.ms`.
+    pub(super) fn init_producer(
         &mut self,
         transactional_id: Option<&SmolStr>,
         timeout: i64,
         now: i64,
     ) -> ProducerIdentity {
         let Some(id) = transactional_id else { return self.transactions.new_producer() };
-        let producer = self.transactions.start(id, timeout);
+        let producer = self.transactions.init_producer(id, timeout);
         self.write_markers(now);
         producer
     }
 
-    /// Appends a batch. The partition joins the transaction, if there is one. Returns the offset of
-    /// the first record, and the broker's time if it replaced the timestamps.
+    /// Appends a batch, and adds the partition to the batch's transaction, if any. Returns the
+    /// offset of the first record, and the log append time if it replaced the timestamps.
     ///
     /// # Errors
     /// If a record is not valid, or the producer's epoch or sequence number is not the next one.
@@ -145,15 +145,15 @@ impl Topics {
         partition: &TopicPartition,
         batch: &ProducerBatch,
         now: i64,
-    ) -> Result<(u64, Option<i64>), BatchRefusal> {
+    ) -> Result<(u64, Option<i64>), BatchError> {
         self.log(partition)?;
         if let (Some(id), Some((producer, _))) = (&batch.transaction, batch.producer) {
             self.write_markers(now);
             let participant = Participant::Partition(partition.clone());
             match self.transactions.add(id, producer, participant, now) {
-                // With a record this is no reason to give up: the transaction can be aborted.
+                // On a produce request this error is not fatal: the transaction can be aborted.
                 Err(TopicError::ProducerFenced) => Err(TopicError::InvalidProducerEpoch)?,
-                added => added?,
+                result => result?,
             }
         }
         let (log, settings) = self.log_mut(partition)?;
@@ -161,7 +161,8 @@ impl Topics {
         Ok((log.append(batch, settings, now)?, time))
     }
 
-    /// Adds a group's offset to a transaction. It counts when the transaction is committed.
+    /// Adds a group's offset to a transaction. The offset takes effect when the transaction
+    /// commits.
     ///
     /// # Errors
     /// If the producer was fenced, or the membership is outdated.
@@ -176,8 +177,8 @@ impl Topics {
         let participant = Participant::Group(member.group.clone());
         self.transactions.add(transactional_id, producer, participant, now)?;
         let group = self.groups.entry(member.group.clone()).or_default();
-        group.check(member, partition, true)?;
-        group.receive(Some(producer.id), partition.clone(), offset, now);
+        group.validate_commit(member, partition, true)?;
+        group.store_offset(Some(producer.id), partition.clone(), offset, now);
         Ok(())
     }
 
@@ -185,7 +186,7 @@ impl Topics {
     /// Readers see the result after [`Topics::write_markers`].
     ///
     /// # Errors
-    /// If the producer was fenced, or the transaction has ended in another way.
+    /// If the producer was fenced, or the transaction has already ended with the other outcome.
     pub(super) fn end_transaction(
         &mut self,
         transactional_id: &SmolStr,
@@ -205,29 +206,29 @@ impl Topics {
                     Participant::Partition(partition) => {
                         // A topic that was deleted needs no marker.
                         if let Ok((log, settings)) = self.log_mut(&partition) {
-                            log.mark(producer, marker, settings, now);
+                            log.append_marker(producer, marker, settings, now);
                         }
                     }
                     Participant::Group(group) => {
                         let group = self.groups.entry(group).or_default();
-                        group.decide(producer.id, marker == Marker::Commit);
+                        group.complete_transaction(producer.id, marker == Marker::Commit);
                     }
                 }
             }
         }
     }
 
-    /// State and epoch of a transactional id. Fails if no producer has used it.
+    /// Returns the state and epoch of a transactional id. Fails if no producer has used the id.
     pub fn transaction(&self, id: &SmolStr) -> TopicResult<(TransactionState, i16)> {
         self.transactions.describe(id).ok_or(TopicError::TransactionalIdNotFound)
     }
 
-    /// A consumer group, if it has ever had a member or an offset.
+    /// Returns a consumer group, if it has ever had a member or an offset.
     pub fn group(&self, name: &SmolStr) -> Option<&ConsumerGroup> {
         self.groups.get(name)
     }
 
-    /// Adds a member to a group, and shares out the partitions of its topics again.
+    /// Adds a member to a group, and reassigns the group's partitions.
     pub(super) fn join_group(
         &mut self,
         group: &SmolStr,
@@ -236,19 +237,19 @@ impl Topics {
         topics: SortedSet<SmolStr>,
     ) {
         self.groups.entry(group.clone()).or_default().join(member.clone(), protocol, topics);
-        self.share_out(group);
+        self.rebalance(group);
     }
 
-    /// Removes a member from a group: it left, or its session expired.
+    /// Removes a member that left or whose session expired, and reassigns the group's partitions.
     pub(super) fn leave_group(&mut self, group: &SmolStr, member: &SmolStr, now: i64) {
         self.groups.entry(group.clone()).or_default().leave(member, now);
-        self.share_out(group);
+        self.rebalance(group);
     }
 
-    fn share_out(&mut self, group: &SmolStr) {
+    fn rebalance(&mut self, group: &SmolStr) {
         let topics = &self.topics;
         let count = |name: &SmolStr| topics.get(name).map_or(0, Topic::partitions);
-        self.groups.entry(group.clone()).or_default().share_out(count);
+        self.groups.entry(group.clone()).or_default().assign_partitions(count);
     }
 
     /// Commits an offset for a group. Fails if the membership is outdated.
@@ -259,8 +260,8 @@ impl Topics {
         now: i64,
     ) -> TopicResult {
         let group = self.groups.entry(member.group.clone()).or_default();
-        group.check(member, partition, false)?;
-        group.receive(None, partition.clone(), offset, now);
+        group.validate_commit(member, partition, false)?;
+        group.store_offset(None, partition.clone(), offset, now);
         Ok(())
     }
 
@@ -271,7 +272,7 @@ impl Topics {
         }
     }
 
-    /// Compacts partitions that have enough new records. Kafka looks for them every
+    /// Compacts partitions that have enough dirty records. Kafka checks every
     /// `log.cleaner.backoff.ms` (15 seconds).
     pub fn compact(&mut self, now: i64) {
         let keeps_newest = !self.planted.has(PlantedBug::NewestRecordCompacted);
@@ -281,19 +282,19 @@ impl Topics {
         }
     }
 
-    /// Aborts transactions that take too long. Kafka looks for them every
+    /// Aborts transactions that have timed out. Kafka checks every
     /// `transaction.abort.timed.out.transaction.cleanup.interval.ms` (10 seconds).
     pub fn abort_expired_transactions(&mut self, now: i64) {
         self.transactions.expire(now);
         self.write_markers(now);
     }
 
-    /// Forgets idle producers, and offsets of groups without members. Kafka does so every 10
-    /// minutes.
+    /// Removes the state of idle producers, and the expired offsets of empty groups. Kafka does so
+    /// every 10 minutes.
     pub fn forget_expired(&mut self, now: i64) {
-        let limit = now.saturating_sub(self.settings.producer_expiration);
+        let cutoff = now.saturating_sub(self.settings.producer_expiration);
         for log in self.topics.values_mut().flat_map(|topic| &mut topic.partitions) {
-            log.producers.retain(|_, one| one.transaction.is_some() || one.timestamp > limit);
+            log.producers.retain(|_, one| one.transaction_start.is_some() || one.timestamp > cutoff);
         }
         let retention = self.settings.offsets_retention.saturating_mul(60_000);
         self.groups.values_mut().for_each(|group| group.expire(retention, now));

@@ -1,9 +1,9 @@
-//! Compaction: of each key only the last record is kept.
+//! Log compaction, which keeps only the latest record of each key.
 //!
 //! Rules of Kafka 4.4.0 (`cleanup.policy=compact`): only segments that are closed, older than
 //! `min.compaction.lag.ms` and before the first open transaction are compacted. Offsets do not
-//! change. Aborted records go at once; tombstones and markers stay for `delete.retention.ms` after
-//! the compaction that could have removed them.
+//! change. Aborted records are removed immediately. Tombstones and markers are retained for
+//! `delete.retention.ms` after the first compaction that could have removed them.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -16,75 +16,75 @@ use crate::connectors::kafka::model::settings::TopicSettings;
 
 /// A compaction in progress.
 struct Cleaner<'a> {
-    /// The last offset of each key among the new records.
-    last: SortedMap<Arc<[u8]>, u64>,
-    /// Producers with a batch whose marker is still to come.
-    open: SortedSet<u64>,
+    /// Latest offset of each key in the dirty part of the log.
+    offset_map: SortedMap<Arc<[u8]>, u64>,
+    /// Producers with a transactional batch whose marker has not been reached yet.
+    open_transactions: SortedSet<u64>,
     settings: &'a TopicSettings,
     keeps_newest: bool,
     now: i64,
 }
 
 impl TopicLog {
-    /// Compacts the partition if enough of it is new. A cleaner without a bug keeps the newest
-    /// record of a key.
+    /// Compacts the partition if enough of it is dirty. `keeps_newest` is false only under the
+    /// planted bug `NewestRecordCompacted`.
     pub(super) fn compact(&mut self, settings: &TopicSettings, keeps_newest: bool, now: i64) {
-        let count = self.compactable(settings, now);
-        let (from, until) = (self.compacted, self.segments[count].base);
-        let old = self.segments[..count].iter().zip(&self.segments[1..]);
-        let (new, old): (Vec<_>, Vec<_>) = old.partition(|(_, next)| next.base > from);
+        let count = self.cleanable_segments(settings, now);
+        let (from, until) = (self.first_dirty, self.segments[count].base);
+        let cleanable = self.segments[..count].iter().zip(&self.segments[1..]);
+        let (dirty, clean): (Vec<_>, Vec<_>) = cleanable.partition(|(_, next)| next.base > from);
         let size = |all: &[(&Arc<LogSegment>, _)]| all.iter().map(|(one, _)| one.size).sum::<u64>();
-        let ratio = size(&new) as f64 / (size(&new) + size(&old)) as f64;
-        let limit = now.saturating_sub(settings.max_compaction_lag);
-        let overdue = new.iter().filter_map(|(segment, _)| segment.batches.first());
-        let overdue = overdue.map(|first| first.timestamp).any(|first| first > 0 && first < limit);
+        let ratio = size(&dirty) as f64 / (size(&dirty) + size(&clean)) as f64;
+        let cutoff = now.saturating_sub(settings.max_compaction_lag);
+        let overdue = dirty.iter().filter_map(|(segment, _)| segment.batches.first());
+        let overdue = overdue.map(|first| first.max_timestamp).any(|first| first > 0 && first < cutoff);
         if from >= until || !(overdue || ratio > settings.min_dirty_ratio) {
             return;
         }
         let (last, open) = (self.last_offsets(from, until), SortedSet::new());
-        let mut cleaner = Cleaner { last, open, settings, keeps_newest, now };
-        let mut new: Vec<LogSegment> = Vec::new();
-        // Small segments become one, which has the offset of the first one.
-        let mut merged = 0;
+        let mut cleaner = Cleaner { offset_map: last, open_transactions: open, settings, keeps_newest, now };
+        let mut cleaned: Vec<LogSegment> = Vec::new();
+        // Merge small segments. The result has the base offset of the first.
+        let mut merged_size = 0;
         for segment in &self.segments[..count] {
-            merged += segment.size;
-            if new.is_empty() || merged > settings.segment_bytes {
-                new.push(LogSegment::new(segment.base, segment.modified));
-                merged = segment.size;
+            merged_size += segment.size;
+            if cleaned.is_empty() || merged_size > settings.segment_bytes {
+                cleaned.push(LogSegment::new(segment.base, segment.modified));
+                merged_size = segment.size;
             }
-            let at = new.len() - 1;
-            new[at].modified = segment.modified;
+            let at = cleaned.len() - 1;
+            cleaned[at].modified = segment.modified;
             for batch in &segment.batches {
-                let left = cleaner.clean(batch, self.is_aborted(batch));
-                // The last batch of all keeps the end of the partition.
-                if !left.is_empty() || self.is_needed(batch) || batch.last + 1 == self.end {
-                    new[at].push(left);
+                let retained = cleaner.clean(batch, self.is_aborted(batch));
+                // Keep the last batch, even if empty, to preserve the log end offset.
+                if !retained.is_empty() || self.is_needed(batch) || batch.last_offset + 1 == self.end {
+                    cleaned[at].push(retained);
                 }
             }
         }
-        self.segments.splice(..count, new.into_iter().map(Arc::new));
-        self.compacted = until;
+        self.segments.splice(..count, cleaned.into_iter().map(Arc::new));
+        self.first_dirty = until;
     }
 
-    /// Number of segments that may be compacted.
-    fn compactable(&self, settings: &TopicSettings, now: i64) -> usize {
+    /// Returns the number of leading segments that may be compacted.
+    fn cleanable_segments(&self, settings: &TopicSettings, now: i64) -> usize {
         let stable = self.range(Isolation::ReadCommitted).end;
-        let (lag, old) = (settings.min_compaction_lag, self.compacted);
+        let (lag, first_dirty) = (settings.min_compaction_lag, self.first_dirty);
         let closed = self.segments.iter().zip(&self.segments[1..]);
         let is_ready = |(segment, next): &(&Arc<LogSegment>, &Arc<LogSegment>)| {
-            let is_young = lag > 0 && segment.newest() > now.saturating_sub(lag);
-            next.base <= stable && (next.base <= old || !is_young)
+            let is_young = lag > 0 && segment.largest_timestamp() > now.saturating_sub(lag);
+            next.base <= stable && (next.base <= first_dirty || !is_young)
         };
         closed.take_while(is_ready).count()
     }
 
     fn last_offsets(&self, from: u64, until: u64) -> SortedMap<Arc<[u8]>, u64> {
         let batches = self.segments.iter().flat_map(|segment| &segment.batches);
-        let batches = batches.filter(|batch| batch.first < until && !self.is_aborted(batch));
+        let batches = batches.filter(|batch| batch.base_offset < until && !self.is_aborted(batch));
         let records = batches.flat_map(|batch| batch.records()).filter(|one| one.offset >= from);
         let keys = records.filter_map(|one| Some((one.record.key.clone()?, one.offset)));
         let mut keys: Vec<_> = keys.collect();
-        // In order of keys, so that the map is built in linear time.
+        // Sort by key, so that the map is built in linear time.
         keys.sort_unstable();
         keys.into_iter().collect()
     }
@@ -94,45 +94,45 @@ impl TopicLog {
         let is_control = matches!(batch.content, BatchContent::Control(_));
         batch.producer.is_some_and(|producer| {
             let state = self.producers.get(&producer.id);
-            state.is_some_and(|state| state.needs(producer.epoch, batch.last, is_control))
+            state.is_some_and(|state| state.needs_batch(producer.epoch, batch.last_offset, is_control))
         })
     }
 }
 
 impl Cleaner<'_> {
-    /// What is left of a batch.
+    /// Returns the batch without the records or the marker that compaction removes.
     fn clean(&mut self, batch: &StoredBatch, is_aborted: bool) -> StoredBatch {
         let id = batch.producer.map(|producer| producer.id);
         let is_expired = batch.delete_horizon.is_some_and(|horizon| horizon <= self.now);
-        let mut left = batch.clone();
-        let can_expire = match &mut left.content {
+        let mut retained = batch.clone();
+        let can_expire = match &mut retained.content {
             BatchContent::Control(marker) => {
-                // A marker stays until all batches of its transaction are gone.
-                let is_alone = id.is_none_or(|id| !self.open.remove(&id));
-                *marker = marker.filter(|_| !(is_alone && is_expired));
-                is_alone
+                // A marker is kept until all batches of its transaction are removed.
+                let is_orphaned = id.is_none_or(|id| !self.open_transactions.remove(&id));
+                *marker = marker.filter(|_| !(is_orphaned && is_expired));
+                is_orphaned
             }
             BatchContent::Records(records) => {
-                if let Some(id) = id.filter(|_| batch.transactional) {
-                    self.open.insert(id);
+                if let Some(id) = id.filter(|_| batch.is_transactional) {
+                    self.open_transactions.insert(id);
                 }
-                let is_last = |one: &StoredRecord| {
-                    let last = one.record.key.as_ref().map(|key| self.last.get(key));
+                let is_latest = |stored: &StoredRecord| {
+                    let last = stored.record.key.as_ref().map(|key| self.offset_map.get(key));
                     last.is_some_and(|last| {
-                        last.is_none_or(|last| *last <= one.offset && self.keeps_newest)
+                        last.is_none_or(|last| *last <= stored.offset && self.keeps_newest)
                     })
                 };
                 records.retain(|one| {
-                    !is_aborted && is_last(one) && (one.record.value.is_some() || !is_expired)
+                    !is_aborted && is_latest(one) && (one.record.value.is_some() || !is_expired)
                 });
                 let newest = records.iter().map(|one| one.record.timestamp).max();
-                left.timestamp = newest.unwrap_or(left.timestamp);
+                retained.max_timestamp = newest.unwrap_or(retained.max_timestamp);
                 records.iter().any(|one| one.record.value.is_none())
             }
         };
-        if can_expire && left.delete_horizon.is_none() {
-            left.delete_horizon = Some(self.now.saturating_add(self.settings.delete_retention));
+        if can_expire && retained.delete_horizon.is_none() {
+            retained.delete_horizon = Some(self.now.saturating_add(self.settings.delete_retention));
         }
-        left
+        retained
     }
 }

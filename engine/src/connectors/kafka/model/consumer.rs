@@ -1,6 +1,6 @@
-//! A consumer: where it starts, and what a poll returns.
+//! A consumer: its positions, offset reset, and polling.
 //!
-//! After Kafka 4.4.0's Java client.
+//! Follows the Java client of Kafka 4.4.0.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -16,23 +16,23 @@ use crate::connectors::kafka::model::log::Isolation;
 use crate::connectors::kafka::model::record::{StoredRecord, TopicPartition};
 use crate::grouping::java::hash_code;
 
-/// Maximum of bytes that are fetched at once from a partition: `max.partition.fetch.bytes`.
+/// Maximum bytes per fetch from one partition: `max.partition.fetch.bytes`.
 const FETCH_BYTES: u64 = 1 << 20;
-/// Milliseconds until a search for a position is repeated: `request.timeout.ms`.
-const SEARCH_AGAIN: i64 = 30_000;
+/// Milliseconds until an offset lookup is retried: `request.timeout.ms`.
+const LOOKUP_RETRY_MS: i64 = 30_000;
 
-/// Where a consumer starts if it has no position, or one that does not exist: `auto.offset.reset`.
+/// Start position of a consumer whose offset is missing or out of range: `auto.offset.reset`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ResetPolicy {
-    /// At the beginning.
+    /// The log start offset.
     Earliest,
-    /// At the end.
+    /// The log end offset.
     #[default]
     Latest,
-    /// Nowhere: the poll fails.
+    /// No reset: the poll fails.
     None,
-    /// At the first record that is not older than this, in milliseconds. Without one there is no
-    /// position, and the search is repeated after 30 seconds.
+    /// The first record that is at most this many milliseconds old. If there is none, the position
+    /// stays unset and the lookup is retried after 30 seconds.
     ByDuration(i64),
 }
 
@@ -45,7 +45,7 @@ pub struct ConsumerSettings {
     pub reset: ResetPolicy,
     /// `max.poll.records`.
     pub max_poll_records: usize,
-    /// `auto.commit.interval.ms`; none if the consumer does not commit by itself.
+    /// `auto.commit.interval.ms`; `None` disables automatic commits.
     pub auto_commit: Option<i64>,
     /// `group.protocol`.
     pub protocol: GroupProtocol,
@@ -66,49 +66,48 @@ impl Default for ConsumerSettings {
 #[derive(Clone, Debug)]
 struct Position {
     partition: TopicPartition,
-    /// Number of the topic when the position was found.
+    /// Id of the topic at the time when the offset was determined.
     topic_id: Option<u64>,
     offset: Option<u64>,
-    /// There was an offset that does not exist, and the reset policy decides.
-    is_lost: bool,
-    /// No search for an offset before this time.
-    search_at: i64,
-    /// What was fetched and not returned yet, and where to continue afterwards.
+    /// Whether the last offset was out of range, so that the reset policy applies.
+    is_out_of_range: bool,
+    /// Earliest time of the next offset lookup.
+    next_lookup_at: i64,
+    /// Records fetched but not yet returned, and the offset to fetch after them.
     fetched: Option<(VecDeque<StoredRecord>, u64)>,
 }
 
 /// A client that reads topics, alone or as a member of a group.
 #[derive(Clone, Debug)]
 pub struct TopicConsumer {
-    /// The settings.
     pub settings: ConsumerSettings,
-    /// The membership, as far as the consumer knows it.
+    /// Group membership as last seen by the consumer.
     pub member: Option<GroupMember>,
-    /// In the order in which they are read.
+    /// Positions, in the order in which their partitions are read.
     positions: Vec<Position>,
-    commit_at: i64,
+    next_commit_at: i64,
 }
 
 impl Position {
     const fn new(partition: TopicPartition, offset: Option<u64>) -> Self {
         let (topic_id, is_lost, search_at, fetched) = (None, false, i64::MIN, None);
-        Position { partition, topic_id, offset, is_lost, search_at, fetched }
+        Position { partition, topic_id, offset, is_out_of_range: is_lost, next_lookup_at: search_at, fetched }
     }
 }
 
 impl TopicConsumer {
-    /// A consumer that reads these partitions, without a group. Where there is no offset, the reset
-    /// policy decides.
+    /// Creates a consumer without a group that reads these partitions. The reset policy applies to
+    /// partitions without an offset.
     pub fn assign(
         settings: ConsumerSettings,
         partitions: impl IntoIterator<Item = (TopicPartition, Option<u64>)>,
     ) -> Self {
         let all =
             partitions.into_iter().map(|(partition, offset)| Position::new(partition, offset));
-        TopicConsumer { settings, member: None, positions: all.collect(), commit_at: i64::MAX }
+        TopicConsumer { settings, member: None, positions: all.collect(), next_commit_at: i64::MAX }
     }
 
-    /// A consumer that joins a group and reads what it gets there of these topics.
+    /// Creates a consumer that joins a group and subscribes to these topics.
     pub fn join(
         settings: ConsumerSettings,
         topics: &mut Topics,
@@ -121,13 +120,13 @@ impl TopicConsumer {
         let commit_at =
             settings.auto_commit.map_or(i64::MAX, |interval| now.saturating_add(interval));
         let member = GroupMember { group: group.clone(), name: name.clone(), generation: 0 };
-        TopicConsumer { settings, member: Some(member), positions: Vec::new(), commit_at }
+        TopicConsumer { settings, member: Some(member), positions: Vec::new(), next_commit_at: commit_at }
     }
 
-    /// Leaves the group. With automatic commits all that was returned counts as processed.
+    /// Leaves the group. With automatic commits, first commits all records returned so far.
     pub fn close(self, topics: &mut Topics, now: i64) {
         if self.settings.auto_commit.is_some() {
-            // Without a valid membership the records are read again by somebody else.
+            // If the membership is outdated, another member reads the records again.
             let _ = self.commit(topics, now);
         }
         if let Some(member) = self.member {
@@ -135,12 +134,12 @@ impl TopicConsumer {
         }
     }
 
-    /// The partitions that it reads.
+    /// Returns the assigned partitions in ascending order.
     pub fn assignment(&self) -> Vec<TopicPartition> {
         ascending(self.positions.iter().map(|position| position.partition.clone()))
     }
 
-    /// Offset of the next record that it will return, if that is known.
+    /// Returns the offset of the next record to be returned, if known.
     pub fn position(&self, partition: &TopicPartition) -> Option<u64> {
         self.positions.iter().find(|position| position.partition == *partition)?.offset
     }
@@ -151,7 +150,7 @@ impl TopicConsumer {
         all.try_for_each(|offset| self.commit_offset(topics, offset, now))
     }
 
-    /// Commits one offset for the group, also for a partition of another member.
+    /// Commits one offset for the group, even for a partition of another member.
     pub fn commit_offset(
         &self,
         topics: &mut Topics,
@@ -162,22 +161,23 @@ impl TopicConsumer {
         topics.commit_offset(member, offset, now).map_err(|_| TopicError::CommitFailed)
     }
 
-    /// Takes over the partitions from the group, and looks for missing positions.
+    /// Applies the group's current assignment, commits automatically if due, and looks up missing
+    /// positions.
     ///
     /// # Errors
     /// If a partition has no position and the reset policy is [`ResetPolicy::None`], or if the
     /// group has removed this member.
     pub fn update(&mut self, topics: &mut Topics, now: i64) -> TopicResult {
         self.rebalance(topics, now)?;
-        if let Some(interval) = self.settings.auto_commit.filter(|_| now >= self.commit_at) {
-            self.commit_at = now.saturating_add(interval);
+        if let Some(interval) = self.settings.auto_commit.filter(|_| now >= self.next_commit_at) {
+            self.next_commit_at = now.saturating_add(interval);
             self.commit(topics, now)?;
         }
         let group = self.member.as_ref().and_then(|member| topics.group(&member.group));
         for position in self.positions.iter_mut().filter(|one| one.offset.is_none()) {
-            let group = group.filter(|_| !position.is_lost);
-            let committed = group.map_or(Ok(None), |group| group.position(&position.partition));
-            // While a transaction holds an offset of the partition, there is no position.
+            let group = group.filter(|_| !position.is_out_of_range);
+            let committed = group.map_or(Ok(None), |group| group.committed_offset(&position.partition));
+            // The position stays unset while an open transaction holds an offset of the partition.
             let (Ok(committed), Ok(log)) = (committed, topics.log(&position.partition)) else {
                 continue;
             };
@@ -186,12 +186,12 @@ impl TopicConsumer {
                 _ if committed.is_some() => committed,
                 ResetPolicy::Earliest => Some(log.range(isolation).start),
                 ResetPolicy::Latest => Some(log.range(isolation).end),
-                ResetPolicy::None if position.is_lost => Err(TopicError::OffsetOutOfRange)?,
+                ResetPolicy::None if position.is_out_of_range => Err(TopicError::OffsetOutOfRange)?,
                 ResetPolicy::None => Err(TopicError::NoOffsetForPartition)?,
-                ResetPolicy::ByDuration(_) if now < position.search_at => None,
+                ResetPolicy::ByDuration(_) if now < position.next_lookup_at => None,
                 ResetPolicy::ByDuration(duration) => {
-                    position.search_at = now + SEARCH_AGAIN;
-                    log.find_time(now.saturating_sub(duration), isolation).map(|(offset, _)| offset)
+                    position.next_lookup_at = now + LOOKUP_RETRY_MS;
+                    log.offset_for_time(now.saturating_sub(duration), isolation).map(|(offset, _)| offset)
                 }
             };
             position.topic_id = topics.topic(&position.partition.topic).ok().map(|topic| topic.id);
@@ -199,24 +199,25 @@ impl TopicConsumer {
         Ok(())
     }
 
-    /// Under the classic protocol a new generation takes all positions away. Under the newer one
-    /// those of partitions that stay are kept, unless the topic was created again.
+    /// Applies the group's current assignment. With the classic protocol, a new generation discards
+    /// all positions. With the consumer protocol, partitions that stay assigned keep theirs, unless
+    /// the topic was recreated.
     fn rebalance(&mut self, topics: &mut Topics, now: i64) -> TopicResult {
         let Some(member) = &mut self.member else { return Ok(()) };
         let group = topics.group(&member.group).ok_or(TopicError::UnknownMemberId)?;
         let (generation, partitions) = group.assignment(&member.name)?;
-        let is_new = core::mem::replace(&mut member.generation, generation) != generation;
-        if is_new && self.settings.auto_commit.is_some() {
+        let is_new_generation = core::mem::replace(&mut member.generation, generation) != generation;
+        if is_new_generation && self.settings.auto_commit.is_some() {
             self.commit(topics, now)?;
         }
-        let is_kept = |one: &Position| match self.settings.protocol {
-            GroupProtocol::Classic => !is_new,
+        let is_retained = |position: &Position| match self.settings.protocol {
+            GroupProtocol::Classic => !is_new_generation,
             GroupProtocol::Consumer => {
-                let id = topics.topic(&one.partition.topic).ok().map(|topic| topic.id);
-                partitions.contains(&one.partition) && (one.offset.is_none() || one.topic_id == id)
+                let id = topics.topic(&position.partition.topic).ok().map(|topic| topic.id);
+                partitions.contains(&position.partition) && (position.offset.is_none() || position.topic_id == id)
             }
         };
-        self.positions.retain(is_kept);
+        self.positions.retain(is_retained);
         for partition in partitions {
             if !self.positions.iter().any(|position| position.partition == partition) {
                 self.positions.push(Position::new(partition, None));
@@ -225,8 +226,8 @@ impl TopicConsumer {
         Ok(())
     }
 
-    /// Returns the next records, at most `max.poll.records`. Each partition is read to the end of
-    /// what was fetched before the next one. Fails like [`TopicConsumer::update`].
+    /// Returns the next records, at most `max.poll.records`. All fetched records of one partition
+    /// are returned before those of the next. Fails like [`TopicConsumer::update`].
     pub fn poll(
         &mut self,
         topics: &mut Topics,
@@ -248,8 +249,8 @@ impl TopicConsumer {
                 polled.push((position.partition.clone(), stored));
             }
             if polled.len() < limit {
-                // With room for one more, markers and removed records are passed over. What was
-                // read to the end is the last in the next fetch.
+                // With room for another record, skip trailing markers and removed records. A
+                // drained partition moves to the end of the fetch order.
                 position.offset = Some(next);
                 self.positions.push(position);
             } else {
@@ -259,11 +260,11 @@ impl TopicConsumer {
         }
         self.fetch(topics);
         let partitions = self.positions.len();
-        polled.sort_by_cached_key(|(partition, _)| place(partition, partitions));
+        polled.sort_by_cached_key(|(partition, _)| hash_bucket(partition, partitions));
         Ok(polled)
     }
 
-    /// Fetches from the partitions of which everything was returned.
+    /// Fetches from the partitions that have no buffered records.
     fn fetch(&mut self, topics: &Topics) {
         for position in self.positions.iter_mut().filter(|one| one.fetched.is_none()) {
             let (Some(from), Ok(log)) = (position.offset, topics.log(&position.partition)) else {
@@ -274,14 +275,15 @@ impl TopicConsumer {
                     position.fetched = Some((records.into(), next));
                 }
                 Ok(_) => {}
-                Err(_) => (position.offset, position.is_lost) = (None, true),
+                Err(_) => (position.offset, position.is_out_of_range) = (None, true),
             }
         }
     }
 }
 
-/// The place of a partition in the result of a poll: Kafka's client has them in a Java hash table.
-fn place(partition: &TopicPartition, partitions: usize) -> u32 {
+/// Returns the sort key of a partition in the result of a poll: its bucket in the Java `HashMap`
+/// that Kafka's client uses.
+fn hash_bucket(partition: &TopicPartition, partitions: usize) -> u32 {
     let topic = hash_code(&Value::Str(partition.topic.clone())) as u32;
     let hash = partition.partition.wrapping_add(31).wrapping_mul(31).wrapping_add(topic);
     let size = (partitions * 4).div_ceil(3).next_power_of_two().max(16);

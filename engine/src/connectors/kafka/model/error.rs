@@ -1,11 +1,10 @@
-//! Why a request or a call failed.
+//! Errors of broker requests and client calls.
 
 use core::fmt;
 
 macro_rules! errors {
     ($($error:ident: $text:literal)*) => {
-        /// Why a request was refused or a client's call failed, under the names of Kafka's
-        /// exceptions.
+        /// Error of a broker request or a client call. Variants are named after Kafka's exceptions.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum TopicError {
             $(#[doc = $text] $error,)*
@@ -56,5 +55,4 @@ errors! {
 
 impl core::error::Error for TopicError {}
 
-/// What a request or a call returns.
 pub type TopicResult<T = ()> = Result<T, TopicError>;

@@ -1,4 +1,4 @@
-//! Consumer groups: members, who reads which partition, and committed offsets.
+//! Consumer groups: membership, partition assignment, and committed offsets.
 
 use alloc::vec::Vec;
 
@@ -8,51 +8,50 @@ use stormglass_sim::sorted::{SortedMap, SortedSet, ascending};
 use crate::connectors::kafka::model::error::{TopicError, TopicResult};
 use crate::connectors::kafka::model::record::TopicPartition;
 
-/// How the members of a group get their partitions: the `group.protocol` of the members.
+/// Rebalance protocol of a group: the `group.protocol` of its members.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum GroupProtocol {
-    /// Each change of members takes all partitions away and assigns them anew.
+    /// Every membership change revokes all partitions and reassigns them.
     #[default]
     Classic,
-    /// Only partitions that move are taken away.
+    /// Only partitions that move to another member are revoked.
     Consumer,
 }
 
-/// Who commits an offset for a group.
+/// Identity under which an offset is committed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupMember {
-    /// Name of the group.
     pub group: SmolStr,
-    /// Name of the member; empty for somebody who is no member.
+    /// Name of the member; empty for a client that is not a member.
     pub name: SmolStr,
-    /// The generation of the group that the member knows. It rises with each change of members.
+    /// Group generation last seen by the member. Generations increase with each membership change.
     pub generation: u32,
 }
 
-/// Partitions of a member, each with the generation since which the member has it.
+/// Partitions of a member, each with the generation in which it was assigned.
 type Assignment = SortedMap<TopicPartition, u32>;
 
 #[derive(Clone, Copy, Debug)]
-struct Committed {
+struct CommittedOffset {
     offset: u64,
-    at: i64,
-    /// Rises with each offset that the group receives.
-    number: u64,
+    committed_at: i64,
+    /// Order of arrival among the group's offset commits.
+    sequence: u64,
 }
 
-/// A consumer group.
 #[derive(Clone, Debug, Default)]
 pub struct ConsumerGroup {
     protocol: GroupProtocol,
     generation: u32,
-    /// Topics and partitions by name of the member: Kafka orders by client id, not by arrival.
+    /// Subscription and assignment by member name. Kafka orders members by client id, not by
+    /// arrival.
     members: SortedMap<SmolStr, (SortedSet<SmolStr>, Assignment)>,
-    offsets: SortedMap<TopicPartition, Committed>,
+    offsets: SortedMap<TopicPartition, CommittedOffset>,
     /// Offsets of open transactions, with the producer's id.
-    pending: Vec<(u64, TopicPartition, Committed)>,
-    received: u64,
-    /// When the last member left.
-    emptied: i64,
+    pending: Vec<(u64, TopicPartition, CommittedOffset)>,
+    commits_received: u64,
+    /// Time at which a member last left.
+    last_left_at: i64,
 }
 
 impl ConsumerGroup {
@@ -70,74 +69,77 @@ impl ConsumerGroup {
 
     pub(super) fn leave(&mut self, member: &SmolStr, now: i64) {
         self.members.remove(member);
-        self.emptied = now;
+        self.last_left_at = now;
     }
 
-    /// Shares out the partitions. Each subscriber of a topic gets a range of equal length, and the
-    /// first ones get one more (Kafka's `RangeAssignor`). `count` is the number of partitions.
-    pub(super) fn share_out(&mut self, count: impl Fn(&SmolStr) -> u32) {
+    /// Starts a new generation and assigns partitions like Kafka's `RangeAssignor`: the subscribers
+    /// of a topic get equal ranges, and the first ones get one more. `count` returns the number of
+    /// partitions of a topic.
+    pub(super) fn assign_partitions(&mut self, count: impl Fn(&SmolStr) -> u32) {
         self.generation += 1;
         let topics =
             ascending(self.members.values().flat_map(|(topics, _)| topics.iter().cloned()));
-        let mut all: Vec<_> = self.members.values_mut().collect();
+        let mut entries: Vec<_> = self.members.values_mut().collect();
         let take = |(_, assignment): &mut &mut (_, Assignment)| core::mem::take(assignment);
-        let before: Vec<Assignment> = all.iter_mut().map(take).collect();
+        let previous: Vec<Assignment> = entries.iter_mut().map(take).collect();
         for topic in topics {
             let subscribers =
-                all.iter().filter(|(topics, _)| topics.contains(&topic)).count() as u32;
-            let (each, rest) = (count(&topic) / subscribers, count(&topic) % subscribers);
-            let (mut next, mut number) = (0, 0);
-            let members = all.iter_mut().zip(&before);
+                entries.iter().filter(|(topics, _)| topics.contains(&topic)).count() as u32;
+            let (per_member, extra) = (count(&topic) / subscribers, count(&topic) % subscribers);
+            let (mut next, mut index) = (0, 0);
+            let members = entries.iter_mut().zip(&previous);
             for (member, before) in members.filter(|(member, _)| member.0.contains(&topic)) {
-                let end = next + each + u32::from(number < rest);
+                let end = next + per_member + u32::from(index < extra);
                 for partition in next..end {
                     let partition = TopicPartition { topic: topic.clone(), partition };
                     let since = before.get(&partition).copied().unwrap_or(self.generation);
                     member.1.insert(partition, since);
                 }
-                (next, number) = (end, number + 1);
+                (next, index) = (end, index + 1);
             }
         }
     }
 
-    /// The group's generation and the partitions of a member. Fails if there is no such member.
+    /// Returns the group's generation and the partitions of a member. Fails if the member is
+    /// unknown.
     pub(super) fn assignment(&self, member: &SmolStr) -> TopicResult<(u32, Vec<TopicPartition>)> {
         let (_, partitions) = self.members.get(member).ok_or(TopicError::UnknownMemberId)?;
         Ok((self.generation, partitions.keys().cloned().collect()))
     }
 
-    /// Whether somebody may set the offset of a partition, which may belong to another member.
+    /// Checks that `committer` may commit an offset for a partition, which may belong to another
+    /// member.
     ///
-    /// A classic group accepts only the latest generation. The newer protocol also accepts an older
-    /// one for a partition that the member has had since then. Without a membership, offsets are
-    /// accepted in a transaction, and otherwise only if the group has no members.
-    pub(super) fn check(
+    /// A classic group accepts only the latest generation. The consumer protocol also accepts an
+    /// older generation if the member has owned the partition since then. Commits from non-members
+    /// are accepted in a transaction, or if the group is empty.
+    pub(super) fn validate_commit(
         &self,
-        by: &GroupMember,
+        committer: &GroupMember,
         partition: &TopicPartition,
         in_transaction: bool,
     ) -> TopicResult {
-        if by.name.is_empty() && (in_transaction || self.members.is_empty()) {
+        if committer.name.is_empty() && (in_transaction || self.members.is_empty()) {
             return Ok(());
         }
-        let (_, partitions) = self.members.get(&by.name).ok_or(TopicError::UnknownMemberId)?;
+        let (_, partitions) = self.members.get(&committer.name).ok_or(TopicError::UnknownMemberId)?;
         let since = partitions.get(partition);
-        let is_kept = self.protocol == GroupProtocol::Consumer
-            && since.is_some_and(|since| *since <= by.generation);
-        let is_valid = by.generation == self.generation || is_kept;
+        let is_still_owned = self.protocol == GroupProtocol::Consumer
+            && since.is_some_and(|since| *since <= committer.generation);
+        let is_valid = committer.generation == self.generation || is_still_owned;
         is_valid.then_some(()).ok_or(TopicError::IllegalGeneration)
     }
 
-    /// Sets an offset. That of a transaction counts when the producer commits.
-    pub(super) fn receive(
+    /// Stores an offset. With a `producer`, the offset is pending until its transaction commits.
+    pub(super) fn store_offset(
         &mut self,
         producer: Option<u64>,
         partition: TopicPartition,
         offset: u64,
         at: i64,
     ) {
-        self.received += 1;
-        let new = Committed { offset, at, number: self.received };
+        self.commits_received += 1;
+        let new = CommittedOffset { offset, committed_at: at, sequence: self.commits_received };
         match producer {
             Some(producer) => self.pending.push((producer, partition, new)),
             None => {
@@ -146,23 +148,23 @@ impl ConsumerGroup {
         }
     }
 
-    /// Ends a transaction with offsets of the group. Offsets that the group has received since then
-    /// are not replaced.
-    pub(super) fn decide(&mut self, producer: u64, is_committed: bool) {
+    /// Commits or discards the pending offsets of a producer's transaction. Offsets that the group
+    /// received later are not overwritten.
+    pub(super) fn complete_transaction(&mut self, producer: u64, is_committed: bool) {
         let pending = core::mem::take(&mut self.pending).into_iter();
         let (decided, open): (Vec<_>, Vec<_>) = pending.partition(|(id, ..)| *id == producer);
         self.pending = open;
         for (_, partition, new) in decided.into_iter().filter(|_| is_committed) {
-            let known = self.offsets.entry(partition).or_insert(new);
-            if new.number > known.number {
-                *known = new;
+            let current = self.offsets.entry(partition).or_insert(new);
+            if new.sequence > current.sequence {
+                *current = new;
             }
         }
     }
 
-    /// Where the group starts to read a partition, if it has committed an offset. Fails while an
-    /// open transaction holds another one.
-    pub(super) fn position(&self, partition: &TopicPartition) -> TopicResult<Option<u64>> {
+    /// Returns the committed offset of a partition, if any. Fails while an open transaction has a
+    /// pending offset for it.
+    pub(super) fn committed_offset(&self, partition: &TopicPartition) -> TopicResult<Option<u64>> {
         if self.pending.iter().any(|(_, pending, _)| pending == partition) {
             return Err(TopicError::UnstableOffsetCommit);
         }
@@ -178,11 +180,12 @@ impl ConsumerGroup {
         self.offsets.retain(|partition, _| partition.topic != topic);
     }
 
-    /// Forgets offsets if the group has had no members for the time of `retention`.
+    /// Removes offsets once the group has been empty, and the offsets unchanged, for `retention`
+    /// milliseconds.
     pub(super) fn expire(&mut self, retention: i64, now: i64) {
         if self.members.is_empty() {
-            let limit = now.saturating_sub(retention);
-            self.offsets.retain(|_, committed| committed.at.max(self.emptied) > limit);
+            let cutoff = now.saturating_sub(retention);
+            self.offsets.retain(|_, committed| committed.committed_at.max(self.last_left_at) > cutoff);
         }
     }
 }

@@ -10,7 +10,7 @@ use crate::connectors::kafka::model::error::{TopicError, TopicResult};
 use crate::connectors::kafka::model::record::{
     BatchContent, Marker, ProducerIdentity, StoredBatch, StoredRecord, TopicRecord,
 };
-use crate::connectors::kafka::model::sequences::{ProducerState, next};
+use crate::connectors::kafka::model::sequences::{ProducerState, increment_sequence};
 use crate::connectors::kafka::model::settings::{TimestampType, TopicSettings};
 
 stormglass_sim::names! {
@@ -18,42 +18,41 @@ stormglass_sim::names! {
     Isolation, "an isolation level", "isolation levels":
     /// All, also of open and aborted transactions.
     ReadUncommitted = "read-uncommitted",
-    /// Those before the first open transaction, without aborted ones.
+    /// Records before the first open transaction, without aborted ones.
     ReadCommitted = "read-committed",
 }
 
-/// A batch on its way to the log.
+/// A batch in a produce request.
 #[derive(Clone, Debug)]
 pub(super) struct ProducerBatch {
-    /// Who sends it, and the sequence number of its first record; none without idempotence.
+    /// Producer and the sequence number of the first record; `None` without idempotence.
     pub(super) producer: Option<(ProducerIdentity, i32)>,
-    /// The transactional id if it belongs to a transaction.
+    /// Transactional id, if the batch belongs to a transaction.
     pub(super) transaction: Option<SmolStr>,
     /// At least one record.
     pub(super) records: Vec<TopicRecord>,
 }
 
-/// Why a batch was refused. None of its records is appended.
+/// Reason why a batch was rejected. None of its records is appended.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct BatchRefusal {
-    /// The reason.
+pub(super) struct BatchError {
     pub(super) error: TopicError,
-    /// Positions of the records that are not valid; none if it was not about single records.
+    /// Indexes of the invalid records; empty if the error concerns the whole batch.
     pub(super) records: Vec<usize>,
 }
 
-impl From<TopicError> for BatchRefusal {
+impl From<TopicError> for BatchError {
     fn from(error: TopicError) -> Self {
-        BatchRefusal { error, records: Vec::new() }
+        BatchError { error, records: Vec::new() }
     }
 }
 
-/// A segment. The last one of a partition is written to.
+/// A log segment. The last segment of a partition is the active one.
 #[derive(Clone, Debug)]
 pub struct LogSegment {
-    /// The first offset that it can hold.
+    /// Base offset: the lowest offset that the segment can hold.
     pub base: u64,
-    /// In order of offsets.
+    /// Batches in offset order.
     pub batches: Vec<Arc<StoredBatch>>,
     pub(super) size: u64,
     /// Time of the last change.
@@ -70,25 +69,25 @@ impl LogSegment {
         self.batches.push(Arc::new(batch));
     }
 
-    /// The largest timestamp; without records the time of the last change.
-    pub(super) fn newest(&self) -> i64 {
-        let newest = self.batches.iter().map(|batch| batch.timestamp).max();
+    /// Returns the largest timestamp, or the time of the last change if the segment is empty.
+    pub(super) fn largest_timestamp(&self) -> i64 {
+        let newest = self.batches.iter().map(|batch| batch.max_timestamp).max();
         newest.unwrap_or(self.modified)
     }
 }
 
-/// The producer and the offsets of an aborted transaction; the last one is the marker's.
+/// Producer id, first offset and marker offset of an aborted transaction.
 pub(super) type AbortedTransaction = (u64, [u64; 2]);
 
 /// The log of a partition.
 #[derive(Clone, Debug)]
 pub struct TopicLog {
-    /// Invariant: there is at least one.
+    /// Never empty.
     pub(super) segments: Vec<Arc<LogSegment>>,
     pub(super) start: u64,
     pub(super) end: u64,
-    /// Everything before this offset was compacted.
-    pub(super) compacted: u64,
+    /// First offset that has not been compacted.
+    pub(super) first_dirty: u64,
     pub(super) producers: SortedMap<u64, ProducerState>,
     pub(super) aborted: Vec<AbortedTransaction>,
 }
@@ -99,7 +98,7 @@ impl TopicLog {
             segments: Vec::from([Arc::new(LogSegment::new(0, now))]),
             start: 0,
             end: 0,
-            compacted: 0,
+            first_dirty: 0,
             producers: SortedMap::new(),
             aborted: Vec::new(),
         }
@@ -111,7 +110,7 @@ impl TopicLog {
         batch: &ProducerBatch,
         settings: &TopicSettings,
         now: i64,
-    ) -> Result<u64, BatchRefusal> {
+    ) -> Result<u64, BatchError> {
         let offset = self.end;
         let stored = batch.records.iter().zip(offset..).map(|(record, offset)| {
             let mut record = record.clone();
@@ -123,34 +122,35 @@ impl TopicLog {
         let records: Vec<StoredRecord> = stored.collect();
         let newest = records.iter().map(|stored| stored.record.timestamp).max();
         let stored = StoredBatch {
-            first: offset,
-            last: (offset + records.len() as u64).saturating_sub(1),
+            base_offset: offset,
+            last_offset: (offset + records.len() as u64).saturating_sub(1),
             producer: batch.producer.map(|(producer, _)| producer),
-            transactional: batch.transaction.is_some(),
-            timestamp: newest.ok_or(TopicError::InvalidRecord)?,
+            is_transactional: batch.transaction.is_some(),
+            max_timestamp: newest.ok_or(TopicError::InvalidRecord)?,
             content: BatchContent::Records(records),
             delete_horizon: None,
         };
         validate(&stored, settings, now)?;
         if let Some((ProducerIdentity { id, epoch }, first)) = batch.producer {
-            let numbers = [first, next(first, batch.records.len() - 1)];
-            let known = self.producers.get(&id).map(|state| state.check(epoch, numbers));
-            if let Some(offset) = known.transpose()?.flatten() {
+            let sequences = [first, increment_sequence(first, batch.records.len() - 1)];
+            let duplicate = self.producers.get(&id).map(|state| state.check(epoch, sequences));
+            if let Some(offset) = duplicate.transpose()?.flatten() {
                 return Ok(offset);
             }
             let state = self.producers.entry(id).or_insert_with(|| ProducerState::new(epoch));
-            state.appended(epoch, numbers, [offset, stored.last]);
-            state.timestamp = stored.timestamp;
-            if stored.transactional {
-                state.transaction.get_or_insert(offset);
+            state.record_batch(epoch, sequences, [offset, stored.last_offset]);
+            state.timestamp = stored.max_timestamp;
+            if stored.is_transactional {
+                state.transaction_start.get_or_insert(offset);
             }
         }
         self.push(stored, settings, now);
         Ok(offset)
     }
 
-    /// Ends the producer's transaction in this partition. The marker has the broker's time.
-    pub(super) fn mark(
+    /// Appends the marker that ends the producer's transaction in this partition, with the broker's
+    /// time.
+    pub(super) fn append_marker(
         &mut self,
         producer: ProducerIdentity,
         marker: Marker,
@@ -159,16 +159,16 @@ impl TopicLog {
     ) {
         let ProducerIdentity { id, epoch } = producer;
         let state = self.producers.entry(id).or_insert_with(|| ProducerState::new(epoch));
-        state.raise(epoch);
+        state.set_epoch(epoch);
         state.timestamp = now;
-        let open = state.transaction.take().filter(|_| marker == Marker::Abort);
+        let open = state.transaction_start.take().filter(|_| marker == Marker::Abort);
         self.aborted.extend(open.map(|first| (id, [first, self.end])));
         let stored = StoredBatch {
-            first: self.end,
-            last: self.end,
+            base_offset: self.end,
+            last_offset: self.end,
             producer: Some(producer),
-            transactional: true,
-            timestamp: now,
+            is_transactional: true,
+            max_timestamp: now,
             content: BatchContent::Control(Some(marker)),
             delete_horizon: None,
         };
@@ -177,15 +177,15 @@ impl TopicLog {
 
     fn push(&mut self, batch: StoredBatch, settings: &TopicSettings, now: i64) {
         let active = self.active();
-        // Timestamps count, not the clock: `segment.ms` does nothing until a record arrives.
-        let late = active.batches.first().is_some_and(|first| {
-            batch.timestamp.saturating_sub(first.timestamp) > settings.segment_time
+        // `segment.ms` compares record timestamps, not the clock, so it applies only on an append.
+        let is_expired = active.batches.first().is_some_and(|first| {
+            batch.max_timestamp.saturating_sub(first.max_timestamp) > settings.segment_time
         });
-        let full = active.size + batch.size() > settings.segment_bytes;
-        if late || full && !active.batches.is_empty() {
+        let is_full = active.size + batch.size() > settings.segment_bytes;
+        if is_expired || is_full && !active.batches.is_empty() {
             self.roll(now);
         }
-        self.end = batch.last + 1;
+        self.end = batch.last_offset + 1;
         let at = self.segments.len() - 1;
         let active = Arc::make_mut(&mut self.segments[at]);
         active.modified = now;
@@ -200,21 +200,21 @@ impl TopicLog {
         self.segments.push(Arc::new(LogSegment::new(self.end, now)));
     }
 
-    /// The segments as they are stored, with markers and empty batches.
+    /// Returns the stored segments, including markers and empty batches.
     pub fn segments(&self) -> &[Arc<LogSegment>] {
         &self.segments
     }
 
-    /// The offsets that a consumer can read. Under `read_committed` the last stable offset is the
-    /// end: the first record of the oldest open transaction.
+    /// Returns the offsets that a consumer can read. With `read_committed` the range ends at the
+    /// last stable offset: the first record of the oldest open transaction.
     pub fn range(&self, isolation: Isolation) -> core::ops::Range<u64> {
-        let open = self.producers.values().filter_map(|state| state.transaction).min();
+        let open = self.producers.values().filter_map(|state| state.transaction_start).min();
         let open = open.filter(|_| isolation == Isolation::ReadCommitted);
         self.start..open.map_or(self.end, |open| open.max(self.start))
     }
 
-    /// Records from an offset on, and where to continue: whole batches of one segment up to
-    /// `max_bytes`, at least one. Fails if the offset is before the beginning or beyond the end.
+    /// Returns the records from offset `from` on, and the next offset to fetch. Reads whole batches
+    /// of one segment up to `max_bytes`, but at least one. Fails if `from` is out of range.
     pub fn fetch(
         &self,
         from: u64,
@@ -226,19 +226,19 @@ impl TopicLog {
         }
         let end = self.range(isolation).end;
         let (mut records, mut next, mut bytes) = (Vec::new(), from, 0);
-        // Compaction may have left nothing behind the offset in its own segment.
+        // Compaction may have removed everything after the offset in its own segment.
         let first = self.segments.partition_point(|segment| segment.base <= from) - 1;
         let found = self.segments[first..].iter().map(|segment| {
-            let read = segment.batches.partition_point(|batch| batch.last < from);
-            &segment.batches[read..]
+            let skipped = segment.batches.partition_point(|batch| batch.last_offset < from);
+            &segment.batches[skipped..]
         });
         let found = found.into_iter().find(|batches| !batches.is_empty()).unwrap_or_default();
-        for batch in found.iter().take_while(|batch| batch.first < end) {
+        for batch in found.iter().take_while(|batch| batch.base_offset < end) {
             bytes += batch.size();
             if bytes > max_bytes && next > from {
                 break;
             }
-            next = batch.last + 1;
+            next = batch.last_offset + 1;
             if isolation == Isolation::ReadUncommitted || !self.is_aborted(batch) {
                 let new = batch.records().iter().filter(|stored| stored.offset >= from);
                 records.extend(new.cloned());
@@ -248,31 +248,31 @@ impl TopicLog {
     }
 
     pub(super) fn is_aborted(&self, batch: &StoredBatch) -> bool {
-        let Some(producer) = batch.producer.filter(|_| batch.transactional) else { return false };
-        // The producer's next marker tells, if it is an abort's.
-        let before = self.aborted.partition_point(|(_, [_, marker])| *marker <= batch.last);
+        let Some(producer) = batch.producer.filter(|_| batch.is_transactional) else { return false };
+        // The batch is aborted if the producer's next aborted transaction began at or before it.
+        let before = self.aborted.partition_point(|(_, [_, marker])| *marker <= batch.last_offset);
         let next = self.aborted[before..].iter().find(|(id, _)| *id == producer.id);
-        next.is_some_and(|(_, [first, _])| *first <= batch.last)
+        next.is_some_and(|(_, [first, _])| *first <= batch.last_offset)
     }
 
-    /// Offset and timestamp of the first record that is at least as new. It may be a transaction's
-    /// marker. Only the first segment that has such a timestamp is searched, as in Kafka.
-    pub fn find_time(&self, timestamp: i64, isolation: Isolation) -> Option<(u64, i64)> {
-        let segment = self.segments.iter().find(|segment| segment.newest() >= timestamp)?;
-        let found = segment.batches.iter().find_map(|one| one.find_time(timestamp, self.start));
+    /// Returns the offset and timestamp of the first record or marker at or after `timestamp`. As
+    /// in Kafka, only the first segment that has such a timestamp is searched.
+    pub fn offset_for_time(&self, timestamp: i64, isolation: Isolation) -> Option<(u64, i64)> {
+        let segment = self.segments.iter().find(|segment| segment.largest_timestamp() >= timestamp)?;
+        let found = segment.batches.iter().find_map(|one| one.offset_for_time(timestamp, self.start));
         found.filter(|(offset, _)| *offset < self.range(isolation).end)
     }
 
     /// Offset and timestamp of the first record or marker with the largest timestamp.
-    pub fn find_newest(&self) -> Option<(u64, i64)> {
+    pub fn offset_of_max_timestamp(&self) -> Option<(u64, i64)> {
         let batches = || self.segments.iter().flat_map(|segment| &segment.batches);
-        let newest = batches().map(|batch| batch.timestamp).max()?;
-        batches().find_map(|batch| batch.find_time(newest, 0))
+        let newest = batches().map(|batch| batch.max_timestamp).max()?;
+        batches().find_map(|batch| batch.offset_for_time(newest, 0))
     }
 }
 
-/// Refuses a batch for its size, or for a record without a key or with a wrong timestamp.
-fn validate(batch: &StoredBatch, settings: &TopicSettings, now: i64) -> Result<(), BatchRefusal> {
+/// Rejects a batch that is too large, or has a record with a missing key or an invalid timestamp.
+fn validate(batch: &StoredBatch, settings: &TopicSettings, now: i64) -> Result<(), BatchError> {
     if batch.size() > settings.max_batch_bytes {
         return Err(TopicError::RecordTooLarge.into());
     }
@@ -288,5 +288,5 @@ fn validate(batch: &StoredBatch, settings: &TopicSettings, now: i64) -> Result<(
         }
         records.push(at);
     }
-    error.map_or(Ok(()), |error| Err(BatchRefusal { error, records }))
+    error.map_or(Ok(()), |error| Err(BatchError { error, records }))
 }

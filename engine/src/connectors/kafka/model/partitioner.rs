@@ -1,6 +1,6 @@
-//! The partition of a record with a key.
+//! Partitioning of records by key.
 
-/// The partition of a key: Kafka's default partitioner.
+/// Returns the partition of a key, as Kafka's default partitioner does.
 pub(super) fn partition_of(key: &[u8], partitions: u32) -> u32 {
     (murmur2(key) & 0x7fff_ffff) % partitions
 }

@@ -1,7 +1,8 @@
-//! A producer: batches, sequence numbers, and what it may do after an error.
+//! A producer: batching, sequence numbers, and error states.
 //!
-//! After Kafka 4.4.0's Java client. A refused record makes the commit fail, but the producer can
-//! abort and continue. To commit an outdated transaction, or add offsets to it, is fatal.
+//! Follows the Java client of Kafka 4.4.0. A rejected record makes the commit fail, but the
+//! producer can abort and continue. Committing an outdated transaction, or adding offsets to it, is
+//! fatal.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -12,7 +13,7 @@ use stormglass_sim::sorted::SortedMap;
 use crate::connectors::kafka::model::broker::{Topic, Topics};
 use crate::connectors::kafka::model::error::{TopicError, TopicResult};
 use crate::connectors::kafka::model::groups::GroupMember;
-use crate::connectors::kafka::model::log::{BatchRefusal, ProducerBatch};
+use crate::connectors::kafka::model::log::{BatchError, ProducerBatch};
 use crate::connectors::kafka::model::partitioner::partition_of;
 use crate::connectors::kafka::model::record::{
     BATCH_OVERHEAD, Marker, ProducerIdentity, TopicPartition, TopicRecord,
@@ -20,40 +21,36 @@ use crate::connectors::kafka::model::record::{
 use crate::connectors::kafka::model::sequences;
 use crate::connectors::kafka::model::settings::ProducerSettings;
 
-/// Maximum size of a record with its batch in bytes: the default of `max.request.size`.
-const MAX_REQUEST: u64 = 1 << 20;
+/// Maximum size in bytes of a batch with one record: the default of `max.request.size`.
+const MAX_REQUEST_BYTES: u64 = 1 << 20;
 
 /// A record with its destination.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OutgoingRecord {
-    /// Name of the topic.
     pub topic: SmolStr,
-    /// None: the partitioner chooses.
+    /// `None` lets the partitioner choose.
     pub partition: Option<u32>,
-    /// What to send.
     pub record: TopicRecord,
 }
 
-/// Where a record was stored.
+/// Location of an appended record (Kafka's `RecordMetadata`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SentRecord {
-    /// Its partition.
     pub partition: TopicPartition,
-    /// Its offset.
     pub offset: u64,
-    /// Its timestamp, which the broker may have replaced.
+    /// Timestamp of the record, which the broker may have replaced.
     pub timestamp: i64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
-    Started,
+    Uninitialized,
     /// Between two transactions.
     Ready,
     InTransaction,
-    /// Only an abort helps.
+    /// The transaction has failed and must be aborted.
     Abortable(TopicError),
-    /// Only a new producer helps.
+    /// Fatal error: the producer must be replaced.
     Failed(TopicError),
 }
 
@@ -63,16 +60,16 @@ pub struct TopicProducer {
     settings: ProducerSettings,
     phase: Phase,
     identity: Option<ProducerIdentity>,
-    /// Something was sent in this transaction.
-    sent: bool,
+    /// Whether a record or an offset was sent in this transaction.
+    has_sent: bool,
     /// The next sequence number by partition.
     sequences: SortedMap<TopicPartition, i32>,
-    /// By topic: where records without a key go, and bytes that went there.
+    /// Per topic, the sticky partition for records without a key, and the bytes sent to it.
     sticky: SortedMap<SmolStr, (u32, u64)>,
 }
 
-/// A batch that is being filled. Records have their positions in the call.
-struct Draft {
+/// A batch that is being filled. Each record has its index in the call of `send`.
+struct PendingBatch {
     partition: TopicPartition,
     size: u64,
     limit: u64,
@@ -80,44 +77,44 @@ struct Draft {
 }
 
 impl TopicProducer {
-    /// A producer that has not talked to a broker yet.
+    /// Creates a producer that has not contacted a broker yet.
     pub fn new(settings: ProducerSettings) -> Self {
         let (sequences, sticky) = (SortedMap::new(), SortedMap::new());
-        let phase = Phase::Started;
-        TopicProducer { settings, phase, identity: None, sent: false, sequences, sticky }
+        let phase = Phase::Uninitialized;
+        TopicProducer { settings, phase, identity: None, has_sent: false, sequences, sticky }
     }
 
     fn is_transactional(&self) -> bool {
         !self.settings.transactional_id.is_empty()
     }
 
-    const fn check(&self) -> TopicResult {
+    const fn check_no_error(&self) -> TopicResult {
         match self.phase {
             Phase::Abortable(error) | Phase::Failed(error) => Err(error),
             _ => Ok(()),
         }
     }
 
-    /// The transactional id, if the producer has one and is in this phase.
+    /// Returns the transactional id. Fails unless the producer has one and is in `phase`.
     fn transactional_id(&self, phase: Phase) -> TopicResult<SmolStr> {
-        self.check()?;
+        self.check_no_error()?;
         let id = &self.settings.transactional_id;
         let is_valid = self.phase == phase && !id.is_empty();
         is_valid.then(|| id.clone()).ok_or(TopicError::IllegalState)
     }
 
-    /// After this error the producer cannot continue.
+    /// Records a fatal error and returns it.
     fn fail<T>(&mut self, error: TopicError) -> TopicResult<T> {
         self.phase = Phase::Failed(error);
         Err(error)
     }
 
-    /// Registers the transactional id, which fences an older producer with the same id. Fails if
-    /// there is none, or if it was done before.
+    /// Registers the transactional id, which fences an older producer with the same id. Fails
+    /// without a transactional id, or if called twice.
     pub fn init(&mut self, topics: &mut Topics, now: i64) -> TopicResult {
-        let id = self.transactional_id(Phase::Started)?;
+        let id = self.transactional_id(Phase::Uninitialized)?;
         let timeout = self.settings.transaction_timeout;
-        self.identity = Some(topics.start_producer(Some(&id), timeout, now));
+        self.identity = Some(topics.init_producer(Some(&id), timeout, now));
         self.phase = Phase::Ready;
         Ok(())
     }
@@ -129,10 +126,10 @@ impl TopicProducer {
         Ok(())
     }
 
-    /// Commits the transaction. Fails if something in it has failed, if it timed out, or if the
+    /// Commits the transaction. Fails if an operation in it failed, if it timed out, or if the
     /// producer was fenced.
     pub fn commit(&mut self, topics: &mut Topics) -> TopicResult {
-        self.end(topics, Marker::Commit)
+        self.end_transaction(topics, Marker::Commit)
     }
 
     /// Aborts the transaction, also after an error in it. Fails if the producer was fenced.
@@ -140,30 +137,30 @@ impl TopicProducer {
         if let Phase::Abortable(_) = self.phase {
             self.phase = Phase::InTransaction;
         }
-        self.end(topics, Marker::Abort)
+        self.end_transaction(topics, Marker::Abort)
     }
 
-    fn end(&mut self, topics: &mut Topics, how: Marker) -> TopicResult {
+    fn end_transaction(&mut self, topics: &mut Topics, marker: Marker) -> TopicResult {
         let id = self.transactional_id(Phase::InTransaction)?;
-        if let Some(identity) = self.identity.filter(|_| self.sent) {
-            match topics.end_transaction(&id, identity, how) {
+        if let Some(identity) = self.identity.filter(|_| self.has_sent) {
+            match topics.end_transaction(&id, identity, marker) {
                 Ok(next) => self.identity = Some(next),
                 Err(error) => return self.fail(error),
             }
             self.sequences.clear();
         }
-        (self.phase, self.sent) = (Phase::Ready, false);
+        (self.phase, self.has_sent) = (Phase::Ready, false);
         Ok(())
     }
 
-    /// Ends the producer. An open transaction is aborted.
+    /// Closes the producer, and aborts any open transaction.
     pub fn close(mut self, topics: &mut Topics) {
         // An error means that there is no transaction to abort.
         let _ = self.abort(topics);
     }
 
-    /// Adds the offset up to which a group has read to the transaction. Fails if the membership is
-    /// outdated, the transaction timed out, or the producer was fenced.
+    /// Adds a group's consumed offset to the transaction. Fails if the membership is outdated, the
+    /// transaction timed out, or the producer was fenced.
     pub fn send_offset(
         &mut self,
         topics: &mut Topics,
@@ -173,11 +170,11 @@ impl TopicProducer {
     ) -> TopicResult {
         let id = self.transactional_id(Phase::InTransaction)?;
         let identity = self.identity.ok_or(TopicError::IllegalState)?;
-        self.sent = true;
+        self.has_sent = true;
         match topics.append_offset((&id, identity), member, offset, now) {
             Err(TopicError::UnknownMemberId | TopicError::IllegalGeneration) => {
                 self.phase = Phase::Abortable(TopicError::CommitFailed);
-                self.check()
+                self.check_no_error()
             }
             Err(error) => self.fail(error),
             Ok(()) => Ok(()),
@@ -192,68 +189,68 @@ impl TopicProducer {
         records: Vec<OutgoingRecord>,
         now: i64,
     ) -> TopicResult<Vec<Result<SentRecord, TopicError>>> {
-        match self.check() {
-            // These two are results of the records.
+        match self.check_no_error() {
+            // These two errors are reported per record.
             Err(error @ (TopicError::ProducerFenced | TopicError::InvalidProducerEpoch)) => {
                 return Ok(vec![Err(error); records.len()]);
             }
-            checked => checked?,
+            result => result?,
         }
         if self.is_transactional() {
             self.transactional_id(Phase::InTransaction)?;
         } else if self.settings.idempotent && self.identity.is_none() {
-            self.identity = Some(topics.start_producer(None, 0, now));
+            self.identity = Some(topics.init_producer(None, 0, now));
         }
         let mut results = vec![Err(TopicError::Timeout); records.len()];
-        let mut drafts = Vec::new();
+        let mut batches = Vec::new();
         for (position, outgoing) in records.into_iter().enumerate() {
             let partitions = topics.topic(&outgoing.topic).map_or(0, Topic::partitions);
-            if let Err(error) = self.add(&mut drafts, outgoing, position, partitions) {
+            if let Err(error) = self.accumulate(&mut batches, outgoing, position, partitions) {
                 results[position] = Err(error);
                 if self.is_transactional() {
                     self.phase = Phase::Abortable(error);
                 }
             }
         }
-        for draft in drafts {
-            self.send_batch(topics, draft, &mut results, now);
+        for batch in batches {
+            self.send_batch(topics, batch, &mut results, now);
         }
         Ok(results)
     }
 
     /// Adds a record to the last batch of its partition, or to a new one if it does not fit.
-    fn add(
+    fn accumulate(
         &mut self,
-        drafts: &mut Vec<Draft>,
+        batches: &mut Vec<PendingBatch>,
         outgoing: OutgoingRecord,
         position: usize,
         partitions: u32,
     ) -> TopicResult {
         let OutgoingRecord { topic, partition, record } = outgoing;
-        let alone = BATCH_OVERHEAD + record.size(0, 0);
+        let single_size = BATCH_OVERHEAD + record.size(0, 0);
         if partition.unwrap_or(0) >= partitions {
-            // Kafka's client waits for the partition, in vain.
+            // Kafka's client waits for the partition's metadata until it times out.
             return Err(TopicError::Timeout);
-        } else if alone > MAX_REQUEST {
+        } else if single_size > MAX_REQUEST_BYTES {
             return Err(TopicError::RecordTooLarge);
         }
-        self.sent = true;
+        self.has_sent = true;
         let limit = self.settings.batch_bytes;
         let by_key = record.key.as_ref().map(|key| partition_of(key, partitions));
         let chosen = partition.or(by_key);
-        // Records without a key stay with one partition until `batch.size` bytes went there. Kafka
-        // then draws the next partition; here it is the next one in order.
+        // Records without a key stick to one partition for `batch.size` bytes. Kafka then picks a
+        // random partition; this model picks the next one.
         let (sticky, bytes) = self.sticky.entry(topic.clone()).or_default();
-        let mut to = TopicPartition { topic, partition: *sticky };
-        let last = drafts.iter().rfind(|draft| draft.partition == to);
+        let mut target = TopicPartition { topic, partition: *sticky };
+        let last = batches.iter().rfind(|draft| draft.partition == target);
         let is_full = last.is_none_or(|last| last.size >= last.limit);
         if *bytes >= limit && is_full || *bytes / 2 >= limit {
             (*sticky, *bytes) = ((*sticky + 1) % partitions, 0);
         }
-        to.partition = chosen.unwrap_or(*sticky);
-        let last = drafts.iter_mut().rfind(|draft| draft.partition == to);
-        let size = |last: &Draft| record.size(last.records[0].1.timestamp, last.records.len());
-        let grown = match last.filter(|last| last.size + size(last) <= last.limit) {
+        target.partition = chosen.unwrap_or(*sticky);
+        let last = batches.iter_mut().rfind(|draft| draft.partition == target);
+        let size = |last: &PendingBatch| record.size(last.records[0].1.timestamp, last.records.len());
+        let added_bytes = match last.filter(|last| last.size + size(last) <= last.limit) {
             Some(last) => {
                 let size = size(last);
                 last.size += size;
@@ -261,19 +258,19 @@ impl TopicProducer {
                 size
             }
             None => {
-                let (limit, records) = (limit.max(alone), vec![(position, record)]);
-                drafts.push(Draft { partition: to, size: alone, limit, records });
-                alone
+                let (limit, records) = (limit.max(single_size), vec![(position, record)]);
+                batches.push(PendingBatch { partition: target, size: single_size, limit, records });
+                single_size
             }
         };
-        *bytes += if chosen.is_none() { grown } else { 0 };
+        *bytes += if chosen.is_none() { added_bytes } else { 0 };
         Ok(())
     }
 
     fn send_batch(
         &mut self,
         topics: &mut Topics,
-        Draft { partition, records, .. }: Draft,
+        PendingBatch { partition, records, .. }: PendingBatch,
         results: &mut [TopicResult<SentRecord>],
         now: i64,
     ) {
@@ -283,31 +280,31 @@ impl TopicProducer {
         let transaction = self.is_transactional().then(|| self.settings.transactional_id.clone());
         let batch = ProducerBatch { producer, transaction, records };
         let appended = topics.append(&partition, &batch, now);
-        for (number, (at, record)) in positions.into_iter().zip(&batch.records).enumerate() {
+        for (index, (at, record)) in positions.into_iter().zip(&batch.records).enumerate() {
             results[at] = match &appended {
                 Ok((first, time)) => Ok(SentRecord {
                     partition: partition.clone(),
-                    offset: first + number as u64,
+                    offset: first + index as u64,
                     timestamp: time.unwrap_or(record.timestamp),
                 }),
-                // Only a single wrong record gets the reason.
-                Err(BatchRefusal { error, records }) => Err(match &records[..] {
+                // The specific error is reported only if exactly one record is invalid.
+                Err(BatchError { error, records }) => Err(match &records[..] {
                     [] => *error,
-                    [wrong] if *wrong == number => *error,
-                    _ if records.contains(&number) => TopicError::InvalidRecord,
+                    [invalid] if *invalid == index => *error,
+                    _ if records.contains(&index) => TopicError::InvalidRecord,
                     _ => TopicError::Kafka,
                 }),
             };
         }
         match appended {
             Ok(_) => {
-                let next = sequences::next(sequence, batch.records.len());
+                let next = sequences::increment_sequence(sequence, batch.records.len());
                 self.sequences.insert(partition, next);
             }
-            Err(refusal) if batch.transaction.is_some() => {
-                self.phase = Phase::Abortable(refusal.error);
+            Err(failure) if batch.transaction.is_some() => {
+                self.phase = Phase::Abortable(failure.error);
             }
-            // A new epoch, so that the missing sequence numbers do no harm.
+            // Bump the epoch, so that the gap in sequence numbers is harmless.
             Err(_) => {
                 self.sequences.clear();
                 if let Some(identity) = &mut self.identity {

@@ -5,15 +5,14 @@ use alloc::vec::Vec;
 
 use smol_str::SmolStr;
 
-/// Size of a batch without its records.
+/// Size in bytes of a batch without its records.
 pub(super) const BATCH_OVERHEAD: u64 = 61;
-/// Size of a batch that holds a transaction's marker.
-const MARKER_BATCH: u64 = 78;
+/// Size in bytes of a batch that holds a transaction marker.
+const MARKER_BATCH_BYTES: u64 = 78;
 
 /// A partition of a topic.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TopicPartition {
-    /// Name of the topic.
     pub topic: SmolStr,
     /// Number of the partition, from 0.
     pub partition: u32,
@@ -24,32 +23,33 @@ pub struct TopicPartition {
 pub struct TopicRecord {
     /// Milliseconds since 1970.
     pub timestamp: i64,
-    /// An empty key is a key.
+    /// An empty key is distinct from `None`.
     pub key: Option<Arc<[u8]>>,
-    /// None: a tombstone, which deletes the key from a compacted topic.
+    /// `None` is a tombstone, which deletes the key from a compacted topic.
     pub value: Option<Arc<[u8]>>,
 }
 
 impl TopicRecord {
-    /// A record with a copy of these bytes.
+    /// Creates a record with a copy of these bytes.
     pub fn new(timestamp: i64, key: Option<&[u8]>, value: Option<&[u8]>) -> Self {
         TopicRecord { timestamp, key: key.map(Arc::from), value: value.map(Arc::from) }
     }
 
-    /// Size as the record number `position` of a batch whose first timestamp is `first`.
-    pub(super) fn size(&self, first: i64, position: usize) -> u64 {
+    /// Returns the encoded size of the record at index `position` of a batch with this base
+    /// timestamp.
+    pub(super) fn size(&self, base_timestamp: i64, position: usize) -> u64 {
         let field = |bytes: &Option<Arc<[u8]>>| {
-            bytes.as_ref().map_or(1, |bytes| varint(bytes.len() as i64) + bytes.len() as u64)
+            bytes.as_ref().map_or(1, |bytes| varint_len(bytes.len() as i64) + bytes.len() as u64)
         };
         // Attributes and the number of headers take a byte each.
-        let numbers = 2 + varint(self.timestamp.wrapping_sub(first)) + varint(position as i64);
-        let size = numbers + field(&self.key) + field(&self.value);
-        varint(size as i64) + size
+        let header = 2 + varint_len(self.timestamp.wrapping_sub(base_timestamp)) + varint_len(position as i64);
+        let size = header + field(&self.key) + field(&self.value);
+        varint_len(size as i64) + size
     }
 }
 
-/// Length of a number as zigzag varint.
-const fn varint(n: i64) -> u64 {
+/// Returns the length in bytes of a number encoded as a zigzag varint.
+const fn varint_len(n: i64) -> u64 {
     let zigzag = ((n << 1) ^ (n >> 63)) as u64;
     (64 - (zigzag | 1).leading_zeros() as u64).div_ceil(7)
 }
@@ -59,53 +59,47 @@ const fn varint(n: i64) -> u64 {
 pub(super) struct ProducerIdentity {
     /// Assigned by the broker.
     pub(super) id: u64,
-    /// Rises when a producer starts, and at the end of each transaction.
+    /// Incremented when a producer initializes, and at the end of each transaction.
     pub(super) epoch: i16,
 }
 
-/// How a transaction ended.
+/// Outcome of a transaction, as written to the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Marker {
-    /// Its records count.
     Commit,
-    /// Its records do not count.
     Abort,
 }
 
 /// A record with its offset.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredRecord {
-    /// Number of the record in its partition.
     pub offset: u64,
-    /// What was sent. The broker may have replaced the timestamp.
+    /// The record as sent, except that the broker may have replaced the timestamp.
     pub record: TopicRecord,
 }
 
-/// What a batch holds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BatchContent {
-    /// Records; those that compaction removed are missing.
+    /// Records, without those that compaction removed.
     Records(Vec<StoredRecord>),
-    /// The end of a transaction, which takes one offset; none if compaction removed it.
+    /// A transaction marker, which takes one offset; `None` if compaction removed it.
     Control(Option<Marker>),
 }
 
-/// A batch as it lies in the log.
+/// A batch as stored in the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredBatch {
-    /// Offset of the first record, also when compaction removed it.
-    pub first: u64,
-    /// Offset of the last record, also when compaction removed it.
-    pub last: u64,
-    /// Who wrote it; none without idempotence.
+    /// Offset of the first record, even if compaction removed it.
+    pub base_offset: u64,
+    /// Offset of the last record, even if compaction removed it.
+    pub last_offset: u64,
+    /// `None` without idempotence.
     pub(super) producer: Option<ProducerIdentity>,
-    /// It belongs to a transaction.
-    pub(super) transactional: bool,
-    /// The largest timestamp.
-    pub timestamp: i64,
+    pub(super) is_transactional: bool,
+    pub max_timestamp: i64,
     /// Records or a marker.
     pub content: BatchContent,
-    /// Tombstones and markers in it can be removed from this time on.
+    /// Time from which the batch's tombstones and markers may be removed.
     pub(super) delete_horizon: Option<i64>,
 }
 
@@ -113,7 +107,7 @@ impl StoredBatch {
     /// Size in bytes.
     pub(super) fn size(&self) -> u64 {
         if let BatchContent::Control(Some(_)) = self.content {
-            return MARKER_BATCH;
+            return MARKER_BATCH_BYTES;
         }
         let first = self.records().first().map_or(0, |first| first.record.timestamp);
         let sizes = self.records().iter().enumerate().map(|(at, one)| one.record.size(first, at));
@@ -125,7 +119,7 @@ impl StoredBatch {
         self.records().is_empty() && !matches!(self.content, BatchContent::Control(Some(_)))
     }
 
-    /// Its records; none if it holds a marker.
+    /// Returns the records; empty for a control batch.
     pub fn records(&self) -> &[StoredRecord] {
         match &self.content {
             BatchContent::Records(records) => records,
@@ -133,10 +127,11 @@ impl StoredBatch {
         }
     }
 
-    /// Offset and timestamp of the first record or marker that is at least as new as `timestamp`.
-    pub(super) fn find_time(&self, timestamp: i64, from: u64) -> Option<(u64, i64)> {
+    /// Returns the offset and timestamp of the first record or marker that is at or after both
+    /// `timestamp` and offset `from`.
+    pub(super) fn offset_for_time(&self, timestamp: i64, from: u64) -> Option<(u64, i64)> {
         let control = matches!(self.content, BatchContent::Control(Some(_)));
-        let marker = control.then_some((self.last, self.timestamp));
+        let marker = control.then_some((self.last_offset, self.max_timestamp));
         let records = self.records().iter().map(|stored| (stored.offset, stored.record.timestamp));
         let mut all = marker.into_iter().chain(records);
         all.find(|&(offset, time)| time >= timestamp && offset >= from)

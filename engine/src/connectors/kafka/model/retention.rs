@@ -1,18 +1,19 @@
 //! Deletion of old segments.
 //!
-//! Rules of Kafka 4.4.0: segments go from the oldest on, as a whole, until the first one that has
-//! to stay. The segment that is written to goes, too, and so do records of an open transaction.
+//! Rules of Kafka 4.4.0: whole segments are deleted, oldest first, up to the first one that must be
+//! retained. The active segment and the records of open transactions are not exempt.
 
 use crate::connectors::kafka::model::error::{TopicError, TopicResult};
 use crate::connectors::kafka::model::log::{LogSegment, TopicLog};
 use crate::connectors::kafka::model::settings::TopicSettings;
 
 impl TopicLog {
-    /// Deletes what is before the beginning, beyond `retention.bytes` or older than `retention.ms`.
+    /// Deletes segments that are below the log start offset, beyond `retention.bytes` or older than
+    /// `retention.ms`.
     pub(super) fn apply_retention(&mut self, settings: &TopicSettings, now: i64) {
         let next = self.segments.iter().skip(1);
-        let before = next.take_while(|next| next.base <= self.start).count();
-        self.segments.drain(..before);
+        let below_start = next.take_while(|next| next.base <= self.start).count();
+        self.segments.drain(..below_start);
         if !settings.cleanup.delete {
             return;
         }
@@ -26,12 +27,12 @@ impl TopicLog {
         }
         if settings.retention >= 0 {
             let limit = now.saturating_sub(settings.retention);
-            self.delete_while(now, |segment| segment.newest() < limit);
+            self.delete_while(now, |segment| segment.largest_timestamp() < limit);
         }
     }
 
-    /// Deletes segments from the oldest on while `is_old` returns true. An empty one that is
-    /// written to stays.
+    /// Deletes segments, oldest first, while `is_old` returns true. An empty active segment is
+    /// kept.
     fn delete_while(&mut self, now: i64, mut is_old: impl FnMut(&LogSegment) -> bool) {
         let old = self.segments.iter().take_while(|one| one.base < self.end && is_old(one));
         let count = old.count();
@@ -40,23 +41,24 @@ impl TopicLog {
         }
         self.segments.drain(..count);
         if count > 0 {
-            self.raise_start(self.segments[0].base);
+            self.advance_start(self.segments[0].base);
         }
     }
 
-    /// Deletes all records before an offset; none is the end. Returns the new beginning.
+    /// Deletes all records before an offset (`None`: the log end). Returns the new log start
+    /// offset.
     pub(super) fn delete_records(&mut self, before: Option<u64>) -> TopicResult<u64> {
         let before = before.unwrap_or(self.end);
         if before > self.end {
             return Err(TopicError::OffsetOutOfRange);
         }
-        self.raise_start(before);
+        self.advance_start(before);
         Ok(self.start)
     }
 
-    fn raise_start(&mut self, start: u64) {
+    fn advance_start(&mut self, start: u64) {
         self.start = self.start.max(start);
-        self.compacted = self.compacted.max(self.start);
+        self.first_dirty = self.first_dirty.max(self.start);
         self.aborted.retain(|(_, [_, marker])| *marker >= self.start);
     }
 }

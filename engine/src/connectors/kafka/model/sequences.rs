@@ -1,72 +1,72 @@
-//! What a partition remembers of an idempotent producer.
+//! Per-partition state of an idempotent producer.
 //!
-//! Rules of Kafka 4.4.0 (`enable.idempotence`): a batch follows the last one without a gap, a new
-//! epoch starts at sequence number 0, and each of the last five batches is recognised when it comes
-//! again.
+//! Rules of Kafka 4.4.0 (`enable.idempotence`): sequence numbers have no gaps, a new epoch starts
+//! at sequence number 0, and duplicates of the last five batches are detected.
 
 use alloc::collections::VecDeque;
 
 use crate::connectors::kafka::model::error::{TopicError, TopicResult};
 
-/// Number of batches per producer that are recognised.
-const REMEMBERED: usize = 5;
+/// Number of recent batches per producer whose duplicates are detected.
+const BATCHES_TO_RETAIN: usize = 5;
 
 #[derive(Clone, Debug)]
 pub(super) struct ProducerState {
     epoch: i16,
-    /// Sequence numbers and offsets of its last batches: first and last of each.
+    /// First and last sequence number, and first and last offset, of each recent batch.
     batches: VecDeque<([i32; 2], [u64; 2])>,
     /// First offset of the transaction that is open in this partition.
-    pub(super) transaction: Option<u64>,
-    /// Timestamp of its last batch.
+    pub(super) transaction_start: Option<u64>,
+    /// Timestamp of the producer's last batch.
     pub(super) timestamp: i64,
 }
 
-/// The sequence number that is `count` after another one. After the largest one comes 0.
-pub(super) fn next(sequence: i32, count: usize) -> i32 {
+/// Adds `count` to a sequence number, wrapping from `i32::MAX` to 0.
+pub(super) fn increment_sequence(sequence: i32, count: usize) -> i32 {
     ((i64::from(sequence) + count as i64) % (1 << 31)) as i32
 }
 
 impl ProducerState {
     pub(super) const fn new(epoch: i16) -> Self {
-        ProducerState { epoch, batches: VecDeque::new(), transaction: None, timestamp: -1 }
+        ProducerState { epoch, batches: VecDeque::new(), transaction_start: None, timestamp: -1 }
     }
 
-    /// Checks that a batch may come next. If it was appended before, returns its offset.
-    pub(super) fn check(&self, epoch: i16, numbers: [i32; 2]) -> TopicResult<Option<u64>> {
+    /// Validates the epoch and sequence numbers of a batch. Returns the original offset of a
+    /// duplicate.
+    pub(super) fn check(&self, epoch: i16, sequences: [i32; 2]) -> TopicResult<Option<u64>> {
         let mut batches = self.batches.iter().filter(|_| epoch == self.epoch);
-        if let Some((_, [offset, _])) = batches.clone().find(|(known, _)| *known == numbers) {
+        if let Some((_, [offset, _])) = batches.clone().find(|(known, _)| *known == sequences) {
             return Ok(Some(*offset));
         }
-        let expected = batches.next_back().map_or(0, |([_, last], _)| next(*last, 1));
+        let expected = batches.next_back().map_or(0, |([_, last], _)| increment_sequence(*last, 1));
         match epoch < self.epoch {
             true => Err(TopicError::InvalidProducerEpoch),
-            false if numbers[0] != expected => Err(TopicError::OutOfOrderSequence),
+            false if sequences[0] != expected => Err(TopicError::OutOfOrderSequence),
             false => Ok(None),
         }
     }
 
-    pub(super) fn appended(&mut self, epoch: i16, numbers: [i32; 2], offsets: [u64; 2]) {
-        self.raise(epoch);
-        if self.batches.len() == REMEMBERED {
+    pub(super) fn record_batch(&mut self, epoch: i16, sequences: [i32; 2], offsets: [u64; 2]) {
+        self.set_epoch(epoch);
+        if self.batches.len() == BATCHES_TO_RETAIN {
             self.batches.pop_front();
         }
-        self.batches.push_back((numbers, offsets));
+        self.batches.push_back((sequences, offsets));
     }
 
-    /// Takes over an epoch. Sequence numbers of another one mean nothing any more.
-    pub(super) fn raise(&mut self, epoch: i16) {
+    /// Sets the epoch. A change of epoch discards the recent batches.
+    pub(super) fn set_epoch(&mut self, epoch: i16) {
         if epoch != self.epoch {
             self.epoch = epoch;
             self.batches.clear();
         }
     }
 
-    /// Whether compaction must keep a batch, if only as an empty one: the producer's last batch
-    /// holds its sequence number, a marker behind it holds its epoch.
-    pub(super) fn needs(&self, epoch: i16, last: u64, is_control: bool) -> bool {
+    /// Whether compaction must keep a batch, even if empty. The producer's last batch preserves its
+    /// sequence number, and a later marker preserves its epoch.
+    pub(super) fn needs_batch(&self, epoch: i16, last_offset: u64, is_control: bool) -> bool {
         match self.batches.back() {
-            Some((_, offsets)) => offsets[1] == last,
+            Some((_, offsets)) => offsets[1] == last_offset,
             None => is_control && epoch == self.epoch,
         }
     }

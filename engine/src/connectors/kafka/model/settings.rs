@@ -91,12 +91,12 @@ settings! {
     }
 }
 
-/// What happens to old records of a topic.
+/// Treatment of a topic's old records: `cleanup.policy`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CleanupPolicy {
-    /// Of each key only the last record is kept.
+    /// Whether only the latest record of each key is kept.
     pub compact: bool,
-    /// Old segments are deleted.
+    /// Whether old segments are deleted.
     pub delete: bool,
 }
 
@@ -114,12 +114,12 @@ impl FromStr for CleanupPolicy {
     }
 }
 
-/// Whose clock the timestamps of records are from.
+/// Source of record timestamps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TimestampType {
-    /// The producer's.
+    /// The producer's clock.
     CreateTime,
-    /// The broker's, which replaces the producer's timestamps.
+    /// The broker's clock, which overrides the producer's timestamps.
     LogAppendTime,
 }
 

@@ -18,30 +18,31 @@ fn partition() -> TopicPartition {
 }
 
 fn topics(settings: &[(&str, &str)]) -> Topics {
-    let mut of_topic = TopicSettings::default();
+    let mut topic_settings = TopicSettings::default();
     for (name, value) in settings {
-        of_topic.set(name, value).expect("the setting exists");
+        topic_settings.set(name, value).expect("the setting exists");
     }
     let mut topics = Topics::default();
-    topics.create(&"t".into(), 1, of_topic, NOW).expect("it is the first topic");
+    topics.create(&"t".into(), 1, topic_settings, NOW).expect("it is the first topic");
     topics
 }
 
-/// A batch of one record. `by` is the producer with its transactional id and a sequence number.
+/// Builds a batch of one record. `sender` is the transactional id, identity and sequence number of
+/// the producer.
 fn batch(
-    by: Option<(&str, ProducerIdentity, i32)>,
+    sender: Option<(&str, ProducerIdentity, i32)>,
     key: &str,
     value: Option<&str>,
 ) -> ProducerBatch {
     let record = TopicRecord::new(NOW, Some(key.as_bytes()), value.map(str::as_bytes));
     ProducerBatch {
-        producer: by.map(|(_, identity, sequence)| (identity, sequence)),
-        transaction: by.map(|(id, ..)| SmolStr::from(id)).filter(|id| !id.is_empty()),
+        producer: sender.map(|(_, identity, sequence)| (identity, sequence)),
+        transaction: sender.map(|(id, ..)| SmolStr::from(id)).filter(|id| !id.is_empty()),
         records: [record].into(),
     }
 }
 
-/// Offsets that a consumer gets.
+/// Returns the offsets that a consumer receives.
 fn read(topics: &Topics, isolation: Isolation) -> Vec<u64> {
     let log = topics.log(&partition()).expect("the partition exists");
     let (mut all, mut from) = (Vec::new(), log.range(isolation).start);
@@ -56,7 +57,7 @@ fn read(topics: &Topics, isolation: Isolation) -> Vec<u64> {
 #[test]
 fn a_transaction_is_read_when_it_and_all_before_have_ended() {
     let mut topics = topics(&[]);
-    let [a, b] = ["a", "b"].map(|id| topics.start_producer(Some(&id.into()), 60_000, NOW));
+    let [a, b] = ["a", "b"].map(|id| topics.init_producer(Some(&id.into()), 60_000, NOW));
     topics.append(&partition(), &batch(Some(("a", a, 0)), "k", None), NOW).expect("offset 0");
     topics.append(&partition(), &batch(Some(("b", b, 0)), "k", None), NOW).expect("offset 1");
     topics.end_transaction(&"b".into(), b, Marker::Commit).expect("it is open");
@@ -73,9 +74,9 @@ fn a_transaction_is_read_when_it_and_all_before_have_ended() {
 fn a_new_producer_ends_the_transaction_of_the_old_one() {
     let mut topics = topics(&[]);
     let id = SmolStr::from("sink");
-    let old = topics.start_producer(Some(&id), 60_000, NOW);
+    let old = topics.init_producer(Some(&id), 60_000, NOW);
     topics.append(&partition(), &batch(Some((&id, old, 0)), "k", None), NOW).expect("it is open");
-    let new = topics.start_producer(Some(&id), 60_000, NOW);
+    let new = topics.init_producer(Some(&id), 60_000, NOW);
     let late = topics.append(&partition(), &batch(Some((&id, old, 1)), "k", None), NOW);
     assert_eq!(late.map_err(|refusal| refusal.error), Err(TopicError::InvalidProducerEpoch));
     let commit = topics.end_transaction(&id, old, Marker::Commit);
@@ -91,7 +92,7 @@ fn a_new_producer_ends_the_transaction_of_the_old_one() {
 #[test]
 fn a_batch_that_comes_again_is_stored_once() {
     let mut topics = topics(&[]);
-    let producer = topics.start_producer(None, 0, NOW);
+    let producer = topics.init_producer(None, 0, NOW);
     let mut send = |sequence| {
         let sent =
             topics.append(&partition(), &batch(Some(("", producer, sequence)), "k", None), NOW);
@@ -122,7 +123,7 @@ fn compaction_keeps_offsets_and_a_tombstone_for_one_more_time() {
 #[test]
 fn retention_also_takes_records_of_an_open_transaction() {
     let mut topics = topics(&[("retention.ms", "1000")]);
-    let producer = topics.start_producer(Some(&"x".into()), 60_000, NOW);
+    let producer = topics.init_producer(Some(&"x".into()), 60_000, NOW);
     topics
         .append(&partition(), &batch(Some(("x", producer, 0)), "k", None), NOW)
         .expect("offset 0");

@@ -1,9 +1,9 @@
 //! The transaction coordinator: one state per transactional id.
 //!
-//! Rules of Kafka 4.4.0 (`transaction.version=2`): a transaction begins with its first partition or
-//! group, and its time runs from then on. The epoch rises when a producer starts and at the end of
-//! each transaction. An end that is asked for again, with the epoch of before, succeeds if the
-//! result is the same.
+//! Rules of Kafka 4.4.0 (`transaction.version=2`): a transaction and its timeout begin when its
+//! first partition or group is added. The epoch is incremented when a producer initializes and at
+//! the end of each transaction. A retried request to end a transaction, with the previous epoch,
+//! succeeds if it asks for the same outcome.
 
 use alloc::vec::Vec;
 
@@ -16,7 +16,7 @@ use crate::connectors::kafka::model::record::{Marker, ProducerIdentity, TopicPar
 /// State of a transactional id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TransactionState {
-    /// A producer has started and written nothing.
+    /// A producer has initialized but not written anything.
     Empty,
     /// A transaction is open.
     Ongoing,
@@ -24,14 +24,14 @@ pub enum TransactionState {
     Complete(Marker),
 }
 
-/// Who gets a marker at the end of a transaction.
+/// Recipient of a marker at the end of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Participant {
     Partition(TopicPartition),
     Group(SmolStr),
 }
 
-/// A transaction whose result is decided, but not told to its participants.
+/// A transaction whose outcome is decided but whose markers are not written yet.
 #[derive(Clone, Debug)]
 pub(super) struct DecidedTransaction {
     pub(super) producer: ProducerIdentity,
@@ -40,46 +40,47 @@ pub(super) struct DecidedTransaction {
 }
 
 #[derive(Clone, Debug)]
-struct Coordinated {
+struct TransactionMetadata {
     producer: ProducerIdentity,
     state: TransactionState,
     timeout: i64,
-    started: i64,
+    started_at: i64,
     participants: Vec<Participant>,
 }
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Transactions {
-    ids: SortedMap<SmolStr, Coordinated>,
-    /// Number of producer ids that were assigned.
-    producers: u64,
-    /// In the order in which they ended.
+    ids: SortedMap<SmolStr, TransactionMetadata>,
+    /// Number of producer ids assigned so far.
+    producer_count: u64,
+    /// Transactions that await their markers, in the order in which they ended.
     pub(super) decided: Vec<DecidedTransaction>,
 }
 
 impl Transactions {
-    /// An identity that nobody has.
+    /// Allocates a new producer id.
     pub(super) const fn new_producer(&mut self) -> ProducerIdentity {
-        self.producers += 1;
-        ProducerIdentity { id: self.producers, epoch: 0 }
+        self.producer_count += 1;
+        ProducerIdentity { id: self.producer_count, epoch: 0 }
     }
 
-    /// Registers a new producer, which fences the one before and aborts its transaction.
-    pub(super) fn start(&mut self, id: &SmolStr, timeout: i64) -> ProducerIdentity {
+    /// Registers a new producer, fences the previous one, and aborts any open transaction.
+    pub(super) fn init_producer(&mut self, id: &SmolStr, timeout: i64) -> ProducerIdentity {
         if self.ids.get(id).is_some_and(|known| known.state == TransactionState::Ongoing) {
             self.decide(id, Marker::Abort);
         }
         let producer = self.next_epoch(id);
         let (state, participants) = (TransactionState::Empty, Vec::new());
-        let new = Coordinated { producer, state, timeout, started: 0, participants };
+        let new = TransactionMetadata { producer, state, timeout, started_at: 0, participants };
         self.ids.insert(id.clone(), new);
         producer
     }
 
-    /// The identity that follows on the present one. After the largest epoch comes a new id.
+    /// Returns the current identity with the next epoch, or a new producer id if epochs are
+    /// exhausted.
     fn next_epoch(&mut self, id: &SmolStr) -> ProducerIdentity {
-        let known = self.ids.get(id).map(|known| known.producer);
-        match known.filter(|known| known.epoch < i16::MAX - 1) {
+        let current = self.ids.get(id).map(|known| known.producer);
+        match current.filter(|known| known.epoch < i16::MAX - 1) {
             Some(ProducerIdentity { id, epoch }) => ProducerIdentity { id, epoch: epoch + 1 },
             None => self.new_producer(),
         }
@@ -88,38 +89,38 @@ impl Transactions {
     /// Ends a transaction. Returns the identity for the next one.
     fn decide(&mut self, id: &SmolStr, marker: Marker) -> ProducerIdentity {
         let next = self.next_epoch(id);
-        let Some(known) = self.ids.get_mut(id) else { return next };
-        let ProducerIdentity { id, epoch } = known.producer;
-        // The marker has the higher epoch already, so that late records are refused.
+        let Some(metadata) = self.ids.get_mut(id) else { return next };
+        let ProducerIdentity { id, epoch } = metadata.producer;
+        // The marker already has the next epoch, so that late records are rejected.
         let producer = ProducerIdentity { id, epoch: epoch + 1 };
-        (known.state, known.producer) = (TransactionState::Complete(marker), next);
-        let participants = core::mem::take(&mut known.participants);
+        (metadata.state, metadata.producer) = (TransactionState::Complete(marker), next);
+        let participants = core::mem::take(&mut metadata.participants);
         self.decided.push(DecidedTransaction { producer, marker, participants });
         next
     }
 
-    fn get(&mut self, id: &SmolStr, by: ProducerIdentity) -> TopicResult<&mut Coordinated> {
-        let known = self.ids.get_mut(id).filter(|known| known.producer.id == by.id);
-        known.ok_or(TopicError::InvalidPidMapping)
+    fn get(&mut self, id: &SmolStr, producer: ProducerIdentity) -> TopicResult<&mut TransactionMetadata> {
+        let metadata = self.ids.get_mut(id).filter(|known| known.producer.id == producer.id);
+        metadata.ok_or(TopicError::InvalidPidMapping)
     }
 
     /// Adds a participant, and begins the transaction with the first one.
     pub(super) fn add(
         &mut self,
         id: &SmolStr,
-        by: ProducerIdentity,
+        producer: ProducerIdentity,
         participant: Participant,
         now: i64,
     ) -> TopicResult {
-        let known = self.get(id, by)?;
-        if known.producer != by {
+        let metadata = self.get(id, producer)?;
+        if metadata.producer != producer {
             return Err(TopicError::ProducerFenced);
         }
-        if known.state != TransactionState::Ongoing {
-            (known.state, known.started) = (TransactionState::Ongoing, now);
+        if metadata.state != TransactionState::Ongoing {
+            (metadata.state, metadata.started_at) = (TransactionState::Ongoing, now);
         }
-        if !known.participants.contains(&participant) {
-            known.participants.push(participant);
+        if !metadata.participants.contains(&participant) {
+            metadata.participants.push(participant);
         }
         Ok(())
     }
@@ -128,17 +129,17 @@ impl Transactions {
     pub(super) fn end(
         &mut self,
         id: &SmolStr,
-        by: ProducerIdentity,
+        producer: ProducerIdentity,
         marker: Marker,
     ) -> TopicResult<ProducerIdentity> {
-        let known = self.get(id, by)?;
-        let (state, next) = (known.state, known.producer);
+        let metadata = self.get(id, producer)?;
+        let (state, current) = (metadata.state, metadata.producer);
         match state {
-            TransactionState::Complete(how) if next.epoch == by.epoch.saturating_add(1) => {
-                if how == marker { Ok(next) } else { Err(TopicError::InvalidTxnState) }
+            TransactionState::Complete(outcome) if current.epoch == producer.epoch.saturating_add(1) => {
+                if outcome == marker { Ok(current) } else { Err(TopicError::InvalidTxnState) }
             }
-            _ if next != by => Err(TopicError::ProducerFenced),
-            // If nothing of the transaction has arrived, it can still be aborted.
+            _ if current != producer => Err(TopicError::ProducerFenced),
+            // A transaction of which nothing has arrived can be aborted, but not committed.
             TransactionState::Empty | TransactionState::Complete(_) if marker == Marker::Commit => {
                 Err(TopicError::InvalidTxnState)
             }
@@ -148,11 +149,11 @@ impl Transactions {
 
     /// Aborts the transactions that are open for longer than their `transaction.timeout.ms`.
     pub(super) fn expire(&mut self, now: i64) {
-        let late = self.ids.iter().filter(|(_, known)| {
-            let end = known.started.saturating_add(known.timeout);
-            known.state == TransactionState::Ongoing && end < now
+        let expired = self.ids.iter().filter(|(_, metadata)| {
+            let end = metadata.started_at.saturating_add(metadata.timeout);
+            metadata.state == TransactionState::Ongoing && end < now
         });
-        let late: Vec<SmolStr> = late.map(|(id, _)| id.clone()).collect();
+        let late: Vec<SmolStr> = expired.map(|(id, _)| id.clone()).collect();
         for id in late {
             self.decide(&id, Marker::Abort);
         }

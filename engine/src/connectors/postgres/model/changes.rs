@@ -1,4 +1,4 @@
-//! What subscribers read of a database: whole transactions in the order of their commits.
+//! Logical decoding: subscribers read whole transactions in commit order.
 
 use alloc::vec::Vec;
 
@@ -16,28 +16,26 @@ use crate::api::value::Value;
 /// A message to a subscriber.
 #[derive(Clone, PartialEq, Debug)]
 pub enum ChangeEvent {
-    /// A transaction that is committed begins.
+    /// Start of a committed transaction.
     Begin,
-    /// It ends.
+    /// End of a committed transaction.
     Commit,
-    /// A transaction that is prepared under a name begins.
+    /// Start of a transaction that was prepared under this name.
     BeginPrepare(SmolStr),
-    /// It ends.
+    /// End of a transaction that was prepared under this name.
     Prepare(SmolStr),
-    /// What was prepared under a name is committed.
+    /// The transaction prepared under this name was committed.
     CommitPrepared(SmolStr),
-    /// What was prepared under a name is undone.
-    UndoPrepared(SmolStr),
-    /// A row changes.
+    /// The transaction prepared under this name was rolled back.
+    RollbackPrepared(SmolStr),
     Row(RowChange),
-    /// Tables are emptied.
     Truncate {
-        /// The tables, in one step.
+        /// Names of the tables that were truncated together.
         tables: Vec<SmolStr>,
-        /// Some of them since they refer to others.
+        /// Whether `CASCADE` was given, so that referencing tables are included.
         cascade: bool,
-        /// What numbers their rows starts again.
-        restart: bool,
+        /// Whether `RESTART IDENTITY` was given.
+        restart_identity: bool,
     },
 }
 
@@ -46,58 +44,57 @@ pub enum ChangeEvent {
 pub struct RowChange {
     /// The name of the table.
     pub table: SmolStr,
-    /// What happened.
     pub kind: ChangeKind,
-    /// What is known of the row before: with an update, nothing if its key is the same.
+    /// Replica identity of the old row; `None` for an insert, or an update that keeps the key.
     pub old: Option<OldRow>,
-    /// The row after it, by column. None stands for a large value that the update left alone.
+    /// New row, by column. `None` stands for an unchanged out-of-line (TOAST) value.
     pub new: Vec<Option<Value>>,
 }
 
-/// What is known of a row before its change.
+/// Replica identity of a row before a change.
 #[derive(Clone, PartialEq, Debug)]
 pub enum OldRow {
-    /// Its key. All other columns are null.
+    /// Only the key. All other columns are null.
     Key(Vec<Value>),
-    /// All of it.
+    /// The whole row (`REPLICA IDENTITY FULL`).
     Whole(Vec<Value>),
 }
 
 /// A subscriber (a logical replication slot).
 #[derive(Clone, Debug)]
 pub struct ChangeReader {
-    /// The publications that it reads.
+    /// Names of the subscribed publications.
     publications: Vec<SmolStr>,
-    /// Whether it sees transactions when they are prepared, or only when they are committed.
+    /// Whether transactions are decoded when they are prepared, instead of when they commit.
     is_two_phase: bool,
-    /// The entry of the log that it reads next.
+    /// Index of the next log entry to read.
     position: usize,
 }
 
-/// A row whose columns are those of the table as which it is shown.
-struct ShownRow {
+/// A row in the column order of the table that it is published as.
+struct MappedRow {
     values: Vec<Value>,
-    /// Columns with large values that the update left alone.
-    untouched: Vec<usize>,
+    /// Columns with out-of-line values that the update did not change.
+    unchanged_toast: Vec<usize>,
 }
 
 impl ChangeReader {
-    /// A reader of these publications that starts at a position of the log.
+    /// Creates a reader of `publications` that starts at log entry `position`.
     pub fn new(publications: &[SmolStr], is_two_phase: bool, position: usize) -> Self {
         ChangeReader { publications: publications.to_vec(), is_two_phase, position }
     }
 
-    /// The position up to which it has read.
+    /// Returns the index of the next log entry to read.
     pub const fn position(&self) -> usize {
         self.position
     }
 
-    /// Continues at a later position, and skips what lies between. Earlier ones are ignored.
+    /// Skips ahead to `position`. An earlier position is ignored.
     pub fn advance(&mut self, position: usize) {
         self.position = self.position.max(position);
     }
 
-    /// Reads all that is new.
+    /// Decodes all log entries from the current position to the end.
     pub fn read(&mut self, log: &ChangeLog) -> Vec<ChangeEvent> {
         let mut events = Vec::new();
         while self.position < log.entries.len() {
@@ -114,15 +111,15 @@ impl ChangeReader {
             TransactionStep::CommittedPrepared(name) if self.is_two_phase => {
                 events.push(ChangeEvent::CommitPrepared(name.clone()));
             }
-            TransactionStep::UndonePrepared(name) if self.is_two_phase => {
-                events.push(ChangeEvent::UndoPrepared(name.clone()));
+            TransactionStep::RolledBackPrepared(name) if self.is_two_phase => {
+                events.push(ChangeEvent::RollbackPrepared(name.clone()));
             }
             TransactionStep::Prepared(name) if self.is_two_phase => {
                 events.push(ChangeEvent::BeginPrepare(name.clone()));
-                // What is undone by now is not read any more.
+                // Skip the changes if the transaction has been rolled back since.
                 let later = &log.entries[self.position..];
                 let is_undone = |other: &LoggedTransaction| {
-                    other.id == entry.id && matches!(other.step, TransactionStep::UndonePrepared(_))
+                    other.id == entry.id && matches!(other.step, TransactionStep::RolledBackPrepared(_))
                 };
                 if !later.iter().any(is_undone) {
                     events.extend(changes());
@@ -137,27 +134,27 @@ impl ChangeReader {
                     events.push(ChangeEvent::Commit);
                 }
             }
-            TransactionStep::Prepared(_) | TransactionStep::UndonePrepared(_) => {}
+            TransactionStep::Prepared(_) | TransactionStep::RolledBackPrepared(_) => {}
         }
     }
 
     fn decode(&self, change: &LoggedChange) -> Option<ChangeEvent> {
         let schema = &change.schema;
         match &change.write {
-            LoggedWrite::Row { table, old, new, untouched } => {
+            LoggedWrite::Row { table, old, new, unchanged_toast: untouched } => {
                 self.decode_row(schema, *table, [old.as_ref(), new.as_ref()], untouched)
             }
-            LoggedWrite::Truncated { tables, cascade, restart } => {
-                let is_shown = |table: &&TableId| {
+            LoggedWrite::Truncated { tables, cascade, restart_identity: restart } => {
+                let is_published = |table: &&TableId| {
                     let published = schema.published(&self.publications, **table);
                     published.is_some_and(|published| {
-                        published.as_table == **table && published.shows(ChangeKind::Truncate)
+                        published.as_table == **table && published.publishes(ChangeKind::Truncate)
                     })
                 };
-                let shown = tables.iter().filter(is_shown);
-                let tables: Vec<SmolStr> = shown.map(|id| schema.tables[id].name.clone()).collect();
+                let published = tables.iter().filter(is_published);
+                let tables: Vec<SmolStr> = published.map(|id| schema.tables[id].name.clone()).collect();
                 let (cascade, restart) = (*cascade, *restart);
-                (!tables.is_empty()).then_some(ChangeEvent::Truncate { tables, cascade, restart })
+                (!tables.is_empty()).then_some(ChangeEvent::Truncate { tables, cascade, restart_identity: restart })
             }
         }
     }
@@ -167,7 +164,7 @@ impl ChangeReader {
         schema: &DatabaseSchema,
         id: TableId,
         [old, new]: [Option<&RowVersion>; 2],
-        untouched: &[usize],
+        unchanged_toast: &[usize],
     ) -> Option<ChangeEvent> {
         let kind = match (old, new) {
             (None, _) => ChangeKind::Insert,
@@ -175,53 +172,53 @@ impl ChangeReader {
             _ => ChangeKind::Update,
         };
         let published = schema.published(&self.publications, id)?;
-        if !published.shows(kind) {
+        if !published.publishes(kind) {
             return None;
         }
-        let (table, shown) = (&schema.tables[&id], &schema.tables[&published.as_table]);
-        let old = old.and_then(|(_, row)| identify(table, row, new.map(|(_, row)| &**row)));
+        let (table, target) = (&schema.tables[&id], &schema.tables[&published.as_table]);
+        let old = old.and_then(|(_, row)| old_identity(table, row, new.map(|(_, row)| &**row)));
         if kind == ChangeKind::Delete && old.is_none() {
             return None;
         }
-        let old = old.map(|(is_whole, values)| (is_whole, as_shown(table, shown, values, &[])));
-        let new = new.map(|(_, row)| as_shown(table, shown, row.values.clone(), untouched));
-        let accepts = |row: &ShownRow| {
+        let old = old.map(|(is_whole, values)| (is_whole, map_columns(table, target, values, &[])));
+        let new = new.map(|(_, row)| map_columns(table, target, row.values.clone(), unchanged_toast));
+        let accepts = |row: &MappedRow| {
             let filters = published.filters(kind);
             filters.is_none_or(|all| all.iter().any(|filter| (filter.accepts)(&row.values)))
         };
-        let (kind, old, new) = filtered(kind, old, new, accepts)?;
-        let columns = published.by[0].columns(published.as_table, shown);
+        let (kind, old, new) = apply_row_filter(kind, old, new, accepts)?;
+        let columns = published.publications[0].columns(published.as_table, target);
         let pick = |values: &[Value]| columns.iter().map(|at| values[*at].clone()).collect();
         let old = old.map(|(is_whole, row)| match is_whole {
             true => OldRow::Whole(pick(&row.values)),
             false => OldRow::Key(pick(&row.values)),
         });
-        let value = |row: &ShownRow, at: &usize| {
-            (!row.untouched.contains(at)).then(|| row.values[*at].clone())
+        let value = |row: &MappedRow, at: &usize| {
+            (!row.unchanged_toast.contains(at)).then(|| row.values[*at].clone())
         };
         let new = new.map(|row| columns.iter().map(|at| value(&row, at)).collect());
-        let (table, new) = (shown.name.clone(), new.unwrap_or_default());
+        let (table, new) = (target.name.clone(), new.unwrap_or_default());
         Some(ChangeEvent::Row(RowChange { table, kind, old, new }))
     }
 }
 
-/// What identifies the old version of a row, and whether that is all of it. None if the new version
-/// has the same key, or there is none.
-fn identify(
+/// Returns whether the old row's replica identity is the whole row, and its values. Returns `None`
+/// if the key is unchanged or the table has no identity.
+fn old_identity(
     table: &TableSchema,
     old: &DatabaseRow,
     new: Option<&DatabaseRow>,
 ) -> Option<(bool, Vec<Value>)> {
-    let mut values = table.complete(&old.values);
+    let mut values = table.pad_row(&old.values);
     if table.identity == ReplicaIdentity::Full {
         return Some((true, values));
     }
     let key = table.identity_key()?;
-    let is_same = |at: &usize| {
+    let is_unchanged = |at: &usize| {
         let new = new.is_some_and(|new| new.values.get(*at) == values.get(*at));
-        new && !old.outside.contains(at)
+        new && !old.toasted.contains(at)
     };
-    if key.iter().all(is_same) {
+    if key.iter().all(is_unchanged) {
         return None;
     }
     for (at, value) in values.iter_mut().enumerate() {
@@ -232,38 +229,39 @@ fn identify(
     Some((false, values))
 }
 
-/// The columns of a row in the order of the table as which it is shown.
-fn as_shown(
+/// Maps a row of `table` to the column order of `target`, the table that it is published as.
+fn map_columns(
     table: &TableSchema,
-    shown: &TableSchema,
+    target: &TableSchema,
     values: Vec<Value>,
-    untouched: &[usize],
-) -> ShownRow {
-    let values = table.complete(&values);
-    if core::ptr::eq(table, shown) {
-        return ShownRow { values, untouched: untouched.to_vec() };
+    unchanged_toast: &[usize],
+) -> MappedRow {
+    let values = table.pad_row(&values);
+    if core::ptr::eq(table, target) {
+        return MappedRow { values, unchanged_toast: unchanged_toast.to_vec() };
     }
-    let place = |column: &ColumnSchema| {
+    let source_index = |column: &ColumnSchema| {
         table.columns.iter().position(|own| own.name == column.name && !own.is_dropped)
     };
-    let places: Vec<Option<usize>> = shown.columns.iter().map(place).collect();
-    let is_untouched = |at: &usize| places[*at].is_some_and(|own| untouched.contains(&own));
-    ShownRow {
-        values: places.iter().map(|at| at.map_or(Value::Null, |at| values[at].clone())).collect(),
-        untouched: (0..places.len()).filter(is_untouched).collect(),
+    let source_indexes: Vec<Option<usize>> = target.columns.iter().map(source_index).collect();
+    let is_untouched = |at: &usize| source_indexes[*at].is_some_and(|own| unchanged_toast.contains(&own));
+    MappedRow {
+        values: source_indexes.iter().map(|at| at.map_or(Value::Null, |at| values[at].clone())).collect(),
+        unchanged_toast: (0..source_indexes.len()).filter(is_untouched).collect(),
     }
 }
 
-/// The old version of a row, and whether that is all of it.
-type OldVersion = Option<(bool, ShownRow)>;
+/// Old version of a row, with a flag that is true for the whole row and false for only the key.
+type OldVersion = Option<(bool, MappedRow)>;
 
-/// What a change is for those who see only some rows: an update can move a row to them, or away.
-fn filtered(
+/// Applies a row filter to a change. An update that moves a row into or out of the filter becomes
+/// an insert or a delete.
+fn apply_row_filter(
     kind: ChangeKind,
     old: OldVersion,
-    new: Option<ShownRow>,
-    accepts: impl Fn(&ShownRow) -> bool,
-) -> Option<(ChangeKind, OldVersion, Option<ShownRow>)> {
+    new: Option<MappedRow>,
+    accepts: impl Fn(&MappedRow) -> bool,
+) -> Option<(ChangeKind, OldVersion, Option<MappedRow>)> {
     let (Some((_, before)), Some(after)) = (&old, &new) else {
         let known = old.as_ref().map(|(_, row)| row).or(new.as_ref())?;
         return accepts(known).then_some((kind, old, new));
@@ -274,8 +272,8 @@ fn filtered(
         (false, true) => {
             let values = after.values.clone();
             let is_unknown = |at: &usize| before.values[*at] == Value::Null;
-            let untouched = after.untouched.iter().copied().filter(is_unknown).collect();
-            Some((ChangeKind::Insert, None, Some(ShownRow { values, untouched })))
+            let untouched = after.unchanged_toast.iter().copied().filter(is_unknown).collect();
+            Some((ChangeKind::Insert, None, Some(MappedRow { values, unchanged_toast: untouched })))
         }
         (false, false) => None,
     }

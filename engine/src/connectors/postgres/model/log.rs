@@ -1,4 +1,4 @@
-//! The log of a database: what has changed, transaction by transaction.
+//! The change log of a database, one entry per transaction step.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -9,62 +9,55 @@ use super::rows::{DatabaseRow, DatabaseTransaction, RowId};
 use super::schema::DatabaseSchema;
 use super::table::TableId;
 
-/// What happened in a database, in the order in which transactions ended or were prepared.
+/// Changes of a database, in the order in which transactions ended or were prepared.
 #[derive(Clone, Debug, Default)]
 pub struct ChangeLog {
-    /// Its entries. The place of an entry is a position of readers.
+    /// Log entries. A reader's position is an index into this list.
     pub entries: Vec<LoggedTransaction>,
 }
 
 /// An entry of the log.
 #[derive(Clone, Debug)]
 pub struct LoggedTransaction {
-    /// The transaction.
     pub id: DatabaseTransaction,
-    /// What it did.
     pub step: TransactionStep,
-    /// Its changes; with the end of a prepared transaction, the same that were prepared.
+    /// Changes of the transaction. The commit or rollback of a prepared transaction repeats them.
     pub changes: Arc<[LoggedChange]>,
-    /// The schema after it.
+    /// Schema at the time of this entry.
     pub schema: Arc<DatabaseSchema>,
 }
 
-/// What a transaction did.
+/// Kind of a log entry.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum TransactionStep {
-    /// It is committed.
     Committed,
-    /// It is prepared under a name: it can be committed even after a crash.
+    /// Prepared under this name: the transaction can be committed even after a crash.
     Prepared(SmolStr),
-    /// What was prepared under a name is committed.
+    /// The transaction prepared under this name was committed.
     CommittedPrepared(SmolStr),
-    /// What was prepared under a name is undone.
-    UndonePrepared(SmolStr),
+    /// The transaction prepared under this name was rolled back.
+    RolledBackPrepared(SmolStr),
 }
 
-/// A change, and the schema when it was made.
+/// A change, with the schema at the time it was made.
 #[derive(Clone, Debug)]
 pub struct LoggedChange {
-    /// The schema.
     pub(super) schema: Arc<DatabaseSchema>,
-    /// The change.
     pub(super) write: LoggedWrite,
 }
 
 /// A version of a row.
 pub(super) type RowVersion = (RowId, Arc<DatabaseRow>);
 
-/// A change.
 #[derive(Clone, Debug)]
 pub(super) enum LoggedWrite {
-    /// A row is new, has a new version, or is gone.
+    /// An insert (no `old`), an update, or a delete (no `new`).
     Row {
         table: TableId,
         old: Option<RowVersion>,
         new: Option<RowVersion>,
-        /// Columns with large values that the update left alone.
-        untouched: Vec<usize>,
+        /// Columns with out-of-line values that the update did not change.
+        unchanged_toast: Vec<usize>,
     },
-    /// All rows of these tables are gone.
-    Truncated { tables: Vec<TableId>, cascade: bool, restart: bool },
+    Truncated { tables: Vec<TableId>, cascade: bool, restart_identity: bool },
 }

@@ -10,7 +10,7 @@ use super::table::{GeneratedColumn, TableId, TableSchema};
 use crate::api::value::Value;
 
 stormglass_sim::names! {
-    /// What happened to a row or to a table.
+    /// Kind of change to a row or a table.
     ChangeKind, "a kind of change", "kinds of changes":
     /// A row is new.
     Insert = "insert",
@@ -25,41 +25,40 @@ stormglass_sim::names! {
 /// A set of tables whose changes can be read.
 #[derive(Clone, Debug)]
 pub struct Publication {
-    /// All tables, except those of this list.
+    /// If set, all tables are published except the listed ones.
     pub all_except: Option<Vec<TableId>>,
-    /// All tables of these namespaces.
+    /// Namespaces whose tables are all published.
     pub namespaces: Vec<SmolStr>,
-    /// These tables.
+    /// Tables that are published by name.
     pub tables: Vec<PublishedTable>,
-    /// Which changes.
+    /// Kinds of changes that are published.
     pub kinds: Vec<ChangeKind>,
-    /// Changes of a partition are shown as those of the highest table above it that is published.
+    /// Whether a partition's changes are published as those of its topmost published ancestor
+    /// (`publish_via_partition_root`).
     pub via_root: bool,
-    /// Stored columns whose values follow from others are shown.
+    /// Whether stored generated columns are published (`publish_generated_columns`).
     pub with_generated: bool,
 }
 
 /// A table of a publication.
 #[derive(Clone, Debug)]
 pub struct PublishedTable {
-    /// The table.
     pub table: TableId,
-    /// Which columns; if none, all.
+    /// Published columns; `None` for all.
     pub columns: Option<Vec<usize>>,
-    /// Which rows; if none, all.
+    /// Filter for the published rows; `None` for all.
     pub filter: Option<RowFilter>,
 }
 
-/// Whether a row with these values is wanted.
-type Accepts = dyn Fn(&[Value]) -> bool + Send + Sync;
+type RowPredicate = dyn Fn(&[Value]) -> bool + Send + Sync;
 
 /// A condition on rows.
 #[derive(Clone)]
 pub struct RowFilter {
-    /// The columns that it looks at.
+    /// Columns that the condition reads.
     pub columns: Vec<usize>,
-    /// Whether a row with these values meets it.
-    pub accepts: Arc<Accepts>,
+    /// Returns whether a row with these values meets the condition.
+    pub accepts: Arc<RowPredicate>,
 }
 
 impl fmt::Debug for RowFilter {
@@ -84,22 +83,22 @@ impl Default for Publication {
 }
 
 impl Publication {
-    /// What it says of a table, if it names it.
+    /// Returns the entry for a table that is published by name.
     pub(super) fn entry(&self, table: TableId) -> Option<&PublishedTable> {
         self.tables.iter().find(|entry| entry.table == table)
     }
 
-    /// Whether it has a table by its name, its namespace, or since it has all.
-    pub(super) fn has(&self, id: TableId, table: &TableSchema) -> bool {
+    /// Whether the table is published by name, by namespace, or as one of all tables.
+    pub(super) fn includes(&self, id: TableId, table: &TableSchema) -> bool {
         self.all_except.as_ref().is_some_and(|except| !except.contains(&id))
             || self.namespaces.contains(&table.namespace)
             || self.entry(id).is_some()
     }
 
-    /// The columns of a table that it shows.
+    /// Returns the indexes of a table's published columns.
     pub(super) fn columns(&self, id: TableId, table: &TableSchema) -> Vec<usize> {
         let listed = self.entry(id).and_then(|entry| entry.columns.as_ref());
-        let is_shown = |at: &usize| {
+        let is_published = |at: &usize| {
             let column = &table.columns[*at];
             let by_default = match column.generated {
                 GeneratedColumn::None => true,
@@ -108,6 +107,6 @@ impl Publication {
             };
             !column.is_dropped && listed.map_or(by_default, |listed| listed.contains(at))
         };
-        (0..table.columns.len()).filter(is_shown).collect()
+        (0..table.columns.len()).filter(is_published).collect()
     }
 }

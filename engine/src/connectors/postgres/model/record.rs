@@ -1,7 +1,7 @@
-//! Changes as the records of an input: `7,update,17,18,paid,250`.
+//! Row changes as input records: `7,update,17,18,paid,250`.
 //!
-//! That is the number of the transaction, what happened, the old key, and the row after it, whose
-//! first column is the key. An update that leaves the key alone has no old one; a deletion has no
+//! The fields are the transaction number, the kind of change, the old key, and the new row, whose
+//! first column is the key. An update that keeps the key has no old key, and a delete has no new
 //! row: `7,update,,18,sent,250`, `8,delete,18`.
 
 use alloc::vec::Vec;
@@ -16,19 +16,18 @@ use crate::api::value::Value;
 /// A change of a row.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ChangeRecord {
-    /// The number of its transaction.
+    /// Number of the transaction that made the change.
     pub transaction: u64,
-    /// What happened.
     pub kind: ChangeKind,
-    /// The key before it, if that is gone.
+    /// Old key of a delete, or of an update that changes the key.
     pub old_key: Option<Value>,
-    /// The row after it. Its first column is the key.
+    /// New row. The first column is the key.
     pub row: Vec<Value>,
 }
 
 impl ChangeRecord {
-    /// Reads the text of a record; none if it is no change of a row.
-    pub fn read(text: &str) -> Option<ChangeRecord> {
+    /// Parses the text of a record; `None` if it is not a valid row change.
+    pub fn parse(text: &str) -> Option<ChangeRecord> {
         let value = |text: &str| match text {
             "" => Value::Null,
             text => text.parse().map_or_else(|_| Value::Str(SmolStr::new(text)), Value::Int),
@@ -38,13 +37,13 @@ impl ChangeRecord {
         let kind = ChangeKind::parse(parts.next()?).ok()?;
         let old_key = parts.next().map(value).filter(|key| *key != Value::Null);
         let row: Vec<Value> = parts.map(value).collect();
-        let is_whole = match kind {
+        let is_valid = match kind {
             ChangeKind::Insert => old_key.is_none() && !row.is_empty(),
             ChangeKind::Update => !row.is_empty(),
             ChangeKind::Delete => old_key.is_some() && row.is_empty(),
             ChangeKind::Truncate => false,
         };
-        is_whole.then_some(ChangeRecord { transaction, kind, old_key, row })
+        is_valid.then_some(ChangeRecord { transaction, kind, old_key, row })
     }
 }
 

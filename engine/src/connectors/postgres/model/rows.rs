@@ -7,57 +7,57 @@ use alloc::vec::Vec;
 use super::table::{ColumnStorage, TableSchema};
 use crate::api::value::Value;
 
-/// A transaction of a database. Later ones have higher numbers.
+/// Id of a database transaction. Later transactions have higher numbers.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct DatabaseTransaction(pub u64);
 
-/// A version of a row. An update writes a new one, behind all others.
+/// Id of a row version. An update writes a new version with a higher id than all others.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct RowId(pub(super) u64);
 
 /// The values of a row.
 #[derive(Clone, PartialEq, Debug)]
 pub struct DatabaseRow {
-    /// By column. Columns that are newer than the row may be missing.
+    /// Values by column. Columns added after the row was written may be missing.
     pub values: Vec<Value>,
-    /// Columns whose values are too large to be in the row.
-    pub outside: Vec<usize>,
+    /// Columns whose values are stored out of line (PostgreSQL's TOAST).
+    pub toasted: Vec<usize>,
 }
 
-/// A row that is larger than this many bytes has values outside.
-const LARGE_ROW: u64 = 2_032;
-/// Size of a row without its values, and of what refers to a value outside.
-const HEADER: u64 = 24;
-const POINTER: u64 = 18;
+/// Row size in bytes above which values are compressed or moved out of line.
+const TOAST_THRESHOLD: u64 = 2_032;
+/// Size in bytes of a row without its values.
+const ROW_HEADER_SIZE: u64 = 24;
+const TOAST_POINTER_SIZE: u64 = 18;
 
 impl DatabaseRow {
-    /// A row with these values, of which some are outside already. The largest others go there,
-    /// too, until the rest is small enough.
-    pub(super) fn new(table: &TableSchema, values: Vec<Value>, mut outside: Vec<usize>) -> Self {
-        let size = |(at, value)| if outside.contains(&at) { POINTER } else { Value::size(value) };
+    /// Creates a row whose `toasted` columns are already out of line. Compresses the largest other
+    /// values or moves them out of line until the row is small enough.
+    pub(super) fn new(table: &TableSchema, values: Vec<Value>, mut toasted: Vec<usize>) -> Self {
+        let size = |(at, value)| if toasted.contains(&at) { TOAST_POINTER_SIZE } else { Value::size(value) };
         let mut sizes: Vec<u64> = values.iter().enumerate().map(size).collect();
         let mut compressed = Vec::new();
-        while HEADER + sizes.iter().sum::<u64>() > LARGE_ROW {
-            let may_go = |at: &usize| {
-                table.columns[*at].storage != ColumnStorage::Inline && sizes[*at] > POINTER
+        while ROW_HEADER_SIZE + sizes.iter().sum::<u64>() > TOAST_THRESHOLD {
+            let can_shrink = |at: &usize| {
+                table.columns[*at].storage != ColumnStorage::Inline && sizes[*at] > TOAST_POINTER_SIZE
             };
-            let Some(at) = (0..sizes.len()).filter(may_go).max_by_key(|at| sizes[*at]) else {
+            let Some(at) = (0..sizes.len()).filter(can_shrink).max_by_key(|at| sizes[*at]) else {
                 break;
             };
             if table.columns[at].storage == ColumnStorage::Compressed && !compressed.contains(&at) {
                 compressed.push(at);
                 sizes[at] = compressed_size(&values[at]);
             } else {
-                outside.push(at);
-                sizes[at] = POINTER;
+                toasted.push(at);
+                sizes[at] = TOAST_POINTER_SIZE;
             }
         }
-        outside.sort_unstable();
-        DatabaseRow { values, outside }
+        toasted.sort_unstable();
+        DatabaseRow { values, toasted }
     }
 }
 
-/// The size of a value after compression, which only helps where a short piece repeats.
+/// Estimates the compressed size of a value. Only a value that repeats a short pattern shrinks.
 fn compressed_size(value: &Value) -> u64 {
     let bytes = match value {
         Value::Str(text) => text.as_bytes(),
@@ -70,36 +70,35 @@ fn compressed_size(value: &Value) -> u64 {
     period.map_or(value.size(), |period| (period + bytes.len() / 90) as u64)
 }
 
-/// A version of a row, and who has written it.
+/// A row version with the open transactions that wrote or deleted it.
 #[derive(Clone, Debug)]
 pub(super) struct StoredVersion {
     pub(super) row: Arc<DatabaseRow>,
-    /// The open transaction that wrote it; none if that is committed.
+    /// Open transaction that wrote the version; `None` once it has committed.
     pub(super) written_by: Option<DatabaseTransaction>,
-    /// The open transaction that deleted or replaced it.
+    /// Open transaction that deleted or replaced the version.
     pub(super) deleted_by: Option<DatabaseTransaction>,
 }
 
 impl StoredVersion {
-    /// Whether a transaction sees it.
-    pub(super) fn is_visible(&self, to: DatabaseTransaction) -> bool {
-        self.written_by.is_none_or(|by| by == to) && self.deleted_by != Some(to)
+    pub(super) fn is_visible_to(&self, transaction: DatabaseTransaction) -> bool {
+        self.written_by.is_none_or(|by| by == transaction) && self.deleted_by != Some(transaction)
     }
 }
 
-/// The versions with the same values of a key.
+/// Row versions by the values of a unique key.
 type Index = BTreeMap<Vec<Value>, Vec<RowId>>;
 
 /// The rows of a table.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Heap {
     versions: BTreeMap<RowId, StoredVersion>,
-    /// For each unique key, its columns and the versions with the same values.
+    /// Columns and index of each unique key.
     indexes: Vec<(Vec<usize>, Index)>,
 }
 
-/// The values of a key. None if one is null (such rows are never equal), or the key was dropped and
-/// has no columns.
+/// Extracts the values of a key. Returns `None` if one is null (such rows never conflict), or if
+/// the key was dropped and has no columns.
 pub(super) fn key_of(columns: &[usize], values: &[Value]) -> Option<Vec<Value>> {
     if columns.is_empty() {
         return None;
@@ -109,8 +108,8 @@ pub(super) fn key_of(columns: &[usize], values: &[Value]) -> Option<Vec<Value>> 
 }
 
 impl Heap {
-    /// Has an index for each of these keys.
-    pub(super) fn index(&mut self, keys: &[Vec<usize>]) {
+    /// Rebuilds the indexes if the unique keys have changed.
+    pub(super) fn set_unique_keys(&mut self, keys: &[Vec<usize>]) {
         if self.indexes.iter().map(|(columns, _)| columns).eq(keys) {
             return;
         }
@@ -133,8 +132,8 @@ impl Heap {
         self.versions.get_mut(&id)
     }
 
-    /// The versions that have the values of a row in one of the unique keys.
-    pub(super) fn same(&self, key: usize, values: &[Value]) -> &[RowId] {
+    /// Returns the versions that match the row `values` in unique key number `key`.
+    pub(super) fn lookup(&self, key: usize, values: &[Value]) -> &[RowId] {
         let Some((columns, index)) = self.indexes.get(key) else { return &[] };
         let found = key_of(columns, values).and_then(|values| index.get(&values));
         found.map_or(&[], Vec::as_slice)
@@ -153,9 +152,9 @@ impl Heap {
         let Some(version) = self.versions.remove(&id) else { return };
         for (columns, index) in &mut self.indexes {
             let Some(key) = key_of(columns, &version.row.values) else { continue };
-            if let Some(same) = index.get_mut(&key) {
-                same.retain(|other| *other != id);
-                if same.is_empty() {
+            if let Some(ids) = index.get_mut(&key) {
+                ids.retain(|other| *other != id);
+                if ids.is_empty() {
                     index.remove(&key);
                 }
             }

@@ -16,10 +16,10 @@ use crate::api::value::Value;
 #[derive(Debug)]
 pub struct Statement<'a> {
     database: &'a mut Database,
-    by: DatabaseTransaction,
+    transaction: DatabaseTransaction,
     schema: Arc<DatabaseSchema>,
-    /// Rows that have changed, and whose foreign keys have not been looked at.
-    changed: VecDeque<ChangedRow>,
+    /// Changed rows whose foreign keys have not been checked yet.
+    unchecked_rows: VecDeque<ChangedRow>,
 }
 
 /// A row that has changed: its values before and after.
@@ -31,64 +31,65 @@ struct ChangedRow {
 }
 
 impl Database {
-    /// Runs a statement, then what foreign keys make of it. If it fails, nothing of it stays, and
-    /// the transaction can only be undone, unless a row was locked.
+    /// Runs a statement, then checks foreign keys and applies their actions. On failure the
+    /// statement is undone, and the transaction can only be rolled back, unless the error is a row
+    /// lock.
     ///
     /// # Errors
     /// If a write is refused.
     pub fn execute<T>(
         &mut self,
-        by: DatabaseTransaction,
+        transaction: DatabaseTransaction,
         run: impl FnOnce(&mut Statement) -> Result<T, DatabaseError>,
     ) -> Result<T, DatabaseError> {
-        let place = self.place(by)?;
+        let mark = self.undo_mark(transaction)?;
         let schema = Arc::clone(self.schema());
-        let mut statement = Statement { database: self, by, schema, changed: VecDeque::new() };
-        let result = run(&mut statement).and_then(|result| statement.finish().map(|()| result));
+        let mut statement = Statement { database: self, transaction, schema, unchecked_rows: VecDeque::new() };
+        let result = run(&mut statement).and_then(|result| statement.enforce_foreign_keys().map(|()| result));
         if let Err(error) = result {
-            self.undo(by, place);
+            self.undo(transaction, mark);
             if !matches!(error, DatabaseError::Locked(_)) {
-                self.fail(by);
+                self.mark_failed(transaction);
             }
         }
         result
     }
 
-    /// The rows of a table that are committed, with all their columns, in the order in which they
-    /// were written.
-    pub fn committed(&self, table: TableId) -> Vec<Vec<Value>> {
+    /// Returns a table's committed rows with all columns, in write order.
+    pub fn committed_rows(&self, table: TableId) -> Vec<Vec<Value>> {
         let (Ok(heap), Some(schema)) = (self.heap(table), self.schema().tables.get(&table)) else {
             return Vec::new();
         };
         let committed = heap.versions().filter(|(_, version)| version.written_by.is_none());
-        committed.map(|(_, version)| schema.complete(&version.row.values)).collect()
+        committed.map(|(_, version)| schema.pad_row(&version.row.values)).collect()
     }
 }
 
 impl Statement<'_> {
-    /// A table.
+    /// Returns a table's schema.
     ///
     /// # Errors
-    /// If there is none.
+    /// If there is no such table.
     fn table(&self, table: TableId) -> Result<&TableSchema, DatabaseError> {
         self.schema.tables.get(&table).ok_or(DatabaseError::Unknown)
     }
 
-    /// The rows that the transaction sees, with all their columns.
+    /// Returns the rows that are visible to the transaction, with all columns.
     ///
     /// # Errors
     /// If there is no such table.
     pub fn rows(&self, table: TableId) -> Result<Vec<(RowId, Vec<Value>)>, DatabaseError> {
         let schema = self.table(table)?;
-        let seen = self.database.heap(table)?.versions();
-        let seen = seen.filter(|(_, version)| version.is_visible(self.by));
-        Ok(seen.map(|(id, version)| (id, schema.complete(&version.row.values))).collect())
+        let versions = self.database.heap(table)?.versions();
+        let visible = versions.filter(|(_, version)| version.is_visible_to(self.transaction));
+        Ok(visible.map(|(id, version)| (id, schema.pad_row(&version.row.values))).collect())
     }
 
-    /// The row with the same values as these in one of the unique keys.
+    /// Finds the row that matches `values` in unique key number `key`.
     ///
     /// # Errors
-    /// If there is no such table, or another transaction may be about to change the answer.
+    /// If there is no such table, or another open transaction has written or deleted a matching
+    /// row.
     pub fn find(
         &self,
         table: TableId,
@@ -96,25 +97,25 @@ impl Statement<'_> {
         values: &[Value],
     ) -> Result<Option<RowId>, DatabaseError> {
         let heap = self.database.heap(table)?;
-        for id in heap.same(key, values) {
+        for id in heap.lookup(key, values) {
             let Some(version) = heap.get(*id) else { continue };
             let others = [version.written_by, version.deleted_by].into_iter().flatten();
-            if let Some(other) = others.into_iter().find(|other| *other != self.by) {
+            if let Some(other) = others.into_iter().find(|other| *other != self.transaction) {
                 return Err(DatabaseError::Locked(other));
             }
-            if version.is_visible(self.by) {
+            if version.is_visible_to(self.transaction) {
                 return Ok(Some(*id));
             }
         }
         Ok(None)
     }
 
-    /// Writes a version of a row after checks of its columns and unique keys.
+    /// Writes a row version after checking its required columns and unique keys.
     fn write(
         &mut self,
         table: TableId,
         values: Vec<Value>,
-        outside: Vec<usize>,
+        toasted: Vec<usize>,
     ) -> Result<(RowId, Arc<DatabaseRow>), DatabaseError> {
         let schema = Arc::clone(&self.schema);
         let schema = schema.tables.get(&table).ok_or(DatabaseError::Unknown)?;
@@ -123,89 +124,90 @@ impl Statement<'_> {
             column.is_required && !column.is_dropped && is_null
         };
         if schema.columns.iter().enumerate().any(is_missing) {
-            return Err(DatabaseError::Missing);
+            return Err(DatabaseError::NullViolation);
         }
         for key in 0..schema.unique_keys.len() {
             if self.find(table, key, &values)?.is_some() {
                 return Err(DatabaseError::Duplicate);
             }
         }
-        let row = Arc::new(DatabaseRow::new(schema, values, outside));
+        let row = Arc::new(DatabaseRow::new(schema, values, toasted));
         let id = self.database.next_row();
         let version =
-            StoredVersion { row: Arc::clone(&row), written_by: Some(self.by), deleted_by: None };
-        self.database.write_version(self.by, table, id, version);
+            StoredVersion { row: Arc::clone(&row), written_by: Some(self.transaction), deleted_by: None };
+        self.database.write_version(self.transaction, table, id, version);
         Ok((id, row))
     }
 
-    /// Notes a change for the log and for foreign keys.
-    fn changed(
+    /// Logs a change and queues it for the foreign key checks.
+    fn record_change(
         &mut self,
         table: TableId,
         old: Option<(RowId, Arc<DatabaseRow>)>,
         new: Option<(RowId, Arc<DatabaseRow>)>,
-        untouched: Vec<usize>,
+        unchanged_toast: Vec<usize>,
     ) {
         let row = |of: &Option<(RowId, Arc<DatabaseRow>)>| of.as_ref().map(|(_, row)| row.clone());
-        self.changed.push_back(ChangedRow { table, old: row(&old), new: row(&new) });
+        self.unchecked_rows.push_back(ChangedRow { table, old: row(&old), new: row(&new) });
         if !self.schema.tables[&table].is_unlogged {
-            self.database.log_change(self.by, LoggedWrite::Row { table, old, new, untouched });
+            self.database.log_change(self.transaction, LoggedWrite::Row { table, old, new, unchanged_toast });
         }
     }
 
     /// Inserts a row.
     ///
     /// # Errors
-    /// If there is one with the same key, or a value is missing.
+    /// If a row with the same key exists, or a required value is missing.
     pub fn insert(&mut self, table: TableId, values: Vec<Value>) -> Result<RowId, DatabaseError> {
         let new = self.write(table, values, Vec::new())?;
         let id = new.0;
-        self.changed(table, None, Some(new), Vec::new());
+        self.record_change(table, None, Some(new), Vec::new());
         Ok(id)
     }
 
-    /// Deletes a version of a row that the transaction sees, and returns it.
-    fn take(
+    /// Deletes a row version that is visible to the transaction, and returns its values.
+    fn delete_visible(
         &mut self,
         table: TableId,
         id: RowId,
         kind: ChangeKind,
     ) -> Result<Arc<DatabaseRow>, DatabaseError> {
         let version = self.database.heap(table)?.get(id).ok_or(DatabaseError::Unknown)?;
-        if let Some(other) = version.deleted_by.filter(|other| *other != self.by) {
+        if let Some(other) = version.deleted_by.filter(|other| *other != self.transaction) {
             return Err(DatabaseError::Locked(other));
         }
-        if !version.is_visible(self.by) {
+        if !version.is_visible_to(self.transaction) {
             return Err(DatabaseError::Unknown);
         }
-        if !self.schema.allows(table, kind) {
+        if !self.schema.allows_change(table, kind) {
             return Err(DatabaseError::NoIdentity);
         }
         let row = Arc::clone(&version.row);
-        self.database.delete_version(self.by, table, id);
+        self.database.delete_version(self.transaction, table, id);
         Ok(row)
     }
 
-    /// Gives a row new values in some columns. Large values of others stay where they are.
+    /// Sets some columns of a row. Out-of-line values of the other columns are not rewritten.
     ///
     /// # Errors
-    /// If the row is gone or locked, there is one with the same key, or a value is missing.
+    /// If the row is deleted or locked, a row with the new key exists, or a required value is
+    /// missing.
     pub fn update(
         &mut self,
         table: TableId,
         id: RowId,
         set: &[(usize, Value)],
     ) -> Result<RowId, DatabaseError> {
-        let old = self.take(table, id, ChangeKind::Update)?;
-        let mut values = self.table(table)?.complete(&old.values);
+        let old = self.delete_visible(table, id, ChangeKind::Update)?;
+        let mut values = self.table(table)?.pad_row(&old.values);
         for (at, value) in set {
             *values.get_mut(*at).ok_or(DatabaseError::Unknown)? = value.clone();
         }
         let is_set = |column: &usize| set.iter().any(|(at, _)| at == column);
-        let untouched: Vec<usize> = old.outside.iter().copied().filter(|at| !is_set(at)).collect();
-        let new = self.write(table, values, untouched.clone())?;
+        let unchanged_toast: Vec<usize> = old.toasted.iter().copied().filter(|at| !is_set(at)).collect();
+        let new = self.write(table, values, unchanged_toast.clone())?;
         let new_id = new.0;
-        self.changed(table, Some((id, old)), Some(new), untouched);
+        self.record_change(table, Some((id, old)), Some(new), unchanged_toast);
         Ok(new_id)
     }
 
@@ -214,15 +216,15 @@ impl Statement<'_> {
     /// # Errors
     /// If the row is gone or locked.
     pub fn delete(&mut self, table: TableId, id: RowId) -> Result<(), DatabaseError> {
-        let old = self.take(table, id, ChangeKind::Delete)?;
-        self.changed(table, Some((id, old)), None, Vec::new());
+        let old = self.delete_visible(table, id, ChangeKind::Delete)?;
+        self.record_change(table, Some((id, old)), None, Vec::new());
         Ok(())
     }
 
-    /// Inserts a row, or gives the one with the same primary key these values.
+    /// Inserts a row, or updates the row with the same primary key.
     ///
     /// # Errors
-    /// If the row is locked, or the values break another rule.
+    /// If the row is locked, or the values violate a constraint.
     pub fn upsert(&mut self, table: TableId, values: Vec<Value>) -> Result<RowId, DatabaseError> {
         let key = self.table(table)?.primary_key.ok_or(DatabaseError::Unknown)?;
         match self.find(table, key, &values)? {
@@ -234,8 +236,8 @@ impl Statement<'_> {
         }
     }
 
-    /// Empties tables, and with `cascade` those that refer to them. `restart` resets what numbers
-    /// their rows; it is for those who read changes.
+    /// Empties tables and, with `cascade`, the tables that reference them. `restart_identity` is
+    /// only passed on to change readers.
     ///
     /// # Errors
     /// If another table refers to one of them, or another transaction has changed one.
@@ -243,101 +245,102 @@ impl Statement<'_> {
         &mut self,
         tables: &[TableId],
         cascade: bool,
-        restart: bool,
+        restart_identity: bool,
     ) -> Result<(), DatabaseError> {
-        let mut all: Vec<TableId> = Vec::new();
-        let mut next: BTreeSet<TableId> = BTreeSet::new();
+        let mut truncated: Vec<TableId> = Vec::new();
+        let mut referencing: BTreeSet<TableId> = BTreeSet::new();
         for table in tables {
-            if !all.contains(table) {
-                all.push(*table);
+            if !truncated.contains(table) {
+                truncated.push(*table);
             }
         }
         loop {
             let refers = |(id, table): &(&TableId, &TableSchema)| {
-                !all.contains(id) && table.foreign_keys.iter().any(|key| all.contains(&key.table))
+                !truncated.contains(id) && table.foreign_keys.iter().any(|key| truncated.contains(&key.table))
             };
-            next.extend(self.schema.tables.iter().filter(refers).map(|(id, _)| *id));
-            if next.is_empty() {
+            referencing.extend(self.schema.tables.iter().filter(refers).map(|(id, _)| *id));
+            if referencing.is_empty() {
                 break;
             } else if !cascade {
-                return Err(DatabaseError::Reference);
+                return Err(DatabaseError::ForeignKeyViolation);
             }
-            all.extend(core::mem::take(&mut next));
+            truncated.extend(core::mem::take(&mut referencing));
         }
-        for table in &all {
+        for table in &truncated {
             let versions = self.database.heap(*table)?.versions();
             let mut writers = versions.flat_map(|(_, of)| [of.written_by, of.deleted_by]).flatten();
-            if let Some(other) = writers.find(|other| *other != self.by) {
+            if let Some(other) = writers.find(|other| *other != self.transaction) {
                 return Err(DatabaseError::Locked(other));
             }
         }
-        all.iter().for_each(|table| self.database.delete_all(self.by, *table));
-        all.retain(|table| !self.schema.tables[table].is_unlogged);
-        if !all.is_empty() {
-            let write = LoggedWrite::Truncated { tables: all, cascade, restart };
-            self.database.log_change(self.by, write);
+        truncated.iter().for_each(|table| self.database.delete_all(self.transaction, *table));
+        truncated.retain(|table| !self.schema.tables[table].is_unlogged);
+        if !truncated.is_empty() {
+            let write = LoggedWrite::Truncated { tables: truncated, cascade, restart_identity };
+            self.database.log_change(self.transaction, write);
         }
         Ok(())
     }
 
-    /// Checks foreign keys, and does what they say. What that changes comes behind the rest.
-    fn finish(&mut self) -> Result<(), DatabaseError> {
+    /// Checks the foreign keys of all changed rows and applies their referential actions. Rows
+    /// changed by an action are checked last.
+    fn enforce_foreign_keys(&mut self) -> Result<(), DatabaseError> {
         let schema = Arc::clone(&self.schema);
-        while let Some(changed) = self.changed.pop_front() {
+        while let Some(changed) = self.unchecked_rows.pop_front() {
             for key in &schema.tables[&changed.table].foreign_keys {
                 self.check_reference(key, &changed)?;
             }
-            for (table, of) in &schema.tables {
-                for key in of.foreign_keys.iter().filter(|key| key.table == changed.table) {
-                    self.follow(*table, key, &changed)?;
+            for (table, table_schema) in &schema.tables {
+                for key in table_schema.foreign_keys.iter().filter(|key| key.table == changed.table) {
+                    self.apply_action(*table, key, &changed)?;
                 }
             }
         }
         Ok(())
     }
 
-    /// A row refers to one that exists.
-    fn check_reference(&self, key: &ForeignKey, of: &ChangedRow) -> Result<(), DatabaseError> {
+    /// Checks that the row referenced by a changed row exists.
+    fn check_reference(&self, key: &ForeignKey, changed: &ChangedRow) -> Result<(), DatabaseError> {
         let values = |row: &Option<Arc<DatabaseRow>>| key_of(&key.columns, &row.as_ref()?.values);
-        let refers_to = values(&of.new);
-        if refers_to.is_none() || refers_to == values(&of.old) {
+        let refers_to = values(&changed.new);
+        if refers_to.is_none() || refers_to == values(&changed.old) {
             return Ok(());
         }
         let rows = self.rows(key.table)?;
-        let exists = rows.iter().any(|(_, values)| key_of(&key.key, values) == refers_to);
-        if exists { Ok(()) } else { Err(DatabaseError::Reference) }
+        let exists = rows.iter().any(|(_, values)| key_of(&key.referenced_columns, values) == refers_to);
+        if exists { Ok(()) } else { Err(DatabaseError::ForeignKeyViolation) }
     }
 
-    /// Does to rows of a table what its foreign key says after a change of the other table.
-    fn follow(
+    /// Applies a foreign key's action to the rows of `table` that reference a changed row.
+    fn apply_action(
         &mut self,
         table: TableId,
         key: &ForeignKey,
-        of: &ChangedRow,
+        changed: &ChangedRow,
     ) -> Result<(), DatabaseError> {
-        let values = |row: &Option<Arc<DatabaseRow>>| key_of(&key.key, &row.as_ref()?.values);
-        let (before, after) = (values(&of.old), values(&of.new));
+        let values = |row: &Option<Arc<DatabaseRow>>| key_of(&key.referenced_columns, &row.as_ref()?.values);
+        let (before, after) = (values(&changed.old), values(&changed.new));
         if before.is_none() || before == after {
             return Ok(());
         }
-        let action = if of.new.is_some() { key.on_update } else { key.on_delete };
+        let action = if changed.new.is_some() { key.on_update } else { key.on_delete };
         let refers = |(_, values): &(RowId, Vec<Value>)| key_of(&key.columns, values) == before;
         for (id, _) in self.rows(table)?.into_iter().filter(refers) {
-            let new = match (action, &of.new) {
+            let new = match (action, &changed.new) {
                 (ReferentialAction::Refuse, _) => {
                     // Another row may have taken the key over.
                     let others = self.rows(key.table)?;
-                    if others.iter().any(|(_, values)| key_of(&key.key, values) == before) {
+                    if others.iter().any(|(_, values)| key_of(&key.referenced_columns, values) == before) {
                         return Ok(());
                     }
-                    return Err(DatabaseError::Reference);
+                    return Err(DatabaseError::ForeignKeyViolation);
                 }
                 (ReferentialAction::Cascade, None) => {
                     self.delete(table, id)?;
                     continue;
                 }
                 (ReferentialAction::Cascade, Some(new)) => {
-                    key.key.iter().map(|at| new.values[*at].clone()).collect()
+                    key.referenced_columns.iter().map(|at| new.values[*at].clone()).collect()
                 }
                 (ReferentialAction::SetNull, _) => alloc::vec![Value::Null; key.columns.len()],
             };

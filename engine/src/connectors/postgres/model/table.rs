@@ -1,4 +1,4 @@
-//! What the tables of a database look like.
+//! Table definitions.
 
 use alloc::vec::Vec;
 
@@ -6,119 +6,112 @@ use smol_str::SmolStr;
 
 use crate::api::value::Value;
 
-/// A table. Older tables have lower numbers.
+/// Id of a table. Older tables have lower numbers.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct TableId(pub u32);
 
 /// The definition of a table.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct TableSchema {
-    /// Its namespace.
     pub namespace: SmolStr,
-    /// Its name there.
     pub name: SmolStr,
-    /// Its columns. Those that are dropped keep their place.
+    /// Columns of the table. A dropped column keeps its index.
     pub columns: Vec<ColumnSchema>,
-    /// No two rows have the same values in these columns, unless one of them is null. A key that
-    /// is dropped keeps its place, without columns.
+    /// Column indexes of each unique key. Rows with a null in the key never conflict. A dropped key
+    /// keeps its index and has no columns.
     pub unique_keys: Vec<Vec<usize>>,
-    /// Which of the unique keys is the primary one.
+    /// Index of the primary key in `unique_keys`.
     pub primary_key: Option<usize>,
-    /// What identifies an old row to those who read changes.
+    /// Columns that identify an old row to change readers.
     pub identity: ReplicaIdentity,
-    /// What its rows refer to.
     pub foreign_keys: Vec<ForeignKey>,
-    /// Its changes are not logged, and its rows do not survive a crash.
+    /// Whether changes are not logged, so that rows do not survive a crash.
     pub is_unlogged: bool,
-    /// It has no rows of its own: they are in its partitions.
+    /// Whether the table stores its rows in partitions and has none of its own.
     pub is_partitioned: bool,
-    /// The table whose partition it is.
+    /// Parent table, if this table is a partition.
     pub partition_of: Option<TableId>,
 }
 
 /// A column of a table.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ColumnSchema {
-    /// Its name.
     pub name: SmolStr,
-    /// What rows have there that are older than the column.
+    /// Value of the column in rows that were written before it was added.
     pub initial: Value,
-    /// It is never null.
+    /// Whether the column is `NOT NULL`.
     pub is_required: bool,
-    /// It is gone.
     pub is_dropped: bool,
-    /// Where large values are.
     pub storage: ColumnStorage,
-    /// Whether its value follows from those of other columns.
     pub generated: GeneratedColumn,
 }
 
-/// Where the large values of a column are.
+/// Storage strategy for the large values of a column.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ColumnStorage {
     /// Always in the row (`PLAIN`, and `MAIN`).
     Inline,
-    /// Outside of a row that is too large (`EXTERNAL`).
-    Outside,
-    /// The same, if they are still large when they are compressed (`EXTENDED`).
+    /// Moved out of line if the row is too large (`EXTERNAL`).
+    External,
+    /// Compressed, then moved out of line if the row is still too large (`EXTENDED`).
     Compressed,
 }
 
-/// Whether the value of a column follows from those of other columns.
+/// Whether and how a column is computed from other columns.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum GeneratedColumn {
-    /// It does not.
+    /// Not generated.
     #[default]
     None,
-    /// It does, and is stored.
+    /// Computed on write and stored.
     Stored,
-    /// It does, and is computed when it is read.
+    /// Computed on read.
     Virtual,
 }
 
-/// What identifies an old row to those who read changes.
+/// Columns that identify an old row to change readers (PostgreSQL's `REPLICA IDENTITY`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum ReplicaIdentity {
     /// The primary key, if there is one.
     #[default]
     Default,
-    /// One of the unique keys.
+    /// The unique key with this index.
     Key(usize),
     /// The whole row.
     Full,
-    /// Nothing.
+    /// No identity.
     Nothing,
 }
 
 /// Columns that refer to a key of another table.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ForeignKey {
-    /// The columns.
+    /// Referencing columns.
     pub columns: Vec<usize>,
-    /// The other table.
+    /// Referenced table.
     pub table: TableId,
-    /// The columns of the other table, in the same order.
-    pub key: Vec<usize>,
-    /// What happens when the other row is deleted.
+    /// Referenced columns, in the same order as `columns`.
+    pub referenced_columns: Vec<usize>,
+    /// Action when the referenced row is deleted.
     pub on_delete: ReferentialAction,
-    /// What happens when its key changes.
+    /// Action when the referenced key changes.
     pub on_update: ReferentialAction,
 }
 
-/// What happens to a row when the row that it refers to changes.
+/// Effect on a row when the row that it references is updated or deleted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum ReferentialAction {
     /// The statement fails.
     #[default]
     Refuse,
-    /// It changes or is deleted, too.
+    /// The referencing row is updated or deleted too.
     Cascade,
-    /// Its reference becomes null.
+    /// The referencing columns are set to null.
     SetNull,
 }
 
 impl ColumnSchema {
-    /// A column of small values that may be null.
+    /// Creates a nullable column with inline storage.
     pub fn new(name: &str) -> Self {
         ColumnSchema {
             name: SmolStr::new(name),
@@ -132,7 +125,8 @@ impl ColumnSchema {
 }
 
 impl TableSchema {
-    /// The columns that identify an old row. None if all do, or nothing does.
+    /// Returns the key columns of the replica identity; `None` if the identity is the whole row or
+    /// there is none.
     pub fn identity_key(&self) -> Option<&[usize]> {
         let key = match self.identity {
             ReplicaIdentity::Default => self.primary_key?,
@@ -142,8 +136,8 @@ impl TableSchema {
         self.unique_keys.get(key).map(Vec::as_slice).filter(|key| !key.is_empty())
     }
 
-    /// The values of a row, also of columns that are newer than the row.
-    pub fn complete(&self, values: &[Value]) -> Vec<Value> {
+    /// Pads a row with the initial values of the columns that were added after it was written.
+    pub fn pad_row(&self, values: &[Value]) -> Vec<Value> {
         let newer = self.columns.iter().skip(values.len()).map(|column| &column.initial);
         values.iter().chain(newer).cloned().collect()
     }

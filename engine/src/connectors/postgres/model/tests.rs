@@ -38,12 +38,12 @@ fn row(id: i64, value: &str) -> Vec<Value> {
     vec![id.into(), value.into()]
 }
 
-fn insert(database: &mut Database, by: DatabaseTransaction, id: i64) -> Result<(), DatabaseError> {
-    database.execute(by, |statement| statement.insert(A, row(id, "x")).map(|_| ()))
+fn insert(database: &mut Database, transaction: DatabaseTransaction, id: i64) -> Result<(), DatabaseError> {
+    database.execute(transaction, |statement| statement.insert(A, row(id, "x")).map(|_| ()))
 }
 
-/// What a reader sees, in short: `b` and `c` for the ends of transactions, `+2` for a new row with
-/// the key 2, `1=3` for an update that changes a key, `=3` for another one, `-3` for a deletion.
+/// Reads new events in short form: `b` and `c` for begin and commit, `+2` for an insert of key 2,
+/// `1=3` for an update that changes the key, `=3` for another update, `-3` for a delete.
 fn read(reader: &mut ChangeReader, database: &Database) -> String {
     let id = |values: &[Value]| values[0].to_string();
     let old = |old: &Option<OldRow>| match old {
@@ -87,7 +87,7 @@ fn a_row_belongs_to_one_writer_until_that_one_ends() {
     assert_eq!(insert(&mut database, three, 2), Err(DatabaseError::Duplicate));
     assert_eq!(insert(&mut database, three, 3), Err(DatabaseError::Failed));
     assert_eq!(database.commit(three), Err(DatabaseError::Failed));
-    assert_eq!(database.committed(A), [row(2, "x"), row(1, "x")]);
+    assert_eq!(database.committed_rows(A), [row(2, "x"), row(1, "x")]);
     assert_eq!(read(&mut reader(), &database), "b +2 +1 c");
 }
 
@@ -95,17 +95,17 @@ fn a_row_belongs_to_one_writer_until_that_one_ends() {
 fn a_statement_that_fails_leaves_nothing() {
     let mut database = database();
     let by = database.begin();
-    database.save(by, "s").unwrap();
+    database.savepoint(by, "s").unwrap();
     let both = database.execute(by, |statement| {
         statement.insert(A, row(1, "x"))?;
         statement.insert(A, row(1, "y"))
     });
     assert_eq!(both, Err(DatabaseError::Duplicate));
-    database.undo_to(by, "s").unwrap();
+    database.roll_back_to(by, "s").unwrap();
     database.execute(by, |statement| statement.upsert(A, row(1, "z"))).unwrap();
     database.execute(by, |statement| statement.upsert(A, row(1, "w"))).unwrap();
     database.commit(by).unwrap();
-    assert_eq!(database.committed(A), [row(1, "w")]);
+    assert_eq!(database.committed_rows(A), [row(1, "w")]);
     assert_eq!(read(&mut reader(), &database), "b +1 =1 c");
 }
 
@@ -122,7 +122,7 @@ fn the_log_is_enough_to_recover_what_was_committed_or_prepared() {
     assert_eq!(read(&mut reader, &database), "b +3 c");
 
     let mut database = Database::recover(database.log().clone());
-    assert_eq!(database.committed(A), [row(3, "x")]);
+    assert_eq!(database.committed_rows(A), [row(3, "x")]);
     let by = database.begin();
     assert!(by > committed);
     insert(&mut database, by, 1).unwrap();
@@ -133,11 +133,11 @@ fn the_log_is_enough_to_recover_what_was_committed_or_prepared() {
     });
     first.unwrap();
     database.commit(by).unwrap();
-    database.decide("g", true).unwrap();
+    database.finish_prepared("g", true).unwrap();
     assert_eq!(read(&mut reader, &database), "b +1 3=4 c b +2 c");
     let recovered = Database::recover(database.log().clone());
-    assert_eq!(recovered.committed(A), database.committed(A));
-    assert_eq!(recovered.committed(A).len(), 3);
+    assert_eq!(recovered.committed_rows(A), database.committed_rows(A));
+    assert_eq!(recovered.committed_rows(A).len(), 3);
 }
 
 #[test]

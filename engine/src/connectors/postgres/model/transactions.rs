@@ -13,23 +13,23 @@ use super::schema::DatabaseSchema;
 use super::table::TableId;
 use crate::api::value::Value;
 
-/// Why a database refuses something.
+/// Reason why a database refuses an operation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum DatabaseError {
     /// There is no such transaction, savepoint or table.
     Unknown,
-    /// A statement of the transaction has failed: it can only be undone.
+    /// An earlier statement has failed, so the transaction can only be rolled back.
     Failed,
     /// Another open transaction has changed the row, or has written one with the same key.
     Locked(DatabaseTransaction),
-    /// There is a row with the same values in a unique key.
+    /// A unique key is violated, or the name of a prepared transaction is taken.
     Duplicate,
-    /// A column that is never null has no value.
-    Missing,
-    /// A row refers to one that does not exist, or another table refers to what would go.
-    Reference,
-    /// A publication could not say which row this was: its table has no replica identity, or the
-    /// publication looks at other columns.
+    /// A `NOT NULL` column has no value.
+    NullViolation,
+    /// A referenced row does not exist, or a row or table to be removed is still referenced.
+    ForeignKeyViolation,
+    /// A publication cannot identify the old row: the table has no replica identity, or the
+    /// identity does not match the publication's row filter or column list.
     NoIdentity,
 }
 
@@ -40,21 +40,21 @@ impl fmt::Display for DatabaseError {
             DatabaseError::Failed => write!(f, "a statement failed before: undo the transaction"),
             DatabaseError::Locked(by) => write!(f, "transaction {} has locked the row", by.0),
             DatabaseError::Duplicate => write!(f, "a unique key has these values already"),
-            DatabaseError::Missing => write!(f, "a column that is never null has no value"),
-            DatabaseError::Reference => write!(f, "a foreign key would refer to nothing"),
+            DatabaseError::NullViolation => write!(f, "a column that is never null has no value"),
+            DatabaseError::ForeignKeyViolation => write!(f, "a foreign key would refer to nothing"),
             DatabaseError::NoIdentity => write!(f, "the published table lacks a replica identity"),
         }
     }
 }
 
-/// How to undo a write.
+/// An entry of a transaction's undo log.
 #[derive(Clone, Debug)]
 enum Undo {
     /// This version was written.
     Written(TableId, RowId),
     /// This version was deleted.
     Deleted(TableId, RowId),
-    /// The schema was this one.
+    /// The schema was changed from this one.
     Schema(Arc<DatabaseSchema>),
 }
 
@@ -63,14 +63,14 @@ enum Undo {
 struct OpenTransaction {
     undo: Vec<Undo>,
     changes: Vec<LoggedChange>,
-    /// By name, with what was done before: the numbers of writes and changes.
+    /// Name and position of each savepoint.
     savepoints: Vec<(SmolStr, (usize, usize))>,
     has_failed: bool,
-    /// Its name, if it is prepared.
-    prepared: Option<SmolStr>,
+    /// Name under which the transaction is prepared, if it is.
+    prepared_name: Option<SmolStr>,
 }
 
-/// A database.
+/// An in-memory database with its change log.
 #[derive(Clone, Debug, Default)]
 pub struct Database {
     schema: Arc<DatabaseSchema>,
@@ -82,7 +82,7 @@ pub struct Database {
 }
 
 impl Database {
-    /// The database that has written this log. What was open is gone, what was prepared is not.
+    /// Rebuilds a database from its log. Open transactions are lost; prepared ones are restored.
     pub fn recover(log: ChangeLog) -> Self {
         let mut database = Database::default();
         for entry in &log.entries {
@@ -96,12 +96,12 @@ impl Database {
             match step {
                 TransactionStep::Prepared(name) => {
                     let transaction = database.open.entry(*id).or_default();
-                    transaction.prepared = Some(name.clone());
+                    transaction.prepared_name = Some(name.clone());
                     transaction.changes = changes.to_vec();
                 }
-                TransactionStep::UndonePrepared(_) => database.undo(*id, (0, 0)),
+                TransactionStep::RolledBackPrepared(_) => database.undo(*id, (0, 0)),
                 TransactionStep::Committed | TransactionStep::CommittedPrepared(_) => {
-                    database.keep(*id);
+                    database.make_visible(*id);
                 }
             }
             if !matches!(step, TransactionStep::Prepared(_)) {
@@ -112,70 +112,71 @@ impl Database {
         database
     }
 
-    /// Does what a logged change did.
-    fn redo(&mut self, by: DatabaseTransaction, write: &LoggedWrite) {
+    /// Reapplies a logged change.
+    fn redo(&mut self, transaction: DatabaseTransaction, write: &LoggedWrite) {
         match write {
             LoggedWrite::Row { table, old, new, .. } => {
                 if let Some((id, _)) = old {
-                    self.delete_version(by, *table, *id);
+                    self.delete_version(transaction, *table, *id);
                 }
                 if let Some((id, row)) = new {
                     self.next_row = self.next_row.max(id.0 + 1);
                     let version =
-                        StoredVersion { row: row.clone(), written_by: Some(by), deleted_by: None };
-                    self.write_version(by, *table, *id, version);
+                        StoredVersion { row: row.clone(), written_by: Some(transaction), deleted_by: None };
+                    self.write_version(transaction, *table, *id, version);
                 }
             }
             LoggedWrite::Truncated { tables, .. } => {
-                tables.iter().for_each(|table| self.delete_all(by, *table));
+                tables.iter().for_each(|table| self.delete_all(transaction, *table));
             }
         }
     }
 
-    /// All that is committed or prepared.
+    /// Returns the log of all committed and prepared transactions.
     pub const fn log(&self) -> &ChangeLog {
         &self.log
     }
 
-    /// Forgets the log, where nobody reads changes and something else survives a crash.
-    pub fn forget_changes(&mut self) {
+    /// Clears the log. For use where no reader needs the changes and durability is provided
+    /// elsewhere.
+    pub fn clear_log(&mut self) {
         self.log.entries.clear();
     }
 
-    /// The rows that an open or prepared transaction has written, each in all its versions.
-    pub fn written(&self, by: DatabaseTransaction) -> impl Iterator<Item = (TableId, &[Value])> {
-        let changes = self.open.get(&by).into_iter().flat_map(|open| &open.changes);
+    /// Returns every row version that an open or prepared transaction has written.
+    pub fn written_rows(&self, transaction: DatabaseTransaction) -> impl Iterator<Item = (TableId, &[Value])> {
+        let changes = self.open.get(&transaction).into_iter().flat_map(|open| &open.changes);
         changes.filter_map(|change| match &change.write {
             LoggedWrite::Row { table, new: Some((_, row)), .. } => Some((*table, &row.values[..])),
             _ => None,
         })
     }
 
-    /// The committed row that has the values of this one in a unique key.
+    /// Finds the committed row that matches `values` in unique key number `key`.
     pub fn find(&self, table: TableId, key: usize, values: &[Value]) -> Option<&[Value]> {
         let heap = self.heaps.get(&table)?;
-        let mut same = heap.same(key, values).iter().filter_map(|id| heap.get(*id));
-        let committed = same.find(|version| version.written_by.is_none())?;
+        let mut matching = heap.lookup(key, values).iter().filter_map(|id| heap.get(*id));
+        let committed = matching.find(|version| version.written_by.is_none())?;
         Some(&committed.row.values)
     }
 
-    /// Its schema.
     pub fn schema(&self) -> &Arc<DatabaseSchema> {
         &self.schema
     }
 
-    /// Changes the schema, in a transaction if one is given. All see it at once.
+    /// Changes the schema, within a transaction if one is given. All transactions see the change at
+    /// once.
     ///
     /// # Errors
     /// If there is no such transaction, or it has failed.
     pub fn change_schema(
         &mut self,
-        by: Option<DatabaseTransaction>,
+        transaction: Option<DatabaseTransaction>,
         change: impl FnOnce(&mut DatabaseSchema),
     ) -> Result<(), DatabaseError> {
         let before = Arc::clone(&self.schema);
-        if let Some(by) = by {
-            self.writing(by)?.undo.push(Undo::Schema(before));
+        if let Some(by) = transaction {
+            self.writable(by)?.undo.push(Undo::Schema(before));
         }
         let mut schema = (*self.schema).clone();
         change(&mut schema);
@@ -190,11 +191,10 @@ impl Database {
         self.schema = Arc::clone(schema);
         self.heaps.retain(|id, _| schema.tables.contains_key(id));
         for (id, table) in &schema.tables {
-            self.heaps.entry(*id).or_default().index(&table.unique_keys);
+            self.heaps.entry(*id).or_default().set_unique_keys(&table.unique_keys);
         }
     }
 
-    /// Begins a transaction.
     pub fn begin(&mut self) -> DatabaseTransaction {
         let id = DatabaseTransaction(self.next_transaction);
         self.next_transaction += 1;
@@ -202,56 +202,56 @@ impl Database {
         id
     }
 
-    /// A transaction that may still write.
-    fn writing(&mut self, id: DatabaseTransaction) -> Result<&mut OpenTransaction, DatabaseError> {
-        let open = self.open.get_mut(&id).filter(|open| open.prepared.is_none());
+    /// Returns an open transaction that is neither prepared nor failed.
+    fn writable(&mut self, id: DatabaseTransaction) -> Result<&mut OpenTransaction, DatabaseError> {
+        let open = self.open.get_mut(&id).filter(|open| open.prepared_name.is_none());
         let open = open.ok_or(DatabaseError::Unknown)?;
         if open.has_failed { Err(DatabaseError::Failed) } else { Ok(open) }
     }
 
-    /// Marks a place in a transaction to which it can be undone.
+    /// Sets a savepoint (`SAVEPOINT`).
     ///
     /// # Errors
     /// If there is no such transaction, or it has failed.
-    pub fn save(&mut self, by: DatabaseTransaction, name: &str) -> Result<(), DatabaseError> {
-        let open = self.writing(by)?;
-        let place = (open.undo.len(), open.changes.len());
-        open.savepoints.push((SmolStr::new(name), place));
+    pub fn savepoint(&mut self, transaction: DatabaseTransaction, name: &str) -> Result<(), DatabaseError> {
+        let open = self.writable(transaction)?;
+        let mark = (open.undo.len(), open.changes.len());
+        open.savepoints.push((SmolStr::new(name), mark));
         Ok(())
     }
 
-    /// Undoes what a transaction did after a savepoint, which stays.
+    /// Rolls back to a savepoint and keeps it (`ROLLBACK TO SAVEPOINT`).
     ///
     /// # Errors
     /// If there is no such savepoint.
-    pub fn undo_to(&mut self, by: DatabaseTransaction, name: &str) -> Result<(), DatabaseError> {
-        let open = self.open.get_mut(&by).ok_or(DatabaseError::Unknown)?;
-        let at = open.savepoints.iter().rposition(|(of, _)| of == name);
-        let at = at.ok_or(DatabaseError::Unknown)?;
+    pub fn roll_back_to(&mut self, transaction: DatabaseTransaction, name: &str) -> Result<(), DatabaseError> {
+        let open = self.open.get_mut(&transaction).ok_or(DatabaseError::Unknown)?;
+        let index = open.savepoints.iter().rposition(|(of, _)| of == name);
+        let at = index.ok_or(DatabaseError::Unknown)?;
         open.savepoints.truncate(at + 1);
         open.has_failed = false;
-        let place = open.savepoints[at].1;
-        self.undo(by, place);
+        let mark = open.savepoints[at].1;
+        self.undo(transaction, mark);
         Ok(())
     }
 
-    /// Forgets a savepoint, and those after it.
+    /// Releases a savepoint and all later ones (`RELEASE SAVEPOINT`).
     ///
     /// # Errors
     /// If there is no such savepoint.
-    pub fn release(&mut self, by: DatabaseTransaction, name: &str) -> Result<(), DatabaseError> {
-        let open = self.writing(by)?;
+    pub fn release(&mut self, transaction: DatabaseTransaction, name: &str) -> Result<(), DatabaseError> {
+        let open = self.writable(transaction)?;
         let at = open.savepoints.iter().rposition(|(of, _)| of == name);
         open.savepoints.truncate(at.ok_or(DatabaseError::Unknown)?);
         Ok(())
     }
 
-    /// Commits a transaction. If one of its statements has failed, it is undone instead.
+    /// Commits a transaction, or rolls it back if one of its statements has failed.
     ///
     /// # Errors
     /// If there is no such transaction, or it has failed.
     pub fn commit(&mut self, id: DatabaseTransaction) -> Result<(), DatabaseError> {
-        let open = match self.writing(id) {
+        let open = match self.writable(id) {
             Ok(open) => core::mem::take(open),
             Err(DatabaseError::Failed) => {
                 self.roll_back(id);
@@ -259,26 +259,27 @@ impl Database {
             }
             Err(error) => return Err(error),
         };
-        self.end(id, open, TransactionStep::Committed);
+        self.commit_and_log(id, open, TransactionStep::Committed);
         Ok(())
     }
 
-    /// Undoes a transaction that is not prepared.
+    /// Rolls back a transaction unless it is prepared.
     pub fn roll_back(&mut self, id: DatabaseTransaction) {
-        if self.open.get(&id).is_some_and(|open| open.prepared.is_none()) {
+        if self.open.get(&id).is_some_and(|open| open.prepared_name.is_none()) {
             self.undo(id, (0, 0));
             self.open.remove(&id);
         }
     }
 
-    /// Prepares a transaction under a name: what it did is durable, and nobody sees it yet.
+    /// Prepares a transaction under a name. Its changes are logged, but not visible yet.
     ///
     /// # Errors
-    /// If there is no such transaction, or it has failed: then it is undone.
+    /// If there is no such transaction, the name is taken, or the transaction has failed. A failed
+    /// transaction is rolled back.
     pub fn prepare(&mut self, id: DatabaseTransaction, name: &str) -> Result<(), DatabaseError> {
         let name = SmolStr::new(name);
-        let is_taken = self.open.values().any(|open| open.prepared.as_ref() == Some(&name));
-        let open = match self.writing(id) {
+        let is_taken = self.open.values().any(|open| open.prepared_name.as_ref() == Some(&name));
+        let open = match self.writable(id) {
             Ok(open) if !is_taken => open,
             Ok(_) => return Err(DatabaseError::Duplicate),
             Err(error) => {
@@ -286,40 +287,40 @@ impl Database {
                 return Err(error);
             }
         };
-        open.prepared = Some(name.clone());
+        open.prepared_name = Some(name.clone());
         let changes: Arc<[LoggedChange]> = open.changes.as_slice().into();
         self.write_log(id, TransactionStep::Prepared(name), changes);
         Ok(())
     }
 
-    /// Commits or undoes what was prepared under a name.
+    /// Commits or rolls back the transaction that is prepared under `name`.
     ///
     /// # Errors
-    /// If nothing is prepared under it.
-    pub fn decide(&mut self, name: &str, commits: bool) -> Result<(), DatabaseError> {
+    /// If no transaction is prepared under that name.
+    pub fn finish_prepared(&mut self, name: &str, commit: bool) -> Result<(), DatabaseError> {
         let mut all = self.open.iter();
-        let found = all.find(|(_, open)| open.prepared.as_deref() == Some(name));
+        let found = all.find(|(_, open)| open.prepared_name.as_deref() == Some(name));
         let id = *found.ok_or(DatabaseError::Unknown)?.0;
         let name = SmolStr::new(name);
-        if commits {
+        if commit {
             let open = self.open.get_mut(&id).map(core::mem::take).unwrap_or_default();
-            self.end(id, open, TransactionStep::CommittedPrepared(name));
+            self.commit_and_log(id, open, TransactionStep::CommittedPrepared(name));
         } else {
             let changes = self.open[&id].changes.as_slice().into();
             self.undo(id, (0, 0));
             self.open.remove(&id);
-            self.write_log(id, TransactionStep::UndonePrepared(name), changes);
+            self.write_log(id, TransactionStep::RolledBackPrepared(name), changes);
         }
         Ok(())
     }
 
-    /// Keeps what a transaction did, and logs it.
-    fn end(&mut self, id: DatabaseTransaction, open: OpenTransaction, step: TransactionStep) {
+    /// Makes a transaction's changes visible and logs them.
+    fn commit_and_log(&mut self, id: DatabaseTransaction, open: OpenTransaction, step: TransactionStep) {
         let has_effect = !open.changes.is_empty()
             || open.undo.iter().any(|undo| matches!(undo, Undo::Schema(_)));
         let changes = open.changes.as_slice().into();
         self.open.insert(id, open);
-        self.keep(id);
+        self.make_visible(id);
         self.open.remove(&id);
         if has_effect || step != TransactionStep::Committed {
             self.write_log(id, step, changes);
@@ -336,8 +337,8 @@ impl Database {
         self.log.entries.push(LoggedTransaction { id, step, changes, schema });
     }
 
-    /// Makes what a transaction did visible to all.
-    fn keep(&mut self, id: DatabaseTransaction) {
+    /// Makes a transaction's changes visible to all transactions.
+    fn make_visible(&mut self, id: DatabaseTransaction) {
         let Some(open) = self.open.get_mut(&id) else { return };
         for undo in core::mem::take(&mut open.undo) {
             match undo {
@@ -353,14 +354,14 @@ impl Database {
         }
     }
 
-    /// Where a transaction is now, as a place for [`Self::undo`].
-    pub(super) fn place(&mut self, id: DatabaseTransaction) -> Result<Place, DatabaseError> {
-        let open = self.writing(id)?;
+    /// Returns the current position of a transaction, for [`Self::undo`].
+    pub(super) fn undo_mark(&mut self, id: DatabaseTransaction) -> Result<UndoMark, DatabaseError> {
+        let open = self.writable(id)?;
         Ok((open.undo.len(), open.changes.len()))
     }
 
-    /// Undoes what a transaction did after a place.
-    pub(super) fn undo(&mut self, id: DatabaseTransaction, (writes, changes): Place) {
+    /// Undoes a transaction's writes after a position.
+    pub(super) fn undo(&mut self, id: DatabaseTransaction, (writes, changes): UndoMark) {
         let Some(open) = self.open.get_mut(&id) else { return };
         open.changes.truncate(changes);
         for undo in open.undo.split_off(writes).into_iter().rev() {
@@ -377,8 +378,8 @@ impl Database {
         }
     }
 
-    /// A statement of a transaction has failed.
-    pub(super) fn fail(&mut self, id: DatabaseTransaction) {
+    /// Marks a transaction as failed.
+    pub(super) fn mark_failed(&mut self, id: DatabaseTransaction) {
         self.open.entry(id).or_default().has_failed = true;
     }
 
@@ -391,37 +392,37 @@ impl Database {
         RowId(self.next_row - 1)
     }
 
-    pub(super) fn log_change(&mut self, by: DatabaseTransaction, write: LoggedWrite) {
+    pub(super) fn log_change(&mut self, transaction: DatabaseTransaction, write: LoggedWrite) {
         let schema = Arc::clone(&self.schema);
-        self.open.entry(by).or_default().changes.push(LoggedChange { schema, write });
+        self.open.entry(transaction).or_default().changes.push(LoggedChange { schema, write });
     }
 
     pub(super) fn write_version(
         &mut self,
-        by: DatabaseTransaction,
+        transaction: DatabaseTransaction,
         table: TableId,
         id: RowId,
         version: StoredVersion,
     ) {
         self.heaps.entry(table).or_default().write(id, version);
-        self.open.entry(by).or_default().undo.push(Undo::Written(table, id));
+        self.open.entry(transaction).or_default().undo.push(Undo::Written(table, id));
     }
 
-    pub(super) fn delete_version(&mut self, by: DatabaseTransaction, table: TableId, id: RowId) {
+    pub(super) fn delete_version(&mut self, transaction: DatabaseTransaction, table: TableId, id: RowId) {
         let version = self.heaps.get_mut(&table).and_then(|heap| heap.get_mut(id));
         let Some(version) = version else { return };
-        version.deleted_by = Some(by);
-        self.open.entry(by).or_default().undo.push(Undo::Deleted(table, id));
+        version.deleted_by = Some(transaction);
+        self.open.entry(transaction).or_default().undo.push(Undo::Deleted(table, id));
     }
 
     /// Deletes all rows of a table that a transaction sees.
-    pub(super) fn delete_all(&mut self, by: DatabaseTransaction, table: TableId) {
+    pub(super) fn delete_all(&mut self, transaction: DatabaseTransaction, table: TableId) {
         let Some(heap) = self.heaps.get(&table) else { return };
-        let seen = heap.versions().filter(|(_, version)| version.is_visible(by));
-        let seen: Vec<RowId> = seen.map(|(id, _)| id).collect();
-        seen.into_iter().for_each(|id| self.delete_version(by, table, id));
+        let visible = heap.versions().filter(|(_, version)| version.is_visible_to(transaction));
+        let ids: Vec<RowId> = visible.map(|(id, _)| id).collect();
+        ids.into_iter().for_each(|id| self.delete_version(transaction, table, id));
     }
 }
 
-/// A place in a transaction: numbers of writes and of changes.
-type Place = (usize, usize);
+/// Position in a transaction: the lengths of its undo log and of its list of changes.
+type UndoMark = (usize, usize);

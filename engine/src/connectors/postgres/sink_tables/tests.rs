@@ -35,7 +35,7 @@ fn row(database: &SinkDatabase, word: &str) -> SinkRow {
     SinkRow { table, key: None, task: SINK, generation, sequence: 0, values }
 }
 
-/// The log of one that has crashed leads to the same prepared transactions, which nobody sees.
+/// Replaying the log after a crash restores the same prepared, invisible transactions.
 #[test]
 fn what_is_prepared_survives_a_crash() {
     let mut before = database();
@@ -49,10 +49,10 @@ fn what_is_prepared_survives_a_crash() {
             after.restore(id, &rows);
         }
     }
-    assert_eq!(after.all().count(), 0);
+    assert_eq!(after.visible_rows().count(), 0);
     after.end(id(1), true);
     after.keep_only(&[id(2)]);
     after.end(id(0), true);
-    assert_eq!(after.all().collect::<Vec<_>>(), [row(&after, "bee")]);
+    assert_eq!(after.visible_rows().collect::<Vec<_>>(), [row(&after, "bee")]);
     assert_eq!(after.frames().len(), 2, "one is prepared, and one row is there");
 }

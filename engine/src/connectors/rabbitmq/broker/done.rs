@@ -1,4 +1,4 @@
-//! Which records are done, for each component and partition.
+//! Records that are acknowledged or dead-lettered, for each component and partition.
 
 use alloc::vec::Vec;
 
@@ -7,39 +7,38 @@ use stormglass_sim::sorted::SortedMap;
 use crate::model::codec::{Decode, Encode};
 use crate::model::ids::{ComponentId, Partition, Root};
 use crate::observation::Observation;
-use crate::observation::acking::Acking;
-use crate::observation::queue::Queueing;
+use crate::observation::acking::AckingEvent;
+use crate::observation::queue::QueueBrokerEvent;
 use crate::protocol::Cx;
 
-/// All of them.
+/// Set of finished records of all components and partitions.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Encode, Decode)]
-pub(super) struct AllDone(SortedMap<(ComponentId, Partition), Done>);
+pub(super) struct DoneRecords(SortedMap<(ComponentId, Partition), DoneOffsets>);
 
-/// Records of one partition.
+/// Set of finished offsets in one partition.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Encode, Decode)]
-struct Done {
-    /// All records before this one are done.
+struct DoneOffsets {
+    /// Offset below which all records are done.
     lowest: u64,
-    /// The others, ascending.
+    /// Finished offsets above `lowest`, ascending.
     above: Vec<u64>,
 }
 
-impl Done {
-    fn has(&self, offset: u64) -> bool {
+impl DoneOffsets {
+    fn contains(&self, offset: u64) -> bool {
         offset < self.lowest || self.above.binary_search(&offset).is_ok()
     }
 }
 
-impl AllDone {
-    /// Whether a record is done.
-    pub(super) fn has(&self, component: ComponentId, root: Root) -> bool {
-        let of = self.0.get(&(component, root.partition()));
-        of.is_some_and(|of| of.has(root.offset()))
+impl DoneRecords {
+    pub(super) fn contains(&self, component: ComponentId, root: Root) -> bool {
+        let offsets = self.0.get(&(component, root.partition()));
+        offsets.is_some_and(|of| of.contains(root.offset()))
     }
 
-    /// A record is done.
+    /// Marks a record as done.
     pub(super) fn mark(&mut self, component: ComponentId, root: Root) {
-        let Done { lowest, above } = self.0.entry((component, root.partition())).or_default();
+        let DoneOffsets { lowest, above } = self.0.entry((component, root.partition())).or_default();
         let offset = root.offset();
         if offset < *lowest {
             return;
@@ -52,19 +51,19 @@ impl AllDone {
         *lowest += next as u64;
     }
 
-    /// Reports what is durable now and was not before.
-    pub(super) fn tell(&self, before: &AllDone, cx: &mut Cx) {
-        let none = Done::default();
+    /// Reports the records that are done now and were not in `before`.
+    pub(super) fn report_new(&self, before: &DoneRecords, cx: &mut Cx) {
+        let none = DoneOffsets::default();
         for (&(component, partition), done) in self.0.iter() {
             let before = before.0.get(&(component, partition)).unwrap_or(&none);
             let all = (before.lowest..done.lowest).chain(done.above.iter().copied());
-            for offset in all.filter(|offset| !before.has(*offset)) {
+            for offset in all.filter(|offset| !before.contains(*offset)) {
                 let root = Root::new(partition, offset);
-                cx.observe(Observation::Queue(Queueing::Acknowledged { component, root }));
+                cx.observe(Observation::Queue(QueueBrokerEvent::Acknowledged { component, root }));
             }
             if done.lowest > before.lowest {
                 let next = Root::new(partition, done.lowest);
-                cx.observe(Observation::Acking(Acking::Kept { component, next }));
+                cx.observe(Observation::Acking(AckingEvent::Kept { component, next }));
             }
         }
     }
@@ -76,14 +75,14 @@ mod tests {
 
     #[test]
     fn records_are_done_in_any_order() {
-        let (component, mut all) = (ComponentId(1), AllDone::default());
+        let (component, mut all) = (ComponentId(1), DoneRecords::default());
         let root = |offset| Root::new(Partition(0), offset);
         for offset in [3, 1, 0, 3, 5] {
             all.mark(component, root(offset));
         }
-        let done: Vec<u64> = (0..8).filter(|offset| all.has(component, root(*offset))).collect();
+        let done: Vec<u64> = (0..8).filter(|offset| all.contains(component, root(*offset))).collect();
         assert_eq!(done, [0, 1, 3, 5]);
-        let expected = Done { lowest: 2, above: Vec::from([3, 5]) };
+        let expected = DoneOffsets { lowest: 2, above: Vec::from([3, 5]) };
         assert_eq!(all.0.values().next(), Some(&expected));
     }
 }

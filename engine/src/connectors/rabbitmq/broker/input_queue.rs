@@ -1,5 +1,5 @@
-//! The queue of one component: records from their arrival until they are done, and the tasks that
-//! read them.
+//! The input queue of one component: its records from arrival until they are done, and the tasks
+//! that consume them.
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
@@ -10,7 +10,7 @@ use stormglass_sim::node::ConnId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Instant;
 
-use super::done::AllDone;
+use super::done::DoneRecords;
 use crate::connectors::rabbitmq::model::messages::{
     ConsumerId, DeliveryTag, MessageProperties, Queue, QueueEvent,
 };
@@ -20,7 +20,7 @@ use crate::message::queue::Settlement;
 use crate::model::ids::{ComponentId, Generation, Partition, Root, TaskId};
 use crate::model::log::InputLog;
 use crate::observation::Observation;
-use crate::observation::queue::Queueing;
+use crate::observation::queue::QueueBrokerEvent;
 use crate::planted::PlantedBug;
 use crate::protocol::Cx;
 
@@ -29,37 +29,36 @@ use crate::protocol::Cx;
 pub(super) struct InputQueue {
     component: ComponentId,
     settings: QueueSettings,
-    /// Number of records that a task may hold.
+    /// Maximum number of unacknowledged records per task.
     prefetch: u32,
     queue: Queue<Root>,
-    /// The record of each partition that arrives next.
+    /// Next record to arrive in each partition.
     next: Vec<Root>,
-    readers: Vec<Reader>,
-    /// Number of readers that there ever were.
+    consumers: Vec<TaskConsumer>,
+    /// Number of consumers that have ever joined.
     joined: u32,
-    /// What is done and has not been written down.
-    news: Vec<Root>,
+    /// Records that are done but not yet persisted.
+    newly_done: Vec<Root>,
 }
 
-/// A task that reads, by one connection.
+/// A task that consumes the queue over one connection.
 #[derive(Clone, Debug)]
-pub(super) struct Reader {
+pub(super) struct TaskConsumer {
     pub(super) conn: ConnId,
     pub(super) generation: Generation,
     id: ConsumerId,
     task: TaskId,
-    held: SortedMap<Root, DeliveryTag>,
-    /// What it holds and has not been sent.
-    ready: VecDeque<Root>,
-    /// Its request, until it is answered.
-    asked: Option<Arc<Fetch>>,
+    unacked: SortedMap<Root, DeliveryTag>,
+    /// Records assigned to the task but not yet sent.
+    unsent: VecDeque<Root>,
+    pending_fetch: Option<Arc<Fetch>>,
 }
 
-/// Records for a reader: partition, first offset, one past the last.
+/// Records for a consumer, as (partition, start offset, end offset).
 type Ranges = Vec<(Partition, u64, u64)>;
 
 impl InputQueue {
-    /// The queue of a component that reads these partitions.
+    /// Creates the queue of a component that reads these partitions.
     pub(super) fn new(
         component: ComponentId,
         partitions: Range<u16>,
@@ -72,131 +71,132 @@ impl InputQueue {
             prefetch,
             queue: Queue::new(settings),
             next: partitions.map(|partition| Root::new(Partition(partition), 0)).collect(),
-            readers: Vec::new(),
+            consumers: Vec::new(),
             joined: 0,
-            news: Vec::new(),
+            newly_done: Vec::new(),
         }
     }
 
-    fn reader(&mut self, conn: ConnId, task: TaskId) -> Option<&mut Reader> {
-        self.readers.iter_mut().find(|reader| reader.conn == conn && reader.task == task)
+    fn find_consumer(&mut self, conn: ConnId, task: TaskId) -> Option<&mut TaskConsumer> {
+        self.consumers.iter_mut().find(|reader| reader.conn == conn && reader.task == task)
     }
 
-    /// A task asks for records. It is a consumer from its first request on.
-    pub(super) fn ask(&mut self, conn: ConnId, fetch: &Arc<Fetch>, cx: &mut Cx) {
+    /// Handles a task's fetch. The first fetch registers the task as a consumer.
+    pub(super) fn on_fetch(&mut self, conn: ConnId, fetch: &Arc<Fetch>, cx: &mut Cx) {
         let &Fetch { task, generation, .. } = &**fetch;
-        let asked = Some(Arc::clone(fetch));
-        if let Some(reader) = self.reader(conn, task) {
-            reader.asked = asked;
+        let pending_fetch = Some(Arc::clone(fetch));
+        if let Some(reader) = self.find_consumer(conn, task) {
+            reader.pending_fetch = pending_fetch;
             return;
         }
         self.joined += 1;
-        let (id, held, ready) = (ConsumerId(self.joined), SortedMap::new(), VecDeque::new());
-        self.readers.push(Reader { conn, generation, id, task, held, ready, asked });
+        let (id, unacked, unsent) = (ConsumerId(self.joined), SortedMap::new(), VecDeque::new());
+        self.consumers.push(TaskConsumer { conn, generation, id, task, unacked, unsent, pending_fetch });
         self.queue.consume(id, Some(self.prefetch), 0, cx.elapsed());
-        self.listen(cx);
+        self.drain_events(cx);
     }
 
-    /// A task says what became of records. Those that it does not hold are ignored: they came back
-    /// when its connection ended.
-    pub(super) fn settle(&mut self, conn: ConnId, of: &Settlement, cx: &mut Cx) {
-        let Some(reader) = self.reader(conn, of.task) else { return };
+    /// Handles a task's acknowledgements and requeues. Ignores records that the task does not hold,
+    /// which were requeued when its connection closed.
+    pub(super) fn settle(&mut self, conn: ConnId, settlement: &Settlement, cx: &mut Cx) {
+        let Some(reader) = self.find_consumer(conn, settlement.task) else { return };
         let id = reader.id;
         let mut take = |roots: &[Root]| -> Vec<(Root, DeliveryTag)> {
-            let held = roots.iter().filter_map(|root| Some((*root, reader.held.remove(root)?)));
+            let held = roots.iter().filter_map(|root| Some((*root, reader.unacked.remove(root)?)));
             held.collect()
         };
-        let (mut done, returned) = (take(&of.acknowledged), take(&of.returned));
+        let (mut done, returned) = (take(&settlement.acknowledged), take(&settlement.returned));
         if let Some(last) = done.iter().map(|(_, tag)| *tag).max()
-            && reader.held.values().any(|tag| *tag < last)
+            && reader.unacked.values().any(|tag| *tag < last)
             && cx.bug(PlantedBug::AcknowledgedUpTo)
         {
-            done.extend(reader.held.iter().filter(|(_, tag)| **tag < last).map(|(r, t)| (*r, *t)));
-            reader.held.retain(|_, tag| *tag > last);
+            done.extend(reader.unacked.iter().filter(|(_, tag)| **tag < last).map(|(r, t)| (*r, *t)));
+            reader.unacked.retain(|_, tag| *tag > last);
         }
         let tags = |all: &[(Root, DeliveryTag)]| -> Vec<DeliveryTag> {
             all.iter().map(|(_, tag)| *tag).collect()
         };
         for &(root, _) in &done {
             let component = self.component;
-            cx.observe(Observation::Queue(Queueing::Settled { component, root }));
-            self.news.push(root);
+            cx.observe(Observation::Queue(QueueBrokerEvent::Settled { component, root }));
+            self.newly_done.push(root);
         }
         self.queue.acknowledge(id, &tags(&done), cx.elapsed());
-        self.listen(cx);
-        self.returned(returned.iter().map(|(root, _)| *root), cx);
-        self.queue.give_back(id, &tags(&returned), cx.elapsed());
-        self.listen(cx);
+        self.drain_events(cx);
+        self.report_requeued(returned.iter().map(|(root, _)| *root), cx);
+        self.queue.requeue(id, &tags(&returned), cx.elapsed());
+        self.drain_events(cx);
     }
 
-    /// Some readers are gone: what they held comes back.
-    pub(super) fn lose(&mut self, is_gone: impl Fn(&Reader) -> bool, cx: &mut Cx) {
+    /// Removes the matching consumers and requeues their unacknowledged records.
+    pub(super) fn remove_consumers(&mut self, is_gone: impl Fn(&TaskConsumer) -> bool, cx: &mut Cx) {
         let now = cx.elapsed();
-        let (gone, stay) = core::mem::take(&mut self.readers).into_iter().partition(is_gone);
-        self.readers = stay;
-        let gone: Vec<Reader> = gone;
-        let mut behind = Vec::new();
-        for Reader { id, held, .. } in gone.iter().filter(|reader| !reader.held.is_empty()) {
+        let (gone, stay) = core::mem::take(&mut self.consumers).into_iter().partition(is_gone);
+        self.consumers = stay;
+        let gone: Vec<TaskConsumer> = gone;
+        let mut to_republish = Vec::new();
+        for TaskConsumer { id, unacked: held, .. } in gone.iter().filter(|reader| !reader.unacked.is_empty()) {
             let tags: Vec<DeliveryTag> = held.values().copied().collect();
             if cx.bug(PlantedBug::HeldRecordsDropped) {
                 self.queue.acknowledge(*id, &tags, now);
-                self.news.extend(held.keys().copied());
+                self.newly_done.extend(held.keys().copied());
                 continue;
             }
-            self.returned(held.keys().copied(), cx);
+            self.report_requeued(held.keys().copied(), cx);
             if cx.bug(PlantedBug::ReturnedBehindOthers) {
                 self.queue.acknowledge(*id, &tags, now);
-                behind.extend(held.keys().copied());
+                to_republish.extend(held.keys().copied());
             }
         }
         let ids: Vec<ConsumerId> = gone.iter().map(|reader| reader.id).collect();
         self.queue.leave_together(&ids, now);
-        for root in behind {
-            let properties = MessageProperties { returns: 1, ..MessageProperties::default() };
+        for root in to_republish {
+            let properties = MessageProperties { requeues: 1, ..MessageProperties::default() };
             self.queue.publish(root, properties, now);
         }
-        self.listen(cx);
+        self.drain_events(cx);
     }
 
-    fn returned(&self, all: impl Iterator<Item = Root>, cx: &mut Cx) {
+    fn report_requeued(&self, roots: impl Iterator<Item = Root>, cx: &mut Cx) {
         let component = self.component;
-        for root in all {
-            cx.observe(Observation::Queue(Queueing::Returned { component, root }));
+        for root in roots {
+            cx.observe(Observation::Queue(QueueBrokerEvent::Returned { component, root }));
         }
     }
 
-    /// Takes the records that have arrived, and are not done, in the order of their arrival. Those
-    /// from before `returns_until` may have been delivered by an earlier life of the broker.
-    pub(super) fn receive(
+    /// Enqueues the records that have arrived and are not done, in order of arrival. Records that
+    /// arrived by `redelivered_until` may have been delivered by an earlier incarnation of the
+    /// broker.
+    pub(super) fn enqueue_arrivals(
         &mut self,
         log: &InputLog,
-        done: &AllDone,
-        returns_until: Option<Instant>,
+        done: &DoneRecords,
+        redelivered_until: Option<Instant>,
         cx: &mut Cx,
     ) {
         let now = cx.elapsed();
         while let Some((arrival, at)) = self.next_arrival(log).filter(|(next, _)| *next <= now) {
             let root = self.next[at];
-            let is_done = done.has(self.component, root)
-                && !(returns_until.is_some() && cx.bug(PlantedBug::AcknowledgementForgotten));
+            let is_done = done.contains(self.component, root)
+                && !(redelivered_until.is_some() && cx.bug(PlantedBug::AcknowledgementForgotten));
             let record = &log.partitions[usize::from(root.partition().0)].records();
             let size = record[root.offset() as usize].text.len() as u64;
-            let returns = u32::from(returns_until.is_some_and(|until| arrival <= until));
-            let properties = MessageProperties { size, returns, ..MessageProperties::default() };
+            let requeues = u32::from(redelivered_until.is_some_and(|until| arrival <= until));
+            let properties = MessageProperties { size, requeues, ..MessageProperties::default() };
             if !is_done
                 && !self.queue.publish(root, properties, arrival)
                 && self.settings.overflow == QueueOverflow::RejectPublish
             {
-                // Its producer tries again.
+                // The producer retries later.
                 break;
             }
             self.next[at] = Root::new(root.partition(), root.offset() + 1);
         }
         self.queue.expire(now);
-        self.listen(cx);
+        self.drain_events(cx);
     }
 
-    /// When the next record arrives, and at which place its partition is.
+    /// Returns the arrival time of the next record and the index of its partition.
     fn next_arrival(&self, log: &InputLog) -> Option<(Instant, usize)> {
         let arrival = |(at, next): (usize, &Root)| {
             let records = log.partitions[usize::from(next.partition().0)].records();
@@ -205,37 +205,37 @@ impl InputQueue {
         self.next.iter().enumerate().filter_map(arrival).min()
     }
 
-    /// Takes note of what the queue has done.
-    fn listen(&mut self, cx: &mut Cx) {
+    /// Processes and reports the queue's deliveries and dead letters.
+    fn drain_events(&mut self, cx: &mut Cx) {
         let component = self.component;
         for event in self.queue.take_events() {
-            let told = match event {
+            let observation = match event {
                 QueueEvent::Delivered(id, tag, delivery) => {
-                    let reader = self.readers.iter_mut().find(|reader| reader.id == id);
+                    let reader = self.consumers.iter_mut().find(|reader| reader.id == id);
                     let Some(reader) = reader else { continue };
-                    let (root, returns) = (delivery.message, delivery.returns);
-                    reader.held.insert(root, tag);
-                    reader.ready.push_back(root);
-                    let Reader { task, generation, .. } = *reader;
-                    Queueing::Delivered { task, generation, root, returns }
+                    let (root, returns) = (delivery.message, delivery.requeues);
+                    reader.unacked.insert(root, tag);
+                    reader.unsent.push_back(root);
+                    let TaskConsumer { task, generation, .. } = *reader;
+                    QueueBrokerEvent::Delivered { task, generation, root, returns }
                 }
-                QueueEvent::Died(root, reason) => {
-                    self.news.push(root);
-                    Queueing::Died { component, root, reason }
+                QueueEvent::DeadLettered(root, reason) => {
+                    self.newly_done.push(root);
+                    QueueBrokerEvent::Died { component, root, reason }
                 }
             };
-            cx.observe(Observation::Queue(told));
+            cx.observe(Observation::Queue(observation));
         }
     }
 
-    /// Answers for those who have asked, and for whom there is something.
-    pub(super) fn answers(&mut self) -> Vec<(ConnId, Arc<Fetch>, Ranges)> {
-        let mut answers = Vec::new();
-        for reader in self.readers.iter_mut().filter(|reader| !reader.ready.is_empty()) {
-            let Some(fetch) = reader.asked.take() else { continue };
+    /// Returns the replies to all pending fetches for which there are records.
+    pub(super) fn take_replies(&mut self) -> Vec<(ConnId, Arc<Fetch>, Ranges)> {
+        let mut replies = Vec::new();
+        for reader in self.consumers.iter_mut().filter(|reader| !reader.unsent.is_empty()) {
+            let Some(fetch) = reader.pending_fetch.take() else { continue };
             let mut ranges: Ranges = Vec::new();
-            let count = reader.ready.len().min(fetch.limit as usize);
-            for root in reader.ready.drain(..count) {
+            let count = reader.unsent.len().min(fetch.limit as usize);
+            for root in reader.unsent.drain(..count) {
                 match ranges.last_mut() {
                     Some((of, _, end)) if (*of, *end) == (root.partition(), root.offset()) => {
                         *end += 1;
@@ -243,25 +243,25 @@ impl InputQueue {
                     _ => ranges.push((root.partition(), root.offset(), root.offset() + 1)),
                 }
             }
-            answers.push((reader.conn, fetch, ranges));
+            replies.push((reader.conn, fetch, ranges));
         }
-        answers
+        replies
     }
 
-    /// When there may be something for a task that waits, or something expires.
+    /// Returns the next time at which a record expires, or arrives for a waiting task.
     pub(super) fn next_event(&self, log: &InputLog) -> Option<Instant> {
-        let waits = self.readers.iter().any(|reader| reader.asked.is_some());
+        let waits = self.consumers.iter().any(|reader| reader.pending_fetch.is_some());
         let arrival = self.next_arrival(log).filter(|_| waits).map(|(arrival, _)| arrival);
         [arrival, self.queue.next_expiry()].into_iter().flatten().min()
     }
 
-    /// Whether something is done that was not written down.
-    pub(super) fn has_news(&self) -> bool {
-        !self.news.is_empty()
+    /// Whether any record is done but not yet persisted.
+    pub(super) fn has_newly_done(&self) -> bool {
+        !self.newly_done.is_empty()
     }
 
-    /// Writes down what is done.
-    pub(super) fn note_done(&mut self, all: &mut AllDone) {
-        self.news.drain(..).for_each(|root| all.mark(self.component, root));
+    /// Moves the newly finished records into `done`.
+    pub(super) fn drain_done(&mut self, done: &mut DoneRecords) {
+        self.newly_done.drain(..).for_each(|root| done.mark(self.component, root));
     }
 }

@@ -15,13 +15,13 @@ stormglass_sim::names! {
 }
 
 stormglass_sim::names! {
-    /// What a full queue does.
+    /// Reaction of a full queue to a new message.
     QueueOverflow, "a reaction to overflow", "reactions to overflow":
-    /// It drops the message that would be delivered next.
+    /// Drops the message that would be delivered next.
     DropHead = "drop-head",
-    /// It refuses new messages.
+    /// Refuses new messages.
     RejectPublish = "reject-publish",
-    /// It refuses new messages, and treats them as dead letters.
+    /// Refuses new messages, and treats them as dead letters.
     RejectPublishDlx = "reject-publish-dlx",
 }
 
@@ -40,7 +40,7 @@ stormglass_sim::settings! {
         pub max_length: Option<u32> = None,
         /// Maximum size of the messages that wait. If absent, there is no limit.
         pub max_bytes: Option<Size> = None,
-        /// What a full queue does: "drop-head", "reject-publish" or "reject-publish-dlx".
+        /// Reaction of a full queue: "drop-head", "reject-publish" or "reject-publish-dlx".
         pub overflow: QueueOverflow = QueueOverflow::DropHead,
         /// Time after which a message expires. It is removed when it would be delivered next. If
         /// absent, messages do not expire.

@@ -19,16 +19,16 @@ fn filled(settings: QueueSettings, messages: u32) -> Queue<u32> {
     queue
 }
 
-/// What the last requests caused: "a1" is a delivery of 1 to A, "b2'" one of 2 to B that is not the
-/// first, "-3" a dead letter.
-fn caused(queue: &mut Queue<u32>) -> String {
+/// Formats the new events: "a1" is a delivery of message 1 to A, "b2'" a redelivery of 2 to B, "-3"
+/// a dead letter.
+fn event_trace(queue: &mut Queue<u32>) -> String {
     let texts = queue.take_events().into_iter().map(|event| match event {
         QueueEvent::Delivered(id, _, of) => {
             let consumer = if id == A { "a" } else { "b" };
-            let mark = if of.returns > 0 { "'" } else { "" };
+            let mark = if of.requeues > 0 { "'" } else { "" };
             alloc::format!("{consumer}{}{mark}", of.message)
         }
-        QueueEvent::Died(message, _) => alloc::format!("-{message}"),
+        QueueEvent::DeadLettered(message, _) => alloc::format!("-{message}"),
     });
     texts.collect::<Vec<_>>().join(" ")
 }
@@ -49,11 +49,11 @@ fn what_comes_back_has_a_place_by_the_kind_of_the_queue() {
     let play = |settings| {
         let mut queue = filled(settings, 5);
         queue.consume(A, Some(2), 0, NOW);
-        let first = queue.held(A).next().unwrap();
-        queue.give_back(A, &[first], NOW);
+        let first = queue.unacked(A).next().unwrap();
+        queue.requeue(A, &[first], NOW);
         queue.consume(B, None, 0, NOW);
         queue.leave(A, NOW);
-        caused(&mut queue)
+        event_trace(&mut queue)
     };
     assert_eq!(play(CLASSIC), "a1 a2 a1' b3 b4 b5 b1' b2'");
     assert_eq!(play(QUORUM), "a1 a2 a3 b4 b5 b1' b2' b3'");
@@ -69,12 +69,12 @@ fn a_classic_queue_keeps_the_turn_of_a_consumer_that_settles_in_time() {
         queue.consume(B, None, 0, NOW);
         for n in 1..=3 {
             queue.publish(n, MessageProperties::default(), NOW);
-            let held: Vec<_> = queue.held(A).collect();
+            let held: Vec<_> = queue.unacked(A).collect();
             if n == 2 {
                 queue.acknowledge(A, &held, NOW);
             }
         }
-        caused(&mut queue)
+        event_trace(&mut queue)
     };
     assert_eq!(play(CLASSIC), "a1 b2 a3");
     assert_eq!(play(QUORUM), "a1 b2 b3");
@@ -106,22 +106,22 @@ fn the_next_consumer_takes_over_from_the_single_active_one() {
     let mut queue = filled(settings, 2);
     queue.consume(A, Some(1), 0, NOW);
     queue.consume(B, None, 9, NOW);
-    assert_eq!(caused(&mut queue), "a1");
+    assert_eq!(event_trace(&mut queue), "a1");
     queue.cancel(A, NOW);
-    assert_eq!(caused(&mut queue), "", "nothing has moved the queue");
+    assert_eq!(event_trace(&mut queue), "", "nothing has moved the queue");
     queue.leave(A, NOW);
-    assert_eq!(caused(&mut queue), "b1' b2");
+    assert_eq!(event_trace(&mut queue), "b1' b2");
 }
 
 #[test]
 fn a_rejected_message_is_a_dead_letter() {
     let mut queue = filled(QUORUM, 2);
     queue.consume(A, Some(1), 0, NOW);
-    let held: Vec<_> = queue.held(A).collect();
+    let held: Vec<_> = queue.unacked(A).collect();
     queue.take_events();
     queue.reject(A, &held, NOW);
     let events = queue.take_events();
-    assert_eq!(events[0], QueueEvent::Died(1, DeathReason::Rejected));
+    assert_eq!(events[0], QueueEvent::DeadLettered(1, DeathReason::Rejected));
     assert_eq!(events.len(), 2, "{events:?}");
 }
 
@@ -132,5 +132,5 @@ fn none_of_the_consumers_that_leave_together_receives_what_another_held() {
     let last = ConsumerId(2);
     [A, last, B].into_iter().for_each(|id| queue.consume(id, Some(1), 0, NOW));
     queue.leave_together(&[last, A], NOW);
-    assert_eq!(caused(&mut queue), "a1 b1'");
+    assert_eq!(event_trace(&mut queue), "a1 b1'");
 }

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 use proptest::prelude::*;
 use stormglass_sim::time::Instant;
 
-use super::{Expired, Frame, Output, RottenFrame, SinkRow, TableRow, TransactionRecords, seal};
+use super::{TransactionExpiry, Frame, SinkOutput, CorruptFrame, SinkRow, TableRow, TransactionRecords, seal};
 use crate::api::value::Value;
 use crate::micro_batches::batch_table::TableKind;
 use crate::model::files::TransactionId;
@@ -25,11 +25,11 @@ prop_compose! {
     }
 }
 
-fn output() -> impl Strategy<Value = Output> {
-    (any::<u64>(), any::<u32>(), any::<u64>()).prop_map(|(root, child, print)| Output {
+fn output() -> impl Strategy<Value = SinkOutput> {
+    (any::<u64>(), any::<u32>(), any::<u64>()).prop_map(|(root, child, print)| SinkOutput {
         root: Root(root),
         child: Child(child),
-        print,
+        fingerprint: print,
     })
 }
 
@@ -40,22 +40,22 @@ prop_compose! {
         print in any::<u64>(),
     ) -> TableRow {
         let (table, task, generation) = (ComponentId(table), TaskId(task), Generation(generation));
-        TableRow { table, key, task, generation, sequence, print }
+        TableRow { table, key, task, generation, sequence, fingerprint: print }
     }
 }
 
 prop_compose! {
     fn expired()(id in id(), ended in any::<u32>(), records in any::<u32>(), at in any::<u64>())
-        -> (TransactionId, Expired)
+        -> (TransactionId, TransactionExpiry)
     {
         let checkpoint = Some(CheckpointId(ended)).filter(|id| id.0 != 0);
-        (id, Expired { checkpoint, records, began: Instant(at) })
+        (id, TransactionExpiry { checkpoint, records, started_at: Instant(at) })
     }
 }
 
-/// A row of a database with the same key and writer.
+/// Returns a database row with the same key and writer.
 fn sink_row(of: TableRow) -> SinkRow {
-    let TableRow { table, key, task, generation, sequence, print } = of;
+    let TableRow { table, key, task, generation, sequence, fingerprint: print } = of;
     let values = vec![Value::Int(print as i64), "word".into(), Value::Null];
     SinkRow { table, key: Some(key).filter(|key| key % 2 == 0), task, generation, sequence, values }
 }
@@ -71,21 +71,21 @@ fn frame() -> impl Strategy<Value = Frame> {
                 Frame::PreCommit {
                     id,
                     checkpoint,
-                    began,
-                    records: TransactionRecords { outputs, values }.into(),
+                    started_at: began,
+                    records: TransactionRecords { outputs, value_bytes: values }.into(),
                 }
             }
         ),
         ids().prop_map(|ids| Frame::Commit { ids }),
-        ids().prop_map(|ids| Frame::Shown { ids }),
+        ids().prop_map(|ids| Frame::CommitReported { ids }),
         (any::<u16>(), any::<u32>()).prop_map(|(task, generation)| Frame::AbortOlder {
             task: TaskId(task),
             generation: Generation(generation),
         }),
-        prop::collection::vec(expired(), 0..3).prop_map(|of| Frame::Expired { of }),
+        prop::collection::vec(expired(), 0..3).prop_map(|of| Frame::Expired { transactions: of }),
         (prop::collection::vec(row(), 0..3), values())
-            .prop_map(|(rows, values)| Frame::Rows { rows, values }),
-        (id(), values()).prop_map(|(first, values)| Frame::Appended { first, values }),
+            .prop_map(|(rows, values)| Frame::Rows { rows, value_bytes: values }),
+        (id(), values()).prop_map(|(first, values)| Frame::Appended { first, value_bytes: values }),
         (id(), row())
             .prop_map(|(id, row)| Frame::Inserted { id, rows: vec![sink_row(row)].into() }),
         row().prop_map(|row| Frame::Stored { rows: vec![sink_row(row)].into() }),
@@ -99,14 +99,14 @@ fn frame() -> impl Strategy<Value = Frame> {
     ]
 }
 
-/// Frames that were written since one sync.
+/// Encodes frames as if all were written since the same sync.
 fn log(frames: &[Frame]) -> Vec<u8> {
     let mut bytes = Frame::encode_all(frames).bytes;
     assert_eq!(seal(&mut bytes, 0, Some(0)).0, frames.len() as u64);
     bytes
 }
 
-/// Frames, each of which was synced before the next one was written.
+/// Encodes frames as if each was synced before the next was written.
 fn synced(frames: &[Frame]) -> (Vec<u8>, Vec<usize>) {
     let (mut bytes, mut ends) = (Vec::new(), Vec::from([0]));
     for frame in frames {
@@ -132,8 +132,8 @@ proptest! {
         prop_assert_eq!(Frame::decode_log(&bytes), Ok((frames, bytes.len())));
     }
 
-    /// Whatever is cut off or flipped since the last sync: the frames before it are read, and
-    /// nothing behind it is.
+    /// After any truncation or bit flip since the last sync, exactly the frames before the damage
+    /// are read.
     #[test]
     fn a_damaged_log_ends_before_the_damage(frames in prop::collection::vec(frame(), 1..4)) {
         let bytes = log(&frames);
@@ -150,8 +150,8 @@ proptest! {
         }
     }
 
-    /// A receiver's log had rotted in the middle. What was behind that, transactions that had been
-    /// committed, was cut off as if it had been torn, and the receiver went on without them.
+    /// Regression test: corruption in the middle of a log was mistaken for a torn write, and the
+    /// receiver continued without the committed transactions after it.
     #[test]
     fn rot_in_what_was_synced_is_no_torn_end(frames in prop::collection::vec(frame(), 2..5)) {
         let (bytes, ends) = synced(&frames);
@@ -161,7 +161,7 @@ proptest! {
             let mut rotten = bytes.clone();
             rotten[at] ^= 1 << (at % 8);
             let expected = if whole + 1 < frames.len() {
-                Err(RottenFrame { offset: ends[whole] })
+                Err(CorruptFrame { offset: ends[whole] })
             } else {
                 Ok((frames[..whole].to_vec(), ends[whole]))
             };
@@ -169,22 +169,22 @@ proptest! {
         }
     }
 
-    /// A frame that a disk has written to another place, over another frame of the same length.
+    /// A misdirected write overwrites another frame of the same length.
     #[test]
     fn a_frame_counts_only_where_it_was_written(id in id(), other in id(), last in id()) {
         prop_assume!(id != other && other != last);
         let frames = [id, other, last].map(|id| Frame::Commit { ids: Vec::from([id]) });
         let (mut bytes, ends) = synced(&frames);
         bytes.copy_within(ends[0]..ends[1], ends[1]);
-        prop_assert_eq!(Frame::decode_log(&bytes), Err(RottenFrame { offset: ends[1] }));
+        prop_assert_eq!(Frame::decode_log(&bytes), Err(CorruptFrame { offset: ends[1] }));
     }
 
-    /// Many frames of one sync: their numbers run out, and they are still not durable.
+    /// However many frames belong to one sync, none is mistaken for a durable one.
     #[test]
     fn the_frames_of_one_sync_are_never_taken_for_those_of_the_next(
         count in 2usize..80, bad in any::<prop::sample::Index>(),
     ) {
-        let frames = vec![Frame::Shown { ids: Vec::new() }; count];
+        let frames = vec![Frame::CommitReported { ids: Vec::new() }; count];
         let mut bytes = log(&frames);
         let (len, bad) = (bytes.len() / count, bad.index(count));
         bytes[bad * len + 5] ^= 1;

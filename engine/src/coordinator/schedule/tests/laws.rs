@@ -1,4 +1,4 @@
-//! What every schedule keeps to, whatever is asked.
+//! Properties that hold for the schedule of any request.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use proptest::prelude::*;
 use stormglass_sim::node::NodeId;
 
-use super::super::load::{ACT, REACH};
+use super::super::load::{TRIGGER_PERMILLE, TARGET_PERMILLE};
 use super::super::{
     Edge, Executor, ScheduleRequest, Scheduler, executors, interleaved, local, schedule,
 };
@@ -15,9 +15,9 @@ use crate::model::ids::TaskId;
 const ALL: [Scheduler; 4] =
     [Scheduler::Even, Scheduler::Default, Scheduler::Local, Scheduler::Load];
 
-/// A request that owns its parts.
+/// Owned form of a [`ScheduleRequest`].
 #[derive(Clone, Debug)]
-struct Asked {
+struct OwnedRequest {
     slots: Vec<NodeId>,
     workers: u16,
     executors: Vec<Executor>,
@@ -26,7 +26,7 @@ struct Asked {
     loads: Vec<u32>,
 }
 
-impl Asked {
+impl OwnedRequest {
     fn request(&self) -> ScheduleRequest<'_> {
         ScheduleRequest {
             slots: &self.slots,
@@ -40,15 +40,15 @@ impl Asked {
     fn schedule(&self, scheduler: Scheduler) -> Vec<NodeId> {
         schedule(scheduler, &self.request())
     }
-    /// The same while this runs.
-    fn running(&self, current: Vec<NodeId>) -> Asked {
-        Asked { current: Some(current), ..self.clone() }
+    /// Returns a copy of the request with `current` as the running assignment.
+    fn with_current(&self, current: Vec<NodeId>) -> OwnedRequest {
+        OwnedRequest { current: Some(current), ..self.clone() }
     }
     /// The worker of each executor.
     fn by_executor(&self, tasks: &[NodeId]) -> Vec<NodeId> {
         self.executors.iter().map(|e| tasks[usize::from(e.first.0) - 1]).collect()
     }
-    /// How many executors each worker in use has.
+    /// Returns the number of executors of each worker in use.
     fn counts(&self, tasks: &[NodeId]) -> Vec<usize> {
         let mut counts: BTreeMap<NodeId, usize> = BTreeMap::new();
         for worker in self.by_executor(tasks) {
@@ -64,7 +64,7 @@ impl Asked {
         }
         loads.into_values().max().unwrap_or(0)
     }
-    /// Whether a load is within so many per mille of the mean of all workers.
+    /// Whether `load` is at most `per_mille` of the mean worker load.
     fn within(&self, load: u64, per_mille: u64) -> bool {
         let workers = self.slots.len().min(self.workers.into()) as u64;
         let total: u64 = self.loads.iter().map(|load| u64::from(*load)).sum();
@@ -86,7 +86,7 @@ fn chain(components: &[(u16, u16)], weights: &[u32]) -> Vec<Edge> {
 
 /// Slots on up to 5 machines, of which some may be dead; executors of up to 4 components; one
 /// worker for each executor drawn among all slots, dead ones included.
-fn asked() -> impl Strategy<Value = Asked> {
+fn any_request() -> impl Strategy<Value = OwnedRequest> {
     let slots = prop::collection::btree_set((1u16..6, 1u16..4), 1..9);
     let components = prop::collection::vec((1u16..6, 1u16..6), 1..5);
     let draws = prop::collection::vec((any::<usize>(), 0u32..1_000), 20);
@@ -104,16 +104,16 @@ fn asked() -> impl Strategy<Value = Asked> {
             let loads = draws.iter().map(|(_, load)| *load).take(executors.len()).collect();
             slots.drain(..dead.min(slots.len() - 1));
             let edges = chain(&components, &weights);
-            Asked { slots, workers, executors, current: runs.then_some(current), edges, loads }
+            OwnedRequest { slots, workers, executors, current: runs.then_some(current), edges, loads }
         },
     )
 }
 
 proptest! {
-    /// Every executor is placed once and whole, on slots that may be used, on no more workers than
-    /// wanted; and the order in which slots are named does not matter.
+    /// Every executor is placed once and unsplit, on a usable slot, on at most the wanted number of
+    /// workers. The order of the slots in the request does not matter.
     #[test]
-    fn every_schedule_is_one(asked in asked()) {
+    fn every_schedule_is_one(asked in any_request()) {
         for scheduler in ALL {
             let tasks = asked.schedule(scheduler);
             prop_assert_eq!(tasks.len(), usize::from(asked.executors.last().unwrap().last.0));
@@ -126,14 +126,15 @@ proptest! {
                 prop_assert_eq!(workers.len(), 1);
             }
             let slots = asked.slots.iter().rev().copied().collect();
-            prop_assert_eq!(tasks, Asked { slots, ..asked.clone() }.schedule(scheduler));
+            prop_assert_eq!(tasks, OwnedRequest { slots, ..asked.clone() }.schedule(scheduler));
         }
     }
 
-    /// From scratch, all but the load-driven one use as many workers as they can, evenly.
+    /// From scratch, all schedulers but the load-driven one use as many workers as they can,
+    /// evenly.
     #[test]
-    fn from_scratch_workers_are_used_evenly(asked in asked()) {
-        let asked = Asked { current: None, ..asked };
+    fn from_scratch_workers_are_used_evenly(asked in any_request()) {
+        let asked = OwnedRequest { current: None, ..asked };
         let most = asked.slots.len().min(asked.workers.into()).min(asked.executors.len());
         for scheduler in [Scheduler::Even, Scheduler::Default, Scheduler::Local] {
             let counts = asked.counts(&asked.schedule(scheduler));
@@ -142,30 +143,30 @@ proptest! {
         }
     }
 
-    /// What was just scheduled is left as it is.
+    /// Scheduling again without changes moves nothing.
     #[test]
-    fn nothing_moves_if_nothing_changed(asked in asked()) {
+    fn nothing_moves_if_nothing_changed(asked in any_request()) {
         for scheduler in ALL {
             let tasks = asked.schedule(scheduler);
-            let again = asked.running(tasks.clone()).schedule(scheduler);
+            let again = asked.with_current(tasks.clone()).schedule(scheduler);
             prop_assert_eq!(tasks, again, "{:?}", scheduler);
         }
     }
 
     /// An executor for each task, everything free: round robin over the interleaved slots.
     #[test]
-    fn even_from_scratch_is_round_robin(asked in asked(), tasks in 1u16..20) {
+    fn even_from_scratch_is_round_robin(asked in any_request(), tasks in 1u16..20) {
         let executors = executors(&[(tasks, tasks)]);
         let workers = asked.slots.len() as u16;
-        let asked = Asked { executors, workers, current: None, loads: Vec::new(), ..asked };
+        let asked = OwnedRequest { executors, workers, current: None, loads: Vec::new(), ..asked };
         let slots = interleaved(&asked.slots);
         let expected: Vec<_> = (0..usize::from(tasks)).map(|n| slots[n % slots.len()]).collect();
         prop_assert_eq!(asked.schedule(Scheduler::Even), expected);
     }
 
-    /// The even scheduler moves nobody whose slot is alive, unless too many slots are.
+    /// The even scheduler moves no executor off a live slot, unless too many slots are in use.
     #[test]
-    fn even_keeps_what_is_alive(asked in asked()) {
+    fn even_keeps_what_is_alive(asked in any_request()) {
         let Some(current) = &asked.current else { return Ok(()) };
         let tasks = asked.schedule(Scheduler::Even);
         let alive: BTreeSet<_> = current.iter().filter(|at| asked.slots.contains(at)).collect();
@@ -176,10 +177,10 @@ proptest! {
         }
     }
 
-    /// When something is dead or the number of workers is another, the default scheduler ends up
-    /// even; else it leaves all as it is.
+    /// If a slot is dead or the number of workers differs, the default scheduler produces an even
+    /// schedule. Otherwise it moves nothing.
     #[test]
-    fn default_repairs_evenly(asked in asked()) {
+    fn default_repairs_evenly(asked in any_request()) {
         let Some(current) = &asked.current else { return Ok(()) };
         let tasks = asked.schedule(Scheduler::Default);
         let alive: BTreeSet<_> = current.iter().filter(|at| asked.slots.contains(at)).collect();
@@ -192,41 +193,42 @@ proptest! {
         }
     }
 
-    /// The local scheduler keeps at least as much traffic local as the even one, as evenly.
+    /// The local scheduler is as balanced as the even one, and keeps at least as much traffic
+    /// local.
     #[test]
-    fn local_is_no_worse_than_even(asked in asked()) {
-        let asked = Asked { current: None, ..asked };
+    fn local_is_no_worse_than_even(asked in any_request()) {
+        let asked = OwnedRequest { current: None, ..asked };
         let [even, local] = [Scheduler::Even, Scheduler::Local].map(|s| asked.schedule(s));
         prop_assert_eq!(asked.counts(&even), asked.counts(&local));
-        let kept = |tasks: &[NodeId]| local::kept(&asked.request(), &asked.by_executor(tasks));
+        let kept = |tasks: &[NodeId]| local::local_traffic(&asked.request(), &asked.by_executor(tasks));
         prop_assert!(kept(&local) >= kept(&even));
     }
 
-    /// With all alive and workers enough: load is moved only where it is uneven, and then the peak
-    /// falls; and where one move is enough, one is made.
+    /// If all slots are alive, executors move only when the load is uneven, and then the peak
+    /// falls. If one move is enough, only one is made.
     #[test]
-    fn load_lowers_the_peak(asked in asked()) {
-        let asked = asked.running(asked.schedule(Scheduler::Even));
+    fn load_lowers_the_peak(asked in any_request()) {
+        let asked = asked.with_current(asked.schedule(Scheduler::Even));
         let current = asked.current.clone().unwrap();
         let tasks = asked.schedule(Scheduler::Load);
         let (before, after) = (asked.peak(&current), asked.peak(&tasks));
         if tasks == current {
-            // A move that would have been worth it by itself was not overlooked.
-            prop_assert!(asked.within(before, ACT) || !one_move_is_enough(&asked, &current));
+            // No single move that would have balanced the load was missed.
+            prop_assert!(asked.within(before, TRIGGER_PERMILLE) || !one_move_is_enough(&asked, &current));
             return Ok(());
         }
-        prop_assert!(!asked.within(before, ACT));
+        prop_assert!(!asked.within(before, TRIGGER_PERMILLE));
         prop_assert!(after < before);
         if one_move_is_enough(&asked, &current) {
             let both = asked.by_executor(&tasks).into_iter().zip(asked.by_executor(&current));
             prop_assert_eq!(both.filter(|(now, then)| now != then).count(), 1);
-            prop_assert!(asked.within(after, REACH));
+            prop_assert!(asked.within(after, TARGET_PERMILLE));
         }
     }
 }
 
-/// Whether moving some single executor brings the peak down to where moving stops.
-fn one_move_is_enough(asked: &Asked, current: &[NodeId]) -> bool {
+/// Whether moving a single executor brings the peak down to the target.
+fn one_move_is_enough(asked: &OwnedRequest, current: &[NodeId]) -> bool {
     let mut workers = interleaved(&asked.slots);
     workers.retain(|worker| current.contains(worker));
     let spare = interleaved(&asked.slots).into_iter().filter(|slot| !current.contains(slot));
@@ -235,7 +237,7 @@ fn one_move_is_enough(asked: &Asked, current: &[NodeId]) -> bool {
         workers.iter().any(|worker| {
             let mut tasks = current.to_vec();
             executor.tasks().for_each(|task| tasks[usize::from(task.0) - 1] = *worker);
-            asked.within(asked.peak(&tasks), REACH)
+            asked.within(asked.peak(&tasks), TARGET_PERMILLE)
         })
     })
 }

@@ -1,8 +1,8 @@
-//! How many failed checkpoints in a row a job tolerates.
+//! Limit on the number of consecutive failed checkpoints.
 //!
-//! After Flink's `CheckpointFailureManager` (SEMANTICS 1.6): each checkpoint counts once, whoever
-//! tells of it; only reasons count that say something about the job's ability to take checkpoints;
-//! the success of a newer one forgets what came before.
+//! Follows Flink's `CheckpointFailureManager`. Each checkpoint counts once, however often its
+//! failure is reported. Only reasons that reflect on the job's ability to take checkpoints count.
+//! The success of a newer checkpoint resets the count.
 
 use alloc::vec::Vec;
 
@@ -10,29 +10,29 @@ use crate::model::checkpoint::CheckpointKind;
 use crate::model::ids::CheckpointId;
 use crate::observation::AbortReason;
 
-/// Failures in a row.
+/// Counter of consecutive checkpoint failures.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Failures {
+pub struct CheckpointFailureManager {
     /// The checkpoints that failed since the last success.
     counted: Vec<CheckpointId>,
-    succeeded: CheckpointId,
+    last_success: CheckpointId,
 }
 
-/// Whether a failure counts. That of a savepoint never does.
-pub const fn counts(reason: AbortReason, kind: CheckpointKind) -> bool {
-    let of_job = match reason {
+/// Whether an abort counts against the tolerated failures. Savepoints never count.
+pub const fn counts_as_failure(reason: AbortReason, kind: CheckpointKind) -> bool {
+    let is_job_failure = match reason {
         AbortReason::Expired | AbortReason::Declined | AbortReason::Io | AbortReason::Async => true,
         AbortReason::Superseded | AbortReason::Subsumed | AbortReason::Finalize => false,
     };
-    of_job && !kind.is_savepoint()
+    is_job_failure && !kind.is_savepoint()
 }
 
-impl Failures {
-    /// A checkpoint failed for a reason that counts. True if the job has to fail over: then
-    /// counting begins anew. Any number is tolerated if none is given.
-    pub fn failed(&mut self, checkpoint: CheckpointId, tolerated: Option<u32>) -> bool {
+impl CheckpointFailureManager {
+    /// Counts a failed checkpoint. Returns true, and resets the count, if the job must fail over.
+    /// With `tolerated` unset, any number of failures is tolerated.
+    pub fn on_failure(&mut self, checkpoint: CheckpointId, tolerated: Option<u32>) -> bool {
         let Some(tolerated) = tolerated else { return false };
-        if checkpoint < self.succeeded || self.counted.contains(&checkpoint) {
+        if checkpoint < self.last_success || self.counted.contains(&checkpoint) {
             return false;
         }
         self.counted.push(checkpoint);
@@ -43,10 +43,10 @@ impl Failures {
         too_many
     }
 
-    /// A checkpoint is complete.
-    pub fn succeeded(&mut self, checkpoint: CheckpointId) {
-        if checkpoint > self.succeeded {
-            self.succeeded = checkpoint;
+    /// Resets the count, unless a newer checkpoint has already succeeded.
+    pub fn on_success(&mut self, checkpoint: CheckpointId) {
+        if checkpoint > self.last_success {
+            self.last_success = checkpoint;
             self.counted.clear();
         }
     }

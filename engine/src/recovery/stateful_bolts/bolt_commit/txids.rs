@@ -1,10 +1,10 @@
-//! Which transaction may follow which in a key-value state (Storm's `InMemoryKeyValueState`; a
-//! commit may come again, as with its `RedisKeyValueState`).
+//! Valid order of transactions in a key-value state. Follows Storm's `InMemoryKeyValueState`, but a
+//! commit may be repeated, as with its `RedisKeyValueState`.
 
 use crate::model::ids::Txid;
 use crate::model::state_transaction::{TransactionPhase, TxState};
 
-/// The transactions of one task's state.
+/// Committed and prepared transaction ids of one task's state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Txids {
     committed: Txid,
@@ -12,41 +12,42 @@ pub(crate) struct Txids {
 }
 
 impl Txids {
-    /// Those of a restored state. One that is to be committed is prepared everywhere.
-    pub(crate) const fn restored(at: TxState) -> Self {
-        match at.phase {
+    /// Returns the ids for a restored state. A transaction that is committing was prepared by every
+    /// task.
+    pub(crate) const fn restored(state: TxState) -> Self {
+        match state.phase {
             TransactionPhase::Committing => {
-                Txids { committed: Txid(at.txid.0 - 1), prepared: Some(at.txid) }
+                Txids { committed: Txid(state.txid.0 - 1), prepared: Some(state.txid) }
             }
             TransactionPhase::Preparing | TransactionPhase::Committed => {
-                Txids { committed: at.decided(), prepared: None }
+                Txids { committed: state.decided(), prepared: None }
             }
         }
     }
 
-    /// Prepares a transaction, perhaps again. False if it is committed already, or an older one is
-    /// prepared.
+    /// Prepares a transaction, possibly again. Returns false if it is already committed or an older
+    /// one is prepared.
     #[must_use]
     pub(crate) fn prepare(&mut self, txid: Txid) -> bool {
-        let fits = txid > self.committed && self.prepared.is_none_or(|prepared| txid <= prepared);
-        if fits {
+        let is_valid = txid > self.committed && self.prepared.is_none_or(|prepared| txid <= prepared);
+        if is_valid {
             self.prepared = Some(txid);
         }
-        fits
+        is_valid
     }
 
-    /// Commits the prepared transaction, or does nothing if it is committed already. False for any
-    /// other.
+    /// Commits the prepared transaction, or repeats the last commit if none is prepared. Returns
+    /// false for any other transaction.
     #[must_use]
     pub(crate) fn commit(&mut self, txid: Txid) -> bool {
-        let fits = self.prepared.unwrap_or(self.committed) == txid;
-        if fits {
+        let is_valid = self.prepared.unwrap_or(self.committed) == txid;
+        if is_valid {
             (self.committed, self.prepared) = (txid, None);
         }
-        fits
+        is_valid
     }
 
-    /// Drops what is prepared.
+    /// Drops the prepared transaction.
     pub(crate) fn roll_back(&mut self) {
         self.prepared = None;
     }

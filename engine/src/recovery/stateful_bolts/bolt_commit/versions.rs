@@ -1,5 +1,4 @@
-//! The states of a keyed task: what it works on, what is prepared, what is committed; and the
-//! inputs that are in each and not yet acked.
+//! The working, prepared and committed states of a keyed task, and the unacked inputs in each.
 
 use alloc::vec::Vec;
 
@@ -7,28 +6,29 @@ use super::txids::Txids;
 use crate::model::ids::{CheckpointId, Txid};
 use crate::model::state_transaction::TxState;
 
-/// A state under the name by which the store knows it; none for no state at all.
+/// A state with its checkpoint id in the store; `None` for the initial, empty state.
 type Version<S> = (Option<CheckpointId>, S);
 
-/// They. The state that the task works on is its own. `A` is what acks an input.
+/// Prepared and committed copies of a task's state `S`; the task owns the working state. `A` is the
+/// ack of one input.
 #[derive(Clone, Debug)]
-pub struct Versions<S, A> {
+pub struct StateVersions<S, A> {
     initialised: bool,
     txids: Txids,
     committed: Version<S>,
     prepared: Option<Version<S>>,
-    /// Executed since the last prepare.
+    /// Acks of the inputs executed since the last prepare.
     executed: Vec<A>,
-    /// Executed before the last prepare, and after the last commit.
+    /// Acks of the inputs executed between the last commit and the last prepare.
     awaiting_commit: Vec<A>,
 }
 
-impl<S: Clone, A> Versions<S, A> {
-    /// Those of a restored task.
-    pub fn restored(state: S, version: Option<CheckpointId>, at: TxState) -> Self {
-        Versions {
+impl<S: Clone, A> StateVersions<S, A> {
+    /// Creates the versions of a restored task.
+    pub fn restored(state: S, version: Option<CheckpointId>, tx_state: TxState) -> Self {
+        StateVersions {
             initialised: false,
-            txids: Txids::restored(at),
+            txids: Txids::restored(tx_state),
             committed: (version, state),
             prepared: None,
             executed: Vec::new(),
@@ -36,24 +36,25 @@ impl<S: Clone, A> Versions<S, A> {
         }
     }
 
-    /// Whether the task may execute.
+    /// Whether the task may execute tuples.
     pub fn is_initialised(&self) -> bool {
         self.initialised
     }
-    /// The state is as it was committed last: the task may execute.
+    /// Handles the init-state step, after which the task may execute tuples.
     pub fn initialise(&mut self) {
         self.initialised = true;
     }
     pub(crate) fn has_prepared(&self) -> bool {
         self.prepared.is_some()
     }
-    /// An input was executed.
+    /// Holds the ack of an executed input until its transaction commits.
     #[inline]
-    pub fn executed(&mut self, ack: A) {
+    pub fn on_executed(&mut self, ack: A) {
         self.executed.push(ack);
     }
 
-    /// Prepares the state as it is. False if it cannot be.
+    /// Prepares a copy of the working state. Returns false if the state is not initialized or
+    /// `txid` is out of order.
     #[must_use]
     pub fn prepare(&mut self, txid: Txid, version: CheckpointId, state: &S) -> bool {
         if !self.initialised || !self.txids.prepare(txid) {
@@ -64,7 +65,8 @@ impl<S: Clone, A> Versions<S, A> {
         true
     }
 
-    /// Commits what is prepared. Returns the inputs in it, to be acked; none if it cannot be.
+    /// Commits the prepared state and returns the acks of its inputs, or `None` if `txid` is out of
+    /// order.
     #[must_use]
     pub fn commit(&mut self, txid: Txid) -> Option<Vec<A>> {
         if !self.txids.commit(txid) {
@@ -76,20 +78,21 @@ impl<S: Clone, A> Versions<S, A> {
         Some(self.take_prepared())
     }
 
-    /// The inputs in the prepared state, which are not acked yet.
+    /// Removes and returns the acks of the inputs in the prepared state.
     pub(crate) fn take_prepared(&mut self) -> Vec<A> {
         core::mem::take(&mut self.awaiting_commit)
     }
 
-    /// Goes back to what is committed. Returns its name, and the inputs that are not in it: they
-    /// fail. One that `keeps` goes back to what is prepared (a planted bug).
-    pub fn roll_back(&mut self, state: &mut S, keeps: bool) -> (Option<CheckpointId>, Vec<A>) {
+    /// Resets `state` to the committed version. Returns that version's id and the uncommitted
+    /// inputs, which must be failed. `keeps_prepared` is a planted bug that restores the prepared
+    /// state instead.
+    pub fn roll_back(&mut self, state: &mut S, keeps_prepared: bool) -> (Option<CheckpointId>, Vec<A>) {
         let mut lost = self.take_prepared();
         lost.append(&mut self.executed);
         self.txids.roll_back();
         let prepared = self.prepared.take();
         let (version, committed) = &self.committed;
-        *state = match prepared.filter(|_| keeps) {
+        *state = match prepared.filter(|_| keeps_prepared) {
             Some((_, prepared)) => prepared,
             None => committed.clone(),
         };

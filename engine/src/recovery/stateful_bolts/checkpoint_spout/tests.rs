@@ -9,10 +9,10 @@ fn at(n: u32, phase: TransactionPhase) -> TxState {
     TxState { txid: Txid(n), phase }
 }
 
-/// The table of SEMANTICS 1.4, row by row.
+/// Checks the transitions of Storm's `CheckPointState`, row by row.
 #[test]
-fn the_table() {
-    use Action::{Commit, InitState, Prepare, Rollback};
+fn actions_and_transitions_match_storm() {
+    use CheckpointAction::{Commit, InitState, Prepare, Rollback};
     use TransactionPhase::{Committed, Committing, Preparing};
     for (state, recovering, action, next) in [
         (at(4, Preparing), false, Prepare, at(4, Committing)),
@@ -37,20 +37,20 @@ fn what_can_be_undone_is_not_decided() {
     assert_eq!(at(4, TransactionPhase::Committed).decided(), Txid(4));
 }
 
-/// Drives a spout with two tasks until it has nothing to do; `fails` says which emissions fail.
+/// Drives a spout with two tasks until it is idle; `fails` lists the emissions that fail.
 fn run(
     spout: &mut CheckpointSpout,
     mut state: TxState,
     now: Instant,
     fails: &[u32],
-) -> (Vec<Action>, TxState) {
+) -> (Vec<CheckpointAction>, TxState) {
     let mut emitted = Vec::new();
     loop {
         match spout.decide(state, now, INTERVAL) {
             SpoutDecision::Persist(next, _) => {
                 assert!(state.leads_to(next), "{state:?} to {next:?}");
                 state = next;
-                spout.persisted();
+                spout.on_persisted();
             }
             SpoutDecision::Emit(action) => {
                 emitted.push(action);
@@ -71,7 +71,7 @@ fn run(
 
 #[test]
 fn it_begins_in_recovery_and_then_waits_for_the_interval() {
-    use Action::{Commit, InitState, Prepare};
+    use CheckpointAction::{Commit, InitState, Prepare};
     let mut spout = CheckpointSpout::new(Instant::ZERO);
     let (emitted, state) = run(&mut spout, TxState::INITIAL, Instant::ZERO, &[]);
     assert_eq!((emitted, state), ([InitState].into(), TxState::INITIAL));
@@ -83,7 +83,7 @@ fn it_begins_in_recovery_and_then_waits_for_the_interval() {
 
 #[test]
 fn a_recovery_undoes_what_is_not_decided_and_ends_what_is() {
-    use Action::{Commit, InitState, Rollback};
+    use CheckpointAction::{Commit, InitState, Rollback};
     let recover = |state| run(&mut CheckpointSpout::new(Instant::ZERO), state, Instant::ZERO, &[]);
     let (emitted, state) = recover(at(3, TransactionPhase::Preparing));
     assert_eq!(
@@ -96,7 +96,7 @@ fn a_recovery_undoes_what_is_not_decided_and_ends_what_is() {
 
 #[test]
 fn a_failed_step_leads_into_recovery() {
-    use Action::{Commit, InitState, Prepare, Rollback};
+    use CheckpointAction::{Commit, InitState, Prepare, Rollback};
     let due = Instant::ZERO + INTERVAL;
     // The second emission is the prepare.
     let mut spout = CheckpointSpout::new(Instant::ZERO);
@@ -126,7 +126,7 @@ fn answers_to_an_emission_that_was_given_up_do_not_count() {
 fn a_hurried_transaction_does_not_wait_for_its_time() {
     let mut spout = CheckpointSpout::new(Instant::ZERO);
     let (_, state) = run(&mut spout, TxState::INITIAL, Instant::ZERO, &[]);
-    spout.hurry();
+    spout.request_immediate();
     let next = SpoutDecision::Persist(at(1, TransactionPhase::Preparing), Vec::new());
     assert_eq!(spout.decide(state, Instant::ZERO, INTERVAL), next);
 }
@@ -135,16 +135,16 @@ fn a_hurried_transaction_does_not_wait_for_its_time() {
 fn what_is_prepared_counts_for_the_prepare_alone() {
     let part = |task| {
         let (task, state, inline, files) = (TaskId(task), 10, None, Vec::new());
-        Arc::new(Part { task, state, inline, files, stopped: Span::ZERO })
+        Arc::new(SnapshotHandle { task, state_size: state, inline, files, pause: Span::ZERO })
     };
     let mut spout = CheckpointSpout::new(Instant::ZERO);
     let preparing = at(1, TransactionPhase::Preparing);
     spout.emit(SortedSet::from_iter([TaskId(3)]));
-    assert!(!spout.prepared(preparing, part(3)), "this is a rollback");
+    assert!(!spout.on_prepared(preparing, part(3)), "this is a rollback");
     let mut spout = CheckpointSpout { recovering: false, ..CheckpointSpout::new(Instant::ZERO) };
     let emission = spout.emit(SortedSet::from_iter([TaskId(3), TaskId(4)]));
-    assert!(!spout.prepared(at(1, TransactionPhase::Committing), part(3)), "this is a commit");
-    assert!(!spout.prepared(preparing, part(3)));
+    assert!(!spout.on_prepared(at(1, TransactionPhase::Committing), part(3)), "this is a commit");
+    assert!(!spout.on_prepared(preparing, part(3)));
     assert!(spout.ack(emission, TaskId(4)));
     let next = SpoutDecision::Persist(at(1, TransactionPhase::Committing), [part(3)].into());
     assert_eq!(spout.decide(preparing, Instant::ZERO, INTERVAL), next);

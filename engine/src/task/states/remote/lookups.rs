@@ -1,8 +1,8 @@
-//! Questions for rows, a limited number at a time.
+//! Row lookups at the stores, with a limit on the number in flight.
 //!
-//! A row is in the newest file that says something of its key. Each question goes to the store that
-//! has most of the files that come next, and is passed to another one if that has no sound copy, or
-//! cannot be reached.
+//! A key's row is in the newest file that contains the key. A lookup goes to the store that holds
+//! the longest run of the remaining files. It moves to another store if that one is unreachable or
+//! has no intact copy.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::sync::Arc;
@@ -12,199 +12,200 @@ use stormglass_sim::time::Span;
 
 use crate::api::value::Value;
 use crate::message::Message;
-use crate::message::lookup::{Found, Looked, Lookup};
-use crate::model::files::{FileRef, Flaw, Replicas};
+use crate::message::lookup::{LookupOutcome, LookupResponse, Lookup};
+use crate::model::files::{FileRef, FileReadError, Replicas};
 use crate::model::ids::TaskId;
 use crate::planted::PlantedBug;
-use crate::state::rows::{KeyName, decode_row};
+use crate::state::rows::{GroupedKey, decode_row};
 use crate::task::links::Env;
 use crate::task::timer_tokens;
 
-/// Who finds no store that can answer asks again after this time.
-const PAUSE: Span = Span::millis(100);
+/// Delay before retrying a lookup that no store could answer.
+const RETRY_DELAY: Span = Span::millis(100);
 
-/// The questions of a task.
+/// Row lookups of a task.
 #[derive(Clone, Debug)]
-pub(super) struct Questions {
+pub(super) struct RowLookups {
     task: TaskId,
-    /// The files of its state, the newest first.
+    /// Files of the task's state, newest first.
     files: Arc<[FileRef]>,
-    asked: BTreeMap<KeyName, Question>,
-    /// What waits until others are answered, in order; and the same to be found by name.
-    waiting: VecDeque<KeyName>,
-    known: BTreeSet<KeyName>,
-    /// A timer is set to ask those again that could not say.
-    pauses: bool,
-    /// Every store has said that it has no sound copy of a file.
-    lost: bool,
+    active: BTreeMap<GroupedKey, RowLookup>,
+    /// Keys that wait for a free lookup slot, in order. `queued_keys` holds them as a set.
+    queue: VecDeque<GroupedKey>,
+    queued_keys: BTreeSet<GroupedKey>,
+    is_retry_scheduled: bool,
+    /// Whether every store has reported that it has no intact copy of some file.
+    is_lost: bool,
 }
 
-/// A question that was asked.
+/// An active lookup.
 #[derive(Clone, Debug)]
-struct Question {
+struct RowLookup {
     files: Arc<[FileRef]>,
-    /// The first file that may have the key.
-    at: usize,
-    /// Who is asked now.
+    /// Index of the first file that may contain the key.
+    next_file: usize,
+    /// Store to which a request is in flight.
     store: Option<u16>,
-    /// Who has no sound copy of that file, and who could not say.
-    flawed: Replicas,
-    silent: Replicas,
+    /// Stores that have no intact copy of the next file.
+    bad_replicas: Replicas,
+    /// Stores that had a disk error on the next file.
+    failed_replicas: Replicas,
 }
 
-impl Questions {
+impl RowLookups {
     pub(super) fn new(task: TaskId, files: &[FileRef]) -> Self {
         let files = files.iter().rev().copied().collect();
-        Questions {
+        RowLookups {
             task,
             files,
-            asked: BTreeMap::new(),
-            waiting: VecDeque::new(),
-            known: BTreeSet::new(),
-            pauses: false,
-            lost: false,
+            active: BTreeMap::new(),
+            queue: VecDeque::new(),
+            queued_keys: BTreeSet::new(),
+            is_retry_scheduled: false,
+            is_lost: false,
         }
     }
 
-    /// Whether these are the files that it reads, the oldest first.
-    pub(super) fn reads(&self, files: &[FileRef]) -> bool {
+    /// Whether lookups read exactly these files, given oldest first.
+    pub(super) fn uses_files(&self, files: &[FileRef]) -> bool {
         self.files.iter().rev().map(|file| file.id).eq(files.iter().map(|file| file.id))
     }
 
     pub(super) fn is_lost(&self) -> bool {
-        self.lost
+        self.is_lost
     }
 
-    /// Reads from the task's newest part of a checkpoint from now on.
-    pub(super) fn follow(&mut self, newest: Option<&[FileRef]>, env: &mut Env) {
-        let Some(newest) = newest.filter(|newest| !self.reads(newest)) else { return };
+    /// Directs new lookups to the files of the task's newest durable snapshot.
+    pub(super) fn update_files(&mut self, newest: Option<&[FileRef]>, env: &mut Env) {
+        let Some(newest) = newest.filter(|newest| !self.uses_files(newest)) else { return };
         if self.files.is_empty() || !env.cx.bug(PlantedBug::OutdatedRowsRead) {
             self.files = newest.iter().rev().copied().collect();
         }
     }
 
-    /// A row is wanted.
-    pub(super) fn want(&mut self, name: &KeyName) {
-        if !self.asked.contains_key(name) && self.known.insert(name.clone()) {
-            self.waiting.push_back(name.clone());
+    /// Queues a lookup, unless one for this key is already queued or active.
+    pub(super) fn enqueue(&mut self, key: &GroupedKey) {
+        if !self.active.contains_key(key) && self.queued_keys.insert(key.clone()) {
+            self.queue.push_back(key.clone());
         }
     }
 
-    /// Asks what is asked of nobody, as far as the limit allows.
-    pub(super) fn ask(&mut self, env: &mut Env) {
-        while self.asked.len() < env.cluster.state.in_flight as usize
-            && let Some(name) = self.waiting.pop_front()
+    /// Activates queued lookups up to the limit, and sends those without a request in flight.
+    pub(super) fn send(&mut self, env: &mut Env) {
+        while self.active.len() < env.cluster.state.in_flight as usize
+            && let Some(key) = self.queue.pop_front()
         {
-            self.known.remove(&name);
-            self.asked.insert(name, Question::new(&self.files));
+            self.queued_keys.remove(&key);
+            self.active.insert(key, RowLookup::new(&self.files));
         }
-        let mut silent = false;
-        for (name, question) in self.asked.iter_mut().filter(|(_, of)| of.store.is_none()) {
-            question.send(self.task, name, env);
-            silent |= question.store.is_none() && question.silent.count() > 0;
+        let mut needs_retry = false;
+        for (key, lookup) in self.active.iter_mut().filter(|(_, of)| of.store.is_none()) {
+            lookup.send(self.task, key, env);
+            needs_retry |= lookup.store.is_none() && lookup.failed_replicas.count() > 0;
         }
-        if silent && !core::mem::replace(&mut self.pauses, true) {
-            let again = timer_tokens::poll(self.task, env.generation);
-            env.cx.set_timer(env.lane(self.task), PAUSE, again);
-        }
-    }
-
-    /// Those that could not say are asked again.
-    pub(super) fn ask_again(&mut self, env: &mut Env) {
-        self.pauses = false;
-        self.asked.values_mut().for_each(|question| question.silent = Replicas::default());
-        self.ask(env);
-    }
-
-    pub(super) fn store_lost(&mut self, store: u16) {
-        for question in self.asked.values_mut() {
-            question.store.take_if(|asked| *asked == store);
+        if needs_retry && !core::mem::replace(&mut self.is_retry_scheduled, true) {
+            let token = timer_tokens::poll(self.task, env.generation);
+            env.cx.set_timer(env.lane(self.task), RETRY_DELAY, token);
         }
     }
 
-    /// Takes an answer. None if the question is still open; else the row, if the key has one.
-    pub(super) fn looked(&mut self, looked: &Looked, env: &mut Env) -> Option<Option<Vec<Value>>> {
-        let question = self.asked.get_mut(&looked.name)?;
-        let awaited = question.files.get(question.at).map(|file| file.id) == Some(looked.first);
-        let store = question.store.filter(|_| awaited)?;
-        let row = match &looked.found {
-            Found::Row(row) => Some(decode_row(row.bytes()).expect("the file was verified")),
-            Found::Gone => None,
-            Found::Nothing => {
-                question.pass(question.run(store));
-                if question.at < question.files.len() {
-                    self.ask(env);
+    /// Retries lookups at stores that had disk errors.
+    pub(super) fn retry(&mut self, env: &mut Env) {
+        self.is_retry_scheduled = false;
+        self.active.values_mut().for_each(|question| question.failed_replicas = Replicas::default());
+        self.send(env);
+    }
+
+    pub(super) fn on_store_lost(&mut self, store: u16) {
+        for lookup in self.active.values_mut() {
+            lookup.store.take_if(|asked| *asked == store);
+        }
+    }
+
+    /// Handles a store's reply. Returns `None` while the lookup is incomplete, and `Some(None)` if
+    /// the key has no row.
+    pub(super) fn on_reply(&mut self, looked: &LookupResponse, env: &mut Env) -> Option<Option<Vec<Value>>> {
+        let lookup = self.active.get_mut(&looked.key)?;
+        let awaited = lookup.files.get(lookup.next_file).map(|file| file.id) == Some(looked.first_file);
+        let store = lookup.store.filter(|_| awaited)?;
+        let row = match &looked.result {
+            LookupOutcome::Row(row) => Some(decode_row(row.bytes()).expect("the file was verified")),
+            LookupOutcome::Deleted => None,
+            LookupOutcome::NotFound => {
+                lookup.skip_files(lookup.run_length(store));
+                if lookup.next_file < lookup.files.len() {
+                    self.send(env);
                     return None;
                 }
                 None
             }
-            Found::Flawed(id, flaw) => {
-                let before = question.files.iter().position(|file| file.id == *id)?;
-                question.pass(before - question.at);
-                self.flawed(&looked.name, store, *flaw, env);
+            LookupOutcome::Unreadable(id, flaw) => {
+                let failed_file = lookup.files.iter().position(|file| file.id == *id)?;
+                lookup.skip_files(failed_file - lookup.next_file);
+                self.on_read_error(&looked.key, store, *flaw, env);
                 return None;
             }
         };
-        self.asked.remove(&looked.name);
-        self.ask(env);
+        self.active.remove(&looked.key);
+        self.send(env);
         Some(row)
     }
 
-    /// A store has no sound copy of a file, or cannot say.
-    fn flawed(&mut self, name: &KeyName, store: u16, flaw: Flaw, env: &mut Env) {
-        let Some(question) = self.asked.get_mut(name) else { return };
-        let file = question.files[question.at];
-        question.store = None;
-        if flaw == Flaw::Unknown {
-            question.silent = question.silent.with(store);
+    /// Handles a store's reply that its copy is missing, corrupt or unreadable.
+    fn on_read_error(&mut self, key: &GroupedKey, store: u16, flaw: FileReadError, env: &mut Env) {
+        let Some(lookup) = self.active.get_mut(key) else { return };
+        let file = lookup.files[lookup.next_file];
+        lookup.store = None;
+        if flaw == FileReadError::Unknown {
+            lookup.failed_replicas = lookup.failed_replicas.with(store);
         } else if !self.files.iter().any(|newer| newer.id == file.id) {
-            // It was removed, because a newer checkpoint is complete.
-            *question = Question::new(&self.files);
+            // The file was deleted because a newer checkpoint completed.
+            *lookup = RowLookup::new(&self.files);
         } else {
-            question.flawed = question.flawed.with(store);
-            if file.replicas.has(store) {
-                env.tell_coordinator(Message::Flawed { id: file.id, store });
+            lookup.bad_replicas = lookup.bad_replicas.with(store);
+            if file.replicas.contains(store) {
+                env.send_to_coordinator(Message::ReplicaDamaged { id: file.id, store });
             }
-            self.lost |= question.flawed.count() as usize == env.cluster.stores.len();
+            self.is_lost |= lookup.bad_replicas.count() as usize == env.cluster.stores.len();
         }
-        self.ask(env);
+        self.send(env);
     }
 }
 
-impl Question {
+impl RowLookup {
     fn new(files: &Arc<[FileRef]>) -> Self {
         let (files, none) = (files.clone(), Replicas::default());
-        Question { files, at: 0, store: None, flawed: none, silent: none }
+        RowLookup { files, next_file: 0, store: None, bad_replicas: none, failed_replicas: none }
     }
 
-    /// The next files say nothing of the key.
-    fn pass(&mut self, files: usize) {
-        self.at += files;
+    /// Skips files that do not contain the key.
+    fn skip_files(&mut self, files: usize) {
+        self.next_file += files;
         self.store = None;
         if files > 0 {
-            (self.flawed, self.silent) = (Replicas::default(), Replicas::default());
+            (self.bad_replicas, self.failed_replicas) = (Replicas::default(), Replicas::default());
         }
     }
 
-    /// Number of files from the next one on that a store should have; at least one.
-    fn run(&self, store: u16) -> usize {
-        let rest = &self.files[self.at..];
-        rest.iter().take_while(|file| file.replicas.has(store)).count().max(1)
+    /// Returns the number of consecutive remaining files that a store should hold; at least 1.
+    fn run_length(&self, store: u16) -> usize {
+        let rest = &self.files[self.next_file..];
+        rest.iter().take_while(|file| file.replicas.contains(store)).count().max(1)
     }
 
-    /// Asks a store, if one can be reached that may know.
-    fn send(&mut self, task: TaskId, name: &KeyName, env: &mut Env) {
-        let Some(file) = self.files.get(self.at) else { return };
-        let readers = env.links.stores.readers(file);
-        let sound = readers.into_iter().filter(|store| !self.flawed.has(*store));
-        let usable: Vec<u16> = sound.filter(|store| env.links.stores.reachable(*store)).collect();
-        let fresh = usable.into_iter().filter(|store| !self.silent.has(*store));
-        let best = fresh.rev().max_by_key(|store| self.run(*store));
+    /// Sends the lookup to the best reachable store, if any.
+    fn send(&mut self, task: TaskId, key: &GroupedKey, env: &mut Env) {
+        let Some(file) = self.files.get(self.next_file) else { return };
+        let readers = env.links.stores.read_order(file);
+        let intact = readers.into_iter().filter(|store| !self.bad_replicas.contains(*store));
+        let usable: Vec<u16> = intact.filter(|store| env.links.stores.is_reachable(*store)).collect();
+        let untried = usable.into_iter().filter(|store| !self.failed_replicas.contains(*store));
+        let best = untried.rev().max_by_key(|store| self.run_length(*store));
         let Some(store) = best else { return };
-        let files = &self.files[self.at..][..self.run(store)];
-        let files = files.iter().map(|file| (file.id, file.print)).collect();
+        let files = &self.files[self.next_file..][..self.run_length(store)];
+        let files = files.iter().map(|file| (file.id, file.checksum)).collect();
         self.store = Some(store);
-        let lookup = Lookup { task, generation: env.generation, name: name.clone(), files };
+        let lookup = Lookup { task, generation: env.generation, key: key.clone(), files };
         env.links.stores.look_up(store, lookup, env.cx);
     }
 }

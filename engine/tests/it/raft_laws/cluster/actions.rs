@@ -1,43 +1,43 @@
-//! What a plan does to a cluster, carried out.
+//! Execution of a plan's actions.
 
 use std::sync::Arc;
 
 use stormglass_engine::raft::{
-    Index, Membership, MessageKind, Raft, RaftMessage, RaftOutput, RaftPoint, Refusal, ReplicaId,
+    Index, Membership, MessageKind, Raft, RaftMessage, RaftOutput, RaftPoint, RaftRefusal, ReplicaId,
     Term,
 };
 use stormglass_sim::time::{Instant, Span};
 
-use super::super::plan::Those;
-use super::{Action, Armed, At, Cluster, Event, Fault, Judged, Who};
+use super::super::plan::ReplicaSet;
+use super::{Action, Armed, FaultPoint, Cluster, Event, Fault, StepResult, ReplicaTarget};
 
-/// The replicas of a mask.
+/// Returns the replicas in a bit mask.
 pub(crate) fn members(mask: u8) -> Vec<ReplicaId> {
     (0..8).filter(|id| mask >> id & 1 == 1).map(ReplicaId).collect()
 }
 
 impl Cluster {
     fn leaders(&self) -> Vec<(Term, ReplicaId)> {
-        let leads = |(id, machine): (u16, &super::Machine)| Some((machine.leads()?, ReplicaId(id)));
+        let leads = |(id, machine): (u16, &super::Machine)| Some((machine.leader_term()?, ReplicaId(id)));
         (0..).zip(&self.machines).filter_map(leads).collect()
     }
-    /// Who leads the highest term.
+    /// Returns the leader with the highest term.
     pub(super) fn leader(&self) -> Option<ReplicaId> {
         self.leaders().into_iter().max().map(|(_, id)| id)
     }
-    fn who(&self, who: Who) -> Option<ReplicaId> {
+    fn resolve(&self, who: ReplicaTarget) -> Option<ReplicaId> {
         match who {
-            Who::Leader => self.leader(),
-            Who::OldLeader => self.leaders().into_iter().min().map(|(_, id)| id),
-            Who::Replica(id) => Some(ReplicaId(id % self.plan.replicas)),
-            Who::Other(number) => {
+            ReplicaTarget::Leader => self.leader(),
+            ReplicaTarget::OldLeader => self.leaders().into_iter().min().map(|(_, id)| id),
+            ReplicaTarget::Replica(id) => Some(ReplicaId(id % self.plan.replicas)),
+            ReplicaTarget::Other(number) => {
                 let leader = self.leader()?;
                 let others: Vec<_> = self.ids().filter(|id| *id != leader).collect();
                 others.get(usize::from(number) % others.len().max(1)).copied()
             }
         }
     }
-    fn those(&self, those: Those) -> Option<u8> {
+    fn resolve_set(&self, those: ReplicaSet) -> Option<u8> {
         let leader = || Some(1 << self.leader()?.0);
         Some(match those.leader {
             None => those.mask,
@@ -46,61 +46,61 @@ impl Cluster {
         })
     }
 
-    /// Carries an action out. One that finds nobody to be done to does nothing.
-    pub(super) fn act(&mut self, action: Action) -> Judged {
-        self.act_on(action).unwrap_or(Ok(()))
+    /// Executes an action. Does nothing if its target does not exist.
+    pub(super) fn execute(&mut self, action: Action) -> StepResult {
+        self.try_execute(action).unwrap_or(Ok(()))
     }
 
-    fn act_on(&mut self, action: Action) -> Option<Judged> {
+    fn try_execute(&mut self, action: Action) -> Option<StepResult> {
         let now = self.now;
-        self.say(|| format!("{action:?}"));
+        self.log(|| format!("{action:?}"));
         match action {
             Action::Propose { to, commands, bytes } => {
-                let to = self.awake(to, action)?;
+                let to = self.resolve_or_defer(to, action)?;
                 return Some(self.propose(to, commands, bytes).map(drop));
             }
             Action::Read { from, again } => {
-                let from = self.awake(from, action)?;
+                let from = self.resolve_or_defer(from, action)?;
                 return Some(self.read(from, again));
             }
             Action::Change { at, voters, learners } => {
-                let at = self.awake(at, action)?;
+                let at = self.resolve_or_defer(at, action)?;
                 let all = (1 << self.plan.replicas) - 1;
                 let (voters, learners) = (members(voters & all), members(learners & !voters & all));
-                return Some(self.ask(at, move |raft, now, out| {
+                return Some(self.request(at, move |raft, now, out| {
                     raft.change_membership(voters, learners, now, out).is_ok()
                 }));
             }
             Action::Transfer { at, to } => {
-                let (at, to) = (self.awake(at, action)?, self.who(to)?);
+                let (at, to) = (self.resolve_or_defer(at, action)?, self.resolve(to)?);
                 return Some(
-                    self.ask(at, move |raft, now, out| raft.transfer(to, now, out).is_ok()),
+                    self.request(at, move |raft, now, out| raft.transfer(to, now, out).is_ok()),
                 );
             }
-            Action::Compact { who, bytes } => return Some(self.compact(self.who(who)?, bytes)),
-            Action::Crash { who, keep, down } => {
-                return Some(self.crash(self.who(who)?, keep, down));
+            Action::Compact { target: who, bytes } => return Some(self.compact(self.resolve(who)?, bytes)),
+            Action::Crash { target: who, keep, down } => {
+                return Some(self.crash(self.resolve(who)?, keep, down));
             }
-            Action::CrashAt { who, at, nth, keep, down } => {
-                let who = self.who(who)?;
+            Action::CrashAt { target: who, at, nth, keep, down } => {
+                let who = self.resolve(who)?;
                 let fault = Fault::Crash { keep, down };
                 self.machine(who).armed.push(Armed { at, nth, fault });
             }
-            Action::IsolateAt { who, at, nth, during } => {
-                let who = self.who(who)?;
+            Action::IsolateAt { target: who, at, nth, during } => {
+                let who = self.resolve(who)?;
                 let fault = Fault::Isolate { during };
                 self.machine(who).armed.push(Armed { at, nth, fault });
             }
-            Action::Pause { who, during } => {
-                let who = self.who(who)?;
-                self.machine(who).paused = now + during;
+            Action::Pause { target: who, during } => {
+                let who = self.resolve(who)?;
+                self.machine(who).paused_until = now + during;
             }
-            Action::SlowDisk { who, during } => {
-                let who = self.who(who)?;
-                self.machine(who).slow_disk = now + during;
+            Action::SlowDisk { target: who, during } => {
+                let who = self.resolve(who)?;
+                self.machine(who).slow_disk_until = now + during;
             }
             Action::Cut { from, both, during } => {
-                let from = self.those(from)?;
+                let from = self.resolve_set(from)?;
                 if both {
                     self.isolate(from, during);
                 } else {
@@ -108,7 +108,7 @@ impl Cluster {
                 }
             }
             Action::CutLink { from, to, during } => {
-                let (from, to) = (self.who(from)?, self.who(to)?);
+                let (from, to) = (self.resolve(from)?, self.resolve(to)?);
                 self.network.cut(1 << from.0, 1 << to.0, now, now + during);
             }
             Action::Heal => self.network.heal(),
@@ -116,44 +116,45 @@ impl Cluster {
         None
     }
 
-    /// The chosen replica; a request to one that stands still waits until it moves on.
-    fn awake(&mut self, who: Who, action: Action) -> Option<ReplicaId> {
-        let who = self.who(who)?;
-        let paused = self.machine(who).paused;
+    /// Resolves the target of a request. If the replica is paused, returns `None` and defers the
+    /// request until it resumes. Transfers are dropped instead.
+    fn resolve_or_defer(&mut self, target: ReplicaTarget, action: Action) -> Option<ReplicaId> {
+        let replica = self.resolve(target)?;
+        let paused = self.machine(replica).paused_until;
         if paused <= self.now {
-            return Some(who);
+            return Some(replica);
         }
-        let again = match action {
+        let deferred = match action {
             Action::Propose { commands, bytes, .. } => {
-                Action::Propose { to: Who::Replica(who.0), commands, bytes }
+                Action::Propose { to: ReplicaTarget::Replica(replica.0), commands, bytes }
             }
-            Action::Read { again, .. } => Action::Read { from: Who::Replica(who.0), again },
+            Action::Read { again, .. } => Action::Read { from: ReplicaTarget::Replica(replica.0), again },
             Action::Change { voters, learners, .. } => {
-                Action::Change { at: Who::Replica(who.0), voters, learners }
+                Action::Change { at: ReplicaTarget::Replica(replica.0), voters, learners }
             }
             _ => return None,
         };
-        // What clients say comes by another way than what replicas say: either may be first.
-        if self.chance.percent(50) {
-            self.early += 1;
-            self.queue.insert((paused, self.early), Event::Act(again));
+        // Client requests and Raft messages use different paths, so either may arrive first.
+        if self.rng.percent(50) {
+            self.early_sequence += 1;
+            self.queue.insert((paused, self.early_sequence), Event::Act(deferred));
         } else {
-            self.schedule(paused, Event::Act(again));
+            self.schedule(paused, Event::Act(deferred));
         }
         None
     }
 
-    fn ask(
+    fn request(
         &mut self,
-        who: ReplicaId,
-        ask: impl FnOnce(&mut Raft, Instant, &mut Vec<RaftOutput>) -> bool,
-    ) -> Judged {
-        self.drive(who, |raft, now, out| {
-            ask(raft, now, out);
+        replica: ReplicaId,
+        call: impl FnOnce(&mut Raft, Instant, &mut Vec<RaftOutput>) -> bool,
+    ) -> StepResult {
+        self.drive(replica, |raft, now, out| {
+            call(raft, now, out);
         })
     }
 
-    /// Proposes commands that no other proposal has. True if they were taken.
+    /// Proposes unique commands. Returns whether the replica accepted them.
     pub(super) fn propose(
         &mut self,
         to: ReplicaId,
@@ -170,32 +171,32 @@ impl Cluster {
         let count = commands.len() as u64;
         let now = self.now;
         let machine = self.machine(to);
-        let local = machine.local(now);
+        let local = machine.to_local(now);
         let Some(raft) = &mut machine.raft else { return Ok(false) };
         let mut out = Vec::new();
-        let taken: Result<(Index, Term), Refusal> = raft.propose(commands, local, &mut out);
-        if let Ok((first, term)) = taken {
+        let result: Result<(Index, Term), RaftRefusal> = raft.propose(commands, local, &mut out);
+        if let Ok((first, term)) = result {
             machine.proposals.extend((0..count).map(|n| (Index(first.0 + n), term)));
         }
-        self.carry_out(to, out)?;
-        Ok(taken.is_ok())
+        self.handle_outputs(to, out)?;
+        Ok(result.is_ok())
     }
 
-    fn read(&mut self, from: ReplicaId, again: bool) -> Judged {
+    fn read(&mut self, from: ReplicaId, again: bool) -> StepResult {
         self.requests += 1;
         let fresh = self.requests;
-        let asked = &mut self.machine(from).asked;
-        let request = if again { asked.unwrap_or(fresh) } else { fresh };
-        *asked = Some(request);
-        self.laws.read_begins(request);
-        self.ask(from, move |raft, now, out| raft.read(request, now, out).is_ok())
+        let last_read = &mut self.machine(from).last_read;
+        let request = if again { last_read.unwrap_or(fresh) } else { fresh };
+        *last_read = Some(request);
+        self.checker.on_read_start(request);
+        self.request(from, move |raft, now, out| raft.read(request, now, out).is_ok())
     }
 
-    fn compact(&mut self, who: ReplicaId, bytes: u16) -> Judged {
-        let machine = self.machine(who);
+    fn compact(&mut self, replica: ReplicaId, bytes: u16) -> StepResult {
+        let machine = self.machine(replica);
         let (applied, state) = (machine.applied, machine.state);
         let Some(raft) = &mut machine.raft else { return Ok(()) };
-        let fresh = raft.durable().snapshot.is_none_or(|snapshot| snapshot.index.0 < applied);
+        let fresh = raft.state_to_persist().snapshot.is_none_or(|snapshot| snapshot.index.0 < applied);
         if applied == 0 || !fresh {
             return Ok(());
         }
@@ -203,70 +204,72 @@ impl Cluster {
         data.resize(8 + usize::from(bytes), 7);
         let mut out = Vec::new();
         raft.compact(Index(applied), data.into(), &mut out);
-        self.carry_out(who, out)
+        self.handle_outputs(replica, out)
     }
 
-    /// Sends a message, unless the network loses it; aimed crashes come after it has left.
-    pub(super) fn send(&mut self, from: ReplicaId, to: ReplicaId, message: RaftMessage) -> Judged {
-        let aim = self.overhear(from, to, &message)?;
-        let arrivals = self.network.flight(from, to, self.now);
+    /// Sends a message through the lossy network. A fault armed for this message fires after it is
+    /// sent.
+    pub(super) fn send(&mut self, from: ReplicaId, to: ReplicaId, message: RaftMessage) -> StepResult {
+        let point = self.inspect_message(from, to, &message)?;
+        let arrivals = self.network.arrivals(from, to, self.now);
         for at in arrivals {
             self.schedule(at, Event::Deliver { from, to, message: message.clone() });
         }
-        match aim {
-            Some(aim) => self.maybe_strike(from, |at| at == aim),
+        match point {
+            Some(aim) => self.maybe_inject(from, |at| at == aim),
             None => Ok(()),
         }
     }
 
-    /// Tells the laws of what a message promises, and says what kind of moment this is.
-    fn overhear(
+    /// Reports any vote in a message to the checker, and returns the fault point that the message
+    /// represents.
+    fn inspect_message(
         &mut self,
         from: ReplicaId,
         to: ReplicaId,
         message: &RaftMessage,
-    ) -> Result<Option<At>, super::Violation> {
+    ) -> Result<Option<FaultPoint>, super::Violation> {
         Ok(match message.kind {
-            // Who asks for votes has voted for itself.
+            // A candidate that requests votes has voted for itself.
             MessageKind::Vote { .. } => {
-                self.laws.told_vote(from, message.term, from)?;
-                Some(At::VoteAsked)
+                self.checker.on_vote_sent(from, message.term, from)?;
+                Some(FaultPoint::VoteRequested)
             }
             MessageKind::VoteReply { granted: true } => {
-                self.laws.told_vote(from, message.term, to)?;
-                Some(At::VoteTold)
+                self.checker.on_vote_sent(from, message.term, to)?;
+                Some(FaultPoint::VoteSent)
             }
-            MessageKind::AppendReply { .. } => Some(At::Acknowledged),
+            MessageKind::AppendReply { .. } => Some(FaultPoint::Acknowledged),
             _ => None,
         })
     }
 
     pub(super) fn count(&mut self, point: &RaftPoint) {
         match point {
-            RaftPoint::MembershipChanged { .. } => self.tally.memberships += 1,
-            RaftPoint::SnapshotInstalled { .. } => self.tally.installed += 1,
+            RaftPoint::MembershipChanged { .. } => self.stats.memberships += 1,
+            RaftPoint::SnapshotInstalled { .. } => self.stats.installed += 1,
             _ => {}
         }
     }
 
-    /// Everybody is back, awake and reachable.
-    pub(super) fn calm(&mut self) {
+    /// Ends all faults: heals the network, resumes paused replicas and restarts crashed ones.
+    pub(super) fn stop_faults(&mut self) {
         let now = self.now;
-        self.network.calm();
+        self.network.stop_faults();
         for machine in &mut self.machines {
-            machine.paused = machine.paused.min(now);
-            machine.slow_disk = now;
+            machine.paused_until = machine.paused_until.min(now);
+            machine.slow_disk_until = now;
             machine.armed.clear();
         }
         let down = (0..).zip(&self.machines).filter(|(_, machine)| machine.raft.is_none());
-        let down: Vec<(u16, u32)> = down.map(|(id, machine)| (id, machine.life)).collect();
+        let down: Vec<(u16, u32)> = down.map(|(id, machine)| (id, machine.incarnation)).collect();
         for (id, life) in down {
             let at = now + Span::millis(u64::from(id));
-            self.schedule(at, Event::Restart { who: ReplicaId(id), life });
+            self.schedule(at, Event::Restart { replica: ReplicaId(id), incarnation: life });
         }
     }
 
-    /// Who takes part, as the leader of the highest term sees it.
+    /// Returns the membership as seen by the leader with the highest term.
     pub(super) fn members(&self) -> Option<Membership> {
         let leader = &self.machines[usize::from(self.leader()?.0)];
         Some(leader.raft.as_ref()?.membership().clone())

@@ -1,74 +1,74 @@
-//! The lull: faults have stopped, and the cluster has to get on with it; at first without one of
-//! its replicas, for a minority that never comes back must not stop the others.
+//! Liveness check: after faults stop, the cluster must make progress. It is first checked with one
+//! replica isolated, because a minority that never returns must not block the others.
 
 use stormglass_sim::time::{Instant, Span};
 
-use super::{Action, Cluster, Judged, Law, ReplicaId, broken};
+use super::{Action, Cluster, StepResult, RaftInvariant, ReplicaId, violated};
 
-/// So long may it take from the end of the storm until a new entry is everywhere: many elections on
-/// the slowest clock.
-const PATIENCE: Span = Span::secs(10);
-/// And so much longer for each entry that has piled up: a message there and back, over a slow disk.
-const EACH: Span = Span::millis(90);
-/// How often a client asks anew.
-const PAUSE: Span = Span::millis(50);
+/// Time allowed from the end of the faults until all members have applied a new entry. It covers
+/// many elections on the slowest clock.
+const PROGRESS_TIMEOUT: Span = Span::secs(10);
+/// Extra time allowed per backlog entry: one round trip with a slow disk.
+const TIME_PER_ENTRY: Span = Span::millis(90);
+/// Interval between client proposals.
+const RETRY_INTERVAL: Span = Span::millis(50);
 
 impl Cluster {
-    /// All replicas are up, and all or all but one connected: within bounded time an entry that is
-    /// proposed from now on is committed, and applied by every member that is.
-    pub(super) fn lull(&mut self) -> Judged {
-        self.calm();
+    /// Stops all faults, and checks that a new entry is committed and applied by every connected
+    /// member in bounded time.
+    pub(super) fn check_liveness(&mut self) -> StepResult {
+        self.stop_faults();
         let changes = |(_, action): &(_, Action)| matches!(action, Action::Change { .. });
         if self.plan.bootstrap.voters.len() > 2 && !self.plan.actions.iter().any(changes) {
-            let away = self.chance.below(self.machines.len() as u64) as u16;
-            for (from, to) in [(1 << away, 0xff), (0xff, 1 << away)] {
+            let isolated = self.rng.below(self.machines.len() as u64) as u16;
+            for (from, to) in [(1 << isolated, 0xff), (0xff, 1 << isolated)] {
                 self.network.cut(from, to, self.now, Instant::FAR);
             }
-            self.settle(Some(ReplicaId(away)))?;
+            self.await_progress(Some(ReplicaId(isolated)))?;
             self.network.heal();
         }
-        self.settle(None)
+        self.await_progress(None)
     }
 
-    /// An entry that is proposed from now on reaches every member but the one that is cut off.
-    fn settle(&mut self, away: Option<ReplicaId>) -> Judged {
+    /// Checks that a new entry reaches every member except `isolated`.
+    fn await_progress(&mut self, isolated: Option<ReplicaId>) -> StepResult {
         let began = self.now;
         let lowest = self.machines.iter().map(|machine| machine.applied).min().unwrap_or(0);
-        let old = self.laws.last_committed();
+        let old = self.checker.last_committed();
         let mut wanted = None;
-        let patience = |wanted: Option<u64>| {
-            PATIENCE + EACH * wanted.map_or(0, |wanted| wanted.saturating_sub(lowest))
+        let timeout = |wanted: Option<u64>| {
+            PROGRESS_TIMEOUT + TIME_PER_ENTRY * wanted.map_or(0, |wanted| wanted.saturating_sub(lowest))
         };
-        while self.now.since(began) < patience(wanted) {
-            self.run_until(self.now + PAUSE)?;
+        while self.now.since(began) < timeout(wanted) {
+            self.run_until(self.now + RETRY_INTERVAL)?;
             if let Some(wanted) = wanted
-                && self.everywhere(wanted, away)
+                && self.is_applied_by_all(wanted, isolated)
             {
                 return Ok(());
             }
-            let Some(leader) = self.leader().filter(|leader| Some(*leader) != away) else {
+            let Some(leader) = self.leader().filter(|leader| Some(*leader) != isolated) else {
                 continue;
             };
             if self.propose(leader, 1, 16)? {
                 let raft = self.machine(leader).raft.as_ref();
                 let last = raft.map_or(0, |raft| raft.last_index().0);
-                // An entry of this lull counts from the moment that it is committed.
+                // Wait for the first index proposed beyond the old commit index.
                 wanted = wanted.or(Some(last).filter(|last| *last > old));
             }
         }
-        broken(Law::Progress, self.missing(wanted, self.now.since(began)))
+        violated(RaftInvariant::Progress, self.describe_stall(wanted, self.now.since(began)))
     }
 
-    fn everywhere(&self, index: u64, away: Option<ReplicaId>) -> bool {
+    fn is_applied_by_all(&self, index: u64, isolated: Option<ReplicaId>) -> bool {
         let Some(members) = self.members() else { return false };
         let settled = members.outgoing.is_empty();
         let all = members.voters.iter().chain(&members.learners);
-        let mut all = all.into_iter().filter(|id| Some(**id) != away);
+        let mut all = all.into_iter().filter(|id| Some(**id) != isolated);
         settled && all.all(|id| self.machines[usize::from(id.0)].applied >= index)
     }
 
-    /// What has not come to pass.
-    fn missing(&self, wanted: Option<u64>, waited: Span) -> String {
+    /// Describes the missing progress.
+    fn describe_stall(&self, wanted: Option<u64>, waited: Span) -> String {
         let applied: Vec<u64> = self.machines.iter().map(|machine| machine.applied).collect();
         match (self.leader(), wanted) {
             (None, _) => format!("nobody leads {waited} after the storm"),

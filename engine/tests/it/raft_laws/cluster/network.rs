@@ -1,12 +1,12 @@
-//! The network: delay, loss, copies, late messages, cuts.
+//! Network model: delay, loss, duplication, late messages and cuts.
 
 use stormglass_engine::raft::ReplicaId;
 use stormglass_sim::time::{Instant, Span};
 
-use super::super::plan::Weather;
-use super::Chance;
+use super::super::plan::NetworkModel;
+use super::TestRng;
 
-/// Nothing passes from some to some others for a while.
+/// Temporary one-way cut between two sets of replicas, given as bit masks.
 #[derive(Clone, Copy, Debug)]
 struct Cut {
     from: u8,
@@ -14,37 +14,36 @@ struct Cut {
     until: Instant,
 }
 
-/// What lies between the replicas.
 #[derive(Clone, Debug)]
 pub(super) struct Network {
-    weather: Weather,
+    spec: NetworkModel,
     cuts: Vec<Cut>,
-    chance: Chance,
+    rng: TestRng,
 }
 
-fn bit(who: ReplicaId) -> u8 {
-    1 << who.0
+fn bit(replica: ReplicaId) -> u8 {
+    1 << replica.0
 }
 
 impl Network {
-    pub(super) fn new(weather: Weather, seed: u64) -> Self {
-        Network { weather, cuts: Vec::new(), chance: Chance::new(seed, 2) }
+    pub(super) fn new(spec: NetworkModel, seed: u64) -> Self {
+        Network { spec, cuts: Vec::new(), rng: TestRng::new(seed, 2) }
     }
-    /// When a message arrives, if it does, and when its copy.
-    pub(super) fn flight(
+    /// Returns the arrival times of a message: none if it is lost, two if it is duplicated.
+    pub(super) fn arrivals(
         &mut self,
         from: ReplicaId,
         to: ReplicaId,
         now: Instant,
     ) -> impl Iterator<Item = Instant> + use<> {
         let cut = self.is_cut(from, to, now);
-        let Weather { delay, loss_ppm, duplicate_ppm, late_ppm, late } = self.weather;
-        let chance = &mut self.chance;
-        let lost = chance.ppm(loss_ppm) || cut;
-        let twice = chance.ppm(duplicate_ppm) && !cut;
+        let NetworkModel { delay, loss_ppm, duplicate_ppm, late_ppm, late } = self.spec;
+        let rng = &mut self.rng;
+        let lost = rng.ppm(loss_ppm) || cut;
+        let twice = rng.ppm(duplicate_ppm) && !cut;
         let mut arrival = || {
-            let held = if chance.ppm(late_ppm) { chance.span((Span::ZERO, late)) } else { Span(0) };
-            now + chance.span(delay) + held
+            let held = if rng.ppm(late_ppm) { rng.span((Span::ZERO, late)) } else { Span(0) };
+            now + rng.span(delay) + held
         };
         let first = (!lost).then(&mut arrival);
         let copy = twice.then(&mut arrival);
@@ -62,9 +61,9 @@ impl Network {
     pub(super) fn heal(&mut self) {
         self.cuts.clear();
     }
-    /// From now on nothing is lost, copied or late.
-    pub(super) fn calm(&mut self) {
+    /// Heals all cuts, and stops losing, duplicating and holding back messages.
+    pub(super) fn stop_faults(&mut self) {
         self.heal();
-        self.weather = Weather { loss_ppm: 0, duplicate_ppm: 0, late_ppm: 0, ..self.weather };
+        self.spec = NetworkModel { loss_ppm: 0, duplicate_ppm: 0, late_ppm: 0, ..self.spec };
     }
 }

@@ -1,14 +1,14 @@
-//! What is committed, and what it rests on.
+//! Checks of commits and of their durability.
 
 use std::sync::Arc;
 
-use stormglass_engine::raft::{Durable, Entry, Index, Membership, ReplicaId, Term, print};
+use stormglass_engine::raft::{RaftDurableState, Entry, Index, Membership, ReplicaId, Term, fingerprint};
 
-use super::{Committed, Judged, Law, Laws, Mark, broken, chained, is_quorum};
+use super::{Committed, StepResult, RaftInvariant, RaftChecker, EntryMark, violated, next_state, is_quorum};
 
-impl Laws {
-    /// A replica knows the log to be committed up to an index.
-    pub(super) fn claimed(&mut self, id: ReplicaId, index: Index, within: Term) -> Judged {
+impl RaftChecker {
+    /// Checks a replica's report that the log is committed up to `index`.
+    pub(super) fn on_committed(&mut self, id: ReplicaId, index: Index, commit_term: Term) -> StepResult {
         let last = index.0 as usize;
         let replica = self.replica(id);
         let from = replica.commit;
@@ -16,10 +16,10 @@ impl Laws {
         let log = replica.log.clone();
         if log.len() < last {
             let text = format!("{id} commits {last}, but has {} entries", log.len());
-            return broken(Law::StateMachineSafety, text);
+            return violated(RaftInvariant::StateMachineSafety, text);
         }
         let fresh = last > self.committed.len();
-        let by = if fresh { self.membership(&log) } else { Arc::clone(&self.bootstrap) };
+        let membership = if fresh { self.membership(&log) } else { Arc::clone(&self.bootstrap) };
         for (at, mark) in log.iter().enumerate().take(last).skip(from) {
             match self.committed.get(at) {
                 Some(known) if known.mark != *mark => {
@@ -29,44 +29,44 @@ impl Laws {
                         mark.0.0,
                         known.mark.0.0
                     );
-                    return broken(Law::StateMachineSafety, text);
+                    return violated(RaftInvariant::StateMachineSafety, text);
                 }
                 Some(_) => {}
-                None => self.commit(id, within, *mark, Arc::clone(&by))?,
+                None => self.commit(id, commit_term, *mark, Arc::clone(&membership))?,
             }
         }
         if fresh { self.check_durable(last - 1) } else { Ok(()) }
     }
 
-    fn commit(&mut self, id: ReplicaId, within: Term, mark: Mark, by: Arc<Membership>) -> Judged {
+    fn commit(&mut self, id: ReplicaId, commit_term: Term, mark: EntryMark, membership: Arc<Membership>) -> StepResult {
         let at = self.committed.len();
         let before = self.committed.last().map_or(0, |entry| entry.state);
-        let state = chained(before, mark.0, mark.1);
-        self.committed.push(Committed { mark, within, by, state });
+        let state = next_state(before, mark.0, mark.1);
+        self.committed.push(Committed { mark, commit_term, membership, state });
         // A leader of a later term may have been elected before this one committed.
         let without = self
             .elections
             .iter()
-            .find(|election| election.term > within && election.log.get(at) != Some(&mark));
+            .find(|election| election.term > commit_term && election.log.get(at) != Some(&mark));
         if let Some(election) = without {
             let text = format!(
                 "{id} commits {} in term {}, but {} leads term {} without it",
                 at + 1,
-                within.0,
+                commit_term.0,
                 election.leader,
                 election.term.0
             );
-            return broken(Law::LeaderCompleteness, text);
+            return violated(RaftInvariant::LeaderCompleteness, text);
         }
         Ok(())
     }
 
-    /// The committed entry at a place of the log is durable on a quorum.
-    fn check_durable(&self, at: usize) -> Judged {
+    /// Checks that the committed entry at zero-based position `at` is durable on a quorum.
+    fn check_durable(&self, at: usize) -> StepResult {
         let entry = &self.committed[at];
         let has =
             |id: ReplicaId| self.replicas[usize::from(id.0)].disk.get(at) == Some(&entry.mark);
-        if is_quorum(&entry.by, has) {
+        if is_quorum(&entry.membership, has) {
             return Ok(());
         }
         let on: Vec<usize> =
@@ -75,13 +75,13 @@ impl Laws {
             "entry {} of term {} is committed, but durable on {on:?} only: no quorum of {:?}",
             at + 1,
             entry.mark.0.0,
-            entry.by
+            entry.membership
         );
-        self.broken(Law::DurableQuorum, text)
+        self.violated(RaftInvariant::DurableQuorum, text)
     }
 
-    /// A leader appends a membership.
-    pub(super) fn one_change(&self, id: ReplicaId, entry: &Entry) -> Judged {
+    /// Checks that a leader may append this membership entry.
+    pub(super) fn check_one_change(&self, id: ReplicaId, entry: &Entry) -> StepResult {
         let log = &self.replicas[usize::from(id.0)].log;
         let at = entry.index.0 as usize - 1;
         let before = log[..at].iter().rposition(|(_, print)| self.memberships.contains_key(print));
@@ -91,7 +91,7 @@ impl Laws {
                 at + 1,
                 before + 1
             );
-            self.broken(Law::OneChange, text)?;
+            self.violated(RaftInvariant::OneChange, text)?;
         }
         if !self.committed.iter().rev().any(|committed| committed.mark.0 == entry.term) {
             let text = format!(
@@ -99,58 +99,59 @@ impl Laws {
                 at + 1,
                 entry.term.0
             );
-            self.broken(Law::OneChange, text)?;
+            self.violated(RaftInvariant::OneChange, text)?;
         }
         Ok(())
     }
 
-    /// Entries have reached a disk.
-    pub(crate) fn durable_entries(&mut self, id: ReplicaId, entries: &[Entry]) -> Judged {
+    /// Records entries that have become durable.
+    pub(crate) fn on_durable_entries(&mut self, id: ReplicaId, entries: &[Entry]) -> StepResult {
         let Some(first) = entries.first() else { return Ok(()) };
         let disk = &mut self.replica(id).disk;
         let kept = first.index.0 as usize - 1;
         if kept > disk.len() {
             let text = format!("{id} writes {} behind {}", first.index.0, disk.len());
-            return broken(Law::Recovery, text);
+            return violated(RaftInvariant::Recovery, text);
         }
-        let gone = disk.split_off(kept);
-        disk.extend(entries.iter().map(|entry| (entry.term, print(&entry.body))));
-        self.check_lost(id, kept, &gone)
+        let overwritten = disk.split_off(kept);
+        disk.extend(entries.iter().map(|entry| (entry.term, fingerprint(&entry.body))));
+        self.check_lost(id, kept, &overwritten)
     }
 
-    /// Term and vote have reached a disk.
-    pub(crate) fn durable_hard_state(
+    /// Checks and records a term and vote that have become durable.
+    pub(crate) fn on_durable_hard_state(
         &mut self,
         id: ReplicaId,
         term: Term,
         vote: Option<ReplicaId>,
-    ) -> Judged {
-        let hard = self.replica(id).hard;
+    ) -> StepResult {
+        let hard = self.replica(id).hard_state;
         let changed = hard.0 == term && hard.1.is_some() && hard.1 != vote;
         if changed || term < hard.0 {
             let text = format!(
                 "{id} had term {} and vote {:?} on its disk, and makes it {} and {vote:?}",
                 hard.0.0, hard.1, term.0
             );
-            self.broken(Law::OneVote, text)?;
+            self.violated(RaftInvariant::OneVote, text)?;
         }
-        self.replica(id).hard = (term, vote);
+        self.replica(id).hard_state = (term, vote);
         Ok(())
     }
 
-    /// A whole new file has replaced a disk's contents: `held` is what it was made from.
-    pub(crate) fn durable_file(&mut self, id: ReplicaId, held: &Durable) -> Judged {
-        self.learn(&held.entries);
-        let log = self.history(id, held)?;
-        self.durable_hard_state(id, held.term, held.vote)?;
-        let gone = std::mem::replace(&mut self.replica(id).disk, log);
-        self.check_lost(id, 0, &gone)
+    /// Records a rewrite of the whole file from the state `durable`.
+    pub(crate) fn on_durable_file(&mut self, id: ReplicaId, durable: &RaftDurableState) -> StepResult {
+        self.record_memberships(&durable.entries);
+        let log = self.full_log(id, durable)?;
+        self.on_durable_hard_state(id, durable.term, durable.vote)?;
+        let overwritten = std::mem::replace(&mut self.replica(id).disk, log);
+        self.check_lost(id, 0, &overwritten)
     }
 
-    /// Nothing that was on a disk from `kept` on was needed there.
-    fn check_lost(&self, id: ReplicaId, kept: usize, gone: &[Mark]) -> Judged {
+    /// Checks that each committed entry among `overwritten`, which starts at position `kept`, is
+    /// still durable on a quorum.
+    fn check_lost(&self, id: ReplicaId, kept: usize, overwritten: &[EntryMark]) -> StepResult {
         let disk = &self.replicas[usize::from(id.0)].disk;
-        for (at, mark) in (kept..).zip(gone) {
+        for (at, mark) in (kept..).zip(overwritten) {
             let needed = self.committed.get(at).is_some_and(|entry| entry.mark == *mark);
             if needed && disk.get(at) != Some(mark) {
                 self.check_durable(at)?;

@@ -1,9 +1,9 @@
 use super::super::tally::Tally;
-use super::{escaped, xml};
+use super::{escape_attribute, xml};
 
 #[test]
 fn all_text_fits_into_xml() {
-    assert_eq!(escaped("a<b> & \"c\"\n\u{1}é"), "a&lt;b&gt; &amp; &quot;c&quot;&#10;é");
+    assert_eq!(escape_attribute("a<b> & \"c\"\n\u{1}é"), "a&lt;b&gt; &amp; &quot;c&quot;&#10;é");
 }
 
 #[test]

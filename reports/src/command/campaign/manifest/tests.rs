@@ -2,7 +2,7 @@ use super::*;
 use crate::command::folder::Manifest as _;
 
 fn manifest() -> Manifest {
-    let word_count = Written {
+    let word_count = SavedScenario {
         name: "word-count".to_string(),
         source: "word-count.toml".to_string(),
         settings: vec!["input.rate=5k/s".to_string()],
@@ -14,11 +14,11 @@ fn manifest() -> Manifest {
 #[test]
 fn what_differs_is_told() {
     let ours = manifest();
-    assert_eq!(ours.differs_at_all(&manifest()), None);
+    assert_eq!(ours.resume_conflict(&manifest()), None);
     let differs = |change: fn(&mut Manifest)| {
         let mut other = manifest();
         change(&mut other);
-        ours.differs_at_all(&other).unwrap()
+        ours.resume_conflict(&other).unwrap()
     };
     assert_eq!(
         differs(|m| m.seeds = vec!["0..7".to_string()]),

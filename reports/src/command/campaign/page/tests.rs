@@ -1,21 +1,21 @@
-use stormglass_format::scenario::{Moment, ProtocolRole, Scenario};
+use stormglass_format::scenario::{ProtocolPhases, ProtocolRole, Scenario};
 use stormglass_format::units::Share;
 use stormglass_scenarios::outcome::Cause;
 
 use super::*;
-use crate::command::campaign::exit;
-use crate::command::campaign::row::Struck;
-use crate::command::campaign::tally::{Doubt, Strikes};
+use crate::command::campaign::exit_status;
+use crate::command::campaign::row::EffectiveFault;
+use crate::command::campaign::tally::{UnjudgedGroup, FaultCounts};
 
-/// A scenario of which only the name counts.
-fn made_up(name: &str) -> Scenario {
+/// Returns a scenario of which only the name matters.
+fn named_scenario(name: &str) -> Scenario {
     let scenario = stormglass_format::catalog::load("word-count", &[] as &[&str]);
     Scenario { name: name.to_string(), ..scenario.unwrap() }
 }
 
-/// A tally of 500 made-up seeds.
+/// Returns a synthetic tally of 500 seeds.
 fn tally() -> Tally {
-    let mut tally = Tally::new(&made_up("made-up-storm"), "0..500".to_string());
+    let mut tally = Tally::new(&named_scenario("made-up-storm"), "0..500".to_string());
     (tally.runs, tally.holds, tally.broken, tally.disturbed) = (500, 487, 1, 497);
     (tally.could_not_judge, tally.out_of_budget, tally.vacuous) = (12, 7, 3);
     for seed in 0..500u64 {
@@ -36,19 +36,19 @@ fn tally() -> Tally {
         ("drift-clock coordinator", 480, 240),
         ("pause operator", 500, 0),
     ] {
-        tally.faults.insert(kind.to_string(), Strikes { planned, effective });
+        tally.faults.insert(kind.to_string(), FaultCounts { planned, effective });
     }
     for (action, part, times) in [
         ("crash", ProtocolRole::Leader, 7),
         ("crash", ProtocolRole::Worker, 40),
         ("drift-clock", ProtocolRole::Follower, 1_240),
     ] {
-        let phases = Moment::FIRST.all().to_vec();
-        tally.coverage.add(&vec![Struck(action.to_string(), Some(part), phases); times]);
+        let phases = ProtocolPhases::INITIAL.all().to_vec();
+        tally.coverage.add(&vec![EffectiveFault(action.to_string(), Some(part), phases); times]);
     }
     let rare = [("zombie-exit", 120), ("credit-exhausted", 0), ("tree-timed-out", 0)];
     tally.rare_events = rare.map(|(name, runs)| (name.to_string(), runs)).into();
-    tally.unjudged.push(Doubt {
+    tally.unjudged.push(UnjudgedGroup {
         reason: "made-up".to_string(),
         seeds: 2,
         first_seed: 41,
@@ -61,15 +61,15 @@ fn tally() -> Tally {
 
 #[test]
 fn a_campaign_on_a_page() {
-    let mut calm = Tally::new(&made_up("calm"), "0..3".to_string());
+    let mut calm = Tally::new(&named_scenario("calm"), "0..3".to_string());
     (calm.runs, calm.holds) = (3, 3);
     calm.rare_events.clear();
     calm.coordinators.insert(1, 3);
     (0..3).for_each(|_| calm.effective_faults.add(0));
     let tallies = [&tally(), &calm];
-    let parts = tallies.map(|tally| scenario(tally, Terminal::NONE)).join("\n");
+    let parts = tallies.map(|tally| coverage_section(tally, Terminal::NONE)).join("\n");
     let page =
-        format!("{}\n{parts}", summary(&tallies, None, exit(&tallies, Share(0)), Terminal::NONE));
+        format!("{}\n{parts}", summary(&tallies, None, exit_status(&tallies, Share(0)), Terminal::NONE));
     for line in page.lines() {
         assert!(line.chars().count() <= crate::page::WIDTH, "{line}");
         assert_eq!(line, line.trim_end(), "blanks at the end");
@@ -86,11 +86,11 @@ fn bars_show_what_is_there_at_all() {
 
 #[test]
 fn a_campaign_that_holds_is_short() {
-    let mut holds = Tally::new(&made_up("calm"), "0..100000".to_string());
+    let mut holds = Tally::new(&named_scenario("calm"), "0..100000".to_string());
     (holds.runs, holds.holds, holds.disturbed, holds.wanted) = (60, 60, 58, 100_000);
-    holds.planted.insert("shared-counter".to_string(), Planted { reached: 10, caught: 0 });
+    holds.planted.insert("shared-counter".to_string(), PlantedBugCounts { reached: 10, caught: 0 });
     let many = [&holds; 22];
-    let page = |of: &[&Tally], stopped| summary(of, stopped, exit(of, Share(0)), Terminal::NONE);
+    let page = |of: &[&Tally], stopped| summary(of, stopped, exit_status(of, Share(0)), Terminal::NONE);
     insta::assert_snapshot!(page(&many, Some("stopped by the time limit")), @"
     holds: 1,320 runs of 22 scenarios, 96.7% of them with faults
     1,320 of 2,200,000 seeds, stopped by the time limit

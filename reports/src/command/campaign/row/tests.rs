@@ -9,14 +9,14 @@ use stormglass_scenarios::studies::planted_bugs;
 use stormglass_topologies::Registry;
 
 use super::*;
-use crate::command::folder::Line;
+use crate::command::folder::FolderRow;
 
-/// Ten virtual seconds of flights, with a crash and a bug that every restore reaches.
-fn broken() -> (Setup, RunOutcome) {
+/// Runs ten virtual seconds of flights, with a crash and a planted bug that every restore reaches.
+fn broken_run() -> (Setup, RunOutcome) {
     let settings =
         ["input.csv.limit=2000", "checkpoint.interval=500ms", "fault.4.slow-disk.for=1s"];
     let scenario = Arc::new(catalog::load("flight-delays", &settings).unwrap());
-    let bug: PlantedBug = planted_bugs::bug("restore-one-too-far").unwrap();
+    let bug: PlantedBug = planted_bugs::find_engine_bug("restore-one-too-far").unwrap();
     let mut setup = Setup::new(&scenario, &Registry::default(), &catalog::file, 7).unwrap();
     setup.bugs.push(bug);
     (setup.clone(), setup.run())
@@ -24,31 +24,31 @@ fn broken() -> (Setup, RunOutcome) {
 
 #[test]
 fn a_row_is_read_as_it_was_written() {
-    let (setup, outcome) = broken();
-    let row = Row::of(&outcome, &setup.scenario, &setup.topology);
-    let line = row.line();
+    let (setup, outcome) = broken_run();
+    let row = RunRow::from_outcome(&outcome, &setup.scenario, &setup.topology);
+    let line = row.to_line();
     assert_eq!(line.matches('\n').count(), 1);
     assert!(line.starts_with(r#"{"scenario":"flight-delays","seed":"7","verdict":"broken","#));
-    let again: Row = serde_json::from_str(&line).unwrap();
+    let again: RunRow = serde_json::from_str(&line).unwrap();
     assert_eq!(again, row);
-    assert_eq!(again.line(), line);
-    let said = Said::CouldNotJudge {
+    assert_eq!(again.to_line(), line);
+    let said = RowVerdict::CouldNotJudge {
         cause: Cause::OutOfBudget,
         reason: "outputs-destroyed".to_string(),
         why: "gone".to_string(),
         proofs: vec!["all of it".to_string()],
     };
-    for said in [Said::Holds, said] {
-        let row = Row { said, ..row.clone() };
-        assert_eq!(serde_json::from_str::<Row>(&row.line()).unwrap(), row);
+    for said in [RowVerdict::Holds, said] {
+        let row = RunRow { said, ..row.clone() };
+        assert_eq!(serde_json::from_str::<RunRow>(&row.to_line()).unwrap(), row);
     }
 }
 
 #[test]
-fn a_failure_is_known_by_law_component_and_phase() {
-    let (setup, mut outcome) = broken();
+fn a_signature_has_invariant_component_and_phase() {
+    let (setup, mut outcome) = broken_run();
     let signature = |outcome: &RunOutcome| {
-        Row::of(outcome, &setup.scenario, &setup.topology).failure().unwrap().clone()
+        RunRow::from_outcome(outcome, &setup.scenario, &setup.topology).failure().unwrap().clone()
     };
     let first = signature(&outcome);
     assert_eq!((first.law.as_str(), first.component.as_str()), ("legal-order", "flights"));

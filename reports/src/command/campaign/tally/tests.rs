@@ -1,13 +1,13 @@
-use super::Spread;
+use super::RunDistribution;
 
 #[test]
 fn the_median_run_is_the_middle_one() {
     let spread = |numbers: &[u64]| {
-        let mut spread = Spread::default();
+        let mut spread = RunDistribution::default();
         numbers.iter().for_each(|number| spread.add(*number));
         spread
     };
-    let words = |numbers: &[u64]| spread(numbers).words(" s", |n| n.to_string());
+    let words = |numbers: &[u64]| spread(numbers).describe(" s", |n| n.to_string());
     assert_eq!(words(&[]), None);
     assert_eq!(words(&[4, 4]).unwrap(), "4 s in every run");
     assert_eq!(words(&[9, 1, 5]).unwrap(), "5 s per run (median; min 1, max 9)");

@@ -1,98 +1,99 @@
-//! Systematic faults: every action on every role in every phase, and on the process that makes each
-//! event. Neighbouring seeds enumerate all combinations.
+//! Systematic faults: every action on every role in every phase, and on the process that reports
+//! each event. Consecutive seeds enumerate all combinations.
 
 use stormglass_sim::draw::Draw;
 use stormglass_sim::time::{Instant, Span};
 
-use super::moments::{self, aimed, in_storm};
+use super::moments::{self, phase_trigger, random_trigger};
 use super::repertoire::templates;
-use super::storm::Storm;
+use super::storm::FaultWindow;
 use super::template::FaultTemplate;
-use crate::generate::draws::Keyed;
+use crate::generate::draws::KeyedRng;
 use crate::plan::PlannedFault;
-use crate::scenario::{ActionKind, OnSpec, ProtocolRole, Role, Target, Time, TriggerEvent};
+use crate::scenario::{ActionKind, EventTriggerSpec, ProtocolRole, Role, Target, Time, TriggerEvent};
 use crate::units::Between;
 
 /// Mean time until the first failure, for phases that need one.
-const OPENING: Span = Span::secs(2);
+const FIRST_FAILURE_MEAN: Span = Span::secs(2);
 
-/// One combination: a trigger and a fault.
+/// A trigger combined with a fault template.
 #[derive(Clone, Debug)]
-pub(super) struct Aim {
-    pub(super) on: OnSpec,
+pub(super) struct Combination {
+    pub(super) on: EventTriggerSpec,
     pub(super) template: FaultTemplate,
 }
 
-impl Aim {
-    /// Identifies it.
+impl Combination {
+    /// Returns a name that is unique among the combinations.
     pub(super) fn name(&self) -> String {
-        format!("{} {}", self.on.word(), self.template.name())
+        format!("{} {}", self.on.event_name(), self.template.name())
     }
 }
 
-pub(super) fn faults(storm: &Storm<'_>, keyed: &Keyed, seed: u64) -> Vec<PlannedFault> {
-    let all = aims(storm);
+pub(super) fn faults(window: &FaultWindow<'_>, rng: &KeyedRng, seed: u64) -> Vec<PlannedFault> {
+    let all = combinations(window);
     let size = all.len() as u64;
-    let (round, place) = (seed / size, u128::from(seed % size) * u128::from(stride(size)));
-    let aim = &all[(place % u128::from(size)) as usize];
-    // The draws do not depend on the other combinations.
-    let keyed = keyed.named(&aim.name()).of(round);
-    let opening = keyed.named("opening");
-    let at = storm.begins + opening.draw("after").exponential(OPENING);
-    let first = moments::opening(storm, aim.on.event, at, &opening);
-    let mut on = aim.on.clone();
-    if let Some(at) = first.as_ref().and_then(PlannedFault::at) {
+    let (round, position) = (seed / size, u128::from(seed % size) * u128::from(stride(size)));
+    let combination = &all[(position % u128::from(size)) as usize];
+    // Key by name, so the random values do not depend on the other combinations.
+    let keyed = rng.named(&combination.name()).child(round);
+    let failure_rng = keyed.named("opening");
+    let at = window.start + failure_rng.stream("after").exponential(FIRST_FAILURE_MEAN);
+    let first_failure = moments::prerequisite_crash(window, combination.on.event, at, &failure_rng);
+    let mut on = combination.on.clone();
+    if let Some(at) = first_failure.as_ref().and_then(PlannedFault::at) {
         // The trigger waits for the consequences of this failure.
         on.since = Some(Time::At(Between::just(at.since(Instant::ZERO))));
     }
-    first.into_iter().chain([storm.on(&aim.template, on, &keyed)]).collect()
+    first_failure.into_iter().chain([window.fault_on(&combination.template, on, &keyed)]).collect()
 }
 
-/// Distance between the combinations of two consecutive seeds. It is coprime to their number, so
-/// that all are reached, and near the golden section, so that few seeds in a row cover all kinds.
+/// Returns the index distance between the combinations of consecutive seeds. The stride is coprime
+/// to `size`, so every combination is reached. It is also close to `size` divided by the golden
+/// ratio, so a few consecutive seeds cover all kinds.
 fn stride(size: u64) -> u64 {
-    let prime = |stride: &u64| {
+    let is_coprime = |stride: &u64| {
         let (mut a, mut b) = (*stride, size);
         while b > 0 {
             (a, b) = (b, a % b);
         }
         a == 1
     };
-    (size * 618 / 1_000..=size + 1).find(prime).unwrap_or(1)
+    (size * 618 / 1_000..=size + 1).find(is_coprime).unwrap_or(1)
 }
 
-/// All combinations.
-pub(super) fn aims(storm: &Storm<'_>) -> Vec<Aim> {
-    let of_kind = |kind: &ActionKind| templates(*kind, storm);
+/// Returns all combinations that stay within the fault budget.
+pub(super) fn combinations(window: &FaultWindow<'_>) -> Vec<Combination> {
+    let of_kind = |kind: &ActionKind| templates(*kind, window);
     let templates: Vec<FaultTemplate> = ActionKind::ALL.iter().flat_map(of_kind).collect();
-    let mut all: Vec<Aim> = Vec::new();
-    let mut add = |on: OnSpec, target: &Target, role: Role| {
-        let trigger = storm.trigger(&on);
-        // Two roles may mean the same process.
-        let same = all.iter().rposition(|aim| aim.on.word() != on.word()).map_or(0, |at| at + 1);
-        for template in templates.iter().filter(|template| template.is_on(role, target)) {
+    let mut all: Vec<Combination> = Vec::new();
+    let mut add = |on: EventTriggerSpec, target: &Target, role: Role| {
+        let trigger = window.placeholder_trigger(&on);
+        // Two protocol roles may resolve to the same process.
+        let trigger_start = all.iter().rposition(|aim| aim.on.event_name() != on.event_name()).map_or(0, |at| at + 1);
+        for template in templates.iter().filter(|template| template.applies_to(role, target)) {
             let template = FaultTemplate { target: target.clone(), ..template.clone() };
-            let is_known = all[same..].iter().any(|aim| aim.template == template);
-            if !is_known && template.is_affordable(storm.scenario, trigger.clone()) {
-                all.push(Aim { on: on.clone(), template });
+            let is_duplicate = all[trigger_start..].iter().any(|aim| aim.template == template);
+            if !is_duplicate && template.fits_budget(window.scenario, trigger.clone()) {
+                all.push(Combination { on: on.clone(), template });
             }
         }
     };
-    for phase in moments::phases(storm.scenario) {
-        for part in ProtocolRole::ALL {
-            let Some((on, target)) = aimed(phase, *part) else { continue };
+    for phase in moments::phases(window.scenario) {
+        for protocol_role in ProtocolRole::ALL {
+            let Some((on, target)) = phase_trigger(phase, *protocol_role) else { continue };
             let Some(role) = target.role() else { continue };
-            let exists = role.is_of_cluster() && storm.scenario.cluster.members(role) > 0;
-            let follows = matches!(target, Target::Follower(_));
-            if exists && (!follows || storm.scenario.cluster.coordinators.min > 1) {
+            let exists = role.is_in_cluster() && window.scenario.cluster.members(role) > 0;
+            let is_follower = matches!(target, Target::Follower(_));
+            if exists && (!is_follower || window.scenario.cluster.coordinators.min > 1) {
                 add(on, &target, role);
             }
         }
     }
-    for event in moments::events(storm.scenario) {
-        let on = in_storm(TriggerEvent::Seen(event), storm.scenario);
+    for event in moments::events(window.scenario) {
+        let on = random_trigger(TriggerEvent::Observed(event), window.scenario);
         let role = on.role();
-        add(on, &Target::It, role);
+        add(on, &Target::Reporter, role);
     }
     all
 }

@@ -1,24 +1,24 @@
-//! Faults between a decision and its effect. A process is out at a moment of a protocol, and a
-//! second one may fail soon after, while the cluster makes up for the first.
+//! Faults between a decision and its effect. One process fails at a specific step of a protocol,
+//! and a second one may fail while the cluster recovers.
 //!
-//! A seed draws the cause of the moment first, and likewise the role and the kind of a fault before
-//! its template. Otherwise checkpoints, which have the most moments, and cuts, which have the most
-//! templates, would take most seeds.
+//! A seed first draws the precondition of the step, and draws the role and the kind of a fault
+//! before its template. Otherwise most seeds would hit checkpoints, which have the most steps, and
+//! cuts, which have the most templates.
 
 use stormglass_sim::draw::Draw;
 use stormglass_sim::time::{Instant, Span};
 
-use super::moments::{self, Need};
+use super::moments::{self, Precondition};
 use super::repertoire::templates;
-use super::storm::Storm;
+use super::storm::FaultWindow;
 use super::template::FaultTemplate;
-use crate::generate::draws::Keyed;
+use crate::generate::draws::KeyedRng;
 use crate::plan::{PlannedFault, PlannedOperation};
-use crate::scenario::{Action, ActionKind, EventKind, OnSpec, Role, Target, Time, TriggerEvent};
+use crate::scenario::{Action, ActionKind, EventKind, EventTriggerSpec, Role, Target, Time, TriggerEvent};
 use crate::units::Between;
 
-/// What takes a process or its disk out for a while.
-const OUT: [ActionKind; 9] = [
+/// Actions that make a process or its disk temporarily unavailable.
+const OUTAGE_KINDS: [ActionKind; 9] = [
     ActionKind::Crash,
     ActionKind::CrashMachine,
     ActionKind::Isolate,
@@ -30,87 +30,89 @@ const OUT: [ActionKind; 9] = [
     ActionKind::FailSyncs,
 ];
 
-/// The causes of moments. A checkpoint needs none, and a recovery has the most at stake.
-const CAUSES: [Need; 4] = [Need::Nothing, Need::WorkerLost, Need::WorkerLost, Need::LeaderLost];
+/// Preconditions to draw from. `WorkerLost` has double weight because recovery has the most at
+/// stake.
+const PRECONDITIONS: [Precondition; 4] = [Precondition::Nothing, Precondition::WorkerLost, Precondition::WorkerLost, Precondition::LeaderLost];
 
-/// Maximum number of tuples that are executed until the second fault: a second or so.
-const UNTIL: u32 = 400;
+/// Maximum number of tuples executed before the second fault, about one second of work.
+const MAX_TUPLES_BETWEEN: u32 = 400;
 /// Maximum time between an operation and the fault that disturbs it.
-const NEAR: Span = Span::millis(30);
+const OPERATION_JITTER: Span = Span::millis(30);
 const HALF: u32 = 500_000;
 const QUARTER: u32 = 250_000;
 
 pub(super) fn faults(
-    storm: &Storm<'_>,
-    keyed: &Keyed,
+    window: &FaultWindow<'_>,
+    rng: &KeyedRng,
     times: &Between<u32>,
     operations: &[PlannedOperation],
 ) -> Vec<PlannedFault> {
-    let out = OUT.iter().map(|kind| templates(*kind, storm)).collect();
-    let handover = Handover { storm, out };
-    let one = |number: u32| {
-        let keyed = keyed.of(number.into());
-        match keyed.one_of("operation", operations).filter(|_| keyed.is_in("asked", QUARTER)) {
+    let outages = OUTAGE_KINDS.iter().map(|kind| templates(*kind, window)).collect();
+    let handover = Handover { window, outages };
+    let nth_chain = |number: u32| {
+        let keyed = rng.child(number.into());
+        match keyed.choose("operation", operations).filter(|_| keyed.random_bool("asked", QUARTER)) {
             Some(operation) => handover.at_operation(operation.at, &keyed),
-            None => handover.at_moment(&keyed),
+            None => handover.at_trigger_point(&keyed),
         }
     };
-    (0..keyed.quantity("times", times)).filter_map(one).flatten().flatten().collect()
+    (0..rng.sample("times", times)).filter_map(nth_chain).flatten().flatten().collect()
 }
 
 struct Handover<'a> {
-    storm: &'a Storm<'a>,
-    /// The templates of each kind in [`OUT`].
-    out: Vec<Vec<FaultTemplate>>,
+    window: &'a FaultWindow<'a>,
+    /// Templates of each kind in [`OUTAGE_KINDS`].
+    outages: Vec<Vec<FaultTemplate>>,
 }
 
-/// The fault that causes a moment, the one at that moment, and the one that follows.
-type Chain = [Option<PlannedFault>; 3];
+/// The fault that establishes the precondition, the fault at the trigger point, and the follow-up.
+type FaultChain = [Option<PlannedFault>; 3];
 
 impl Handover<'_> {
-    fn at_operation(&self, asked: Instant, keyed: &Keyed) -> Option<Chain> {
-        let near = NEAR.as_nanos();
-        let at = keyed.draw("at").between(asked.nanos().saturating_sub(near), asked.nanos() + near);
-        let first = self.storm.at(&self.anybody(keyed)?, Instant(at), &keyed.named("first"))?;
-        let next = OnSpec { since: since(first.at()?), ..soon() };
-        let second = self.second(&first, next, keyed);
+    fn at_operation(&self, requested: Instant, rng: &KeyedRng) -> Option<FaultChain> {
+        let jitter = OPERATION_JITTER.as_nanos();
+        let at = rng.stream("at").between(requested.nanos().saturating_sub(jitter), requested.nanos() + jitter);
+        let first = self.window.fault_at(&self.any_outage(rng)?, Instant(at), &rng.named("first"))?;
+        let next = EventTriggerSpec { since: since(first.at()?), ..after_few_tuples() };
+        let second = self.follow_up(&first, next, rng);
         Some([None, Some(first), second])
     }
 
-    fn at_moment(&self, keyed: &Keyed) -> Option<Chain> {
-        let Storm { scenario, begins, ends, .. } = *self.storm;
-        let cause = *keyed.one_of("cause", &CAUSES)?;
-        let events = moments::events(scenario).into_iter().map(TriggerEvent::Seen);
-        let mut all: Vec<TriggerEvent> = events
+    fn at_trigger_point(&self, rng: &KeyedRng) -> Option<FaultChain> {
+        let FaultWindow { scenario, start: begins, end: ends, .. } = *self.window;
+        let cause = *rng.choose("cause", &PRECONDITIONS)?;
+        let events = moments::events(scenario).into_iter().map(TriggerEvent::Observed);
+        let mut candidates: Vec<TriggerEvent> = events
             .chain(moments::phases(scenario).into_iter().map(TriggerEvent::Entered))
             .collect();
-        all.retain(|event| match moments::need(*event, scenario) {
-            Need::Transactions => cause == Need::Nothing,
-            Need::CoordinatorLags => cause == Need::LeaderLost,
+        candidates.retain(|event| match moments::precondition(*event, scenario) {
+            Precondition::Transactions => cause == Precondition::Nothing,
+            Precondition::CoordinatorLags => cause == Precondition::LeaderLost,
             need => need == cause,
         });
-        let event = *keyed.one_of("event", &all)?;
-        let at = Instant(keyed.draw("since").between(begins.nanos(), ends.nanos()));
-        let opening = moments::opening(self.storm, event, at, &keyed.named("opening"));
-        let at = opening.as_ref().and_then(PlannedFault::at).unwrap_or(at);
-        let on = OnSpec { since: since(at), ..OnSpec::new(event, Between::just(1)) };
-        let involved = moments::involved(&on);
-        let template = keyed
-            .one_of("involved", &involved)
-            .filter(|_| keyed.is_in("aimed", HALF))
-            .and_then(|(role, target)| self.strike(*role, Some(target), keyed))
-            .or_else(|| self.anybody(keyed))?;
-        let first = self.storm.on(&template, on.clone(), &keyed.named("first"));
-        let next = OnSpec { after: Some(Box::new(on)), ..soon() };
-        let second = self.second(&first, next, keyed);
-        Some([opening, Some(first), second])
+        let event = *rng.choose("event", &candidates)?;
+        let at = Instant(rng.stream("since").between(begins.nanos(), ends.nanos()));
+        let prerequisite = moments::prerequisite_crash(self.window, event, at, &rng.named("opening"));
+        let at = prerequisite.as_ref().and_then(PlannedFault::at).unwrap_or(at);
+        let on = EventTriggerSpec { since: since(at), ..EventTriggerSpec::new(event, Between::just(1)) };
+        let involved = moments::participants(&on);
+        let template = rng
+            .choose("involved", &involved)
+            .filter(|_| rng.random_bool("aimed", HALF))
+            .and_then(|(role, target)| self.outage(*role, Some(target), rng))
+            .or_else(|| self.any_outage(rng))?;
+        let first = self.window.fault_on(&template, on.clone(), &rng.named("first"));
+        let next = EventTriggerSpec { after: Some(Box::new(on)), ..after_few_tuples() };
+        let second = self.follow_up(&first, next, rng);
+        Some([prerequisite, Some(first), second])
     }
 
-    /// The fault that brings out what the first one has left behind: a restore, a power loss of the
-    /// same machine, or any other outage. Often none: a restart would free a job that is stuck.
-    fn second(&self, first: &PlannedFault, on: OnSpec, keyed: &Keyed) -> Option<PlannedFault> {
-        let keyed = keyed.named("second");
-        let template = match (keyed.draw("what").below(5), &first.target) {
+    /// Draws a fault that exposes damage left by the first: a worker crash that forces a restore, a
+    /// power loss of the same machine, or any other outage. Often returns `None`, because a restart
+    /// would free a stuck job.
+    fn follow_up(&self, first: &PlannedFault, on: EventTriggerSpec, rng: &KeyedRng) -> Option<PlannedFault> {
+        let keyed = rng.named("second");
+        let template = match (keyed.stream("what").below(5), &first.target) {
             (0 | 1, _) => return None,
             (2, _) => FaultTemplate {
                 action: Action::Crash { down: None },
@@ -121,24 +123,24 @@ impl Handover<'_> {
                 let action = Action::CrashMachine { down, leaves: None };
                 FaultTemplate { action, target: target.clone() }
             }
-            _ => self.anybody(&keyed)?,
+            _ => self.any_outage(&keyed)?,
         };
-        Some(self.storm.on(&template, on, &keyed))
+        Some(self.window.fault_on(&template, on, &keyed))
     }
 
-    /// An outage of any process.
-    fn anybody(&self, keyed: &Keyed) -> Option<FaultTemplate> {
-        self.strike(*keyed.one_of("role", &self.storm.scenario.cluster.roles())?, None, keyed)
+    /// Draws an outage of a process of any role.
+    fn any_outage(&self, rng: &KeyedRng) -> Option<FaultTemplate> {
+        self.outage(*rng.choose("role", &self.window.scenario.cluster.roles())?, None, rng)
     }
 
-    /// An outage of a process of a role: of this one, if the target names it.
-    fn strike(&self, role: Role, target: Option<&Target>, keyed: &Keyed) -> Option<FaultTemplate> {
+    /// Draws an outage of `target`, or of any process of `role` if there is no target.
+    fn outage(&self, role: Role, target: Option<&Target>, rng: &KeyedRng) -> Option<FaultTemplate> {
         let fits = |template: &&FaultTemplate| {
-            target.map_or(template.target.role() == Some(role), |it| template.is_on(role, it))
+            target.map_or(template.target.role() == Some(role), |it| template.applies_to(role, it))
         };
-        let kinds = self.out.iter().map(|kind| kind.iter().filter(fits).collect::<Vec<_>>());
+        let kinds = self.outages.iter().map(|kind| kind.iter().filter(fits).collect::<Vec<_>>());
         let kinds: Vec<_> = kinds.filter(|kind| !kind.is_empty()).collect();
-        let template = *keyed.one_of("strain", keyed.one_of("kind", &kinds)?)?;
+        let template = *rng.choose("strain", rng.choose("kind", &kinds)?)?;
         let target = target.unwrap_or(&template.target).clone();
         Some(FaultTemplate { target, action: template.action.clone() })
     }
@@ -148,7 +150,7 @@ fn since(at: Instant) -> Option<Time> {
     Some(Time::At(Between::just(at.since(Instant::ZERO))))
 }
 
-/// A trigger that fires after the job has done a little work.
-fn soon() -> OnSpec {
-    OnSpec::new(TriggerEvent::Seen(EventKind::Executed), Between { min: 1, max: UNTIL })
+/// Returns a trigger that fires after the job has executed a few tuples.
+fn after_few_tuples() -> EventTriggerSpec {
+    EventTriggerSpec::new(TriggerEvent::Observed(EventKind::Executed), Between { min: 1, max: MAX_TUPLES_BETWEEN })
 }

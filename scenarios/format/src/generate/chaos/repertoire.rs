@@ -1,62 +1,62 @@
-//! Every way to inject each kind of fault, with the ranges of its quantities.
+//! Templates for every kind of fault, with the ranges of their parameters.
 
 use std::collections::BTreeSet;
 
 use stormglass_sim::time::Span;
 
-use super::storm::Storm;
+use super::storm::FaultWindow;
 use super::template::FaultTemplate;
 use crate::plan::Trigger;
 use crate::scenario::{
     Action, ActionKind, ActionSpec, Among, Break, Medium, PowerDomain, PowerLoss, Role, Scenario,
-    Shape, Site, Tampering, Target, Thaw, Ways, allocates,
+    Shape, Site, Tampering, Target, Thaw, Ways, allocating_role,
 };
 use crate::units::{Bandwidth, Between, Drift, Share, SignedSpan, Size};
 
-/// All templates of a kind that a scenario and its budget allow.
-pub(super) fn templates(kind: ActionKind, storm: &Storm<'_>) -> Vec<FaultTemplate> {
-    let mut templates = all(kind, storm.scenario);
-    let at = Trigger::At(storm.begins);
-    templates.retain(|template| template.is_affordable(storm.scenario, at.clone()));
+/// Returns the templates of a kind that the scenario and its fault budget allow.
+pub(super) fn templates(kind: ActionKind, window: &FaultWindow<'_>) -> Vec<FaultTemplate> {
+    let mut templates = all_templates(kind, window.scenario);
+    let at = Trigger::At(window.start);
+    templates.retain(|template| template.fits_budget(window.scenario, at.clone()));
     templates
 }
 
-fn all(kind: ActionKind, scenario: &Scenario) -> Vec<FaultTemplate> {
+fn all_templates(kind: ActionKind, scenario: &Scenario) -> Vec<FaultTemplate> {
     let count = Between { min: 1, max: 5 };
     let within = Some(millis(200, 6_000));
     let nth = Between { min: 1, max: 200 };
-    let on = Repertoire(scenario);
+    let for_each = TemplateBuilder(scenario);
     match kind {
         ActionKind::Crash => {
-            on.processes(|target| Action::Crash { down: served(target, millis(100, 3_000)) })
+            for_each.processes(|target| Action::Crash { down: downtime(target, millis(100, 3_000)) })
         }
-        ActionKind::CrashLoop => on.processes(|target| Action::CrashLoop {
+        ActionKind::CrashLoop => for_each.processes(|target| Action::CrashLoop {
             times: (2..=4).into(),
             after: millis(20, 800),
-            down: served(target, millis(50, 500)),
+            down: downtime(target, millis(50, 500)),
         }),
-        ActionKind::Pause => on.processes(|_| Action::Pause { lasting: millis(50, 8_000) }),
+        ActionKind::Pause => for_each.processes(|_| Action::Pause { lasting: millis(50, 8_000) }),
         ActionKind::SlowCpu => {
-            on.machines(Action::SlowCpu { factor: (2..=30).into(), lasting: millis(300, 6_000) })
+            for_each.machines(Action::SlowCpu { factor: (2..=30).into(), lasting: millis(300, 6_000) })
         }
         ActionKind::CrashMachine => {
             let leaves =
                 [None, Some(PowerLoss::Torn), Some(PowerLoss::Garbage), Some(PowerLoss::Nothing)];
-            let one = |leaves| {
+            let with_loss = |leaves| {
                 let down = millis(300, 4_000);
-                on.machines(Action::CrashMachine { down, leaves })
+                for_each.machines(Action::CrashMachine { down, leaves })
             };
-            leaves.into_iter().flat_map(one).collect()
+            leaves.into_iter().flat_map(with_loss).collect()
         }
         ActionKind::WipeAndRejoin => {
-            on.machines(Action::WipeAndRejoin { down: millis(300, 4_000) })
+            for_each.machines(Action::WipeAndRejoin { down: millis(300, 4_000) })
         }
         ActionKind::PowerLoss => {
-            let one = |of| {
+            let with_domain = |of| {
                 let (down, stagger) = (millis(300, 4_000), millis(1, 400));
-                on.machines(Action::PowerLoss { of, down, stagger })
+                for_each.machines(Action::PowerLoss { of, down, stagger })
             };
-            PowerDomain::ALL.iter().flat_map(|of| one(*of)).collect()
+            PowerDomain::ALL.iter().flat_map(|of| with_domain(*of)).collect()
         }
         ActionKind::RollingRestart => {
             let roles = [Role::Worker, Role::Store, Role::Coordinator].map(Target::Any);
@@ -66,73 +66,73 @@ fn all(kind: ActionKind, scenario: &Scenario) -> Vec<FaultTemplate> {
         }
         ActionKind::Isolate => {
             let lasting = millis(100, 6_000);
-            let one = |ways| on.machines(Action::Isolate { lasting, ways });
-            Ways::ALL.iter().flat_map(|ways| one(*ways)).collect()
+            let with_direction = |ways| for_each.machines(Action::Isolate { lasting, ways });
+            Ways::ALL.iter().flat_map(|ways| with_direction(*ways)).collect()
         }
         ActionKind::Cut => {
             let lasting = millis(100, 8_000);
-            let cut = |symmetric| on.links(move |to| Action::Cut { to, lasting, symmetric });
+            let cut = |symmetric| for_each.links(move |to| Action::Cut { to, lasting, symmetric });
             [true, false].into_iter().flat_map(cut).collect()
         }
-        ActionKind::SlowLink => on.links(|to| {
+        ActionKind::SlowLink => for_each.links(|to| {
             let (extra, lasting) = (millis(5, 1_500), millis(300, 8_000));
             Action::SlowLink { to, extra, lasting }
         }),
-        ActionKind::Partition => on.partitions(),
+        ActionKind::Partition => for_each.partitions(),
         ActionKind::Clog => {
             let lasting = millis(100, 6_000);
-            on.traffic(|to, ways| Action::Clog { to, ways, lasting })
+            for_each.traffic(|to, ways| Action::Clog { to, ways, lasting })
         }
-        ActionKind::ThrottleLink => on.traffic(|to, ways| {
+        ActionKind::ThrottleLink => for_each.traffic(|to, ways| {
             let speed = (Bandwidth(5_000)..=Bandwidth(2_000_000)).into();
             Action::ThrottleLink { to, ways, speed, lasting: millis(300, 6_000) }
         }),
-        ActionKind::ThrottleCard => on.machines(Action::ThrottleCard {
+        ActionKind::ThrottleCard => for_each.machines(Action::ThrottleCard {
             speed: (Bandwidth(20_000)..=Bandwidth(5_000_000)).into(),
             lasting: millis(300, 6_000),
         }),
-        ActionKind::LosePackets => on.traffic(|to, ways| {
+        ActionKind::LosePackets => for_each.traffic(|to, ways| {
             let (share, run) = (percent(1, 60), (1..=5).into());
             Action::LosePackets { to, ways, share, run, lasting: millis(300, 8_000) }
         }),
-        ActionKind::DuplicatePackets => on.traffic(|to, ways| {
+        ActionKind::DuplicatePackets => for_each.traffic(|to, ways| {
             let (share, late) = (percent(1, 80), millis(0, 800));
             Action::DuplicatePackets { to, ways, share, late, lasting: millis(300, 8_000) }
         }),
-        ActionKind::ReorderPackets => on.traffic(|to, ways| {
+        ActionKind::ReorderPackets => for_each.traffic(|to, ways| {
             let (share, late) = (percent(1, 80), millis(1, 500));
             Action::ReorderPackets { to, ways, share, late, lasting: millis(300, 8_000) }
         }),
-        ActionKind::CorruptPackets => on.traffic(|to, ways| {
+        ActionKind::CorruptPackets => for_each.traffic(|to, ways| {
             let share = percent(1, 40);
             Action::CorruptPackets { to, ways, share, lasting: millis(300, 8_000) }
         }),
-        ActionKind::HeavyTail => on.traffic(|to, ways| {
+        ActionKind::HeavyTail => for_each.traffic(|to, ways| {
             let (share, extra, most) = (percent(1, 50), millis(1, 30), millis(100, 4_000));
             Action::HeavyTail { to, ways, share, extra, most, lasting: millis(300, 8_000) }
         }),
         ActionKind::BreakConnections => {
-            let one = |how: &Break| {
+            let with_mode = |how: &Break| {
                 let how = *how;
-                let all = on.machines(Action::BreakConnections { to: None, how });
+                let all = for_each.machines(Action::BreakConnections { to: None, how });
                 let to = |to| Action::BreakConnections { to: Some(to), how };
-                all.into_iter().chain(on.links(to))
+                all.into_iter().chain(for_each.links(to))
             };
-            Break::ALL.iter().flat_map(one).collect()
+            Break::ALL.iter().flat_map(with_mode).collect()
         }
-        ActionKind::DropMessage => on.links(|to| Action::DropMessage { to, nth }),
+        ActionKind::DropMessage => for_each.links(|to| Action::DropMessage { to, nth }),
         ActionKind::DelayMessage => {
-            on.links(|to| Action::DelayMessage { to, nth, by: millis(1, 4_000) })
+            for_each.links(|to| Action::DelayMessage { to, nth, by: millis(1, 4_000) })
         }
-        ActionKind::DuplicateMessage => on.links(|to| Action::DuplicateMessage { to, nth }),
+        ActionKind::DuplicateMessage => for_each.links(|to| Action::DuplicateMessage { to, nth }),
         ActionKind::ReplayMessage => {
-            on.links(|to| Action::ReplayMessage { to, nth, after: millis(100, 8_000) })
+            for_each.links(|to| Action::ReplayMessage { to, nth, after: millis(100, 8_000) })
         }
         ActionKind::CorruptMessage => {
-            on.links(|to| Action::CorruptMessage { to, nth, bit: Between::ANY })
+            for_each.links(|to| Action::CorruptMessage { to, nth, bit: Between::ANY })
         }
-        ActionKind::LoseReply => on.links(|to| Action::LoseReply { to, nth }),
-        // Only written messages can be changed.
+        ActionKind::LoseReply => for_each.links(|to| Action::LoseReply { to, nth }),
+        // Only serialized messages can be tampered with.
         ActionKind::Tamper if scenario.wire.thrift.is_none() => Vec::new(),
         ActionKind::Tamper => {
             let (nth, position) = (Between { min: 1, max: 50 }, Between::ANY);
@@ -144,44 +144,44 @@ fn all(kind: ActionKind, scenario: &Scenario) -> Vec<FaultTemplate> {
             Tampering::ALL.iter().map(one).collect()
         }
         ActionKind::SlowDisk => {
-            on.machines(Action::SlowDisk { factor: (5..=300).into(), lasting: millis(300, 6_000) })
+            for_each.machines(Action::SlowDisk { factor: (5..=300).into(), lasting: millis(300, 6_000) })
         }
-        ActionKind::ThrottleDisk => on.machines(Action::ThrottleDisk {
+        ActionKind::ThrottleDisk => for_each.machines(Action::ThrottleDisk {
             speed: (Bandwidth(20_000)..=Bandwidth(5_000_000)).into(),
             lasting: millis(300, 6_000),
         }),
-        ActionKind::StallDisk => on.machines(Action::StallDisk { lasting: millis(50, 5_000) }),
-        ActionKind::Rot => on.machines(Action::Rot { file: Between::ANY, bit: Between::ANY }),
-        ActionKind::Wipe => on.machines(Action::Wipe {}),
-        ActionKind::LoseDisk => on.machines(Action::LoseDisk { lasting: millis(300, 4_000) }),
-        ActionKind::FailReads => on.machines(Action::FailReads { count, within }),
-        ActionKind::FailWrites => on.machines(Action::FailWrites { count, within }),
-        ActionKind::FailSyncs => on.machines(Action::FailSyncs { count, within }),
-        ActionKind::ForgetfulSyncs => on.machines(Action::ForgetfulSyncs { count, within }),
-        ActionKind::LyingSyncs => on.machines(Action::LyingSyncs { count, within }),
-        ActionKind::FullDisk => on.machines(Action::FullDisk { count, within }),
-        ActionKind::CorruptReads => on.machines(Action::CorruptReads { count, within }),
-        ActionKind::RottenReads => on.machines(Action::RottenReads { count, within }),
-        ActionKind::MisdirectedReads => on.machines(Action::MisdirectedReads { count, within }),
-        ActionKind::PhantomWrites => on.machines(Action::PhantomWrites { count, within }),
-        ActionKind::MisdirectedWrites => on.machines(Action::MisdirectedWrites { count, within }),
-        ActionKind::DriftClock => on.machines(Action::DriftClock {
+        ActionKind::StallDisk => for_each.machines(Action::StallDisk { lasting: millis(50, 5_000) }),
+        ActionKind::Rot => for_each.machines(Action::Rot { file: Between::ANY, bit: Between::ANY }),
+        ActionKind::Wipe => for_each.machines(Action::Wipe {}),
+        ActionKind::LoseDisk => for_each.machines(Action::LoseDisk { lasting: millis(300, 4_000) }),
+        ActionKind::FailReads => for_each.machines(Action::FailReads { count, within }),
+        ActionKind::FailWrites => for_each.machines(Action::FailWrites { count, within }),
+        ActionKind::FailSyncs => for_each.machines(Action::FailSyncs { count, within }),
+        ActionKind::ForgetfulSyncs => for_each.machines(Action::ForgetfulSyncs { count, within }),
+        ActionKind::LyingSyncs => for_each.machines(Action::LyingSyncs { count, within }),
+        ActionKind::FullDisk => for_each.machines(Action::FullDisk { count, within }),
+        ActionKind::CorruptReads => for_each.machines(Action::CorruptReads { count, within }),
+        ActionKind::RottenReads => for_each.machines(Action::RottenReads { count, within }),
+        ActionKind::MisdirectedReads => for_each.machines(Action::MisdirectedReads { count, within }),
+        ActionKind::PhantomWrites => for_each.machines(Action::PhantomWrites { count, within }),
+        ActionKind::MisdirectedWrites => for_each.machines(Action::MisdirectedWrites { count, within }),
+        ActionKind::DriftClock => for_each.machines(Action::DriftClock {
             by: (Drift(-50_000)..=Drift(50_000)).into(),
             lasting: millis(1_000, 10_000),
         }),
-        ActionKind::StepClock => on.machines(Action::StepClock { by: steps(60) }),
-        ActionKind::SetClock => on.machines(Action::SetClock { by: steps(60) }),
+        ActionKind::StepClock => for_each.machines(Action::StepClock { by: step_range(60) }),
+        ActionKind::SetClock => for_each.machines(Action::SetClock { by: step_range(60) }),
         ActionKind::FreezeClock => {
             let lasting = millis(100, 6_000);
-            let one = |then| on.machines(Action::FreezeClock { lasting, then });
+            let one = |then| for_each.machines(Action::FreezeClock { lasting, then });
             Thaw::ALL.iter().flat_map(|then| one(*then)).collect()
         }
         // A clock must not run backwards.
         ActionKind::SmearClock => {
-            on.machines(Action::SmearClock { by: steps(2), lasting: millis(3_000, 10_000) })
+            for_each.machines(Action::SmearClock { by: step_range(2), lasting: millis(3_000, 10_000) })
         }
-        // It jumps at least once.
-        ActionKind::StrobeClock => on.machines(Action::StrobeClock {
+        // `period` never exceeds `lasting`, so the clock jumps at least once.
+        ActionKind::StrobeClock => for_each.machines(Action::StrobeClock {
             by: millis(4, 10_000),
             period: millis(10, 1_000),
             lasting: millis(1_000, 5_000),
@@ -189,31 +189,31 @@ fn all(kind: ActionKind, scenario: &Scenario) -> Vec<FaultTemplate> {
         ActionKind::Rewind => {
             let (records, lasting) = ((1..=1_000).into(), millis(100, 4_000));
             let action = Action::Rewind { records, lasting };
-            let has_offsets = !matches!(on.0.input.medium, Medium::Queue | Medium::GrowingFiles);
-            let alone = on.0.cluster.brokers == 1 && has_offsets;
-            alone
+            let has_offsets = !matches!(for_each.0.input.medium, Medium::Queue | Medium::GrowingFiles);
+            let is_supported = for_each.0.cluster.brokers == 1 && has_offsets;
+            is_supported
                 .then_some(FaultTemplate { action, target: Target::Any(Role::Broker) })
                 .into_iter()
                 .collect()
         }
-        // The broker has the only copy, so no budget has room for it.
+        // The broker has the only copy of the input, so a trim always exceeds the budget.
         ActionKind::Trim => Vec::new(),
         ActionKind::LimitMemory => {
-            let mut all = on.processes(|_| Action::LimitMemory {
+            let mut all = for_each.processes(|_| Action::LimitMemory {
                 size: (Size(4 << 10)..=Size(4 << 20)).into(),
                 lasting: millis(200, 5_000),
             });
-            let asks = |template: &FaultTemplate| {
+            let has_allocation_site = |template: &FaultTemplate| {
                 let role = template.target.role();
-                Site::ALL.iter().any(|site| Some(allocates(*site)) == role)
+                Site::ALL.iter().any(|site| Some(allocating_role(*site)) == role)
             };
-            all.retain(asks);
+            all.retain(has_allocation_site);
             all
         }
         ActionKind::RefuseMemory => {
             let one = |at: &Site| FaultTemplate {
                 action: Action::RefuseMemory { at: *at, count: (1..=3).into() },
-                target: Target::Any(allocates(*at)),
+                target: Target::Any(allocating_role(*at)),
             };
             Site::ALL.iter().map(one).collect()
         }
@@ -228,22 +228,22 @@ fn percent(min: u32, max: u32) -> Between<Share> {
     Between { min: Share::percent(min), max: Share::percent(max) }
 }
 
-/// Up to this number of seconds back or ahead.
-fn steps(seconds: u64) -> Between<SignedSpan> {
-    let most = Span::secs(seconds).as_nanos() as i64;
-    Between { min: SignedSpan(-most), max: SignedSpan(most) }
+/// Returns the range of clock steps of up to `seconds` in either direction.
+fn step_range(seconds: u64) -> Between<SignedSpan> {
+    let max = Span::secs(seconds).as_nanos() as i64;
+    Between { min: SignedSpan(-max), max: SignedSpan(max) }
 }
 
-/// How long a process is down; none for workers, which their supervisors restart.
-fn served(target: &Target, down: Between<Span>) -> Option<Between<Span>> {
+/// Returns `down`, or `None` for workers, which their supervisors restart.
+fn downtime(target: &Target, down: Between<Span>) -> Option<Between<Span>> {
     (target.role() != Some(Role::Worker)).then_some(down)
 }
 
-/// Applies an action to the processes, machines or links of a cluster.
-struct Repertoire<'a>(&'a Scenario);
+/// Builder of templates that apply an action to the processes, machines or links of a cluster.
+struct TemplateBuilder<'a>(&'a Scenario);
 
-impl Repertoire<'_> {
-    /// One template for each role. Coordinators are leaders or followers.
+impl TemplateBuilder<'_> {
+    /// Returns one template per role. Leader and followers count as separate roles.
     fn processes(&self, action: impl Fn(&Target) -> ActionSpec) -> Vec<FaultTemplate> {
         let follower = (self.0.cluster.coordinators.min > 1).then_some(Target::Follower(None));
         let others = [Role::Worker, Role::Supervisor, Role::Broker, Role::Store, Role::Receiver];
@@ -253,7 +253,7 @@ impl Repertoire<'_> {
         targets.map(|target| FaultTemplate { action: action(&target), target }).collect()
     }
 
-    /// One template for each kind of machine, named by a process on it.
+    /// Returns one template per kind of machine, targeted through a process on that machine.
     fn machines(&self, action: ActionSpec) -> Vec<FaultTemplate> {
         let mut all = self.processes(|_| action.clone());
         // A supervisor shares the machine of its worker.
@@ -261,7 +261,7 @@ impl Repertoire<'_> {
         all
     }
 
-    /// One template for each direction of each link that is used.
+    /// Returns one template per direction of each link in use.
     fn links(&self, action: impl Fn(Target) -> ActionSpec) -> Vec<FaultTemplate> {
         let cluster = &self.0.cluster;
         let worker = || Target::Any(Role::Worker);
@@ -288,20 +288,20 @@ impl Repertoire<'_> {
         if cluster.table_nodes > 1 {
             pairs.push((Target::Any(Role::Table), Target::Any(Role::Table)));
         }
-        let back = pairs.clone().into_iter().map(|(from, to)| (to, from));
-        let mut both: Vec<(Target, Target)> = pairs.into_iter().chain(back).collect();
+        let reversed = pairs.clone().into_iter().map(|(from, to)| (to, from));
+        let mut both: Vec<(Target, Target)> = pairs.into_iter().chain(reversed).collect();
         let mut seen = BTreeSet::new();
         both.retain(|pair| seen.insert(pair.clone()));
         both.into_iter().map(|(target, to)| FaultTemplate { action: action(to), target }).collect()
     }
 
-    /// Templates for all links of a machine, and for single links.
+    /// Returns templates for all links of a machine, and for single links.
     fn traffic(&self, action: impl Fn(Option<Target>, Ways) -> ActionSpec) -> Vec<FaultTemplate> {
         let all = Ways::ALL.iter().flat_map(|ways| self.machines(action(None, *ways)));
         all.chain(self.links(|to| action(Some(to), Ways::Out))).collect()
     }
 
-    /// Every shape of partition, for each group with enough members.
+    /// Returns every shape of partition for each group that has enough members.
     fn partitions(&self) -> Vec<FaultTemplate> {
         let groups = [
             (Among::All, Target::Leader),
@@ -314,9 +314,9 @@ impl Repertoire<'_> {
         for (among, target) in groups {
             let members = match (among, target.role()) {
                 (Among::All, _) | (_, None) => u32::MAX,
-                (_, Some(role)) => self.0.cluster.machines_of(role),
+                (_, Some(role)) => self.0.cluster.machine_count(role),
             };
-            // Every shape needs three members; with two, the actions of a link do the same.
+            // Three members suffice for every shape. With two, link faults have the same effect.
             if members < 3 {
                 continue;
             }

@@ -1,82 +1,82 @@
-//! The time in which faults are injected.
+//! The fault window: the period of a run in which faults are injected.
 
 use stormglass_sim::draw::Draw;
 use stormglass_sim::time::{Instant, Span};
 
-use super::template::{FaultTemplate, extent};
-use crate::generate::draws::Keyed;
-use crate::generate::fault::{awaited, planned};
+use super::template::{FaultTemplate, time_to_heal};
+use crate::generate::draws::KeyedRng;
+use crate::generate::fault::{draw_trigger, draw_fault};
 use crate::plan::{PlannedFault, Trigger};
-use crate::scenario::{FaultSpec, OnSpec, Scenario, Target, Time, When};
+use crate::scenario::{FaultSpec, EventTriggerSpec, Scenario, Target, Time, TriggerSpec};
 use crate::units::Between;
 
-/// The time in which faults are injected, and the scenario that they belong to.
-pub(super) struct Storm<'a> {
+/// Period in which faults are injected (`phases.storm`), with its scenario.
+pub(super) struct FaultWindow<'a> {
     pub(super) scenario: &'a Scenario,
-    duration: Span,
-    pub(super) begins: Instant,
-    pub(super) ends: Instant,
+    input_duration: Span,
+    pub(super) start: Instant,
+    pub(super) end: Instant,
 }
 
-impl<'a> Storm<'a> {
+impl<'a> FaultWindow<'a> {
     pub(super) fn new(scenario: &'a Scenario, duration: Span) -> Self {
-        let Between { min, max } = scenario.phases.storm(duration);
-        Storm { scenario, duration, begins: Instant::ZERO + min, ends: Instant::ZERO + max }
+        let Between { min, max } = scenario.phases.fault_window(duration);
+        FaultWindow { scenario, input_duration: duration, start: Instant::ZERO + min, end: Instant::ZERO + max }
     }
 
-    pub(super) fn lasts(&self) -> Span {
-        self.ends.since(self.begins)
+    pub(super) fn length(&self) -> Span {
+        self.end.since(self.start)
     }
 
-    /// A fault at an instant, or earlier if it would not heal in time. None if the storm is too
-    /// short for it.
-    pub(super) fn at(
+    /// Plans a fault at `at`, or earlier if it would not heal within the window. Returns `None` if
+    /// the window is too short for the fault.
+    pub(super) fn fault_at(
         &self,
         template: &FaultTemplate,
         at: Instant,
-        keyed: &Keyed,
+        rng: &KeyedRng,
     ) -> Option<PlannedFault> {
         let when = Time::At(Between::just(at.since(Instant::ZERO)));
-        let mut fault = self.drawn(template, when.into(), keyed);
-        let lasting = extent(&fault, self.scenario);
-        if lasting > self.lasts() {
+        let mut fault = self.instantiate(template, when.into(), rng);
+        let lasting = time_to_heal(&fault, self.scenario);
+        if lasting > self.length() {
             return None;
         }
-        let last = self.begins + (self.lasts() - lasting);
-        fault.trigger = Trigger::At(at.clamp(self.begins, last));
+        let latest = self.start + (self.length() - lasting);
+        fault.trigger = Trigger::At(at.clamp(self.start, latest));
         Some(fault)
     }
 
-    /// A fault at a random instant.
-    pub(super) fn sometime(&self, template: &FaultTemplate, keyed: &Keyed) -> Option<PlannedFault> {
-        let at = keyed.draw("at").between(self.begins.nanos(), self.ends.nanos());
-        self.at(template, Instant(at), keyed)
+    /// Plans a fault at a random time within the window.
+    pub(super) fn fault_at_random(&self, template: &FaultTemplate, rng: &KeyedRng) -> Option<PlannedFault> {
+        let at = rng.stream("at").between(self.start.nanos(), self.end.nanos());
+        self.fault_at(template, Instant(at), rng)
     }
 
-    /// A fault that waits for something.
-    pub(super) fn on(&self, template: &FaultTemplate, on: OnSpec, keyed: &Keyed) -> PlannedFault {
-        self.drawn(template, When::On(on), keyed)
+    /// Plans a fault that waits for an event or phase.
+    pub(super) fn fault_on(&self, template: &FaultTemplate, on: EventTriggerSpec, rng: &KeyedRng) -> PlannedFault {
+        self.instantiate(template, TriggerSpec::On(on), rng)
     }
 
-    /// A trigger with arbitrary numbers, for questions to the budget.
-    pub(super) fn trigger(&self, on: &OnSpec) -> Trigger {
-        let nobody = Keyed { seed: 0, key: Vec::new() };
-        Trigger::On(awaited(on, "", self.scenario, &nobody, self.duration))
+    /// Returns a trigger with arbitrary numbers, for budget checks.
+    pub(super) fn placeholder_trigger(&self, on: &EventTriggerSpec) -> Trigger {
+        let fixed_rng = KeyedRng { seed: 0, key: Vec::new() };
+        Trigger::On(draw_trigger(on, "", self.scenario, &fixed_rng, self.input_duration))
     }
 
-    fn drawn(&self, template: &FaultTemplate, when: When, keyed: &Keyed) -> PlannedFault {
+    fn instantiate(&self, template: &FaultTemplate, when: TriggerSpec, rng: &KeyedRng) -> PlannedFault {
         let spec = FaultSpec::once(when, template.action.clone(), template.target.clone());
-        planned(self.scenario, &spec, keyed, self.duration)
+        draw_fault(self.scenario, &spec, rng, self.input_duration)
     }
 
-    /// The instants of a Poisson process, with the draws of each.
-    pub(super) fn poisson(&self, mean: Span, keyed: &Keyed) -> Vec<(Instant, Keyed)> {
+    /// Returns the arrival times of a Poisson process, each with its own child generator.
+    pub(super) fn poisson(&self, mean: Span, rng: &KeyedRng) -> Vec<(Instant, KeyedRng)> {
         let mut instants = Vec::new();
-        let mut at = self.begins;
+        let mut at = self.start;
         for number in 0u64.. {
-            let keyed = keyed.of(number);
-            at += keyed.draw("gap").exponential(mean);
-            if at > self.ends {
+            let keyed = rng.child(number);
+            at += keyed.stream("gap").exponential(mean);
+            if at > self.end {
                 break;
             }
             instants.push((at, keyed));
@@ -84,8 +84,8 @@ impl<'a> Storm<'a> {
         instants
     }
 
-    /// Every process of the cluster, each by its own name.
-    pub(super) fn everybody(&self) -> Vec<Target> {
+    /// Returns a target for each process of the cluster.
+    pub(super) fn all_processes(&self) -> Vec<Target> {
         let all = self.scenario.cluster.roles().into_iter();
         all.flat_map(|role| self.members(&Target::Any(role))).collect()
     }

@@ -1,101 +1,101 @@
-//! Swarm testing after Groce and others (ISSTA 2012): each seed has only some kinds of faults. A
-//! kind that is missing cannot hide the bugs that it would prevent.
+//! Swarm testing (Groce et al., ISSTA 2012): each seed enables only some kinds of faults. An
+//! omitted kind cannot mask the bugs that it would prevent.
 
 use stormglass_sim::draw::Draw;
 
-use super::moments::{self, in_storm};
+use super::moments::{self, random_trigger};
 use super::repertoire::templates;
-use super::storm::Storm;
+use super::storm::FaultWindow;
 use super::template::FaultTemplate;
-use crate::generate::draws::Keyed;
+use crate::generate::draws::KeyedRng;
 use crate::plan::PlannedFault;
-use crate::scenario::{ActionKind, OnSpec, TriggerEvent};
+use crate::scenario::{ActionKind, EventTriggerSpec, TriggerEvent};
 use crate::units::{Between, Pick, Quantum, Share, Stated};
 
-/// Share of the templates of a kind that a seed has, if it has the kind.
+/// Probability of 50 %, in parts per million.
 const HALF: u32 = 500_000;
 
 pub(super) fn faults(
-    storm: &Storm<'_>,
-    keyed: &Keyed,
+    window: &FaultWindow<'_>,
+    rng: &KeyedRng,
     kinds: &Between<Share>,
     each: &Between<u32>,
     triggered: Share,
 ) -> Vec<PlannedFault> {
-    let share = keyed.draw("share").between(kinds.min.0.into(), kinds.max.0.into()) as u32;
-    let all = ActionKind::ALL.iter().map(|kind| (kind.name(), templates(*kind, storm)));
-    let can = all.filter(|(_, templates)| !templates.is_empty());
-    let kinds = can.map(|(name, templates)| (name.to_string(), templates)).collect();
-    let there = keyed.some_of(kinds, share).into_iter();
-    there
-        .flat_map(|(keyed, templates)| of_kind(storm, &keyed, templates, each, triggered))
+    let share = rng.stream("share").between(kinds.min.0.into(), kinds.max.0.into()) as u32;
+    let all = ActionKind::ALL.iter().map(|kind| (kind.name(), templates(*kind, window)));
+    let available = all.filter(|(_, templates)| !templates.is_empty());
+    let kinds = available.map(|(name, templates)| (name.to_string(), templates)).collect();
+    let enabled = rng.choose_subset(kinds, share).into_iter();
+    enabled
+        .flat_map(|(rng, templates)| faults_of_kind(window, &rng, templates, each, triggered))
         .collect()
 }
 
-/// All faults of one kind.
-fn of_kind(
-    storm: &Storm<'_>,
-    keyed: &Keyed,
+/// Generates all faults of one kind.
+fn faults_of_kind(
+    window: &FaultWindow<'_>,
+    rng: &KeyedRng,
     templates: Vec<FaultTemplate>,
     each: &Between<u32>,
     triggered: Share,
 ) -> Vec<PlannedFault> {
     let templates = templates.into_iter().map(|template| (template.name(), template)).collect();
-    let strong = |(keyed, template): (Keyed, FaultTemplate)| {
-        let action = template.action.map(None, &mut Narrow(&keyed));
+    let narrowed = |(keyed, template): (KeyedRng, FaultTemplate)| {
+        let action = template.action.map(None, &mut RangeNarrower(&keyed));
         FaultTemplate { action, ..template }
     };
     let templates: Vec<FaultTemplate> =
-        keyed.some_of(templates, HALF).into_iter().map(strong).collect();
-    let waits = keyed.is_in("triggered", triggered.0);
-    let event = what(storm, keyed);
-    let one = |number: u32| {
-        let keyed = keyed.named("number").of(number.into());
-        let template = keyed.one_of("strain", &templates)?;
-        // The first one never waits, because the event may never occur.
-        match event.filter(|_| waits && number > 0) {
+        rng.choose_subset(templates, HALF).into_iter().map(narrowed).collect();
+    let is_triggered = rng.random_bool("triggered", triggered.0);
+    let event = trigger_event(window, rng);
+    let nth_fault = |number: u32| {
+        let keyed = rng.named("number").child(number.into());
+        let template = keyed.choose("strain", &templates)?;
+        // The first fault is always timed, because the event may never occur.
+        match event.filter(|_| is_triggered && number > 0) {
             Some(event) => {
-                let on = in_storm(event, storm.scenario);
-                Some(storm.on(&aim(template, &on, &keyed), on, &keyed))
+                let on = random_trigger(event, window.scenario);
+                Some(window.fault_on(&retarget(template, &on, &keyed), on, &keyed))
             }
-            None => storm.sometime(template, &keyed),
+            None => window.fault_at_random(template, &keyed),
         }
     };
-    (0..keyed.quantity("each", each)).filter_map(one).collect()
+    (0..rng.sample("each", each)).filter_map(nth_fault).collect()
 }
 
-/// The event or phase that a kind waits for.
-fn what(storm: &Storm<'_>, keyed: &Keyed) -> Option<TriggerEvent> {
-    if keyed.is_in("phase", HALF) {
-        let phases = moments::phases(storm.scenario);
-        return keyed.one_of("event", &phases).copied().map(TriggerEvent::Entered);
+/// Draws the event or phase that triggers the faults of a kind.
+fn trigger_event(window: &FaultWindow<'_>, rng: &KeyedRng) -> Option<TriggerEvent> {
+    if rng.random_bool("phase", HALF) {
+        let phases = moments::phases(window.scenario);
+        return rng.choose("event", &phases).copied().map(TriggerEvent::Entered);
     }
-    let events = moments::events(storm.scenario);
-    keyed.one_of("event", &events).copied().map(TriggerEvent::Seen)
+    let events = moments::events(window.scenario);
+    rng.choose("event", &events).copied().map(TriggerEvent::Observed)
 }
 
-/// Aims half of the triggered faults at the process that makes the event or has a role in the
-/// phase, if the template allows it.
-fn aim(template: &FaultTemplate, on: &OnSpec, keyed: &Keyed) -> FaultTemplate {
-    let Some(role) = template.target.role().filter(|_| keyed.is_in("it", HALF)) else {
+/// Retargets half of the triggered faults at the process that reports the event or participates in
+/// the phase, if the template allows it.
+fn retarget(template: &FaultTemplate, on: &EventTriggerSpec, rng: &KeyedRng) -> FaultTemplate {
+    let Some(role) = template.target.role().filter(|_| rng.random_bool("it", HALF)) else {
         return template.clone();
     };
-    let target = moments::involved(on).into_iter().find(|(of, _)| *of == role).map(|(_, it)| it);
-    match target.filter(|target| template.is_on(role, target)) {
+    let target = moments::participants(on).into_iter().find(|(of, _)| *of == role).map(|(_, it)| it);
+    match target.filter(|target| template.applies_to(role, target)) {
         Some(target) => FaultTemplate { target, ..template.clone() },
         None => template.clone(),
     }
 }
 
-/// Narrows the range of each quantity for a seed, to between an eighth and all of it.
-struct Narrow<'a>(&'a Keyed);
+/// Visitor that narrows the range of each quantity for a seed, to between 1/8 and all of its width.
+struct RangeNarrower<'a>(&'a KeyedRng);
 
-impl Pick<Stated, Stated> for Narrow<'_> {
+impl Pick<Stated, Stated> for RangeNarrower<'_> {
     fn pick<T: Quantum>(&mut self, key: &'static str, from: &Between<T>) -> Between<T> {
         let (min, max) = (from.min.word(), from.max.word());
-        let keyed = self.0.named(key);
-        let width = (max - min) >> keyed.draw("width").below(4);
-        let low = keyed.draw("low").between(min, max - width);
+        let rng = self.0.named(key);
+        let width = (max - min) >> rng.stream("width").below(4);
+        let low = rng.stream("low").between(min, max - width);
         Between { min: T::of_word(low), max: T::of_word(low + width) }
     }
 }

@@ -4,10 +4,11 @@ use stormglass_sim::time::Span;
 
 use crate::plan::{Plan, PlannedFault, Trigger};
 use crate::scenario::{Action, ActionSpec, Role, Scenario, Target};
-use crate::units::{Drawn, Least, Pick, Quantum};
+use crate::units::{Drawn, PickMin, Pick, Quantum};
 use crate::{budget, json};
 
-/// A fault without a time: an action with ranges and its target, of which a seed draws a member.
+/// A fault without a trigger: an action whose quantities are ranges, and a target that may stand
+/// for several processes.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct FaultTemplate {
     pub(super) action: ActionSpec,
@@ -15,50 +16,50 @@ pub(super) struct FaultTemplate {
 }
 
 impl FaultTemplate {
-    /// Identifies it.
+    /// Returns a name that is unique among the templates.
     pub(super) fn name(&self) -> String {
-        let action = json::line(&self.action.written());
+        let action = json::to_line(&self.action.write_without_target());
         format!("{action} {}", self.target)
     }
-    /// Whether it can strike this target of a role instead of its own.
-    pub(super) fn is_on(&self, role: Role, target: &Target) -> bool {
+    /// Returns whether `target`, a process of `role`, can replace the template's own target.
+    pub(super) fn applies_to(&self, role: Role, target: &Target) -> bool {
         self.target.role() == Some(role) && self.action.to() != Some(target)
     }
-    /// Whether the budget admits it as the only fault.
-    pub(super) fn is_affordable(&self, scenario: &Scenario, trigger: Trigger) -> bool {
-        let (action, target) = (self.action.map::<Drawn>(None, &mut Least), self.target.clone());
+    /// Returns whether the fault budget allows this as the only fault of a plan.
+    pub(super) fn fits_budget(&self, scenario: &Scenario, trigger: Trigger) -> bool {
+        let (action, target) = (self.action.map::<Drawn>(None, &mut PickMin), self.target.clone());
         let fault = PlannedFault { trigger, action, target, resolved: None };
-        budget::admits(scenario, &Plan::new(&scenario.name, 0), &fault).is_ok()
+        budget::check_budget(scenario, &Plan::new(&scenario.name, 0), &fault).is_ok()
     }
 }
 
-/// Time from a fault until all its effects have healed.
-pub(super) fn extent(fault: &PlannedFault, scenario: &Scenario) -> Span {
+/// Returns the time from a fault until all its effects have healed.
+pub(super) fn time_to_heal(fault: &PlannedFault, scenario: &Scenario) -> Span {
     let cluster = &scenario.cluster;
     match &fault.action {
         Action::RollingRestart { down, every } => {
-            let machines = fault.target.role().map_or(1, |role| cluster.machines_of(role));
+            let machines = fault.target.role().map_or(1, |role| cluster.machine_count(role));
             *down + *every * u64::from(machines).saturating_sub(1)
         }
         Action::PowerLoss { down, stagger, .. } => {
-            let machines = cluster.roles().into_iter().map(|role| cluster.machines_of(role));
+            let machines = cluster.roles().into_iter().map(|role| cluster.machine_count(role));
             *down + *stagger * u64::from(machines.sum::<u32>())
         }
         Action::CrashLoop { times, after, down } => {
             (*after + down.unwrap_or(cluster.restart_delay)) * u64::from(*times)
         }
         action => {
-            let mut limit = Within(Span::ZERO);
+            let mut limit = TimeLimitReader(Span::ZERO);
             action.map(None, &mut limit);
             action.lasting().copied().unwrap_or(limit.0)
         }
     }
 }
 
-/// Reads the time limit of an action that affects single disk operations.
-struct Within(Span);
+/// Visitor that reads the `within` time limit of an action on single disk operations.
+struct TimeLimitReader(Span);
 
-impl Pick<Drawn, Drawn> for Within {
+impl Pick<Drawn, Drawn> for TimeLimitReader {
     fn pick<T: Quantum>(&mut self, key: &'static str, from: &T) -> T {
         if key == "within" {
             self.0 = Span::nanos(from.word());

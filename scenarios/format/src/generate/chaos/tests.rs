@@ -3,7 +3,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use proptest::prelude::*;
 
 use super::repertoire::templates;
-use super::template::extent;
+use super::template::time_to_heal;
 use super::*;
 use crate::plan::{PlannedFault, Trigger};
 use crate::scenario::{ActionKind, Role, Target};
@@ -11,8 +11,8 @@ use crate::{catalog, generate};
 
 const LENGTH: Span = Span::secs(20);
 
-/// A cluster of everything, with these generators.
-fn stormy(chaos: &str) -> Scenario {
+/// Returns a scenario with a replicated cluster and the given generators.
+fn with_chaos(chaos: &str) -> Scenario {
     let text = format!(
         "name = 'stormy'\ntopology.name = 'word-count'\n\
          input = {{ rate = '250/s', words = {{ count = 5_000 }} }}\n\
@@ -26,7 +26,7 @@ fn plan(scenario: &Scenario, seed: u64) -> Plan {
     generate::plan(&scenario.drawn(seed), seed, LENGTH).unwrap()
 }
 
-/// Every generator, alone and all of them together.
+/// Configurations that cover every generator.
 const GENERATORS: [&str; 10] = [
     "[[chaos]]\nsteady = { crash = '3s', pause = '2s', cut = '4s', wipe = '5s' }\n",
     "[[chaos]]\nattrition = { who = 'worker', kill = '2..6', leave = 1, live = '1s' }\n",
@@ -40,7 +40,7 @@ const GENERATORS: [&str; 10] = [
     "[[chaos]]\nhandover = { times = 4 }\n[[operation]]\nat = '50%'\nsavepoint = {}\n",
 ];
 
-/// What every plan of a generator promises.
+/// Asserts the properties that every generated plan must have.
 fn check(scenario: &Scenario, seed: u64) {
     let scenario = &scenario.drawn(seed);
     let plan = plan(scenario, seed);
@@ -50,16 +50,16 @@ fn check(scenario: &Scenario, seed: u64) {
         "the same seed, the same plan"
     );
     assert_eq!(Plan::from_json(&plan.to_json(), "plan.json"), Ok(plan.clone()));
-    let storm = Storm::new(scenario, LENGTH);
+    let window = FaultWindow::new(scenario, LENGTH);
     let mut before = Plan { faults: Vec::new(), ..plan.clone() };
     for fault in plan.faults {
         if let Trigger::At(at) = fault.trigger {
-            let healed = at + extent(&fault, scenario);
-            assert!(storm.begins <= at && healed <= storm.ends, "{fault:?}");
+            let healed = at + time_to_heal(&fault, scenario);
+            assert!(window.start <= at && healed <= window.end, "{fault:?}");
         }
         let unnumbered = |role| matches!(role, Role::Store | Role::Broker);
         assert!(!matches!(fault.target, Target::Any(role) if !unnumbered(role)), "{fault:?}");
-        assert_eq!(budget::admits(scenario, &before, &fault), Ok(()));
+        assert_eq!(budget::check_budget(scenario, &before, &fault), Ok(()));
         before.faults.push(fault);
     }
 }
@@ -69,7 +69,7 @@ proptest! {
     #[test]
     fn every_plan_is_admitted_and_lies_in_the_storm(seed: u64, which in 0..=GENERATORS.len()) {
         let chaos = GENERATORS.get(which).map_or(GENERATORS.concat(), |one| one.to_string());
-        check(&stormy(&chaos), seed);
+        check(&with_chaos(&chaos), seed);
     }
 }
 
@@ -83,7 +83,7 @@ fn the_shipped_storms_keep_their_promises() {
 
 #[test]
 fn handovers_strike_operations_and_cause_the_recoveries_that_they_wait_for() {
-    let scenario = stormy(&GENERATORS[9].replace("times = 4", "times = 1"));
+    let scenario = with_chaos(&GENERATORS[9].replace("times = 4", "times = 1"));
     let (mut operations, mut recoveries, mut alone) = (0, 0, 0);
     for seed in 0..200 {
         let faults = plan(&scenario, seed).faults;
@@ -93,7 +93,7 @@ fn handovers_strike_operations_and_cause_the_recoveries_that_they_wait_for() {
         alone += u32::from(faults.len() == 1);
         for fault in &faults {
             let Trigger::On(on) = &fault.trigger else { continue };
-            if on.after.is_none() && moments::need(on.event, &scenario) == Need::WorkerLost {
+            if on.after.is_none() && moments::precondition(on.event, &scenario) == Precondition::WorkerLost {
                 recoveries += 1;
                 let cause = (faults[0].action.kind(), faults[0].target.role());
                 assert_eq!(cause, (ActionKind::Crash, Some(Role::Worker)), "{faults:?}");
@@ -104,27 +104,27 @@ fn handovers_strike_operations_and_cause_the_recoveries_that_they_wait_for() {
     assert!(operations > 20 && recoveries > 40 && alone > 10, "{operations} {recoveries} {alone}");
 }
 
-/// One kind more or fewer disturbs no other: neither its presence nor its draws.
+/// Adding or removing a generator or a kind of fault changes no other fault.
 #[test]
 fn a_generator_more_disturbs_no_other() {
-    let (one, two) = (stormy(GENERATORS[0]), stormy(&(GENERATORS[3].to_string() + GENERATORS[0])));
-    let fewer = stormy("[[chaos]]\nsteady = { crash = '3s', cut = '4s', wipe = '5s' }\n");
+    let (one, two) = (with_chaos(GENERATORS[0]), with_chaos(&(GENERATORS[3].to_string() + GENERATORS[0])));
+    let fewer = with_chaos("[[chaos]]\nsteady = { crash = '3s', cut = '4s', wipe = '5s' }\n");
     for seed in 0..50 {
         let harmless = |fault: &PlannedFault| !fault.action.destroys();
-        let of = |scenario: &Scenario| {
+        let harmless_faults = |scenario: &Scenario| {
             let faults = plan(scenario, seed).faults.into_iter().filter(harmless);
             faults.collect::<Vec<_>>()
         };
-        assert!(of(&two).ends_with(&of(&one)));
-        let paused = |fault: &PlannedFault| fault.action.name() != "pause";
-        assert_eq!(of(&fewer), of(&one).into_iter().filter(paused).collect::<Vec<_>>());
+        assert!(harmless_faults(&two).ends_with(&harmless_faults(&one)));
+        let is_not_pause = |fault: &PlannedFault| fault.action.name() != "pause";
+        assert_eq!(harmless_faults(&fewer), harmless_faults(&one).into_iter().filter(is_not_pause).collect::<Vec<_>>());
     }
 }
 
-/// Each kind of fault is missing in many seeds and there in many; all of them come up.
+/// Every kind of fault occurs in many seeds and is absent from many others.
 #[test]
 fn kinds_differ_by_seed() {
-    let scenario = stormy("[[chaos]]\nswarm = { kinds = '50%' }\n");
+    let scenario = with_chaos("[[chaos]]\nswarm = { kinds = '50%' }\n");
     let (mut seeds, mut none) = (BTreeMap::<&str, u32>::new(), 0);
     for seed in 0..400 {
         let faults = plan(&scenario, seed).faults;
@@ -133,40 +133,40 @@ fn kinds_differ_by_seed() {
         names.into_iter().for_each(|name| *seeds.entry(name).or_default() += 1);
     }
     assert_eq!(none, 0, "a seed is never without any kind");
-    let storm = Storm::new(&scenario, LENGTH);
+    let window = FaultWindow::new(&scenario, LENGTH);
     let mut destructive = 0;
     for kind in ActionKind::ALL {
-        let templates = templates(*kind, &storm);
-        let there = seeds.get(kind.name()).copied().unwrap_or_default();
-        // Those that destroy copies share the few that there are to spare.
+        let templates = templates(*kind, &window);
+        let occurrences = seeds.get(kind.name()).copied().unwrap_or_default();
+        // Destructive kinds compete for the few spare replicas.
         if templates.iter().all(|template| template.action.destroys()) {
-            destructive += there;
+            destructive += occurrences;
             continue;
         }
-        assert!((100..300).contains(&there), "{kind} is there in {there} of 400 seeds");
+        assert!((100..300).contains(&occurrences), "{kind} is there in {occurrences} of 400 seeds");
     }
     assert!(destructive > 300, "{destructive}");
 }
 
-/// Neighbouring seeds walk through all triples, and the next round has the same ones with other
-/// draws.
+/// Consecutive seeds enumerate all combinations. The next round repeats them with other random
+/// values.
 #[test]
 fn aimed_plans_are_enumerated() {
     let scenario = catalog::load("aimed", &[] as &[&str]).unwrap();
     let drawn = scenario.drawn(0);
-    let all = aimed::aims(&Storm::new(&drawn, LENGTH));
-    let names: BTreeSet<String> = all.iter().map(aimed::Aim::name).collect();
+    let all = aimed::combinations(&FaultWindow::new(&drawn, LENGTH));
+    let names: BTreeSet<String> = all.iter().map(aimed::Combination::name).collect();
     let size = all.len() as u64;
     assert_eq!(names.len() as u64, size, "each aim is one of its own");
     let phases: BTreeSet<&str> =
-        all.iter().filter(|aim| aim.on.is_phase()).map(|aim| aim.on.word()).collect();
+        all.iter().filter(|aim| aim.on.is_phase()).map(|aim| aim.on.event_name()).collect();
     assert!(phases.len() > 20, "{phases:?}");
     assert!(size > 2_000, "{size}");
     let planned = |seed| generate::plan(&drawn, seed, LENGTH).unwrap();
     let kind = |seed| planned(seed).faults.last().map(PlannedFault::kind);
     let few: BTreeSet<&str> = (0..40)
         .filter_map(|seed| match &planned(seed).faults.last()?.trigger {
-            Trigger::On(on) => Some(on.word()),
+            Trigger::On(on) => Some(on.event_name()),
             Trigger::At(_) => None,
         })
         .collect();
@@ -178,12 +178,12 @@ fn aimed_plans_are_enumerated() {
     }
 }
 
-/// As many machines as it says stay up at every instant.
+/// At least `leave` machines are up at every instant.
 #[test]
-fn attrition_leaves_whom_it_says() {
+fn attrition_keeps_enough_machines_up() {
     let text = "[[chaos]]\nattrition = { who = 'worker', kill = 12, leave = 2, live = '500ms', \
                 down = '1s..6s', backoff = '10%' }\n";
-    let scenario = stormy(text);
+    let scenario = with_chaos(text);
     let mut most = 0;
     for seed in 0..200 {
         let faults = plan(&scenario, seed).faults;
@@ -206,10 +206,11 @@ fn attrition_leaves_whom_it_says() {
     assert_eq!(most, 2, "several are down at once");
 }
 
-/// All begin in the first half of the window and heal in the second: at its middle all are cut off.
+/// Isolations start in the first half of the period and heal in the second, so all overlap at its
+/// midpoint.
 #[test]
 fn a_swizzle_has_a_middle() {
-    let scenario = stormy("[[chaos]]\nswizzle = { window = '8s' }\n");
+    let scenario = with_chaos("[[chaos]]\nswizzle = { window = '8s' }\n");
     let mut numbers = BTreeSet::new();
     for seed in 0..100 {
         let faults = plan(&scenario, seed).faults;

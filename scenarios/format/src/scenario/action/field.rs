@@ -6,43 +6,44 @@ use std::marker::PhantomData;
 use stormglass_sim::settings::SettingsValue;
 use stormglass_sim::time::Span;
 
-use super::words::Word;
+use super::words::DescribeValue;
 use crate::scenario::Target;
 use crate::units::{Drawn, Form, Pick, Quantum, Stated, Text};
 
-/// The type of a field.
+/// Type of a field of an action.
 pub trait ActionField {
-    /// The value in a scenario or in a plan.
+    /// Representation in a scenario or in a plan.
     type Of<F: Form>: SettingsValue + Clone + Debug + PartialEq + Eq;
     /// A valid value.
     const EXAMPLE: &'static str;
-    /// Whether it may be left out.
+    /// Whether the field may be omitted.
     const OPTIONAL: bool = false;
-    /// Text before the value in descriptions, if it is optional.
-    const BEFORE: &'static str = "";
+    /// Text that precedes the value in descriptions, if the field is optional.
+    const PREFIX: &'static str = "";
 
-    /// Converts it to another form. `to` replaces a receiving end.
+    /// Converts a value to another form. `to` replaces a receiving end.
     fn map<F: Form, G: Form>(
         key: &'static str,
         from: &Self::Of<F>,
         to: Option<&Target>,
         pick: &mut impl Pick<F, G>,
     ) -> Self::Of<G>;
-    /// Its description.
+    /// Formats a value for descriptions.
     fn words(value: &Self::Of<Drawn>) -> String;
-    /// What distinguishes kinds of faults, after a space; empty if nothing does.
+    /// Returns the text, with a leading space, that distinguishes kinds of faults; empty if the
+    /// field does not.
     fn detail(_value: &Self::Of<Drawn>) -> String {
         String::new()
     }
-    /// Whether plans omit it because it is the default.
+    /// Whether plans omit the value because it is the default.
     fn is_silent<F: Form>(_value: &Self::Of<F>, _default: &Self::Of<Stated>) -> bool {
         false
     }
-    /// The receiving end of a link, if the field is one.
+    /// Returns the receiving end of a link, if the field holds one.
     fn end<F: Form>(_value: &Self::Of<F>) -> Option<&Target> {
         None
     }
-    /// The duration of the action, if the field is one.
+    /// Returns the duration of the action, if the field holds it.
     fn lasting<F: Form>(_value: &Self::Of<F>) -> Option<&F::Of<Span>> {
         None
     }
@@ -67,7 +68,7 @@ pub struct Plain<T>(PhantomData<T>);
 #[derive(Debug)]
 pub struct Symmetric;
 
-impl<T: Quantum + Word> ActionField for Each<T> {
+impl<T: Quantum + DescribeValue> ActionField for Each<T> {
     type Of<F: Form> = F::Of<T>;
     const EXAMPLE: &'static str = T::EXAMPLE;
 
@@ -80,14 +81,14 @@ impl<T: Quantum + Word> ActionField for Each<T> {
         pick.pick(key, from)
     }
     fn words(value: &T) -> String {
-        value.word()
+        value.describe()
     }
 }
 
 impl ActionField for Lasting {
     type Of<F: Form> = F::Of<Span>;
     const EXAMPLE: &'static str = Span::EXAMPLE;
-    const BEFORE: &'static str = ", down ";
+    const PREFIX: &'static str = ", down ";
 
     fn map<F: Form, G: Form>(
         key: &'static str,
@@ -98,7 +99,7 @@ impl ActionField for Lasting {
         pick.pick(key, from)
     }
     fn words(value: &Span) -> String {
-        value.word()
+        value.describe()
     }
     fn lasting<F: Form>(value: &F::Of<Span>) -> Option<&F::Of<Span>> {
         Some(value)
@@ -108,7 +109,7 @@ impl ActionField for Lasting {
 impl ActionField for LinkEnd {
     type Of<F: Form> = Target;
     const EXAMPLE: &'static str = Target::EXAMPLE;
-    const BEFORE: &'static str = " to ";
+    const PREFIX: &'static str = " to ";
 
     fn map<F: Form, G: Form>(
         _key: &'static str,
@@ -143,7 +144,7 @@ impl<K: ActionField> ActionField for Maybe<K> {
         from.as_ref().map(|from| K::map::<F, G>(key, from, to, pick))
     }
     fn words(value: &Option<K::Of<Drawn>>) -> String {
-        value.as_ref().map_or_else(String::new, |value| K::BEFORE.to_string() + &K::words(value))
+        value.as_ref().map_or_else(String::new, |value| K::PREFIX.to_string() + &K::words(value))
     }
     fn detail(value: &Option<K::Of<Drawn>>) -> String {
         value.as_ref().map_or_else(String::new, K::detail)
@@ -156,7 +157,7 @@ impl<K: ActionField> ActionField for Maybe<K> {
     }
 }
 
-impl<T: Text + Word + Copy + Debug + Eq> ActionField for Plain<T> {
+impl<T: Text + DescribeValue + Copy + Debug + Eq> ActionField for Plain<T> {
     type Of<F: Form> = T;
     const EXAMPLE: &'static str = T::EXAMPLE;
 
@@ -169,7 +170,7 @@ impl<T: Text + Word + Copy + Debug + Eq> ActionField for Plain<T> {
         *from
     }
     fn words(value: &T) -> String {
-        let word = value.word();
+        let word = value.describe();
         if word.is_empty() { word } else { format!(" {word}") }
     }
     fn is_silent<F: Form>(value: &T, default: &T) -> bool {

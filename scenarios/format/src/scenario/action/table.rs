@@ -1,6 +1,6 @@
-//! The table of actions: everything about an action in one place.
+//! The table of actions, which defines everything about an action in one place.
 //!
-//! An entry is
+//! An entry has this form:
 //!
 //! ```text
 //! /// What it does.
@@ -12,13 +12,13 @@
 //! } says " and the description after its name, with {field}",
 //! ```
 //!
-//! Types are those of [`field`](super::field), and must be in scope where the table is unfolded.
-//! Names, keys and the order of entries and fields must not change once they are released: saved
-//! scenarios and cases contain them, and the draws of a plan are keyed by how a fault is written.
-//! Fields can be added, because plans omit defaults and optional fields.
+//! The types come from [`field`](super::field), and must be in scope where the table is expanded.
+//! Names, keys and the order of entries and fields must not change after a release: saved scenarios
+//! and cases contain them, and the random values of a plan are keyed by a fault's text. Fields can
+//! be added, because plans omit defaults and optional fields.
 //!
-//! In reading order: `processes` (and machines), `network`, `disks`, `clocks` (and memory),
-//! `broker`. Each passes its entries on to the next.
+//! Suggested reading order: `processes` (and machines), `network`, `disks`, `clocks` (and memory),
+//! `broker`. Each macro passes its entries to the next.
 
 mod broker;
 mod clocks;
@@ -32,7 +32,7 @@ pub(crate) use disks::{disk_operations, disks};
 pub(crate) use network::network;
 pub(crate) use processes::processes;
 
-/// Hands the table to a macro.
+/// Invokes a macro with the whole table.
 macro_rules! actions {
     ($macro:ident) => {
         $crate::scenario::action::table::processes! { $macro }

@@ -1,4 +1,4 @@
-//! Names that the keys of actions accept, and how descriptions print values.
+//! Enumerated values of action keys, and the formatting of values in descriptions.
 
 use stormglass_engine::names::Site;
 use stormglass_sim::fault::{Break, PowerLoss, Tampering, Thaw};
@@ -7,10 +7,10 @@ use stormglass_sim::time::Span;
 use crate::scenario::{Role, Target};
 use crate::units::{Bandwidth, Drift, Share, SignedSpan, Size, Text, names};
 
-/// A value in the description of an action.
-pub trait Word: Text {
-    /// One or two words; empty for defaults that need no mention.
-    fn word(&self) -> String {
+/// Formatting of a value in the description of an action.
+pub trait DescribeValue: Text {
+    /// Returns one or two words, or nothing for a default that needs no mention.
+    fn describe(&self) -> String {
         self.print()
     }
 }
@@ -26,8 +26,8 @@ names! {
     In = "in",
 }
 
-impl Word for Ways {
-    fn word(&self) -> String {
+impl DescribeValue for Ways {
+    fn describe(&self) -> String {
         match self {
             Ways::Both => String::new(),
             Ways::Out | Ways::In => format!("{self}bound"),
@@ -51,7 +51,7 @@ names! {
     /// Each is connected to a different majority.
     MajoritiesRing = "majorities-ring",
 }
-impl Word for Shape {}
+impl DescribeValue for Shape {}
 
 names! {
     /// The group that a partition divides.
@@ -67,11 +67,11 @@ names! {
 }
 
 impl Among {
-    /// Any member.
+    /// Returns a target for any member of the group.
     pub(in crate::scenario) fn anyone(self) -> Target {
         Target::Any(self.role().unwrap_or(Role::Coordinator))
     }
-    /// The role of its members; none for all machines.
+    /// Returns the role of the group's members, or `None` for all machines.
     pub const fn role(self) -> Option<Role> {
         match self {
             Among::All => None,
@@ -81,83 +81,83 @@ impl Among {
         }
     }
 }
-impl Word for Among {
-    fn word(&self) -> String {
+impl DescribeValue for Among {
+    fn describe(&self) -> String {
         if *self == Among::All { String::new() } else { format!("among {self}") }
     }
 }
 
-impl Word for Break {}
-impl Word for Tampering {}
+impl DescribeValue for Break {}
+impl DescribeValue for Tampering {}
 
 names! {
     /// Machines that share a power supply.
     PowerDomain, "a failure domain", "failure domains":
-    /// Those of a rack.
+    /// The machines of a rack.
     Rack = "rack",
-    /// Those of all racks of a zone.
+    /// The machines of all racks of a zone.
     Zone = "zone",
 }
 
-impl Word for PowerDomain {
-    fn word(&self) -> String {
+impl DescribeValue for PowerDomain {
+    fn describe(&self) -> String {
         format!("of its {self}")
     }
 }
 
-impl Word for PowerLoss {
-    fn word(&self) -> String {
+impl DescribeValue for PowerLoss {
+    fn describe(&self) -> String {
         format!("leaves {self}")
     }
 }
 
-impl Word for Thaw {
-    fn word(&self) -> String {
+impl DescribeValue for Thaw {
+    fn describe(&self) -> String {
         if *self == Thaw::Jumps { String::new() } else { format!("and {self}") }
     }
 }
 
-/// The role of the processes that allocate there.
-pub const fn allocates(at: Site) -> Role {
-    match at {
+/// Returns the role of the processes that allocate memory at a site.
+pub const fn allocating_role(site: Site) -> Role {
+    match site {
         Site::StoreBuffers => Role::Store,
         _ => Role::Worker,
     }
 }
-impl Word for Site {
-    fn word(&self) -> String {
+impl DescribeValue for Site {
+    fn describe(&self) -> String {
         format!("at {self}")
     }
 }
 
-impl Word for Span {
-    /// Rounded to milliseconds, if it is at least one.
-    fn word(&self) -> String {
+impl DescribeValue for Span {
+    /// Rounds to milliseconds, unless the span is shorter than 1 ms.
+    fn describe(&self) -> String {
         let rounded = Span::millis((self.as_nanos() + 500_000) / 1_000_000);
         if *self < Span::millis(1) { *self } else { rounded }.to_string()
     }
 }
-impl Word for u32 {}
-impl Word for Share {
-    /// Rounded to tenths of a percent, if it has any.
-    fn word(&self) -> String {
+impl DescribeValue for u32 {}
+impl DescribeValue for Share {
+    /// Rounds to tenths of a percent, unless the result would be zero.
+    fn describe(&self) -> String {
         let rounded = (self.0 + 500) / 1_000 * 1_000;
         Share(if rounded == 0 { self.0 } else { rounded }).print()
     }
 }
-impl Word for Bandwidth {}
-impl Word for Size {}
-impl Word for Drift {
-    /// Rounded to tenths of a percent.
-    fn word(&self) -> String {
+impl DescribeValue for Bandwidth {}
+impl DescribeValue for Size {}
+impl DescribeValue for Drift {
+    /// Rounds to tenths of a percent.
+    fn describe(&self) -> String {
         let tenths = (self.0.unsigned_abs() + 500) / 1_000;
-        let which = if self.0 < 0 { "slower" } else { "faster" };
-        format!("{}.{}% {which}", tenths / 10, tenths % 10)
+        let direction = if self.0 < 0 { "slower" } else { "faster" };
+        format!("{}.{}% {direction}", tenths / 10, tenths % 10)
     }
 }
-impl Word for SignedSpan {
-    fn word(&self) -> String {
-        let which = if self.0 < 0 { "back" } else { "ahead" };
-        format!("{which} by {}", Span::nanos(self.0.unsigned_abs()).word())
+impl DescribeValue for SignedSpan {
+    fn describe(&self) -> String {
+        let direction = if self.0 < 0 { "back" } else { "ahead" };
+        format!("{direction} by {}", Span::nanos(self.0.unsigned_abs()).describe())
     }
 }

@@ -2,18 +2,18 @@ use super::*;
 
 #[test]
 fn schema_and_reference_say_the_same_of_every_action() {
-    let schema = of_scenarios(&Registry::default());
-    let said = |of: &serde_json::Value| of["description"].as_str().map(str::to_string);
+    let schema = scenario_schema(&Registry::default());
+    let description = |of: &serde_json::Value| of["description"].as_str().map(str::to_string);
     let faults = &schema["properties"]["fault"]["items"]["properties"];
     for &kind in ActionKind::ALL {
         let entry = kind.entry();
         assert_eq!((entry.kind, kind.entry().doc.is_empty()), (kind, false));
         let definition = &faults[kind.name()];
-        assert_eq!(said(definition).as_deref(), Some(entry.doc), "{kind}");
+        assert_eq!(description(definition).as_deref(), Some(entry.doc), "{kind}");
         for key in entry.keys {
             let property = &definition["properties"][key.name];
-            let said = said(property).unwrap_or_default();
-            assert!(said.starts_with(key.doc), "{kind}.{}: {said}", key.name);
+            let text = description(property).unwrap_or_default();
+            assert!(text.starts_with(key.doc), "{kind}.{}: {text}", key.name);
             let required = definition["required"].as_array().unwrap();
             assert_ne!(required.contains(&key.name.into()), key.optional, "{kind}.{}", key.name);
         }
@@ -22,8 +22,8 @@ fn schema_and_reference_say_the_same_of_every_action() {
     }
 }
 
-/// The worst that somebody may write of an action, and what they are told.
-fn mistake(kind: ActionKind) -> (&'static str, &'static str) {
+/// Returns invalid keys for an action, and a part of the expected error message.
+fn invalid_example(kind: ActionKind) -> (&'static str, &'static str) {
     match kind {
         ActionKind::Crash => ("{ who = 'leader' }", "a coordinator is not restarted by itself"),
         ActionKind::CrashLoop => {
@@ -153,12 +153,12 @@ fn mistake(kind: ActionKind) -> (&'static str, &'static str) {
 }
 
 #[test]
-fn every_misuse_is_told_with_its_place() {
+fn every_misuse_is_reported_with_its_location() {
     for &kind in ActionKind::ALL {
-        let (action, told) = mistake(kind);
+        let (action, expected) = invalid_example(kind);
         let problem = with(&format!("[[fault]]\nat = '50%'\n{kind} = {action}")).unwrap_err();
-        assert!(problem.to_string().contains(told), "{problem}");
-        let line = problem.place.as_ref().map(|place| place.line);
+        assert!(problem.to_string().contains(expected), "{problem}");
+        let line = problem.location.as_ref().map(|place| place.line);
         assert_eq!(line, Some(6), "{problem}");
     }
 }

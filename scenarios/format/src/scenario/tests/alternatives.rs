@@ -63,7 +63,7 @@ fn a_choice_that_makes_no_sense_is_refused_when_it_is_read() {
     assert!(empty.contains("`one-of` is empty"), "{empty}");
 }
 
-/// [`TEXT`] with unusual settings in this share of all seeds.
+/// Parses [`TEXT`] with unusual settings enabled in `share` of all seeds.
 fn unusual(share: &str, settings: &[&str]) -> Scenario {
     let text = format!("unusual-settings = '{share}'{TEXT}");
     Scenario::parse_with(&text, "choices.toml", settings).unwrap()

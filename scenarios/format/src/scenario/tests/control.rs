@@ -37,7 +37,7 @@ fn a_seed_draws_what_each_wall_clock_shows_at_first() {
 }
 
 #[test]
-fn coordinators_that_cannot_be() {
+fn invalid_coordinator_counts() {
     insta::assert_snapshot!(wrong("cluster.coordinators = 9"), @r#"
     mine.toml:4:24: 9 coordinators are too many
       |
@@ -132,7 +132,7 @@ fn a_raft_that_never_elects() {
 }
 
 #[test]
-fn a_lease_rests_on_its_bound() {
+fn a_lease_needs_bounded_drift() {
     let drift = |by: &str| {
         format!(
             "raft = {{ lease = true, drift-bound = \"10%\" }}\n[[fault]]\nat = \"storm\"\n\
@@ -252,7 +252,7 @@ fn faults_aimed_at_leaders_and_followers() {
 }
 
 #[test]
-fn faults_that_strike_often() {
+fn invalid_repetitions() {
     let often =
         |line: &str| in_fault(&format!("at = \"storm\"\n{line}\ncrash = {{ who = \"worker\" }}"));
     insta::assert_snapshot!(often("times = 0"), @r#"
@@ -292,7 +292,7 @@ fn faults_that_strike_often() {
 }
 
 #[test]
-fn clocks_that_cannot_be() {
+fn invalid_clock_faults() {
     let drift = |by: &str| {
         aimed(&format!("drift-clock = {{ who = \"store\", by = \"{by}\", for = \"1s\" }}"))
     };

@@ -1,10 +1,10 @@
-//! Mistakes in what lets the interval between checkpoints follow failures.
+//! Tests of errors in the settings of the adaptive checkpoint interval.
 
 use super::mistakes::in_fault;
 use super::wrong;
 
 #[test]
-fn intervals_that_cannot_be() {
+fn invalid_adaptive_intervals() {
     insta::assert_snapshot!(wrong("checkpoint.adaptive = { min = \"10s\", max = \"9s\" }"), @r#"
     mine.toml:4:44: `max` must be at least `min` (10s)
       |
@@ -36,22 +36,22 @@ fn snapshots_of_components_that_do_not_exist() {
 }
 
 #[test]
-fn faults_that_come_like_rain() {
-    let rain = |lines: &str| in_fault(&format!("{lines}\ncrash = {{ who = \"worker\" }}"));
-    insta::assert_snapshot!(rain("at = \"50%\"\npoisson = \"2s\""), @r#"
+fn invalid_poisson_faults() {
+    let error = |lines: &str| in_fault(&format!("{lines}\ncrash = {{ who = \"worker\" }}"));
+    insta::assert_snapshot!(error("at = \"50%\"\npoisson = \"2s\""), @r#"
     mine.toml:6:11: `poisson` needs `at = "storm"`
       |
     6 | poisson = "2s"
       |           ^^^^
     "#);
-    insta::assert_snapshot!(rain("at = \"storm\"\npoisson = \"2s\"\nevery = \"1s\""), @r#"
+    insta::assert_snapshot!(error("at = \"storm\"\npoisson = \"2s\"\nevery = \"1s\""), @r#"
     mine.toml:6:11: use either `poisson` or `every`, not both
       |
     6 | poisson = "2s"
       |           ^^^^
     help: remove one of them
     "#);
-    insta::assert_snapshot!(rain("at = \"storm\"\npoisson = \"1ms\""), @r#"
+    insta::assert_snapshot!(error("at = \"storm\"\npoisson = \"1ms\""), @r#"
     mine.toml:6:11: the time between two faults must be at least 10ms
       |
     6 | poisson = "1ms"

@@ -1,16 +1,16 @@
 use super::*;
 
-/// The mistake in a scenario with one fault.
+/// Returns the error message for a scenario with one invalid fault.
 pub(super) fn in_fault(lines: &str) -> String {
     wrong(&format!("[[fault]]\n{lines}"))
 }
 
-/// The mistake in a scenario with one action.
+/// Returns the error message for a scenario with one invalid action.
 pub(super) fn aimed(action: &str) -> String {
     in_fault(&format!("at = \"50%\"\n{action}"))
 }
 
-/// The mistake in a whole text.
+/// Returns the error message for a complete, invalid scenario text.
 fn parse(text: &str) -> String {
     Scenario::parse(text, "mine.toml").unwrap_err().to_string()
 }
@@ -220,7 +220,7 @@ fn missing_keys() {
 }
 
 #[test]
-fn what_makes_no_sense() {
+fn invalid_values() {
     insta::assert_snapshot!(wrong("cluster.workers = 0"), @r#"
     mine.toml:4:19: a cluster needs at least 1 worker
       |
@@ -263,7 +263,7 @@ fn what_makes_no_sense() {
     "#);
     let few = with("topology.max-parallelism = 2").unwrap_err();
     assert!(few.message.contains("only 2 key groups"), "{few}");
-    assert_eq!(few.place.map(|place| (place.line, place.column)), Some((4, 28)));
+    assert_eq!(few.location.map(|place| (place.line, place.column)), Some((4, 28)));
     for (key, value) in [
         ("cluster.slots", "0"),
         ("cluster.cores", "0"),
@@ -285,12 +285,12 @@ fn what_makes_no_sense() {
         ("topology.max-parallelism", "0"),
     ] {
         let problem = with(&format!("{key} = {value}")).unwrap_err();
-        assert_eq!(problem.place.as_ref().map(|place| place.line), Some(4), "{problem}");
+        assert_eq!(problem.location.as_ref().map(|place| place.line), Some(4), "{problem}");
     }
 }
 
 #[test]
-fn faults_aimed_at_nobody() {
+fn unknown_targets() {
     insta::assert_snapshot!(aimed("crash = { who = \"wroker\" }"), @r#"
     mine.toml:6:17: `wroker` does not exist: there is no role `wroker`
       |
@@ -353,7 +353,7 @@ fn faults_aimed_at_nobody() {
 }
 
 #[test]
-fn faults_that_cannot_be() {
+fn invalid_faults() {
     insta::assert_snapshot!(in_fault("at = \"50%\"\ncrash = { who = \"coordinator\" }"), @r#"
     mine.toml:6:17: a coordinator is not restarted by itself
       |

@@ -1,7 +1,7 @@
 use super::*;
 
-/// The mistake in a scenario with these operations, each at its time.
-fn asked(operations: &[(&str, &str)]) -> String {
+/// Returns the error message for a scenario with these `(time, request)` operations.
+fn error(operations: &[(&str, &str)]) -> String {
     wrong(&text(operations))
 }
 
@@ -20,8 +20,8 @@ fn an_operator_may_give_up() {
 }
 
 #[test]
-fn operations_that_cannot_be() {
-    insta::assert_snapshot!(asked(&[("50%", "")]), @r#"
+fn invalid_operations() {
+    insta::assert_snapshot!(error(&[("50%", "")]), @r#"
     mine.toml:5:1: the operation has no request
       |
     5 | [[operation]]
@@ -29,80 +29,80 @@ fn operations_that_cannot_be() {
     help: add a request, such as `rebalance = { workers = 8 }`
     "#);
     let two = "transfer = {}\njoin = { who = \"supervisor-1\" }";
-    insta::assert_snapshot!(asked(&[("50%", two)]), @r#"
+    insta::assert_snapshot!(error(&[("50%", two)]), @r#"
     mine.toml:7:1: `join` and `transfer` are two requests
       |
     7 | transfer = {}
       | ^^^^^^^^
     help: write one `[[operation]]` for each
     "#);
-    insta::assert_snapshot!(asked(&[("50%", "rebalance = {}")]), @r#"
+    insta::assert_snapshot!(error(&[("50%", "rebalance = {}")]), @r#"
     mine.toml:7:13: the rebalance changes nothing
       |
     7 | rebalance = {}
       |             ^^
     help: write `workers = 8`
     "#);
-    insta::assert_snapshot!(asked(&[("50%", "rebalance = { workers = 9 }")]), @r#"
+    insta::assert_snapshot!(error(&[("50%", "rebalance = { workers = 9 }")]), @r#"
     mine.toml:7:25: 9 workers are out of range: the cluster has slots for 1 to 4
       |
     7 | rebalance = { workers = 9 }
       |                         ^
     "#);
-    insta::assert_snapshot!(asked(&[("50%", "rebalance = { executors = { cuont = 1 } }")]), @r#"
+    insta::assert_snapshot!(error(&[("50%", "rebalance = { executors = { cuont = 1 } }")]), @r#"
     mine.toml:7:29: topology `word-count` has no component `cuont`
       |
     7 | rebalance = { executors = { cuont = 1 } }
       |                             ^^^^^
     help: did you mean `count`?
     "#);
-    insta::assert_snapshot!(asked(&[("50%", "rebalance = { executors = { count = 0 } }")]), @r#"
+    insta::assert_snapshot!(error(&[("50%", "rebalance = { executors = { count = 0 } }")]), @r#"
     mine.toml:7:37: `count` needs at least 1 executor
       |
     7 | rebalance = { executors = { count = 0 } }
       |                                     ^
     "#);
-    insta::assert_snapshot!(asked(&[("50%", "rebalance = { executors = { count = 99 } }")]), @r#"
+    insta::assert_snapshot!(error(&[("50%", "rebalance = { executors = { count = 99 } }")]), @r#"
     mine.toml:7:37: `count` has 4 tasks for 99 executors
       |
     7 | rebalance = { executors = { count = 99 } }
       |                                     ^^
     help: raise topology.parallelism.count
     "#);
-    insta::assert_snapshot!(asked(&[("50%", "leave = { who = \"worker-1\" }")]), @r#"
+    insta::assert_snapshot!(error(&[("50%", "leave = { who = \"worker-1\" }")]), @r#"
     mine.toml:7:17: `worker-1` is not a supervisor with a number
       |
     7 | leave = { who = "worker-1" }
       |                 ^^^^^^^^^^
     help: write a name such as "supervisor-3"
     "#);
-    insta::assert_snapshot!(asked(&[("50%", "join = { who = \"supervisor-5\" }")]), @r#"
+    insta::assert_snapshot!(error(&[("50%", "join = { who = \"supervisor-5\" }")]), @r#"
     mine.toml:7:16: `supervisor-5` does not exist: the cluster has 4 supervisors
       |
     7 | join = { who = "supervisor-5" }
       |                ^^^^^^^^^^^^^^
     help: raise `cluster.workers`, which includes supervisors that join later
     "#);
-    insta::assert_snapshot!(asked(&[("50%", "coordinators = { voters = [] }")]), @r#"
+    insta::assert_snapshot!(error(&[("50%", "coordinators = { voters = [] }")]), @r#"
     mine.toml:7:27: `voters` must not be empty
       |
     7 | coordinators = { voters = [] }
       |                           ^^
     "#);
-    insta::assert_snapshot!(asked(&[("50%", "coordinators = { voters = [1, 4] }")]), @r#"
+    insta::assert_snapshot!(error(&[("50%", "coordinators = { voters = [1, 4] }")]), @r#"
     mine.toml:7:27: coordinator 4 does not exist: every seed has 1 to 3
       |
     7 | coordinators = { voters = [1, 4] }
       |                           ^^^^^^
     "#);
     let twice = "coordinators = { voters = [1, 2], learners = [2] }";
-    insta::assert_snapshot!(asked(&[("50%", twice)]), @r#"
+    insta::assert_snapshot!(error(&[("50%", twice)]), @r#"
     mine.toml:7:46: coordinator 2 is listed twice
       |
     7 | coordinators = { voters = [1, 2], learners = [2] }
       |                                              ^^^
     "#);
-    insta::assert_snapshot!(asked(&[("noon", "transfer = {}")]), @r#"
+    insta::assert_snapshot!(error(&[("noon", "transfer = {}")]), @r#"
     mine.toml:6:6: `noon` is not a time
       |
     6 | at = "noon"
@@ -119,30 +119,30 @@ fn operations_that_cannot_be() {
 }
 
 #[test]
-fn a_supervisor_comes_and_goes_by_turns() {
+fn joins_and_leaves_must_alternate() {
     let (join, leave) = ("join = { who = \"supervisor-2\" }", "leave = { who = \"supervisor-2\" }");
-    insta::assert_snapshot!(asked(&[("20%..40%", leave), ("30%..50%", join)]), @r#"
+    insta::assert_snapshot!(error(&[("20%..40%", leave), ("30%..50%", join)]), @r#"
     mine.toml:9:6: join and leave of supervisor-2 overlap: their order is undefined
       |
     9 | at = "30%..50%"
       |      ^^^^^^^^^^
     help: write times of one kind (percent or seconds) that do not overlap
     "#);
-    insta::assert_snapshot!(asked(&[("20%", leave), ("30s", join)]), @r#"
+    insta::assert_snapshot!(error(&[("20%", leave), ("30s", join)]), @r#"
     mine.toml:9:6: join and leave of supervisor-2 overlap: their order is undefined
       |
     9 | at = "30s"
       |      ^^^^^
     help: write times of one kind (percent or seconds) that do not overlap
     "#);
-    insta::assert_snapshot!(asked(&[("60%", join), ("20%", join)]), @r#"
+    insta::assert_snapshot!(error(&[("60%", join), ("20%", join)]), @r#"
     mine.toml:6:6: supervisor-2 would join twice in a row
       |
     6 | at = "60%"
       |      ^^^^^
     help: let it join and leave in turn
     "#);
-    let joining = |operations: &[(&str, &str)]| with(&text(operations)).unwrap().joining();
+    let joining = |operations: &[(&str, &str)]| with(&text(operations)).unwrap().joining_supervisors();
     assert_eq!(joining(&[("20%", leave), ("50%", join)]), [0; 0]);
     assert_eq!(joining(&[("50%", leave), ("20%..30%", join)]), [2]);
     assert_eq!(
@@ -153,14 +153,14 @@ fn a_supervisor_comes_and_goes_by_turns() {
 
 #[test]
 fn an_inactive_topology_is_activated_or_killed() {
-    insta::assert_snapshot!(asked(&[("50%", "deactivate = {}"), ("40%", "activate = {}")]), @r#"
+    insta::assert_snapshot!(error(&[("50%", "deactivate = {}"), ("40%", "activate = {}")]), @r#"
     mine.toml:7:14: the topology may remain inactive for ever: its input is never processed
       |
     7 | deactivate = {}
       |              ^^
     help: add an operation `activate = {}` or `kill = {}` behind it
     "#);
-    insta::assert_snapshot!(asked(&[("50%", "kill = {}"), ("60%", "savepoint = {}")]), @r#"
+    insta::assert_snapshot!(error(&[("50%", "kill = {}"), ("60%", "savepoint = {}")]), @r#"
     mine.toml:7:8: other operations may come after the topology was killed
       |
     7 | kill = {}

@@ -1,4 +1,4 @@
-//! Restart strategies: one of them, with numbers that make sense.
+//! Tests of parsing and validating restart strategies.
 
 use stormglass_engine::coordinator::restart::RestartStrategy;
 use stormglass_sim::time::Span;
@@ -14,17 +14,17 @@ fn a_strategy_has_flinks_keys() {
         Some(RestartStrategy::FixedDelay { attempts: 3, delay: Span::secs(1) })
     );
     assert_eq!(strategy("restart-strategy = { none = {} }"), Some(RestartStrategy::NoRestart {}));
-    // One that is set later replaces the one before.
+    // A strategy that is set later replaces the earlier one.
     let scenario = with("restart-strategy.fixed-delay = {}").unwrap();
     let other = scenario.set("restart-strategy.failure-rate.delay=2s").unwrap();
     assert!(matches!(other.restart_strategy, Some(RestartStrategy::FailureRate { .. })));
-    // There is more to wait for.
+    // A restart delay extends the time that the job has to finish.
     let patient = "phases.lull = \"1s\"\nrestart-strategy.fixed-delay.delay = \"5min\"";
-    assert!(with(patient).unwrap().lull() > Span::secs(300));
+    assert!(with(patient).unwrap().drain_timeout() > Span::secs(300));
 }
 
 #[test]
-fn strategies_that_cannot_be() {
+fn invalid_strategies() {
     insta::assert_snapshot!(wrong("restart-strategy = {}"), @r#"
     mine.toml:4:20: a key is missing
       |
@@ -52,29 +52,29 @@ fn strategies_that_cannot_be() {
       |                                      ^^^^
     help: write at most 3600s
     "#);
-    let growing = |line: &str| wrong(&format!("restart-strategy.exponential-delay.{line}"));
-    insta::assert_snapshot!(growing("max-backoff = \"500ms\""), @r#"
+    let backoff = |line: &str| wrong(&format!("restart-strategy.exponential-delay.{line}"));
+    insta::assert_snapshot!(backoff("max-backoff = \"500ms\""), @r#"
     mine.toml:4:50: the first delay is longer: 1s
       |
     4 | restart-strategy.exponential-delay.max-backoff = "500ms"
       |                                                  ^^^^^^^
     help: write at least as much
     "#);
-    insta::assert_snapshot!(growing("backoff-multiplier = 1"), @r#"
+    insta::assert_snapshot!(backoff("backoff-multiplier = 1"), @r#"
     mine.toml:4:57: a multiplier of 1 is out of range
       |
     4 | restart-strategy.exponential-delay.backoff-multiplier = 1
       |                                                         ^
     help: write a number from 1.001 to 1000
     "#);
-    insta::assert_snapshot!(growing("jitter-factor = nan"), @r#"
+    insta::assert_snapshot!(backoff("jitter-factor = nan"), @r#"
     mine.toml:4:52: a jitter of NaN is out of range
       |
     4 | restart-strategy.exponential-delay.jitter-factor = nan
       |                                                    ^^^
     help: write a number from 0 to 1
     "#);
-    insta::assert_snapshot!(growing("attempts-before-reset-backoff = 0"), @r#"
+    insta::assert_snapshot!(backoff("attempts-before-reset-backoff = 0"), @r#"
     mine.toml:4:68: no restart is left
       |
     4 | restart-strategy.exponential-delay.attempts-before-reset-backoff = 0

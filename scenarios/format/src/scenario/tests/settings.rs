@@ -12,7 +12,7 @@ fn settings() {
     assert_eq!(set("topology.parallelism.count=8").unwrap().topology.parallelism["count"], 8);
     assert_eq!(set("topology.parallelism.words=1").unwrap().topology.parallelism["count"], 4);
     let half = Between::just(Share::percent(50));
-    assert_eq!(set("fault.1.at=50%").unwrap().faults[0].when, When::At(Time::Share(half)));
+    assert_eq!(set("fault.1.at=50%").unwrap().faults[0].when, TriggerSpec::At(Time::Share(half)));
     assert_eq!(set("fault=[]").unwrap().faults, []);
     let csv = InputSource::Csv { file: "flights.csv".to_string(), limit: None };
     assert_eq!(set("input.csv.file=flights.csv").unwrap().input.source, csv, "in place of words");
@@ -20,7 +20,7 @@ fn settings() {
     let twice = catalog::load("reference", &["cluster.workers=8", "cluster.workers=9"]).unwrap();
     assert_eq!(twice.cluster.workers, 9);
     assert_eq!(twice.set("cluster.slots=2").unwrap().cluster.members(Role::Worker), 18);
-    let (text, settings) = twice.origin.written().unwrap();
+    let (text, settings) = twice.origin.text_and_settings().unwrap();
     assert_eq!(Scenario::parse_with(text, "again", settings), Ok(twice.clone()));
 
     let wrong = |setting: &str| match catalog::load("reference", &["cluster.cores=4", setting]) {

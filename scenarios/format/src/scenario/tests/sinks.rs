@@ -1,11 +1,11 @@
-//! Sinks: what can be chosen, and what cannot be claimed of it.
+//! Tests of the sinks' delivery modes and the guarantees that they support.
 
 use stormglass_engine::api::topology::{ComponentKind, Delivery};
 
 use super::*;
 
 #[test]
-fn a_scenario_chooses_how_sinks_hand_over() {
+fn a_scenario_chooses_the_delivery_of_sinks() {
     let kind = |settings: &[&str]| {
         let scenario = catalog::load("flight-delays", settings).unwrap();
         let topology = scenario.topology(&Registry::default()).unwrap();
@@ -22,29 +22,29 @@ fn a_scenario_chooses_how_sinks_hand_over() {
 
 #[test]
 fn a_plain_sink_cannot_claim_exactly_once() {
-    let said = wrong("[topology.sinks]\npublish = \"plain\"");
-    assert!(said.contains("cannot guarantee exactly-once"), "{said}");
-    assert!(said.contains("5 | publish = \"plain\""), "{said}");
-    assert!(said.contains("set guarantee = \"at-least-once\""), "{said}");
+    let error = wrong("[topology.sinks]\npublish = \"plain\"");
+    assert!(error.contains("cannot guarantee exactly-once"), "{error}");
+    assert!(error.contains("5 | publish = \"plain\""), "{error}");
+    assert!(error.contains("set guarantee = \"at-least-once\""), "{error}");
 }
 
 #[test]
 fn only_sinks_are_sinks() {
-    let said = wrong("[topology.sinks]\ncount = \"plain\"");
-    assert!(said.contains("`count` is no sink"), "{said}");
-    let said = wrong("[topology.sinks]\npublihs = \"plain\"");
-    assert!(said.contains("has no component `publihs`"), "{said}");
-    assert!(said.contains("did you mean `publish`?"), "{said}");
-    let said = wrong("[topology.sinks]\npublish = \"transactionl\"");
-    assert!(said.contains("did you mean `transactional`?"), "{said}");
+    let error = wrong("[topology.sinks]\ncount = \"plain\"");
+    assert!(error.contains("`count` is no sink"), "{error}");
+    let error = wrong("[topology.sinks]\npublihs = \"plain\"");
+    assert!(error.contains("has no component `publihs`"), "{error}");
+    assert!(error.contains("did you mean `publish`?"), "{error}");
+    let error = wrong("[topology.sinks]\npublish = \"transactionl\"");
+    assert!(error.contains("did you mean `transactional`?"), "{error}");
 }
 
 #[test]
 fn the_receiver_has_limits_and_assumptions_have_names() {
-    let said = wrong("[sink]\ntransaction-timeout = \"0s\"");
-    assert!(said.contains("`transaction-timeout` must be greater than 0"), "{said}");
-    let said = wrong("assume = [\"no-outage\"]");
-    assert!(said.contains("`no-outage` is not an assumption"), "{said}");
+    let error = wrong("[sink]\ntransaction-timeout = \"0s\"");
+    assert!(error.contains("`transaction-timeout` must be greater than 0"), "{error}");
+    let error = wrong("assume = [\"no-outage\"]");
+    assert!(error.contains("`no-outage` is not an assumption"), "{error}");
     let scenario = with("assume = [\"outage-below-transaction-timeout\"]").unwrap();
     assert_eq!(scenario.assume, [Assumption::OutageBelowTransactionTimeout]);
 }
@@ -75,13 +75,13 @@ fn an_aggregating_sink_claims_what_spout_and_state_can_keep() {
             assert_eq!(least == "fine", !loses, "{spout}, {state}: {least}");
         }
     }
-    let said = batches("transactional", "plain", "exactly-once");
-    assert!(said.contains("does not notice that a batch comes again"), "{said}");
+    let error = batches("transactional", "plain", "exactly-once");
+    assert!(error.contains("does not notice that a batch comes again"), "{error}");
     let kinds = ["micro-batches.spout=opaque", "micro-batches.state=opaque"];
-    let said = check(&[&kinds[..], &["recovery=checkpoints"]].concat());
-    assert!(said.contains("set recovery = \"micro-batches\""), "{said}");
-    let said = wrong("recovery = \"micro-batches\"\nmicro-batches.state = \"plain\"");
-    assert!(said.contains("has no aggregating sink"), "{said}");
-    let said = wrong("micro-batches.spout = \"plain\"");
-    assert!(said.contains("`micro-batches` has no effect"), "{said}");
+    let error = check(&[&kinds[..], &["recovery=checkpoints"]].concat());
+    assert!(error.contains("set recovery = \"micro-batches\""), "{error}");
+    let error = wrong("recovery = \"micro-batches\"\nmicro-batches.state = \"plain\"");
+    assert!(error.contains("has no aggregating sink"), "{error}");
+    let error = wrong("micro-batches.spout = \"plain\"");
+    assert!(error.contains("`micro-batches` has no effect"), "{error}");
 }

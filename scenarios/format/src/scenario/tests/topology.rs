@@ -1,4 +1,4 @@
-//! Topologies with settings of their own.
+//! Tests of topologies that define their own settings.
 
 use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_topologies::words::{Count, Words};
@@ -23,7 +23,7 @@ fn wide(width: &Width) -> TopologyBuilder {
     builder
 }
 
-/// The tasks of a topology, or the mistake in its scenario.
+/// Returns the number of tasks of a topology, or the error message for its scenario.
 fn tasks(name: &str, settings: &str) -> Result<u16, String> {
     let text = format!(
         "name = 'own'\n[topology]\nname = '{name}'\n{settings}\n\
@@ -55,11 +55,11 @@ fn a_topology_takes_its_settings() {
 
 #[test]
 fn the_schema_knows_the_settings_of_registered_topologies() {
-    let schema = |registry| of_scenarios(&registry)["properties"]["topology"]["allOf"].clone();
+    let schema = |registry| scenario_schema(&registry)["properties"]["topology"]["allOf"].clone();
     let shipped = schema(Registry::default());
-    let with_mine = schema(Registry::default().with_settings("wide", wide));
-    let mine = with_mine.as_array().unwrap().iter();
-    let mine: Vec<_> = mine.filter(|of| !shipped.as_array().unwrap().contains(of)).collect();
+    let with_custom = schema(Registry::default().with_settings("wide", wide));
+    let custom = with_custom.as_array().unwrap().iter();
+    let mine: Vec<_> = custom.filter(|of| !shipped.as_array().unwrap().contains(of)).collect();
     insta::assert_snapshot!(serde_json::to_string_pretty(&mine).unwrap());
 }
 

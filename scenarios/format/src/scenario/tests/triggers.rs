@@ -1,16 +1,16 @@
 use super::mistakes::{aimed, in_fault};
 use super::*;
 use crate::plan::{Plan, Trigger};
-use crate::scenario::{Awaited, On, Phase, Tasks, Time, TriggerEvent, When};
+use crate::scenario::{PlannedEventTrigger, EventTrigger, Phase, TaskThreshold, Time, TriggerEvent, TriggerSpec};
 use crate::units::Share;
 
 const CRASH: &str = "crash = { who = \"worker\" }";
 
-fn on(lines: &str) -> OnSpec {
+fn on(lines: &str) -> EventTriggerSpec {
     let text = format!("[[fault]]\non = {{ {lines} }}\n{CRASH}");
     let scenario = with(&text).unwrap_or_else(|problem| panic!("{problem}"));
     match &scenario.faults[0].when {
-        When::On(on) => on.clone(),
+        TriggerSpec::On(on) => on.clone(),
         other => panic!("{other:?}"),
     }
 }
@@ -19,36 +19,36 @@ fn mistake(lines: &str) -> String {
     in_fault(&format!("on = {{ {lines} }}\n{CRASH}"))
 }
 
-fn trigger(text: &str) -> Result<Trigger, Problem> {
+fn trigger(text: &str) -> Result<Trigger, Diagnostic> {
     json::read(&json::parse(text).unwrap(), text, "plan.json")
 }
 
 #[test]
 fn a_trigger_is_a_conjunction() {
     let plain = on("event = \"cut\", nth = \"3..9\"");
-    assert_eq!(plain, On::new(TriggerEvent::Seen(EventKind::Cut), Between { min: 3, max: 9 }));
+    assert_eq!(plain, EventTrigger::new(TriggerEvent::Observed(EventKind::Cut), Between { min: 3, max: 9 }));
     let whole = on("event = \"checkpoint-acked\", checkpoint = \"7..9\", share = \"50%\", \
                     of = \"count\", by = \"leader\", while = [\"serving\", \"restore\"], nth = 2, \
                     since = \"storm\", after = { phase = \"aligning\", while = \"serving\" }");
     let once = Between::just(1);
-    let aligning = On::new(TriggerEvent::Entered(Phase::Aligning), once);
+    let aligning = EventTrigger::new(TriggerEvent::Entered(Phase::Aligning), once);
     assert_eq!(
         whole,
-        On {
-            event: TriggerEvent::Seen(EventKind::CheckpointAcked),
+        EventTrigger {
+            event: TriggerEvent::Observed(EventKind::CheckpointAcked),
             nth: Between::just(2),
-            tasks: Some(Tasks::Share(Share::percent(50))),
+            tasks: Some(TaskThreshold::Share(Share::percent(50))),
             checkpoint: Some(Between { min: 7, max: 9 }),
             generation: None,
-            of: Some("count".to_string()),
-            by: Some(Target::Leader),
+            component: Some("count".to_string()),
+            reporter: Some(Target::Leader),
             during: vec![Phase::Serving, Phase::Restore],
             since: Some(Time::Storm),
-            after: Some(Box::new(On { during: vec![Phase::Serving], ..aligning })),
+            after: Some(Box::new(EventTrigger { during: vec![Phase::Serving], ..aligning })),
         }
     );
     let left = on("event = \"restored\", generation = 2, left = 1");
-    assert_eq!((left.tasks, left.nth), (Some(Tasks::Left(1)), once));
+    assert_eq!((left.tasks, left.nth), (Some(TaskThreshold::AllBut(1)), once));
 }
 
 #[test]
@@ -74,13 +74,13 @@ fn a_trigger_is_drawn_and_written_with_all_its_conditions() {
 
 #[test]
 fn a_plain_trigger_is_written_as_it_always_was() {
-    let plain: Awaited = On::new(TriggerEvent::Seen(EventKind::Cut), 3);
-    let json = json::line(&Trigger::On(plain.clone()).write());
+    let plain: PlannedEventTrigger = EventTrigger::new(TriggerEvent::Observed(EventKind::Cut), 3);
+    let json = json::to_line(&Trigger::On(plain.clone()).write());
     assert_eq!(json, r#"{"on":{"event":"cut","nth":3}}"#);
     assert_eq!(trigger(&json), Ok(Trigger::On(plain)));
-    // Draws are keyed by what a fault reads like.
-    let stated = When::On(On::new(TriggerEvent::Seen(EventKind::Cut), Between { min: 3, max: 9 }));
-    assert_eq!(json::line(&stated.key()), r#"{"on":{"event":"cut","nth":"3..9"}}"#);
+    // Random streams are keyed by the text of a fault.
+    let stated = TriggerSpec::On(EventTrigger::new(TriggerEvent::Observed(EventKind::Cut), Between { min: 3, max: 9 }));
+    assert_eq!(json::to_line(&stated.rng_key()), r#"{"on":{"event":"cut","nth":"3..9"}}"#);
     let odd = r#"{"on":{"event":"cut","nht":3}}"#;
     assert!(trigger(odd).unwrap_err().to_string().contains("nht"));
     let absurd = r#"{"on":{"event":"leads","share":"50%"}}"#;
@@ -89,17 +89,17 @@ fn a_plain_trigger_is_written_as_it_always_was() {
 }
 
 #[test]
-fn a_trigger_is_told_in_a_line() {
+fn a_trigger_prints_as_one_line() {
     let json = r#"{"on":{"event":"cut","nth":3,"left":1,"of":"count","checkpoint":7,"by":"worker",
         "while":["serving","aligning"],"since":"2s","after":{"phase":"restore"}}}"#;
     let Trigger::On(on) = trigger(json).unwrap() else { panic!() };
-    let told = "cut 3 left 1 of count checkpoint 7 by worker while serving, aligning since 2s \
+    let expected = "cut 3 left 1 of count checkpoint 7 by worker while serving, aligning since 2s \
                 after restore 1";
-    assert_eq!(on.to_string(), told);
+    assert_eq!(on.to_string(), expected);
 }
 
 #[test]
-fn triggers_that_cannot_be() {
+fn invalid_triggers() {
     insta::assert_snapshot!(mistake("nth = 3"), @r#"
     mine.toml:5:6: the trigger has neither `event` nor `phase`
       |
@@ -231,7 +231,7 @@ fn triggers_that_cannot_be() {
 }
 
 #[test]
-fn who_plays_a_part_has_a_name() {
+fn invalid_actor_targets() {
     insta::assert_snapshot!(aimed("crash = { who = \"holder-of-last-barier\" }"), @r#"
     mine.toml:6:17: `holder-of-last-barier` does not exist: there is no role `holder-of-last-barier`
       |

@@ -1,118 +1,121 @@
-//! The search for one order of all operations on a register that explains every answer.
+//! Searches for a linearization of the operations on one register.
 //!
-//! After Wing and Gong, and Lowe: operations are put in order as late as possible, when one of them
-//! is answered. What is remembered of an order is the value it leads to and which of the open
-//! operations are in it. An operation without an answer may happen at any later time or never: it
-//! is put in order only if an answer cannot be explained without it, and of two orders that differ
-//! in such operations alone, the one that has spent fewer is enough.
+//! Follows Wing and Gong, and Lowe: operations are linearized as late as possible, when a reply
+//! arrives. A partial order is represented by its resulting value and the set of open operations
+//! that it includes.
+//!
+//! An operation without a reply may take effect at any later time, or never. It is linearized only
+//! if a reply cannot be explained otherwise. Of two orders that differ only in such operations, the
+//! one that has used fewer is kept.
 
 use std::collections::BTreeMap;
 
-use stormglass_engine::observation::Call;
+use stormglass_engine::observation::RegisterOp;
 
-/// An operation, as the search sees it. Times are places in the one story of observations.
+/// An operation on a register. Times are logical: positions in the sequence of observations.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Op {
-    pub(crate) call: Call,
+    pub(crate) call: RegisterOp,
     pub(crate) invoked: u64,
-    /// When it was answered, and what.
-    pub(crate) answered: Option<(u64, u64)>,
+    /// Time and value of the reply.
+    pub(crate) reply: Option<(u64, u64)>,
 }
 
-/// What a search ends with.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Found {
-    /// There is such an order.
-    Order,
-    /// There is none that explains this operation's answer, counted in the list, and all before.
+pub(crate) enum SearchResult {
+    Linearizable,
+    /// No order explains the reply of the operation at this index together with all earlier
+    /// replies.
     Contradiction(usize),
-    /// The work was not worth it.
-    TooMuch,
+    /// The budget is exhausted, or more than 64 operations are open at once.
+    Undecided,
 }
 
-/// An order so far.
+/// A linearization of the history so far.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-struct Order {
-    /// None if it can be anything.
+struct Linearization {
+    /// Resulting value of the register; `None` if it can be any value.
     value: Option<u64>,
-    /// The open operations that are in it, one bit each.
-    done: u64,
-    /// How many of each call without an answer are in it.
-    spent: Vec<u16>,
+    /// Bit mask of the open operations that are already linearized.
+    linearized: u64,
+    /// For each distinct call without a reply: the number of instances linearized.
+    used: Vec<u16>,
 }
 
-/// Orders that lead to the same: for each value and set of open operations, the cheapest.
+/// Set of linearizations. For each value and set of open operations, keeps only those that use the
+/// fewest calls without a reply.
 #[derive(Debug, Default)]
-struct Orders(BTreeMap<(Option<u64>, u64), Vec<Vec<u16>>>);
+struct LinearizationSet(BTreeMap<(Option<u64>, u64), Vec<Vec<u16>>>);
 
-impl Orders {
-    /// False if there is one already that can do all this one can.
-    fn add(&mut self, order: &Order) -> bool {
-        let spent = self.0.entry((order.value, order.done)).or_default();
-        let within = |a: &[u16], b: &[u16]| a.iter().zip(b).all(|(a, b)| a <= b);
-        if spent.iter().any(|known| within(known, &order.spent)) {
+impl LinearizationSet {
+    /// Adds a linearization. Returns false if one in the set subsumes it.
+    fn add(&mut self, order: &Linearization) -> bool {
+        let variants = self.0.entry((order.value, order.linearized)).or_default();
+        let subsumes = |a: &[u16], b: &[u16]| a.iter().zip(b).all(|(a, b)| a <= b);
+        if variants.iter().any(|known| subsumes(known, &order.used)) {
             return false;
         }
-        spent.retain(|known| !within(&order.spent, known));
-        spent.push(order.spent.clone());
+        variants.retain(|known| !subsumes(&order.used, known));
+        variants.push(order.used.clone());
         true
     }
-    fn into_orders(self) -> impl Iterator<Item = Order> {
+    fn into_orders(self) -> impl Iterator<Item = Linearization> {
         self.0.into_iter().flat_map(|((value, done), all)| {
-            all.into_iter().map(move |spent| Order { value, done, spent })
+            all.into_iter().map(move |spent| Linearization { value, linearized: done, used: spent })
         })
     }
 }
 
-/// The search in one register's operations.
+/// State of the search for one register.
 struct Search<'a> {
     ops: &'a [Op],
-    /// The open operations that will be answered, each in the slot of its bit.
+    /// Open operations that will receive a reply, indexed by their bit in the mask.
     open: Vec<Option<usize>>,
-    /// Calls without an answer, and how many of each may have happened by now.
-    lost: Vec<(Call, u16)>,
-    orders: Vec<Order>,
+    /// Distinct calls without a reply, and the number of instances of each invoked so far.
+    unanswered: Vec<(RegisterOp, u16)>,
+    orders: Vec<Linearization>,
 }
 
-/// Looks for an order that starts at a value, or with none at any. Takes from the budget.
-pub(crate) fn search(ops: &[Op], start: Option<u64>, budget: &mut u64) -> Found {
-    let mut lost: Vec<(Call, u16)> = Vec::new();
-    for op in ops.iter().filter(|op| op.answered.is_none() && op.call != Call::Read) {
-        if !lost.iter().any(|(call, _)| *call == op.call) {
-            lost.push((op.call, 0));
+/// Searches for a linearization that starts at `start`, or at any value if it is `None`. Each step
+/// decrements `budget`.
+pub(crate) fn search(ops: &[Op], start: Option<u64>, budget: &mut u64) -> SearchResult {
+    let mut unanswered: Vec<(RegisterOp, u16)> = Vec::new();
+    for op in ops.iter().filter(|op| op.reply.is_none() && op.call != RegisterOp::Read) {
+        if !unanswered.iter().any(|(call, _)| *call == op.call) {
+            unanswered.push((op.call, 0));
         }
     }
-    let orders = vec![Order { value: start, done: 0, spent: vec![0; lost.len()] }];
-    let mut search = Search { ops, open: Vec::new(), lost, orders };
+    let orders = vec![Linearization { value: start, linearized: 0, used: vec![0; unanswered.len()] }];
+    let mut search = Search { ops, open: Vec::new(), unanswered, orders };
     let mut events: Vec<(u64, bool, usize)> = Vec::with_capacity(2 * ops.len());
     for (at, op) in ops.iter().enumerate() {
         events.push((op.invoked, false, at));
-        events.extend(op.answered.map(|(when, _)| (when, true, at)));
+        events.extend(op.reply.map(|(when, _)| (when, true, at)));
     }
     events.sort_unstable();
-    for (_, answered, at) in events {
-        if !answered {
-            if !search.invoke(at) {
-                return Found::TooMuch;
+    for (_, is_reply, at) in events {
+        if !is_reply {
+            if !search.on_invoke(at) {
+                return SearchResult::Undecided;
             }
         } else {
-            match search.answer(at, budget) {
-                None => return Found::TooMuch,
-                Some(false) => return Found::Contradiction(at),
+            match search.on_reply(at, budget) {
+                None => return SearchResult::Undecided,
+                Some(false) => return SearchResult::Contradiction(at),
                 Some(true) => {}
             }
         }
     }
-    Found::Order
+    SearchResult::Linearizable
 }
 
 impl Search<'_> {
-    /// False if there are too many open operations.
-    fn invoke(&mut self, at: usize) -> bool {
+    /// Opens an operation. Returns false if too many operations are open.
+    fn on_invoke(&mut self, at: usize) -> bool {
         let op = &self.ops[at];
-        if op.answered.is_none() {
-            let of_call = self.lost.iter_mut().find(|(call, _)| *call == op.call);
-            of_call.into_iter().for_each(|(_, count)| *count += 1);
+        if op.reply.is_none() {
+            let same_call = self.unanswered.iter_mut().find(|(call, _)| *call == op.call);
+            same_call.into_iter().for_each(|(_, count)| *count += 1);
             return true;
         }
         match self.open.iter().position(Option::is_none) {
@@ -122,107 +125,109 @@ impl Search<'_> {
         self.open.len() <= 64
     }
 
-    /// Whether an order explains this answer as well; none if the budget is spent.
-    fn answer(&mut self, at: usize, budget: &mut u64) -> Option<bool> {
+    /// Closes an operation. Returns whether some linearization explains its reply, or `None` if the
+    /// budget is exhausted.
+    fn on_reply(&mut self, at: usize, budget: &mut u64) -> Option<bool> {
         let slot = self.open.iter().position(|open| *open == Some(at))?;
         let bit = 1_u64 << slot;
-        let (mut seen, mut explained) = (Orders::default(), Orders::default());
+        let (mut visited, mut explained) = (LinearizationSet::default(), LinearizationSet::default());
         let mut todo = std::mem::take(&mut self.orders);
         while let Some(order) = todo.pop() {
             *budget = budget.checked_sub(1)?;
-            if order.done & bit != 0 {
-                explained.add(&Order { done: order.done & !bit, ..order });
+            if order.linearized & bit != 0 {
+                explained.add(&Linearization { linearized: order.linearized & !bit, ..order });
                 continue;
             }
-            let longer = self.longer(&order, budget)?;
-            todo.extend(longer.into_iter().filter(|order| seen.add(order)));
+            let extended = self.extensions(&order, budget)?;
+            todo.extend(extended.into_iter().filter(|order| visited.add(order)));
         }
         self.open[slot] = None;
         self.orders = explained.into_orders().collect();
         Some(!self.orders.is_empty())
     }
 
-    /// The orders with one operation more that has an answer, and before it what it takes of
-    /// those without. None if the budget is spent.
-    fn longer(&self, order: &Order, budget: &mut u64) -> Option<Vec<Order>> {
-        let mut longer = Vec::new();
+    /// Returns all extensions of `order` by one open operation, preceded by any calls without a
+    /// reply that it needs. Returns `None` if the budget is exhausted.
+    fn extensions(&self, order: &Linearization, budget: &mut u64) -> Option<Vec<Linearization>> {
+        let mut extensions = Vec::new();
         for (slot, at) in self.open.iter().enumerate() {
-            let Some(at) = at.filter(|_| order.done >> slot & 1 == 0) else { continue };
-            let Some((_, answer)) = self.ops[at].answered else { continue };
-            let done = order.done | 1 << slot;
-            let ways = match self.ops[at].call {
-                Call::Set(new) if new == answer => vec![order.spent.clone()],
-                Call::Set(_) => Vec::new(),
-                Call::Read => self.ways(order, answer, budget)?,
-                Call::Add(more) => self.ways(order, answer.wrapping_sub(more), budget)?,
-                Call::Swap(from, to) => {
+            let Some(at) = at.filter(|_| order.linearized >> slot & 1 == 0) else { continue };
+            let Some((_, answer)) = self.ops[at].reply else { continue };
+            let done = order.linearized | 1 << slot;
+            let paths = match self.ops[at].call {
+                RegisterOp::Set(new) if new == answer => vec![order.used.clone()],
+                RegisterOp::Set(_) => Vec::new(),
+                RegisterOp::Read => self.paths_to(order, answer, budget)?,
+                RegisterOp::Add(more) => self.paths_to(order, answer.wrapping_sub(more), budget)?,
+                RegisterOp::Swap(from, to) => {
                     let mut ways = Vec::new();
                     if answer == to {
-                        ways.extend(self.ways(order, from, budget)?);
+                        ways.extend(self.paths_to(order, from, budget)?);
                     }
                     if answer != from {
-                        ways.extend(self.ways(order, answer, budget)?);
+                        ways.extend(self.paths_to(order, answer, budget)?);
                     }
                     ways
                 }
             };
-            let order = |spent| Order { value: Some(answer), done, spent };
-            longer.extend(ways.into_iter().map(order));
+            let order = |spent| Linearization { value: Some(answer), linearized: done, used: spent };
+            extensions.extend(paths.into_iter().map(order));
         }
-        Some(longer)
+        Some(extensions)
     }
 
-    /// The ways from an order's value to another by operations without an answer: additions, or
-    /// one that sets it and then additions. Each way is what is spent then.
-    fn ways(&self, order: &Order, goal: u64, budget: &mut u64) -> Option<Vec<Vec<u16>>> {
+    /// Returns the ways to get from the value of `order` to `goal` with calls that have no reply:
+    /// additions, or one set followed by additions. Each result is an updated `used` vector.
+    fn paths_to(&self, order: &Linearization, goal: u64, budget: &mut u64) -> Option<Vec<Vec<u16>>> {
         let Some(value) = order.value.filter(|value| *value != goal) else {
-            return Some(vec![order.spent.clone()]);
+            return Some(vec![order.used.clone()]);
         };
-        let mut ways = Vec::new();
-        self.add_up((0, goal.wrapping_sub(value)), order.spent.clone(), &mut ways, budget)?;
-        for (kind, (call, count)) in self.lost.iter().enumerate() {
-            if let Call::Set(to) = *call
-                && order.spent[kind] < *count
+        let mut paths = Vec::new();
+        self.find_sums((0, goal.wrapping_sub(value)), order.used.clone(), &mut paths, budget)?;
+        for (kind, (call, count)) in self.unanswered.iter().enumerate() {
+            if let RegisterOp::Set(to) = *call
+                && order.used[kind] < *count
             {
-                let mut spent = order.spent.clone();
+                let mut spent = order.used.clone();
                 spent[kind] += 1;
-                self.add_up((0, goal.wrapping_sub(to)), spent, &mut ways, budget)?;
+                self.find_sums((0, goal.wrapping_sub(to)), spent, &mut paths, budget)?;
             }
         }
-        Some(ways)
+        Some(paths)
     }
 
-    /// The ways to add up to something with the kinds of calls from one on.
-    fn add_up(
+    /// Appends to `paths` each combination of additions, from call index `from` on, that sums to
+    /// `goal`.
+    fn find_sums(
         &self,
         (from, goal): (usize, u64),
-        spent: Vec<u16>,
-        ways: &mut Vec<Vec<u16>>,
+        used: Vec<u16>,
+        paths: &mut Vec<Vec<u16>>,
         budget: &mut u64,
     ) -> Option<()> {
         *budget = budget.checked_sub(1)?;
         if goal == 0 {
-            ways.push(spent);
+            paths.push(used);
             return Some(());
         }
-        let left = |(kind, (call, count)): (usize, &(Call, u16))| match call {
-            Call::Add(more) => u128::from(*more) * u128::from(count - spent[kind]),
+        let remaining = |(kind, (call, count)): (usize, &(RegisterOp, u16))| match call {
+            RegisterOp::Add(more) => u128::from(*more) * u128::from(count - used[kind]),
             _ => 0,
         };
-        let most: u128 = self.lost.iter().enumerate().skip(from).map(left).sum();
-        if most < u128::from(goal) {
+        let max_sum: u128 = self.unanswered.iter().enumerate().skip(from).map(remaining).sum();
+        if max_sum < u128::from(goal) {
             return Some(());
         }
-        let is_left = |kind: &usize| left((*kind, &self.lost[*kind])) > 0;
-        let Some(kind) = (from..self.lost.len()).find(is_left) else { return Some(()) };
-        let Call::Add(more) = self.lost[kind].0 else { return Some(()) };
-        // Sums wrap only if all that is left is more than a register holds.
-        let wraps = most > u128::from(u64::MAX);
+        let has_remaining = |kind: &usize| remaining((*kind, &self.unanswered[*kind])) > 0;
+        let Some(kind) = (from..self.unanswered.len()).find(has_remaining) else { return Some(()) };
+        let RegisterOp::Add(more) = self.unanswered[kind].0 else { return Some(()) };
+        // A sum can wrap only if the remaining additions exceed the range of the register.
+        let wraps = max_sum > u128::from(u64::MAX);
         let mut rest = goal;
-        for count in spent[kind]..=self.lost[kind].1 {
-            let mut spent = spent.clone();
+        for count in used[kind]..=self.unanswered[kind].1 {
+            let mut spent = used.clone();
             spent[kind] = count;
-            self.add_up((kind + 1, rest), spent, ways, budget)?;
+            self.find_sums((kind + 1, rest), spent, paths, budget)?;
             if rest < more && !wraps {
                 break;
             }

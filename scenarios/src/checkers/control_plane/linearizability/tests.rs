@@ -1,24 +1,24 @@
-//! Answers that one copy could have given pass, others do not; and nobody is faster by being wrong:
-//! a checker that tries every order says the same.
+//! Linearizable histories pass and others fail. The search also agrees with a brute-force checker
+//! that tries every order.
 
-use Call::{Add, Read, Set, Swap};
+use RegisterOp::{Add, Read, Set, Swap};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
-use stormglass_engine::observation::{Call, Observation as O, OperationId};
+use stormglass_engine::observation::{RegisterOp, Observation as O, OperationId};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 
-use super::search::{Found, Op, search};
-use super::{BUDGET, Linear, NAMED};
+use super::search::{SearchResult, Op, search};
+use super::{SEARCH_BUDGET, LinearizabilityChecker, MAX_LISTED};
 use crate::checkers::checker::{Checker, Findings};
 use crate::checkers::finding;
 use crate::checkers::finding::{Finding, Violation, Witness};
 use crate::outcome::Why;
 
-/// Client, call, when it was asked, and when answered with what. Times in seconds, all different.
-type Line = (u16, Call, u64, Option<(u64, u64)>);
+/// Client, call, invocation time, and time and value of the reply. Times are distinct, in seconds.
+type HistoryEntry = (u16, RegisterOp, u64, Option<(u64, u64)>);
 
-fn judge(lines: &[Line]) -> (Vec<Violation>, Option<Why>) {
+fn check(lines: &[HistoryEntry]) -> (Vec<Violation>, Option<Why>) {
     let mut events: Vec<(u64, NodeId, O)> = Vec::new();
     for (number, (client, call, asked, answered)) in (1..).zip(lines) {
         let client = NodeId::new(*client, 1);
@@ -28,31 +28,31 @@ fn judge(lines: &[Line]) -> (Vec<Violation>, Option<Why>) {
         events.extend(answer);
     }
     events.sort_by_key(|(at, ..)| *at);
-    let (mut linear, mut findings) = (Linear::default(), Findings::default());
+    let (mut linear, mut findings) = (LinearizabilityChecker::default(), Findings::default());
     for (at, node, what) in events {
         let at = Instant(at * 1_000_000_000);
-        linear.observed(&mut findings.at(Witness { at, node, what }));
+        linear.on_observation(&mut findings.begin_event(Witness { at, node, observation: what }));
     }
     linear.finish(&mut findings);
-    (findings.all().to_vec(), linear.undecided().cloned())
+    (findings.violations().to_vec(), linear.undecided().cloned())
 }
 
 #[track_caller]
-fn holds(lines: &[Line]) {
-    assert_eq!(judge(lines), (vec![], None));
+fn holds(lines: &[HistoryEntry]) {
+    assert_eq!(check(lines), (vec![], None));
 }
 
 #[track_caller]
-fn breaks(lines: &[Line], start: Option<u64>, operations: &[(u16, u32)]) {
-    let (violations, _) = judge(lines);
+fn breaks(lines: &[HistoryEntry], start: Option<u64>, operations: &[(u16, u32)]) {
+    let (violations, _) = check(lines);
     let [Violation { finding, .. }] = &violations[..] else { panic!("{violations:?}") };
     let Finding::NoOrder { register: 3, start: from, operations: named, earlier: 0 } = finding
     else {
         panic!("{finding:?}")
     };
-    let of =
+    let client_and_number =
         |asked: &finding::RegisterCall| (asked.operation.client.machine.0, asked.operation.number);
-    assert_eq!((*from, named.iter().map(of).collect::<Vec<_>>()), (start, operations.to_vec()));
+    assert_eq!((*from, named.iter().map(client_and_number).collect::<Vec<_>>()), (start, operations.to_vec()));
 }
 
 #[test]
@@ -75,7 +75,7 @@ fn a_stale_read() {
         (2, Read, 7, Some((8, 1))),
     ];
     breaks(&lines, None, &[(1, 3), (2, 4)]);
-    // It may be old if it was asked before the new value was there for sure.
+    // The read may return the old value if it was invoked before the new write completed.
     lines[3] = (2, Read, 2, Some((8, 1)));
     lines[0].3 = Some((2, 1));
     lines[3].2 = 3;
@@ -139,13 +139,13 @@ fn without_an_answer_it_may_happen_late_or_never() {
     breaks(&with([0, 7, 0]), None, &[(2, 3), (2, 4)]);
 }
 
-/// But not before it was asked, and not twice.
+/// An operation without a reply cannot take effect before its invocation, or twice.
 #[test]
 fn without_an_answer_it_happens_once() {
     breaks(&[(2, Read, 1, Some((2, 7))), (1, Set(7), 3, None)], Some(0), &[(2, 1)]);
     let adds = |read| [(1, Add(2), 1, None), (2, Add(2), 2, None), (3, Read, 3, Some((4, read)))];
     [0, 2, 4].into_iter().for_each(|read| holds(&adds(read)));
-    let (violations, _) = judge(&adds(6));
+    let (violations, _) = check(&adds(6));
     assert_eq!(violations.len(), 1);
 }
 
@@ -153,26 +153,26 @@ fn without_an_answer_it_happens_once() {
 fn answers_to_nobody_and_second_answers() {
     let (node, operation) =
         (NodeId::new(1, 1), OperationId { client: NodeId::new(1, 1), number: 1 });
-    let tell = |story: &[O]| {
-        let (mut linear, mut findings) = (Linear::default(), Findings::default());
-        for (at, what) in (1..).zip(story) {
-            linear.observed(&mut findings.at(Witness { at: Instant(at), node, what: *what }));
+    let findings_for = |history: &[O]| {
+        let (mut linear, mut findings) = (LinearizabilityChecker::default(), Findings::default());
+        for (at, what) in (1..).zip(history) {
+            linear.on_observation(&mut findings.begin_event(Witness { at: Instant(at), node, observation: *what }));
         }
         linear.finish(&mut findings);
-        findings.all().iter().map(|v| v.finding.clone()).collect::<Vec<_>>()
+        findings.violations().iter().map(|v| v.finding.clone()).collect::<Vec<_>>()
     };
     let asked = O::Invoked { operation, key: 0, call: Add(1) };
     let answer = |value| O::Responded { operation, value };
-    assert_eq!(tell(&[answer(1)]), [Finding::AnswerUnasked { operation }]);
+    assert_eq!(findings_for(&[answer(1)]), [Finding::AnswerUnasked { operation }]);
     let twice = [Finding::AnswersDiffer { operation, first: 1, second: 2 }];
-    assert_eq!(tell(&[asked, answer(1), answer(2)]), twice);
-    assert_eq!(tell(&[asked, asked, answer(1), answer(1)]), []);
+    assert_eq!(findings_for(&[asked, answer(1), answer(2)]), twice);
+    assert_eq!(findings_for(&[asked, asked, answer(1), answer(1)]), []);
 }
 
-/// Thousands of operations of eight clients, many of them never answered, are judged at once.
+/// Thousands of operations of eight clients, many without a reply, are checked quickly.
 #[test]
-fn it_is_fast() {
-    let mut lines: Vec<Line> = Vec::new();
+fn checks_a_large_history_quickly() {
+    let mut lines: Vec<HistoryEntry> = Vec::new();
     let (mut value, mut n) = (0_u64, 1);
     for round in 0..1_000_u64 {
         let before = n;
@@ -184,7 +184,7 @@ fn it_is_fast() {
                 1 => Read,
                 _ => Add(1 + u64::from(client)),
             };
-            // The order in which they take effect is not that in which they are asked.
+            // Operations take effect in a different order than they are invoked.
             let lost = client == 5 && round % 3 == 0;
             if !(lost && round % 2 == 0) {
                 value = match call {
@@ -204,41 +204,41 @@ fn it_is_fast() {
             n += 1;
         }
     }
-    assert_eq!(judge(&lines), (vec![], None));
-    // One wrong answer in the middle is found, and told in a line.
+    assert_eq!(check(&lines), (vec![], None));
+    // One wrong reply in the middle is found, and the finding stays short.
     let middle = lines.iter().position(|line| line.2 > n / 2 && line.1 == Read && line.3.is_some());
     let middle = middle.expect("a read");
     lines[middle].3 = lines[middle].3.map(|(at, value)| (at, value ^ 1 << 60));
-    let (violations, _) = judge(&lines);
+    let (violations, _) = check(&lines);
     assert_eq!(violations.len(), 1);
     let Finding::NoOrder { operations, .. } = &violations[0].finding else {
         panic!("{violations:?}")
     };
-    assert!(operations.len() <= NAMED + 1, "{operations:?}");
+    assert!(operations.len() <= MAX_LISTED + 1, "{operations:?}");
     assert!(operations.iter().any(|asked| asked.answer > Some(1 << 59)), "{operations:?}");
 }
 
-/// Too much doubt ends with "could not judge", not with a wrong word or a wait without end.
+/// A search that is too large ends as undecided, rather than with a wrong verdict or never.
 #[test]
-fn too_much_is_said_to_be_too_much() {
+fn an_exhausted_budget_is_undecided() {
     let large = |n: u16| u64::from(n + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     let adds = (0..40).map(|n| (n, Add(large(n) & !1), u64::from(n) + 1, None));
-    let mut lines: Vec<Line> = adds.collect();
+    let mut lines: Vec<HistoryEntry> = adds.collect();
     lines.push((50, Read, 100, Some((101, 1))));
-    let (violations, undecided) = judge(&lines);
+    let (violations, undecided) = check(&lines);
     assert_eq!(violations, []);
     assert_eq!(undecided, Some(Why::TooManyOrders { register: 3, operations: 41 }));
 }
 
-/// Every order of every choice of operations, one by one.
+/// Brute-force reference: tries every order of every subset of operations.
 fn has_order(ops: &[Op], done: u32, value: u64) -> bool {
     let left = |at: &usize| done >> at & 1 == 0;
     let mut open = (0..ops.len()).filter(left);
-    if open.all(|at| ops[at].answered.is_none()) {
+    if open.all(|at| ops[at].reply.is_none()) {
         return true;
     }
-    // Nothing may come before what was answered before it was asked.
-    let first = (0..ops.len()).filter(left).filter_map(|at| Some(ops[at].answered?.0)).min();
+    // An operation cannot precede another that completed before it was invoked.
+    let first = (0..ops.len()).filter(left).filter_map(|at| Some(ops[at].reply?.0)).min();
     (0..ops.len()).filter(left).any(|at| {
         let op = &ops[at];
         let after = match op.call {
@@ -254,7 +254,7 @@ fn has_order(ops: &[Op], done: u32, value: u64) -> bool {
             }
         };
         first.is_none_or(|first| op.invoked < first)
-            && op.answered.is_none_or(|(_, answer)| answer == after)
+            && op.reply.is_none_or(|(_, answer)| answer == after)
             && has_order(ops, done | 1 << at, after)
     })
 }
@@ -277,19 +277,19 @@ proptest! {
             let call = [Read, Set(*word), Add(*word)][usize::from(*kind)];
             let answer = if let Set(to) = call { to } else { *answer };
             let invoked = u64::from(*from) * 32 + at;
-            let answered = some.then_some((invoked + u64::from(*long) * 32 + 9, answer));
-            Op { call, invoked, answered }
+            let reply = some.then_some((invoked + u64::from(*long) * 32 + 9, answer));
+            Op { call, invoked, reply }
         }).collect();
-        let found = search(&ops, Some(0), &mut BUDGET.clone());
-        prop_assert_ne!(found, Found::TooMuch);
-        prop_assert_eq!(found == Found::Order, has_order(&ops, 0, 0), "{:?}", ops);
-        // What starts from any value is easier.
-        if found == Found::Order {
-            prop_assert_eq!(search(&ops, None, &mut BUDGET.clone()), Found::Order);
+        let found = search(&ops, Some(0), &mut SEARCH_BUDGET.clone());
+        prop_assert_ne!(found, SearchResult::Undecided);
+        prop_assert_eq!(found == SearchResult::Linearizable, has_order(&ops, 0, 0), "{:?}", ops);
+        // A history that is linearizable from 0 is also linearizable from an unknown value.
+        if found == SearchResult::Linearizable {
+            prop_assert_eq!(search(&ops, None, &mut SEARCH_BUDGET.clone()), SearchResult::Linearizable);
         }
         let any = (0..64).any(|start| has_order(&ops, 0, start));
         if any {
-            prop_assert_eq!(search(&ops, None, &mut BUDGET.clone()), Found::Order);
+            prop_assert_eq!(search(&ops, None, &mut SEARCH_BUDGET.clone()), SearchResult::Linearizable);
         }
     }
 }

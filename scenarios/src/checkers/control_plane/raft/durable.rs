@@ -1,102 +1,106 @@
-//! Verifies: that what a leader takes for committed is durable, as that very entry, at a quorum of
-//! the membership in its log (`durable-quorum`), and that a leader changes the membership only
-//! after it has committed in its term, and not during a change (`one-change`).
+//! Verifies that each entry that a leader commits is durable on a quorum of the membership in its
+//! log (`durable-quorum`), and that a leader changes the membership only after a commit in its term
+//! and not during another change (`one-change`).
 //!
-//! Does not verify: *who* votes. Points tell how many voters a membership has, not which, and of a
-//! joint one only the new half. A replica that does not vote may stand in for one that does.
+//! Does not verify: *which* replicas form the quorum. Trace points report only the number of
+//! voters, and for a joint membership only that of the new configuration. A non-voter may therefore
+//! be counted in place of a voter.
 //!
-//! Commits of older terms by counting replicas pass: they are durable, and still not safe.
+//! Committing an entry of an older term by counting replicas passes this check: the entry is
+//! durable, although the commit is unsafe.
 
 use stormglass_engine::raft::{Index, Term};
 use stormglass_sim::node::NodeId;
 
-use super::{Raft, Replica};
-use crate::checkers::checker::Seen;
+use super::{RaftChecker, Replica};
+use crate::checkers::checker::CheckedEvent;
 use crate::checkers::finding::{RaftFinding, Subject, Witness};
 
-/// So many words are kept for memberships that are told of late.
-const KEPT: usize = 64;
+/// Number of commits kept for checking memberships that are reported late.
+const MAX_RECENT_COMMITS: usize = 64;
 
-/// A leader's word that entries are committed, and who had them.
+/// A commit declared by a leader.
 #[derive(Clone, Debug)]
-pub(crate) struct Word {
+pub(crate) struct LeaderCommit {
     index: Index,
-    /// Replicas that had the last of them durable.
-    having: Vec<NodeId>,
-    seen: Witness,
+    /// Replicas on which the entry at `index` was durable at that time.
+    durable_on: Vec<NodeId>,
+    witness: Witness,
 }
 
 impl Replica {
-    /// Whether an entry is in its log and durable, as far as anybody can tell.
+    /// Whether the entry is durable in any of the replica's possible logs.
     fn has_durable(&self, index: Index, term: Term) -> bool {
-        let is_it =
-            |log: &super::Log| log.is_in_snapshot(index) || log.term_at(index) == Some(term);
-        self.durable >= index && self.logs.possible().iter().any(is_it)
+        let has_entry =
+            |log: &super::TermLog| log.is_in_snapshot(index) || log.term_at(index) == Some(term);
+        self.durable >= index && self.logs.possible().iter().any(has_entry)
     }
-    /// Entries from a place on are gone.
-    pub(crate) fn cut_durable(&mut self, from: Index) {
+    /// Lowers the durable index after the entries from `from` on were removed.
+    pub(crate) fn truncate_durable(&mut self, from: Index) {
         self.durable = self.durable.min(Index(from.0.saturating_sub(1)));
     }
 }
 
-impl Raft {
-    /// A leader takes its log for committed up to a place: a quorum must have it.
-    pub(crate) fn count_durable(&mut self, index: Index, seen: &mut Seen<'_>) {
-        let Some(leader) = self.replicas.get(&seen.node).filter(|leader| !leader.lost) else {
+impl RaftChecker {
+    /// Checks that the entry at a leader's new commit index is durable on a quorum.
+    pub(crate) fn check_durable_quorum(&mut self, index: Index, event: &mut CheckedEvent<'_>) {
+        let Some(leader) = self.replicas.get(&event.node).filter(|leader| !leader.is_untracked) else {
             return;
         };
         let Some(term) = leader.logs.certain().and_then(|log| log.term_at(index)) else { return };
-        let having = self.replicas.iter().filter(|(_, r)| r.has_durable(index, term));
-        let having = having.map(|(node, _)| *node).collect();
-        let word = Word { index, having, seen: **seen };
-        if let Some((voters, _)) = self.membership(seen.node) {
-            self.weigh(&word, (index, term), voters, seen);
+        let durable_on = self.replicas.iter().filter(|(_, r)| r.has_durable(index, term));
+        let having = durable_on.map(|(node, _)| *node).collect();
+        let commit = LeaderCommit { index, durable_on: having, witness: **event };
+        if let Some((voters, _)) = self.membership(event.node) {
+            self.check_majority(&commit, (index, term), voters, event);
         }
-        if self.words.len() >= KEPT {
-            self.words.pop_front();
+        if self.recent_commits.len() >= MAX_RECENT_COMMITS {
+            self.recent_commits.pop_front();
         }
-        self.words.push_back(word);
+        self.recent_commits.push_back(commit);
     }
 
-    /// A membership is told of only after its entry was committed: it counted all the same.
-    pub(crate) fn count_late(
+    /// Checks an earlier commit against a membership that was reported only after its entry was
+    /// committed.
+    pub(crate) fn check_late_membership(
         &mut self,
         (index, term): (Index, Term),
         voters: u16,
-        seen: &mut Seen<'_>,
+        event: &mut CheckedEvent<'_>,
     ) {
         if self.committed.term_at(index) != Some(term) {
             return;
         }
-        let at = self.words.partition_point(|word| word.index < index);
-        if let Some(word) = self.words.get(at).cloned() {
-            self.weigh(&word, (index, term), voters, seen);
+        let at = self.recent_commits.partition_point(|word| word.index < index);
+        if let Some(commit) = self.recent_commits.get(at).cloned() {
+            self.check_majority(&commit, (index, term), voters, event);
         }
     }
 
-    fn weigh(&self, word: &Word, entry: (Index, Term), voters: u16, seen: &mut Seen<'_>) {
-        if word.having.len() > usize::from(voters / 2) {
+    fn check_majority(&self, commit: &LeaderCommit, entry: (Index, Term), voters: u16, event: &mut CheckedEvent<'_>) {
+        if commit.durable_on.len() > usize::from(voters / 2) {
             return;
         }
-        let (replica, index, having) = (word.seen.node, word.index, word.having.clone());
-        let what = RaftFinding::CommittedWithoutQuorum { index, having, voters }.of(replica);
-        let appended = self.entries.get(&entry).map(|known| known.seen);
-        seen.report(Subject::COORDINATOR, what, appended.into_iter().chain([word.seen]));
+        let (replica, index, having) = (commit.witness.node, commit.index, commit.durable_on.clone());
+        let finding = RaftFinding::CommittedWithoutQuorum { index, having, voters }.for_replica(replica);
+        let appended = self.entries.get(&entry).map(|known| known.witness);
+        event.report(Subject::COORDINATOR, finding, appended.into_iter().chain([commit.witness]));
     }
 
-    /// A membership is in force at a replica; if it leads, by its own doing.
-    pub(crate) fn changed(&mut self, index: Index, seen: &mut Seen<'_>) {
-        let Some(replica) = self.replicas.get_mut(&seen.node) else { return };
-        let before = replica.changed.replace((index, **seen)).filter(|(before, _)| *before < index);
-        let Some(term) = replica.leads.filter(|_| index > replica.commit) else { return };
+    /// Records a membership change. If the replica is the leader, checks that the change is
+    /// allowed.
+    pub(crate) fn check_membership_change(&mut self, index: Index, event: &mut CheckedEvent<'_>) {
+        let Some(replica) = self.replicas.get_mut(&event.node) else { return };
+        let before = replica.last_change.replace((index, **event)).filter(|(before, _)| *before < index);
+        let Some(term) = replica.leader_term.filter(|_| index > replica.commit) else { return };
         let commit = replica.commit;
         let pending = before.filter(|(before, _)| *before > commit);
         if let Some((pending, first)) = pending {
-            let what = RaftFinding::OverlappingChange { index, pending }.of(seen.node);
-            seen.report(Subject::COORDINATOR, what, [first]);
+            let finding = RaftFinding::OverlappingChange { index, pending }.for_replica(event.node);
+            event.report(Subject::COORDINATOR, finding, [first]);
         } else if replica.logs.certain().is_some_and(|log| log.term_at(commit) < Some(term)) {
-            let what = RaftFinding::EarlyChange { index, term }.of(seen.node);
-            seen.report(Subject::COORDINATOR, what, []);
+            let finding = RaftFinding::EarlyChange { index, term }.for_replica(event.node);
+            event.report(Subject::COORDINATOR, finding, []);
         }
     }
 }

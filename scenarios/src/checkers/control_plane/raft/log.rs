@@ -1,31 +1,31 @@
-//! What a replica's log may be, as far as its points tell.
+//! Reconstructs the log of a replica from its trace points.
 //!
-//! By log matching the term at a place says everything before that place, so runs of terms are
-//! enough. After a restart it is not told how much of what was not durable the disk has kept: then
-//! a replica has several possible logs, until something that it does rules some of them out.
+//! By the log matching property, the term at an index determines all earlier entries, so a log can
+//! be stored as runs of terms. After a restart it is unknown which unsynced writes the disk kept.
+//! The replica then has several possible logs, until later trace points rule some of them out.
 
 use stormglass_engine::raft::{Index, Term};
 
 /// A log as runs of terms.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Log {
-    /// A snapshot stands for everything up to here: only the term at this very place is known.
+pub(crate) struct TermLog {
+    /// Last index covered by a snapshot. Terms before this index are unknown.
     base: Index,
     /// The first entry of each run, and its term.
     runs: Vec<(Index, Term)>,
     last: Index,
 }
 
-impl Log {
-    /// A log that begins after a snapshot.
-    pub(crate) fn after(index: Index, term: Term) -> Self {
-        Log { base: index, runs: vec![(index, term)], last: index }
+impl TermLog {
+    /// Creates a log that begins after a snapshot.
+    pub(crate) fn after_snapshot(index: Index, term: Term) -> Self {
+        TermLog { base: index, runs: vec![(index, term)], last: index }
     }
-    /// Whether a snapshot stands for this place.
+    /// Whether the index is before the last entry of the snapshot, so that its term is unknown.
     pub(crate) fn is_in_snapshot(&self, index: Index) -> bool {
         index < self.base
     }
-    /// The term at a place; none before the first entry known and behind the last.
+    /// Returns the term at an index; `None` before the first known entry or after the last.
     pub(crate) fn term_at(&self, index: Index) -> Option<Term> {
         if index > self.last {
             return None;
@@ -45,7 +45,7 @@ impl Log {
         self.last = index;
     }
 
-    /// Drops everything from a place on.
+    /// Removes the entries from index `from` on.
     pub(crate) fn truncate(&mut self, from: Index) {
         let last = Index(from.0.saturating_sub(1));
         if last >= self.last {
@@ -56,18 +56,18 @@ impl Log {
         self.base = self.base.min(last);
     }
 
-    /// The first place up to `upto` at which this log does not have what `committed` has.
-    pub(crate) fn lacks(&self, committed: &Log, upto: Index) -> Option<Index> {
+    /// Returns the first index up to `upto` at which this log differs from `committed`.
+    pub(crate) fn first_mismatch(&self, committed: &TermLog, upto: Index) -> Option<Index> {
         let upto = upto.min(committed.last);
         let begin = self.base.max(committed.base).max(Index(1));
         let starts = self.runs.iter().chain(&committed.runs).map(|(first, _)| *first);
         let end = Index(self.last.0 + 1);
-        let places = starts.chain([begin, end]).filter(|at| (begin..=upto).contains(at));
-        places.filter(|at| self.term_at(*at) != committed.term_at(*at)).min()
+        let candidates = starts.chain([begin, end]).filter(|at| (begin..=upto).contains(at));
+        candidates.filter(|at| self.term_at(*at) != committed.term_at(*at)).min()
     }
 
-    /// Takes over what `leader` has behind the end of this log, up to a place.
-    pub(crate) fn extend(&mut self, leader: &Log, upto: Index) {
+    /// Appends the entries that `leader` has after the end of this log, up to `upto`.
+    pub(crate) fn extend(&mut self, leader: &TermLog, upto: Index) {
         let begin = Index(self.last.0 + 1);
         for (at, (first, term)) in leader.runs.iter().enumerate() {
             let end = leader.runs.get(at + 1).map_or(leader.last, |(next, _)| Index(next.0 - 1));
@@ -82,43 +82,41 @@ impl Log {
 
 /// The possible logs of one replica.
 #[derive(Clone, Debug)]
-pub(crate) struct Logs {
-    /// Never empty. All have the same last place.
-    possible: Vec<Log>,
-    /// What the log was before it was cut or replaced, while that may not be durable.
-    older: Vec<Log>,
+pub(crate) struct PossibleLogs {
+    /// Never empty. All have the same last index.
+    possible: Vec<TermLog>,
+    /// Versions of the log from before a truncation or snapshot that may not be durable yet.
+    older: Vec<TermLog>,
 }
 
-impl Default for Logs {
+impl Default for PossibleLogs {
     fn default() -> Self {
-        Logs { possible: vec![Log::default()], older: Vec::new() }
+        PossibleLogs { possible: vec![TermLog::default()], older: Vec::new() }
     }
 }
 
-impl Logs {
-    /// Each of them.
-    pub(crate) fn possible(&self) -> &[Log] {
+impl PossibleLogs {
+    pub(crate) fn possible(&self) -> &[TermLog] {
         &self.possible
     }
-    /// The log, if there is no doubt.
-    pub(crate) fn certain(&self) -> Option<&Log> {
+    /// Returns the log if only one is possible.
+    pub(crate) fn certain(&self) -> Option<&TermLog> {
         match self.possible.as_slice() {
             [log] => Some(log),
             _ => None,
         }
     }
-    /// The last place.
-    pub(crate) fn last(&self) -> Index {
+    pub(crate) fn last_index(&self) -> Index {
         self.possible[0].last
     }
 
-    /// Keeps the logs that `can` be; all of them if none can, and then it is false.
-    pub(crate) fn retain(&mut self, can: impl Fn(&Log) -> bool) -> bool {
-        let some = self.possible.iter().any(&can);
-        if some {
-            self.possible.retain(can);
+    /// Keeps the logs that satisfy `is_possible`. If none does, keeps all and returns false.
+    pub(crate) fn retain(&mut self, is_possible: impl Fn(&TermLog) -> bool) -> bool {
+        let any_possible = self.possible.iter().any(&is_possible);
+        if any_possible {
+            self.possible.retain(is_possible);
         }
-        some
+        any_possible
     }
 
     pub(crate) fn append(&mut self, index: Index, term: Term) {
@@ -128,44 +126,45 @@ impl Logs {
     pub(crate) fn truncate(&mut self, from: Index) {
         self.older.extend(self.possible.iter().cloned());
         self.possible.iter_mut().for_each(|log| log.truncate(from));
-        unique(&mut self.possible);
-        unique(&mut self.older);
+        deduplicate(&mut self.possible);
+        deduplicate(&mut self.older);
     }
 
     pub(crate) fn install(&mut self, index: Index, term: Term) {
-        let now = vec![Log::after(index, term)];
-        self.older.append(&mut std::mem::replace(&mut self.possible, now));
+        let installed = vec![TermLog::after_snapshot(index, term)];
+        self.older.append(&mut std::mem::replace(&mut self.possible, installed));
     }
 
-    /// The log is durable up to a place. Only if that is all of it are older ones gone for sure.
-    pub(crate) fn persisted(&mut self, last: Index) {
-        if last == self.last() {
+    /// Handles a sync up to `last`. Older versions are ruled out only if the whole log is durable.
+    pub(crate) fn on_persisted(&mut self, last: Index) {
+        if last == self.last_index() {
             self.older.clear();
         }
     }
 
-    /// A new life begins with a log up to `last`. False if no log was ever so long.
-    pub(crate) fn recovered(&mut self, last: Index) -> bool {
-        let mut found = std::mem::take(&mut self.older);
-        found.append(&mut self.possible);
-        found.retain(|log| log.last >= last);
-        found.iter_mut().for_each(|log| log.truncate(Index(last.0 + 1)));
-        unique(&mut found);
-        if found.is_empty() {
-            *self = Logs::default();
+    /// Handles a restart with a log that ends at `last`. Returns false if no version of the log was
+    /// that long.
+    pub(crate) fn on_recovered(&mut self, last: Index) -> bool {
+        let mut candidates = std::mem::take(&mut self.older);
+        candidates.append(&mut self.possible);
+        candidates.retain(|log| log.last >= last);
+        candidates.iter_mut().for_each(|log| log.truncate(Index(last.0 + 1)));
+        deduplicate(&mut candidates);
+        if candidates.is_empty() {
+            *self = PossibleLogs::default();
             return false;
         }
-        self.possible = found;
+        self.possible = candidates;
         true
     }
 }
 
-fn unique(logs: &mut Vec<Log>) {
-    let mut kept: Vec<Log> = Vec::with_capacity(logs.len());
+fn deduplicate(logs: &mut Vec<TermLog>) {
+    let mut distinct: Vec<TermLog> = Vec::with_capacity(logs.len());
     for log in logs.drain(..) {
-        if !kept.contains(&log) {
-            kept.push(log);
+        if !distinct.contains(&log) {
+            distinct.push(log);
         }
     }
-    *logs = kept;
+    *logs = distinct;
 }

@@ -1,57 +1,56 @@
-//! Verifies: that whatever replicas apply at a place is the same entry everywhere, the one that is
-//! in the log and is committed; that each life applies in order, without gaps, from the beginning
-//! or from behind a snapshot of its own (`state-machine-safety`).
+//! Verifies that all replicas apply the same committed entry at each index, and that each
+//! incarnation applies entries in order and without gaps, starting at the beginning or after one of
+//! its snapshots (`state-machine-safety`).
 //!
-//! Does not verify: what applying an entry does.
+//! Does not verify: the effect of applying an entry.
 
 use stormglass_engine::raft::{Index, Term};
 use stormglass_sim::sorted::{SortedMap, SortedSet};
 
-use crate::checkers::checker::Seen;
+use crate::checkers::checker::CheckedEvent;
 use crate::checkers::finding::{LogEntry, RaftFinding, Subject, Witness};
 
-/// What was applied anywhere.
+/// The first entry that any replica applied at each index.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Machines {
+pub(crate) struct AppliedEntries {
     applied: SortedMap<Index, (Term, u64, Witness)>,
 }
 
-/// How far one replica has come.
+/// Position of one replica's state machine.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Progress {
-    /// The last entry applied in this life.
+pub(crate) struct ApplyProgress {
+    /// Last index applied in the current incarnation.
     last: Option<Index>,
-    /// The last places of snapshots that a life may begin behind.
+    /// Last indexes of the snapshots from which an incarnation may start.
     snapshots: SortedSet<Index>,
-    /// A leader's snapshot, which this life may go on behind.
+    /// Last index of a snapshot from the leader, to which the current incarnation may skip.
     installed: Option<Index>,
 }
 
-impl Progress {
-    /// A new life begins.
-    pub(crate) fn recovered(&mut self) {
+impl ApplyProgress {
+    pub(crate) fn on_recovered(&mut self) {
         self.last = None;
         self.installed = None;
     }
-    /// It has a snapshot of its own.
-    pub(crate) fn compacted(&mut self, index: Index) {
+    /// Records a snapshot that the replica took itself.
+    pub(crate) fn on_compacted(&mut self, index: Index) {
         self.snapshots.insert(index);
     }
-    /// It got a snapshot.
-    pub(crate) fn installed(&mut self, index: Index) {
+    /// Records a snapshot received from the leader.
+    pub(crate) fn on_installed(&mut self, index: Index) {
         self.snapshots.insert(index);
         self.installed = Some(index);
     }
 
-    /// Takes note that an entry is applied. False if it is not the next one.
-    fn applies(&mut self, index: Index) -> bool {
+    /// Records an applied index. Returns false if it is not the next one.
+    fn advance(&mut self, index: Index) -> bool {
         let before = Index(index.0.saturating_sub(1));
-        let behind_snapshot = match self.last {
+        let follows_snapshot = match self.last {
             None => before == Index(0) || self.snapshots.contains(&before),
             Some(_) => self.installed == Some(before),
         };
-        let is_next = behind_snapshot || self.last == Some(before);
-        if behind_snapshot {
+        let is_next = follows_snapshot || self.last == Some(before);
+        if follows_snapshot {
             self.installed = None;
         }
         self.last = Some(index);
@@ -59,23 +58,23 @@ impl Progress {
     }
 }
 
-impl Machines {
-    /// A replica applies an entry.
-    pub(crate) fn applies(
+impl AppliedEntries {
+    /// Checks an entry that a replica applies.
+    pub(crate) fn on_applied(
         &mut self,
-        (index, term, print): (Index, Term, u64),
-        progress: &mut Progress,
-        seen: &mut Seen<'_>,
+        (index, term, fingerprint): (Index, Term, u64),
+        progress: &mut ApplyProgress,
+        event: &mut CheckedEvent<'_>,
     ) {
-        let (replica, entry, after) = (seen.node, LogEntry { index, term }, progress.last);
-        if !progress.applies(index) {
-            let what = RaftFinding::AppliedOutOfOrder { entry, after }.of(replica);
-            seen.report(Subject::COORDINATOR, what, []);
+        let (replica, entry, after) = (event.node, LogEntry { index, term }, progress.last);
+        if !progress.advance(index) {
+            let finding = RaftFinding::AppliedOutOfOrder { entry, after }.for_replica(replica);
+            event.report(Subject::COORDINATOR, finding, []);
         }
-        let (of, known, first) = *self.applied.entry(index).or_insert((term, print, **seen));
-        if (of, known) != (term, print) {
-            let what = RaftFinding::AppliedDifferently { entry, first: of }.of(replica);
-            seen.report(Subject::COORDINATOR, what, [first]);
+        let (first_term, first_fingerprint, first) = *self.applied.entry(index).or_insert((term, fingerprint, **event));
+        if (first_term, first_fingerprint) != (term, fingerprint) {
+            let finding = RaftFinding::AppliedDifferently { entry, first: first_term }.for_replica(replica);
+            event.report(Subject::COORDINATOR, finding, [first]);
         }
     }
 }

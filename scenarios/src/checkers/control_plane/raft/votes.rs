@@ -1,27 +1,25 @@
-//! Verifies: that a replica votes at most once in a term, also across restarts as far as a vote was
-//! certainly told; that it never goes back to an older term within a life, nor to one before a vote
-//! that was told: it could vote again (`one-vote`).
+//! Verifies `one-vote`: a replica votes at most once per term, also across restarts if the vote was
+//! certainly sent. Its term never decreases within an incarnation, and never falls below the term
+//! of a sent vote, because it could then vote again.
 //!
-//! Does not verify: that a vote was deserved (leader completeness shows that).
+//! Does not verify: that the candidate's log was up to date (see `leader-completeness`).
 //!
-//! A vote is observed before it is durable, and told only then. One that a crash overtook was never
-//! told, and the replica may vote again. It was told for certain if the candidate could not have
-//! been elected without it, if it was the candidate's own and it was elected, or if a later entry
-//! of the same log is durable.
+//! A vote is observed before it is durable, and sent only afterwards. If the replica crashes in
+//! between, it may vote again. A vote was certainly sent if the candidate needed it to win, if it
+//! was the winner's own vote, or if a later entry of the same log is durable.
 
 use stormglass_engine::raft::{Index, ReplicaId, Term};
 use stormglass_sim::node::NodeId;
 
-use crate::checkers::checker::Seen;
+use crate::checkers::checker::CheckedEvent;
 use crate::checkers::finding::{RaftFinding, Subject, Witness};
 
 /// The votes of one replica.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Votes {
     cast: Vec<Vote>,
-    /// Which life this is.
-    life: u32,
-    /// The newest term of this life.
+    incarnation: u32,
+    /// Newest term in the current incarnation.
     term: Term,
 }
 
@@ -29,99 +27,100 @@ pub(crate) struct Votes {
 struct Vote {
     term: Term,
     to: ReplicaId,
-    life: u32,
-    /// Certainly told.
-    told: bool,
-    /// An entry behind which it was cast: when that is exceeded by durable ones, it is durable.
-    behind: Option<Index>,
-    seen: Witness,
+    incarnation: u32,
+    /// Whether the vote was certainly sent.
+    was_sent: bool,
+    /// First entry appended after the vote. Once that entry is durable, so is the vote.
+    next_entry: Option<Index>,
+    witness: Witness,
 }
 
 impl Votes {
-    /// A new life begins, in the term that the disk knows.
-    pub(crate) fn recovered(&mut self, term: Term, seen: &mut Seen<'_>) {
-        let forgotten = |vote: &&Vote| vote.told && vote.term > term;
+    /// Handles a restart in the term stored on disk, and checks that no sent vote was forgotten.
+    pub(crate) fn on_recovered(&mut self, term: Term, event: &mut CheckedEvent<'_>) {
+        let forgotten = |vote: &&Vote| vote.was_sent && vote.term > term;
         if let Some(vote) = self.cast.iter().rev().find(forgotten) {
-            let (replica, found, term) = (seen.node, term, vote.term);
-            let what = RaftFinding::VoteForgotten { found, vote: vote.to, term }.of(replica);
-            seen.report(Subject::COORDINATOR, what, [vote.seen]);
+            let (replica, found, term) = (event.node, term, vote.term);
+            let finding = RaftFinding::VoteForgotten { found, vote: vote.to, term }.for_replica(replica);
+            event.report(Subject::COORDINATOR, finding, [vote.witness]);
         }
-        self.life += 1;
+        self.incarnation += 1;
         self.term = term;
     }
 
-    /// Whether it voted for somebody in a term, in any life.
-    pub(crate) fn has(&self, term: Term, to: ReplicaId) -> bool {
+    /// Whether the replica voted for `to` in `term`, in any incarnation.
+    pub(crate) fn has_voted(&self, term: Term, to: ReplicaId) -> bool {
         self.cast.iter().rev().any(|vote| vote.term == term && vote.to == to)
     }
 
-    /// It votes.
-    pub(crate) fn cast(&mut self, (term, to): (Term, ReplicaId), seen: &mut Seen<'_>) {
+    /// Records a vote and checks it against earlier votes.
+    pub(crate) fn on_vote(&mut self, (term, to): (Term, ReplicaId), event: &mut CheckedEvent<'_>) {
         if term < self.term {
-            let (replica, newest) = (seen.node, self.term);
-            let what = RaftFinding::VotedInOldTerm { vote: to, term, newest }.of(replica);
-            seen.report(Subject::COORDINATOR, what, []);
+            let (replica, newest) = (event.node, self.term);
+            let finding = RaftFinding::VotedInOldTerm { vote: to, term, newest }.for_replica(replica);
+            event.report(Subject::COORDINATOR, finding, []);
         }
         self.term = self.term.max(term);
-        let vote = Vote { term, to, life: self.life, told: false, behind: None, seen: **seen };
-        let rival = |known: &&Vote| {
-            known.term == term && known.to != to && (known.told || known.life == self.life)
+        let vote = Vote { term, to, incarnation: self.incarnation, was_sent: false, next_entry: None, witness: **event };
+        let conflicts = |known: &&Vote| {
+            known.term == term && known.to != to && (known.was_sent || known.incarnation == self.incarnation)
         };
-        if let Some(known) = self.cast.iter().find(rival) {
-            report(seen.node, known, &vote, seen);
+        if let Some(known) = self.cast.iter().find(conflicts) {
+            report_double_vote(event.node, known, &vote, event);
         }
         self.cast.push(vote);
     }
 
-    /// An entry is appended behind the votes of this life.
-    pub(crate) fn appended(&mut self, index: Index) {
-        let life = self.life;
-        for vote in self.cast.iter_mut().rev().take_while(|vote| vote.life == life) {
-            vote.behind.get_or_insert(index);
+    /// Records the first entry that follows each vote of the current incarnation.
+    pub(crate) fn on_appended(&mut self, index: Index) {
+        let incarnation = self.incarnation;
+        for vote in self.cast.iter_mut().rev().take_while(|vote| vote.incarnation == incarnation) {
+            vote.next_entry.get_or_insert(index);
         }
     }
 
-    /// Entries from a place on are gone, so that others can come there.
-    pub(crate) fn truncated(&mut self, from: Index) {
-        let of_life = self.cast.iter_mut().rev().take_while(|vote| vote.life == self.life);
-        of_life.filter(|vote| vote.behind >= Some(from)).for_each(|vote| vote.behind = None);
+    /// Detaches votes from truncated entries, whose indexes may be reused.
+    pub(crate) fn on_truncated(&mut self, from: Index) {
+        let current = self.cast.iter_mut().rev().take_while(|vote| vote.incarnation == self.incarnation);
+        current.filter(|vote| vote.next_entry >= Some(from)).for_each(|vote| vote.next_entry = None);
     }
 
-    /// The log is durable up to a place.
-    pub(crate) fn persisted(&mut self, last: Index) {
-        let of_life = self.cast.iter_mut().rev().take_while(|vote| vote.life == self.life);
-        for vote in of_life {
-            vote.told |= vote.behind.is_some_and(|index| index <= last);
+    /// Marks the votes that precede a durable entry as sent.
+    pub(crate) fn on_persisted(&mut self, last: Index) {
+        let current = self.cast.iter_mut().rev().take_while(|vote| vote.incarnation == self.incarnation);
+        for vote in current {
+            vote.was_sent |= vote.next_entry.is_some_and(|index| index <= last);
         }
     }
 
-    /// It is certain that a vote was told: somebody was elected with it.
-    pub(crate) fn counted(
+    /// Marks a vote as sent because a leader was elected with it, and checks it against later
+    /// votes.
+    pub(crate) fn mark_sent(
         &mut self,
         (node, term, to): (NodeId, Term, ReplicaId),
-        seen: &mut Seen<'_>,
+        event: &mut CheckedEvent<'_>,
     ) {
         let Some(at) = self.cast.iter().rposition(|vote| vote.term == term && vote.to == to) else {
             return;
         };
-        self.cast[at].told = true;
+        self.cast[at].was_sent = true;
         let vote = self.cast[at];
-        // An earlier vote that a crash overtook does not count; a later one always does.
-        let rival = |known: &&Vote| known.term == term && known.to != to;
-        if let Some(later) = self.cast[at..].iter().find(rival) {
-            report(node, &vote, later, seen);
+        // An earlier vote may have been lost in a crash, but a later one always conflicts.
+        let conflicts = |known: &&Vote| known.term == term && known.to != to;
+        if let Some(later) = self.cast[at..].iter().find(conflicts) {
+            report_double_vote(node, &vote, later, event);
         }
     }
 }
 
 #[cold]
-fn report(replica: NodeId, first: &Vote, second: &Vote, seen: &mut Seen<'_>) {
-    let what = RaftFinding::VotedTwice {
+fn report_double_vote(replica: NodeId, first: &Vote, second: &Vote, event: &mut CheckedEvent<'_>) {
+    let finding = RaftFinding::VotedTwice {
         term: first.term,
         first: first.to,
         second: second.to,
-        restarted: first.life != second.life,
+        restarted: first.incarnation != second.incarnation,
     }
-    .of(replica);
-    seen.report(Subject::COORDINATOR, what, [first.seen, second.seen]);
+    .for_replica(replica);
+    event.report(Subject::COORDINATOR, finding, [first.witness, second.witness]);
 }

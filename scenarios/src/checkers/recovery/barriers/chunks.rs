@@ -1,32 +1,30 @@
-//! A queue of plain values that is appended one by one, dropped from the front in bulk, and cheap
-//! to clone: full chunks are shared.
+//! A queue that is appended to one value at a time and dropped from the front in bulk. Cloning is
+//! cheap, because full chunks are shared.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// Values in a chunk.
-const CHUNK: usize = 256;
+const CHUNK_SIZE: usize = 256;
 
-/// The queue. Positions are absolute: they count all values ever pushed.
+/// A chunked queue. Positions are absolute: they count all values ever pushed.
 ///
-/// Invariants: every chunk of `full` has `CHUNK` values, `tail` at most as many; `base` is the
-/// position of the first stored value, and `base <= start <= end()`.
+/// Invariants: every chunk of `full` has `CHUNK_SIZE` values, and `tail` has at most that many.
+/// `base` is the position of the first stored value, and `base <= start <= end()`.
 #[derive(Clone, Debug)]
-pub(crate) struct Chunks<T> {
+pub(crate) struct ChunkedQueue<T> {
     full: VecDeque<Arc<Vec<T>>>,
     tail: Vec<T>,
     base: u64,
     start: u64,
 }
 
-impl<T> Default for Chunks<T> {
+impl<T> Default for ChunkedQueue<T> {
     fn default() -> Self {
-        Chunks { full: VecDeque::new(), tail: Vec::new(), base: 0, start: 0 }
+        ChunkedQueue { full: VecDeque::new(), tail: Vec::new(), base: 0, start: 0 }
     }
 }
 
-impl<T> Chunks<T> {
-    /// Appends a value.
+impl<T> ChunkedQueue<T> {
     #[inline]
     pub(crate) fn push(&mut self, value: T) {
         self.make_room();
@@ -34,19 +32,19 @@ impl<T> Chunks<T> {
     }
     #[inline]
     fn make_room(&mut self) {
-        if self.tail.len() == CHUNK {
-            let full = std::mem::replace(&mut self.tail, Vec::with_capacity(CHUNK));
+        if self.tail.len() == CHUNK_SIZE {
+            let full = std::mem::replace(&mut self.tail, Vec::with_capacity(CHUNK_SIZE));
             self.full.push_back(Arc::new(full));
         }
     }
-    /// Appends what `make` makes of each of these.
+    /// Appends the result of `map` for each of `items`.
     #[inline]
-    pub(crate) fn extend<F>(&mut self, mut from: &[F], make: impl Fn(&F) -> T) {
-        while !from.is_empty() {
+    pub(crate) fn extend<F>(&mut self, mut items: &[F], map: impl Fn(&F) -> T) {
+        while !items.is_empty() {
             self.make_room();
-            let (now, rest) = from.split_at(from.len().min(CHUNK - self.tail.len()));
-            self.tail.extend(now.iter().map(&make));
-            from = rest;
+            let (fitting, rest) = items.split_at(items.len().min(CHUNK_SIZE - self.tail.len()));
+            self.tail.extend(fitting.iter().map(&map));
+            items = rest;
         }
     }
     /// The value pushed last, unless it was dropped.
@@ -58,17 +56,17 @@ impl<T> Chunks<T> {
     pub(crate) fn start(&self) -> u64 {
         self.start
     }
-    /// The position of the next value to come.
+    /// The position of the next value to be pushed.
     #[inline]
     pub(crate) fn end(&self) -> u64 {
-        self.base + (self.full.len() * CHUNK + self.tail.len()) as u64
+        self.base + (self.full.len() * CHUNK_SIZE + self.tail.len()) as u64
     }
     /// Drops the values before a position.
     pub(crate) fn drop_to(&mut self, position: u64) {
         self.start = position.clamp(self.start, self.end());
-        while !self.full.is_empty() && self.base + CHUNK as u64 <= self.start {
+        while !self.full.is_empty() && self.base + CHUNK_SIZE as u64 <= self.start {
             self.full.pop_front();
-            self.base += CHUNK as u64;
+            self.base += CHUNK_SIZE as u64;
         }
         if self.start == self.end() {
             self.base = self.start;

@@ -1,8 +1,8 @@
-//! Verifies, of a database: that the table of each sink with transactions has exactly the rows in
-//! the end that were committed (`output-equals-oracle`). `outputs` compares these with the
-//! oracle's.
+//! Verifies, if the receiver is a database, that the table of each transactional sink finally has
+//! exactly the committed rows (`output-equals-oracle`). `outputs` compares the committed rows with
+//! the oracle's.
 //!
-//! Does not verify: the order of rows, or what is there in between.
+//! Does not verify: the order of rows, or intermediate states.
 
 use std::collections::BTreeMap;
 
@@ -10,52 +10,52 @@ use stormglass_engine::api::topology::{Component, ComponentKind};
 use stormglass_engine::model::ids::{ComponentId, TaskId};
 use stormglass_engine::observation::Observation;
 
-use super::outputs::Output;
+use super::outputs::SinkOutput;
 use crate::checkers::checker::Findings;
 use crate::checkers::finding::{Finding, Witness};
 use crate::oracle::dataflow::Dataflow;
 
-/// Rows in any order: their number, and the sum of the fingerprints of their values.
-type Rows = (u64, u64);
+/// Order-independent digest of rows: their number, and the sum of their fingerprints.
+type RowDigest = (u64, u64);
 
-/// What sinks with transactions have committed, by component.
+/// Digest of the rows that each transactional sink has committed.
 #[derive(Clone, Debug, Default)]
-pub(super) struct CommittedRows(BTreeMap<ComponentId, Rows>);
+pub(super) struct CommittedRows(BTreeMap<ComponentId, RowDigest>);
 
-fn add((rows, sum): &mut Rows, print: u64) {
+fn add_row((rows, sum): &mut RowDigest, fingerprint: u64) {
     *rows += 1;
-    *sum = sum.wrapping_add(print);
+    *sum = sum.wrapping_add(fingerprint);
 }
 
-fn has_transactions(component: &&Component) -> bool {
-    matches!(component.kind, ComponentKind::Sink(how) if how.waits())
+fn is_transactional_sink(component: &&Component) -> bool {
+    matches!(component.kind, ComponentKind::Sink(how) if how.is_transactional())
 }
 
 impl CommittedRows {
-    /// A transaction became visible.
-    pub(super) fn published(&mut self, dataflow: &Dataflow, task: TaskId, outputs: &[Output]) {
+    /// Adds the outputs of a committed transaction.
+    pub(super) fn on_published(&mut self, dataflow: &Dataflow, task: TaskId, outputs: &[SinkOutput]) {
         if let Some(component) = dataflow.component(task) {
             let rows = self.0.entry(component.id).or_default();
-            outputs.iter().for_each(|(.., print)| add(rows, *print));
+            outputs.iter().for_each(|(.., print)| add_row(rows, *print));
         }
     }
 
-    /// Compares the tables with it.
+    /// Compares the final rows of the database with the committed rows.
     pub(super) fn compare(&self, dataflow: &Dataflow, rows: &[Witness], findings: &mut Findings) {
-        let mut tables: BTreeMap<ComponentId, Rows> = BTreeMap::new();
+        let mut tables: BTreeMap<ComponentId, RowDigest> = BTreeMap::new();
         for row in rows {
-            let Observation::RowKept { task, print, .. } = row.what else { continue };
+            let Observation::RowKept { task, print, .. } = row.observation else { continue };
             if let Some(component) = dataflow.component(task) {
-                add(tables.entry(component.id).or_default(), print);
+                add_row(tables.entry(component.id).or_default(), print);
             }
         }
-        for sink in dataflow.topology.components().iter().filter(has_transactions) {
-            let of = |all: &BTreeMap<ComponentId, Rows>| all.get(&sink.id).copied();
-            let (found, due) = (of(&tables).unwrap_or_default(), of(&self.0).unwrap_or_default());
-            if found != due {
-                let (component, rows, committed) = (sink.id, found.0, due.0);
-                let what = Finding::CommittedRowsDiffer { component, rows, committed };
-                findings.report(dataflow.subject_of(component), what, []);
+        for sink in dataflow.topology.components().iter().filter(is_transactional_sink) {
+            let digest_in = |all: &BTreeMap<ComponentId, RowDigest>| all.get(&sink.id).copied();
+            let (found, expected) = (digest_in(&tables).unwrap_or_default(), digest_in(&self.0).unwrap_or_default());
+            if found != expected {
+                let (component, rows, committed) = (sink.id, found.0, expected.0);
+                let finding = Finding::CommittedRowsDiffer { component, rows, committed };
+                findings.report(dataflow.subject_of(component), finding, []);
             }
         }
     }

@@ -1,14 +1,17 @@
-//! Verifies, of sinks without transactions: that whatever a completed checkpoint covers was visible
-//! before it completed (`no-loss`), in the order and with the values of the oracle
-//! (`output-equals-oracle`); that a row never gives way to one of an older generation (`fencing`),
-//! and that a receiver which starts again has every row that was visible, or a newer one
-//! (`no-loss`); at the end of a run whose input is covered, that the rows are exactly the oracle's
-//! last writes (`no-loss` for a key that is missing, `output-equals-oracle` for all else). A write
-//! that a restart rolled back stays in the table unless its key is written again. That breaks
-//! exactly-once; with at-least-once it is a duplicate.
+//! Verifies, for non-transactional sinks:
 //!
-//! Does not verify: the values of what was visible and then written again after a restore; that a
-//! receiver keeps the records of a plain sink, which it passes on.
+//! * Outputs that a checkpoint covers are visible before it completes (`no-loss`), in the oracle's
+//!   order and with the oracle's values (`output-equals-oracle`).
+//! * An older generation never overwrites a row of a newer one (`fencing`).
+//! * A restarted receiver has every row that was visible, or a newer version (`no-loss`).
+//! * Once checkpoints cover the whole input, the rows equal the oracle's last writes (`no-loss` for
+//!   a missing key, otherwise `output-equals-oracle`).
+//!
+//! A write that a restart rolled back stays in the table unless its key is written again. This
+//! breaks exactly-once; under at-least-once it counts as a duplicate.
+//!
+//! Does not verify: the values of outputs that are written again after a restore, or that the
+//! receiver keeps the records of a plain sink, which it only forwards.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -18,21 +21,21 @@ use stormglass_engine::observation::Observation;
 use stormglass_format::scenario::{Guarantee, Scenario};
 
 use super::history::History;
-use super::outputs::{Output, tuple};
-use super::sums::{Sum, Sums};
-use crate::checkers::checker::{Findings, Seen};
-use crate::checkers::finding::{Finding, Written};
+use super::outputs::{SinkOutput, tuple_id};
+use super::sums::{Sum, SumChecker};
+use crate::checkers::checker::{Findings, CheckedEvent};
+use crate::checkers::finding::{Finding, SinkWrite};
 use crate::oracle::dataflow::Dataflow;
 
-/// The key of an output; 0 if its sink has none.
+/// Fingerprint of an output's key; 0 if the sink is not keyed.
 type Key = u64;
 
-/// What the oracle says that a sink task wrote in an epoch.
+/// The writes of one sink task in one epoch.
 #[derive(Clone, Debug)]
-pub(crate) struct Due {
+pub(crate) struct EpochWrites {
     pub(crate) task: TaskId,
-    pub(crate) outputs: Vec<(Key, Output)>,
-    /// What it added to sums.
+    pub(crate) outputs: Vec<(Key, SinkOutput)>,
+    /// Amounts added to the sums of an aggregating sink.
     pub(crate) sums: Vec<(Key, i64)>,
 }
 
@@ -41,51 +44,51 @@ pub(crate) struct Due {
 pub(crate) struct Row {
     generation: Generation,
     sequence: u32,
-    print: u64,
+    fingerprint: u64,
 }
 
-/// What sinks without transactions have made visible.
+/// Tracks the outputs that non-transactional sinks have made visible.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Direct {
-    /// By task: what the newest generation made visible and no completed checkpoint covers.
-    written: Vec<VecDeque<(Key, Output)>>,
+pub(crate) struct DirectSinkChecker {
+    /// By task: visible writes of the newest generation that no completed checkpoint covers.
+    written: Vec<VecDeque<(Key, SinkOutput)>>,
     /// By component and key.
     rows: BTreeMap<(u16, Key), Row>,
     /// The oracle's last write of each key, with its generation.
-    due: BTreeMap<(u16, Key), (Output, Generation)>,
+    expected: BTreeMap<(u16, Key), (SinkOutput, Generation)>,
     /// By component and key: fingerprints of the writes that restarts have rolled back.
     rolled_back: BTreeSet<(u16, Key, u64)>,
     exactly_once: bool,
-    /// Those of aggregating sinks.
-    pub(crate) sums: Sums,
-    /// Whether the last write wins, however late it comes: a distributed table has no fence.
-    last_wins: bool,
-    /// The rows that a receiver which starts again has told so far.
-    kept: BTreeSet<(u16, Key)>,
-    /// Outputs of plain sinks that became visible and will again, or did before.
-    pub(crate) repeated: u64,
+    pub(crate) sums: SumChecker,
+    /// Whether late writes of older versions are ignored instead of reported. A distributed table
+    /// has no fencing and resolves conflicts by last write wins.
+    last_write_wins: bool,
+    /// Rows that a restarted receiver has reported so far.
+    recovered: BTreeSet<(u16, Key)>,
+    /// Number of plain-sink outputs that a restart rolled back, and that are therefore published
+    /// twice.
+    pub(crate) duplicates: u64,
 }
 
-/// The sinks without transactions, and how each writes.
-fn of_component(dataflow: &Dataflow, task: TaskId) -> Option<(u16, Delivery)> {
+/// Returns the component and delivery mode of a task, if it belongs to a non-transactional sink.
+fn direct_sink(dataflow: &Dataflow, task: TaskId) -> Option<(u16, Delivery)> {
     let component = dataflow.component(task)?;
     match component.kind {
-        ComponentKind::Sink(how) if !how.waits() => Some((component.id.0, how)),
+        ComponentKind::Sink(delivery) if !delivery.is_transactional() => Some((component.id.0, delivery)),
         _ => None,
     }
 }
 
-impl Direct {
-    /// Nothing is visible yet.
+impl DirectSinkChecker {
     pub(crate) fn new(dataflow: &Dataflow, scenario: &Scenario) -> Self {
         let written = vec![VecDeque::new(); dataflow.component_of.len()];
         let exactly_once = scenario.guarantee == Guarantee::ExactlyOnce;
-        let (sums, last_wins) = (Sums::new(exactly_once), scenario.cluster.table_nodes > 0);
-        Direct { written, sums, last_wins, exactly_once, ..Direct::default() }
+        let (sums, last_write_wins) = (SumChecker::new(exactly_once), scenario.cluster.table_nodes > 0);
+        DirectSinkChecker { written, sums, last_write_wins, exactly_once, ..DirectSinkChecker::default() }
     }
 
-    /// A new generation: what the old one wrote since the last completed checkpoint comes again.
-    pub(crate) fn granted(&mut self, dataflow: &Dataflow) {
+    /// Rolls back the writes that the previous generation made since the last completed checkpoint.
+    pub(crate) fn on_granted(&mut self, dataflow: &Dataflow) {
         for at in 0..self.written.len() {
             for write in std::mem::take(&mut self.written[at]) {
                 self.roll_back(TaskId(at as u16), write, dataflow);
@@ -93,210 +96,212 @@ impl Direct {
         }
     }
 
-    /// A visible write will never be covered by a checkpoint.
-    fn roll_back(&mut self, task: TaskId, (key, (.., print)): (Key, Output), dataflow: &Dataflow) {
-        match of_component(dataflow, task) {
-            Some((_, how)) if how.repeats() => self.repeated += 1,
+    /// Records a visible write that no checkpoint will ever cover.
+    fn roll_back(&mut self, task: TaskId, (key, (.., fingerprint)): (Key, SinkOutput), dataflow: &Dataflow) {
+        match direct_sink(dataflow, task) {
+            Some((_, delivery)) if delivery.may_duplicate() => self.duplicates += 1,
             Some((component, Delivery::Idempotent)) => {
-                self.rolled_back.insert((component, key, print));
+                self.rolled_back.insert((component, key, fingerprint));
             }
             _ => {}
         }
     }
 
-    /// Something became visible, or was found again.
-    pub(crate) fn observed(
+    /// Handles a write that became visible, or a row that a restarted receiver reported.
+    pub(crate) fn on_observation(
         &mut self,
         dataflow: &Dataflow,
         newest: Generation,
-        seen: &mut Seen<'_>,
+        event: &mut CheckedEvent<'_>,
     ) {
-        match seen.what {
+        match event.observation {
             Observation::Appended { task, generation, root, child, print } => {
-                self.wrote(task, generation == newest, (0, (root, child, print)), dataflow);
+                self.record_write(task, generation == newest, (0, (root, child, print)), dataflow);
             }
             Observation::Upserted { task, generation, sequence, key, root, child, print } => {
-                self.wrote(task, generation == newest, (key, (root, child, print)), dataflow);
-                let row = Row { generation, sequence, print };
-                self.row(dataflow, task, key, row, seen);
+                self.record_write(task, generation == newest, (key, (root, child, print)), dataflow);
+                let row = Row { generation, sequence, fingerprint: print };
+                self.upsert_row(dataflow, task, key, row, event);
             }
             Observation::Aggregated { task, key, value, records } => {
-                let Some((component, _)) = of_component(dataflow, task) else { return };
-                self.sums.found((component, key), Sum { value, records });
+                let Some((component, _)) = direct_sink(dataflow, task) else { return };
+                self.sums.set_visible((component, key), Sum { value, records });
             }
-            Observation::ServiceReturned { .. } => self.sums.returned(),
+            Observation::ServiceReturned { .. } => self.sums.on_receiver_restarted(),
             Observation::RowKept { task, generation, sequence, key, print } => {
-                let Some((component, _)) = of_component(dataflow, task) else { return };
-                let row = Row { generation, sequence, print };
+                let Some((component, _)) = direct_sink(dataflow, task) else { return };
+                let row = Row { generation, sequence, fingerprint: print };
                 let known = self.rows.insert((component, key), row);
-                self.kept.insert((component, key));
-                let older =
+                self.recovered.insert((component, key));
+                let is_newer =
                     |known: &Row| (known.generation, known.sequence) > (generation, sequence);
-                if known.is_some_and(|known| older(&known)) {
-                    seen.report(dataflow.subject(task), Finding::RowReverted { task, key }, []);
+                if known.is_some_and(|known| is_newer(&known)) {
+                    event.report(dataflow.subject(task), Finding::RowReverted { task, key }, []);
                 }
             }
             Observation::RowsKept { .. } => {
-                let kept = std::mem::take(&mut self.kept);
-                if let Some(&(component, key)) = self.rows.keys().find(|row| !kept.contains(row)) {
+                let recovered = std::mem::take(&mut self.recovered);
+                if let Some(&(component, key)) = self.rows.keys().find(|row| !recovered.contains(row)) {
                     let component = ComponentId(component);
-                    let (who, what) =
+                    let (subject, finding) =
                         (dataflow.subject_of(component), Finding::RowForgotten { component, key });
-                    seen.report(who, what, []);
+                    event.report(subject, finding, []);
                 }
             }
             _ => {}
         }
     }
 
-    fn wrote(&mut self, task: TaskId, newest: bool, write: (Key, Output), dataflow: &Dataflow) {
+    fn record_write(&mut self, task: TaskId, is_current: bool, write: (Key, SinkOutput), dataflow: &Dataflow) {
         match self.written.get_mut(usize::from(task.0)) {
-            Some(written) if newest => written.push_back(write),
-            // A generation that is over wrote what the new one writes, too.
+            Some(written) if is_current => written.push_back(write),
+            // The new generation will repeat this write of an older generation.
             _ => self.roll_back(task, write, dataflow),
         }
     }
 
-    fn row(&mut self, dataflow: &Dataflow, task: TaskId, key: Key, row: Row, seen: &mut Seen<'_>) {
-        let Some((component, _)) = of_component(dataflow, task) else { return };
+    fn upsert_row(&mut self, dataflow: &Dataflow, task: TaskId, key: Key, row: Row, event: &mut CheckedEvent<'_>) {
+        let Some((component, _)) = direct_sink(dataflow, task) else { return };
         let known = self.rows.get(&(component, key)).copied();
-        let loses = |known: Row| {
-            (known.generation, known.sequence) > (row.generation, row.sequence) && self.last_wins
+        let is_superseded = |known: Row| {
+            (known.generation, known.sequence) > (row.generation, row.sequence) && self.last_write_wins
         };
-        if known.is_some_and(loses) {
+        if known.is_some_and(is_superseded) {
             return;
         }
         self.rows.insert((component, key), row);
         if let Some(known) = known.filter(|known| known.generation > row.generation) {
             let (generation, newer) = (row.generation, known.generation);
-            let what = Finding::RowOverwritten { task, key, generation, newer };
-            seen.report(dataflow.subject(task), what, []);
+            let finding = Finding::RowOverwritten { task, key, generation, newer };
+            event.report(dataflow.subject(task), finding, []);
         }
     }
 
-    /// A checkpoint completed: what it covers must be visible. Gives back what is, by task.
-    pub(crate) fn complete(
+    /// Checks that all writes covered by a completed checkpoint are visible, and returns them by
+    /// task.
+    pub(crate) fn take_covered(
         &mut self,
         dataflow: &Dataflow,
         checkpoint: CheckpointId,
         history: &History,
         findings: &mut Findings,
-    ) -> Vec<Due> {
+    ) -> Vec<EpochWrites> {
         let mut covered = Vec::new();
         for task in (1..=dataflow.topology.tasks()).map(TaskId) {
-            if of_component(dataflow, task).is_none() {
+            if direct_sink(dataflow, task).is_none() {
                 continue;
             }
-            let Some(of_task) = history.task(task) else { continue };
-            let Some(mark) = of_task.mark(checkpoint) else { continue };
-            // A sink makes one output of each input.
-            let due: usize = of_task.entries.until(mark.entries).map(<[_]>::len).sum();
+            let Some(task_history) = history.task(task) else { continue };
+            let Some(cut) = task_history.cut(checkpoint) else { continue };
+            // A sink writes one output per input.
+            let expected: usize = task_history.entries.until(cut.entries).map(<[_]>::len).sum();
             let written = &mut self.written[usize::from(task.0)];
-            let visible = due.min(written.len());
-            if visible < due {
-                let outputs = (due - visible) as u64;
-                let what = Finding::OutputsLate { task, outputs, checkpoint };
+            let visible = expected.min(written.len());
+            if visible < expected {
+                let outputs = (expected - visible) as u64;
+                let finding = Finding::OutputsLate { task, outputs, checkpoint };
                 findings.report(
                     dataflow.subject(task),
-                    what,
+                    finding,
                     history.cut_witness(task, checkpoint),
                 );
             }
             let outputs = written.drain(..visible).collect();
-            covered.push(Due { task, outputs, sums: Vec::new() });
+            covered.push(EpochWrites { task, outputs, sums: Vec::new() });
         }
         covered
     }
 
-    /// Compares what a completed checkpoint covers with what the oracle says.
+    /// Compares the writes that a completed checkpoint covers with the oracle's.
     pub(crate) fn compare(
         &mut self,
         dataflow: &Dataflow,
-        visible: &[Due],
-        (due, generation): (Vec<Due>, Generation),
+        visible: &[EpochWrites],
+        (expected, generation): (Vec<EpochWrites>, Generation),
         findings: &mut Findings,
     ) {
-        for Due { task, outputs, sums } in due {
-            let Some((component, how)) = of_component(dataflow, task) else { continue };
-            let of_task = visible.iter().find(|visible| visible.task == task);
-            let theirs = of_task.map_or(&[][..], |visible| &visible.outputs);
-            let other = theirs.iter().zip(&outputs).find(|(theirs, mine)| theirs != mine);
-            if let Some((theirs, mine)) = other {
-                let written = |&(key, output): &(Key, Output)| Written {
-                    tuple: tuple(output),
+        for EpochWrites { task, outputs, sums } in expected {
+            let Some((component, delivery)) = direct_sink(dataflow, task) else { continue };
+            let task_writes = visible.iter().find(|visible| visible.task == task);
+            let actual = task_writes.map_or(&[][..], |visible| &visible.outputs);
+            let mismatch = actual.iter().zip(&outputs).find(|(theirs, mine)| theirs != mine);
+            if let Some((actual_write, oracle_write)) = mismatch {
+                let written = |&(key, output): &(Key, SinkOutput)| SinkWrite {
+                    tuple: tuple_id(output),
                     fingerprint: output.2,
                     key,
                 };
-                let (found, expected) = (written(theirs), written(mine));
-                let what = Finding::WriteDiffers { task, found, expected };
-                findings.report(dataflow.subject(task), what, []);
+                let (found, expected) = (written(actual_write), written(oracle_write));
+                let finding = Finding::WriteDiffers { task, found, expected };
+                findings.report(dataflow.subject(task), finding, []);
             }
-            sums.iter().for_each(|(key, value)| self.sums.add((component, *key), *value));
-            if how == Delivery::Idempotent {
+            sums.iter().for_each(|(key, value)| self.sums.add_expected((component, *key), *value));
+            if delivery == Delivery::Idempotent {
                 let row = |(key, mine)| ((component, key), (mine, generation));
-                self.due.extend(outputs.into_iter().map(row));
+                self.expected.extend(outputs.into_iter().map(row));
             }
         }
     }
 
     /// Whether a row is from a write that was rolled back, and later than the oracle's last one.
     fn is_rolled_back(&self, (component, key): (u16, Key), row: &Row) -> bool {
-        let is_later = |(due, generation): &(Output, Generation)| {
-            due.2 != row.print && *generation <= row.generation
+        let is_later = |(output, generation): &(SinkOutput, Generation)| {
+            output.2 != row.fingerprint && *generation <= row.generation
         };
-        self.rolled_back.contains(&(component, key, row.print))
-            && self.due.get(&(component, key)).is_none_or(is_later)
+        self.rolled_back.contains(&(component, key, row.fingerprint))
+            && self.expected.get(&(component, key)).is_none_or(is_later)
     }
 
-    /// The rows that only a write which was rolled back accounts for.
-    pub(crate) fn stale(&self) -> impl Iterator<Item = (&(u16, Key), &Row)> {
+    /// Returns the rows that only a rolled-back write explains.
+    pub(crate) fn stale_rows(&self) -> impl Iterator<Item = (&(u16, Key), &Row)> {
         self.rows.iter().filter(|(key, row)| self.is_rolled_back(**key, row))
     }
 
-    /// At the end of a run whose whole input is covered: the rows are the oracle's.
+    /// Compares the rows with the oracle's. Call this at the end, if checkpoints cover the whole
+    /// input.
     pub(crate) fn finish(&self, dataflow: &Dataflow, findings: &mut Findings) {
         self.sums.finish(dataflow, findings);
-        // Timers in processing time write on after the last checkpoint, which the oracle has seen.
-        let mut ahead = BTreeSet::new();
-        let has_timers = dataflow.topology.components().iter().any(|of| of.timing.processing);
+        // Processing-time timers keep writing after the last checkpoint, where the oracle stops.
+        let mut uncovered = BTreeSet::new();
+        let has_timers = dataflow.topology.components().iter().any(|of| of.timing.has_processing_timers);
         for (task, written) in (0..=u16::MAX).map(TaskId).zip(&self.written).filter(|_| has_timers)
         {
-            let Some((component, _)) = of_component(dataflow, task) else { continue };
-            ahead.extend(written.iter().map(|(key, (.., print))| ((component, *key), *print)));
+            let Some((component, _)) = direct_sink(dataflow, task) else { continue };
+            uncovered.extend(written.iter().map(|(key, (.., print))| ((component, *key), *print)));
         }
         let is_explained =
-            |key, row: &Row| self.is_rolled_back(key, row) || ahead.contains(&(key, row.print));
+            |key, row: &Row| self.is_rolled_back(key, row) || uncovered.contains(&(key, row.fingerprint));
         let stale = self
-            .stale()
-            .find(|(key, row)| self.exactly_once && !ahead.contains(&(**key, row.print)));
+            .stale_rows()
+            .find(|(key, row)| self.exactly_once && !uncovered.contains(&(**key, row.fingerprint)));
         if let Some((&(component, key), row)) = stale {
             let (component, generation) = (ComponentId(component), row.generation);
-            let what = Finding::RowRolledBack { component, key, generation };
-            findings.report(dataflow.subject_of(component), what, []);
+            let finding = Finding::RowRolledBack { component, key, generation };
+            findings.report(dataflow.subject_of(component), finding, []);
         }
-        for (&(component, key), &((root, _, expected), _)) in &self.due {
+        for (&(component, key), &((root, _, expected), _)) in &self.expected {
             let row = self.rows.get(&(component, key));
             if row.is_some_and(|row| is_explained((component, key), row)) {
                 continue;
             }
             let component = ComponentId(component);
-            let what = match row {
+            let finding = match row {
                 None => Finding::RowMissing { component, key, root },
-                Some(&Row { generation, print: found, .. }) if found != expected => {
+                Some(&Row { generation, fingerprint: found, .. }) if found != expected => {
                     Finding::RowDiffers { component, key, generation, found, expected, root }
                 }
                 Some(_) => continue,
             };
-            findings.report(dataflow.subject_of(component), what, []);
+            findings.report(dataflow.subject_of(component), finding, []);
         }
-        let stranger = self
+        let unexpected = self
             .rows
             .iter()
-            .find(|(key, row)| !self.due.contains_key(key) && !is_explained(**key, row));
-        if let Some((&(component, key), row)) = stranger {
+            .find(|(key, row)| !self.expected.contains_key(key) && !is_explained(**key, row));
+        if let Some((&(component, key), row)) = unexpected {
             let (component, generation) = (ComponentId(component), row.generation);
-            let what = Finding::RowUnexpected { component, key, generation };
-            findings.report(dataflow.subject_of(component), what, []);
+            let finding = Finding::RowUnexpected { component, key, generation };
+            findings.report(dataflow.subject_of(component), finding, []);
         }
     }
 }

@@ -1,254 +1,258 @@
-//! Verifies: that no output of a completed checkpoint is lost with a transaction that timed out at
+//! Verifies that no output of a completed checkpoint is lost because its transaction timed out at
 //! the receiver (`no-loss`). If the scenario assumes that outages are shorter than the transaction
-//! timeout and this one was not, nobody can say whose fault it is: the run cannot be judged.
+//! timeout and an outage was longer, the run has no verdict.
 //!
-//! The *outage* of a transaction is the time from the cut that ends it, when the sink had done its
-//! part, until somebody came to commit it; or the end of the run, if nobody did. A receiver that is
-//! slow to take it, or to answer, is part of the outage. Where that is shorter than the timeout, it
-//! is all the time for which the transaction can have been open: since the cut before, or the
-//! restore of its sink. For the timeout counts from its first record, as Kafka's does.
+//! The *outage* of a transaction is the time from the sink's snapshot that ends it until the first
+//! commit request, or until the end of the run if there was none. It includes delays at the
+//! receiver. If this time is shorter than the timeout, the outage is instead measured from the
+//! earliest time at which the transaction can have begun: the sink's previous snapshot or its
+//! restore. The reason is that the timeout counts from the first record, as in Kafka.
 //!
-//! What lay at a receiver whose log was destroyed, and nowhere else, is lost without anybody's
-//! fault: that much is excused, and counted.
+//! Outputs that were stored only in a receiver log that a fault destroyed are excused and counted.
 //!
-//! Does not verify: that the receiver waits for as long as it says.
+//! Does not verify: that the receiver waits for the full timeout.
 
 use stormglass_engine::model::ids::{CheckpointId, TaskId};
 use stormglass_engine::observation::Observation;
-use stormglass_format::budget::Proof;
+use stormglass_format::budget::LossProof;
 use stormglass_format::scenario::{Assumption, Scenario};
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
 use super::lineage::Lineage;
-use super::outputs::{Name, Output, Outputs};
-use super::restore::Restores;
+use super::outputs::{TransactionKey, SinkOutput, ExpectedOutputs};
+use super::restore::RestoreChecker;
 use super::staging::Staging;
 use crate::checkers::checker::Findings;
 use crate::checkers::finding::{Finding, Violation, Witness};
 use crate::oracle::dataflow::Dataflow;
 use crate::outcome::Why;
 
-/// The transactions that timed out.
+/// Tracks transactions that timed out or can no longer be committed.
 #[derive(Clone, Debug)]
-pub(crate) struct Expiry {
+pub(crate) struct ExpiryChecker {
     timeout: Span,
-    /// Whether the scenario assumes that outages are shorter.
-    assumed: bool,
-    /// When the present transaction of each sink can have begun.
-    begins: SortedMap<TaskId, Instant>,
-    /// Those that were ended, and that the receiver may not have yet.
-    cuts: SortedMap<Name, Open>,
-    /// Those that the receiver has, and that are not visible, and since when the receiver has them.
-    since: SortedMap<Name, (Open, Instant)>,
-    /// When somebody came for one of which the receiver knew, not yet durably, that it timed out.
-    told: SortedMap<Name, Instant>,
-    expired: Vec<Expired>,
-    pub(crate) undecided: Option<(Why, Proof)>,
+    /// Whether the scenario assumes that outages are shorter than the timeout.
+    assumes_short_outages: bool,
+    /// Earliest possible start time of each sink task's current transaction.
+    start_times: SortedMap<TaskId, Instant>,
+    /// Transactions that their sink has ended, and that the receiver may not have yet.
+    ended: SortedMap<TransactionKey, OpenPeriod>,
+    /// Transactions that are pre-committed but not visible, with the time of the pre-commit.
+    pre_committed: SortedMap<TransactionKey, (OpenPeriod, Instant)>,
+    /// Time of the first commit request for each transaction whose expiry was not yet durable at
+    /// the receiver.
+    rejected_commits: SortedMap<TransactionKey, Instant>,
+    expired: Vec<ExpiredTransaction>,
+    pub(crate) undecided: Option<(Why, LossProof)>,
 }
 
-/// For how long a transaction was one.
+/// The period in which a transaction was open at its sink.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-struct Open {
-    /// When it can have begun.
+struct OpenPeriod {
+    /// Earliest possible start time.
     began: Instant,
-    /// When its sink ended it.
-    cut: Instant,
+    /// Time of the snapshot that ended the transaction.
+    ended: Instant,
 }
 
-impl Open {
-    /// If somebody came to commit it then: its outage.
-    fn outage(&self, asked: Instant, timeout: Span) -> Span {
-        let since = asked.since(self.cut);
-        if since >= timeout { since } else { asked.since(self.began) }
+impl OpenPeriod {
+    /// Returns the outage, given the time of the commit request.
+    fn outage(&self, requested_at: Instant, timeout: Span) -> Span {
+        let since = requested_at.since(self.ended);
+        if since >= timeout { since } else { requested_at.since(self.began) }
     }
 }
 
 #[derive(Clone, Debug)]
-struct Expired {
-    name: Name,
-    outputs: Vec<Output>,
-    open: Open,
-    /// When somebody first came to commit it.
-    asked: Option<Instant>,
-    /// A completed checkpoint covers it: what it held is lost.
-    lost: bool,
-    fate: Fate,
+struct ExpiredTransaction {
+    key: TransactionKey,
+    outputs: Vec<SinkOutput>,
+    open: OpenPeriod,
+    /// Time of the first commit request.
+    commit_requested: Option<Instant>,
+    /// Whether a completed checkpoint covers the transaction, so that its outputs are lost.
+    is_lost: bool,
+    cause: ExpiryCause,
 }
 
-impl Expired {
-    /// Whether outputs that count are lost by a timeout.
-    fn is_loss(&self) -> bool {
-        self.lost && !self.outputs.is_empty() && matches!(self.fate, Fate::TimedOut(_))
+impl ExpiredTransaction {
+    /// Whether a timeout has lost outputs of a completed checkpoint.
+    fn is_timeout_loss(&self) -> bool {
+        self.is_lost && !self.outputs.is_empty() && matches!(self.cause, ExpiryCause::TimedOut(_))
     }
 }
 
-/// Why nobody can read it.
+/// Reason why a transaction never becomes visible.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Fate {
-    /// It timed out.
+pub(crate) enum ExpiryCause {
     TimedOut(Witness),
     /// The receiver's log was destroyed.
     Destroyed,
-    /// It is at the receiver, and there is nobody to decide that it may be read.
-    Waits,
+    /// The transaction is at the receiver, but no coordinator is left to commit it.
+    Abandoned,
 }
 
-impl Expiry {
+impl ExpiryChecker {
     pub(crate) fn new(scenario: &Scenario) -> Self {
         let assumption = Assumption::OutageBelowTransactionTimeout;
-        Expiry {
+        ExpiryChecker {
             timeout: scenario.sink.transaction_timeout,
-            assumed: scenario.assume.contains(&assumption),
-            begins: SortedMap::new(),
-            cuts: SortedMap::new(),
-            since: SortedMap::new(),
-            told: SortedMap::new(),
+            assumes_short_outages: scenario.assume.contains(&assumption),
+            start_times: SortedMap::new(),
+            ended: SortedMap::new(),
+            pre_committed: SortedMap::new(),
+            rejected_commits: SortedMap::new(),
             expired: Vec::new(),
             undecided: None,
         }
     }
 
-    /// A task was restored: if it is a sink, its first transaction begins.
-    pub(crate) fn restored(&mut self, task: TaskId, at: Instant) {
-        self.begins.insert(task, at);
+    /// Records the restore of a task as the start of its first transaction.
+    pub(crate) fn on_restored(&mut self, task: TaskId, at: Instant) {
+        self.start_times.insert(task, at);
     }
 
-    /// A sink ends a transaction, which may be empty, and begins the next.
-    pub(crate) fn cut(&mut self, name: Name, at: Instant) {
-        let began = self.begins.insert(name.0, at);
-        self.cuts.insert(name, Open { began: began.unwrap_or(at), cut: at });
+    /// Ends a sink's transaction, which may be empty, and begins the next.
+    pub(crate) fn on_snapshot(&mut self, key: TransactionKey, at: Instant) {
+        let began = self.start_times.insert(key.0, at);
+        self.ended.insert(key, OpenPeriod { began: began.unwrap_or(at), ended: at });
     }
 
-    /// A checkpoint is complete: what the receiver has not heard of before it was empty.
-    pub(crate) fn completed(&mut self, checkpoint: CheckpointId) {
-        self.cuts.retain(|(_, _, ends), _| *ends >= checkpoint);
+    /// Drops transactions before a completed checkpoint that never reached the receiver: they were
+    /// empty.
+    pub(crate) fn on_checkpoint_completed(&mut self, checkpoint: CheckpointId) {
+        self.ended.retain(|(_, _, ends), _| *ends >= checkpoint);
     }
 
-    /// A transaction is at the receiver; it may have been before.
-    pub(crate) fn pre_committed(&mut self, name: Name, at: Instant) {
-        let open = self.cuts.remove(&name).unwrap_or(Open { began: at, cut: at });
-        self.since.entry(name).or_insert((open, at));
+    /// Records a pre-commit. Repeated pre-commits are ignored.
+    pub(crate) fn on_pre_committed(&mut self, key: TransactionKey, at: Instant) {
+        let open = self.ended.remove(&key).unwrap_or(OpenPeriod { began: at, ended: at });
+        self.pre_committed.entry(key).or_insert((open, at));
     }
 
-    /// It is visible, or void.
-    pub(crate) fn over(&mut self, name: Name) {
-        self.since.remove(&name);
+    /// Stops tracking a transaction that was committed or aborted.
+    pub(crate) fn on_finished(&mut self, key: TransactionKey) {
+        self.pre_committed.remove(&key);
     }
 
-    /// A transaction timed out, or somebody learnt of that.
-    pub(crate) fn observed(&mut self, seen: Witness, staging: &mut Staging) {
-        match seen.what {
+    /// Handles the expiry of a transaction, or a commit request that failed because of it.
+    pub(crate) fn on_observation(&mut self, event: Witness, staging: &mut Staging) {
+        match event.observation {
             Observation::TransactionExpired {
                 task,
                 generation,
                 checkpoint: Some(checkpoint),
                 ..
             } => {
-                let name = (task, generation, checkpoint);
-                let outputs = staging.take(name);
-                let open = self.since.remove(&name).map(|(open, _)| open);
-                let unknown = Open { began: seen.at, cut: seen.at };
-                let open = open.or(self.cuts.remove(&name)).unwrap_or(unknown);
-                if !self.expired.iter().any(|known| known.name == name) {
-                    let (asked, lost) = (self.told.remove(&name), false);
-                    let fate = Fate::TimedOut(seen);
-                    self.expired.push(Expired { name, outputs, open, asked, lost, fate });
+                let key = (task, generation, checkpoint);
+                let outputs = staging.take(key);
+                let open = self.pre_committed.remove(&key).map(|(open, _)| open);
+                let unknown = OpenPeriod { began: event.at, ended: event.at };
+                let open = open.or(self.ended.remove(&key)).unwrap_or(unknown);
+                if !self.expired.iter().any(|known| known.key == key) {
+                    let (commit_requested, is_lost) = (self.rejected_commits.remove(&key), false);
+                    let cause = ExpiryCause::TimedOut(event);
+                    self.expired.push(ExpiredTransaction { key, outputs, open, commit_requested, is_lost, cause });
                 }
             }
             Observation::TransactionLost { task, generation, checkpoint, .. } => {
-                let name = (task, generation, checkpoint);
-                match self.expired.iter_mut().find(|known| known.name == name) {
-                    Some(known) => known.asked = known.asked.or(Some(seen.at)),
-                    None => drop(self.told.entry(name).or_insert(seen.at)),
+                let key = (task, generation, checkpoint);
+                match self.expired.iter_mut().find(|known| known.key == key) {
+                    Some(known) => known.commit_requested = known.commit_requested.or(Some(event.at)),
+                    None => drop(self.rejected_commits.entry(key).or_insert(event.at)),
                 }
             }
             _ => {}
         }
     }
 
-    /// What was pre-committed up to an instant, and nobody has read, has this fate: nobody will.
-    pub(crate) fn void(&mut self, up_to: Instant, fate: Fate, staging: &mut Staging) {
-        let (now, later) =
-            std::mem::take(&mut self.since).into_iter().partition(|(_, (_, held))| *held <= up_to);
-        self.since = later;
-        let now: SortedMap<Name, (Open, Instant)> = now;
-        for (name, (open, _)) in now {
-            let (outputs, asked, lost) = (staging.take(name), None, false);
-            self.expired.push(Expired { name, outputs, open, asked, lost, fate });
+    /// Expires all uncommitted transactions that were pre-committed up to `up_to`.
+    pub(crate) fn expire_all(&mut self, up_to: Instant, cause: ExpiryCause, staging: &mut Staging) {
+        let (expiring, later) =
+            std::mem::take(&mut self.pre_committed).into_iter().partition(|(_, (_, held))| *held <= up_to);
+        self.pre_committed = later;
+        let now: SortedMap<TransactionKey, (OpenPeriod, Instant)> = expiring;
+        for (key, (open, _)) in now {
+            let (outputs, commit_requested, is_lost) = (staging.take(key), None, false);
+            self.expired.push(ExpiredTransaction { key, outputs, open, commit_requested, is_lost, cause });
         }
     }
 
-    /// Nobody could come for what has timed out since an instant.
-    pub(crate) fn excuse(&mut self, since: Instant) {
+    /// Excuses the timeouts from `since` on, when no coordinator could request a commit.
+    pub(crate) fn excuse_timeouts(&mut self, since: Instant) {
         for expired in &mut self.expired {
-            if matches!(expired.fate, Fate::TimedOut(seen) if seen.at >= since) {
-                expired.fate = Fate::Waits;
+            if matches!(expired.cause, ExpiryCause::TimedOut(seen) if seen.at >= since) {
+                expired.cause = ExpiryCause::Abandoned;
             }
         }
     }
 
-    /// How many outputs of completed checkpoints were destroyed with the receiver's log.
-    pub(crate) fn destroyed(&self) -> u64 {
-        let destroyed = self.expired.iter().filter(|of| of.lost && of.fate == Fate::Destroyed);
+    /// Returns the number of outputs of completed checkpoints that were destroyed with the
+    /// receiver's log.
+    pub(crate) fn destroyed_outputs(&self) -> u64 {
+        let destroyed = self.expired.iter().filter(|of| of.is_lost && of.cause == ExpiryCause::Destroyed);
         destroyed.map(|of| of.outputs.len() as u64).sum()
     }
 
-    /// What a completed checkpoint covers is lost: nothing else need be missed for it.
-    pub(crate) fn settle(&mut self, restores: &Restores, due: &mut Outputs, lineage: &mut Lineage) {
-        for expired in self.expired.iter_mut().filter(|expired| !expired.lost) {
-            let (task, generation, checkpoint) = expired.name;
+    /// Marks expired transactions that a completed checkpoint covers as lost, so that other checks
+    /// do not report their outputs as missing too.
+    pub(crate) fn mark_lost(&mut self, restores: &RestoreChecker, expected: &mut ExpectedOutputs, lineage: &mut Lineage) {
+        for expired in self.expired.iter_mut().filter(|expired| !expired.is_lost) {
+            let (task, generation, checkpoint) = expired.key;
             let Some(covering) = restores.covering(checkpoint, generation) else { continue };
-            expired.lost = true;
+            expired.is_lost = true;
             for output in &expired.outputs {
-                // Whatever is wrong with it besides, it is not visible.
-                let _ = due.published((task, generation, covering), *output);
+                // Ignore mismatches: the output is not visible anyway.
+                let _ = expected.check_output((task, generation, covering), *output);
             }
-            lineage.missed(task, &expired.outputs);
+            lineage.exempt_outputs(task, &expired.outputs);
         }
     }
 
-    /// A lost transaction that nobody has come for, if it matters: the run is not over before it is
-    /// known how long its outage was.
-    pub(crate) fn unasked(&self) -> Option<Name> {
-        let open = |of: &&Expired| self.assumed && of.is_loss() && of.asked.is_none();
-        self.expired.iter().find(open).map(|of| of.name)
+    /// Returns a lost transaction without a commit request, if the scenario assumes short outages.
+    /// The run must continue until the length of its outage is known.
+    pub(crate) fn awaiting_commit(&self) -> Option<TransactionKey> {
+        let is_awaiting = |of: &&ExpiredTransaction| self.assumes_short_outages && of.is_timeout_loss() && of.commit_requested.is_none();
+        self.expired.iter().find(is_awaiting).map(|of| of.key)
     }
 
-    /// At the end: were outputs lost, and was it to be expected?
+    /// Reports lost outputs at the end of the run, unless outages beyond the assumption explain
+    /// them.
     pub(crate) fn finish(&mut self, dataflow: &Dataflow, at: Instant, findings: &mut Findings) {
-        let Expiry { timeout, assumed, .. } = *self;
-        let outage = |of: &Expired| of.open.outage(of.asked.unwrap_or(at), timeout);
-        let lost = |of: &&Expired| of.is_loss();
-        let outputs: u64 = self.expired.iter().filter(lost).map(|of| of.outputs.len() as u64).sum();
-        // Who never came for it has no outage to blame.
-        let excused = |of: &&Expired| assumed && of.asked.is_some() && outage(of) >= timeout;
-        let Some(longest) = self.expired.iter().filter(lost).max_by_key(|of| outage(of)) else {
+        let ExpiryChecker { timeout, assumes_short_outages: assumed, .. } = *self;
+        let outage = |expired: &ExpiredTransaction| expired.open.outage(expired.commit_requested.unwrap_or(at), timeout);
+        let is_lost = |expired: &&ExpiredTransaction| expired.is_timeout_loss();
+        let outputs: u64 = self.expired.iter().filter(is_lost).map(|of| of.outputs.len() as u64).sum();
+        // Without a commit request, an outage is no excuse.
+        let is_excused = |expired: &&ExpiredTransaction| assumed && expired.commit_requested.is_some() && outage(expired) >= timeout;
+        let Some(longest) = self.expired.iter().filter(is_lost).max_by_key(|of| outage(of)) else {
             return;
         };
-        let shown = |span: Span| Span::millis(span.as_nanos() / 1_000_000);
-        // From the earliest beginning to the commit, in whole seconds; not known if nobody came.
-        let open = |of: &Expired| Some(of.asked?.since(of.open.began));
-        let opens: Option<Vec<Span>> = self.expired.iter().filter(lost).map(open).collect();
-        let longest_open = opens.and_then(|all| all.into_iter().max());
+        let round_to_millis = |span: Span| Span::millis(span.as_nanos() / 1_000_000);
+        // A sufficient timeout in whole seconds, from the earliest start to the commit request.
+        // Unknown if a request never came.
+        let open_time = |expired: &ExpiredTransaction| Some(expired.commit_requested?.since(expired.open.began));
+        let open_times: Option<Vec<Span>> = self.expired.iter().filter(is_lost).map(open_time).collect();
+        let longest_open = open_times.and_then(|all| all.into_iter().max());
         let enough = longest_open.map(|open| Span::secs(open.as_nanos() / 1_000_000_000 + 1));
-        match self.expired.iter().filter(lost).find(|of| !excused(of)) {
+        match self.expired.iter().filter(is_lost).find(|of| !is_excused(of)) {
             Some(first) => {
-                let ((task, _, checkpoint), outage) = (first.name, shown(outage(first)));
-                let what =
+                let ((task, _, checkpoint), outage) = (first.key, round_to_millis(outage(first)));
+                let finding =
                     Finding::OutputsExpired { outputs, task, checkpoint, outage, timeout, enough };
-                let seen: Vec<Witness> = match first.fate {
-                    Fate::TimedOut(seen) => vec![seen],
-                    Fate::Destroyed | Fate::Waits => Vec::new(),
+                let events: Vec<Witness> = match first.cause {
+                    ExpiryCause::TimedOut(seen) => vec![seen],
+                    ExpiryCause::Destroyed | ExpiryCause::Abandoned => Vec::new(),
                 };
-                let at = seen.first().map_or(at, |seen| seen.at);
+                let at = events.first().map_or(at, |seen| seen.at);
                 let subject = dataflow.subject(task);
-                findings.raise(Violation { subject, finding: what, at, events: seen });
+                findings.raise(Violation { subject, finding, at, events });
             }
             None => {
                 let outage = outage(longest);
-                let why = Why::OutputsExpired { outputs, outage: shown(outage), timeout, enough };
-                self.undecided = Some((why, Proof::Assumption { outage, timeout }));
+                let why = Why::OutputsExpired { outputs, outage: round_to_millis(outage), timeout, enough };
+                self.undecided = Some((why, LossProof::Assumption { outage, timeout }));
             }
         }
     }

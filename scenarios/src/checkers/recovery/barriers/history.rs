@@ -1,8 +1,8 @@
-//! What the tasks of the newest generation did since the last completed checkpoint.
+//! Records the executions of the newest generation since the last completed checkpoint.
 //!
-//! This is the checkers' whole memory of the flow: one flat entry an execution, dropped as soon as
-//! a checkpoint covers it or a newer generation takes over. What older generations still do is not
-//! recorded: none of it may ever count.
+//! This is all that the checkers store of the data flow: one flat entry per execution, dropped when
+//! a checkpoint covers it or a newer generation takes over. Executions of older generations are not
+//! recorded, because they must never take effect.
 
 use stormglass_engine::model::ids::{
     Attempt, CheckpointId, Child, Generation, KeyGroup, Root, TaskId,
@@ -11,30 +11,28 @@ use stormglass_engine::observation::Observation;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 
-use super::chunks::Chunks;
+use super::chunks::ChunkedQueue;
 use crate::checkers::finding::{TupleId, Witness};
 
-/// No key group.
 const NO_GROUP: u16 = u16::MAX;
 
-/// One execution. 32 bytes.
+/// One execution of an input. 32 bytes.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Entry {
-    /// The record at the root.
+pub(crate) struct ExecutionEntry {
     pub(crate) root: Root,
     at: Instant,
-    /// The input's place below the root.
+    /// Position of the input among the root's descendants.
     pub(crate) child: Child,
-    /// Who sent the input.
+    /// The sending task.
     pub(crate) from: TaskId,
     group: u16,
-    /// How many answers about time and chance it was given.
-    pub(crate) answers: u16,
-    /// The streams on which the tree ended here, as bits.
-    pub(crate) ended: u16,
+    /// Number of nondeterministic values (clock, random, routing) that the execution consumed.
+    pub(crate) nondet_count: u16,
+    /// Bit mask of the streams on which the execution emitted nothing.
+    pub(crate) unused_streams: u16,
 }
 
-impl Entry {
+impl ExecutionEntry {
     /// The input that was executed.
     pub(crate) fn tuple(&self) -> TupleId {
         TupleId { root: self.root, child: self.child }
@@ -45,65 +43,59 @@ impl Entry {
     }
 }
 
-/// Where a task cut its history for a checkpoint.
+/// Position in a task's history at which it took its snapshot for a checkpoint.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Mark {
+pub(crate) struct CutPosition {
     checkpoint: CheckpointId,
-    /// Position in the entries.
+    /// Position in the task's entries.
     pub(crate) entries: u64,
-    /// Position in the answers.
-    pub(crate) answers: u64,
-    /// The cut as it was observed.
-    seen: Witness,
+    /// Position in the task's nondeterministic values.
+    pub(crate) nondet_values: u64,
+    witness: Witness,
 }
 
-/// A look at one key that a task was asked for, or whose row it has saved.
+/// A read of one key's row, for a query or for saving the row to remote state.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Look {
-    /// Position in the entries: those before it are in.
+pub(crate) struct StateRead {
+    /// Position in the task's entries. The row reflects all entries before it.
     pub(crate) entries: u64,
     /// The hash of the key.
     pub(crate) hash: i32,
     /// Fingerprint of the key.
     pub(crate) key: u64,
-    /// Fingerprint of the row that the task gave.
+    /// Fingerprint of the row that the task returned.
     pub(crate) row: u64,
-    /// The answer as it was observed.
-    pub(crate) seen: Witness,
+    pub(crate) witness: Witness,
 }
 
-/// What a task's part of a checkpoint holds of one channel.
+/// The in-flight tuples of one channel in a task's snapshot.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct InFlight {
-    /// Who sent it.
+pub(crate) struct ChannelState {
     pub(crate) from: TaskId,
-    /// Who will receive it.
     pub(crate) to: TaskId,
     /// Number of tuples.
     pub(crate) tuples: u32,
-    /// Fingerprint of their names, in order.
-    pub(crate) print: u64,
-    /// The report as it was observed.
-    pub(crate) seen: Witness,
+    /// Fingerprint of the tuple ids, in order.
+    pub(crate) fingerprint: u64,
+    pub(crate) witness: Witness,
 }
 
 /// The history of one task in the newest generation.
 #[derive(Clone, Debug)]
 pub(crate) struct TaskHistory {
-    /// Where it runs.
     pub(crate) node: NodeId,
-    /// The attempt that was restored; none before that.
+    /// The attempt that was restored; `None` before the restore.
     pub(crate) attempt: Option<Attempt>,
     /// Executions not yet covered by a completed checkpoint.
-    pub(crate) entries: Chunks<Entry>,
-    /// Whether the tree of any execution has ended here.
-    pub(crate) has_ends: bool,
-    /// Answers to them.
-    pub(crate) answers: Chunks<u64>,
-    marks: Vec<Mark>,
-    /// What is in its parts of checkpoints, as it was observed, and who acknowledged them.
-    parts: Vec<(Witness, CheckpointId)>,
-    looks: Vec<Look>,
+    pub(crate) entries: ChunkedQueue<ExecutionEntry>,
+    /// Whether any execution has left a stream unused.
+    pub(crate) has_unused_streams: bool,
+    /// Nondeterministic values that the executions consumed, in order.
+    pub(crate) nondet_values: ChunkedQueue<u64>,
+    cuts: Vec<CutPosition>,
+    /// Observations about the task's snapshots: their contents and acknowledgements.
+    snapshot_events: Vec<(Witness, CheckpointId)>,
+    reads: Vec<StateRead>,
 }
 
 impl Default for TaskHistory {
@@ -111,63 +103,63 @@ impl Default for TaskHistory {
         TaskHistory {
             node: NodeId::new(0, 0),
             attempt: None,
-            entries: Chunks::default(),
-            has_ends: false,
-            answers: Chunks::default(),
-            marks: Vec::new(),
-            parts: Vec::new(),
-            looks: Vec::new(),
+            entries: ChunkedQueue::default(),
+            has_unused_streams: false,
+            nondet_values: ChunkedQueue::default(),
+            cuts: Vec::new(),
+            snapshot_events: Vec::new(),
+            reads: Vec::new(),
         }
     }
 }
 
 impl TaskHistory {
-    /// Its cut for a checkpoint.
-    pub(crate) fn mark(&self, checkpoint: CheckpointId) -> Option<Mark> {
-        self.marks.iter().find(|mark| mark.checkpoint == checkpoint).copied()
+    /// Returns the position of the task's snapshot for a checkpoint.
+    pub(crate) fn cut(&self, checkpoint: CheckpointId) -> Option<CutPosition> {
+        self.cuts.iter().find(|mark| mark.checkpoint == checkpoint).copied()
     }
-    /// What was reported of its part of a checkpoint.
-    pub(crate) fn part(&self, checkpoint: CheckpointId) -> impl Iterator<Item = &Witness> {
-        self.parts.iter().filter(move |(_, id)| *id == checkpoint).map(|(seen, _)| seen)
+    /// Returns the observations about the task's snapshot for a checkpoint.
+    pub(crate) fn snapshot_events(&self, checkpoint: CheckpointId) -> impl Iterator<Item = &Witness> {
+        self.snapshot_events.iter().filter(move |(_, id)| *id == checkpoint).map(|(seen, _)| seen)
     }
-    /// The next records that its cut holds, of each partition that it reads.
+    /// Returns the next record of each partition, as stored in the task's snapshot.
     pub(crate) fn positions(&self, checkpoint: CheckpointId) -> impl Iterator<Item = Root> {
-        self.part(checkpoint).filter_map(|seen| match seen.what {
+        self.snapshot_events(checkpoint).filter_map(|seen| match seen.observation {
             Observation::Position { next, .. } => Some(next),
             _ => None,
         })
     }
-    /// The looks at its state up to a position, in order.
-    pub(crate) fn looks(&self, entries: u64) -> impl Iterator<Item = &Look> {
-        self.looks.iter().filter(move |look| look.entries <= entries)
+    /// Returns the state reads up to a position, in order.
+    pub(crate) fn reads_until(&self, entries: u64) -> impl Iterator<Item = &StateRead> {
+        self.reads.iter().filter(move |look| look.entries <= entries)
     }
-    /// What its part of a checkpoint holds of channels.
-    pub(crate) fn in_flight(&self, of: CheckpointId) -> impl Iterator<Item = InFlight> {
-        self.part(of).filter_map(|seen| match seen.what {
+    /// Returns the channel state in the task's snapshot.
+    pub(crate) fn in_flight(&self, checkpoint: CheckpointId) -> impl Iterator<Item = ChannelState> {
+        self.snapshot_events(checkpoint).filter_map(|seen| match seen.observation {
             Observation::InFlight { from, to, tuples, print, .. } => {
-                Some(InFlight { from, to, tuples, print, seen: *seen })
+                Some(ChannelState { from, to, tuples, fingerprint: print, witness: *seen })
             }
             _ => None,
         })
     }
-    /// Whether it executed nothing before its cut, and its part holds nothing of channels.
-    fn rested(&self, checkpoint: CheckpointId) -> bool {
+    /// Whether the task has no executions before its snapshot, no state reads and no channel state.
+    fn was_idle(&self, checkpoint: CheckpointId) -> bool {
         let start = self.entries.start();
-        self.mark(checkpoint).is_none_or(|mark| mark.entries == start)
-            && self.looks.is_empty()
+        self.cut(checkpoint).is_none_or(|mark| mark.entries == start)
+            && self.reads.is_empty()
             && self.in_flight(checkpoint).next().is_none()
     }
-    /// Whether the coordinator has the acknowledgement of this very attempt.
+    /// Whether the coordinator has received the acknowledgement of the current attempt.
     pub(crate) fn has_acked(&self, checkpoint: CheckpointId) -> bool {
-        self.part(checkpoint).any(|seen| match seen.what {
+        self.snapshot_events(checkpoint).any(|seen| match seen.observation {
             Observation::CheckpointAcked { attempt, .. } => Some(attempt) == self.attempt,
             _ => false,
         })
     }
 
-    fn forget(&mut self, mut covered: impl FnMut(CheckpointId) -> bool) {
-        self.marks.retain(|mark| !covered(mark.checkpoint));
-        self.parts.retain(|(_, id)| !covered(*id));
+    fn drop_checkpoints(&mut self, mut should_drop: impl FnMut(CheckpointId) -> bool) {
+        self.cuts.retain(|mark| !should_drop(mark.checkpoint));
+        self.snapshot_events.retain(|(_, id)| !should_drop(*id));
     }
 }
 
@@ -179,7 +171,7 @@ pub(crate) struct History {
 }
 
 impl History {
-    /// Nothing yet, for tasks `1..=tasks`.
+    /// Creates empty histories for tasks `1..=tasks`.
     pub(crate) fn new(tasks: u16) -> Self {
         let tasks = vec![TaskHistory::default(); usize::from(tasks) + 1];
         History { generation: Generation(0), tasks }
@@ -188,125 +180,125 @@ impl History {
     pub(crate) fn generation(&self) -> Generation {
         self.generation
     }
-    /// Whether no task did anything between the last completed checkpoint and this one.
-    pub(crate) fn rested(&self, checkpoint: CheckpointId) -> bool {
-        self.tasks.iter().all(|task| task.rested(checkpoint))
+    /// Whether all tasks were idle between the last completed checkpoint and this one.
+    pub(crate) fn was_idle(&self, checkpoint: CheckpointId) -> bool {
+        self.tasks.iter().all(|task| task.was_idle(checkpoint))
     }
-    /// The history of a task; none if there is no such task.
+    /// Returns the history of a task, if the task exists.
     pub(crate) fn task(&self, task: TaskId) -> Option<&TaskHistory> {
         self.tasks.get(usize::from(task.0)).filter(|_| task != TaskId::BROKER)
     }
 
     #[inline]
-    fn live(&mut self, task: TaskId, generation: Generation) -> Option<&mut TaskHistory> {
+    fn current_mut(&mut self, task: TaskId, generation: Generation) -> Option<&mut TaskHistory> {
         if generation != self.generation {
             return None;
         }
         self.tasks.get_mut(usize::from(task.0))
     }
 
-    /// A new generation: what the old one did since the last completed checkpoint never was.
-    pub(crate) fn granted(&mut self, generation: Generation) {
+    /// Starts a new generation and discards the uncovered history of the previous one.
+    pub(crate) fn on_granted(&mut self, generation: Generation) {
         self.generation = generation;
         self.tasks.iter_mut().for_each(|task| *task = TaskHistory::default());
     }
 
-    /// Records executions of one task. False if it was not restored before.
+    /// Records executions of one task. Returns false if the task has not been restored yet.
     #[inline]
-    pub(crate) fn executed(&mut self, at: Instant, all: &[Observation]) -> bool {
-        let Some(&Observation::Executed { task, generation, .. }) = all.first() else {
+    pub(crate) fn on_executed(&mut self, at: Instant, batch: &[Observation]) -> bool {
+        let Some(&Observation::Executed { task, generation, .. }) = batch.first() else {
             return true;
         };
-        let Some(history) = self.live(task, generation) else { return true };
-        history.entries.extend(all, |one| {
-            let Observation::Executed { from, root, child, group, .. } = *one else {
+        let Some(history) = self.current_mut(task, generation) else { return true };
+        history.entries.extend(batch, |observation| {
+            let Observation::Executed { from, root, child, group, .. } = *observation else {
                 unreachable!("these are executions")
             };
             let group = group.map_or(NO_GROUP, |group| group.0);
-            Entry { root, at, child, from, group, answers: 0, ended: 0 }
+            ExecutionEntry { root, at, child, from, group, nondet_count: 0, unused_streams: 0 }
         });
         history.attempt.is_some()
     }
 
-    /// Records the state in one task's part of a checkpoint.
-    pub(crate) fn cut(&mut self, (at, node): (Instant, NodeId), all: &[Observation]) {
+    /// Records the keyed or operator state in one task's snapshot.
+    pub(crate) fn on_snapshot_state(&mut self, (at, node): (Instant, NodeId), batch: &[Observation]) {
         if let Some(
             &Observation::GroupCut { task, generation, checkpoint, .. }
             | &Observation::OperatorCut { task, generation, checkpoint, .. },
-        ) = all.first()
-            && let Some(history) = self.live(task, generation)
+        ) = batch.first()
+            && let Some(history) = self.current_mut(task, generation)
         {
-            history.parts.extend(all.iter().map(|&what| (Witness { at, node, what }, checkpoint)));
+            history.snapshot_events.extend(batch.iter().map(|&what| (Witness { at, node, observation: what }, checkpoint)));
         }
     }
 
-    /// Records everything else that a task does.
-    pub(crate) fn observed(&mut self, seen: &Witness) {
-        match seen.what {
+    /// Records any other observation about a task.
+    pub(crate) fn on_observation(&mut self, event: &Witness) {
+        match event.observation {
             Observation::Ended { task, generation, root, unused } => {
-                let Some(history) = self.live(task, generation) else { return };
+                let Some(history) = self.current_mut(task, generation) else { return };
                 if let Some(entry) = history.entries.last_mut().filter(|e| e.root == root) {
-                    entry.ended = unused;
-                    history.has_ends = true;
+                    entry.unused_streams = unused;
+                    history.has_unused_streams = true;
                 }
             }
             Observation::Answered { task, generation, word } => {
-                let Some(history) = self.live(task, generation) else { return };
+                let Some(history) = self.current_mut(task, generation) else { return };
                 if let Some(entry) = history.entries.last_mut() {
-                    entry.answers = entry.answers.saturating_add(1);
-                    history.answers.push(word);
+                    entry.nondet_count = entry.nondet_count.saturating_add(1);
+                    history.nondet_values.push(word);
                 }
             }
             Observation::Cut { task, generation, checkpoint } => {
-                let Some(history) = self.live(task, generation) else { return };
-                let (entries, answers) = (history.entries.end(), history.answers.end());
-                history.marks.push(Mark { checkpoint, entries, answers, seen: *seen });
+                let Some(history) = self.current_mut(task, generation) else { return };
+                let (entries, nondet_values) = (history.entries.end(), history.nondet_values.end());
+                history.cuts.push(CutPosition { checkpoint, entries, nondet_values, witness: *event });
             }
             Observation::Position { task, generation, checkpoint, .. }
             | Observation::InFlight { task, generation, checkpoint, .. } => {
-                let Some(history) = self.live(task, generation) else { return };
-                history.parts.push((*seen, checkpoint));
+                let Some(history) = self.current_mut(task, generation) else { return };
+                history.snapshot_events.push((*event, checkpoint));
             }
             Observation::Restored { task, generation, attempt, .. } => {
-                let Some(history) = self.live(task, generation) else { return };
+                let Some(history) = self.current_mut(task, generation) else { return };
                 *history = TaskHistory {
-                    node: seen.node,
+                    node: event.node,
                     attempt: Some(attempt),
                     ..TaskHistory::default()
                 };
             }
             Observation::CheckpointAcked { checkpoint, task, .. } => {
                 let Some(history) = self.tasks.get_mut(usize::from(task.0)) else { return };
-                history.parts.push((*seen, checkpoint));
+                history.snapshot_events.push((*event, checkpoint));
             }
             Observation::Queried { task, generation, hash, key, row, .. }
             | Observation::RowSaved { task, generation, hash, key, row } => {
-                let Some(history) = self.live(task, generation) else { return };
+                let Some(history) = self.current_mut(task, generation) else { return };
                 let entries = history.entries.end();
-                history.looks.push(Look { entries, hash, key, row, seen: *seen });
+                history.reads.push(StateRead { entries, hash, key, row, witness: *event });
             }
             Observation::CheckpointAborted { checkpoint, .. } => {
-                self.tasks.iter_mut().for_each(|task| task.forget(|id| id == checkpoint));
+                self.tasks.iter_mut().for_each(|task| task.drop_checkpoints(|id| id == checkpoint));
             }
             _ => {}
         }
     }
 
-    /// A completed checkpoint covers what came before its cuts: forget it.
-    pub(crate) fn covered(&mut self, checkpoint: CheckpointId) {
+    /// Drops the history that a completed checkpoint covers.
+    pub(crate) fn drop_covered(&mut self, checkpoint: CheckpointId) {
         for task in &mut self.tasks {
-            if let Some(mark) = task.mark(checkpoint) {
-                task.entries.drop_to(mark.entries);
-                task.answers.drop_to(mark.answers);
-                task.looks.retain(|look| look.entries > mark.entries);
+            if let Some(cut) = task.cut(checkpoint) {
+                task.entries.drop_to(cut.entries);
+                task.nondet_values.drop_to(cut.nondet_values);
+                task.reads.retain(|look| look.entries > cut.entries);
             }
-            task.forget(|id| id <= checkpoint);
+            task.drop_checkpoints(|id| id <= checkpoint);
         }
     }
 
-    /// An execution as it was observed.
-    pub(crate) fn witness(&self, task: TaskId, entry: &Entry) -> Witness {
-        let what = Observation::Executed {
+    /// Reconstructs the observation of an execution.
+    pub(crate) fn witness(&self, task: TaskId, entry: &ExecutionEntry) -> Witness {
+        let observation = Observation::Executed {
             task,
             from: entry.from,
             generation: self.generation,
@@ -314,10 +306,10 @@ impl History {
             child: entry.child,
             group: entry.group(),
         };
-        Witness { at: entry.at, node: self.tasks[usize::from(task.0)].node, what }
+        Witness { at: entry.at, node: self.tasks[usize::from(task.0)].node, observation }
     }
-    /// A task's cut as it was observed.
+    /// Returns the observation of a task's snapshot.
     pub(crate) fn cut_witness(&self, task: TaskId, checkpoint: CheckpointId) -> Option<Witness> {
-        Some(self.task(task)?.mark(checkpoint)?.seen)
+        Some(self.task(task)?.cut(checkpoint)?.witness)
     }
 }

@@ -1,6 +1,6 @@
-//! Verifies: that each transaction of a sink task shows, once its checkpoint completed, exactly the
-//! outputs that the oracle computed for it: same records, same children, same values, same number
-//! (`output-equals-oracle`); at the end, that all of them did become visible (`no-loss`).
+//! Verifies that each committed transaction contains exactly the outputs that the oracle computed
+//! for it, with the same records, children and values (`output-equals-oracle`), and that all of
+//! them finally become visible (`no-loss`).
 //!
 //! Does not verify: the order of outputs within a transaction, or when they become visible.
 
@@ -12,128 +12,129 @@ use crate::checkers::checker::Findings;
 use crate::checkers::finding::{Finding, TupleId};
 use crate::oracle::dataflow::Dataflow;
 
-/// A transaction: the sink task, its generation, and the checkpoint that ends it.
-pub(crate) type Name = (TaskId, Generation, CheckpointId);
+/// Identifies a transaction: the sink task, its generation, and the checkpoint that ends it.
+pub(crate) type TransactionKey = (TaskId, Generation, CheckpointId);
 
-/// One output: its record, its place below it, and the fingerprint of its values.
-pub(crate) type Output = (Root, Child, u64);
+/// One output: its root record, its child number, and the fingerprint of its values.
+pub(crate) type SinkOutput = (Root, Child, u64);
 
-/// The tuple of which an output was made.
-pub(crate) fn tuple((root, child, _): Output) -> TupleId {
+/// Returns the id of the tuple from which an output was made.
+pub(crate) fn tuple_id((root, child, _): SinkOutput) -> TupleId {
     TupleId { root, child }
 }
 
-/// A completed transaction whose outputs are not all visible.
+/// A transaction of a completed checkpoint whose outputs are not all visible yet.
 #[derive(Clone, Debug)]
 struct Transaction {
-    name: Name,
-    expected: Arc<Vec<Output>>,
-    /// How many came in the expected order.
+    key: TransactionKey,
+    expected: Arc<Vec<SinkOutput>>,
+    /// Number of leading outputs that were published in the expected order.
     matched: usize,
-    /// All others, once one came out of order.
-    loose: Vec<Output>,
+    /// Outputs published from the first mismatch on.
+    unmatched: Vec<SinkOutput>,
 }
 
 impl Transaction {
     fn missing(&self) -> u64 {
-        (self.expected.len() - self.matched - self.loose.len()) as u64
+        (self.expected.len() - self.matched - self.unmatched.len()) as u64
     }
 }
 
 /// The outputs that are yet to become visible.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Outputs {
+pub(crate) struct ExpectedOutputs {
     open: Vec<Transaction>,
 }
 
-impl Outputs {
-    /// A transaction completed: these outputs have to become visible.
-    pub(crate) fn expect(&mut self, name: Name, expected: Vec<Output>) {
+impl ExpectedOutputs {
+    /// Registers the outputs of a transaction whose checkpoint has completed.
+    pub(crate) fn expect(&mut self, key: TransactionKey, expected: Vec<SinkOutput>) {
         if !expected.is_empty() {
-            let (expected, matched, loose) = (Arc::new(expected), 0, Vec::new());
-            self.open.push(Transaction { name, expected, matched, loose });
+            let (expected, matched, unmatched) = (Arc::new(expected), 0, Vec::new());
+            self.open.push(Transaction { key, expected, matched, unmatched });
         }
     }
 
-    /// Where a transaction stands among those that are open.
+    /// Returns the index of an open transaction.
     #[inline]
-    fn position(&self, name: Name) -> Option<usize> {
-        self.open.iter().position(|open| open.name == name)
+    fn position(&self, key: TransactionKey) -> Option<usize> {
+        self.open.iter().position(|open| open.key == key)
     }
 
-    /// A transaction became visible. Whether its outputs are exactly the expected ones, in their
-    /// order; if not, they have to be [looked at](Outputs::published) one by one.
-    pub(crate) fn published_as_expected(&mut self, name: Name, outputs: &[Output]) -> bool {
-        let at = self.position(name);
-        let fits = |at: &usize| {
+    /// Closes a transaction if it published exactly the expected outputs, in order. Otherwise
+    /// returns false, and each output must be passed to [`ExpectedOutputs::check_output`].
+    pub(crate) fn close_if_equal(&mut self, key: TransactionKey, outputs: &[SinkOutput]) -> bool {
+        let at = self.position(key);
+        let is_equal = |at: &usize| {
             let open = &self.open[*at];
-            open.matched == 0 && open.loose.is_empty() && open.expected[..] == *outputs
+            open.matched == 0 && open.unmatched.is_empty() && open.expected[..] == *outputs
         };
-        at.filter(fits).map(|at| self.open.swap_remove(at)).is_some()
+        at.filter(is_equal).map(|at| self.open.swap_remove(at)).is_some()
     }
 
-    /// An output became visible. Returns what is wrong with it, if anything is.
+    /// Records a published output. Returns a finding if it is unexpected, or if it completes a
+    /// transaction whose outputs differ from the expected ones.
     #[inline]
-    pub(crate) fn published(&mut self, name: Name, output: Output) -> Option<Finding> {
-        let Some(at) = self.position(name) else {
-            let (task, _, checkpoint) = name;
-            let tuple = tuple(output);
+    pub(crate) fn check_output(&mut self, key: TransactionKey, output: SinkOutput) -> Option<Finding> {
+        let Some(at) = self.position(key) else {
+            let (task, _, checkpoint) = key;
+            let tuple = tuple_id(output);
             return Some(Finding::OutputUnexpected { task, tuple, checkpoint });
         };
         let open = &mut self.open[at];
-        if open.loose.is_empty() && open.expected[open.matched] == output {
+        if open.unmatched.is_empty() && open.expected[open.matched] == output {
             open.matched += 1;
         } else {
-            open.loose.push(output);
+            open.unmatched.push(output);
         }
         if open.missing() > 0 {
             return None;
         }
         let open = self.open.swap_remove(at);
-        (!open.loose.is_empty()).then(|| open.difference()).flatten()
+        (!open.unmatched.is_empty()).then(|| open.difference()).flatten()
     }
 
-    /// A checkpoint is gone, and with it what it would still have made visible.
-    pub(crate) fn forget(&mut self, checkpoint: CheckpointId) {
-        self.open.retain(|open| open.name.2 != checkpoint);
+    /// Drops the expected outputs of a lost checkpoint.
+    pub(crate) fn drop_checkpoint(&mut self, checkpoint: CheckpointId) {
+        self.open.retain(|open| open.key.2 != checkpoint);
     }
-    /// What is yet to become visible: the first task, how many outputs, and of which checkpoint.
+    /// Returns the task, number of missing outputs, and checkpoint of the first open transaction.
     pub(crate) fn pending(&self) -> Option<(TaskId, u64, CheckpointId)> {
-        self.open.first().map(|open| (open.name.0, open.missing(), open.name.2))
+        self.open.first().map(|open| (open.key.0, open.missing(), open.key.2))
     }
-    /// At the end: all must be visible.
+    /// Reports the outputs that are still not visible at the end of the run.
     pub(crate) fn finish(&self, dataflow: &Dataflow, findings: &mut Findings) {
         for open in &self.open {
-            let (task, generation, checkpoint) = open.name;
+            let (task, generation, checkpoint) = open.key;
             let (outputs, first) = (open.missing(), open.first_missing().0);
-            let what = Finding::OutputsMissing { task, outputs, checkpoint, generation, first };
-            findings.report(dataflow.subject(task), what, []);
+            let finding = Finding::OutputsMissing { task, outputs, checkpoint, generation, first };
+            findings.report(dataflow.subject(task), finding, []);
         }
     }
 }
 
 impl Transaction {
-    fn rest(&self) -> (Vec<Output>, Vec<Output>) {
+    fn sorted_remainder(&self) -> (Vec<SinkOutput>, Vec<SinkOutput>) {
         let mut expected = self.expected[self.matched..].to_vec();
-        let mut came = self.loose.clone();
+        let mut actual = self.unmatched.clone();
         expected.sort_unstable();
-        came.sort_unstable();
-        (expected, came)
+        actual.sort_unstable();
+        (expected, actual)
     }
-    fn first_missing(&self) -> Output {
-        let (expected, came) = self.rest();
-        let missing = expected.iter().find(|output| came.binary_search(output).is_err());
+    fn first_missing(&self) -> SinkOutput {
+        let (expected, actual) = self.sorted_remainder();
+        let missing = expected.iter().find(|output| actual.binary_search(output).is_err());
         missing.or(expected.first()).copied().unwrap_or((Root(0), Child::ROOT, 0))
     }
     #[cold]
     fn difference(&self) -> Option<Finding> {
-        let (expected, came) = self.rest();
-        let (mine, theirs) = expected.iter().zip(&came).find(|(mine, theirs)| mine != theirs)?;
-        let (task, _, checkpoint) = self.name;
-        let (expected, tuple) = (tuple(*mine), tuple(*theirs));
+        let (expected, actual) = self.sorted_remainder();
+        let (oracle_output, engine_output) = expected.iter().zip(&actual).find(|(mine, theirs)| mine != theirs)?;
+        let (task, _, checkpoint) = self.key;
+        let (expected, tuple) = (tuple_id(*oracle_output), tuple_id(*engine_output));
         Some(match tuple == expected {
             true => {
-                let (found, expected) = (theirs.2, mine.2);
+                let (found, expected) = (engine_output.2, oracle_output.2);
                 Finding::OutputDiffers { task, tuple, checkpoint, found, expected }
             }
             false => Finding::OutputReplaced { task, tuple, checkpoint, expected },

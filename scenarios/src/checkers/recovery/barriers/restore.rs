@@ -1,197 +1,202 @@
-//! Verifies: that a new generation restores the newest completed checkpoint, or the newest one that
-//! was not found unreadable in a run whose faults destroy what is durable; that all its tasks
-//! start from that one, and each starts once (`restore-latest`); that checkpoints complete with
-//! rising ids, in the newest generation, with a cut and an acknowledgement of every task
-//! (`consistent-cut`); that a job ends with its newest complete savepoint (`consistent-cut`); that
-//! an output becomes visible only after the checkpoint that ends its transaction, or a later one,
-//! has completed in the generation that wrote it (`visible-only-when-complete`). A plain savepoint
-//! counts only if a generation started from it: sinks are not told of it.
+//! Verifies:
 //!
-//! Does not verify: that what a task loads is what was stored (the oracle does, by the next cut).
+//! * A new generation restores the newest completed checkpoint. If faults destroy durable data, it
+//!   restores the newest one that was not found unreadable. All its tasks restore that checkpoint,
+//!   each once (`restore-latest`).
+//! * Checkpoints complete with increasing ids, in the newest generation, with a snapshot and an
+//!   acknowledgement from every task (`consistent-cut`).
+//! * A job ends with its newest completed savepoint (`consistent-cut`).
+//! * An output becomes visible only after the checkpoint that ends its transaction, or a later one,
+//!   has completed in the same generation (`visible-only-when-complete`). A plain savepoint counts
+//!   only if a generation started from it, because sinks are not notified of it.
+//!
+//! Does not verify: that a task loads the state that was stored. The oracle does, at the next
+//! checkpoint.
 
 use stormglass_engine::model::checkpoint::CheckpointKind;
 use stormglass_engine::model::ids::{CheckpointId, Generation, TaskId};
 use stormglass_engine::observation::Observation;
 
 use super::history::History;
-use super::outputs::Name;
-use crate::checkers::checker::Seen;
-use crate::checkers::finding::{Finding, Omission, Subject, Witness};
+use super::outputs::TransactionKey;
+use crate::checkers::checker::CheckedEvent;
+use crate::checkers::finding::{Finding, MissingStep, Subject, Witness};
 use crate::oracle::dataflow::Dataflow;
 
-/// Which checkpoints completed, and what generations start from.
+/// Tracks completed checkpoints, and the checkpoint that each generation restores.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Restores {
-    completed: Vec<Completed>,
-    /// Of these, the ones that no store had a sound copy of.
+pub(crate) struct RestoreChecker {
+    completed: Vec<CompletedEntry>,
+    /// Completed checkpoints of which no store had an intact copy.
     unreadable: Vec<CheckpointId>,
-    /// None is left that could be restored.
-    pub(crate) stranded: bool,
-    pub(crate) last: Option<Witness>,
-    granted: Vec<Grant>,
+    /// Whether no checkpoint is left to restore.
+    pub(crate) is_unrecoverable: bool,
+    pub(crate) last_completion: Option<Witness>,
+    grants: Vec<Grant>,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Completed {
+struct CompletedEntry {
     checkpoint: CheckpointId,
     generation: Generation,
     kind: CheckpointKind,
-    /// What it covers may be shown: its completion was told to the sinks, or a generation started
-    /// from it.
-    public: bool,
+    /// Whether the covered outputs may become visible: sinks were notified of the completion, or a
+    /// generation started from the checkpoint.
+    may_publish: bool,
 }
 
 #[derive(Clone, Debug)]
 struct Grant {
     generation: Generation,
     restore: Option<CheckpointId>,
-    seen: Witness,
-    /// One bit a task.
+    witness: Witness,
+    /// Bitmap of the tasks that have restored.
     restored: Vec<u64>,
 }
 
-impl Restores {
-    /// The run starts from a savepoint, and what that covers is public.
+impl RestoreChecker {
+    /// Registers the savepoint from which the run starts. The outputs that it covers may be
+    /// visible.
     pub(crate) fn inherit(&mut self, checkpoint: CheckpointId) {
         let (generation, kind) = (Generation(0), CheckpointKind::Savepoint);
-        self.completed.push(Completed { checkpoint, generation, kind, public: true });
+        self.completed.push(CompletedEntry { checkpoint, generation, kind, may_publish: true });
     }
     /// The newest completed checkpoint that is not known to be unreadable.
     pub(crate) fn last_completed(&self) -> Option<CheckpointId> {
-        let readable = |one: &&Completed| !self.unreadable.contains(&one.checkpoint);
+        let readable = |one: &&CompletedEntry| !self.unreadable.contains(&one.checkpoint);
         self.completed.iter().rev().find(readable).map(|one| one.checkpoint)
     }
 
-    /// A checkpoint was found unreadable. False if it was not the newest, or nothing that was
-    /// durable can have been destroyed.
-    pub(crate) fn unreadable(&mut self, destroys: bool, seen: &mut Seen<'_>) -> bool {
-        let Observation::CheckpointUnreadable { checkpoint } = seen.what else { return true };
-        let newest = self.last_completed() == Some(checkpoint);
-        if !destroys || !newest {
-            let what = match newest {
+    /// Handles a checkpoint that was declared unreadable. Returns false if it was not the newest,
+    /// or if no durable data can have been destroyed.
+    pub(crate) fn on_unreadable(&mut self, data_destroyed: bool, event: &mut CheckedEvent<'_>) -> bool {
+        let Observation::CheckpointUnreadable { checkpoint } = event.observation else { return true };
+        let is_newest = self.last_completed() == Some(checkpoint);
+        if !data_destroyed || !is_newest {
+            let finding = match is_newest {
                 true => Finding::CheckpointUndamaged { checkpoint },
                 false => Finding::OldCheckpointUnreadable { checkpoint },
             };
-            seen.report(Subject::COORDINATOR, what, self.last);
+            event.report(Subject::COORDINATOR, finding, self.last_completion);
         }
         self.unreadable.push(checkpoint);
-        destroys && newest
+        data_destroyed && is_newest
     }
     /// Whether a checkpoint was found unreadable after it had completed.
     pub(crate) fn is_unreadable(&self, checkpoint: CheckpointId) -> bool {
         self.unreadable.contains(&checkpoint)
     }
-    /// No checkpoint is left that could be restored: what generations are granted for is of no
-    /// matter any more, for none of them can start.
-    pub(crate) fn strand(&mut self) {
-        self.stranded = true;
+    /// Records that no checkpoint is left to restore. Later grants are not checked, because their
+    /// generations cannot start.
+    pub(crate) fn mark_unrecoverable(&mut self) {
+        self.is_unrecoverable = true;
     }
-    /// How many completed.
     #[cfg(test)]
-    pub(crate) fn completed(&self) -> usize {
+    pub(crate) fn completed_count(&self) -> usize {
         self.completed.len()
     }
-    /// The checkpoint that covers what `checkpoint` ended in a generation: itself, or if it was
-    /// given up, the next one of that generation that completed.
+    /// Returns the completed checkpoint that covers the epoch ended by `checkpoint`: the checkpoint
+    /// itself or, if it was aborted, the next one that completed in that generation.
     #[inline]
     pub(crate) fn covering(
         &self,
         checkpoint: CheckpointId,
         generation: Generation,
     ) -> Option<CheckpointId> {
-        self.later(checkpoint, generation).last().map(|completed| completed.checkpoint)
+        self.completed_since(checkpoint, generation).last().map(|completed| completed.checkpoint)
     }
-    /// The checkpoint that covers a transaction which becomes visible; if it may not, the plain
-    /// savepoint that covers it, if there is one: that shows nothing by itself.
+    /// Returns the checkpoint that allows a transaction to become visible. If there is none, the
+    /// error has the plain savepoint that covers the transaction, if any.
     #[inline]
-    pub(crate) fn publishes(
+    pub(crate) fn check_publish(
         &self,
-        (_, generation, checkpoint): Name,
+        (_, generation, checkpoint): TransactionKey,
     ) -> Result<CheckpointId, Option<CheckpointId>> {
         let covering = self.covering(checkpoint, generation);
-        let is_public = self.later(checkpoint, generation).any(|completed| completed.public);
-        covering.filter(|_| is_public).ok_or(covering)
+        let may_publish = self.completed_since(checkpoint, generation).any(|completed| completed.may_publish);
+        covering.filter(|_| may_publish).ok_or(covering)
     }
-    /// The completed checkpoints of a generation from one on, newest first.
+    /// Returns the completed checkpoints of a generation with ids from `from` on, newest first.
     #[inline]
-    fn later(
+    fn completed_since(
         &self,
         from: CheckpointId,
         generation: Generation,
-    ) -> impl Iterator<Item = &Completed> {
+    ) -> impl Iterator<Item = &CompletedEntry> {
         let later = self.completed.iter().rev().take_while(move |c| c.checkpoint >= from);
         later.filter(move |completed| completed.generation == generation)
     }
 
-    /// A newer generation was granted. False if it does not restore the newest checkpoint.
-    pub(crate) fn granted(&mut self, dataflow: &Dataflow, seen: &mut Seen<'_>) -> bool {
-        let Observation::Granted { generation, restore, .. } = seen.what else { return true };
+    /// Handles the grant of a newer generation. Returns false if it does not restore the newest
+    /// checkpoint.
+    pub(crate) fn on_granted(&mut self, dataflow: &Dataflow, event: &mut CheckedEvent<'_>) -> bool {
+        let Observation::Granted { generation, restore, .. } = event.observation else { return true };
         let restored = vec![0; usize::from(dataflow.topology.tasks()) / 64 + 1];
         if let Some(start) = self.completed.iter_mut().find(|c| Some(c.checkpoint) == restore) {
-            start.public = true;
+            start.may_publish = true;
         }
-        self.granted.push(Grant { generation, restore, seen: **seen, restored });
-        if self.stranded {
+        self.grants.push(Grant { generation, restore, witness: **event, restored });
+        if self.is_unrecoverable {
             return false;
         }
         let newest = self.last_completed();
         if restore != newest {
-            let what = Finding::RestoresOld { generation, found: restore, expected: newest };
-            seen.report(Subject::COORDINATOR, what, self.last);
+            let finding = Finding::RestoresOld { generation, found: restore, expected: newest };
+            event.report(Subject::COORDINATOR, finding, self.last_completion);
         }
         restore == newest
     }
 
-    /// A task starts in a generation.
-    pub(crate) fn restored(&mut self, dataflow: &Dataflow, seen: &mut Seen<'_>) {
-        let Observation::Restored { task, generation, checkpoint, .. } = seen.what else { return };
-        let mut report = |what: Finding, grant: Option<Witness>| {
-            seen.report(dataflow.subject(task), what, grant);
+    /// Checks that a task restores its generation's checkpoint, and only once.
+    pub(crate) fn on_restored(&mut self, dataflow: &Dataflow, event: &mut CheckedEvent<'_>) {
+        let Observation::Restored { task, generation, checkpoint, .. } = event.observation else { return };
+        let mut report = |finding: Finding, grant: Option<Witness>| {
+            event.report(dataflow.subject(task), finding, grant);
         };
-        let grant = self.granted.iter_mut().rev().find(|grant| grant.generation == generation);
+        let grant = self.grants.iter_mut().rev().find(|grant| grant.generation == generation);
         let Some(grant) = grant else {
             return report(Finding::NeverGranted { task, generation }, None);
         };
         if grant.restore != checkpoint {
             let (found, expected) = (checkpoint, grant.restore);
-            let what = Finding::RestoredOther { task, generation, found, expected };
-            report(what, Some(grant.seen));
+            let finding = Finding::RestoredOther { task, generation, found, expected };
+            report(finding, Some(grant.witness));
         }
         let Some(word) = grant.restored.get_mut(usize::from(task.0) / 64) else { return };
         let bit = 1 << (task.0 % 64);
         if *word & bit != 0 {
-            report(Finding::RestoredTwice { task, generation }, Some(grant.seen));
+            report(Finding::RestoredTwice { task, generation }, Some(grant.witness));
         }
         *word |= bit;
     }
 
-    /// The job ended.
-    pub(crate) fn stopped(&self, seen: &mut Seen<'_>) {
-        let Observation::Stopped { checkpoint, .. } = seen.what else { return };
-        let due = self.completed.last().filter(|last| last.kind.stops());
-        if due.map(|last| last.checkpoint) != Some(checkpoint) {
-            let what = Finding::EndedWithoutSavepoint { checkpoint };
-            seen.report(Subject::COORDINATOR, what, self.last);
+    /// Checks that the job ended with a completed stop savepoint.
+    pub(crate) fn on_stopped(&self, event: &mut CheckedEvent<'_>) {
+        let Observation::Stopped { checkpoint, .. } = event.observation else { return };
+        let expected = self.completed.last().filter(|last| last.kind.stops_job());
+        if expected.map(|last| last.checkpoint) != Some(checkpoint) {
+            let finding = Finding::EndedWithoutSavepoint { checkpoint };
+            event.report(Subject::COORDINATOR, finding, self.last_completion);
         }
     }
 
-    /// A checkpoint completed. False if it cannot be folded.
-    pub(crate) fn completes(
+    /// Handles a completed checkpoint. Returns false if it is invalid and cannot be evaluated.
+    pub(crate) fn on_completed(
         &mut self,
         dataflow: &Dataflow,
         history: &History,
-        seen: &mut Seen<'_>,
+        event: &mut CheckedEvent<'_>,
     ) -> bool {
-        let Observation::CheckpointCompleted { checkpoint, kind, generation, .. } = seen.what
+        let Observation::CheckpointCompleted { checkpoint, kind, generation, .. } = event.observation
         else {
             return false;
         };
         let previous = self.completed.last().map(|last| last.checkpoint);
-        let ended = self.completed.last().is_some_and(|last| last.kind.stops());
-        let public = kind.publishes();
-        self.completed.push(Completed { checkpoint, generation, kind, public });
-        self.last = Some(**seen);
-        let (who, what) = if let Some(previous) = previous.filter(|p| *p >= checkpoint) {
+        let ended = self.completed.last().is_some_and(|last| last.kind.stops_job());
+        let may_publish = kind.notifies_tasks();
+        self.completed.push(CompletedEntry { checkpoint, generation, kind, may_publish });
+        self.last_completion = Some(**event);
+        let (subject, finding) = if let Some(previous) = previous.filter(|p| *p >= checkpoint) {
             let what = Finding::CompletedOutOfOrder { checkpoint, previous };
             (Subject::COORDINATOR, what)
         } else if ended {
@@ -200,30 +205,30 @@ impl Restores {
             let newest = history.generation();
             let what = Finding::CompletedTooLate { checkpoint, generation, newest };
             (Subject::COORDINATOR, what)
-        } else if let Some((task, omission)) = incomplete(dataflow, history, checkpoint) {
+        } else if let Some((task, omission)) = first_incomplete_task(dataflow, history, checkpoint) {
             let what = Finding::CompletedWithout { checkpoint, generation, task, omission };
             (dataflow.subject(task), what)
         } else {
             return true;
         };
-        seen.report(who, what, []);
+        event.report(subject, finding, []);
         false
     }
 }
 
-/// The first task without a snapshot or an acknowledgement.
-fn incomplete(
+/// Returns the first task without a snapshot or an acknowledgement.
+fn first_incomplete_task(
     dataflow: &Dataflow,
     history: &History,
     checkpoint: CheckpointId,
-) -> Option<(TaskId, Omission)> {
-    let lacks = |task: TaskId| {
-        let of_task = history.task(task)?;
-        if of_task.mark(checkpoint).is_none() {
-            return Some((task, Omission::Snapshot));
+) -> Option<(TaskId, MissingStep)> {
+    let missing_step = |task: TaskId| {
+        let task_history = history.task(task)?;
+        if task_history.cut(checkpoint).is_none() {
+            return Some((task, MissingStep::Snapshot));
         }
-        let acked = of_task.has_acked(checkpoint);
-        (!acked).then_some((task, Omission::Acknowledgement))
+        let acked = task_history.has_acked(checkpoint);
+        (!acked).then_some((task, MissingStep::Acknowledgement))
     };
-    (1..=dataflow.topology.tasks()).map(TaskId).find_map(lacks)
+    (1..=dataflow.topology.tasks()).map(TaskId).find_map(missing_step)
 }

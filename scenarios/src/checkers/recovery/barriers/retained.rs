@@ -1,11 +1,11 @@
-//! Retained checkpoints, as the checkers have them: what the run goes back to when the newest one
-//! has become unreadable.
+//! The checkers' state at each retained checkpoint, for falling back when the newest checkpoint is
+//! unreadable.
 //!
-//! What an unreadable checkpoint had made visible stays visible, and the generation that starts
-//! from an older one makes it visible again: with transactions there is no mending that, for the
-//! record of them was in the checkpoint. The checkers allow it once, compare state and outputs as
-//! ever, and say at the end that exactly-once could not be judged. Where all sinks are idempotent
-//! nothing is visible twice, and the run is judged like any other.
+//! Outputs of an unreadable checkpoint stay visible, and a generation that starts from an older
+//! checkpoint publishes them again. Transactions cannot prevent this, because they were recorded in
+//! the lost checkpoint. The checkers allow one repetition, continue to compare state and outputs,
+//! and finally report exactly-once as undecided. If all sinks are idempotent, nothing is visible
+//! twice and the run gets a normal verdict.
 
 use stormglass_engine::api::topology::{ComponentKind, Delivery};
 use stormglass_engine::model::checkpoint::CheckpointKind;
@@ -13,7 +13,7 @@ use stormglass_engine::model::ids::CheckpointId;
 use stormglass_format::scenario::Operation;
 
 use super::lineage::Lineage;
-use crate::checkers::checker::Conditions;
+use crate::checkers::checker::RunDescription;
 use crate::oracle::epochs::Oracle;
 use crate::outcome::Why;
 use crate::protocol_state::retention::Retention;
@@ -21,67 +21,69 @@ use crate::protocol_state::retention::Retention;
 /// The checkers' state at the newest completed checkpoints. Clones share what has not changed
 /// since.
 #[derive(Clone, Debug)]
-pub(crate) struct Retained {
-    /// Whether the plan has faults that destroy durable data, and whether one of them has struck.
+pub(crate) struct RetainedStates {
+    /// Whether the plan has faults that destroy durable data.
     may_destroy: bool,
-    pub(crate) destroyed: bool,
-    /// Whether there is a sink that shows again what is written again.
-    repeats: bool,
-    /// Whether there can be more than one. The checkpoint before a savepoint is retained beside it.
-    several: bool,
-    kept: Retention<Box<(Lineage, Oracle)>>,
-    pub(crate) lost: bool,
+    /// Whether such a fault has been injected.
+    pub(crate) data_destroyed: bool,
+    /// Whether some sink is not idempotent, so that a replay duplicates its outputs.
+    may_duplicate: bool,
+    /// Whether more than one checkpoint can be retained. A savepoint is retained in addition to the
+    /// checkpoint before it.
+    retains_several: bool,
+    states: Retention<Box<(Lineage, Oracle)>>,
+    pub(crate) all_lost: bool,
     pub(crate) undecided: Option<Why>,
 }
 
-impl Retained {
-    /// Nothing completed yet. What is kept is only needed if faults destroy what is durable.
-    pub(crate) fn new(run: &Conditions) -> Self {
+impl RetainedStates {
+    pub(crate) fn new(run: &RunDescription) -> Self {
         let mut components = run.dataflow.topology.components().iter();
-        let repeats = components.any(|component| match component.kind {
+        let may_duplicate = components.any(|component| match component.kind {
             ComponentKind::Sink(delivery) => delivery != Delivery::Idempotent,
             _ => false,
         });
         let mut operations = run.scenario.operations.iter();
-        let most = run.scenario.checkpoint.retained;
-        Retained {
+        let max_retained = run.scenario.checkpoint.retained;
+        RetainedStates {
             may_destroy: run.may_destroy,
-            destroyed: false,
-            repeats,
-            several: most > 1 || operations.any(|spec| spec.operation == Operation::Savepoint {}),
-            kept: Retention::new(most),
-            lost: false,
+            data_destroyed: false,
+            may_duplicate,
+            retains_several: max_retained > 1 || operations.any(|spec| spec.operation == Operation::Savepoint {}),
+            states: Retention::new(max_retained),
+            all_lost: false,
             undecided: None,
         }
     }
 
-    /// A checkpoint completed.
-    pub(crate) fn keep(
+    /// Saves the state at a completed checkpoint, if a fallback is possible in this run.
+    pub(crate) fn save(
         &mut self,
         (checkpoint, kind): (CheckpointId, CheckpointKind),
         lineage: &Lineage,
         oracle: &Oracle,
     ) {
-        if self.may_destroy && self.several {
-            self.kept.push(checkpoint, kind, Box::new((lineage.clone(), oracle.clone())));
+        if self.may_destroy && self.retains_several {
+            self.states.push(checkpoint, kind, Box::new((lineage.clone(), oracle.clone())));
         }
     }
 
-    /// The newest one is gone: the state at the one before it, if there is one.
-    pub(crate) fn before(&mut self, gone: CheckpointId) -> Option<Box<(Lineage, Oracle)>> {
-        self.kept.remove(gone);
-        let (restored, state) = self.kept.newest()?;
+    /// Drops the checkpoint `gone`, and returns the state at the newest remaining checkpoint, if
+    /// any.
+    pub(crate) fn fall_back(&mut self, gone: CheckpointId) -> Option<Box<(Lineage, Oracle)>> {
+        self.states.remove(gone);
+        let (restored, state) = self.states.newest()?;
         let state = state.clone();
-        if self.repeats {
+        if self.may_duplicate {
             self.undecided = Some(Why::CheckpointDestroyed { gone, restored });
         }
         Some(state)
     }
 
-    /// No checkpoint is left to start from.
-    pub(crate) fn lost(&mut self) {
-        self.lost = self.destroyed;
-        if self.destroyed {
+    /// Records that no checkpoint is left to restore.
+    pub(crate) fn on_state_lost(&mut self) {
+        self.all_lost = self.data_destroyed;
+        if self.data_destroyed {
             self.undecided = Some(Why::AllCheckpointsDestroyed);
         }
     }

@@ -1,30 +1,30 @@
-//! What the checkers of one run leave to those of the next: records that count, and the oracle's
-//! state, as of the savepoint or checkpoint between them.
+//! Checker state that one run hands to the next: the records that have taken effect and the
+//! oracle's state, as of the savepoint or checkpoint between the runs.
 //!
-//! A retained checkpoint is older than what the run has done since. What it covers becomes visible
-//! after it completed: that is added to what is kept of it, and nothing else is.
+//! A retained checkpoint is older than the end of its run. The outputs that it covers become
+//! visible after it completes, so they are added to its snapshot later. Nothing else is.
 
 use stormglass_engine::model::checkpoint::CheckpointKind;
 use stormglass_engine::model::ids::{CheckpointId, TaskId};
 
 use super::lineage::Lineage;
-use super::outputs::{Name, Output, Outputs};
-use crate::oracle::epochs::{Inherited, Oracle};
+use super::outputs::{TransactionKey, SinkOutput, ExpectedOutputs};
+use crate::oracle::epochs::{OracleSnapshot, Oracle};
 use crate::protocol_state::retention::Retention;
 
-/// What is known up to a savepoint or checkpoint.
+/// The checkers' state as of a savepoint or checkpoint.
 #[derive(Clone, Debug)]
 pub(crate) struct CheckerSnapshot {
     lineage: Lineage,
-    oracle: Inherited,
+    oracle: OracleSnapshot,
 }
 
 impl CheckerSnapshot {
     pub(super) fn new(lineage: &Lineage, oracle: &Oracle) -> Self {
-        CheckerSnapshot { lineage: lineage.clone(), oracle: oracle.leave() }
+        CheckerSnapshot { lineage: lineage.clone(), oracle: oracle.snapshot() }
     }
 
-    /// Continues from here.
+    /// Loads the snapshot into the checkers of a new run.
     pub(super) fn restore(&self, lineage: &mut Lineage, oracle: &mut Oracle) {
         lineage.inherit(&self.lineage);
         oracle.inherit(&self.oracle);
@@ -32,79 +32,79 @@ impl CheckerSnapshot {
 
     /// The offset to read next in each partition.
     pub(crate) fn positions(&self) -> Vec<u64> {
-        self.oracle.furthest()
+        self.oracle.max_offsets()
     }
 }
 
-/// What is known up to each of the checkpoints that the run retains, if somebody asks for it.
+/// Checker snapshots for the checkpoints that the run retains. Kept only on request.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Snapshots {
-    /// None if nobody asks.
-    kept: Option<Retention<Kept>>,
+    /// `None` unless snapshots were requested.
+    retained: Option<Retention<RetainedSnapshot>>,
 }
 
 #[derive(Clone, Debug)]
-struct Kept {
+struct RetainedSnapshot {
     snapshot: CheckerSnapshot,
-    /// Outputs that it covers and nobody could read when the checkers looked last.
-    open: Outputs,
+    /// Covered outputs that are not visible yet.
+    unpublished: ExpectedOutputs,
 }
 
-/// Why what is known up to a checkpoint cannot be handed on.
+/// Reason why a checker snapshot cannot be handed to another run.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Withheld {
-    /// The run does not know what the checkpoint covers.
+pub(crate) enum SnapshotUnavailable {
+    /// No snapshot was kept for the checkpoint.
     Unknown,
     /// A task has outputs that are not visible yet.
     Unpublished(TaskId),
 }
 
 impl Snapshots {
-    /// A checkpoint completed.
-    pub(crate) fn keep(
+    /// Saves a snapshot at a completed checkpoint.
+    pub(crate) fn save(
         &mut self,
         (checkpoint, kind): (CheckpointId, CheckpointKind),
         lineage: &Lineage,
         oracle: &Oracle,
     ) {
-        if let Some(kept) = &mut self.kept {
-            let (snapshot, open) = (CheckerSnapshot::new(lineage, oracle), oracle.outputs.clone());
-            kept.push(checkpoint, kind, Kept { snapshot, open });
+        if let Some(retained) = &mut self.retained {
+            let (snapshot, unpublished) = (CheckerSnapshot::new(lineage, oracle), oracle.outputs.clone());
+            retained.push(checkpoint, kind, RetainedSnapshot { snapshot, unpublished });
         }
     }
 
-    /// Outputs that a checkpoint covers became visible.
-    pub(crate) fn published(&mut self, name: Name, outputs: &[Output]) {
-        for kept in self.kept.iter_mut().flat_map(|kept| kept.since(name.2)) {
-            // What is wrong with them is found by the checkers of this run.
-            kept.snapshot.lineage.published(name.0, outputs);
-            outputs.iter().for_each(|output| drop(kept.open.published(name, *output)));
+    /// Adds published outputs to the snapshots of the checkpoints that cover them.
+    pub(crate) fn on_published(&mut self, key: TransactionKey, outputs: &[SinkOutput]) {
+        for retained in self.retained.iter_mut().flat_map(|kept| kept.since(key.2)) {
+            // Ignore mismatches: the checkers of this run report them.
+            retained.snapshot.lineage.on_published(key.0, outputs);
+            outputs.iter().for_each(|output| drop(retained.unpublished.check_output(key, *output)));
         }
     }
 
-    /// A checkpoint is unreadable.
-    pub(crate) fn gone(&mut self, checkpoint: CheckpointId) {
-        self.kept.iter_mut().for_each(|kept| kept.remove(checkpoint));
+    /// Drops the snapshot of an unreadable checkpoint.
+    pub(crate) fn remove(&mut self, checkpoint: CheckpointId) {
+        self.retained.iter_mut().for_each(|kept| kept.remove(checkpoint));
     }
 
-    /// Sets the maximum number that is kept.
-    pub(super) fn keep_most(&mut self, most: u16) {
-        self.kept = Some(Retention::new(most));
+    /// Starts keeping up to `max_count` snapshots.
+    pub(super) fn enable(&mut self, max_count: u16) {
+        self.retained = Some(Retention::new(max_count));
     }
 
-    /// What is known up to a checkpoint; if it cannot be handed on, why. `unpublished` is a
-    /// transaction that nobody can read and the oracle does not know of.
-    pub(super) fn at(
+    /// Returns the snapshot at a checkpoint, or the reason why it is unavailable. `unpublished` is
+    /// a transaction that is not visible yet and that the oracle does not track.
+    pub(super) fn get(
         &self,
         checkpoint: CheckpointId,
-        unpublished: Option<Name>,
-    ) -> Result<CheckerSnapshot, Withheld> {
-        let kept = self.kept.as_ref().and_then(|kept| kept.get(checkpoint));
-        let kept = kept.ok_or(Withheld::Unknown)?;
-        let of_oracle = kept.open.pending().map(|(task, ..)| task);
+        unpublished: Option<TransactionKey>,
+    ) -> Result<CheckerSnapshot, SnapshotUnavailable> {
+        let retained = self.retained.as_ref().and_then(|kept| kept.get(checkpoint));
+        let kept = retained.ok_or(SnapshotUnavailable::Unknown)?;
+        let oracle_task = kept.unpublished.pending().map(|(task, ..)| task);
         let unpublished = unpublished.filter(|(.., ends)| *ends <= checkpoint);
-        match of_oracle.or(unpublished.map(|(task, ..)| task)) {
-            Some(task) => Err(Withheld::Unpublished(task)),
+        match oracle_task.or(unpublished.map(|(task, ..)| task)) {
+            Some(task) => Err(SnapshotUnavailable::Unpublished(task)),
             None => Ok(kept.snapshot.clone()),
         }
     }

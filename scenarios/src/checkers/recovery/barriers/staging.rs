@@ -1,78 +1,75 @@
-//! Verifies: nothing by itself; it keeps what the receiver holds and nobody can read yet, so that a
-//! transaction's outputs are at hand when it becomes visible, all at once.
+//! Models the receiver's uncommitted transactions, so that their outputs are known when they become
+//! visible. Verifies nothing by itself.
 //!
-//! Does not verify: that outputs are staged in any order, or that they are ever published.
+//! Does not verify: the order in which outputs are staged, or that they are ever published.
 
 use std::collections::BTreeSet;
 
-use super::outputs::{Name, Output};
+use super::outputs::{TransactionKey, SinkOutput};
 
-/// What the receiver holds.
+/// Outputs that the receiver holds in uncommitted transactions.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Staging {
-    held: Vec<(Name, Vec<Output>)>,
-    /// Transactions that are visible: a restarted receiver may say so again.
-    visible: BTreeSet<Name>,
+    uncommitted: Vec<(TransactionKey, Vec<SinkOutput>)>,
+    /// Committed transactions. A restarted receiver may report them again.
+    visible: BTreeSet<TransactionKey>,
 }
 
-/// What becomes of a transaction that is published.
+/// Result of publishing a transaction.
 #[derive(Debug)]
-pub(crate) enum Published {
-    /// It is visible from now on: its outputs.
-    Now(Vec<Output>),
-    /// It was visible before; nothing changes for anybody.
-    Again,
-    /// It was not staged like this: how many outputs were.
-    Unknown(usize),
+pub(crate) enum PublishResult {
+    /// The transaction becomes visible with these outputs.
+    Committed(Vec<SinkOutput>),
+    AlreadyVisible,
+    /// The published count differs from this number of staged outputs.
+    CountMismatch(usize),
 }
 
 impl Staging {
-    /// Outputs are in a transaction.
+    /// Adds outputs to a transaction.
     #[inline]
-    pub(crate) fn stage(&mut self, name: Name, more: Vec<Output>) {
-        match self.held.iter_mut().rev().find(|(of, _)| *of == name) {
-            Some((_, outputs)) => outputs.extend(more),
-            None => self.held.push((name, more)),
+    pub(crate) fn stage(&mut self, key: TransactionKey, new_outputs: Vec<SinkOutput>) {
+        match self.uncommitted.iter_mut().rev().find(|(of, _)| *of == key) {
+            Some((_, outputs)) => outputs.extend(new_outputs),
+            None => self.uncommitted.push((key, new_outputs)),
         }
     }
 
-    /// The transaction holds the last so many outputs; what a receiver that died staged before it
-    /// was staged again.
-    pub(crate) fn seal(&mut self, name: Name, records: u32) {
-        if let Some((_, outputs)) = self.held.iter_mut().rev().find(|(of, _)| *of == name) {
+    /// Keeps only the last `records` outputs of a transaction. Earlier ones were staged at a
+    /// receiver that crashed, and have been staged again.
+    pub(crate) fn seal(&mut self, key: TransactionKey, records: u32) {
+        if let Some((_, outputs)) = self.uncommitted.iter_mut().rev().find(|(of, _)| *of == key) {
             let surplus = outputs.len().saturating_sub(records as usize);
             outputs.drain(..surplus);
         }
     }
 
-    /// The transaction is void.
-    pub(crate) fn abort(&mut self, name: Name) {
-        self.held.retain(|(of, _)| *of != name);
+    pub(crate) fn abort(&mut self, key: TransactionKey) {
+        self.uncommitted.retain(|(of, _)| *of != key);
     }
 
-    /// The transaction is void: what it held.
-    pub(crate) fn take(&mut self, name: Name) -> Vec<Output> {
-        let at = self.held.iter().position(|(of, _)| *of == name);
-        at.map(|at| self.held.swap_remove(at).1).unwrap_or_default()
+    /// Removes a transaction and returns its outputs.
+    pub(crate) fn take(&mut self, key: TransactionKey) -> Vec<SinkOutput> {
+        let at = self.uncommitted.iter().position(|(of, _)| *of == key);
+        at.map(|at| self.uncommitted.swap_remove(at).1).unwrap_or_default()
     }
 
-    /// The transactions that nobody can read yet.
-    pub(crate) fn held(&self) -> impl Iterator<Item = Name> {
-        self.held.iter().map(|(name, _)| *name)
+    pub(crate) fn uncommitted(&self) -> impl Iterator<Item = TransactionKey> {
+        self.uncommitted.iter().map(|(name, _)| *name)
     }
 
-    /// The transaction becomes visible.
-    pub(crate) fn publish(&mut self, name: Name, records: u32) -> Published {
-        if self.visible.contains(&name) {
-            self.held.retain(|(of, _)| *of != name);
-            return Published::Again;
+    /// Commits a transaction that should have `records` outputs.
+    pub(crate) fn publish(&mut self, key: TransactionKey, records: u32) -> PublishResult {
+        if self.visible.contains(&key) {
+            self.uncommitted.retain(|(of, _)| *of != key);
+            return PublishResult::AlreadyVisible;
         }
-        let at = self.held.iter().position(|(of, _)| *of == name);
-        let staged = at.map_or(0, |at| self.held[at].1.len());
+        let at = self.uncommitted.iter().position(|(of, _)| *of == key);
+        let staged = at.map_or(0, |at| self.uncommitted[at].1.len());
         if staged != records as usize {
-            return Published::Unknown(staged);
+            return PublishResult::CountMismatch(staged);
         }
-        self.visible.insert(name);
-        Published::Now(at.map(|at| self.held.swap_remove(at).1).unwrap_or_default())
+        self.visible.insert(key);
+        PublishResult::Committed(at.map(|at| self.uncommitted.swap_remove(at).1).unwrap_or_default())
     }
 }

@@ -1,11 +1,11 @@
-//! The rows of aggregating sinks.
+//! Checks the rows of aggregating sinks.
 //!
-//! Verifies, at the end of a run whose input is covered, that each sum has every record
-//! (`no-loss`), and if the run claims exactly-once, that none counts twice (`no-duplicate`) and
-//! that the sum is the oracle's (`output-equals-oracle`).
+//! Verifies, once checkpoints cover the whole input, that each sum includes every record
+//! (`no-loss`). If the run claims exactly-once, also verifies that no record counts twice
+//! (`no-duplicate`) and that the sum equals the oracle's (`output-equals-oracle`).
 //!
-//! Does not verify: what the rows are in between; rows of a job that has lost a checkpoint, because
-//! its table is ahead of it.
+//! Does not verify: intermediate values, or the rows of a job that has lost a checkpoint, because
+//! the table is then ahead of the job's state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +16,7 @@ use crate::checkers::finding::Finding;
 use crate::oracle::dataflow::Dataflow;
 
 /// The component of a row, and the fingerprint of its key.
-type Place = (u16, u64);
+type SumKey = (u16, u64);
 
 /// A sum, and the number of records in it.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
@@ -25,80 +25,78 @@ pub(crate) struct Sum {
     pub(crate) records: u64,
 }
 
-/// What is visible, and what is due by the last completed checkpoint.
+/// Visible sums, and the sums expected as of the last completed checkpoint.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Sums {
-    /// Whether each record must count once.
-    exact: bool,
-    visible: BTreeMap<Place, Sum>,
-    due: BTreeMap<Place, Sum>,
-    /// The receiver has started again: it will say of all rows what they are.
-    forgotten: bool,
-    /// A checkpoint was lost.
-    pub(crate) ahead: bool,
+pub(crate) struct SumChecker {
+    exactly_once: bool,
+    visible: BTreeMap<SumKey, Sum>,
+    expected: BTreeMap<SumKey, Sum>,
+    /// Whether the receiver has restarted and is about to report all its rows again.
+    expects_reload: bool,
+    /// Whether the sums cannot be compared, because a checkpoint or the receiver's log was lost.
+    pub(crate) is_incomparable: bool,
     /// Number of records in rows that a fault has destroyed.
-    pub(crate) destroyed: u64,
+    pub(crate) destroyed_records: u64,
 }
 
-impl Sums {
-    pub(crate) fn new(exact: bool) -> Self {
-        Sums { exact, ..Sums::default() }
+impl SumChecker {
+    pub(crate) fn new(exactly_once: bool) -> Self {
+        SumChecker { exactly_once, ..SumChecker::default() }
     }
 
-    /// The receiver starts again.
-    pub(crate) fn returned(&mut self) {
-        self.forgotten = true;
+    pub(crate) fn on_receiver_restarted(&mut self) {
+        self.expects_reload = true;
     }
 
-    /// The log of the receiver was destroyed, and all rows with it.
-    pub(crate) fn destroy(&mut self) {
-        self.destroyed += self.visible.values().map(|sum| sum.records).sum::<u64>();
-        self.ahead = true;
+    /// Handles the destruction of the receiver's log, which holds all rows.
+    pub(crate) fn on_log_destroyed(&mut self) {
+        self.destroyed_records += self.visible.values().map(|sum| sum.records).sum::<u64>();
+        self.is_incomparable = true;
     }
 
-    /// A row is visible.
-    pub(crate) fn found(&mut self, place: Place, sum: Sum) {
-        if std::mem::take(&mut self.forgotten) {
+    /// Records the visible value of a row.
+    pub(crate) fn set_visible(&mut self, key: SumKey, sum: Sum) {
+        if std::mem::take(&mut self.expects_reload) {
             self.visible.clear();
         }
-        self.visible.insert(place, sum);
+        self.visible.insert(key, sum);
     }
 
-    /// A completed checkpoint covers a record.
-    pub(crate) fn add(&mut self, place: Place, value: i64) {
-        let due = self.due.entry(place).or_default();
-        (due.value, due.records) = (due.value.wrapping_add(value), due.records + 1);
+    /// Adds a record that a completed checkpoint covers to the expected sum.
+    pub(crate) fn add_expected(&mut self, key: SumKey, value: i64) {
+        let expected = self.expected.entry(key).or_default();
+        (expected.value, expected.records) = (expected.value.wrapping_add(value), expected.records + 1);
     }
 
-    /// Each row that there is or should be: what is visible, and what is due.
-    fn rows(&self) -> impl Iterator<Item = (Place, Sum, Sum)> {
-        let of = |rows: &BTreeMap<Place, Sum>, at| rows.get(at).copied().unwrap_or_default();
-        let places: BTreeSet<&Place> = self.visible.keys().chain(self.due.keys()).collect();
-        let rows = places.into_iter().filter(|_| !self.ahead);
-        rows.map(move |at| (*at, of(&self.visible, at), of(&self.due, at)))
+    /// Returns the visible and the expected sum of each row that exists or should exist.
+    fn rows(&self) -> impl Iterator<Item = (SumKey, Sum, Sum)> {
+        let sum_in = |rows: &BTreeMap<SumKey, Sum>, at| rows.get(at).copied().unwrap_or_default();
+        let keys: BTreeSet<&SumKey> = self.visible.keys().chain(self.expected.keys()).collect();
+        let rows = keys.into_iter().filter(|_| !self.is_incomparable);
+        rows.map(move |at| (*at, sum_in(&self.visible, at), sum_in(&self.expected, at)))
     }
 
-    /// Number of records that count again.
-    pub(crate) fn counted_again(&self) -> u64 {
+    /// Returns the number of records that the sums include more than once.
+    pub(crate) fn duplicates(&self) -> u64 {
         self.rows().map(|(_, found, due)| found.records.saturating_sub(due.records)).sum()
     }
 
-    /// At the end of a run whose whole input is covered.
+    /// Compares the sums. Call this at the end, if checkpoints cover the whole input.
     pub(crate) fn finish(&self, dataflow: &Dataflow, findings: &mut Findings) {
-        for ((component, key), visible, due) in self.rows() {
+        for ((component, key), visible, oracle_sum) in self.rows() {
             let component = ComponentId(component);
-            let (found, expected) = (visible.records, due.records);
-            let what = if found < expected {
+            let (found, expected) = (visible.records, oracle_sum.records);
+            let finding = if found < expected {
                 Finding::SumIncomplete { component, key, found, expected }
-            } else if !self.exact || visible == due {
+            } else if !self.exactly_once || visible == oracle_sum {
                 continue;
             } else if found > expected {
                 Finding::SumCountedAgain { component, key, found, expected }
             } else {
-                let (found, expected) = (visible.value, due.value);
+                let (found, expected) = (visible.value, oracle_sum.value);
                 Finding::SumDiffers { component, key, found, expected }
             };
-            findings.report(dataflow.subject_of(component), what, []);
+            findings.report(dataflow.subject_of(component), finding, []);
         }
     }
 }

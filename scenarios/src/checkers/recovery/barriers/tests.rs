@@ -1,23 +1,23 @@
-//! What tests of whole histories ask of the checkers.
+//! Accessors for tests of complete histories.
 
 use std::sync::Arc;
 
 use stormglass_engine::model::ids::ComponentId;
 
-use super::Barriers;
-use crate::oracle::keyed_state::Table;
+use super::BarrierChecker;
+use crate::oracle::keyed_state::OracleTable;
 
-impl Barriers {
-    /// Number of checkpoints that completed.
-    pub(crate) fn checkpoints(&self) -> usize {
-        self.restores.completed()
+impl BarrierChecker {
+    pub(crate) fn completed_checkpoints(&self) -> usize {
+        self.restores.completed_count()
     }
-    /// Updates of a keyed component that completed checkpoints cover, or visible outputs of a sink.
-    pub(crate) fn counted(&self, of: ComponentId) -> u64 {
-        self.lineage.counted(of)
+    /// Returns the number of checkpointed updates of a keyed component, or of visible outputs of a
+    /// sink.
+    pub(crate) fn effect_count(&self, component: ComponentId) -> u64 {
+        self.lineage.effect_count(component)
     }
     /// The keyed state of each component in the last completed checkpoint.
-    pub(crate) fn tables(&self) -> &[Option<Arc<Table>>] {
+    pub(crate) fn tables(&self) -> &[Option<Arc<OracleTable>>] {
         &self.oracle.tables
     }
 }

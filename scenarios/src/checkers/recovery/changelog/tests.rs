@@ -14,16 +14,16 @@ const G: Generation = Generation(1);
 const COUNT: TaskId = TaskId(1);
 const PUBLISH: TaskId = TaskId(2);
 const WORDS: TaskId = TaskId(3);
-/// The child number of a record's only tuple, and of the one that is made of it.
+/// Child numbers of a record's only tuple, and of the tuple derived from it.
 const WORD: Child = Child::ROOT.step(0);
 const COUNTED: Child = WORD.step(0);
 /// Two workers.
 const A: NodeId = NodeId::new(0, 1);
 const B: NodeId = NodeId::new(1, 1);
 
-/// A history in the making, a millisecond a step.
+/// Builder for a history. Each step takes one millisecond.
 struct History {
-    judge: Changelog,
+    checker: ChangelogChecker,
     findings: Findings,
     now: u64,
 }
@@ -39,51 +39,51 @@ impl History {
             assert!(builder.set_parallelism(name, 1));
         }
         let topology = Arc::new(builder.build().unwrap());
-        let judge = Changelog::new(&conditions_of(&topology, &log(1, 2)));
-        let mut history = History { judge, findings: Findings::default(), now: 0 };
+        let checker = ChangelogChecker::new(&conditions_of(&topology, &log(1, 2)));
+        let mut history = History { checker, findings: Findings::default(), now: 0 };
         history.begin(A, 0);
         history
     }
-    fn see(&mut self, node: NodeId, what: Observation) {
+    fn observe(&mut self, node: NodeId, observation: Observation) {
         self.now += 1;
         let at = Instant::ZERO + Span::millis(self.now);
         self.findings.now = at;
-        match what {
+        match observation {
             Observation::Executed { .. } => {
-                self.judge.executed((at, node), &[what], &mut self.findings);
+                self.checker.on_executed((at, node), &[observation], &mut self.findings);
             }
-            _ => self.judge.observed(&mut self.findings.at(Witness { at, node, what })),
+            _ => self.checker.on_observation(&mut self.findings.begin_event(Witness { at, node, observation })),
         }
     }
-    fn acking(&mut self, acking: Acking) {
-        self.see(A, Observation::Acking(acking));
+    fn acking(&mut self, acking: AckingEvent) {
+        self.observe(A, Observation::Acking(acking));
     }
-    /// `count` begins on a worker with its state after so many tuples.
+    /// Starts `count` on a worker, with its state after `tuples` tuples.
     fn begin(&mut self, node: NodeId, tuples: u64) {
-        let began = Acking::Began { task: COUNT, generation: G, tuples };
-        self.see(node, Observation::Acking(began));
+        let began = AckingEvent::Began { task: COUNT, generation: G, tuples };
+        self.observe(node, Observation::Acking(began));
     }
     fn count(&mut self, node: NodeId, offset: u64) {
         let (root, child, group) = (root(offset), WORD, Some(KeyGroup(0)));
         let (task, from, generation) = (COUNT, WORDS, G);
-        self.see(node, Observation::Executed { task, from, generation, root, child, group });
+        self.observe(node, Observation::Executed { task, from, generation, root, child, group });
     }
     fn commit(&mut self, task: TaskId, number: u64, tuples: u64) {
-        self.acking(Acking::Committed { task, number, tuples, waiting: 0 });
+        self.acking(AckingEvent::Committed { task, number, tuples, waiting: 0 });
     }
     fn publish(&mut self, offset: u64) {
         let (task, root, child) = (PUBLISH, root(offset), COUNTED);
-        let sink = self.judge.dataflow.topology.component_of(PUBLISH);
-        let print = self.judge.values.clone().publish(sink, TupleId { root, child });
-        let print = print.unwrap_or_default();
-        self.see(A, Observation::Appended { task, generation: G, root, child, print });
+        let sink = self.checker.dataflow.topology.component_of(PUBLISH);
+        let fingerprint = self.checker.oracle.clone().publish(sink, TupleId { root, child });
+        let print = fingerprint.unwrap_or_default();
+        self.observe(A, Observation::Appended { task, generation: G, root, child, print });
     }
     fn read(&mut self, next: u64) {
-        let component = self.judge.dataflow.topology.find("words").unwrap().id;
-        self.acking(Acking::Kept { component, next: root(next) });
+        let component = self.checker.dataflow.topology.find("words").unwrap().id;
+        self.acking(AckingEvent::Kept { component, next: root(next) });
     }
-    fn found(&self) -> Vec<&Finding> {
-        self.findings.all().iter().map(|violation| &violation.finding).collect()
+    fn findings(&self) -> Vec<&Finding> {
+        self.findings.violations().iter().map(|violation| &violation.finding).collect()
     }
 }
 
@@ -98,7 +98,7 @@ fn what_was_not_committed_may_be_consumed_again() {
     history.begin(B, 1);
     history.count(B, 1);
     history.commit(COUNT, 1, 2);
-    assert_eq!(history.found(), [] as [&Finding; 0]);
+    assert_eq!(history.findings(), [] as [&Finding; 0]);
 }
 
 #[test]
@@ -113,7 +113,7 @@ fn copies_commit_each_tuple_once() {
     history.count(B, 1);
     history.commit(COUNT, 1, 2);
     history.count(A, 1);
-    assert_eq!(history.found(), [] as [&Finding; 0]);
+    assert_eq!(history.findings(), [] as [&Finding; 0]);
 }
 
 #[test]
@@ -125,21 +125,21 @@ fn a_tuple_that_counts_in_two_transactions_is_found() {
     history.count(A, 0);
     history.commit(COUNT, 1, 2);
     let (task, tuple) = (COUNT, TupleId { root: root(0), child: WORD });
-    // Its sender committed it once.
+    // The sender committed the tuple only once.
     let (invented, twice) =
         (Finding::NeverSent { task, tuple }, Finding::CommittedTwice { task, tuple });
-    assert_eq!(history.found(), [&invented, &twice]);
+    assert_eq!(history.findings(), [&invented, &twice]);
 }
 
 #[test]
-fn another_order_in_another_life_is_found() {
+fn another_order_in_another_incarnation_is_found() {
     let mut history = History::new();
     history.count(A, 0);
     history.begin(B, 0);
     history.count(B, 1);
     let tuple = |offset| TupleId { root: root(offset), child: WORD };
     let (tuple, expected) = (tuple(1), tuple(0));
-    assert_eq!(history.found(), [&Finding::OrderChanged { task: COUNT, tuple, expected }]);
+    assert_eq!(history.findings(), [&Finding::OrderChanged { task: COUNT, tuple, expected }]);
 }
 
 #[test]
@@ -147,16 +147,16 @@ fn records_that_reached_nobody_are_found_at_the_end() {
     let mut history = History::new();
     history.read(1);
     let (partition, committed, records) = (Partition(0), 1, 2);
-    assert_eq!(history.judge.pending(), Some(Pending::Committed { partition, committed, records }));
+    assert_eq!(history.checker.pending(), Some(Pending::Committed { partition, committed, records }));
     history.read(2);
-    assert_eq!(history.judge.pending(), None);
+    assert_eq!(history.checker.pending(), None);
     history.count(A, 1);
     history.commit(COUNT, 0, 1);
     history.publish(1);
-    history.judge.finish(&mut history.findings);
-    let count = history.judge.dataflow.topology.find("count").unwrap().id;
+    history.checker.finish(&mut history.findings);
+    let count = history.checker.dataflow.topology.find("count").unwrap().id;
     let lost = Finding::RecordsWithoutEffect { component: count, records: 1, first: vec![root(0)] };
-    assert_eq!(history.found()[0], &lost);
+    assert_eq!(history.findings()[0], &lost);
 }
 
 #[test]
@@ -166,9 +166,9 @@ fn what_is_announced_again_is_no_duplicate() {
     history.publish(0);
     history.commit(PUBLISH, 0, 1);
     history.publish(0);
-    assert_eq!(history.found(), [] as [&Finding; 0]);
+    assert_eq!(history.findings(), [] as [&Finding; 0]);
     history.commit(PUBLISH, 1, 2);
     history.publish(0);
     let tuple = TupleId { root: root(0), child: COUNTED };
-    assert_eq!(history.found(), [&Finding::CommittedTwice { task: PUBLISH, tuple }]);
+    assert_eq!(history.findings(), [&Finding::CommittedTwice { task: PUBLISH, tuple }]);
 }

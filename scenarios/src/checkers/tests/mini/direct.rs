@@ -1,4 +1,4 @@
-//! Transactions without transactions.
+//! Sinks without transactions.
 
 use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, Grouping};
 use stormglass_engine::api::value::{Value, fingerprint};
@@ -6,18 +6,18 @@ use stormglass_engine::model::ids::Generation;
 use stormglass_engine::observation::Observation as O;
 use stormglass_sim::node::NodeId;
 
-use super::{Code, Mini, Task};
+use super::{TaskLogic, MiniEngine, Task};
 
 impl Task {
-    /// What a sink without transactions has just taken is visible, unless a newer generation runs.
-    pub(crate) fn write_at_once(
+    /// Makes the sink's latest output visible at once, unless a newer generation runs.
+    pub(crate) fn write_directly(
         &mut self,
         generation: Generation,
         component: &Component,
         (input, values): (usize, &[Value]),
-        mini: &mut Mini,
+        mini: &mut MiniEngine,
     ) {
-        let Code::Sink(outputs) = &mut self.code else { return };
+        let TaskLogic::Sink(outputs) = &mut self.logic else { return };
         let (root, child, print) = outputs.pop().expect("just taken");
         let (task, sequence, receiver) = (self.id, self.written, NodeId::new(2, 7));
         self.written += 1;
@@ -33,6 +33,6 @@ impl Task {
             }
             _ => O::Appended { task, generation, root, child, print },
         };
-        mini.tell(receiver, what);
+        mini.report(receiver, what);
     }
 }

@@ -1,15 +1,15 @@
-//! A checkpoint that waits for nothing: what is on the channels is in flight.
+//! Unaligned checkpoints: the contents of the channels become in-flight data.
 
 use stormglass_engine::model::ids::TaskId;
 use stormglass_engine::observation::Observation as O;
 use stormglass_sim::hash::Mixer;
 
-use super::{Item, Mini, node};
+use super::{Item, MiniEngine, node};
 
-impl Mini {
-    /// Takes a checkpoint everywhere at one instant, unless one is under way. Of each channel the
-    /// receiving task keeps a part, and the emitting one the rest.
-    pub(crate) fn freeze(&mut self) {
+impl MiniEngine {
+    /// Snapshots all tasks at the same instant, unless a checkpoint is pending. The receiver of
+    /// each channel persists a random prefix of its contents, and the sender persists the rest.
+    pub(crate) fn unaligned_checkpoint(&mut self) {
         if self.triggered.is_some() {
             return;
         }
@@ -19,19 +19,19 @@ impl Mini {
         };
         let channels = cluster.channels.clone();
         for at in 0..cluster.tasks.len() {
-            cluster.cut(at, checkpoint, self);
+            cluster.take_snapshot(at, checkpoint, self);
         }
         cluster.channels.clone_from(&channels);
         for (from, of_sender) in (0..).map(TaskId).zip(&channels) {
             for (to, items) in (0..).map(TaskId).zip(of_sender) {
-                let arrived = self.dice.below(items.len() + 1);
+                let arrived = self.rng.below(items.len() + 1);
                 let rest = items.iter().skip(arrived);
                 for (task, items) in
                     [(to, items.iter().take(arrived).collect()), (from, rest.collect::<Vec<_>>())]
                 {
                     let tuples = items.len() as u32;
                     if tuples > 0 {
-                        let (generation, print) = (cluster.generation, print(&items));
+                        let (generation, print) = (cluster.generation, fingerprint_ids(&items));
                         let what = O::InFlight {
                             task,
                             generation,
@@ -42,19 +42,19 @@ impl Mini {
                             bytes: 0,
                             print,
                         };
-                        self.tell(node(task), what);
+                        self.report(node(task), what);
                     }
                 }
             }
         }
-        self.frozen = channels;
-        self.complete(&mut cluster);
+        self.pending_in_flight = channels;
+        self.try_complete(&mut cluster);
         self.cluster = Some(cluster);
     }
 }
 
-/// A fingerprint over the names of tuples, in order.
-fn print(items: &[&Item]) -> u64 {
+/// Returns a fingerprint of the tuple ids, in order.
+fn fingerprint_ids(items: &[&Item]) -> u64 {
     let mut mixer = Mixer::new();
     for item in items {
         if let Item::Tuple { root, child, .. } = item {

@@ -1,4 +1,4 @@
-//! What user code sees of a task of the tiny engine.
+//! The context that the test engine passes to spouts and bolts.
 
 use std::collections::VecDeque;
 
@@ -16,25 +16,28 @@ use stormglass_engine::state::KeyedState;
 use stormglass_engine::state::operator::OperatorState;
 use stormglass_sim::time::Instant;
 
-use super::{Dice, Item};
+use super::{SplitMix64, Item};
 
-pub(crate) struct Out<'a> {
+pub(crate) struct MiniContext<'a> {
     pub(crate) component: &'a Component,
     pub(crate) state: Option<&'a mut KeyedState>,
-    pub(crate) own: Option<&'a mut OperatorState>,
+    pub(crate) operator_state: Option<&'a mut OperatorState>,
     pub(crate) clock: Option<i64>,
     pub(crate) routers: &'a mut Vec<(usize, usize, Router)>,
     pub(crate) channels: &'a mut Vec<VecDeque<Item>>,
-    pub(crate) head: (TaskId, Generation, Root, Child),
+    /// Task, generation and id of the tuple being executed.
+    pub(crate) current: (TaskId, Generation, Root, Child),
     pub(crate) emitted: u32,
+    /// By stream: whether a tuple was emitted on it.
     pub(crate) used: Vec<bool>,
+    /// Clock readings, random numbers and random routing decisions, in order.
     pub(crate) answers: Vec<u64>,
-    pub(crate) dice: Dice,
+    pub(crate) rng: SplitMix64,
 }
 
-impl Out<'_> {
+impl MiniContext<'_> {
     fn send(&mut self, stream: StreamId, direct: Option<TaskId>, values: &[Value]) {
-        let (_, _, root, parent) = self.head;
+        let (_, _, root, parent) = self.current;
         let child = parent.step(self.emitted);
         self.emitted += 1;
         self.used[usize::from(stream.0)] = true;
@@ -47,13 +50,13 @@ impl Out<'_> {
             };
             match direct {
                 None => {
-                    if self.dice.below(4) == 0 {
-                        let word = self.dice.word();
+                    if self.rng.below(4) == 0 {
+                        let word = self.rng.next_u64();
                         router.refresh_load(|to| (word >> (to.0 % 40)) as u32 % FULL_LOAD);
                     }
                     match router.route(values) {
                         Route::One(to, hash) => deliver(router, to, hash),
-                        Route::Drawn(to, index) => {
+                        Route::Random(to, index) => {
                             deliver(router, to, 0);
                             self.answers.push(index.into());
                         }
@@ -62,25 +65,25 @@ impl Out<'_> {
                         }
                     }
                 }
-                Some(task) if router.takes_direct(task) => deliver(router, task, 0),
+                Some(task) if router.accepts_direct(task) => deliver(router, task, 0),
                 Some(_) => {}
             }
         }
     }
-    fn answer(&mut self) -> u64 {
-        let word = self.dice.word();
+    fn draw_answer(&mut self) -> u64 {
+        let word = self.rng.next_u64();
         self.answers.push(word);
         word
     }
-    /// The time, below 2^24: short lives end.
-    fn show(&mut self) -> i64 {
-        let word = self.dice.word() >> 40;
+    /// Draws and records a random time below 2^24 ns, so that short TTLs expire.
+    fn draw_time(&mut self) -> i64 {
+        let word = self.rng.next_u64() >> 40;
         self.answers.push(word);
         word as i64
     }
 }
 
-impl Collector for Out<'_> {
+impl Collector for MiniContext<'_> {
     fn emit(&mut self, values: &[Value]) {
         self.emit_to(DEFAULT_STREAM, values);
     }
@@ -93,23 +96,23 @@ impl Collector for Out<'_> {
         self.send(stream, Some(task), values);
     }
     fn task(&self) -> TaskId {
-        self.head.0
+        self.current.0
     }
     fn now(&mut self) -> Instant {
-        Instant(self.answer())
+        Instant(self.draw_answer())
     }
     fn random(&mut self) -> u64 {
-        self.answer()
+        self.draw_answer()
     }
 }
 
-impl SpoutContext for Out<'_> {
+impl SpoutContext for MiniContext<'_> {
     fn state(&mut self) -> &mut Value {
         unreachable!("no spout here keeps a state")
     }
 }
 
-impl BoltContext for Out<'_> {
+impl BoltContext for MiniContext<'_> {
     fn get(&self, state: ValueState) -> Option<&Value> {
         self.state.as_ref()?.get(state.slot)
     }
@@ -122,17 +125,17 @@ impl BoltContext for Out<'_> {
     fn cell(&self, cell: &Cell) -> Option<&Value> {
         match cell.kind.is_keyed() {
             true => self.state.as_ref()?.get(cell.slot),
-            false => self.own.as_ref()?.get(cell.slot),
+            false => self.operator_state.as_ref()?.get(cell.slot),
         }
     }
     fn update(&mut self, cell: &Cell, change: &mut dyn FnMut(&mut Value)) {
         match cell.kind.is_keyed() {
             true => self.state.as_mut().expect("keyed state").update(cell.slot, change),
-            false => self.own.as_mut().expect("operator state").update(cell.slot, change),
+            false => self.operator_state.as_mut().expect("operator state").update(cell.slot, change),
         }
     }
     fn stamp(&mut self) -> i64 {
-        let shown = self.clock.unwrap_or_else(|| self.show());
+        let shown = self.clock.unwrap_or_else(|| self.draw_time());
         *self.clock.insert(shown)
     }
     fn horizon(&mut self, ttl: Ttl) -> i64 {

@@ -27,7 +27,7 @@ fn a_run_gives_one_sample_of_what_it_measured() {
         |expired| SweepFacts { expired, checkpoint: [3, second, second, second], ..facts.clone() };
     assert_eq!(Measure::CheckpointDuration.samples(&slow(3)), [1.0]);
     assert!(Measure::CheckpointDuration.samples(&slow(4)).is_empty());
-    // What was not there is no zero.
+    // A quantity that was never measured gives no sample, not a zero.
     for measure in [Measure::Noticed, Measure::CheckpointDuration, Measure::Replayed] {
         assert!(measure.samples(&facts).is_empty(), "{measure}");
     }

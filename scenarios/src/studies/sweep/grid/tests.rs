@@ -3,7 +3,7 @@ use super::*;
 fn labels(text: &str) -> Vec<String> {
     GridAxis::parse(text).unwrap().points.into_iter().map(|point| point.label).collect()
 }
-fn wrong(text: &str) -> String {
+fn error_text(text: &str) -> String {
     GridAxis::parse(text).unwrap_err().to_string()
 }
 
@@ -32,7 +32,7 @@ fn numbers_are_in_base_units() {
     assert_eq!(numbers("a=10%,1ppm"), (Unit::Share, vec![0.1, 1e-6]));
     assert_eq!(numbers("a=8Mbit/s"), (Unit::BytesPerSecond, vec![1e6]));
     assert_eq!(numbers("a=2_000,3"), (Unit::Number, vec![2000.0, 3.0]));
-    // Of different kinds, or none.
+    // Mixed dimensions and non-numeric values give no numbers.
     assert_eq!(numbers("a=1s,1MB"), (Unit::Number, vec![]));
     assert_eq!(numbers("a=file,log"), (Unit::Number, vec![]));
 }
@@ -48,7 +48,7 @@ fn keys_move_together_and_lists_may_hold_lists() {
 
 #[test]
 fn mistakes_are_answered_with_a_remedy() {
-    for (text, says) in [
+    for (text, expected) in [
         ("checkpoint.interval", "no `=`"),
         ("=1s", "a key is empty"),
         ("a=1s,", "a value is empty"),
@@ -61,7 +61,7 @@ fn mistakes_are_answered_with_a_remedy() {
         ("a=0.001..0.003:lin9", "only 3 different values"),
         ("a=1s,2s,1s", "`1s` is there twice"),
     ] {
-        assert!(wrong(text).contains(says), "{text}: {}", wrong(text));
+        assert!(error_text(text).contains(expected), "{text}: {}", error_text(text));
     }
 }
 

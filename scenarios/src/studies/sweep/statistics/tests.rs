@@ -21,32 +21,32 @@ fn a_cubic_is_found_again() {
         let z = libm::log(x);
         1.0 + z - 2.0 * z * z + 0.25 * z * z * z
     };
-    let points = [0.5, 1.0, 2.0, 4.0, 8.0].map(|x| Measured { x, y: curve(x), error: 0.0 });
+    let points = [0.5, 1.0, 2.0, 4.0, 8.0].map(|x| DataPoint { x, y: curve(x), error: 0.0 });
     let fit = Cubic::fit(&points).unwrap();
     for x in [0.5, 0.7, 3.0, 8.0] {
-        assert!((fit.at(x) - curve(x)).abs() < 1e-9, "{x}");
+        assert!((fit.value_at(x) - curve(x)).abs() < 1e-9, "{x}");
     }
     assert_eq!(Cubic::fit(&points[..3]), None);
     assert_eq!(Cubic::fit(&[points[0]; 5]), None);
 }
 
-/// What it is for: the optimum of the exact formula, of points around it.
+/// The intended use: finding the optimal interval from points around it.
 #[test]
 fn the_optimum_of_the_exact_formula_is_found() {
     let best = formulas::optimum(1.0, 20.0) + 1.0;
     for (from, to) in [(0.33, 3.0), (0.5, 4.0), (0.4, 2.0)] {
-        let points: Vec<Measured> = (0..9)
+        let points: Vec<DataPoint> = (0..9)
             .map(|at| {
                 let x = best * from * libm::pow(to / from, f64::from(at) / 8.0);
-                Measured { x, y: formulas::useful_work(x, 1.0, 20.0, 1.0), error: 0.003 }
+                DataPoint { x, y: formulas::useful_work(x, 1.0, 20.0, 1.0), error: 0.003 }
             })
             .collect();
-        let found = Cubic::fit(&points).unwrap().greatest();
+        let found = Cubic::fit(&points).unwrap().argmax();
         assert!((found / best - 1.0).abs() < 0.07, "{found} for {best} in {from}..{to}");
     }
 }
 
-/// Expected are the exact sums of binomial coefficients, in whole numbers.
+/// The expected values come from exact integer sums of binomial coefficients.
 #[test]
 fn the_interval_of_a_difference_is_that_of_the_sign_test() {
     for (pairs, skipped) in [
@@ -63,21 +63,21 @@ fn the_interval_of_a_difference_is_that_of_the_sign_test() {
         (50, Some(17)),
         (100, Some(39)),
     ] {
-        assert_eq!(outside(pairs), skipped, "{pairs} pairs");
+        assert_eq!(sign_test_cutoff(pairs), skipped, "{pairs} pairs");
     }
-    assert_eq!(outside(10_000), Some(4_901));
+    assert_eq!(sign_test_cutoff(10_000), Some(4_901));
 }
 
 #[test]
 fn a_difference_beyond_chance_has_an_interval_without_zero() {
-    assert_eq!(Difference::of(&[]), Difference::default());
-    let few = Difference::of(&[1.0; 5]);
-    assert_eq!((few.median, few.interval, few.is_beyond_chance()), (1.0, None, false));
+    assert_eq!(PairedDifference::of(&[]), PairedDifference::default());
+    let few = PairedDifference::of(&[1.0; 5]);
+    assert_eq!((few.median, few.interval, few.is_significant()), (1.0, None, false));
     let all: Vec<f64> = (0..10).map(f64::from).collect();
-    let some = Difference::of(&all);
+    let some = PairedDifference::of(&all);
     assert_eq!((some.pairs, some.median, some.interval), (10, 4.5, Some((1.0, 8.0))));
-    assert!(some.is_beyond_chance());
+    assert!(some.is_significant());
     let less: Vec<f64> = all.iter().map(|value| value - 1.0).collect();
-    assert!(!Difference::of(&less).is_beyond_chance());
-    assert!(!Difference::of(&[0.0; 50]).is_beyond_chance());
+    assert!(!PairedDifference::of(&less).is_significant());
+    assert!(!PairedDifference::of(&[0.0; 50]).is_significant());
 }

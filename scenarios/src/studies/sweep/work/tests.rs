@@ -5,21 +5,21 @@ use stormglass_topologies::Registry;
 
 use super::*;
 use crate::run::Setup;
-use crate::studies::sweep::Row;
+use crate::studies::sweep::SweepRow;
 
 #[test]
 fn assumptions_are_read_off_the_scenario() {
     let interval = catalog::load("interval", &[] as &[&str]).unwrap();
-    let assumptions = Assumptions::of(&interval).unwrap();
-    assert_eq!(assumptions, Assumptions { cost: 1.0, mtbf: 20.0, restart: 1.0 });
-    assert!((assumptions.best() - 6.68).abs() < 0.01);
+    let assumptions = FormulaParameters::of(&interval).unwrap();
+    assert_eq!(assumptions, FormulaParameters { cost: 1.0, mtbf: 20.0, restart: 1.0 });
+    assert!((assumptions.optimal_period() - 6.68).abs() < 0.01);
     assert!((assumptions.young() - 7.32).abs() < 0.01);
     assert!((assumptions.daly() - 6.68).abs() < 0.05);
     let other = catalog::load("word-count", &[] as &[&str]).unwrap();
-    assert_eq!(Assumptions::of(&other), None);
+    assert_eq!(FormulaParameters::of(&other), None);
 }
 
-/// Nothing is left to chance between a run and the formula's model for its failures.
+/// The model uses the actual failure times, so randomness cannot cause a difference.
 #[test]
 fn a_run_follows_the_model_of_its_failures() {
     let settings = [
@@ -31,17 +31,17 @@ fn a_run_follows_the_model_of_its_failures() {
     let scenario = Arc::new(catalog::load("interval", &settings).unwrap());
     let outcome = Setup::new(&scenario, &Registry::default(), &catalog::file, 1).unwrap().run();
     let facts = SweepFacts::of(&outcome, &scenario);
-    let off = facts.useful_ppm.abs_diff(facts.model_ppm.unwrap());
-    assert!(off < 10_000, "{facts:?}");
-    // An interval that follows what is observed has no model.
-    let free = Arc::new(catalog::load("interval", &["input.words.count=300"]).unwrap());
-    assert_eq!(model(&outcome, &free), None);
+    let deviation = facts.useful_ppm.abs_diff(facts.model_ppm.unwrap());
+    assert!(deviation < 10_000, "{facts:?}");
+    // The model does not apply to an adaptive interval.
+    let adaptive = Arc::new(catalog::load("interval", &["input.words.count=300"]).unwrap());
+    assert_eq!(model_ppm(&outcome, &adaptive), None);
 }
 
 #[test]
 fn what_is_measured_is_held_against_the_formula() {
-    let assumptions = Assumptions { cost: 1.0, mtbf: 20.0, restart: 1.0 };
-    let run = |useful_ppm, checkpoint: u64| Row {
+    let assumptions = FormulaParameters { cost: 1.0, mtbf: 20.0, restart: 1.0 };
+    let run = |useful_ppm, checkpoint: u64| SweepRow {
         cell: 0,
         at: Vec::new(),
         seed: 0,
@@ -55,13 +55,14 @@ fn what_is_measured_is_held_against_the_formula() {
         },
     };
     let second = 1_000_000_000;
-    let point = Point { runs: vec![run(690_000, 3 * second), run(710_000, 3 * second)] };
+    let point = CellResults { runs: vec![run(690_000, 3 * second), run(710_000, 3 * second)] };
     let [compared] = compare(assumptions, &[(7.0, &point)])[..] else { panic!() };
     assert_eq!((compared.failures, compared.measured, compared.model), (14, 0.7, 0.7));
     assert!((compared.error - 0.01).abs() < 1e-12);
     assert!((compared.formula - 0.6818).abs() < 0.001, "{compared:?}");
-    // Two seconds more under way, of which 6/7 are work, and two more of an outage, each 21 s.
-    assert!((compared.gap.under_way - 2.0 * 6.0 / 7.0 / 21.0).abs() < 1e-9);
-    assert!((compared.gap.outage - 2.0 * compared.formula / 21.0).abs() < 1e-9);
-    assert!(compared.explained() < compared.formula);
+    // Per 21 s failure cycle: 2 s of extra checkpoint time, of which 6/7 is work, and 2 s of extra
+    // downtime.
+    assert!((compared.gap.during_checkpoint - 2.0 * 6.0 / 7.0 / 21.0).abs() < 1e-9);
+    assert!((compared.gap.extra_downtime - 2.0 * compared.formula / 21.0).abs() < 1e-9);
+    assert!(compared.adjusted_formula() < compared.formula);
 }

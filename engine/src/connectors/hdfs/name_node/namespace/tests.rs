@@ -7,7 +7,7 @@ const FOLDER: &str = "input/00003";
 fn block(from: u64, to: u64) -> FileBlock {
     let (checkpoint, generation, attempt) = (CheckpointId(0), Generation(0), Attempt(1));
     let id = FileId { checkpoint, generation, attempt, task: TaskId(3), number: from as u32 };
-    FileBlock { file: FileRef { id, bytes: 1, print: 0, replicas: Replicas::one(0) }, from, to }
+    FileBlock { file: FileRef { id, bytes: 1, checksum: 0, replicas: Replicas::one(0) }, from, to }
 }
 
 #[test]
@@ -21,7 +21,7 @@ fn one_writer_at_a_time_appends() {
     assert!(!names.append(FOLDER, first, block(10, 20), false), "its lease is over");
     assert!(names.append(FOLDER, second, block(10, 15), true));
     assert!(!names.append(FOLDER, second, block(15, 20), false), "the file is closed");
-    // A writer that comes back opens its own file again, with a new lease.
+    // A returning writer reopens its own file with a new lease.
     let third = names.open(FOLDER, 1, false, |_| true).unwrap();
     assert!(names.open(FOLDER, 1, false, |_| true).unwrap() > third);
 }
@@ -40,7 +40,7 @@ fn a_reader_finds_each_record_in_its_file() {
         assert!(block.from <= offset && offset < block.to);
     }
     assert_eq!((names.end(FOLDER), names.block(FOLDER, 11)), (11, None));
-    // The folder next to it has a name that begins in the same way.
+    // Folders whose names share a prefix are distinct.
     assert_eq!((names.end("input/000030"), names.block("input/0000", 0)), (0, None));
 }
 
@@ -52,7 +52,7 @@ fn a_temporary_file_is_seen_when_it_is_renamed() {
     assert_eq!((names.complete_end(FOLDER), names.block(FOLDER, 0)), (0, None));
     assert_eq!(names.open(FOLDER, 2, true, |_| true), None, "the first writer lives");
 
-    // What a lost writer has left is written anew. Readers may still have its blocks open.
+    // A lost writer's file is written again. Readers may still have its blocks open.
     let lease = names.open(FOLDER, 2, true, |_| false).unwrap();
     assert_eq!((names.end(FOLDER), names.deleted().len()), (0, 1));
     assert!(!names.complete(FOLDER, left), "its lease is over");
@@ -61,7 +61,7 @@ fn a_temporary_file_is_seen_when_it_is_renamed() {
     assert!(!names.complete(FOLDER, lease), "it is complete");
     assert_eq!((names.complete_end(FOLDER), names.block(FOLDER, 4).unwrap().to), (5, 5));
     let id = names.deleted()[0].id;
-    names.freed(id, 0);
+    names.on_freed(id, 0);
     assert!(names.deleted().is_empty());
 
     names.open(FOLDER, 1, true, |_| true).unwrap();

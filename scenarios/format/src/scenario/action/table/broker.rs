@@ -1,4 +1,4 @@
-//! The broker, which has the input.
+//! Faults of the broker, which stores the input.
 
 macro_rules! broker {
     ($macro:ident $($before:tt)*) => {$macro! {

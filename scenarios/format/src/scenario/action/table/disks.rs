@@ -1,4 +1,4 @@
-//! Disks and what lies on them.
+//! Faults of disks and their files.
 
 macro_rules! disks {
     ($macro:ident $($before:tt)*) => {$crate::scenario::action::table::disk_operations! { $macro [
@@ -76,7 +76,7 @@ macro_rules! disks {
 }
 pub(crate) use disks;
 
-/// Faults of the next operations of a disk: they differ in what goes wrong.
+/// Expands the faults of a disk's next operations, which all have the same keys.
 macro_rules! disk_operations {
     (
         $macro:ident [$($before:tt)*]

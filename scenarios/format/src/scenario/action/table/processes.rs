@@ -46,8 +46,8 @@ macro_rules! processes {
             who;
             /// The machine restarts after this time.
             down "down": Lasting,
-            /// What remains of unsynced writes: "scattered" sectors, "torn" writes, "garbage",
-            /// "nothing" or "everything". If absent, scattered sectors.
+            /// Remains of unsynced writes: "scattered" sectors, "torn" writes, "garbage", "nothing"
+            /// or "everything". If absent, scattered sectors.
             leaves "leaves": Maybe<Plain<PowerLoss>>,
         } says ", down {down}{leaves}",
         /// A machine crashes and restarts with an empty disk.

@@ -1,139 +1,140 @@
-//! Who must have what a leader takes for committed, and when it may change the membership.
+//! Tests of `durable-quorum` and `one-change`.
 
 use stormglass_engine::raft::{Index, RaftPoint, Term};
 use stormglass_sim::node::NodeId;
 
-use super::{Invariant, Tale, begun};
+use super::{Invariant, RaftHistory, two_committed};
 use crate::checkers::finding::RaftFinding as F;
 
-/// The finding that an entry was committed when only `having` of the voters had it durable.
-fn too_early(index: u64, having: &[u16], voters: u16) -> F {
+/// Returns the finding that an entry was committed while it was durable only on `having`.
+fn without_quorum(index: u64, having: &[u16], voters: u16) -> F {
     let having = having.iter().map(|r| NodeId::new(*r, 1)).collect();
     F::CommittedWithoutQuorum { index: Index(index), having, voters }
 }
 
-fn in_force(tale: &mut Tale, r: u16, index: u64, voters: u16, joint: bool) {
-    tale.point(r, RaftPoint::MembershipChanged { index: Index(index), voters, joint });
+fn change_membership(history: &mut RaftHistory, r: u16, index: u64, voters: u16, joint: bool) {
+    history.point(r, RaftPoint::MembershipChanged { index: Index(index), voters, joint });
 }
 
 #[test]
 fn a_quorum_has_it_durable() {
-    // In the logs of all three, durable at one; then at two.
-    let mut tale = begun();
-    (0..3).for_each(|r| tale.appends(r, 3 - u64::from(r == 2), 1));
-    tale.syncs(0, 3);
-    let mut early = tale.clone();
+    // The entry is durable first on one replica, then on two.
+    let mut history = two_committed();
+    (0..3).for_each(|r| history.appends(r, 3 - u64::from(r == 2), 1));
+    history.syncs(0, 3);
+    let mut early = history.clone();
     early.commits(0, 3, 1);
-    early.breaks(Invariant::DurableQuorum, 0, too_early(3, &[0], 3));
-    tale.syncs(1, 3);
-    tale.commits(0, 3, 1);
-    tale.holds();
+    early.breaks(Invariant::DurableQuorum, 0, without_quorum(3, &[0], 3));
+    history.syncs(1, 3);
+    history.commits(0, 3, 1);
+    history.holds();
 }
 
-/// A leader's own disk counts no more than another's, and no less.
+/// The leader's own disk counts like any other.
 #[test]
 fn a_leader_may_be_the_one_without_it() {
-    let mut tale = begun();
-    tale.replicates(2, 1, &[2]);
-    tale.appends(0, 3, 1);
-    tale.replicates(3, 1, &[1, 2]);
-    tale.commits(0, 3, 1);
-    tale.holds();
-    let mut alone = Tale::of(1);
+    let mut history = two_committed();
+    history.replicates(2, 1, &[2]);
+    history.appends(0, 3, 1);
+    history.replicates(3, 1, &[1, 2]);
+    history.commits(0, 3, 1);
+    history.holds();
+    let mut alone = RaftHistory::new(1);
     alone.elects(0, 1, &[]);
     alone.appends(0, 1, 1);
     alone.commits(0, 1, 1);
-    alone.breaks(Invariant::DurableQuorum, 0, too_early(1, &[], 1));
+    alone.breaks(Invariant::DurableQuorum, 0, without_quorum(1, &[], 1));
 }
 
-/// Another entry at the same place is not it, and one that was cut off is not there any more.
+/// Neither a different entry at the same index nor a truncated entry counts for the quorum.
 #[test]
 fn another_entry_does_not_count() {
-    let mut tale = Tale::of(3);
-    tale.elects(0, 1, &[1, 2]);
-    tale.replicates(1, 1, &[0]);
-    tale.elects(1, 2, &[2]);
-    tale.replicates(1, 2, &[1]);
-    tale.commits(1, 1, 2);
-    tale.breaks(Invariant::DurableQuorum, 1, too_early(1, &[1], 3));
-    let mut cut = begun();
+    let mut history = RaftHistory::new(3);
+    history.elects(0, 1, &[1, 2]);
+    history.replicates(1, 1, &[0]);
+    history.elects(1, 2, &[2]);
+    history.replicates(1, 2, &[1]);
+    history.commits(1, 1, 2);
+    history.breaks(Invariant::DurableQuorum, 1, without_quorum(1, &[1], 3));
+    let mut cut = two_committed();
     cut.replicates(3, 1, &[0, 1]);
-    cut.cuts(1, 3);
+    cut.truncates(1, 3);
     cut.commits(0, 3, 1);
-    cut.breaks(Invariant::DurableQuorum, 0, too_early(3, &[0], 3));
+    cut.breaks(Invariant::DurableQuorum, 0, without_quorum(3, &[0], 3));
 }
 
-/// What is there after a restart is durable, and nothing else.
+/// Exactly the entries that survive a restart are durable.
 #[test]
 fn a_disk_keeps_what_it_says() {
-    for (kept, lawful) in [(3, true), (2, false)] {
-        let mut tale = begun();
-        tale.appends(0, 3, 1);
-        tale.syncs(0, 3);
-        tale.appends(1, 3, 1);
-        tale.back(1, 1, kept);
-        tale.commits(0, 3, 1);
-        assert_eq!(tale.broken().is_empty(), lawful, "{:?}", tale.broken());
+    for (surviving, is_valid) in [(3, true), (2, false)] {
+        let mut history = two_committed();
+        history.appends(0, 3, 1);
+        history.syncs(0, 3);
+        history.appends(1, 3, 1);
+        history.restarts(1, 1, surviving);
+        history.commits(0, 3, 1);
+        assert_eq!(history.violations().is_empty(), is_valid, "{:?}", history.violations());
     }
 }
 
-/// Figure 8: a quorum has the entry of an older term. That is not enough, but it is durable.
+/// Figure 8 of the Raft paper: an entry of an older term on a quorum is durable, although
+/// committing it is unsafe.
 #[test]
 fn counting_replicas_of_an_older_term_is_durable() {
-    let mut tale = begun();
-    tale.replicates(3, 1, &[0]);
-    tale.elects(0, 3, &[1]);
-    tale.replicates(3, 1, &[1]);
-    tale.commits(0, 3, 3);
+    let mut history = two_committed();
+    history.replicates(3, 1, &[0]);
+    history.elects(0, 3, &[1]);
+    history.replicates(3, 1, &[1]);
+    history.commits(0, 3, 3);
     assert!(
-        tale.broken().iter().all(|(law, _)| *law != Invariant::DurableQuorum),
+        history.violations().iter().all(|(law, _)| *law != Invariant::DurableQuorum),
         "{:?}",
-        tale.broken()
+        history.violations()
     );
 }
 
-/// A membership counts from its place in the log on, even if a replica tells of it too late.
+/// A membership applies from its log index on, even if the replica reports it late.
 #[test]
 fn the_quorum_is_that_of_the_log() {
     let grown = |late: bool, having: &[u16]| {
-        let mut tale = Tale::of(5);
-        (0..5).for_each(|r| in_force(&mut tale, r, 0, 3, false));
-        tale.elects(0, 1, &[1]);
-        tale.replicates(1, 1, &[0, 1]);
-        tale.commits(0, 1, 1);
-        tale.appends(0, 2, 1);
+        let mut history = RaftHistory::new(5);
+        (0..5).for_each(|r| change_membership(&mut history, r, 0, 3, false));
+        history.elects(0, 1, &[1]);
+        history.replicates(1, 1, &[0, 1]);
+        history.commits(0, 1, 1);
+        history.appends(0, 2, 1);
         if !late {
-            in_force(&mut tale, 0, 2, 5, true);
+            change_membership(&mut history, 0, 2, 5, true);
         }
-        tale.syncs(0, 2);
-        tale.replicates(1, 1, &having[1..]);
-        tale.replicates(2, 1, having);
-        tale.commits(0, 2, 1);
+        history.syncs(0, 2);
+        history.replicates(1, 1, &having[1..]);
+        history.replicates(2, 1, having);
+        history.commits(0, 2, 1);
         if late {
-            in_force(&mut tale, 0, 2, 5, true);
+            change_membership(&mut history, 0, 2, 5, true);
         }
-        tale
+        history
     };
     grown(false, &[1, 3]).holds();
     grown(true, &[1, 3]).holds();
-    grown(false, &[1]).breaks(Invariant::DurableQuorum, 0, too_early(2, &[0, 1], 5));
-    grown(true, &[1]).breaks(Invariant::DurableQuorum, 0, too_early(2, &[0, 1], 5));
+    grown(false, &[1]).breaks(Invariant::DurableQuorum, 0, without_quorum(2, &[0, 1], 5));
+    grown(true, &[1]).breaks(Invariant::DurableQuorum, 0, without_quorum(2, &[0, 1], 5));
 }
 
 #[test]
 fn one_change_at_a_time() {
     let change = |committed: bool| {
-        let mut tale = begun();
-        tale.appends(0, 3, 1);
-        in_force(&mut tale, 0, 3, 2, true);
-        tale.syncs(0, 3);
-        tale.replicates(3, 1, &[1]);
+        let mut history = two_committed();
+        history.appends(0, 3, 1);
+        change_membership(&mut history, 0, 3, 2, true);
+        history.syncs(0, 3);
+        history.replicates(3, 1, &[1]);
         if committed {
-            tale.commits(0, 3, 1);
+            history.commits(0, 3, 1);
         }
-        tale.appends(0, 4, 1);
-        in_force(&mut tale, 0, 4, 2, false);
-        tale
+        history.appends(0, 4, 1);
+        change_membership(&mut history, 0, 4, 2, false);
+        history
     };
     change(true).holds();
     change(false).breaks(
@@ -146,17 +147,17 @@ fn one_change_at_a_time() {
 #[test]
 fn no_change_before_the_first_commit_of_a_term() {
     let change = |committed: bool| {
-        let mut tale = begun();
-        tale.elects(1, 2, &[2]);
-        tale.replicates(3, 2, &[1]);
-        tale.replicates(2, 1, &[2]);
-        tale.replicates(3, 2, &[2]);
+        let mut history = two_committed();
+        history.elects(1, 2, &[2]);
+        history.replicates(3, 2, &[1]);
+        history.replicates(2, 1, &[2]);
+        history.replicates(3, 2, &[2]);
         if committed {
-            tale.commits(1, 3, 2);
+            history.commits(1, 3, 2);
         }
-        tale.appends(1, 4, 2);
-        in_force(&mut tale, 1, 4, 2, true);
-        tale
+        history.appends(1, 4, 2);
+        change_membership(&mut history, 1, 4, 2, true);
+        history
     };
     change(true).holds();
     change(false).breaks(
@@ -166,15 +167,15 @@ fn no_change_before_the_first_commit_of_a_term() {
     );
 }
 
-/// Followers take over what a leader did, and go back when their logs are cut.
+/// Followers adopt the leader's membership changes, and revert them when their logs are truncated.
 #[test]
 fn followers_change_as_their_logs_do() {
-    let mut tale = begun();
-    tale.appends(1, 3, 1);
-    in_force(&mut tale, 1, 3, 2, true);
-    tale.appends(1, 4, 1);
-    in_force(&mut tale, 1, 4, 2, false);
-    tale.cuts(1, 4);
-    in_force(&mut tale, 1, 3, 2, true);
-    tale.holds();
+    let mut history = two_committed();
+    history.appends(1, 3, 1);
+    change_membership(&mut history, 1, 3, 2, true);
+    history.appends(1, 4, 1);
+    change_membership(&mut history, 1, 4, 2, false);
+    history.truncates(1, 4);
+    change_membership(&mut history, 1, 3, 2, true);
+    history.holds();
 }
