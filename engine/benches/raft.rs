@@ -23,7 +23,8 @@ use clock::cpu_time;
 use raft_host::{Load, leader, settings, world};
 use stormglass_engine::planted::BugSwitches;
 use stormglass_engine::raft::{
-    RaftDurableState, Index, Membership, PersistId, Raft, RaftMessage, RaftOutput, RaftRole, ReplicaId,
+    Index, Membership, PersistId, Raft, RaftDurableState, RaftMessage, RaftOutput, RaftRole,
+    ReplicaId,
 };
 use stormglass_sim::net::NetworkSpec;
 use stormglass_sim::time::{Instant, Span};
@@ -85,7 +86,8 @@ impl QueueCluster {
         };
         let rafts = voters.iter().map(raft).collect();
         let queue = VecDeque::new();
-        let mut cluster = QueueCluster { rafts, queue, applied: Index(0), received: 0, now: Instant::ZERO };
+        let mut cluster =
+            QueueCluster { rafts, queue, applied: Index(0), received: 0, now: Instant::ZERO };
         // Only replica 0 ticks, so it wins the election.
         while !cluster.rafts[0].is_ready_leader() {
             cluster.now = cluster.rafts[0].deadline();
@@ -94,7 +96,11 @@ impl QueueCluster {
         }
         cluster
     }
-    fn step(&mut self, replica: usize, action: impl FnOnce(&mut Raft, Instant, &mut Vec<RaftOutput>)) {
+    fn step(
+        &mut self,
+        replica: usize,
+        action: impl FnOnce(&mut Raft, Instant, &mut Vec<RaftOutput>),
+    ) {
         let mut out = Vec::new();
         action(&mut self.rafts[replica], self.now, &mut out);
         while !out.is_empty() {

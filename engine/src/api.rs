@@ -1,9 +1,9 @@
 //! The API for jobs: spouts, bolts and sinks, their topology, their state and their values.
 //!
-//! In reading order: [`value`] and [`tuple`](mod@tuple); [`stream`] and [`component`] for spouts and
-//! bolts; [`state`], declared in a [`cell`] and split into [`key_groups`]; [`time`] for event time and
-//! timers; [`foreign`] for the state of other components; [`builder`] and [`topology`]; [`harness`] for
-//! unit tests. Windows, joins and patterns are in [`operators`](crate::operators).
+//! In reading order: [`value`] and [`tuple`](mod@tuple); [`stream`] and [`component`] for spouts
+//! and bolts; [`state`], declared in a [`cell`] and split into [`key_groups`]; [`time`] for event
+//! time and timers; [`foreign`] for the state of other components; [`builder`] and [`topology`];
+//! [`harness`] for unit tests. Windows, joins and patterns are in [`operators`](crate::operators).
 
 pub mod builder;
 pub mod cell;

@@ -1,14 +1,14 @@
 //! A store: one of the nodes that hold checkpoint files, each on its machine's disk.
 //!
 //! A file is named by checkpoint, generation, attempt, task and number. It comes in packets through
-//! a pipeline of stores (see `pipeline_stage`), lies under a temporary name until it is whole and durable,
-//! and is acknowledged when contents and name are durable in all of the pipeline. A failed write
-//! has an unknown outcome: it is reported as not durable, and nothing that has its name is deleted
-//! for it. What a store reads it compares with the checksum that it is asked for.
+//! a pipeline of stores (see `pipeline_stage`), lies under a temporary name until it is whole and
+//! durable, and is acknowledged when contents and name are durable in all of the pipeline. A failed
+//! write has an unknown outcome: it is reported as not durable, and nothing that has its name is
+//! deleted for it. What a store reads it compares with the checksum that it is asked for.
 //!
 //! The coordinator that leads knows which store has which file: stores tell it what lies on their
-//! disks, and copy files to one another when it says so (see `re_replication`). Where keyed state is
-//! remote, tasks ask for rows of files (see `lookups`).
+//! disks, and copy files to one another when it says so (see `re_replication`). Where keyed state
+//! is remote, tasks ask for rows of files (see `lookups`).
 //!
 //! A store can be an object store instead (see `s3`). There is one then.
 
@@ -34,7 +34,7 @@ use crate::observation::{Observation, Resource};
 use crate::planted::RareEvent;
 use crate::protocol::Cx;
 use crate::services::fence::Fence;
-use crate::services::read_retry::{SuspectRead, RereadResult};
+use crate::services::read_retry::{RereadResult, SuspectRead};
 use crate::services::replies::Replies;
 
 mod lookups;
@@ -129,7 +129,9 @@ fn file_name(folder: &str, id: FileId, suffixes: &[(&str, u32)]) -> FileName {
             rest /= 10;
         }
         name.push_str(separator);
-        name.extend(digits[first.min(10 - min_digits)..].iter().map(|digit| char::from(digit & 0x7f)));
+        name.extend(
+            digits[first.min(10 - min_digits)..].iter().map(|digit| char::from(digit & 0x7f)),
+        );
     };
     add(folder, checkpoint.0, 10);
     let fields = [("/g", generation.0), ("-a", attempt.0), ("-t", task.0.into()), ("-", number)];
@@ -248,7 +250,9 @@ impl Store {
             Message::Get(get) if self.fence.admits(get.generation, get.task, conn, cx) => {
                 self.read(ReadPurpose::Get(conn, get), None, cx);
             }
-            Message::Lookup(lookup) if self.fence.admits(lookup.generation, lookup.task, conn, cx) => {
+            Message::Lookup(lookup)
+                if self.fence.admits(lookup.generation, lookup.task, conn, cx) =>
+            {
                 self.look_up(conn, lookup, cx);
             }
             Message::Copy(copy) if copy.generation >= self.fence.newest() => {
@@ -322,13 +326,19 @@ impl Store {
             };
             match purpose {
                 ReadPurpose::Get(conn, get) => {
-                    let refused = cx.rare(RareEvent::ReadRefused).then_some(Err(FileReadError::Unknown));
+                    let refused =
+                        cx.rare(RareEvent::ReadRefused).then_some(Err(FileReadError::Unknown));
                     let data = refused.unwrap_or_else(|| verify_read(result, get.checksum));
                     self.send_file(conn, &get, data, cx);
                 }
                 ReadPurpose::Rows(id, expected) => {
-                    let refused = cx.rare(RareEvent::ReadRefused).then_some(Err(FileReadError::Unknown));
-                    self.on_rows_read(id, refused.unwrap_or_else(|| verify_read(result, expected)), cx);
+                    let refused =
+                        cx.rare(RareEvent::ReadRefused).then_some(Err(FileReadError::Unknown));
+                    self.on_rows_read(
+                        id,
+                        refused.unwrap_or_else(|| verify_read(result, expected)),
+                        cx,
+                    );
                 }
                 ReadPurpose::Copy(conn, copy) => {
                     self.on_copy_read(conn, &copy, verify_read(result, copy.file.checksum), cx);
@@ -354,7 +364,13 @@ impl Store {
     }
 
     /// Sends a worker a file packet by packet, or the read error.
-    fn send_file(&mut self, conn: ConnId, get: &Get, data: Result<Payload, FileReadError>, cx: &mut Cx) {
+    fn send_file(
+        &mut self,
+        conn: ConnId,
+        get: &Get,
+        data: Result<Payload, FileReadError>,
+        cx: &mut Cx,
+    ) {
         let Get { id, task, generation, .. } = *get;
         let size = self.cluster.store.packet.0;
         let packets = data.as_ref().map_or(1, |data| pipeline::packet_count(data.size(), size));
@@ -400,7 +416,10 @@ impl Store {
 }
 
 /// Returns the data of a read if it matches the expected checksum.
-fn verify_read(result: Result<DiskReply, DiskError>, expected: u64) -> Result<Payload, FileReadError> {
+fn verify_read(
+    result: Result<DiskReply, DiskError>,
+    expected: u64,
+) -> Result<Payload, FileReadError> {
     match result {
         Ok(DiskReply::Data(data)) if checksum(&data) == expected => Ok(data),
         Ok(DiskReply::Data(_)) => Err(FileReadError::Rotten),

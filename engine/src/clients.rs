@@ -1,5 +1,5 @@
-//! Clients of a running cluster: [`operator`] sends requests to the coordinators, and [`query`] reads
-//! the state of a key at its owner.
+//! Clients of a running cluster: [`operator`] sends requests to the coordinators, and [`query`]
+//! reads the state of a key at its owner.
 
 pub mod operator;
 pub(crate) mod pending_request;

@@ -99,7 +99,12 @@ pub struct TableCluster {
 impl TableCluster {
     /// Whether the replies of `replied` satisfy `level`, for a request coordinated by
     /// `coordinator`.
-    pub(crate) fn meets_consistency(&self, level: Consistency, replied: Replicas, coordinator: NodeId) -> bool {
+    pub(crate) fn meets_consistency(
+        &self,
+        level: Consistency,
+        replied: Replicas,
+        coordinator: NodeId,
+    ) -> bool {
         let zone = self.nodes.iter().find(|(node, _)| *node == coordinator).map(|(_, zone)| *zone);
         let (mut eligible, mut replies) = (0, 0);
         for (at, (_, node_zone)) in (0..).zip(&self.nodes) {

@@ -4,7 +4,8 @@
 //! and clients that use it in the simulated cluster.
 //!
 //! * [`kafka`], [`rabbitmq`], [`postgres`], [`cassandra`], [`hdfs`] and `s3`.
-//! * [`receiver`] is the process that all sinks write to. It hosts the sink side of the systems above.
+//! * [`receiver`] is the process that all sinks write to. It hosts the sink side of the systems
+//!   above.
 
 pub mod cassandra;
 pub mod hdfs;

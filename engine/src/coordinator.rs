@@ -23,7 +23,7 @@ use crate::coordinator::leader::Leader;
 use crate::coordinator::metadata::{ApplyResult, Metadata};
 use crate::coordinator::metadata_replica::ReplicaOutput;
 use crate::coordinator::reads::{PendingReads, ReadTarget};
-use crate::message::{ClientRequest, ClientOperation, Message};
+use crate::message::{ClientOperation, ClientRequest, Message};
 use crate::model::checkpoint::{CheckpointKind, CompletedCheckpoint};
 use crate::model::codec::Decode;
 use crate::model::command::{ClientRequestId, Command, Request, TransactionProgress};
@@ -31,11 +31,11 @@ use crate::model::ids::TaskId;
 use crate::model::state_transaction::{TransactionPhase, TxState};
 use crate::names::Probe;
 use crate::observation::acking::AckingEvent;
-use crate::observation::{RegisterOp, Observation};
-use crate::planted::{PlantedBug, RareEvent, BugSwitches};
+use crate::observation::{Observation, RegisterOp};
+use crate::planted::{BugSwitches, PlantedBug, RareEvent};
 use crate::protocol::Cx;
 use crate::raft::types::RaftRefusal;
-use crate::raft::{self, EntryBody, Entry, RaftSnapshot};
+use crate::raft::{self, Entry, EntryBody, RaftSnapshot};
 
 mod checkpoint_files;
 pub mod decide;
@@ -50,7 +50,7 @@ mod reads;
 pub mod rebalance;
 pub mod restart;
 pub mod schedule;
-mod workers;
+mod worker_pool;
 
 /// The coordinator process.
 #[derive(Clone, Debug)]
@@ -63,7 +63,11 @@ pub struct Coordinator {
 
 impl Coordinator {
     pub fn new(cluster: Arc<Cluster>) -> Self {
-        Coordinator { log: MetadataLog::new(cluster), reads: PendingReads::default(), leading: None }
+        Coordinator {
+            log: MetadataLog::new(cluster),
+            reads: PendingReads::default(),
+            leading: None,
+        }
     }
 
     /// The metadata that this coordinator has applied.
@@ -91,7 +95,9 @@ impl Coordinator {
             Event::Datagram { from, message: Message::Raft(message) } => {
                 self.log.replica.on_message(from, Arc::unwrap_or_clone(message), cx);
             }
-            Event::Datagram { from, message: Message::ClientRequest(ask) } => self.on_client_request(from, &ask, cx),
+            Event::Datagram { from, message: Message::ClientRequest(ask) } => {
+                self.on_client_request(from, &ask, cx)
+            }
             Event::Timer { timer, .. } if self.log.replica.claim_timer(timer) => {}
             event => {
                 self.on_leader_event(event, cx);
@@ -128,7 +134,9 @@ impl Coordinator {
                     ReplicaOutput::ReadReady(request) => {
                         self.reads.on_read_ready(request, &self.log, cx)
                     }
-                    ReplicaOutput::ReadLost(request) => self.reads.on_read_lost(request, &self.log, cx),
+                    ReplicaOutput::ReadLost(request) => {
+                        self.reads.on_read_lost(request, &self.log, cx)
+                    }
                     ReplicaOutput::SteppedDown => self.resign(cx),
                 }
             }
@@ -200,7 +208,12 @@ impl Coordinator {
 
     /// Handles a savepoint request. The command that completes the savepoint is logged as this
     /// request.
-    fn on_savepoint_request(&mut self, kind: CheckpointKind, requester: ClientRequestId, cx: &mut Cx) {
+    fn on_savepoint_request(
+        &mut self,
+        kind: CheckpointKind,
+        requester: ClientRequestId,
+        cx: &mut Cx,
+    ) {
         let ClientRequestId { client, sequence } = requester;
         if let Some(answer) = self.log.metadata.cached_answer(client, sequence) {
             return cx.send(client, Message::Answer { number: sequence as u32, answer });
@@ -263,7 +276,10 @@ impl Coordinator {
                 let generation = self.log.metadata.generation();
                 cx.observe(Observation::Stopped { generation, checkpoint: *checkpoint });
             }
-            ApplyResult::Stepped(TransactionProgress { state: TxState { txid, phase }, version }) => {
+            ApplyResult::Stepped(TransactionProgress {
+                state: TxState { txid, phase },
+                version,
+            }) => {
                 let (txid, phase, version) = (*txid, *phase, *version);
                 let generation = self.log.metadata.generation();
                 let stepped = AckingEvent::Stepped { generation, txid, phase, version };

@@ -124,7 +124,8 @@ impl Router {
             Grouping::Fields(fields) => Rule::Fields(fields.clone()),
             Grouping::Shuffle => shuffled(&all),
             Grouping::LocalOrShuffle => {
-                let local = (0..tasks).zip(localities()).filter(|(_, near)| *near == Locality::Worker);
+                let local =
+                    (0..tasks).zip(localities()).filter(|(_, near)| *near == Locality::Worker);
                 let local: Vec<u16> = local.map(|(index, _)| index).collect();
                 shuffled(if local.is_empty() { &all } else { &local })
             }
@@ -132,7 +133,9 @@ impl Router {
                 let near = localities().collect();
                 Rule::LoadAware(Box::new(Ring::new(near, new_rng(context))))
             }
-            Grouping::PartialKey(fields) => Rule::PartialKey(Box::new(PartialKey::new(fields, tasks))),
+            Grouping::PartialKey(fields) => {
+                Rule::PartialKey(Box::new(PartialKey::new(fields, tasks)))
+            }
             Grouping::All => Rule::All,
             Grouping::Global => Rule::Global,
             Grouping::Direct => Rule::Direct,
@@ -150,7 +153,8 @@ impl Router {
             first_task: to.first_task.0,
             tasks,
             input: to.inputs.iter().position(|of| of.from == input.from).unwrap_or(0) as u16,
-            numbers_copies: matches!(rule, Rule::All | Rule::Custom(_)) && !topology.is_watermark_input(input),
+            numbers_copies: matches!(rule, Rule::All | Rule::Custom(_))
+                && !topology.is_watermark_input(input),
             groups: topology.groups(),
             rule,
         }

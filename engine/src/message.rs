@@ -21,7 +21,7 @@ use crate::model::assignment::{Assignment, LoadReport};
 use crate::model::checkpoint::{Barrier, CheckpointKind, CompletedCheckpoint};
 use crate::model::codec::{Decode, Encode};
 use crate::model::command::{Answer, Command};
-use crate::model::files::{Discard, FileId, SnapshotHandle, Replicas, TransactionId};
+use crate::model::files::{Discard, FileId, Replicas, SnapshotHandle, TransactionId};
 use crate::model::ids::{Attempt, CheckpointId, ComponentId, Generation, TaskId};
 use crate::model::permit::CommitPermit;
 use crate::model::state_transaction::TxState;
@@ -45,7 +45,7 @@ use console::ConsoleMessage;
 use fetch::{Fetch, Records, ReplicationBatch};
 use files::{FileAnswer, FileBlocks, FileRequest};
 pub use get::{Get, GetDone};
-use lookup::{LookupResponse, Lookup};
+use lookup::{Lookup, LookupResponse};
 use queue::Settlement;
 use table::{LookUpAnswer, TableCall, TableReply};
 use topics::{RetainedTaskState, TaskTransaction, TopicRead};
@@ -146,19 +146,13 @@ pub enum Message {
     Deploy(Arc<Deployment>),
     /// Worker to coordinator: the worker's tasks have their state and their channels.
     #[to(coordinator)]
-    Deployed {
-        generation: Generation,
-    },
+    Deployed { generation: Generation },
     /// Worker to coordinator, once per heartbeat interval: tasks are still reading their state.
     #[to(coordinator)]
-    Restoring {
-        generation: Generation,
-    },
+    Restoring { generation: Generation },
     /// Coordinator to worker: every task is deployed, sources may run.
     #[to(worker)]
-    StartSources {
-        generation: Generation,
-    },
+    StartSources { generation: Generation },
     /// Worker to coordinator: a task has failed or a peer was lost in this generation.
     #[to(coordinator)]
     FailureReport {
@@ -226,14 +220,10 @@ pub enum Message {
     },
     /// Coordinator to a service: refuse all generations before this one.
     #[to(broker, store, receiver)]
-    Fence {
-        generation: Generation,
-    },
+    Fence { generation: Generation },
     /// Service to coordinator: older generations are refused from now on.
     #[to(coordinator)]
-    FenceRaised {
-        generation: Generation,
-    },
+    FenceRaised { generation: Generation },
     /// Service to worker: the request was refused because its generation is fenced off.
     #[to(worker, store)]
     StaleGeneration {
@@ -248,16 +238,10 @@ pub enum Message {
     Credit(Arc<[Credit]>),
     /// Within a worker: a task that had run out of credits may continue.
     #[to(worker)]
-    Resume {
-        task: TaskId,
-        generation: Generation,
-    },
+    Resume { task: TaskId, generation: Generation },
     /// Within a worker: a task has pending work, either its own or a buffered batch.
     #[to(worker)]
-    Wake {
-        task: TaskId,
-        generation: Generation,
-    },
+    Wake { task: TaskId, generation: Generation },
     /// To the broker's console: an operator's request or an injected fault.
     #[to(broker)]
     Console(ConsoleMessage),
@@ -425,9 +409,7 @@ pub enum Message {
     Replicated(Arc<ReplicationBatch>),
     /// Coordinator to worker: the generation has failed, so cancel its tasks.
     #[to(worker)]
-    Cancel {
-        generation: Generation,
-    },
+    Cancel { generation: Generation },
     /// Receiver to task: contents of the task's input and changelog topics.
     #[to(worker, participation, changelog_task)]
     Topic(Arc<TopicRead>),
@@ -494,9 +476,7 @@ pub enum Message {
     },
     /// Name node to store, as a datagram: the file of this block was deleted.
     #[to(store_socket)]
-    DeleteBlock {
-        id: FileId,
-    },
+    DeleteBlock { id: FileId },
     /// Store to name node, as a datagram: the block was deleted.
     #[to(names_socket)]
     BlockDeleted {
@@ -641,10 +621,7 @@ pub enum ReceiverRequest {
         checkpoint: CheckpointId,
     },
     /// With changelogs: commits a task's next transaction.
-    CommitTask {
-        generation: Generation,
-        transaction: Arc<TaskTransaction>,
-    },
+    CommitTask { generation: Generation, transaction: Arc<TaskTransaction> },
     /// With changelogs: subscribes a task to its topics.
     Subscribe {
         task: TaskId,
@@ -659,10 +636,7 @@ pub enum ReceiverRequest {
         local: bool,
     },
     /// With changelogs: acknowledges a chunk of a task's state, so that the next one is sent.
-    ChunkReceived {
-        task: TaskId,
-        generation: Generation,
-    },
+    ChunkReceived { task: TaskId, generation: Generation },
     /// With micro-batches: adds a batch's sums to the rows of an aggregating sink.
     Aggregate {
         /// The writer, and the number of records that it has consumed.
@@ -697,7 +671,9 @@ impl ReceiverRequest {
             ReceiverRequest::Append { data, .. } | ReceiverRequest::Upsert { data, .. } => {
                 data.batch.len() as u32
             }
-            ReceiverRequest::CommitTask { transaction, .. } => transaction.records.outputs.len() as u32,
+            ReceiverRequest::CommitTask { transaction, .. } => {
+                transaction.records.outputs.len() as u32
+            }
             ReceiverRequest::Aggregate { records, .. } => records.len() as u32,
             ReceiverRequest::Commit { .. }
             | ReceiverRequest::Recover { .. }
@@ -719,7 +695,9 @@ impl ReceiverRequest {
             | ReceiverRequest::Subscribe { task, generation, .. }
             | ReceiverRequest::ChunkReceived { task, generation }
             | ReceiverRequest::Recover { task, generation, .. } => (*task, *generation),
-            ReceiverRequest::CommitTask { generation, transaction } => (transaction.task, *generation),
+            ReceiverRequest::CommitTask { generation, transaction } => {
+                (transaction.task, *generation)
+            }
         }
     }
 }

@@ -1,9 +1,10 @@
 //! Values that several processes share.
 //!
-//! [`ids`] name things. [`log`](mod@log) and [`input_files`] are the input. A [`checkpoint`] consists of
-//! [`files`] and grants a [`permit`] to commit; stateful bolts have a [`state_transaction`] instead.
-//! A [`command`] changes the metadata, for example the [`assignment`] of tasks. Micro-batches add to
-//! [`sums`]. [`codec`] and [`frame`] turn all of these into bytes.
+//! [`ids`] name things. [`log`](mod@log) and [`input_files`] are the input. A [`checkpoint`]
+//! consists of [`files`] and grants a [`permit`] to commit; stateful bolts have a
+//! [`state_transaction`] instead. A [`command`] changes the metadata, for example the
+//! [`assignment`] of tasks. Micro-batches add to [`sums`]. [`codec`] and [`frame`] turn all of
+//! these into bytes.
 
 pub mod assignment;
 pub mod checkpoint;

@@ -19,7 +19,7 @@ pub mod acking;
 pub mod detail;
 pub mod fact;
 pub mod files;
-pub mod growing;
+pub mod hdfs;
 pub mod input;
 mod operation;
 pub mod queue;
@@ -28,9 +28,9 @@ pub mod wire;
 
 use acking::AckingEvent;
 use files::FileEvent;
-use growing::GrowingFileEvent;
+use hdfs::GrowingFileEvent;
 use input::InputEvent;
-pub use operation::{RegisterOp, OperationId};
+pub use operation::{OperationId, RegisterOp};
 use queue::QueueBrokerEvent;
 use table::TableEvent;
 

@@ -27,11 +27,11 @@ use alloc::vec::Vec;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Instant;
 
-use crate::planted::{PlantedBug, BugSwitches};
+use crate::planted::{BugSwitches, PlantedBug};
 use crate::raft::log::Log;
 use crate::raft::membership::MembershipHistory;
 use crate::raft::output::bug;
-use crate::raft::replica::{DiskState, AppendRequest, SnapshotChunk};
+use crate::raft::replica::{AppendRequest, DiskState, SnapshotChunk};
 
 mod election;
 mod entry;
@@ -50,12 +50,12 @@ pub mod storage;
 mod transfer;
 pub(crate) mod types;
 
-pub use entry::{EntryBody, RaftDurableState, Entry, RaftSnapshot, fingerprint};
+pub use entry::{Entry, EntryBody, RaftDurableState, RaftSnapshot, fingerprint};
 pub use membership::Membership;
 pub use message::{MessageKind, RaftMessage};
 pub use output::{PersistId, RaftOutput, RaftPoint, RaftWrite};
 pub use replica::Raft;
-pub use types::{ClockBound, Index, RaftRole, RaftRefusal, ReplicaId, ReplicaSettings, Term};
+pub use types::{ClockBound, Index, RaftRefusal, RaftRole, ReplicaId, ReplicaSettings, Term};
 
 impl Raft {
     /// Creates a replica from its durable state. `bootstrap` is the initial membership of every

@@ -1,15 +1,17 @@
 //! Recovery mechanisms: how a job continues after a failure without losing or repeating effects.
 //!
-//! Each mechanism has a coordinator half and a task half behind the two traits of `interface`. To add
-//! one, add a module here, its settings to [`Recovery`], and a line to each of the two functions below.
+//! Each mechanism has a coordinator half and a task half behind the two traits of `interface`. To
+//! add one, add a module here, its settings to [`Recovery`], and a line to each of the two
+//! functions below.
 //!
-//! * [`barriers`]: consistent snapshots after Chandy and Lamport, as in Flink. Exactly once. It also
-//!   commits [micro-batches](crate::micro_batches), as in Trident and Spark.
-//! * `acking`: sources read a record again until the [acker](crate::acker) has seen its whole tree. At
-//!   least once. The same task half serves at-most-once jobs and state that is rebuilt by replay.
+//! * [`barriers`]: consistent snapshots after Chandy and Lamport, as in Flink. Exactly once. It
+//!   also commits [micro-batches](crate::micro_batches), as in Trident and Spark.
+//! * `acking`: sources read a record again until the [acker](crate::acker) has seen its whole tree.
+//!   At least once. The same task half serves at-most-once jobs and state that is rebuilt by
+//!   replay.
 //! * [`stateful_bolts`]: Storm's commit of state in three phases, on top of acking. At least once.
-//! * `changelog`: topics between tasks, as in Kafka Streams. Exactly once, task by task. With several
-//!   active copies of each task it is the replication of VoltDB.
+//! * `changelog`: topics between tasks, as in Kafka Streams. Exactly once, task by task. With
+//!   several active copies of each task it is the replication of VoltDB.
 //! * `no_commits`: the coordinator half of the mechanisms that need none.
 
 use alloc::boxed::Box;
@@ -29,7 +31,10 @@ pub mod stateful_bolts;
 pub(crate) use interface::{CoordinatorRecovery, TaskRecovery};
 
 /// Creates the coordinator half of the cluster's recovery mechanism.
-pub(crate) fn coordinator_recovery(cluster: &Cluster, now: Instant) -> Box<dyn CoordinatorRecovery> {
+pub(crate) fn coordinator_recovery(
+    cluster: &Cluster,
+    now: Instant,
+) -> Box<dyn CoordinatorRecovery> {
     match cluster.recovery {
         Recovery::Checkpoints | Recovery::MicroBatches(_) => {
             Box::new(barriers::coordinator::CheckpointCoordinator::default())

@@ -176,7 +176,10 @@ impl KeyedState {
 
     /// Returns a hash's key group relative to the task's first, or `None` if another task owns it.
     fn local_group(&self, hash: i32) -> Option<u16> {
-        self.key_groups.group_of(hash).checked_sub(self.first_group).filter(|at| usize::from(*at) < self.groups.len())
+        self.key_groups
+            .group_of(hash)
+            .checked_sub(self.first_group)
+            .filter(|at| usize::from(*at) < self.groups.len())
     }
 
     /// Makes the key with this hash the current one and returns its group.
@@ -200,7 +203,8 @@ impl KeyedState {
         self.hash = hash;
         self.key.clear();
         self.key.extend_from_slice(key);
-        let foreign = || panic!("key group {} belongs to another task", self.key_groups.group_of(hash));
+        let foreign =
+            || panic!("key group {} belongs to another task", self.key_groups.group_of(hash));
         self.local_group(hash).unwrap_or_else(foreign)
     }
 
@@ -240,7 +244,9 @@ impl KeyedState {
     #[inline(never)]
     fn prepare_write(&mut self) -> usize {
         self.note_change();
-        *self.position.get_or_insert_with(|| self.rows.insert((self.hash, self.current_group), &self.key))
+        *self
+            .position
+            .get_or_insert_with(|| self.rows.insert((self.hash, self.current_group), &self.key))
     }
 
     #[inline(always)]
@@ -313,7 +319,8 @@ impl KeyedState {
             match self.rows.key_count(at) {
                 0 => self.groups[usize::from(at)] = GroupCache::default(),
                 keys => {
-                    let (group, data) = (KeyGroup(self.first_group + at), self.encode(at, &mut scratch));
+                    let (group, data) =
+                        (KeyGroup(self.first_group + at), self.encode(at, &mut scratch));
                     snapshots.push(GroupSnapshot { group, keys, data });
                 }
             }
@@ -331,7 +338,8 @@ impl KeyedState {
         scratch.reserve(2 * last.len());
         self.rows.encode(at, last, scratch);
         let encoded = self.apply_size(at, Payload::new(&scratch[..]));
-        self.groups[usize::from(at)] = GroupCache { encoded: Some(encoded.clone()), changed: false };
+        self.groups[usize::from(at)] =
+            GroupCache { encoded: Some(encoded.clone()), changed: false };
         encoded
     }
 
@@ -339,7 +347,9 @@ impl KeyedState {
     fn apply_size(&mut self, at: u16, encoding: Payload) -> Payload {
         match &self.sizes {
             RowSizes::Encoded => encoding,
-            sizes => encoding.with_logical_size(self.rows.rows_of(at).filter_map(|row| sizes.row_size(row)).sum()),
+            sizes => encoding.with_logical_size(
+                self.rows.rows_of(at).filter_map(|row| sizes.row_size(row)).sum(),
+            ),
         }
     }
 

@@ -80,7 +80,8 @@ impl Supervisor {
         self.is_killed = true;
         let (own_port, slots) = (cx.me().port, self.cluster.slots);
         let kills_all = cx.bug(PlantedBug::OtherWorkersKilled);
-        let ports = if kills_all { 1..=own_port + BUG_PORT_RANGE } else { own_port + 1..=own_port + slots };
+        let ports =
+            if kills_all { 1..=own_port + BUG_PORT_RANGE } else { own_port + 1..=own_port + slots };
         ports.filter(|port| *port != own_port).for_each(|port| cx.kill(port));
     }
 

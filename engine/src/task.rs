@@ -1,14 +1,15 @@
 //! The runtime of one task: a source, a bolt or a sink with its channels and its state.
 //!
-//! **Invariant:** nothing here imports [`recovery`](crate::recovery) or [`worker`](crate::worker). A
-//! recovery mechanism acts on a task, and a worker drives both.
+//! **Invariant:** nothing here imports [`recovery`](crate::recovery) or [`worker`](crate::worker).
+//! A recovery mechanism acts on a task, and a worker drives both.
 //!
 //! * `runtime` ties the parts together; `links` has the connections that its worker lends to it.
 //! * Data: `inputs` receives batches, `source`, `bolt` or `sink` processes them, `emitter` is the
 //!   context of user code, and `outbox` routes and sends. `manual_acks` holds tuples until a bolt
 //!   acks them, and `meter` counts the work of user code.
-//! * State: `states` holds it, `state_prefetch` fetches remote rows, and `foreign_state` reads those
-//!   of other components. `snapshot_upload` and `restore` reach the stores through `store_client`.
+//! * State: `states` holds it, `state_prefetch` fetches remote rows, and `foreign_state` reads
+//!   those of other components. `snapshot_upload` and `restore` reach the stores through
+//!   `store_client`.
 //! * `timer_tokens` encodes the purpose of each timer.
 
 pub(crate) mod bolt;

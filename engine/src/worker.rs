@@ -118,13 +118,19 @@ impl Worker {
 
     /// Calls `on_blocked` for each task under back-pressure, and `on_backlog` with each channel's
     /// target task and the number of tuples queued for it.
-    pub fn visit_backpressure(&self, mut on_blocked: impl FnMut(TaskId), mut on_backlog: impl FnMut(TaskId, u64)) {
+    pub fn visit_backpressure(
+        &self,
+        mut on_blocked: impl FnMut(TaskId),
+        mut on_backlog: impl FnMut(TaskId, u64),
+    ) {
         for task in self.job.iter().flat_map(|job| &job.tasks) {
             let outbox = &task.runtime.outbox;
             if outbox.awaits_credit() {
                 on_blocked(task.runtime.id);
             }
-            outbox.backlogs(self.cluster.flow.credits).for_each(|(to, tuples)| on_backlog(to, tuples));
+            outbox
+                .backlogs(self.cluster.flow.credits)
+                .for_each(|(to, tuples)| on_backlog(to, tuples));
         }
     }
 
@@ -134,7 +140,8 @@ impl Worker {
         let recovery = &self.cluster.recovery;
         self.job.iter().flat_map(move |job| {
             let runnable = job.tasks.iter().filter(move |task| task.is_runnable(recovery));
-            runnable.map(|task| (task.runtime.id, job.deployment.assignment.lane_of(task.runtime.id)))
+            runnable
+                .map(|task| (task.runtime.id, job.deployment.assignment.lane_of(task.runtime.id)))
         })
     }
 
@@ -203,7 +210,8 @@ impl Worker {
             Event::Received { conn, peer, message: Message::Frame { lane, bytes } } => {
                 let Some(job) = &mut self.job else { return };
                 let (origin, frame) = ((conn, peer), (lane, &bytes));
-                if let Some(message) = frames::receive(&mut job.inbound, &self.cluster, origin, frame, cx)
+                if let Some(message) =
+                    frames::receive(&mut job.inbound, &self.cluster, origin, frame, cx)
                 {
                     self.on_message(message, cx);
                 }
@@ -326,8 +334,12 @@ impl Worker {
                     Ok(())
                 });
             }
-            Token::Poll(task, generation) => self.with_task(task, generation, cx, Task::on_poll_timer),
-            Token::ProcessingTime(task, generation) => self.with_task(task, generation, cx, Task::on_processing_timer),
+            Token::Poll(task, generation) => {
+                self.with_task(task, generation, cx, Task::on_poll_timer)
+            }
+            Token::ProcessingTime(task, generation) => {
+                self.with_task(task, generation, cx, Task::on_processing_timer)
+            }
             Token::Reconnect(service, generation) if generation == self.generation() => {
                 self.reconnect(service, cx);
             }
@@ -351,7 +363,9 @@ impl Worker {
                     Ok(())
                 });
             }
-            Token::RetryCommit(task, generation) => self.with_sink(task, generation, cx, Sink::retry_commit),
+            Token::RetryCommit(task, generation) => {
+                self.with_sink(task, generation, cx, Sink::retry_commit)
+            }
             Token::Tick(executor, generation) if generation == self.generation() => {
                 self.with_tasks(cx, |tasks, env| on_timeout_tick(executor, tasks, env));
             }
@@ -359,7 +373,9 @@ impl Worker {
             Token::Alignment(task, generation)
             | Token::Acks(task, generation)
             | Token::Commit(task, generation) => {
-                self.with_task(task, generation, cx, |task, env| task.on_recovery_event(Err(token), env));
+                self.with_task(task, generation, cx, |task, env| {
+                    task.on_recovery_event(Err(token), env)
+                });
             }
         }
     }
@@ -391,7 +407,9 @@ impl Worker {
                 if is_unassigned {
                     self.unassigned_in = generation;
                 }
-                if is_unassigned && self.generation() > Generation(0) && !cx.bug(PlantedBug::StaleTasksKept)
+                if is_unassigned
+                    && self.generation() > Generation(0)
+                    && !cx.bug(PlantedBug::StaleTasksKept)
                 {
                     self.exit_as_zombie(cx);
                 }
@@ -413,7 +431,9 @@ impl Worker {
             Message::Resume { task, generation } => {
                 self.with_task(task, generation, cx, Task::resume);
             }
-            Message::Wake { task, generation } => self.with_task(task, generation, cx, Task::on_wake),
+            Message::Wake { task, generation } => {
+                self.with_task(task, generation, cx, Task::on_wake)
+            }
             Message::SourceTime { generation, time, .. } if generation == self.generation() => {
                 self.with_tasks(cx, |tasks, _| {
                     tasks.iter_mut().for_each(|task| task.set_slowest_time(time));
@@ -442,16 +462,22 @@ impl Worker {
                 });
             }
             Message::RecordsAccepted { task, generation, tuples } => {
-                self.with_task(task, generation, cx, |task, env| task.on_records_acked(tuples, env));
+                self.with_task(task, generation, cx, |task, env| {
+                    task.on_records_acked(tuples, env)
+                });
             }
             Message::LookUpAnswer(found) => {
                 let (task, generation) = (found.task, found.generation);
                 self.with_task(task, generation, cx, |task, env| task.on_lookup_reply(found, env));
             }
-            Message::CommitBusy { task, generation } => self.with_sink(task, generation, cx, Sink::on_busy),
+            Message::CommitBusy { task, generation } => {
+                self.with_sink(task, generation, cx, Sink::on_busy)
+            }
             Message::TransactionExpired(gone) => {
                 let (task, generation) = (gone.id.task, gone.requested_in);
-                self.with_sink(task, generation, cx, |sink, env| sink.on_transaction_expired(&gone, env));
+                self.with_sink(task, generation, cx, |sink, env| {
+                    sink.on_transaction_expired(&gone, env)
+                });
             }
             to!(worker_files) => self.on_store_message(message, cx),
             to!(participation) => match message.addressee() {
@@ -516,10 +542,13 @@ impl Worker {
             // source must fetch its positions again.
             tasks.retain(|task| !matches!(task.runtime.role, Role::Source(_)));
         }
-        let ReplacementSettings { deploy_cpu: deploy, first_deploy_cpu: load, .. } = self.cluster.control.replacement;
-        let load = if core::mem::replace(&mut self.is_code_loaded, true) { Span::ZERO } else { load };
+        let ReplacementSettings { deploy_cpu: deploy, first_deploy_cpu: load, .. } =
+            self.cluster.control.replacement;
+        let load =
+            if core::mem::replace(&mut self.is_code_loaded, true) { Span::ZERO } else { load };
         cx.spend(MAIN, deploy + load);
-        let mut previous_tasks = if self.cluster.recovery.keeps_tasks() { tasks } else { Vec::new() };
+        let mut previous_tasks =
+            if self.cluster.recovery.keeps_tasks() { tasks } else { Vec::new() };
         let me = cx.me();
         let others = assignment.workers.iter().map(|(node, _)| *node).filter(|node| *node != me);
         let peers: Vec<Link> = others.map(|node| Link::connect(node, cx)).collect();
@@ -547,8 +576,9 @@ impl Worker {
             is_deploy_reported: false,
             is_running: false,
             inbound: SortedMap::new(),
-            load_stats: (self.cluster.control.scheduler == Scheduler::Load)
-                .then(|| LoadCounter::new(assignment.generation, local_tasks.iter().copied(), cx.now())),
+            load_stats: (self.cluster.control.scheduler == Scheduler::Load).then(|| {
+                LoadCounter::new(assignment.generation, local_tasks.iter().copied(), cx.now())
+            }),
             observations: Vec::new(),
         });
         self.with_tasks(cx, |tasks, env| {
@@ -666,7 +696,10 @@ impl Worker {
     }
 
     /// Returns all tasks and the environment to run them in.
-    fn tasks_and_env<'a, 'b>(&'a mut self, cx: &'a mut Cx<'b>) -> Option<(&'a mut Vec<Task>, Env<'a, 'b>)> {
+    fn tasks_and_env<'a, 'b>(
+        &'a mut self,
+        cx: &'a mut Cx<'b>,
+    ) -> Option<(&'a mut Vec<Task>, Env<'a, 'b>)> {
         let job = self.job.as_mut()?;
         let env = Env {
             cx,

@@ -460,7 +460,8 @@ pub fn with_arguments(
     registry: &Registry,
     arguments: impl Iterator<Item = OsString>,
 ) -> ExitStatus {
-    catch_unwind(AssertUnwindSafe(|| parse_and_run(registry, arguments))).unwrap_or_else(|_| report_internal_error())
+    catch_unwind(AssertUnwindSafe(|| parse_and_run(registry, arguments)))
+        .unwrap_or_else(|_| report_internal_error())
 }
 
 static LAST_PANIC: Mutex<Option<String>> = Mutex::new(None);

@@ -102,7 +102,8 @@ impl OutputArgs {
     pub fn run(&self, mut setup: Setup) -> Result<(RunOutcome, Outputs), Diagnostic> {
         self.check()?;
         setup.recovery_time = true;
-        let exports_any = |formats: &[Format]| self.exports.iter().any(|e| formats.contains(&e.format));
+        let exports_any =
+            |formats: &[Format]| self.exports.iter().any(|e| formats.contains(&e.format));
         let needs_buffer = exports_any(&[Format::Perfetto, Format::Shiviz]);
         if self.html.is_some() {
             setup.record_control_events = true;
@@ -119,17 +120,19 @@ impl OutputArgs {
         let mut outputs: Vec<_> = exports.map(|e| (e.format, Output::new(&e.path))).collect();
         let (window, clock, mut buffered) = (self.window(), VirtualTimeDisplay::new(), Vec::new());
         let needs_observations = needs_buffer || exports_any(&[Format::Jsonl]);
-        let outcome = Run::new(setup).finish_with_listener(needs_observations, |now, observations| {
-            clock.set(now);
-            let told = slice_window(observations, &window);
-            if needs_buffer {
-                buffered.extend_from_slice(told);
-            }
-            for (_, output) in outputs.iter_mut().filter(|(of, _)| *of == Format::Jsonl) {
-                told.iter()
-                    .for_each(|(at, what)| output.write(jsonl::line(at, what, &names).as_bytes()));
-            }
-        });
+        let outcome =
+            Run::new(setup).finish_with_listener(needs_observations, |now, observations| {
+                clock.set(now);
+                let told = slice_window(observations, &window);
+                if needs_buffer {
+                    buffered.extend_from_slice(told);
+                }
+                for (_, output) in outputs.iter_mut().filter(|(of, _)| *of == Format::Jsonl) {
+                    told.iter().for_each(|(at, what)| {
+                        output.write(jsonl::line(at, what, &names).as_bytes())
+                    });
+                }
+            });
         drop(clock);
         for (format, output) in &mut outputs {
             match (format, outcome.past.as_deref()) {
@@ -137,7 +140,8 @@ impl OutputArgs {
                 (Format::Perfetto, _) => {
                     let (outcome, names) = (&outcome, &names);
                     let window = window.clone();
-                    let input = perfetto::TraceInput { outcome, names, observations: &buffered, window };
+                    let input =
+                        perfetto::TraceInput { outcome, names, observations: &buffered, window };
                     output.write(&perfetto::trace(&input));
                 }
                 (Format::Shiviz, Some(past)) => {

@@ -74,7 +74,11 @@ fn fact_schema(fact: &FactKind) -> Value {
 
 /// Converts an observation to a JSON object with the time (`t`, in ns), the process (`node`), its
 /// incarnation (`life`), the simulator `event`, the kind (`what`), and the observation's fields.
-pub fn to_object(stamp: &Stamp, observation: &Observation, names: &Names<'_>) -> Map<String, Value> {
+pub fn to_object(
+    stamp: &Stamp,
+    observation: &Observation,
+    names: &Names<'_>,
+) -> Map<String, Value> {
     let mut object = Map::new();
     object.insert("t".to_string(), stamp.time.nanos().into());
     object.insert("node".to_string(), names.node(stamp.node).into());
@@ -94,7 +98,8 @@ pub fn schema() -> Value {
     for kind in kinds() {
         let mut properties = Map::new();
         for (name, kind, description) in COMMON_FIELDS {
-            properties.insert(name.to_string(), json!({ "type": kind, "description": description }));
+            properties
+                .insert(name.to_string(), json!({ "type": kind, "description": description }));
         }
         properties.insert("what".to_string(), json!({ "const": kind.name }));
         for fact in kind.facts {

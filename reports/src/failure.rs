@@ -67,7 +67,13 @@ fn witness_events(report: &Report<'_>, violation: &Violation) -> String {
         let description = names.observation_by(event.node, &event.observation);
         let (at, who) = (at(number), process(number));
         let label = format!("{at:>at_width$}  {who}");
-        out.push_str(&labelled(&label, &description, 4, at_width + process_width + 4, report.terminal));
+        out.push_str(&labelled(
+            &label,
+            &description,
+            4,
+            at_width + process_width + 4,
+            report.terminal,
+        ));
     }
     out
 }
@@ -82,7 +88,8 @@ fn options(report: &Report<'_>) -> String {
         out.push_str(&line("shrunk", &describe_shrinkage(shrinkage)));
     }
     out.push_str(&line("scenario", &outcome.scenario));
-    let settings = report.scenario.origin.text_and_settings().map_or(&[][..], |(_, settings)| settings);
+    let settings =
+        report.scenario.origin.text_and_settings().map_or(&[][..], |(_, settings)| settings);
     if !settings.is_empty() {
         out.push_str(&line("settings", &settings.join(", ")));
     }

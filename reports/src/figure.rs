@@ -148,7 +148,8 @@ pub fn find(name: &str) -> Result<Preset, Diagnostic> {
     let all = presets();
     all.iter().find(|preset| preset.name == name).cloned().ok_or_else(|| {
         let names = all.iter().map(|preset| preset.name.as_str());
-        Diagnostic::new("", format!("unknown figure `{name}`")).help(suggest(name, names, "figures"))
+        Diagnostic::new("", format!("unknown figure `{name}`"))
+            .help(suggest(name, names, "figures"))
     })
 }
 
@@ -173,7 +174,8 @@ impl Preset {
             };
             // Keep the axis's joined keys and its additional points.
             let (keys, _) = self.vary[index].values.split_once('=').unwrap_or_default();
-            let vary = PresetAxis { values: format!("{keys}={values}"), ..self.vary[index].clone() };
+            let vary =
+                PresetAxis { values: format!("{keys}={values}"), ..self.vary[index].clone() };
             axes[index] = vary.axis()?;
         }
         Ok(Grid { axes })

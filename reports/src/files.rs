@@ -67,7 +67,9 @@ impl Files {
             Ok(text) => Ok(Cow::Owned(text)),
             Err(error) => match (error.kind(), catalog::file(name)) {
                 (ErrorKind::NotFound, Ok(text)) => Ok(text),
-                _ => Err(format!("cannot read `{}`: {}", path.display(), describe_io_error(&error))),
+                _ => {
+                    Err(format!("cannot read `{}`: {}", path.display(), describe_io_error(&error)))
+                }
             },
         }
     }
@@ -81,8 +83,10 @@ fn confined_path(folder: &Path, name: &str) -> Result<PathBuf, String> {
     let (Ok(root), Ok(real)) = (base.canonicalize(), path.canonicalize()) else { return Ok(path) };
     let escapes = Path::new(name).is_absolute() || !real.starts_with(&root);
     // A folder outside the working directory is accepted only if it contains a scenario.
-    let is_external = folder.is_absolute() || folder.components().any(|c| c == Component::ParentDir);
-    let is_scenario = |entry: std::fs::DirEntry| entry.path().extension().is_some_and(|e| e == "toml");
+    let is_external =
+        folder.is_absolute() || folder.components().any(|c| c == Component::ParentDir);
+    let is_scenario =
+        |entry: std::fs::DirEntry| entry.path().extension().is_some_and(|e| e == "toml");
     let is_untrusted =
         is_external && !root.read_dir().is_ok_and(|mut all| all.any(|e| e.is_ok_and(is_scenario)));
     if escapes || is_untrusted {
@@ -137,7 +141,10 @@ fn read_settings(path: &Path) -> Result<Vec<String>, Diagnostic> {
 /// If it cannot be read.
 pub fn read(path: &Path) -> Result<String, Diagnostic> {
     std::fs::read_to_string(path).map_err(|error| {
-        Diagnostic::new(&path.display().to_string(), format!("cannot be read: {}", describe_io_error(&error)))
+        Diagnostic::new(
+            &path.display().to_string(),
+            format!("cannot be read: {}", describe_io_error(&error)),
+        )
     })
 }
 

@@ -230,7 +230,8 @@ pub fn labelled(
     for (number, line) in wrap(text, terminal.width - left).into_iter().enumerate() {
         let label = if number == 0 { label } else { "" };
         let pad = " ".repeat(label_width.saturating_sub(columns(label)));
-        let label = if label.is_empty() { String::new() } else { terminal.styled(Style::Dim, label) };
+        let label =
+            if label.is_empty() { String::new() } else { terminal.styled(Style::Dim, label) };
         out.push_str(&format!("{}{label}{pad}{line}\n", " ".repeat(indent)));
     }
     out

@@ -31,12 +31,18 @@ const CASE_SUFFIX: &str = ".case.json";
 /// # Errors
 /// If the folder cannot be read, contains no case, or contains a case that this version cannot
 /// read.
-pub fn check(folder: &Path, registry: &Registry) -> Result<Vec<(PathBuf, RegressionResult)>, Diagnostic> {
+pub fn check(
+    folder: &Path,
+    registry: &Registry,
+) -> Result<Vec<(PathBuf, RegressionResult)>, Diagnostic> {
     let results = run_all(folder, registry)?.into_iter();
     Ok(results.map(|(path, _, kept)| (path, kept)).collect())
 }
 
-fn run_all(folder: &Path, registry: &Registry) -> Result<Vec<(PathBuf, Case, RegressionResult)>, Diagnostic> {
+fn run_all(
+    folder: &Path,
+    registry: &Registry,
+) -> Result<Vec<(PathBuf, Case, RegressionResult)>, Diagnostic> {
     let mut results = Vec::new();
     for path in case_paths(folder)? {
         let source = path.display().to_string();
@@ -60,7 +66,9 @@ pub fn assert_kept(folder: impl AsRef<Path>, registry: &Registry) {
     };
     let failures: Vec<String> = (results.iter())
         .filter(|(.., kept)| *kept != RegressionResult::Passed)
-        .map(|(path, case, kept)| format!("{}: {}", path.display(), describe_result(case, kept, registry)))
+        .map(|(path, case, kept)| {
+            format!("{}: {}", path.display(), describe_result(case, kept, registry))
+        })
         .collect();
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
@@ -71,11 +79,18 @@ pub(crate) fn run_case(case: &Case, registry: &Registry) -> Result<RegressionRes
 }
 
 /// Describes the result of a pinned case in one sentence.
-pub(crate) fn describe_result(case: &Case, result: &RegressionResult, registry: &Registry) -> String {
+pub(crate) fn describe_result(
+    case: &Case,
+    result: &RegressionResult,
+    registry: &Registry,
+) -> String {
     let scenario = case.scenario().map(|scenario| scenario.drawn(case.plan.seed));
     let scenario = scenario.expect("it has just been run");
     let topology = scenario.topology(registry).expect("it has just been run");
-    text::describe_pinned(result, &Names { places: ClusterLayout::new(&scenario), topology: &topology })
+    text::describe_pinned(
+        result,
+        &Names { places: ClusterLayout::new(&scenario), topology: &topology },
+    )
 }
 
 fn case_paths(folder: &Path) -> Result<Vec<PathBuf>, Diagnostic> {

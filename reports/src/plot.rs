@@ -97,17 +97,9 @@ pub enum Layer {
         label: String,
     },
     /// A horizontal line across the panel, labelled at its right end.
-    Horizontal {
-        y: f64,
-        look: SeriesStyle,
-        label: String,
-    },
+    Horizontal { y: f64, look: SeriesStyle, label: String },
     /// A vertical line through the panel, labelled above the panel.
-    Vertical {
-        x: f64,
-        look: SeriesStyle,
-        label: String,
-    },
+    Vertical { x: f64, look: SeriesStyle, label: String },
 }
 
 /// Style of a series. Dashes, marks and hatching distinguish series without relying on colour.

@@ -53,8 +53,8 @@
 //! assert_eq!(registry.get("wide").unwrap().build().unwrap().tasks(), 3);
 //! ```
 //!
-//! Less common items are in [`stormglass::engine`](crate::engine) and
-//! [`stormglass::scenarios`](crate::scenarios).
+//! Less common items are in [`stormglass::engine`](stormglass_engine) and
+//! [`stormglass::scenarios`](stormglass_scenarios).
 
 pub use stormglass_engine::api::builder::TopologyBuilder;
 pub use stormglass_engine::api::cell::Ttl;

@@ -41,7 +41,9 @@ fn sink_preview(report: &Report<'_>, rows: &SinkRows) -> String {
         columns.push(Column { name: "change".to_string(), align: Align::Left, cells });
     }
     let values: Vec<PublishedRow> = shown.iter().map(|change| change.row.clone()).collect();
-    columns.extend(rows.fields.iter().map(|field| Column::from_field(field, &values, MAX_VALUE_WIDTH)));
+    columns.extend(
+        rows.fields.iter().map(|field| Column::from_field(field, &values, MAX_VALUE_WIDTH)),
+    );
     // Columns that do not fit continue in a table below.
     let (mut out, mut rest) = (report.heading(&heading), &columns[..]);
     while !rest.is_empty() {
@@ -59,8 +61,14 @@ fn sink_preview(report: &Report<'_>, rows: &SinkRows) -> String {
 
 /// Renders rows as a table with all fields and untruncated values. Columns are left-aligned, so
 /// that scripts can split lines at spaces.
-pub fn table(fields: &[RowField], rows: &[PublishedRow], indent: usize, terminal: Terminal) -> String {
-    let column = |field| Column { align: Align::Left, ..Column::from_field(field, rows, usize::MAX) };
+pub fn table(
+    fields: &[RowField],
+    rows: &[PublishedRow],
+    indent: usize,
+    terminal: Terminal,
+) -> String {
+    let column =
+        |field| Column { align: Align::Left, ..Column::from_field(field, rows, usize::MAX) };
     let columns: Vec<_> = fields.iter().map(column).collect();
     render(&columns, indent, terminal)
 }
@@ -98,7 +106,8 @@ impl Column {
 }
 
 fn render(columns: &[Column], indent: usize, terminal: Terminal) -> String {
-    let headings: Vec<_> = columns.iter().map(|column| (column.name.as_str(), column.align)).collect();
+    let headings: Vec<_> =
+        columns.iter().map(|column| (column.name.as_str(), column.align)).collect();
     let mut table = Table::new(&headings);
     for row in 0..columns.first().map_or(0, |column| column.cells.len()) {
         table.row(columns.iter().map(|column| column.cells[row].clone()));

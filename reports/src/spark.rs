@@ -30,7 +30,8 @@ const BLOCKS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█
 pub fn page(report: &Report<'_>) -> String {
     let Some(history) = &report.outcome.chronicle else { return String::new() };
     let series = &history.series;
-    let available = report.terminal.width().saturating_sub(2 + LABEL_WIDTH + 2 + MAX_VALUE_WIDTH).max(8);
+    let available =
+        report.terminal.width().saturating_sub(2 + LABEL_WIDTH + 2 + MAX_VALUE_WIDTH).max(8);
     let length = series.buckets.len().min(MAX_LENGTH).min(available);
     if length < 2 {
         return String::new();
@@ -39,7 +40,8 @@ pub fn page(report: &Report<'_>) -> String {
     let column_span = Span::nanos(duration.as_nanos() / length as u64);
     let mut out = report.heading(&format!("Over time ({} per column)", words::span(column_span)));
     let mut row = |label: &str, values: &[u64], max_text: String| {
-        let label = report.terminal.styled(Style::Dim, label) + &" ".repeat(LABEL_WIDTH - label.len());
+        let label =
+            report.terminal.styled(Style::Dim, label) + &" ".repeat(LABEL_WIDTH - label.len());
         out.push_str(&format!("  {label}{}  {max_text}\n", sparkline(values)));
     };
     let rate = |metric: fn(&Bucket) -> u64| rates(series, length, metric);
@@ -61,8 +63,8 @@ pub fn page(report: &Report<'_>) -> String {
     row("lag", &lag, format!("max {} records", count(peak(&lag))));
     let marks = fault_marks(report, history, length, duration);
     if !marks.is_empty() {
-        let label =
-            report.terminal.styled(Style::Dim, "faults") + &" ".repeat(LABEL_WIDTH - "faults".len());
+        let label = report.terminal.styled(Style::Dim, "faults")
+            + &" ".repeat(LABEL_WIDTH - "faults".len());
         out.push_str(&format!("  {label}{}\n", report.terminal.styled(Style::Yellow, &marks)));
     }
     out
@@ -87,7 +89,9 @@ fn rates(series: &TimeSeries, length: usize, metric: impl Fn(&Bucket) -> u64) ->
 
 /// Returns the maximum of each column.
 fn peaks(series: &TimeSeries, length: usize, metric: impl Fn(&Bucket) -> u64) -> Vec<u64> {
-    column_buckets(series, length).map(|share| share.iter().map(&metric).max().unwrap_or(0)).collect()
+    column_buckets(series, length)
+        .map(|share| share.iter().map(&metric).max().unwrap_or(0))
+        .collect()
 }
 
 /// Draws values as blocks. Heights are proportional to the square root, scaled to the maximum.
@@ -104,7 +108,8 @@ pub fn sparkline(values: &[u64]) -> String {
 /// Draws the fault line: `!` where a fault takes effect, `,` where it has none, `-` while it lasts.
 fn fault_marks(report: &Report<'_>, history: &RunHistory, length: usize, duration: Span) -> String {
     let column_at = |at: Instant| {
-        let column = u128::from(at.nanos()) * length as u128 / u128::from(duration.as_nanos().max(1));
+        let column =
+            u128::from(at.nanos()) * length as u128 / u128::from(duration.as_nanos().max(1));
         (column as usize).min(length - 1)
     };
     let mut marks = vec![' '; length];

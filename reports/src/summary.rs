@@ -8,8 +8,8 @@ use stormglass_format::scenario::{Guarantee, Scenario};
 use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::failure::shrink::Shrinkage;
 use stormglass_scenarios::outcome::{
-    Cause, CheckKind, ComponentFacts, DEAD_LETTERS, DuplicateFacts, ErrorFacts, FaultOutcome,
-    LateRecord, Quantiles, ReopenedWindow, RunOutcome, BOTTLENECK_PPM, Skipped, Unjudged, Verdict,
+    BOTTLENECK_PPM, Cause, CheckKind, ComponentFacts, DEAD_LETTERS, DuplicateFacts, ErrorFacts,
+    FaultOutcome, LateRecord, Quantiles, ReopenedWindow, RunOutcome, Skipped, Unjudged, Verdict,
     abort_name,
 };
 use stormglass_scenarios::run::placement::ClusterLayout;
@@ -91,7 +91,10 @@ impl Report<'_> {
                 let guarantee = self.scenario.guarantee.name();
                 let remarks: String = self.caveats().iter().map(|of| format!("; {of}")).collect();
                 let strongest = self.strongest_claim();
-                (Style::Green, format!("{guarantee}, {records} records checked, {strongest}{remarks}"))
+                (
+                    Style::Green,
+                    format!("{guarantee}, {records} records checked, {strongest}{remarks}"),
+                )
             }
             Verdict::Broken { violations } if self.misses_thresholds() => {
                 let names = self.names();
@@ -99,13 +102,16 @@ impl Report<'_> {
                 (Style::Red, missed.collect::<Vec<_>>().join("; "))
             }
             Verdict::Broken { violations } => {
-                let invariants: Vec<&str> = violations.iter().map(|v| v.invariant().name()).collect();
+                let invariants: Vec<&str> =
+                    violations.iter().map(|v| v.invariant().name()).collect();
                 (Style::Red, invariants.join(", "))
             }
             Verdict::CouldNotJudge(Unjudged { cause: Cause::OutOfBudget, why, .. }) => {
                 (Style::Yellow, format!("out of budget: {}", self.names().unjudged_reason(why)))
             }
-            Verdict::CouldNotJudge(unjudged) => (Style::Yellow, self.names().unjudged_reason(&unjudged.why)),
+            Verdict::CouldNotJudge(unjudged) => {
+                (Style::Yellow, self.names().unjudged_reason(&unjudged.why))
+            }
         }
     }
 
@@ -142,7 +148,9 @@ impl Report<'_> {
         match (self.outcome.uncompared().is_some(), whole || expected) {
             (true, true) => caveats.push("a comparison of the result was left out".to_string()),
             (true, false) => caveats.push("the result was not compared".to_string()),
-            (false, false) if expects_comparison => caveats.push("the result was not compared".to_string()),
+            (false, false) if expects_comparison => {
+                caveats.push("the result was not compared".to_string())
+            }
             (false, _) => {}
         }
         caveats.extend((flow.late > 0).then(|| plural(flow.late, "late record")));
@@ -461,7 +469,9 @@ impl Report<'_> {
             some => format!("{} of them dropped", count(some)),
         };
         line("late", format!("{}, {handling}", plural(flow.late, "late record")));
-        for LateRecord { component, record, time, watermark, .. } in late.iter().take(MAX_LATE_LISTED) {
+        for LateRecord { component, record, time, watermark, .. } in
+            late.iter().take(MAX_LATE_LISTED)
+        {
             let behind = words::span(Span::millis(watermark.abs_diff(*time).min(MAX_SPAN_MILLIS)));
             let lateness = match *watermark {
                 END => "came after the end of the input".to_string(),

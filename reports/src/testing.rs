@@ -175,7 +175,9 @@ impl Simulation {
                     panic!("seed {} of {} failed\n\n{page}", outcome.seed, self.name)
                 }
                 Verdict::Holds => any_judged = true,
-                Verdict::CouldNotJudge(_) => unjudged_message = format!("no seed was judged\n\n{page}"),
+                Verdict::CouldNotJudge(_) => {
+                    unjudged_message = format!("no seed was judged\n\n{page}")
+                }
             }
             if is_replay {
                 println!("{page}");
@@ -230,8 +232,11 @@ impl Simulation {
         let load = |name: &str| self.files.load(name);
         let mut setup = Setup::new(&self.scenario, &self.registry, &load, seed)?;
         (setup.rows, setup.recovery_time) = (rows, recovery_time);
-        setup.bugs =
-            self.bugs.iter().map(|bug| planted_bugs::find_engine_bug(bug)).collect::<Result<_, _>>()?;
+        setup.bugs = self
+            .bugs
+            .iter()
+            .map(|bug| planted_bugs::find_engine_bug(bug))
+            .collect::<Result<_, _>>()?;
         let (scenario, topology) = (Arc::clone(&setup.scenario), Arc::clone(&setup.topology));
         let (outcome, panic) = panics::capture_panics(|| setup.run());
         let rerun_command = match outcome.violations() {
@@ -264,7 +269,8 @@ impl Simulation {
     fn rerun_args(&self, seed: u64) -> Vec<String> {
         let mut words = vec!["run".to_string(), self.name.clone()];
         words.extend(["--seed".to_string(), seed.to_string()]);
-        let settings = self.scenario.origin.text_and_settings().map_or(&[][..], |(_, settings)| settings);
+        let settings =
+            self.scenario.origin.text_and_settings().map_or(&[][..], |(_, settings)| settings);
         words.extend(settings.iter().flat_map(|set| ["--set".to_string(), set.clone()]));
         words.extend(self.bugs.iter().flat_map(|bug| ["--bug".to_string(), bug.clone()]));
         words

@@ -62,6 +62,8 @@ pub fn describe_pinned(kept: &RegressionResult, names: &Names<'_>) -> String {
             let missing: Vec<String> = faults.iter().map(fault).chain(bugs).collect();
             format!("not reached: {}", missing.join("; "))
         }
-        RegressionResult::Inconclusive { reason: why } => format!("not judged: {}", names.unjudged_reason(why)),
+        RegressionResult::Inconclusive { reason: why } => {
+            format!("not judged: {}", names.unjudged_reason(why))
+        }
     }
 }

@@ -84,8 +84,10 @@ pub fn page(report: &Report<'_>) -> String {
     let events = collect_events(report);
     let columns = column_nodes(&names.places, &events);
     let lines = fold_repeats(events);
-    let time_width = lines.iter().map(|line| words::instant(line.first.at).len()).max().unwrap_or(0);
-    let headings: Vec<String> = columns.iter().map(|node| column_heading(&names.places, *node)).collect();
+    let time_width =
+        lines.iter().map(|line| words::instant(line.first.at).len()).max().unwrap_or(0);
+    let headings: Vec<String> =
+        columns.iter().map(|node| column_heading(&names.places, *node)).collect();
     let mut out = report.heading(&format!("Timeline: {}", plural(lines.len() as u64, "line")));
     let dim = |text: &str| report.terminal.styled(Style::Dim, text);
     for line in LEGEND {
@@ -127,7 +129,13 @@ pub fn collect_events(report: &Report<'_>) -> Vec<TimelineEvent> {
             events.push(fault);
         }
         let (node, symbol, description) = event(stamp.node, observation, &names);
-        events.push(TimelineEvent { at: stamp.time, node, symbol, description, event: Some(stamp.event) });
+        events.push(TimelineEvent {
+            at: stamp.time,
+            node,
+            symbol,
+            description,
+            event: Some(stamp.event),
+        });
     }
     events.extend(faults);
     events
@@ -190,9 +198,15 @@ fn event(observer: NodeId, observation: &Observation, names: &Names<'_>) -> (Nod
         O::Acking(AckingEvent::Stepped { .. }) => (observer, '$', words),
         O::InFlight { task, generation, checkpoint, .. } => {
             let task = names.topology.task_name(task);
-            (observer, '~', format!("{task} saved tuples in flight in {checkpoint} of {generation}"))
+            (
+                observer,
+                '~',
+                format!("{task} saved tuples in flight in {checkpoint} of {generation}"),
+            )
         }
-        O::Input(_) | O::TransactionExpired { .. } | O::TransactionLost { .. } => (observer, '#', words),
+        O::Input(_) | O::TransactionExpired { .. } | O::TransactionLost { .. } => {
+            (observer, '#', words)
+        }
         O::Restored { generation, checkpoint, .. } => {
             let words = match checkpoint {
                 Some(checkpoint) => format!("tasks restored from {checkpoint} in {generation}"),
@@ -239,9 +253,13 @@ fn all_nodes(places: &ClusterLayout) -> Vec<NodeId> {
 pub fn column_nodes(places: &ClusterLayout, events: &[TimelineEvent]) -> Vec<NodeId> {
     let seen: BTreeSet<NodeId> = events.iter().map(|event| event.node).collect();
     let optional_roles = [Role::Supervisor, Role::Client, Role::Operator, Role::QueryClient];
-    let is_always_shown =
-        |node: &NodeId| places.role_of(*node).is_none_or(|(role, _)| !optional_roles.contains(&role));
-    all_nodes(places).into_iter().filter(|node| is_always_shown(node) || seen.contains(node)).collect()
+    let is_always_shown = |node: &NodeId| {
+        places.role_of(*node).is_none_or(|(role, _)| !optional_roles.contains(&role))
+    };
+    all_nodes(places)
+        .into_iter()
+        .filter(|node| is_always_shown(node) || seen.contains(node))
+        .collect()
 }
 
 fn column_heading(places: &ClusterLayout, node: NodeId) -> String {

@@ -180,7 +180,11 @@ impl Names<'_> {
                 _ => None,
             };
             let repeats_observer = out.is_empty() && observer.is_some() && subject == observer;
-            let value = if repeats_observer { String::new() } else { self.format_fact(fact, spec, fallback) };
+            let value = if repeats_observer {
+                String::new()
+            } else {
+                self.format_fact(fact, spec, fallback)
+            };
             out += &value;
             out += if value.is_empty() { text.trim_start() } else { text };
         }

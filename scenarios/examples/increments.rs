@@ -113,7 +113,9 @@ fn measure(backend: StateBackend, incremental: bool) -> (u64, u64, Span) {
         if let Some(latest) = latest.filter(|latest| latest.checkpoint > last_checkpoint) {
             last_checkpoint = latest.checkpoint;
             state_bytes = latest.bytes();
-            written.push(latest.parts.iter().map(|part| part.bytes_written(last_checkpoint)).sum::<u64>());
+            written.push(
+                latest.parts.iter().map(|part| part.bytes_written(last_checkpoint)).sum::<u64>(),
+            );
         }
     }
     let half = written.len() / 2;

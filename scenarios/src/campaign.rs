@@ -163,7 +163,8 @@ pub fn run<X: Experiment>(
                     if number >= end {
                         break;
                     }
-                    if is_selected(number) && sender.send((number, experiment.run(number))).is_err() {
+                    if is_selected(number) && sender.send((number, experiment.run(number))).is_err()
+                    {
                         break;
                     }
                 }

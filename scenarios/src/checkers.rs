@@ -47,8 +47,8 @@ pub mod recovery;
 #[cfg(test)]
 mod tests;
 
-use checker::{Checker, RunDescription, Findings, FaultEffects, ClusterSnapshot, CheckedEvent};
-use checkpoints::files::{FileDefect, DurableFilesChecker};
+use checker::{CheckedEvent, Checker, ClusterSnapshot, FaultEffects, Findings, RunDescription};
+use checkpoints::files::{DurableFilesChecker, FileDefect};
 use data_plane::late_tuples::{LateEntry, LateReports};
 use finding::{Finding, Subject, Violation, Witness};
 use pending::{Pending, UnfinishedRun};
@@ -184,11 +184,15 @@ impl Checkers {
         match observation {
             Observation::Executed { .. } => self.on_executed(at, node, batch),
             Observation::Staged { .. } => self.on_staged(at, batch),
-            Observation::Heard { .. } => self.on_heartbeat(Witness { at, node, observation: *observation }),
+            Observation::Heard { .. } => {
+                self.on_heartbeat(Witness { at, node, observation: *observation })
+            }
             Observation::GroupCut { .. } | Observation::OperatorCut { .. } => {
                 self.on_snapshots(at, node, batch);
             }
-            Observation::Stepped { .. } => self.on_checkpoint_step(Witness { at, node, observation: *observation }),
+            Observation::Stepped { .. } => {
+                self.on_checkpoint_step(Witness { at, node, observation: *observation })
+            }
             _ => self.on_other(at, node, observation),
         }
     }
@@ -296,7 +300,9 @@ impl Checkers {
         }
         self.common.finish(&mut self.findings);
         let is_complete = self.is_complete() && self.recovery.has_finished();
-        self.common.databases.compare(is_complete && self.aborted_at().is_none(), &mut self.findings);
+        self.common
+            .databases
+            .compare(is_complete && self.aborted_at().is_none(), &mut self.findings);
         self.recovery.finish(&mut self.findings);
         let undecided = self.common.undecided().map(|_| Skipped::Undecided);
         self.findings.record_check(CheckKind::Cluster, undecided.map_or(Ok(()), Err));
@@ -321,7 +327,8 @@ impl Checkers {
 
     /// Returns the records that arrived too late for a bolt, and the number of distinct ones.
     pub(crate) fn late_records(&self) -> (Vec<LateRecord>, u64) {
-        let all: &[LateEntry] = self.recovery.oracle_results().map_or(&self.late.entries, |of| of.late);
+        let all: &[LateEntry] =
+            self.recovery.oracle_results().map_or(&self.late.entries, |of| of.late);
         late_tuples::late_records(all, |root| self.dataflow.topology.record_name(root))
     }
 
@@ -360,7 +367,10 @@ impl Checkers {
         let pending = self.recovery.pending()?;
         let input_pending = match pending {
             Pending::Outputs { .. } => None,
-            _ => self.common.poison_input.pending(|partition| self.recovery.committed_offset(partition)),
+            _ => self
+                .common
+                .poison_input
+                .pending(|partition| self.recovery.committed_offset(partition)),
         };
         Some(input_pending.unwrap_or(pending))
     }

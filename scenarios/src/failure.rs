@@ -1,8 +1,8 @@
 //! Tools for a broken run.
 //!
-//! A [`signature`] tells failures apart. A [`case`] saves one as a file, [`shrink`] finds the smallest
-//! run that fails for the same reason, [`explain`] finds its causes, and a [`regression`] test keeps it
-//! from returning.
+//! A [`signature`] tells failures apart. A [`case`] saves one as a file, [`shrink`] finds the
+//! smallest run that fails for the same reason, [`explain`] finds its causes, and a [`regression`]
+//! test keeps it from returning.
 
 pub mod case;
 pub mod explain;

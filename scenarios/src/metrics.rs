@@ -40,7 +40,7 @@ pub(crate) mod series;
 #[cfg(test)]
 mod tests;
 mod timeliness;
-mod useful;
+mod useful_work;
 
 use detection::DetectionMetrics;
 pub(crate) use histogram::Histogram;
@@ -49,9 +49,9 @@ pub(crate) use load::LoadSampler;
 use recorder::HistoryRecorder;
 pub(crate) use recovery::{ActiveFault, FaultHistory};
 pub(crate) use restarts::InjectedFault;
-use restarts::{SourceOffsets, RestartTracker};
+use restarts::{RestartTracker, SourceOffsets};
 pub(crate) use timeliness::{Baseline, RecoveryMeasurement, Timeliness};
-use useful::WorkTracker;
+use useful_work::WorkTracker;
 
 /// Interval at which the lag is sampled.
 pub(crate) const SAMPLE_INTERVAL: Span = Span::millis(100);
@@ -195,7 +195,9 @@ impl Metrics {
             // Executions of older generations have no effect.
             self.useful.on_executed(task, inputs);
             let position_of = |one: Option<&Observation>| self.relative_position(root_of(one?)?);
-            if let (Some(first), Some(last)) = (position_of(batch.first()), position_of(batch.last())) {
+            if let (Some(first), Some(last)) =
+                (position_of(batch.first()), position_of(batch.last()))
+            {
                 self.useful.extend_coverage(task, first, last);
             }
             self.restarts.on_executed(now, batch.iter().filter_map(root_of));
@@ -231,7 +233,8 @@ impl Metrics {
     #[inline(never)]
     fn record_execution_delay(&mut self, now: Instant, task: TaskId, batch: &[Observation]) {
         let Some(mut timeliness) = self.timeliness.take() else { return };
-        let (component, last_failure) = (self.topology.component_of(task).id, self.restarts.last_failure_time());
+        let (component, last_failure) =
+            (self.topology.component_of(task).id, self.restarts.last_failure_time());
         // Handle them one by one: the result must not depend on how observations are batched.
         for arrival in batch.iter().filter_map(|one| self.arrival(root_of(one)?)) {
             timeliness.on_executed(now, component, arrival, last_failure);
@@ -251,11 +254,18 @@ impl Metrics {
     #[inline]
     fn relative_position(&self, root: Root) -> Option<u64> {
         let partition = self.log.partitions.get(usize::from(root.partition().0))?;
-        (!root.is_timer()).then(|| root.offset() * useful::WHOLE_INPUT / partition.len().max(1))
+        (!root.is_timer())
+            .then(|| root.offset() * useful_work::WHOLE_INPUT / partition.len().max(1))
     }
 
     /// Records that a source task read consecutive records.
-    fn on_records_read(&mut self, now: Instant, task: TaskId, (first, records): (Root, u64), is_current: bool) {
+    fn on_records_read(
+        &mut self,
+        now: Instant,
+        task: TaskId,
+        (first, records): (Root, u64),
+        is_current: bool,
+    ) {
         self.records_read += records;
         let partition = self.offset_index(task, first);
         let next = first.offset() + records;
@@ -304,24 +314,35 @@ impl Metrics {
             arrivals.iter().for_each(|at| recorder.on_visible(now, now.since(*at)));
         }
         if let Some(timeliness) = self.timeliness.as_mut().filter(|_| !roots.is_empty()) {
-            let (oldest, last_failure) = (arrivals.into_iter().min(), self.restarts.last_failure_time());
+            let (oldest, last_failure) =
+                (arrivals.into_iter().min(), self.restarts.last_failure_time());
             timeliness.on_visible(now, (sink, is_transaction), oldest, last_failure);
         }
     }
 
     /// Handles any observation other than `Executed`. `protocols` must have handled it already.
     #[inline(always)]
-    pub(crate) fn on_observation(&mut self, at: Stamp, observation: &Observation, protocols: &ProtocolTracker) {
+    pub(crate) fn on_observation(
+        &mut self,
+        at: Stamp,
+        observation: &Observation,
+        protocols: &ProtocolTracker,
+    ) {
         match *observation {
             // These are most checkpoint observations, and no metric uses them.
             Observation::RowSaved { .. }
             | Observation::Stepped { .. }
             | Observation::CheckpointAcked { .. }
             | Observation::Accepted { .. } => {}
-            Observation::Cut { .. } => self.useful.on_observation(observation, protocols.generations.generation),
+            Observation::Cut { .. } => {
+                self.useful.on_observation(observation, protocols.generations.generation)
+            }
             Observation::Position { task, checkpoint, next, .. } => {
                 let index = self.offset_index(task, next);
-                let positions = self.pending_offsets.entry(checkpoint).or_insert_with(|| self.start_offsets.clone());
+                let positions = self
+                    .pending_offsets
+                    .entry(checkpoint)
+                    .or_insert_with(|| self.start_offsets.clone());
                 positions[index] = next.offset();
             }
             _ => self.on_infrequent(at, observation, protocols),
@@ -345,7 +366,9 @@ impl Metrics {
                 self.positions[index] = self.positions[index].max(next.offset());
                 self.lag = None;
             }
-            Observation::Acking(AckingEvent::Continued { task, .. }) => self.on_task_continued(task),
+            Observation::Acking(AckingEvent::Continued { task, .. }) => {
+                self.on_task_continued(task)
+            }
             Observation::Granted { restore, .. } => {
                 self.checkpoints.restored += u64::from(restore.is_some());
                 self.lag = None;
@@ -458,7 +481,8 @@ impl Metrics {
     /// suspect.
     pub(crate) fn sample(&mut self, now: Instant, deaths: &[(NodeId, Option<Instant>)]) {
         if !deaths.is_empty() {
-            let death_of = |node| deaths.iter().find(|(one, _)| *one == node).and_then(|(_, at)| *at);
+            let death_of =
+                |node| deaths.iter().find(|(one, _)| *one == node).and_then(|(_, at)| *at);
             self.restarts.resolve_death_times(death_of);
             self.detection.classify(death_of);
         }
@@ -483,7 +507,8 @@ impl Metrics {
                 remaining = remaining.saturating_sub(**times);
                 remaining == 0
             };
-            self.normal_lag = Some(self.lag_samples.iter().find(reaches).map_or(0, |(lag, _)| *lag));
+            self.normal_lag =
+                Some(self.lag_samples.iter().find(reaches).map_or(0, |(lag, _)| *lag));
         }
         let normal_lag = self.normal_lag.unwrap_or(u64::MAX);
         self.restarts.on_sample(now, &self.positions, lag <= normal_lag);
@@ -560,31 +585,43 @@ impl Metrics {
         now: Instant,
     ) -> Option<Obstacle> {
         let stalled = |what, since| {
-            (now.since(since) >= STALL_THRESHOLD).then_some(Obstacle::Stalled { activity: what, since })
+            (now.since(since) >= STALL_THRESHOLD)
+                .then_some(Obstacle::Stalled { activity: what, since })
         };
-        let decision = self.leaders.uncommitted_since().and_then(|since| stalled(StalledActivity::Decision, since));
+        let decision = self
+            .leaders
+            .uncommitted_since()
+            .and_then(|since| stalled(StalledActivity::Decision, since));
         if decision.is_some() {
             return decision;
         }
         let by_count = |(reason, times): (&Suspicion, &u64)| (*times, *reason);
-        if let Some((times, reason)) = self.suspected.iter().map(by_count).max().filter(|m| m.0 > 2) {
+        if let Some((times, reason)) = self.suspected.iter().map(by_count).max().filter(|m| m.0 > 2)
+        {
             let timeout = scenario.cluster.deploy_timeout;
             return Some(Obstacle::Restarted { times, reason, timeout });
         }
-        let is_own_failure = |(reason, _): &(&AbortReason, &u64)| **reason != AbortReason::Superseded;
+        let is_own_failure =
+            |(reason, _): &(&AbortReason, &u64)| **reason != AbortReason::Superseded;
         let aborted = self.aborted.iter().filter(is_own_failure);
         if let Some((times, reason)) = aborted.map(|(reason, times)| (*times, *reason)).max() {
             return Some(Obstacle::Aborted { times, reason, timeout: scenario.checkpoint.timeout });
         }
         let barriers = scenario.recovery.takes_checkpoints();
-        let checkpoints = barriers.then(|| stalled(StalledActivity::Checkpoints, self.last_trigger)).flatten();
+        let checkpoints =
+            barriers.then(|| stalled(StalledActivity::Checkpoints, self.last_trigger)).flatten();
         checkpoints.or_else(|| stalled(StalledActivity::Tasks, load.worked_until()))
     }
 
     /// Returns the overloaded component, if one needs more time for the input than was available.
     /// The available time is the duration of the input, or the time so far for an unfinished burst.
     /// A slow receiver is attributed to its sink; `service` is its time per record.
-    pub(crate) fn overloaded_component(&self, now: Instant, finished: bool, service: Span) -> Option<Why> {
+    pub(crate) fn overloaded_component(
+        &self,
+        now: Instant,
+        finished: bool,
+        service: Span,
+    ) -> Option<Why> {
         let records = self.log.len();
         let input_duration = self.input_end.since(self.first_arrival());
         let available = match (input_duration >= MAX_BURST, finished) {
@@ -618,7 +655,10 @@ impl Metrics {
         let new = self.max_offsets.iter().sum::<u64>() - self.initial_offset_sum;
         // Several spouts may read the same record; count it once.
         let records = new * self.log.len() / self.to_read.max(1);
-        let rate = milli_per_second(records.saturating_sub(1), self.last_new_read.since(self.first_arrival()));
+        let rate = milli_per_second(
+            records.saturating_sub(1),
+            self.last_new_read.since(self.first_arrival()),
+        );
         FlowFacts {
             read: self.records_read,
             records,

@@ -9,7 +9,7 @@ use stormglass_engine::model::ids::{Attempt, CheckpointId, Root, TaskId};
 use stormglass_engine::node::Node;
 use stormglass_engine::observation::acking::AckingEvent;
 use stormglass_engine::observation::files::FileEvent;
-use stormglass_engine::observation::growing::GrowingFileEvent;
+use stormglass_engine::observation::hdfs::GrowingFileEvent;
 use stormglass_engine::observation::input::InputEvent;
 use stormglass_engine::observation::wire::WireEvent;
 use stormglass_engine::observation::{CheckpointStep, Observation};
@@ -33,12 +33,12 @@ use crate::protocol_state::ProtocolTracker;
 use crate::run::placement::ClusterLayout;
 use crate::run::published_topic::TopicReader;
 
-mod echo;
+mod dedup;
 mod sums;
 pub(crate) mod targets;
 pub(crate) mod trigger;
 
-use echo::DecisionDeduplicator;
+use dedup::DecisionDeduplicator;
 use sums::SumValidator;
 use targets::TargetResolver;
 use trigger::{ConditionalTrigger, TriggerInput};
@@ -182,7 +182,12 @@ impl RunObserver {
         for (fault, planned) in faults.iter().enumerate() {
             if let Some(trigger) = trigger_condition(planned, &observer.targets()) {
                 let crashes = planned.action.kind().kills();
-                observer.triggers.push(PendingFault { fault, trigger, crashes, target: planned.effective_target() });
+                observer.triggers.push(PendingFault {
+                    fault,
+                    trigger,
+                    crashes,
+                    target: planned.effective_target(),
+                });
             }
         }
         observer.arm_triggers();
@@ -198,9 +203,13 @@ impl RunObserver {
         for waiting in &self.triggers {
             let (next, nth) = match &waiting.trigger {
                 TriggerCondition::OfAll(nth) => (&mut self.next_total, *nth),
-                TriggerCondition::OfKind(kind, nth) => (&mut self.next_by_kind[*kind as usize], *nth),
+                TriggerCondition::OfKind(kind, nth) => {
+                    (&mut self.next_by_kind[*kind as usize], *nth)
+                }
                 TriggerCondition::Conditional(trigger) => match trigger.kind() {
-                    Some(kind) => (&mut self.next_by_kind[kind as usize], self.counts[kind as usize] + 1),
+                    Some(kind) => {
+                        (&mut self.next_by_kind[kind as usize], self.counts[kind as usize] + 1)
+                    }
                     None => {
                         self.awaits_phase = true;
                         continue;
@@ -253,7 +262,10 @@ impl RunObserver {
         if self.submitted.is_empty() {
             return None;
         }
-        self.submitted.iter_mut().find(|(places, _)| places.contains(node)).map(|(_, observer)| observer)
+        self.submitted
+            .iter_mut()
+            .find(|(places, _)| places.contains(node))
+            .map(|(_, observer)| observer)
     }
 
     /// Returns the current phase of each protocol.
@@ -277,7 +289,9 @@ impl RunObserver {
             {
                 self.storage_events.push(CheckpointStorageEvent::Acked(checkpoint, task, attempt));
             }
-            Observation::Files(FileEvent::Flawed { .. }) => self.storage_events.push(CheckpointStorageEvent::ReplicaDamaged),
+            Observation::Files(FileEvent::Flawed { .. }) => {
+                self.storage_events.push(CheckpointStorageEvent::ReplicaDamaged)
+            }
             Observation::CheckpointUnreadable { checkpoint } => {
                 self.storage_events.push(CheckpointStorageEvent::Unreadable(checkpoint));
             }
@@ -303,7 +317,9 @@ impl RunObserver {
                 | Observation::RowKept { .. }
                 | Observation::RowsKept { .. }
                 | Observation::Acking(
-                    AckingEvent::Acked { .. } | AckingEvent::Failed { .. } | AckingEvent::Unanchored { .. }
+                    AckingEvent::Acked { .. }
+                        | AckingEvent::Failed { .. }
+                        | AckingEvent::Unanchored { .. }
                 )
                 | Observation::Queue(_)
                 | Observation::Table(_)
@@ -353,7 +369,8 @@ impl RunObserver {
             let target = self.resolve(&target, context);
             self.fired.push(FiredFault { fault, target, context, observation: self.count });
             let stops_reporter = crashes && target == Some(at.node);
-            answer = if stops_reporter || answer == Watch::Stop { Watch::Stop } else { Watch::Yield };
+            answer =
+                if stops_reporter || answer == Watch::Stop { Watch::Stop } else { Watch::Yield };
         }
         answer
     }
@@ -361,7 +378,10 @@ impl RunObserver {
 
 /// Returns the condition on which a fault fires, or `None` for a timed fault. A fault that was
 /// resolved in an earlier run fires at exactly the same observation number.
-fn trigger_condition(planned: &PlannedFault, targets: &TargetResolver<'_>) -> Option<TriggerCondition> {
+fn trigger_condition(
+    planned: &PlannedFault,
+    targets: &TargetResolver<'_>,
+) -> Option<TriggerCondition> {
     match (&planned.resolved, &planned.trigger) {
         (Some(Resolved { observation, .. }), _) => observation.map(TriggerCondition::OfAll),
         (None, Trigger::At(_)) => None,
@@ -398,7 +418,11 @@ impl Watcher<Node> for RunObserver {
                 if *generation == self.protocols.generations.generation {
                     self.metrics.restarts.on_heartbeat(at.time, *node);
                 }
-                self.checkers.on_heartbeat(Witness { at: at.time, node: at.node, observation: *observation });
+                self.checkers.on_heartbeat(Witness {
+                    at: at.time,
+                    node: at.node,
+                    observation: *observation,
+                });
                 let heard = EventKind::Heard as usize;
                 self.counts[heard] += 1;
                 self.counts[heard] == self.next_by_kind[heard] || self.awaits_phase
@@ -408,7 +432,11 @@ impl Watcher<Node> for RunObserver {
                 self.awaits_phase
             }
             Observation::Stepped { .. } => {
-                self.checkers.on_checkpoint_step(Witness { at: at.time, node: at.node, observation: *observation });
+                self.checkers.on_checkpoint_step(Witness {
+                    at: at.time,
+                    node: at.node,
+                    observation: *observation,
+                });
                 return self.track_checkpoint(at, observation);
             }
             Observation::Cut { .. }
@@ -543,7 +571,12 @@ impl RunObserver {
     /// Counts an observation, fires the triggers that wait for it, and decides whether the run
     /// pauses.
     #[inline]
-    fn count_and_fire(&mut self, at: Stamp, observation: &Observation, may_enter_phase: bool) -> Watch {
+    fn count_and_fire(
+        &mut self,
+        at: Stamp,
+        observation: &Observation,
+        may_enter_phase: bool,
+    ) -> Watch {
         if let Some(kind) = EventKind::of(observation) {
             let count = &mut self.counts[kind as usize];
             *count += 1;
@@ -553,7 +586,9 @@ impl RunObserver {
         }
         let may_fire = self.count == self.next_total || may_enter_phase;
         match if may_fire { self.fire_triggers(at, observation, false) } else { Watch::Continue } {
-            Watch::Continue if !self.storage_events.is_empty() || self.checkers.has_fatal_error() => {
+            Watch::Continue
+                if !self.storage_events.is_empty() || self.checkers.has_fatal_error() =>
+            {
                 Watch::Yield
             }
             answer => answer,

@@ -1,14 +1,15 @@
 //! Oracles: they compute the expected result of a topology without the engine.
 //!
-//! * `epochs` executes the user's bolts again in the order of the run, from checkpoint to checkpoint.
+//! * `epochs` executes the user's bolts again in the order of the run, from checkpoint to
+//!   checkpoint.
 //! * `changelog` does that for jobs that recover from changelogs.
 //! * `order_free` executes the whole input in another order, for topologies that declare that order
 //!   does not matter.
 //! * `whole_input` compares the sinks with a reference that the topology brings. For SQL that is
 //!   `stormglass_sql`'s `oracle`, which shares no operator with the run.
 //!
-//! They share `dataflow` and `grouping` (routing), `keyed_state`, `event_time`, `user_code` (the context
-//! of spouts and bolts) and `results` (the outputs of sinks).
+//! They share `dataflow` and `grouping` (routing), `keyed_state`, `event_time`, `user_code` (the
+//! context of spouts and bolts) and `results` (the outputs of sinks).
 //!
 //! **Invariant:** nothing here calls the engine's routing, hashing or state. Only the traits, the
 //! values, the topology and the user's components are shared.

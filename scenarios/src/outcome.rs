@@ -13,9 +13,9 @@ use stormglass_format::budget::LossProof;
 use stormglass_format::plan::{Plan, PlannedFault};
 use stormglass_format::scenario::{ProtocolPhases, ProtocolRole};
 use stormglass_format::units::names;
+use stormglass_sim::causality::CausalLog;
 use stormglass_sim::hash::Digest;
 use stormglass_sim::node::NodeId;
-use stormglass_sim::past::CausalLog;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::watch::Stamp;
 
@@ -173,9 +173,7 @@ pub enum Verdict {
     /// Every invariant held.
     Holds,
     /// At least one invariant was broken; the first one found comes first.
-    Broken {
-        violations: Vec<Violation>,
-    },
+    Broken { violations: Vec<Violation> },
     /// The run is not judged.
     CouldNotJudge(Unjudged),
 }
@@ -731,7 +729,10 @@ fn planned<S: Serializer>(fault: &PlannedFault, serializer: S) -> Result<S::Ok, 
     }
     Planned { kind: fault.kind(), what: fault.action.words() }.serialize(serializer)
 }
-fn aborted<S: Serializer>(counts: &BTreeMap<AbortReason, u64>, serializer: S) -> Result<S::Ok, S::Error> {
+fn aborted<S: Serializer>(
+    counts: &BTreeMap<AbortReason, u64>,
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
     serializer.collect_map(counts.iter().map(|(reason, times)| (abort_name(*reason), times)))
 }
 fn as_text<T: ToString, S: Serializer>(value: &T, to: S) -> Result<S::Ok, S::Error> {

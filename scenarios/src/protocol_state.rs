@@ -7,7 +7,7 @@
 use stormglass_engine::api::topology::Topology;
 use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::acking::AckingEvent;
-use stormglass_format::scenario::{ProtocolPhases, Phase};
+use stormglass_format::scenario::{Phase, ProtocolPhases};
 use stormglass_sim::fault::Fault;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
@@ -22,7 +22,7 @@ pub(crate) mod transactions;
 
 pub(crate) use leadership::LeaderTracker;
 
-pub(crate) use crate::protocol_state::checkpoints::{TrackedCheckpoint, CheckpointTracker};
+pub(crate) use crate::protocol_state::checkpoints::{CheckpointTracker, TrackedCheckpoint};
 pub(crate) use crate::protocol_state::generations::GenerationTracker;
 pub(crate) use crate::protocol_state::transactions::TransactionTracker;
 

@@ -3,12 +3,12 @@
 //!
 //! A [`Run`] is a value: everything that decides its future is in it, `clone` continues the same
 //! future, and it can be sent to another thread between two steps. `inject` does the faults, as
-//! `fault_steps` puts them into the words of `sim`; `loss_proofs` says what they destroyed, `inspect` looks at
-//! what no process reports, `upstream` runs the scenario that publishes the input, if one does;
-//! `state_tables` shows the state of a topology, `submitted` has the topologies that join later,
-//! `service_restarts` starts again who has ended, `durable` gathers what a run leaves to others, `limits`
-//! ends one that runs away, `sink_rows` has the rows of its sinks, `baseline` measures the recovery
-//! time.
+//! `fault_steps` puts them into the words of `sim`; `loss_proofs` says what they destroyed,
+//! `inspect` looks at what no process reports, `upstream` runs the scenario that publishes the
+//! input, if one does; `state_tables` shows the state of a topology, `submitted` has the topologies
+//! that join later, `service_restarts` starts again who has ended, `store_export` gathers what a
+//! run leaves to others, `limits` ends one that runs away, `sink_rows` has the rows of its sinks,
+//! `baseline` measures the recovery time.
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
@@ -51,7 +51,6 @@ use crate::run::published_topic::TopicFacts;
 use crate::run::savepoint::Savepoint;
 
 mod baseline;
-mod durable;
 mod fault_effects;
 mod fault_steps;
 mod inject;
@@ -65,11 +64,12 @@ pub mod savepoint;
 mod service_restarts;
 mod sink_rows;
 mod state_tables;
+mod store_export;
 mod submitted;
 mod upstream;
 mod warnings;
 
-use fault_effects::{ServiceExits, FaultState, ScheduledStep};
+use fault_effects::{FaultState, ScheduledStep, ServiceExits};
 use limits::Limits;
 pub use state_tables::{ComponentTable, TablesAndRows};
 pub use submitted::Submission;
@@ -211,7 +211,7 @@ impl Setup {
         let ((log, topic), plan) = input(&scenario, &topology)?;
         let (from, predecessor) = match scenario.rescaled_from.is_empty() {
             true => (None, None),
-            false => durable::predecessor(&scenario, registry, &log, seed)?.unzip(),
+            false => store_export::predecessor(&scenario, registry, &log, seed)?.unzip(),
         };
         Ok(Setup {
             scenario,
@@ -343,10 +343,23 @@ impl Run {
         let duration = input::duration(&setup.log);
         let Between { min, max } = setup.scenario.phases.fault_window(duration);
         let fault_phase = Between { min: Instant::ZERO + min, max: Instant::ZERO + max };
-        let Setup { scenario, topology, log, plan, bugs, record_control_events: record, record_causes: past, keep_snapshots: retain, savepoint: from, .. } = &setup;
+        let Setup {
+            scenario,
+            topology,
+            log,
+            plan,
+            bugs,
+            record_control_events: record,
+            record_causes: past,
+            keep_snapshots: retain,
+            savepoint: from,
+            ..
+        } = &setup;
         let published = setup.published.clone();
-        let conditions =
-            RunDescription { uncompacted: published, ..RunDescription::new(scenario, topology, log, &layout, plan) };
+        let conditions = RunDescription {
+            uncompacted: published,
+            ..RunDescription::new(scenario, topology, log, &layout, plan)
+        };
         let faults = if is_first { &plan.faults[..] } else { &[] };
         let mut observer = RunObserver::new(&conditions, &layout, faults, fault_phase);
         observer.control_events = record.then(Vec::new);
@@ -550,8 +563,9 @@ impl Run {
             None => self.check_all(),
             Some(panic) => Err(Box::new(panic)),
         };
-        let outcome =
-            judged.unwrap_or_else(|panic| self.outcome([vec![*panic], violations_so_far(&self)].concat()));
+        let outcome = judged.unwrap_or_else(|panic| {
+            self.outcome([vec![*panic], violations_so_far(&self)].concat())
+        });
         (outcome, self.final_savepoint())
     }
 
@@ -588,7 +602,12 @@ impl Run {
         } else if let Some(pending) = pending.filter(|_| self.overload.is_none()) {
             let after = self.lull;
             let obstacle = observer.metrics.obstacle(&self.setup.scenario, &self.load, now);
-            observer.checkers.on_standstill(UnfinishedRun { after, pending, crash_loop: failing, obstacle });
+            observer.checkers.on_standstill(UnfinishedRun {
+                after,
+                pending,
+                crash_loop: failing,
+                obstacle,
+            });
         }
         if self.complete_at.is_some() {
             self.inspect_database();
@@ -616,7 +635,9 @@ impl Run {
         let no_faults_left = self.timed_faults.is_empty() && self.scheduled_steps.is_empty();
         if let Some(complete) = self.complete_at {
             let grace_end = complete.max(self.healed_at) + self.grace_period();
-            return no_faults_left && now >= grace_end && !self.world.watcher().metrics.restarts.is_recovering()
+            return no_faults_left
+                && now >= grace_end
+                && !self.world.watcher().metrics.restarts.is_recovering()
                 || now >= self.deadline();
         }
         // A job that makes progress gets more time, unless it is overloaded.
@@ -686,7 +707,8 @@ impl Run {
     /// Runs until the driver next has something to do, at most until `until`.
     fn run_slice(&mut self, until: Instant) {
         let next_fault = self.timed_faults.first().map_or(Instant::FAR, |(at, _)| *at);
-        let next_step = self.scheduled_steps.iter().map(|later| later.at).min().unwrap_or(Instant::FAR);
+        let next_step =
+            self.scheduled_steps.iter().map(|later| later.at).min().unwrap_or(Instant::FAR);
         let due = next_fault.min(next_step).min(self.next_sample).min(self.next_submission());
         // A fork triggers no other action, so that a planned fork equals a call of `Run::fork`.
         let fork = self.forks.first().copied().filter(|fork| fork.at <= until);
@@ -719,12 +741,18 @@ impl Run {
     fn run_due(&mut self) {
         let now = self.world.now();
         self.inject_due_steps();
-        while let Some((_, fault)) = self.timed_faults.first().copied().filter(|(at, _)| *at <= now) {
+        while let Some((_, fault)) = self.timed_faults.first().copied().filter(|(at, _)| *at <= now)
+        {
             self.timed_faults.remove(0);
             let planned_target = self.setup.plan.faults[fault].effective_target();
             let target = self.world.watcher().resolve(&planned_target, TriggerContext::default());
             let observation = 0;
-            self.inject_planned(FiredFault { fault, target, context: TriggerContext::default(), observation });
+            self.inject_planned(FiredFault {
+                fault,
+                target,
+                context: TriggerContext::default(),
+                observation,
+            });
         }
         if now >= self.next_sample {
             self.next_sample += SAMPLE_INTERVAL;
@@ -852,7 +880,8 @@ impl Run {
 
     /// Returns how often each disabled planted bug was reached, if that was counted.
     fn disabled_bug_counts(&self) -> Vec<(&'static str, u64)> {
-        let off = |bug: &&PlantedBug| self.setup.count_disabled_bugs && !self.setup.bugs.contains(bug);
+        let off =
+            |bug: &&PlantedBug| self.setup.count_disabled_bugs && !self.setup.bugs.contains(bug);
         let count = |bug: &PlantedBug| (bug.name(), self.world.bug_occasions(*bug));
         PlantedBug::ALL.iter().filter(off).map(count).filter(|(_, times)| *times > 0).collect()
     }

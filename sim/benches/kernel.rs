@@ -212,7 +212,10 @@ fn main() {
         "datagrams, contents digested",
         measure(world(NODES, PeerMode::Datagrams { digested: true })),
     );
-    row("datagrams, a timer set and cancelled a call", measure(world(NODES, PeerMode::CancelledTimers)));
+    row(
+        "datagrams, a timer set and cancelled a call",
+        measure(world(NODES, PeerMode::CancelledTimers)),
+    );
     row("connections", measure(world(NODES, PeerMode::Connections)));
     for pending in [100, 10_000, 1_000_000] {
         row(&format!("timers, {pending} pending"), measure(world(1, PeerMode::Timers(pending))));

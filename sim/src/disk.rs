@@ -9,20 +9,20 @@ use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::chance::Draws;
 use crate::disk::content::Content;
+use crate::disk::failure::{ArmedFailure, FileDraws, Injection, MatchedFailure};
 use crate::disk::files::{Action, Files, Losses};
-use crate::disk::strike::{ArmedFailure, Injection, FileDraws, MatchedFailure};
 use crate::fault::{ArmedId, PowerLoss};
 use crate::machine::{DiskSpec, Slowdown, slowest};
 use crate::node::{DiskError, DiskOp, DiskReply, FileName};
 use crate::payload::Payload;
+use crate::rng::Draws;
 use crate::time::{Instant, Span};
 
-pub(crate) mod books;
 pub(crate) mod content;
+pub(crate) mod damage;
+pub(crate) mod failure;
 pub(crate) mod files;
-pub(crate) mod strike;
 #[cfg(test)]
 mod tests;
 
@@ -182,15 +182,21 @@ impl Disk {
 
     /// Decides which fault, if any, applies to an operation that is submitted at `departs` and
     /// completes at `completes`.
-    fn choose_injection(&mut self, departs: Instant, completes: Instant, action: &Action) -> Injection {
+    fn choose_injection(
+        &mut self,
+        departs: Instant,
+        completes: Instant,
+        action: &Action,
+    ) -> Injection {
         if departs < self.missing_until {
             return Injection::NoDevice;
         }
         if self.armed.is_empty() {
             return Injection::Healthy;
         }
-        let matches =
-            |a: &&mut ArmedFailure| a.remaining > 0 && departs < a.until && action.matches(a.kind, &a.prefix);
+        let matches = |a: &&mut ArmedFailure| {
+            a.remaining > 0 && departs < a.until && action.matches(a.kind, &a.prefix)
+        };
         let Some(armed) = self.armed.iter_mut().find(matches) else { return Injection::Healthy };
         armed.remaining -= 1;
         armed.pending += 1;
@@ -252,7 +258,8 @@ impl Disk {
         let completes = self.reserve(departs, &action);
         let injection = self.choose_injection(departs, completes, &action);
         let ticket = Some(ticket);
-        let mut entry = PendingOp { completes, departs, owner, ticket, injection, action, outcome: None };
+        let mut entry =
+            PendingOp { completes, departs, owner, ticket, injection, action, outcome: None };
         if self.speculative.is_some() {
             let _ = self.perform_speculatively(&mut entry);
         }
@@ -310,9 +317,12 @@ impl Disk {
         owner: ProcessId,
         file: &str,
     ) -> (Result<u64, DiskError>, Instant) {
-        let (injection, completes) = self.reserve_read(now, departs, owner, ReadRequest { file, offset: 0, bytes: 0 });
+        let (injection, completes) =
+            self.reserve_read(now, departs, owner, ReadRequest { file, offset: 0, bytes: 0 });
         let result = match injection {
-            Injection::Healthy => self.newest().content(file).map(Content::len).ok_or(DiskError::NotFound),
+            Injection::Healthy => {
+                self.newest().content(file).map(Content::len).ok_or(DiskError::NotFound)
+            }
             injection => self.faulty_read(injection, completes, file, 0, &mut []).map(|()| 0),
         };
         (result, completes)
@@ -328,7 +338,8 @@ impl Disk {
         out: &mut [u8],
     ) -> (Result<(), DiskError>, Instant) {
         let bytes = out.len() as u64;
-        let (injection, completes) = self.reserve_read(now, departs, owner, ReadRequest { file, offset, bytes });
+        let (injection, completes) =
+            self.reserve_read(now, departs, owner, ReadRequest { file, offset, bytes });
         let result = match injection {
             Injection::Healthy => read(self.newest(), file, offset, out),
             injection => self.faulty_read(injection, completes, file, offset, out),
@@ -376,7 +387,8 @@ impl Disk {
             Arc::make_mut(files).perform_faulty(&action, failure, self.spec.capacity, completes)
         };
         // Bit rot during a read affects both copies, as it does at rest.
-        let (on_device, speculative) = (inject(&mut self.files), self.speculative.as_mut().map(inject));
+        let (on_device, speculative) =
+            (inject(&mut self.files), self.speculative.as_mut().map(inject));
         let outcome = speculative.unwrap_or(on_device);
         self.record_injection(&injection, outcome.is_some());
         match outcome {
@@ -396,7 +408,8 @@ impl Disk {
         }
         let mut speculative = self.files.clone();
         for entry in &mut self.log {
-            entry.outcome = Some(entry.perform(Arc::make_mut(&mut speculative), self.spec.capacity));
+            entry.outcome =
+                Some(entry.perform(Arc::make_mut(&mut speculative), self.spec.capacity));
         }
         self.speculative = Some(speculative);
     }

@@ -60,7 +60,10 @@ pub fn first_divergence_before<P: Process, W: Watcher<P>>(
     }
 }
 
-fn describe_step<P: Process, W: Watcher<P>>(world: &World<P, W>, step: WorldStep) -> DivergentEvent {
+fn describe_step<P: Process, W: Watcher<P>>(
+    world: &World<P, W>,
+    step: WorldStep,
+) -> DivergentEvent {
     let text = world.last_event().filter(|_| step != WorldStep::Idle).map(ToString::to_string);
     DivergentEvent { time: world.now(), text }
 }

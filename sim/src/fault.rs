@@ -16,20 +16,16 @@ use crate::time::{Instant, Span};
 mod network;
 pub mod partition;
 
-pub use network::{Break, Links, Party, Impairment};
+pub use network::{Break, Impairment, Links, Party};
 
 /// A failure, or the repair of one, that is injected into a world at one instant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fault {
     /// Crashes a process. The page cache survives, peers receive resets after a link delay, and the
     /// parent receives [`Exited`](crate::node::Event::Exited).
-    Crash {
-        node: NodeId,
-    },
+    Crash { node: NodeId },
     /// Restarts a booted process that is down. Its machine must be up.
-    Start {
-        node: NodeId,
-    },
+    Start { node: NodeId },
     /// Crashes a process `after` from now and again `after` each start, `times` times in total. An
     /// incarnation that ends in another way does not count. Armed: each crash is a hit.
     CrashLoop {
@@ -44,10 +40,7 @@ pub enum Fault {
     },
     /// Suspends a process: its events wait, and its pending work and effects are delayed.
     /// Overlapping pauses end with the latest one.
-    Pause {
-        node: NodeId,
-        duration: Span,
-    },
+    Pause { node: NodeId, duration: Span },
     /// Scales the duration of CPU work that starts during the fault. If several overlap, the
     /// slowest applies.
     SlowCpu {
@@ -58,18 +51,12 @@ pub enum Fault {
     },
     /// Cuts a machine's power. Its processes die without notifying peers, unsynced data may be lost
     /// (see [`PowerLoss`]), and a scheduled start is cancelled.
-    CrashMachine {
-        machine: MachineId,
-    },
+    CrashMachine { machine: MachineId },
     /// Starts a machine that is down, together with its booted processes.
-    StartMachine {
-        machine: MachineId,
-    },
+    StartMachine { machine: MachineId },
     /// Cuts the power of all machines in a failure domain at once, and cancels their scheduled
     /// starts.
-    CrashDomain {
-        domain: Domain,
-    },
+    CrashDomain { domain: Domain },
     /// Starts the machines of a failure domain that are down, in order of their ids. The first
     /// starts now.
     StartDomain {
@@ -78,16 +65,10 @@ pub enum Fault {
         stagger: Span,
     },
     /// Steps a machine's wall clock. The monotonic clock is not affected.
-    StepClock {
-        machine: MachineId,
-        step: ClockStep,
-    },
+    StepClock { machine: MachineId, step: ClockStep },
     /// Sets a machine's wall clock to true time plus `offset`; the clock keeps its rate. A zero
     /// offset models a correction by a time service.
-    SetClock {
-        machine: MachineId,
-        offset: ClockStep,
-    },
+    SetClock { machine: MachineId, offset: ClockStep },
     /// Makes both clocks of a machine run faster or slower than true time, and then return to their
     /// usual rate. The clocks never jump, and every timer fires when the clock reaches its
     /// deadline, even if it was set earlier. A drift replaces an active one.
@@ -150,23 +131,14 @@ pub enum Fault {
     /// Blocks all packets on the links, including those in flight. Datagrams are lost, and messages
     /// of connections wait. A link with overlapping cuts works again when the last one ends. Armed:
     /// each blocked packet is a hit.
-    Cut {
-        links: Links,
-        duration: Span,
-    },
+    Cut { links: Links, duration: Span },
     /// Delays, drops, duplicates, reorders or corrupts packets that are sent on the links during
     /// the fault. Each affected packet is a hit; see
     /// [`World::armed_hits`](crate::world::World::armed_hits).
-    Impair {
-        links: Links,
-        impairment: Impairment,
-        duration: Span,
-    },
+    Impair { links: Links, impairment: Impairment, duration: Span },
     /// Ends all cuts and impairments of the links now. Packets that are already delayed stay
     /// delayed.
-    Heal {
-        links: Links,
-    },
+    Heal { links: Links },
     /// Limits the bandwidth of a machine's network card in each direction. Data that is still
     /// queued at the end continues at the usual speed. If several limits overlap, the lowest
     /// applies. Each message that passes the card is a hit.
@@ -194,24 +166,13 @@ pub enum Fault {
     },
     /// Multiplies the duration of disk operations that start during the fault by `factor`. If
     /// several overlap, the slowest applies.
-    SlowDisk {
-        machine: MachineId,
-        factor: u32,
-        duration: Span,
-    },
+    SlowDisk { machine: MachineId, factor: u32, duration: Span },
     /// Limits the throughput of disk operations that start during the fault, which mainly delays
     /// large ones. If several limits overlap, the lowest applies.
-    ThrottleDisk {
-        machine: MachineId,
-        bytes_per_second: u64,
-        duration: Span,
-    },
+    ThrottleDisk { machine: MachineId, bytes_per_second: u64, duration: Span },
     /// Suspends a machine's disk. Pending operations are delayed by `duration`, and so are the
     /// later effects of a process that waits for one in the blocking API.
-    StallDisk {
-        machine: MachineId,
-        duration: Span,
-    },
+    StallDisk { machine: MachineId, duration: Span },
     /// Makes the next matching operations on a machine's disk fail. Armed until used up. An
     /// operation on which the failure has no effect does not count and is not a hit.
     FailDisk {
@@ -229,15 +190,10 @@ pub enum Fault {
     /// Removes a machine's disk with all its data, and installs an empty one after `duration`.
     /// Until then all operations fail with an I/O error, including pending ones. A process that
     /// waits in the blocking API crashes.
-    LoseDisk {
-        machine: MachineId,
-        duration: Span,
-    },
+    LoseDisk { machine: MachineId, duration: Span },
     /// Erases all files of a machine, cached and durable. Pending operations fail, and a process
     /// that waits in the blocking API crashes.
-    WipeDisk {
-        machine: MachineId,
-    },
+    WipeDisk { machine: MachineId },
     /// Flips a bit of a file at rest, in the page cache and on the device.
     RotFile {
         machine: MachineId,
@@ -250,10 +206,7 @@ pub enum Fault {
     },
     /// Overrides the [`DiskSpec`](crate::machine::DiskSpec)'s mode for a machine's next power loss.
     /// The latest override wins. Armed: the power loss is a hit if there was unsynced data.
-    NextPowerLoss {
-        machine: MachineId,
-        mode: PowerLoss,
-    },
+    NextPowerLoss { machine: MachineId, mode: PowerLoss },
 }
 
 /// The kind of disk operation that fails, and the way it fails.

@@ -153,20 +153,20 @@
 //!   no world; nothing in it draws, stores or schedules.
 //! * [`watch`]: who listens to observations. [`fault`]: what can be done to a world, as data.
 //! * [`machine`], [`net`]: what machines and networks are made of; cores, clocks, links, and the
-//!   weathers of links.
+//!   impairments of links.
 //! * [`world`]: hosting, stepping, cloning, injecting. Its parts: the kernel (events and
 //!   processes), the context (one handler), datagrams, the transport (connections), the injection
 //!   of faults.
-//! * [`trace`], [`divergence`]: the digest's marks; where two runs part. [`past`]: what
+//! * [`trace`], [`divergence`]: the digest's marks; where two runs part. [`causality`]: what
 //!   caused what.
-//! * Inside: `chance` (the draws of a run), `queue` (time and order),
+//! * Inside: `rng` (the draws of a run), `queue` (time and order),
 //!   `conn` (the books of connections), `disk` (device, files, contents, and what goes wrong).
 #![no_std]
 extern crate alloc;
 #[cfg(test)]
 extern crate std;
 
-mod chance;
+pub mod causality;
 mod conn;
 mod disk;
 pub mod divergence;
@@ -176,9 +176,9 @@ pub mod hash;
 pub mod machine;
 pub mod net;
 pub mod node;
-pub mod past;
 pub mod payload;
 mod queue;
+mod rng;
 pub mod settings;
 pub mod sorted;
 pub mod time;

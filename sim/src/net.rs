@@ -8,19 +8,19 @@ use alloc::collections::BTreeMap;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use crate::chance::{RngRoot, Draws, Purpose};
 use crate::fault::ArmedId;
 use crate::node::MachineId;
+use crate::rng::{Draws, Purpose, RngRoot};
 use crate::time::{Instant, Span};
 
 pub(crate) mod card;
+pub(crate) mod impairment;
 mod latency;
-pub(crate) mod storm;
 #[cfg(test)]
 mod tests;
 
+use impairment::{ActiveImpairment, MAX_ATTEMPTS};
 pub use latency::Latency;
-use storm::{MAX_ATTEMPTS, ActiveImpairment};
 
 /// Parameters shared by all links of a world. Probabilities are in parts per million.
 #[derive(Clone, Debug, PartialEq, Eq)]

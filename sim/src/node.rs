@@ -192,35 +192,17 @@ pub enum Event<M> {
         message: M,
     },
     /// A connection that this process initiated is open.
-    Opened {
-        conn: ConnId,
-        peer: NodeId,
-    },
+    Opened { conn: ConnId, peer: NodeId },
     /// Another process opened a connection to this one.
-    Accepted {
-        conn: ConnId,
-        peer: NodeId,
-    },
+    Accepted { conn: ConnId, peer: NodeId },
     /// The next message of a connection, in the order it was written.
-    Received {
-        conn: ConnId,
-        peer: NodeId,
-        message: M,
-    },
+    Received { conn: ConnId, peer: NodeId, message: M },
     /// A connection that refused a write has buffer space again.
-    Writable {
-        conn: ConnId,
-    },
+    Writable { conn: ConnId },
     /// A connection is gone; its id will not be seen again.
-    Closed {
-        conn: ConnId,
-        peer: NodeId,
-        reason: CloseReason,
-    },
+    Closed { conn: ConnId, peer: NodeId, reason: CloseReason },
     /// A message that this process posted to one of its own lanes.
-    Posted {
-        message: M,
-    },
+    Posted { message: M },
     /// A timer fired.
     Timer {
         timer: TimerId,
@@ -228,15 +210,9 @@ pub enum Event<M> {
         token: u64,
     },
     /// A disk operation completed.
-    Disk {
-        ticket: DiskTicket,
-        result: Result<DiskReply, DiskError>,
-    },
+    Disk { ticket: DiskTicket, result: Result<DiskReply, DiskError> },
     /// A child of this process ended.
-    Exited {
-        node: NodeId,
-        exit: Exit,
-    },
+    Exited { node: NodeId, exit: Exit },
 }
 
 /// A refused write, with the message that was not sent.
@@ -255,38 +231,21 @@ pub type FileName = Arc<str>;
 #[derive(Clone, Debug)]
 pub enum DiskOp {
     /// Reads a whole file; [`DiskReply::Data`].
-    Read {
-        file: FileName,
-    },
+    Read { file: FileName },
     /// Replaces a file's contents in the page cache, creating the file if necessary.
-    Write {
-        file: FileName,
-        data: Payload,
-    },
+    Write { file: FileName, data: Payload },
     /// Appends to a file in the page cache, creating the file if necessary.
-    Append {
-        file: FileName,
-        data: Payload,
-    },
+    Append { file: FileName, data: Payload },
     /// Makes a file's contents durable. Its *name* needs [`DiskOp::SyncDir`] if it is new.
-    Sync {
-        file: FileName,
-    },
+    Sync { file: FileName },
     /// Renames a file, replacing any file named `to`; durable after [`DiskOp::SyncDir`].
-    Rename {
-        from: FileName,
-        to: FileName,
-    },
+    Rename { from: FileName, to: FileName },
     /// Removes a file; durable after [`DiskOp::SyncDir`].
-    Remove {
-        file: FileName,
-    },
+    Remove { file: FileName },
     /// Makes the names of all files durable: creations, renames and removals.
     SyncDir,
     /// Lists the files whose names start with a prefix, in order; [`DiskReply::Names`].
-    List {
-        prefix: FileName,
-    },
+    List { prefix: FileName },
 }
 
 /// Result of a successful disk operation.

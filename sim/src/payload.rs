@@ -77,7 +77,11 @@ impl Payload {
     #[must_use]
     pub fn slice(&self, range: Range<usize>) -> Self {
         let fingerprint = checksum(&self.bytes()[range.clone()]);
-        Payload::from_parts(Bytes::Slice(self.contents.clone(), range), fingerprint, Some(fingerprint))
+        Payload::from_parts(
+            Bytes::Slice(self.contents.clone(), range),
+            fingerprint,
+            Some(fingerprint),
+        )
     }
 
     pub fn empty() -> Self {

@@ -170,9 +170,11 @@ pub fn only<'n>(from: &'n TreeNode, names: &[&str]) -> Result<&'n TreeEntry, Set
     match read_others(&mut [], names, from)?.as_slice() {
         [entry] => Ok(entry),
         [] => Err(from.error("a key is missing", format!("write one of {}", names.join(", ")))),
-        [_, second, ..] => {
-            Err(SettingsError::new(second.key_span.clone(), "only one of these keys is allowed", ""))
-        }
+        [_, second, ..] => Err(SettingsError::new(
+            second.key_span.clone(),
+            "only one of these keys is allowed",
+            "",
+        )),
     }
 }
 
@@ -206,7 +208,12 @@ pub fn write_table(fields: Vec<Field<'_>>) -> TreeNode {
 }
 
 /// Builds the error for a value of the wrong type or out of range.
-fn invalid_value(from: &TreeNode, expected: &str, example: &str, max: Option<u64>) -> SettingsError {
+fn invalid_value(
+    from: &TreeNode,
+    expected: &str,
+    example: &str,
+    max: Option<u64>,
+) -> SettingsError {
     let what = match max {
         Some(most) => format!("{expected} from 0 to {most}"),
         None => expected.to_string(),
@@ -221,7 +228,8 @@ fn invalid_value(from: &TreeNode, expected: &str, example: &str, max: Option<u64
         }
         _ if max.is_some() => from.error(format!("expected {what}, found {}", from.describe()), ""),
         _ => {
-            let message = format!("expected {what} such as \"{example}\", found {}", from.describe());
+            let message =
+                format!("expected {what} such as \"{example}\", found {}", from.describe());
             from.error(message, "")
         }
     }
@@ -260,7 +268,9 @@ impl SettingsValue for bool {
     }
     fn read(&mut self, from: &TreeNode) -> Result<(), SettingsError> {
         let SettingsTree::Flag(flag) = from.tree else {
-            return Err(from.error(format!("expected true or false, found {}", from.describe()), ""));
+            return Err(
+                from.error(format!("expected true or false, found {}", from.describe()), "")
+            );
         };
         *self = flag;
         Ok(())
@@ -370,8 +380,9 @@ impl<K: Text + Ord, V: SettingsValue> SettingsValue for BTreeMap<K, V> {
             return Err(from.error(format!("expected a table, found {}", from.describe()), ""));
         };
         for entry in entries {
-            let key = K::parse(&entry.key)
-                .map_err(|error| SettingsError::new(entry.key_span.clone(), error.message, error.help))?;
+            let key = K::parse(&entry.key).map_err(|error| {
+                SettingsError::new(entry.key_span.clone(), error.message, error.help)
+            })?;
             let mut value = V::blank();
             value.read(&entry.value)?;
             self.insert(key, value);

@@ -16,8 +16,8 @@ pub use limits::ExceededLimit;
 use limits::WorkMeter;
 use planted::{PlantedBugs, RareEvents};
 
-use crate::chance::{RngRoot, Purpose};
-use crate::conn::{SegmentBody, Conns};
+use crate::causality::CausalLog;
+use crate::conn::{Conns, SegmentBody};
 use crate::disk::{Disk, ProcessId};
 use crate::hash::Digest;
 use crate::machine::{Device, Domain, Machine, MachineSpec, Usage};
@@ -26,9 +26,9 @@ use crate::node::{
     BugOf, Event, Exit, FileName, Lane, MachineId, MessageOf, Name, NodeId, ProbeOf, Process,
     RareEventOf,
 };
-use crate::past::CausalLog;
 use crate::payload::Payload;
 use crate::queue::{Handle, Queue};
+use crate::rng::{Purpose, RngRoot};
 use crate::time::Instant;
 use crate::trace::{self, Trace, TraceMark};
 use crate::watch::Watcher;
@@ -199,7 +199,9 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
         let envelope = kernel.queue.get(handle).expect("a popped item is parked");
         let (slot, lane, event) = match envelope {
             Envelope::Datagram { .. } | Envelope::Timer { .. } | Envelope::Event { .. } => {
-                let Some((slot, lane)) = kernel.route_envelope(handle) else { return WorldStep::Handled };
+                let Some((slot, lane)) = kernel.route_envelope(handle) else {
+                    return WorldStep::Handled;
+                };
                 (slot, lane, kernel.take_event(handle))
             }
             Envelope::Segment { conn, pipe, body: SegmentBody::Data(message) }
@@ -223,9 +225,13 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
             self.last_event = Some(alloc::format!("{envelope:?}"));
         }
         let delivery = match envelope {
-            Envelope::Segment { conn, pipe, body } => kernel.on_segment(conn, usize::from(pipe), body),
+            Envelope::Segment { conn, pipe, body } => {
+                kernel.on_segment(conn, usize::from(pipe), body)
+            }
             Envelope::PipeTimeout { conn, pipe } => kernel.on_pipe_timeout(conn, usize::from(pipe)),
-            Envelope::CheckWritable { conn, pipe } => kernel.on_writable_check(conn, usize::from(pipe)),
+            Envelope::CheckWritable { conn, pipe } => {
+                kernel.on_writable_check(conn, usize::from(pipe))
+            }
             Envelope::Disk { machine, ticket, owner, lane } => {
                 kernel.on_disk_done(machine, ticket, owner, lane)
             }
@@ -279,7 +285,12 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
 
     /// Slow path of `deliver`, for a lane that is busy or does not exist yet.
     #[inline(never)]
-    fn deliver_later(&mut self, owner: ProcessId, lane: Lane, event: Event<MessageOf<P>>) -> WorldStep {
+    fn deliver_later(
+        &mut self,
+        owner: ProcessId,
+        lane: Lane,
+        event: Event<MessageOf<P>>,
+    ) -> WorldStep {
         let kernel = &mut self.kernel;
         let handle = kernel.queue.park(Envelope::Event { owner, lane, event });
         if !kernel.admit(owner.slot, lane, handle) {
@@ -347,7 +358,12 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
 
     /// Out-of-line copy of `run_handler` for the less frequent paths.
     #[inline(never)]
-    fn run_handler_outlined(&mut self, slot: u32, lane: Lane, event: Event<MessageOf<P>>) -> WorldStep {
+    fn run_handler_outlined(
+        &mut self,
+        slot: u32,
+        lane: Lane,
+        event: Event<MessageOf<P>>,
+    ) -> WorldStep {
         self.run_handler(slot, lane, event)
     }
 

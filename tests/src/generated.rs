@@ -179,7 +179,11 @@ impl Draft<'_> {
     }
 
     /// Draws and applies alternatives of a dimension until the scenario is accepted with one.
-    fn apply_accepted(&mut self, dimension: &'static str, all: &[Alternative]) -> Result<(), Diagnostic> {
+    fn apply_accepted(
+        &mut self,
+        dimension: &'static str,
+        all: &[Alternative],
+    ) -> Result<(), Diagnostic> {
         let mut remaining = self.offer(dimension, all);
         let mut last = Diagnostic::new("", format!("no alternative of `{dimension}` is allowed"));
         while let Some((name, _, apply)) = self.take(&mut remaining) {

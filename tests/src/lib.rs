@@ -27,8 +27,8 @@
 //! In reading order: [`runs`] sets up runs that are short enough for a test; [`divergence`] finds
 //! where two runs diverge; [`sources`] reads the source tree; [`generated`] generates jobs.
 
+pub mod divergence;
 pub mod generated;
-pub mod parting;
 pub mod production;
 pub mod runs;
 pub mod sources;

@@ -24,8 +24,10 @@ use stormglass_engine::grouping::java;
 use stormglass_engine::model::ids::{CheckpointId, KeyGroup};
 use stormglass_engine::state::KeyedState;
 use stormglass_engine::state::backend::log::{Log, ReplayTarget, recover};
-use stormglass_engine::state::backend::{CheckpointMarker, EntryChange, StorageEngine, StoredEntry};
-use stormglass_engine::state::delta::{Keys, GroupMerger, range_of};
+use stormglass_engine::state::backend::{
+    CheckpointMarker, EntryChange, StorageEngine, StoredEntry,
+};
+use stormglass_engine::state::delta::{GroupMerger, Keys, range_of};
 use stormglass_engine::state::snapshot::{Increment, Snapshot};
 use stormglass_sim::node::{BlockingDisk, DiskError};
 
@@ -209,7 +211,9 @@ fn bench_log(state: &KeyedState) {
     frames(&mut before()).iter().for_each(|frame| file.extend_from_slice(frame.bytes()));
     let taken = median_nanos(
         || (),
-        |()| restore_entries(&recover(FILE, &file, ReplayTarget::At(mark)).expect("it is marked").0),
+        |()| {
+            restore_entries(&recover(FILE, &file, ReplayTarget::At(mark)).expect("it is marked").0)
+        },
     );
     print_row("log", "restore from the local log", taken, KEYS);
 }

@@ -93,7 +93,8 @@ impl StorageBackend for Image {
     }
 
     fn set_len(&self, len: u64) -> Result<(), io::Error> {
-        let new_len = usize::try_from(len).map_err(|_| io::Error::from(io::ErrorKind::OutOfMemory))?;
+        let new_len =
+            usize::try_from(len).map_err(|_| io::Error::from(io::ErrorKind::OutOfMemory))?;
         self.with(|file| {
             file.bytes.resize(new_len, 0);
             file.ops.push(FileOp::SetLen(len));

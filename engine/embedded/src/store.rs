@@ -10,7 +10,7 @@ use stormglass_engine::state::backend::{
 };
 use stormglass_sim::node::{BlockingDisk, DiskError};
 
-use crate::image::{Image, FileOp, replay};
+use crate::image::{FileOp, Image, replay};
 
 /// The only table of a store.
 const TABLE: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("state");
@@ -112,7 +112,10 @@ type Put<'a> = (&'a [u8], Option<&'a [u8]>);
 /// Recorded file operations, and the entries read.
 type CommitOutput = (Vec<FileOp>, Vec<StoredEntry>);
 
-fn create_image<'a>(image: &Image, puts: impl Iterator<Item = Put<'a>>) -> Result<Vec<FileOp>, redb::Error> {
+fn create_image<'a>(
+    image: &Image,
+    puts: impl Iterator<Item = Put<'a>>,
+) -> Result<Vec<FileOp>, redb::Error> {
     let database = builder().create_with_backend(image.clone())?;
     write(&database, puts)?;
     Ok(image.take_ops())

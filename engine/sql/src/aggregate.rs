@@ -177,7 +177,8 @@ impl Accumulators {
             }
             let distinct_state = list_mut(state);
             distinct_state.resize(2, Value::Null);
-            let count = update_count(list_mut(&mut distinct_state[1]), &value, call.args[0].ty, delta);
+            let count =
+                update_count(list_mut(&mut distinct_state[1]), &value, call.args[0].ty, delta);
             if count == i64::from(adds) {
                 self.update_call(call, &mut distinct_state[0], value, delta)?;
             }
@@ -238,7 +239,8 @@ impl Accumulators {
             Aggregate::FirstValue if *state != Value::Null => {}
             Aggregate::ListAgg => match state {
                 Value::Str(before) => {
-                    let text = format!("{before}{}{}", call.separator(), cast::to_text(&value, arg_type));
+                    let text =
+                        format!("{before}{}{}", call.separator(), cast::to_text(&value, arg_type));
                     *state = text.into();
                 }
                 _ => *state = value,
@@ -286,8 +288,12 @@ impl Accumulators {
                 };
                 found.map_or(Value::Null, |pair| pair[0].clone())
             }
-            Aggregate::FirstValue if self.has_retractions => values.first().cloned().unwrap_or(Value::Null),
-            Aggregate::LastValue if self.has_retractions => values.last().cloned().unwrap_or(Value::Null),
+            Aggregate::FirstValue if self.has_retractions => {
+                values.first().cloned().unwrap_or(Value::Null)
+            }
+            Aggregate::LastValue if self.has_retractions => {
+                values.last().cloned().unwrap_or(Value::Null)
+            }
             Aggregate::ListAgg if self.has_retractions => {
                 let texts: Vec<&str> = values.iter().filter_map(Value::as_str).collect();
                 if texts.is_empty() { Value::Null } else { texts.join(&call.separator()).into() }

@@ -7,7 +7,7 @@ use crate::aggregate::Aggregate;
 use crate::datetime::{DAY, Unit};
 use crate::expression::{EQUAL, Expression, Node, Operation};
 use crate::relation::{Column, Role};
-use crate::syntax::{Expr, FunctionCall, Ident, TextRange, ExprKind, error_at};
+use crate::syntax::{Expr, ExprKind, FunctionCall, Ident, TextRange, error_at};
 use crate::types::{Arithmetic, MAX_PRECISION, SqlType};
 use crate::{cast, decimal, functions};
 
@@ -71,7 +71,11 @@ impl Scope {
 }
 
 impl Binder<'_> {
-    fn bind_column(&self, parts: &[Ident], location: &TextRange) -> Result<Expression, SettingsError> {
+    fn bind_column(
+        &self,
+        parts: &[Ident],
+        location: &TextRange,
+    ) -> Result<Expression, SettingsError> {
         let [qualifiers @ .., last] = parts else {
             return Err(error_at(location, "a name is missing", "write the name of a column"));
         };
@@ -93,7 +97,11 @@ impl Binder<'_> {
             return Ok(Expression::new(Node::Outer(at), outer.0[at].1.ty));
         }
         if NONDETERMINISTIC_FUNCTIONS.contains(&last.to_ascii_uppercase().as_str()) {
-            return Err(error_at(location, format!("{last} {NONDETERMINISTIC_ERROR}"), "use event time"));
+            return Err(error_at(
+                location,
+                format!("{last} {NONDETERMINISTIC_ERROR}"),
+                "use event time",
+            ));
         }
         let columns = self.scope.0.iter().chain(self.outer.iter().flat_map(|outer| &outer.0));
         let mut tables: Vec<&str> = columns.filter_map(|(table, _)| table.as_deref()).collect();
@@ -105,7 +113,8 @@ impl Binder<'_> {
             };
             return Err(error_at(location, format!("there is no table `{table}` here"), help));
         }
-        let in_table = |(of, _): &&(Option<String>, Column)| table.is_none() || of.as_deref() == table;
+        let in_table =
+            |(of, _): &&(Option<String>, Column)| table.is_none() || of.as_deref() == table;
         let names = self.scope.0.iter().filter(in_table).map(|(_, column)| column.name.as_str());
         let names: Vec<&str> = names.filter(|name| !name.is_empty()).collect();
         let help = suggest(last, names, "columns");
@@ -184,23 +193,35 @@ impl Binder<'_> {
             ExprKind::And(operands) | ExprKind::Or(operands) => {
                 let is_and = matches!(expr.kind, ExprKind::And(_));
                 let operation = if is_and { Operation::And } else { Operation::Or };
-                predicate(operation, vec![self.bind_condition(&operands[0])?, self.bind_condition(&operands[1])?])
+                predicate(
+                    operation,
+                    vec![self.bind_condition(&operands[0])?, self.bind_condition(&operands[1])?],
+                )
             }
-            ExprKind::Compare(orders, both) => {
-                predicate(Operation::Compare(*orders), self.bind_coerced(&[&both[0], &both[1]], location)?)
-            }
-            ExprKind::IsDistinct(both) => {
-                predicate(Operation::IsDistinct, self.bind_coerced(&[&both[0], &both[1]], location)?)
-            }
-            ExprKind::Arithmetic(op, both) => {
-                self.build_arithmetic(*op, self.bind_expr(&both[0])?, self.bind_expr(&both[1])?, location)
-            }
+            ExprKind::Compare(orders, both) => predicate(
+                Operation::Compare(*orders),
+                self.bind_coerced(&[&both[0], &both[1]], location)?,
+            ),
+            ExprKind::IsDistinct(both) => predicate(
+                Operation::IsDistinct,
+                self.bind_coerced(&[&both[0], &both[1]], location)?,
+            ),
+            ExprKind::Arithmetic(op, both) => self.build_arithmetic(
+                *op,
+                self.bind_expr(&both[0])?,
+                self.bind_expr(&both[1])?,
+                location,
+            ),
             ExprKind::IsNull(of) => predicate(Operation::IsNull, vec![self.bind_expr(of)?]),
-            ExprKind::Is(what, of) => predicate(Operation::Is(*what), vec![self.bind_condition(of)?]),
+            ExprKind::Is(what, of) => {
+                predicate(Operation::Is(*what), vec![self.bind_condition(of)?])
+            }
             ExprKind::Like(all) => {
                 let args = self.bind_all(all)?;
                 match args.iter().find(|one| !one.ty.is_text() && one.ty != SqlType::Null) {
-                    Some(one) => Err(error_at(location, format!("LIKE cannot take {}", one.ty), CAST_HELP)),
+                    Some(one) => {
+                        Err(error_at(location, format!("LIKE cannot take {}", one.ty), CAST_HELP))
+                    }
                     None => predicate(Operation::Like, args),
                 }
             }
@@ -215,8 +236,9 @@ impl Binder<'_> {
                 predicate(Operation::And, both)
             }
             ExprKind::In(of, list) => {
-                let equals =
-                    |other: &Expr| Ok(Expression::predicate(EQUAL, self.bind_coerced(&[of, other], location)?));
+                let equals = |other: &Expr| {
+                    Ok(Expression::predicate(EQUAL, self.bind_coerced(&[of, other], location)?))
+                };
                 let all = list.iter().map(equals).collect::<Result<Vec<_>, SettingsError>>()?;
                 predicate(Operation::Or, all)
             }
@@ -243,7 +265,10 @@ impl Binder<'_> {
                 let mut args = Vec::new();
                 for (condition, result) in when {
                     args.push(match operand {
-                        Some(of) => Expression::predicate(EQUAL, self.bind_coerced(&[of, condition], location)?),
+                        Some(of) => Expression::predicate(
+                            EQUAL,
+                            self.bind_coerced(&[of, condition], location)?,
+                        ),
                         None => self.bind_condition(condition)?,
                     });
                     args.push(self.bind_expr(result)?);
@@ -271,17 +296,27 @@ impl Binder<'_> {
     }
 
     /// Binds expressions and casts them to their common type.
-    fn bind_coerced(&self, exprs: &[&Expr], location: &TextRange) -> Result<Vec<Expression>, SettingsError> {
+    fn bind_coerced(
+        &self,
+        exprs: &[&Expr],
+        location: &TextRange,
+    ) -> Result<Vec<Expression>, SettingsError> {
         let all = exprs.iter().map(|one| self.bind_expr(one)).collect::<Result<Vec<_>, _>>()?;
         self.coerce(all, location)
     }
 
-    fn coerce(&self, exprs: Vec<Expression>, location: &TextRange) -> Result<Vec<Expression>, SettingsError> {
+    fn coerce(
+        &self,
+        exprs: Vec<Expression>,
+        location: &TextRange,
+    ) -> Result<Vec<Expression>, SettingsError> {
         let mut ty = SqlType::Null;
         // A string literal adopts the type of the other operands.
         let is_text_literal = |one: &Expression| one.ty.is_text() && one.as_literal().is_some();
-        for expr in
-            exprs.iter().filter(|one| !is_text_literal(one)).chain(exprs.iter().filter(|one| is_text_literal(one)))
+        for expr in exprs
+            .iter()
+            .filter(|one| !is_text_literal(one))
+            .chain(exprs.iter().filter(|one| is_text_literal(one)))
         {
             ty = match ty.common_type(expr.ty) {
                 Some(ty) => ty,
@@ -295,7 +330,9 @@ impl Binder<'_> {
         // Keep the fractional seconds of a literal.
         let ty = match ty {
             SqlType::Timestamp(..3) if exprs.iter().any(is_text_literal) => SqlType::Timestamp(3),
-            SqlType::TimestampLtz(..3) if exprs.iter().any(is_text_literal) => SqlType::TimestampLtz(3),
+            SqlType::TimestampLtz(..3) if exprs.iter().any(is_text_literal) => {
+                SqlType::TimestampLtz(3)
+            }
             ty => ty,
         };
         exprs.into_iter().map(|one| fold_constants(one.cast(ty), location)).collect()
@@ -303,7 +340,11 @@ impl Binder<'_> {
 
     /// Builds a `CASE` from (condition, result) pairs and a final `ELSE` result, casting the
     /// results to their common type.
-    fn build_case(&self, args: Vec<Expression>, location: &TextRange) -> Result<Expression, SettingsError> {
+    fn build_case(
+        &self,
+        args: Vec<Expression>,
+        location: &TextRange,
+    ) -> Result<Expression, SettingsError> {
         let last = args.len() - 1;
         let is_result = |at: usize| at % 2 == 1 || at == last;
         let results = args.iter().enumerate().filter(|(at, _)| is_result(*at));
@@ -360,7 +401,11 @@ impl Binder<'_> {
         Ok(Expression::call(operation, vec![a, b], ty))
     }
 
-    fn bind_call(&self, call: &FunctionCall, location: &TextRange) -> Result<Expression, SettingsError> {
+    fn bind_call(
+        &self,
+        call: &FunctionCall,
+        location: &TextRange,
+    ) -> Result<Expression, SettingsError> {
         let name = call.name.name.to_ascii_uppercase();
         let refuse =
             |message: &str, help: &str| Err(error_at(location, format!("{name} {message}"), help));
@@ -410,7 +455,9 @@ impl Binder<'_> {
                 return refuse("takes 3 arguments", "write TIMESTAMPDIFF(SECOND, from, to)");
             }
             ("FLOOR" | "CEIL" | "CEILING", [of, to]) => {
-                let Some(unit) = unit(to) else { return refuse("rounds a time to a unit", UNITS_HELP) };
+                let Some(unit) = unit(to) else {
+                    return refuse("rounds a time to a unit", UNITS_HELP);
+                };
                 let of = bind_time(of)?;
                 let (ty, round) = (of.ty, Operation::RoundTime { unit, up: name != "FLOOR" });
                 let of = if ty == SqlType::Date { of.cast(SqlType::Timestamp(3)) } else { of };
@@ -418,7 +465,11 @@ impl Binder<'_> {
                 return Ok(Expression::call(round, vec![of], timestamp_type).cast(ty));
             }
             ("IF", [condition, yes, no]) => {
-                let all = vec![self.bind_condition(condition)?, self.bind_expr(yes)?, self.bind_expr(no)?];
+                let all = vec![
+                    self.bind_condition(condition)?,
+                    self.bind_expr(yes)?,
+                    self.bind_expr(no)?,
+                ];
                 return self.build_case(all, location);
             }
             _ => {}
@@ -426,9 +477,14 @@ impl Binder<'_> {
         let args = self.bind_all(&call.args)?;
         let null = || Expression::literal(Value::Null, SqlType::Null);
         match (name.as_str(), &args[..]) {
-            ("MOD", [a, b]) => self.build_arithmetic(Arithmetic::Remainder, a.clone(), b.clone(), location),
+            ("MOD", [a, b]) => {
+                self.build_arithmetic(Arithmetic::Remainder, a.clone(), b.clone(), location)
+            }
             ("NULLIF", [a, b]) => {
-                let same = Expression::predicate(EQUAL, self.coerce(vec![a.clone(), b.clone()], location)?);
+                let same = Expression::predicate(
+                    EQUAL,
+                    self.coerce(vec![a.clone(), b.clone()], location)?,
+                );
                 self.build_case(vec![same, null(), a.clone()], location)
             }
             ("COALESCE", [_, ..]) | ("IFNULL", [_, _]) => {
@@ -444,7 +500,9 @@ impl Binder<'_> {
                 };
                 refuse(&format!("has {} arguments", args.len()), takes)
             }
-            (name, _) if NONDETERMINISTIC_FUNCTIONS.contains(&name) => refuse(NONDETERMINISTIC_ERROR, "use event time"),
+            (name, _) if NONDETERMINISTIC_FUNCTIONS.contains(&name) => {
+                refuse(NONDETERMINISTIC_ERROR, "use event time")
+            }
             _ => self.build_scalar_call(&name, args, location),
         }
     }
@@ -500,7 +558,10 @@ impl Binder<'_> {
 }
 
 /// Folds constants, so that an invalid literal is rejected before the run.
-fn fold_constants(expression: Expression, location: &TextRange) -> Result<Expression, SettingsError> {
+fn fold_constants(
+    expression: Expression,
+    location: &TextRange,
+) -> Result<Expression, SettingsError> {
     let help = "correct the value that is written here: it would fail the job";
     expression.fold_constants().map_err(|error| error_at(location, error.0, help))
 }
@@ -550,7 +611,8 @@ fn number_literal(text: &str, location: &TextRange) -> Result<Expression, Settin
     }
     // A leading zero counts as a digit.
     let digits = text.bytes().filter(u8::is_ascii_digit).count();
-    let Some((units, scale)) = decimal::parse(text).filter(|_| digits <= MAX_PRECISION.into()) else {
+    let Some((units, scale)) = decimal::parse(text).filter(|_| digits <= MAX_PRECISION.into())
+    else {
         return invalid("a number has at most 38 digits and one point");
     };
     let ty = match (i32::try_from(units), i64::try_from(units)) {
@@ -561,13 +623,21 @@ fn number_literal(text: &str, location: &TextRange) -> Result<Expression, Settin
     Ok(Expression::literal(decimal::pack(units), ty))
 }
 
-fn interval_literal(text: &str, name: &Ident, location: &TextRange) -> Result<Expression, SettingsError> {
+fn interval_literal(
+    text: &str,
+    name: &Ident,
+    location: &TextRange,
+) -> Result<Expression, SettingsError> {
     let Some((units, scale)) = decimal::parse(text) else {
         let help = "write a number and a unit, such as INTERVAL '10' SECOND";
         return Err(error_at(location, format!("'{text}' is no number"), help));
     };
     let Some(unit) = Unit::parse(&name.name) else {
-        return Err(error_at(&name.location, format!("`{}` is no unit of time", name.name), UNITS_HELP));
+        return Err(error_at(
+            &name.location,
+            format!("`{}` is no unit of time", name.name),
+            UNITS_HELP,
+        ));
     };
     let (length, ty, max, smallest) = match (unit.length(), unit.months()) {
         (Some(length), _) => (length, SqlType::Interval, MAX_YEARS * 366 * DAY, "milliseconds"),

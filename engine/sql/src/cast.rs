@@ -109,7 +109,8 @@ pub(crate) fn parse(text: &str, ty: SqlType) -> Option<Value> {
         ty if ty.is_integer() => {
             let (whole, fraction) = trimmed.split_once('.').unwrap_or((trimmed, ""));
             let number: i64 = whole.parse().ok()?;
-            let fits = fraction.bytes().all(|byte| byte.is_ascii_digit()) && ty.wrap(number) == number;
+            let fits =
+                fraction.bytes().all(|byte| byte.is_ascii_digit()) && ty.wrap(number) == number;
             return fits.then_some(Value::Int(number));
         }
         ty if ty.is_float() => from_float(trimmed.parse().ok()?, ty),

@@ -8,7 +8,7 @@ use stormglass_sim::units::Text as _;
 use crate::binder::{Binder, MAX_DELAY_MS, Scope};
 use crate::expression::{Expression, Node, Operation};
 use crate::relation::{Column, Role};
-use crate::syntax::{ColumnDef, CreateTable, Expr, Ident, ExprKind, error_at};
+use crate::syntax::{ColumnDef, CreateTable, Expr, ExprKind, Ident, error_at};
 use crate::types::{Arithmetic, SqlType};
 
 /// The kinds of changes that a table contains.
@@ -53,7 +53,8 @@ impl Table {
         for (name, column_def) in &definition.columns {
             let is_duplicate = columns.iter().any(|column: &Column| column.name == name.name);
             if is_duplicate {
-                let message = format!("`{}` has a column `{}` already", definition.name.name, name.name);
+                let message =
+                    format!("`{}` has a column `{}` already", definition.name.name, name.name);
                 return Err(error_at(&name.location, message, "give it another name"));
             }
             match column_def {
@@ -120,7 +121,9 @@ impl Table {
             shares_topic: false,
         };
         for (name, value, place) in &definition.options {
-            table.set_option(name, value).map_err(|(message, help)| error_at(place, message, help))?;
+            table
+                .set_option(name, value)
+                .map_err(|(message, help)| error_at(place, message, help))?;
         }
         Ok(table)
     }

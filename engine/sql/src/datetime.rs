@@ -32,7 +32,9 @@ pub(crate) fn days_from_civil(year: i64, month: i64, day: i64) -> Option<i64> {
     let shifted = year - i64::from(month <= 2);
     let (era, year_of_era) = (shifted.div_euclid(400), shifted.rem_euclid(400));
     let day_of_year = (153 * ((month + 9) % 12) + 2) / 5 + day - 1;
-    let days = era * 146_097 + year_of_era * 365 + year_of_era / 4 - year_of_era / 100 + day_of_year - 719_468;
+    let days = era * 146_097 + year_of_era * 365 + year_of_era / 4 - year_of_era / 100
+        + day_of_year
+        - 719_468;
     (civil_from_days(days) == (year, month, day)).then_some(days)
 }
 
@@ -98,7 +100,8 @@ impl Unit {
                 (start, start + length)
             }
             (None, months) => {
-                let ((year, month, _), months) = (civil_from_days(timestamp.div_euclid(DAY)), months?);
+                let ((year, month, _), months) =
+                    (civil_from_days(timestamp.div_euclid(DAY)), months?);
                 let start = days_from_civil(year, month - (month - 1) % months, 1)? * DAY;
                 (start, add_months(start, months)?)
             }
@@ -139,7 +142,8 @@ pub(crate) fn add_months(timestamp: i64, months: i64) -> Option<i64> {
     if year.abs() > MAX_TIME_MS / DAY / 366 {
         return None;
     }
-    let found = (1..=day_of_month).rev().find_map(|of_month| days_from_civil(year, month, of_month))?;
+    let found =
+        (1..=day_of_month).rev().find_map(|of_month| days_from_civil(year, month, of_month))?;
     Some(found * DAY + timestamp.rem_euclid(DAY))
 }
 
@@ -197,7 +201,8 @@ pub(crate) fn parse_time(text: &str) -> Option<i64> {
     let (time, fraction) = text.trim().split_once('.').unwrap_or((text.trim(), "0"));
     let mut parts = time.splitn(3, ':');
     let (hour, minute, second) = (parts.next()?, parts.next()?, parts.next()?);
-    let (hour, minute, second) = (parse_digits(hour, 2)?, parse_digits(minute, 2)?, parse_digits(second, 2)?);
+    let (hour, minute, second) =
+        (parse_digits(hour, 2)?, parse_digits(minute, 2)?, parse_digits(second, 2)?);
     parse_digits(fraction, 9)?;
     let fraction: i64 = format!("{fraction:0<3}")[..3].parse().ok()?;
     let is_valid = hour < 24 && minute < 60 && second < 60;

@@ -81,7 +81,8 @@ pub(crate) fn parse(text: &str) -> Option<(i128, u8)> {
     let digits = whole.trim_start_matches(['+', '-']);
     let is_number = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
     let signs = whole.len() - digits.len();
-    if signs > 1 || digits.len() + fraction.len() == 0 || !is_number(digits) || !is_number(fraction) {
+    if signs > 1 || digits.len() + fraction.len() == 0 || !is_number(digits) || !is_number(fraction)
+    {
         return None;
     }
     let units: i128 = format!("{digits}{fraction}").parse().ok()?;

@@ -133,7 +133,10 @@ impl Expression {
     }
 
     /// Replaces, top-down, each node for which `replace` returns an expression.
-    pub(crate) fn transform(&self, replace: &dyn Fn(&Node, SqlType) -> Option<Expression>) -> Expression {
+    pub(crate) fn transform(
+        &self,
+        replace: &dyn Fn(&Node, SqlType) -> Option<Expression>,
+    ) -> Expression {
         if let Some(changed) = replace(&self.node, self.ty) {
             return changed;
         }
@@ -354,7 +357,11 @@ impl Expression {
                 match (text(0), text(1)) {
                     (Some(text), Some(pattern)) if !values.contains(&Value::Null) => {
                         let pattern: Vec<char> = pattern.chars().collect();
-                        Value::Bool(matches_like(&text.chars().collect::<Vec<_>>(), &pattern, escape))
+                        Value::Bool(matches_like(
+                            &text.chars().collect::<Vec<_>>(),
+                            &pattern,
+                            escape,
+                        ))
                     }
                     _ => Value::Null,
                 }
@@ -437,7 +444,9 @@ pub(crate) fn eval_arithmetic(
         Arithmetic::Minus => (aligned.and_then(|(a, b)| a.checked_sub(b)), common),
         Arithmetic::Times => (a.checked_mul(b), a_scale + b_scale),
         _ if b == 0 => return Err(by_zero()),
-        Arithmetic::Divide => (decimal::divide(a, b, (result_scale + b_scale).saturating_sub(a_scale)), result_scale),
+        Arithmetic::Divide => {
+            (decimal::divide(a, b, (result_scale + b_scale).saturating_sub(a_scale)), result_scale)
+        }
         Arithmetic::Remainder => (aligned.map(|(a, b)| a % b), common),
     };
     Ok(units.map_or(Value::Null, |units| cast::from_exact(units, scale, ty)))

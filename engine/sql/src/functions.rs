@@ -49,7 +49,12 @@ pub(crate) fn names() -> impl Iterator<Item = &'static str> + Clone {
 type TypeRule = fn(&[SqlType]) -> Option<SqlType>;
 type EvalFn = fn(&[Argument], SqlType) -> Result<Value, String>;
 
-const fn strict(name: &'static str, arity: (usize, usize), result_type: TypeRule, eval: EvalFn) -> ScalarFunction {
+const fn strict(
+    name: &'static str,
+    arity: (usize, usize),
+    result_type: TypeRule,
+    eval: EvalFn,
+) -> ScalarFunction {
     ScalarFunction { name, arity, is_strict: true, coerces_args: false, result_type, eval }
 }
 
@@ -70,7 +75,8 @@ fn texts_then_ints(count: usize, types: &[SqlType]) -> bool {
 const TEXT_TO_TEXT: TypeRule = |types| texts_then_ints(types.len(), types).then_some(STRING);
 const TEXT_INT_TO_TEXT: TypeRule = |types| texts_then_ints(1, types).then_some(STRING);
 const TEXT_TO_INT: TypeRule = |types| texts_then_ints(types.len(), types).then_some(SqlType::Int);
-const TO_DOUBLE: TypeRule = |types| types.iter().all(|ty| ty.is_number()).then_some(SqlType::Double);
+const TO_DOUBLE: TypeRule =
+    |types| types.iter().all(|ty| ty.is_number()).then_some(SqlType::Double);
 const SAME_NUMERIC: TypeRule = |types| types.first().copied().filter(|ty| ty.is_number());
 /// Result type of `ROUND` and `TRUNCATE`. Rounding a decimal can add a digit. The binder narrows
 /// the type if the second argument is a literal.
@@ -118,7 +124,9 @@ fn round_to_scale(args: &[Argument], ty: SqlType, rounding: Rounding) -> Result<
             let (units, scale) = decimal::parse(digits).unwrap_or_default();
             (units, i64::from(scale) - exponent.parse().unwrap_or(0))
         }
-        value => (decimal::unpack(value), from.precision_scale().map_or(0, |(_, scale)| scale.into())),
+        value => {
+            (decimal::unpack(value), from.precision_scale().map_or(0, |(_, scale)| scale.into()))
+        }
     };
     if places >= scale {
         return Ok(cast::cast(value, *from, ty).unwrap_or(Value::Null));
@@ -250,7 +258,9 @@ fn extreme(args: &[Argument], sign: i32) -> Result<Value, String> {
 const FIRST_ARG_TYPE: TypeRule = |types| types.first().copied();
 
 const FUNCTIONS: &[ScalarFunction] = &[
-    strict("CHAR_LENGTH", (1, 1), TEXT_TO_INT, |a, _| Ok((string_arg(a, 0).chars().count() as i64).into())),
+    strict("CHAR_LENGTH", (1, 1), TEXT_TO_INT, |a, _| {
+        Ok((string_arg(a, 0).chars().count() as i64).into())
+    }),
     strict("CHARACTER_LENGTH", (1, 1), TEXT_TO_INT, |a, _| {
         Ok((string_arg(a, 0).chars().count() as i64).into())
     }),
@@ -272,7 +282,9 @@ const FUNCTIONS: &[ScalarFunction] = &[
     strict("SUBSTRING", (2, 3), TEXT_INT_TO_TEXT, |a, _| substring(a)),
     strict("SUBSTR", (2, 3), TEXT_INT_TO_TEXT, |a, _| substring(a)),
     strict("LEFT", (2, 2), TEXT_INT_TO_TEXT, |a, _| {
-        text_result(string_arg(a, 0).chars().take(int_arg(a, 1).max(0) as usize).collect::<String>())
+        text_result(
+            string_arg(a, 0).chars().take(int_arg(a, 1).max(0) as usize).collect::<String>(),
+        )
     }),
     strict("RIGHT", (2, 2), TEXT_INT_TO_TEXT, |a, _| {
         let text = string_arg(a, 0);
@@ -307,7 +319,9 @@ const FUNCTIONS: &[ScalarFunction] = &[
         check_length(text.matches(old).count().saturating_mul(new.len()))?;
         text_result(text.replace(old, new))
     }),
-    strict("REVERSE", (1, 1), TEXT_TO_TEXT, |a, _| text_result(string_arg(a, 0).chars().rev().collect::<String>())),
+    strict("REVERSE", (1, 1), TEXT_TO_TEXT, |a, _| {
+        text_result(string_arg(a, 0).chars().rev().collect::<String>())
+    }),
     strict("REPEAT", (2, 2), TEXT_INT_TO_TEXT, |a, _| {
         let (text, times) = (string_arg(a, 0), usize::try_from(int_arg(a, 1)).unwrap_or(0));
         check_length(text.len().saturating_mul(times))?;
@@ -325,7 +339,12 @@ const FUNCTIONS: &[ScalarFunction] = &[
         |t| (texts_then_ints(1, &t[..2]) && t[2].is_text()).then_some(STRING),
         |a, _| pad(a, false),
     ),
-    strict("SPLIT_INDEX", (3, 3), |t| texts_then_ints(2, t).then_some(STRING), |a, _| split_index(a)),
+    strict(
+        "SPLIT_INDEX",
+        (3, 3),
+        |t| texts_then_ints(2, t).then_some(STRING),
+        |a, _| split_index(a),
+    ),
     strict("POSITION", (2, 2), TEXT_TO_INT, |a, _| position(string_arg(a, 0), string_arg(a, 1))),
     strict("LOCATE", (2, 2), TEXT_TO_INT, |a, _| position(string_arg(a, 0), string_arg(a, 1))),
     strict("INSTR", (2, 2), TEXT_TO_INT, |a, _| position(string_arg(a, 1), string_arg(a, 0))),
@@ -349,14 +368,22 @@ const FUNCTIONS: &[ScalarFunction] = &[
     strict("LN", (1, 1), TO_DOUBLE, |a, _| Ok(libm::log(float_arg(a, 0)).into())),
     strict("LOG10", (1, 1), TO_DOUBLE, |a, _| Ok(libm::log10(float_arg(a, 0)).into())),
     strict("LOG2", (1, 1), TO_DOUBLE, |a, _| Ok(libm::log2(float_arg(a, 0)).into())),
-    strict("POWER", (2, 2), TO_DOUBLE, |a, _| Ok(libm::pow(float_arg(a, 0), float_arg(a, 1)).into())),
+    strict("POWER", (2, 2), TO_DOUBLE, |a, _| {
+        Ok(libm::pow(float_arg(a, 0), float_arg(a, 1)).into())
+    }),
     strict("ROUND", (1, 2), ROUNDED, |a, ty| round_to_scale(a, ty, decimal::rescale)),
     strict("TRUNCATE", (1, 2), ROUNDED, |a, ty| round_to_scale(a, ty, truncate_units)),
     strict("FLOOR", (1, 1), SCALE_ZERO, |a, ty| floor_or_ceil(a, ty, floor_units, f64::floor)),
     strict("CEIL", (1, 1), SCALE_ZERO, |a, ty| floor_or_ceil(a, ty, ceil_units, f64::ceil)),
     strict("CEILING", (1, 1), SCALE_ZERO, |a, ty| floor_or_ceil(a, ty, ceil_units, f64::ceil)),
-    ScalarFunction { coerces_args: true, ..strict("GREATEST", (1, 99), FIRST_ARG_TYPE, |a, _| extreme(a, 1)) },
-    ScalarFunction { coerces_args: true, ..strict("LEAST", (1, 99), FIRST_ARG_TYPE, |a, _| extreme(a, -1)) },
+    ScalarFunction {
+        coerces_args: true,
+        ..strict("GREATEST", (1, 99), FIRST_ARG_TYPE, |a, _| extreme(a, 1))
+    },
+    ScalarFunction {
+        coerces_args: true,
+        ..strict("LEAST", (1, 99), FIRST_ARG_TYPE, |a, _| extreme(a, -1))
+    },
     strict("YEAR", (1, 1), TIME_TO_INT, |a, _| extract_field(a, Unit::Year)),
     strict("QUARTER", (1, 1), TIME_TO_INT, |a, _| extract_field(a, Unit::Quarter)),
     strict("MONTH", (1, 1), TIME_TO_INT, |a, _| extract_field(a, Unit::Month)),

@@ -11,7 +11,7 @@ use stormglass_engine::api::time::{LateKind, LateTuple};
 use stormglass_engine::api::value::Value;
 use stormglass_engine::operators::changes::RowKind;
 
-use crate::operators::{OperatorContext, encode_kind, decode_kind, pack_row, unpack_row};
+use crate::operators::{OperatorContext, decode_kind, encode_kind, pack_row, unpack_row};
 use crate::oracle::Row;
 use crate::relation::{Column, Relation, Role};
 
@@ -40,7 +40,8 @@ impl LateRow {
 
     /// Reports the row as late, with event time `time`.
     pub(crate) fn report(self, time: i64, cx: &mut OperatorContext<'_>) {
-        let list = |all: Vec<Row>| pack_row(&all.iter().map(|one| pack_row(one)).collect::<Vec<_>>());
+        let list =
+            |all: Vec<Row>| pack_row(&all.iter().map(|one| pack_row(one)).collect::<Vec<_>>());
         let values = [
             Value::Int(self.side as i64),
             encode_kind(self.change),
@@ -75,7 +76,8 @@ impl LateRow {
             change: decode_kind(change),
             watermark: watermark.as_int()?,
             row: strip_keys(late_row, side),
-            matches: partners.map(|all| unpack_row(all).iter().map(|of| strip_keys(of, 1 - side)).collect()),
+            matches: partners
+                .map(|all| unpack_row(all).iter().map(|of| strip_keys(of, 1 - side)).collect()),
             other_time_column: partner_time.as_int()? as usize,
         })
     }
@@ -97,7 +99,10 @@ impl LateRows {
     pub(crate) fn new(bolts: &[(Relation, String)], late: &[&LateTuple]) -> LateRows {
         let rows_of_bolt = |(operator, bolt): &(Relation, String)| {
             let reports = late.iter().filter(|tuple| tuple.bolt == **bolt);
-            (operator.clone(), reports.filter_map(|tuple| LateRow::decode(tuple, operator)).collect())
+            (
+                operator.clone(),
+                reports.filter_map(|tuple| LateRow::decode(tuple, operator)).collect(),
+            )
         };
         LateRows(RefCell::new(bolts.iter().map(rows_of_bolt).collect()))
     }
@@ -111,7 +116,10 @@ impl LateRows {
 }
 
 /// Returns `rows` with the effect of the `late` changes undone.
-pub(crate) fn undo_changes<'a>(mut rows: Vec<Row>, late: impl Iterator<Item = &'a LateRow>) -> Vec<Row> {
+pub(crate) fn undo_changes<'a>(
+    mut rows: Vec<Row>,
+    late: impl Iterator<Item = &'a LateRow>,
+) -> Vec<Row> {
     let mut surplus: BTreeMap<&Row, i64> = BTreeMap::new();
     for late_row in late {
         *surplus.entry(&late_row.row).or_default() += if late_row.change.adds() { 1 } else { -1 };

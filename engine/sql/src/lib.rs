@@ -17,10 +17,11 @@
 //!
 //! On the way from the text to the topology: `syntax` reads statements, `catalog` tables and
 //! `query` queries, with `binder` for their expressions. The result is a tree of operators
-//! (`relation`, and `recognition` for patterns), which `physical` turns into spouts (`records`) and
-//! bolts (`operators`). `oracle` evaluates it from all rows at once but for `late` ones, and `select`
-//! over tables that do not change. Values have `types`; `expression`, `functions`, `regex` and
-//! `aggregate` calculate with them, `cast`, `decimal` and `datetime` convert them.
+//! (`relation`, and `match_recognize` for patterns), which `physical` turns into spouts
+//! (`table_source`) and bolts (`operators`). `oracle` evaluates it from all rows at once but for
+//! `late` ones, and `select` over tables that do not change. Values have `types`; `expression`,
+//! `functions`, `regex` and `aggregate` calculate with them, `cast`, `decimal` and `datetime`
+//! convert them.
 
 use std::collections::BTreeMap;
 
@@ -42,16 +43,16 @@ mod decimal;
 mod expression;
 mod functions;
 mod late;
+mod match_recognize;
 mod operators;
 mod oracle;
 mod physical;
 mod query;
-mod recognition;
-mod records;
 mod regex;
 mod relation;
 mod select;
 mod syntax;
+mod table_source;
 mod types;
 
 /// Formats an event time as a SQL timestamp: `2026-01-31 12:00:00.000`.
@@ -104,7 +105,11 @@ impl SqlPlan {
                     if query.replace(planner.plan_query(&parsed)?).is_some() {
                         let location = 0..script.len();
                         let help = "use UNION ALL, or one scenario for each";
-                        return Err(SettingsError::new(location, "there are several queries", help));
+                        return Err(SettingsError::new(
+                            location,
+                            "there are several queries",
+                            help,
+                        ));
                     }
                 }
             }
@@ -123,7 +128,10 @@ impl SqlPlan {
         let columns = tables.iter().map(|table| vec![false; table.columns.len()]);
         let (mut used_columns, needed) = (columns.collect::<Vec<_>>(), vec![true; query.width()]);
         prune_columns(&mut query, &needed, &mut used_columns);
-        tables.iter_mut().zip(used_columns).for_each(|(table, needed)| table.set_used_columns(needed));
+        tables
+            .iter_mut()
+            .zip(used_columns)
+            .for_each(|(table, needed)| table.set_used_columns(needed));
         for at in 0..tables.len() {
             let others = || tables.iter().enumerate().filter(|(other, _)| *other != at);
             let shares = others().any(|(_, other)| other.topic == tables[at].topic);

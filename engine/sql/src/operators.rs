@@ -44,7 +44,13 @@ pub(crate) trait StreamOperator: Clone + Debug + Send + Sync + 'static {
     /// Declares states and timers.
     fn declare(&self, _declarer: &mut Declarer) {}
     /// Processes a change on input `side`.
-    fn on_row(&self, side: usize, change: RowKind, row: &[Value], cx: &mut OperatorContext<'_>) -> Outcome;
+    fn on_row(
+        &self,
+        side: usize,
+        change: RowKind,
+        row: &[Value],
+        cx: &mut OperatorContext<'_>,
+    ) -> Outcome;
     /// Called when the watermark reaches a timer.
     fn on_timer(&self, _at: i64, _key: &[Value], _cx: &mut OperatorContext<'_>) -> Outcome {
         Ok(())
@@ -56,7 +62,13 @@ pub(crate) trait StreamOperator: Clone + Debug + Send + Sync + 'static {
 pub(crate) struct PassThrough;
 
 impl StreamOperator for PassThrough {
-    fn on_row(&self, _: usize, change: RowKind, row: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+    fn on_row(
+        &self,
+        _: usize,
+        change: RowKind,
+        row: &[Value],
+        cx: &mut OperatorContext<'_>,
+    ) -> Outcome {
         cx.emit(change, row.to_vec())
     }
 }

@@ -14,8 +14,10 @@ use crate::aggregate::{Accumulators, Aggregate, AggregateCall};
 use crate::catalog::{ChangelogMode, Table};
 use crate::expression::Expression;
 use crate::late::{LateRow, LateRows, undo_changes};
-use crate::operators::{decode_kind, apply_steps};
-use crate::relation::{AsOf, Frame, JoinType, Operator, Order, Relation, Role, compare_rows, as_equi_join};
+use crate::operators::{apply_steps, decode_kind};
+use crate::relation::{
+    AsOf, Frame, JoinType, Operator, Order, Relation, Role, as_equi_join, compare_rows,
+};
 
 pub(crate) type Row = Vec<Value>;
 
@@ -161,7 +163,12 @@ impl BatchEvaluator<'_> {
         }
     }
 
-    fn aggregate(&self, rows: Vec<Row>, keys: &[usize], calls: &[AggregateCall]) -> BatchResult<Vec<Row>> {
+    fn aggregate(
+        &self,
+        rows: Vec<Row>,
+        keys: &[usize],
+        calls: &[AggregateCall],
+    ) -> BatchResult<Vec<Row>> {
         let order_sensitive = calls.iter().find(|call| self.is_unordered && !call.is_commutative());
         let accumulators = Accumulators { calls: calls.into(), has_retractions: false };
         let mut output = Vec::new();
@@ -191,8 +198,9 @@ impl BatchEvaluator<'_> {
         frame: Frame,
     ) -> BatchResult<Vec<Row>> {
         rows.sort_by(|a, b| compare_rows(order, a, b));
-        let is_positional =
-            |call: &AggregateCall| matches!(call.function, Aggregate::RowNumber | Aggregate::Lag(_));
+        let is_positional = |call: &AggregateCall| {
+            matches!(call.function, Aggregate::RowNumber | Aggregate::Lag(_))
+        };
         let by_position = frame.by_rows || calls.iter().any(is_positional);
         let accumulators = Accumulators { calls: calls.into(), has_retractions: false };
         let (mut output, mut start) = (Vec::new(), 0);
@@ -202,7 +210,9 @@ impl BatchEvaluator<'_> {
             let end = start + count;
             let differ = rows[start..end].windows(2).any(|pair| pair[0] != pair[1]);
             if self.is_unordered && by_position && differ {
-                return Err(BatchEvalError::OrderDependent("different rows are equal in the ORDER BY of an OVER"));
+                return Err(BatchEvalError::OrderDependent(
+                    "different rows are equal in the ORDER BY of an OVER",
+                ));
             }
             for at in start..end {
                 let last = if frame.by_rows { at + 1 } else { end };
@@ -301,13 +311,23 @@ impl BatchEvaluator<'_> {
     }
 
     /// Appends the rows of one key to `output`, each with the start, end and time of its session.
-    fn sessions(&self, mut rows: Vec<Row>, time: usize, gap: i64, output: &mut Vec<Row>) -> BatchResult<()> {
+    fn sessions(
+        &self,
+        mut rows: Vec<Row>,
+        time: usize,
+        gap: i64,
+        output: &mut Vec<Row>,
+    ) -> BatchResult<()> {
         rows.retain(|row| row[time] != Value::Null);
         rows.sort_by(|a, b| a[time].cmp(&b[time]));
         let time_of = |row: &Row| row[time].as_int().unwrap_or(0);
         // Adjacent sessions merge only if the first has not closed yet.
-        if self.is_unordered && rows.windows(2).any(|pair| time_of(&pair[1]) == time_of(&pair[0]) + gap) {
-            return Err(BatchEvalError::OrderDependent("a row has exactly the time at which a session ends"));
+        if self.is_unordered
+            && rows.windows(2).any(|pair| time_of(&pair[1]) == time_of(&pair[0]) + gap)
+        {
+            return Err(BatchEvalError::OrderDependent(
+                "a row has exactly the time at which a session ends",
+            ));
         }
         for session in rows.chunk_by(|a, b| time_of(b) <= time_of(a) + gap) {
             let (start, end) = (time_of(&session[0]), time_of(&session[session.len() - 1]) + gap);
@@ -341,7 +361,9 @@ impl BatchEvaluator<'_> {
                 let by_key = group_rows(rows, partition);
                 let is_in_order =
                     |rows: &Vec<Row>| rows.is_sorted_by(|a, b| compare_rows(order, a, b).is_gt());
-                if !self.is_single_partition(&relation.inputs[0]) || !by_key.values().all(is_in_order) {
+                if !self.is_single_partition(&relation.inputs[0])
+                    || !by_key.values().all(is_in_order)
+                {
                     return Err(BatchEvalError::OrderDependent(
                         "versions of a row do not arrive in the order of time",
                     ));
@@ -349,7 +371,9 @@ impl BatchEvaluator<'_> {
                 changes.iter_mut().for_each(|(_, row)| row.push(1.into()));
                 Ok(changes)
             }
-            _ => Err(BatchEvalError::OrderDependent("the versions of a temporal join come from other operators")),
+            _ => Err(BatchEvalError::OrderDependent(
+                "the versions of a temporal join come from other operators",
+            )),
         }
     }
 
@@ -374,15 +398,20 @@ impl BatchEvaluator<'_> {
         for late_row in late.iter().filter(|one| one.side == 1) {
             let is_match = |at: &usize| {
                 let (kind, row) = &versions[*at];
-                arrival_watermarks[*at] == i64::MIN && kind.adds() == late_row.change.adds() && *row == late_row.row
+                arrival_watermarks[*at] == i64::MIN
+                    && kind.adds() == late_row.change.adds()
+                    && *row == late_row.row
             };
-            let unknown = BatchEvalError::OrderDependent("a late change of a version cannot be identified");
+            let unknown =
+                BatchEvalError::OrderDependent("a late change of a version cannot be identified");
             let at = (0..versions.len()).rfind(is_match).ok_or(unknown)?;
             arrival_watermarks[at] = late_row.watermark;
         }
         let late_rows = || late.iter().filter(|one| one.kind == LateKind::Note);
         if late_rows().any(|one| !one.change.adds()) {
-            return Err(BatchEvalError::OrderDependent("a late retraction reaches a temporal join"));
+            return Err(BatchEvalError::OrderDependent(
+                "a late retraction reaches a temporal join",
+            ));
         }
         let on_time = undo_changes(left, late_rows()).into_iter().map(|row| (row, None));
         let late_rows = late_rows().map(|one| (one.row.clone(), one.matches.as_ref()));
@@ -509,10 +538,12 @@ fn join_with_late(
     }
     let (condition, mut unmatched) = (Expression::conjunction(on.to_vec()), Vec::new());
     for late_row in &late {
-        let unknown = BatchEvalError::OrderDependent("a late row reaches a join whose interval excludes 0");
+        let unknown =
+            BatchEvalError::OrderDependent("a late row reaches a join whose interval excludes 0");
         let old_matches = late_row.matches.as_ref().ok_or(unknown)?;
         let other = 1 - late_row.side;
-        let is_ahead = |row: &&Row| row[late_row.other_time_column] > Value::Int(late_row.watermark);
+        let is_ahead =
+            |row: &&Row| row[late_row.other_time_column] > Value::Int(late_row.watermark);
         let mut found: BTreeMap<&Row, usize> = BTreeMap::new();
         for candidate in on_time[other].iter().filter(is_ahead).chain(old_matches) {
             let pair = match late_row.side {
@@ -568,16 +599,22 @@ impl WholeInput for QueryOracle {
     }
 
     fn table(&self, run: &WholeRun<'_>) -> Result<Vec<Row>, String> {
-        let late = (!run.late.is_empty()).then(|| LateRows::new(&self.event_time_operators, run.late));
+        let late =
+            (!run.late.is_empty()).then(|| LateRows::new(&self.event_time_operators, run.late));
         let late = late.as_ref();
-        let tables: BatchResult<Vec<TableContents>> = self.tables.iter().map(|of| materialize(of, run)).collect();
+        let tables: BatchResult<Vec<TableContents>> =
+            self.tables.iter().map(|of| materialize(of, run)).collect();
         let rows = tables.and_then(|tables| {
             BatchEvaluator { tables: &tables, is_unordered: true, late }.evaluate(&self.relation)
         });
         rows.map_err(|why| match why {
-            BatchEvalError::OrderDependent(why) => format!("the result depends on the order of arrival: {why}"),
+            BatchEvalError::OrderDependent(why) => {
+                format!("the result depends on the order of arrival: {why}")
+            }
             BatchEvalError::Error(error) => format!("the query fails on the whole input: {error}"),
-            BatchEvalError::StreamOnly => "MATCH_RECOGNIZE has no second implementation".to_string(),
+            BatchEvalError::StreamOnly => {
+                "MATCH_RECOGNIZE has no second implementation".to_string()
+            }
         })
     }
 }
@@ -606,14 +643,18 @@ fn materialize(table: &Table, run: &WholeRun<'_>) -> BatchResult<TableContents> 
             let last = newest.insert(key, (partition, Some(row).filter(|_| change.adds())));
             // The order across partitions is undefined.
             if last.is_some_and(|(before, _)| before != partition) {
-                return Err(BatchEvalError::OrderDependent("changes of one key are in different partitions"));
+                return Err(BatchEvalError::OrderDependent(
+                    "changes of one key are in different partitions",
+                ));
             }
         } else {
             let times = rows.entry(row).or_default();
             *times += if change.adds() { 1 } else { -1 };
             // Whether the retracted row exists depends on arrival order.
             if *times < 0 {
-                return Err(BatchEvalError::OrderDependent("a row is retracted before it is inserted"));
+                return Err(BatchEvalError::OrderDependent(
+                    "a row is retracted before it is inserted",
+                ));
             }
         }
     }

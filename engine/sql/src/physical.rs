@@ -12,24 +12,24 @@ use stormglass_sim::time::Span;
 use crate::aggregate::{Accumulators, Aggregate, AggregateCall};
 use crate::catalog::{ChangelogMode, Table};
 use crate::expression::{Expression, Node, Operation};
+use crate::match_recognize::MatchSpec;
 use crate::operators::deduplicate::{KeepFirstRow, KeepLastRow};
 use crate::operators::group::GroupAggregate;
 use crate::operators::interval_join::IntervalJoin;
 use crate::operators::join::{JoinSpec, RegularJoin, SemiJoin, WindowJoin};
 use crate::operators::match_recognize::MatchMeasures;
 use crate::operators::over::{OverTime, OverValue};
-use crate::operators::rank::{TopN, RankStrategy};
-use crate::operators::sorted::{SessionWindows, EventTimeSort};
+use crate::operators::rank::{RankStrategy, TopN};
+use crate::operators::sorted::{EventTimeSort, SessionWindows};
 use crate::operators::temporal_join::TemporalJoin;
 use crate::operators::{PassThrough, SqlBolt, StreamOperator};
 use crate::oracle::{QueryOracle, constant_rows};
-use crate::recognition::MatchSpec;
-use crate::records::TableSpout;
 use crate::relation::{
-    AsOf, ChangelogTraits, Column, Frame, JoinType, Operator, Order, Relation, Role, Step, Monotonicity,
-    traits_after, as_equi_join, has_window,
+    AsOf, ChangelogTraits, Column, Frame, JoinType, Monotonicity, Operator, Order, Relation, Role,
+    Step, as_equi_join, has_window, traits_after,
 };
 use crate::syntax::TextRange;
+use crate::table_source::TableSpout;
 use crate::types::{Arithmetic, SqlType};
 
 /// Name of the sink.
@@ -90,10 +90,17 @@ pub(crate) fn build_topology(
         sink.shuffle(from);
     }
     // With event time, only the batch evaluation can account for dropped late rows.
-    if !stream.changes.has_updates && !builder.is_order_sensitive && builder.event_time_operators.is_empty() {
+    if !stream.changes.has_updates
+        && !builder.is_order_sensitive
+        && builder.event_time_operators.is_empty()
+    {
         builder.topology.commutative_outputs();
     }
-    let oracle = QueryOracle { tables: tables.into(), relation: output, event_time_operators: builder.event_time_operators };
+    let oracle = QueryOracle {
+        tables: tables.into(),
+        relation: output,
+        event_time_operators: builder.event_time_operators,
+    };
     builder.topology.whole_input(Arc::new(oracle));
     Ok(builder.topology)
 }
@@ -242,22 +249,35 @@ impl PhysicalPlanner<'_> {
     /// Plans a scan of a table's raw changes, followed by `steps`.
     fn plan_scan(&mut self, table_index: usize, steps: Vec<Step>) -> Stream {
         let table = &self.tables[table_index];
-        let mut changes = ChangelogTraits::unknown(table.columns.len(), table.mode != ChangelogMode::Insert, true);
+        let mut changes = ChangelogTraits::unknown(
+            table.columns.len(),
+            table.mode != ChangelogMode::Insert,
+            true,
+        );
         changes.key = Some(table.key.clone()).filter(|key| !key.is_empty());
         let after = traits_after(changes.clone(), &steps);
         // Chain the steps to the spout if the table is scanned once and has no watermark.
-        let name = if steps.is_empty() || self.scanned_once[table_index] && table.watermark.is_none() {
-            self.add_spout(table_index, steps)
-        } else {
-            let input = Stream { emitters: vec![self.add_spout(table_index, Vec::new())], delay: 0, changes };
-            self.add_bolt("rows", PassThrough, &[(&input, &[])], (&table.columns, steps))
-        };
+        let name =
+            if steps.is_empty() || self.scanned_once[table_index] && table.watermark.is_none() {
+                self.add_spout(table_index, steps)
+            } else {
+                let input = Stream {
+                    emitters: vec![self.add_spout(table_index, Vec::new())],
+                    delay: 0,
+                    changes,
+                };
+                self.add_bolt("rows", PassThrough, &[(&input, &[])], (&table.columns, steps))
+            };
         Stream { emitters: vec![name], delay: 0, changes: after }
     }
 
     /// Plans the versioned (right) side of a temporal join. Upserts are not normalized: a delete
     /// ends a version at its own time, not at the time of the deleted row.
-    fn plan_versions(&mut self, relation: &Relation, steps: Vec<Step>) -> Result<Stream, SettingsError> {
+    fn plan_versions(
+        &mut self,
+        relation: &Relation,
+        steps: Vec<Step>,
+    ) -> Result<Stream, SettingsError> {
         match &relation.operator {
             Operator::Table(at) => Ok(self.plan_scan(*at, steps)),
             Operator::Step(step) => {
@@ -276,13 +296,18 @@ impl PhysicalPlanner<'_> {
         );
         // A join with constant rows runs as a step in the bolt of its other input.
         let is_new = self.event_time_operators.iter().all(|(_, bolt)| *bolt != stream.emitters[0]);
-        if !ignores_late_rows && is_new && self.tables.iter().any(|table| table.watermark.is_some()) {
+        if !ignores_late_rows && is_new && self.tables.iter().any(|table| table.watermark.is_some())
+        {
             self.event_time_operators.push((relation.clone(), stream.emitters[0].clone()));
         }
         Ok(stream)
     }
 
-    fn plan_operator(&mut self, relation: &Relation, steps: Vec<Step>) -> Result<Stream, SettingsError> {
+    fn plan_operator(
+        &mut self,
+        relation: &Relation,
+        steps: Vec<Step>,
+    ) -> Result<Stream, SettingsError> {
         let width = relation.width();
         let unknown = |updates| ChangelogTraits::unknown(width, updates, true);
         let (name, delay, changes) = match &relation.operator {
@@ -296,7 +321,11 @@ impl PhysicalPlanner<'_> {
                     let stream = self.plan(input, steps.clone())?;
                     for emitter in stream.emitters {
                         let is_known = merged.emitters.contains(&emitter);
-                        merged.emitters.push(if is_known { self.add_relay(&emitter) } else { emitter });
+                        merged.emitters.push(if is_known {
+                            self.add_relay(&emitter)
+                        } else {
+                            emitter
+                        });
                     }
                     merged.delay = merged.delay.max(stream.delay);
                     merged.changes.has_updates |= stream.changes.has_updates;
@@ -312,7 +341,8 @@ impl PhysicalPlanner<'_> {
             Operator::Table(at) if self.tables[*at].mode == ChangelogMode::Upsert => {
                 let (input, key) = (self.plan_scan(*at, Vec::new()), self.tables[*at].key.clone());
                 let output = (&relation.columns[..], steps.clone());
-                let name = self.add_bolt("latest", KeepLastRow { time: None }, &[(&input, &key)], output);
+                let name =
+                    self.add_bolt("latest", KeepLastRow { time: None }, &[(&input, &key)], output);
                 (name, 0, input.changes)
             }
             Operator::Table(at) => return Ok(self.plan_scan(*at, steps)),
@@ -320,7 +350,8 @@ impl PhysicalPlanner<'_> {
                 let input = self.plan(&relation.inputs[0], Vec::new())?;
                 let is_windowed =
                     input.changes.follows_watermark && has_window(&relation.columns[..keys.len()]);
-                let window_end = window_end_column(&relation.inputs[0].columns, keys).filter(|_| is_windowed);
+                let window_end =
+                    window_end_column(&relation.inputs[0].columns, keys).filter(|_| is_windowed);
                 let retracts = input.changes.has_updates;
                 self.is_order_sensitive |= !calls.iter().all(AggregateCall::is_commutative);
                 let trend = |call: &AggregateCall| match call.function {
@@ -370,7 +401,9 @@ impl PhysicalPlanner<'_> {
                 let timely = input.changes.follows_watermark;
                 if (role == Role::Proctime || role == Role::Rowtime && timely) && !retracts {
                     let time = (role == Role::Rowtime).then(|| order[0].column);
-                    if time.is_none() && matches!(frame, Frame { by_rows: false, preceding: Some(_) }) {
+                    if time.is_none()
+                        && matches!(frame, Frame { by_rows: false, preceding: Some(_) })
+                    {
                         let help = "use ROWS BETWEEN, or event time";
                         return fail_at(place, "RANGE BETWEEN needs event time", help);
                     }
@@ -389,13 +422,19 @@ impl PhysicalPlanner<'_> {
                         let help = "sort by event time, or begin with UNBOUNDED PRECEDING";
                         return fail_at(place, "this window needs an order by time", help);
                     }
-                    let operator = OverValue { order: order.clone(), calls, by_rows: frame.by_rows };
+                    let operator =
+                        OverValue { order: order.clone(), calls, by_rows: frame.by_rows };
                     let changes = ChangelogTraits::unknown(width, true, false);
                     (self.add_bolt("over", operator, &inputs, output), input.delay, changes)
                 }
             }
             Operator::Rank { partition, order, from, to, needs_row_number: numbered } => {
-                return self.plan_rank(relation, (partition, order), (*from, *to, *numbered), steps);
+                return self.plan_rank(
+                    relation,
+                    (partition, order),
+                    (*from, *to, *numbered),
+                    steps,
+                );
             }
             Operator::Sort(order) => {
                 let input = self.plan(&relation.inputs[0], Vec::new())?;
@@ -407,19 +446,31 @@ impl PhysicalPlanner<'_> {
                 let key = [relation.inputs[0].width() - 1];
                 let operator = EventTimeSort { order: order.clone() };
                 let output = (&relation.columns[..], steps.clone());
-                (self.add_bolt("sort", operator, &[(&input, &key)], output), input.delay, unknown(false))
+                (
+                    self.add_bolt("sort", operator, &[(&input, &key)], output),
+                    input.delay,
+                    unknown(false),
+                )
             }
             Operator::Sessions { partition, time, gap } => {
                 let input = self.plan(&relation.inputs[0], Vec::new())?;
                 if !input.changes.follows_watermark {
-                    return fail_at(&(0..0), &format!("the input of SESSION {NO_EVENT_TIME}"), NO_EVENT_TIME_HELP);
+                    return fail_at(
+                        &(0..0),
+                        &format!("the input of SESSION {NO_EVENT_TIME}"),
+                        NO_EVENT_TIME_HELP,
+                    );
                 }
                 // Whether a row exactly at a session's end extends it depends on the watermark.
                 self.is_order_sensitive = true;
                 let operator = SessionWindows { time: *time, gap: *gap };
                 let output = (&relation.columns[..], steps.clone());
                 let changes = unknown(input.changes.has_updates);
-                (self.add_bolt("sessions", operator, &[(&input, partition)], output), input.delay, changes)
+                (
+                    self.add_bolt("sessions", operator, &[(&input, partition)], output),
+                    input.delay,
+                    changes,
+                )
             }
         };
         Ok(Stream { emitters: vec![name], delay, changes: traits_after(changes, &steps) })
@@ -439,9 +490,11 @@ impl PhysicalPlanner<'_> {
         let inputs = [(&input, partition)];
         let (updates, delay) = (input.changes.has_updates, input.delay);
         let timely = input.changes.follows_watermark;
-        let window_end = window_end_column(&child.columns, partition).filter(|_| !updates && timely);
+        let window_end =
+            window_end_column(&child.columns, partition).filter(|_| !updates && timely);
         // Processing times are unique, so later sort keys are irrelevant.
-        let proctime_index = order.iter().position(|by| child.columns[by.column].role == Role::Proctime);
+        let proctime_index =
+            order.iter().position(|by| child.columns[by.column].role == Role::Proctime);
         let order = &order[..proctime_index.map_or(order.len(), |at| at + 1)];
         let newest_first = proctime_index.is_some_and(|at| order[at].descending);
         let role = match order[..] {
@@ -450,14 +503,21 @@ impl PhysicalPlanner<'_> {
         };
         // The row number of a top-1 is always 1.
         let number = vec![Expression::literal(1_i64, SqlType::BigInt)];
-        let dedup_steps: Vec<Step> = [Step::Extend(number)].into_iter().chain(steps.clone()).collect();
+        let dedup_steps: Vec<Step> =
+            [Step::Extend(number)].into_iter().chain(steps.clone()).collect();
         let is_time = role == Role::Proctime || role == Role::Rowtime && timely;
         let is_top_one = (from, to) == (1, 1);
         // Only the partition key stays constant when another row takes first place.
         let mut trends = vec![Monotonicity::Unknown; relation.width()];
         partition.iter().for_each(|at| trends[*at] = Monotonicity::Constant);
         let deletes = updates || !is_top_one;
-        let changes = |updates, timely, key| ChangelogTraits { has_updates: updates, has_deletes: deletes, follows_watermark: timely, key, monotonicity: trends };
+        let changes = |updates, timely, key| ChangelogTraits {
+            has_updates: updates,
+            has_deletes: deletes,
+            follows_watermark: timely,
+            key,
+            monotonicity: trends,
+        };
         let (name, changes) = if is_top_one && is_time && !updates && window_end.is_none() {
             let time = (role == Role::Rowtime).then(|| order[0].column);
             let output = (&child.columns[..], dedup_steps);
@@ -475,7 +535,11 @@ impl PhysicalPlanner<'_> {
                 _ => false,
             };
             let falls_from_null = |by: &Order| {
-                by.nulls_first && matches!(trend(by), Some(Monotonicity::Increasing | Monotonicity::Decreasing))
+                by.nulls_first
+                    && matches!(
+                        trend(by),
+                        Some(Monotonicity::Increasing | Monotonicity::Decreasing)
+                    )
             };
             let strategy = match &input.changes.key {
                 _ if !updates => RankStrategy::AppendOnly,
@@ -498,9 +562,20 @@ impl PhysicalPlanner<'_> {
             let (order, numbered) = (order.to_vec(), numbered || is_top_one);
             // A retracting top-1 runs without row numbers.
             let numbered = numbered && !(is_top_one && strategy == RankStrategy::Retract);
-            let operator = TopN { order, newest_first, from, to, needs_row_number: numbered, strategy, window_end };
+            let operator = TopN {
+                order,
+                newest_first,
+                from,
+                to,
+                needs_row_number: numbered,
+                strategy,
+                window_end,
+            };
             let output = (&relation.columns[..], steps.clone());
-            (self.add_bolt("rank", operator, &inputs, output), changes(window_end.is_none(), window_end.is_some(), key))
+            (
+                self.add_bolt("rank", operator, &inputs, output),
+                changes(window_end.is_none(), window_end.is_some(), key),
+            )
         };
         Ok(Stream { emitters: vec![name], delay, changes: traits_after(changes, &steps) })
     }
@@ -519,7 +594,10 @@ impl PhysicalPlanner<'_> {
             && let Some(rows) = constant_rows(right)
         {
             let on = Expression::conjunction(on.to_vec());
-            return Some((left, vec![Step::LookUp { rows: rows.into(), on, join_type, width: right_width }]));
+            return Some((
+                left,
+                vec![Step::LookUp { rows: rows.into(), on, join_type, width: right_width }],
+            ));
         }
         let JoinType::InnerOrOuter([false, outer]) = join_type else { return None };
         let rows = constant_rows(left)?;
@@ -547,11 +625,16 @@ impl PhysicalPlanner<'_> {
             return fail_at(&(0..0), "this input of MATCH_RECOGNIZE changes later", help);
         }
         if !input.changes.follows_watermark {
-            return fail_at(&(0..0), &format!("the input of MATCH_RECOGNIZE {NO_EVENT_TIME}"), NO_EVENT_TIME_HELP);
+            return fail_at(
+                &(0..0),
+                &format!("the input of MATCH_RECOGNIZE {NO_EVENT_TIME}"),
+                NO_EVENT_TIME_HELP,
+            );
         }
         self.is_order_sensitive = true;
         if input.emitters.len() > 1 {
-            let name = self.add_bolt("rows", PassThrough, &[(&input, &[])], (&child.columns, Vec::new()));
+            let name =
+                self.add_bolt("rows", PassThrough, &[(&input, &[])], (&child.columns, Vec::new()));
             input.emitters = vec![name];
         }
         let fields = self.fields[&input.emitters[0]].clone();
@@ -574,7 +657,8 @@ impl PhysicalPlanner<'_> {
     ) -> Result<Stream, SettingsError> {
         let (left, right) = (&relation.inputs[0], &relation.inputs[1]);
         let width = left.width();
-        let (mut keys, mut null_safe, mut residual) = ([Vec::new(), Vec::new()], Vec::new(), Vec::new());
+        let (mut keys, mut null_safe, mut residual) =
+            ([Vec::new(), Vec::new()], Vec::new(), Vec::new());
         for (at, condition) in on.iter().enumerate() {
             let is_key = as_of.is_none_or(|as_of| as_of.keys.contains(&at));
             match as_equi_join(condition, width).filter(|_| is_key) {
@@ -624,7 +708,9 @@ impl PhysicalPlanner<'_> {
         let join_spec = JoinSpec {
             keys: [left_key_columns.clone(), right_key_columns.clone()],
             null_safe,
-            on: Expression::conjunction(residual.iter().map(|one| one.remap_columns(&new_index)).collect()),
+            on: Expression::conjunction(
+                residual.iter().map(|one| one.remap_columns(&new_index)).collect(),
+            ),
             widths: [left.width(), right.width()],
         };
         let mut columns = left.columns.clone();
@@ -648,13 +734,30 @@ impl PhysicalPlanner<'_> {
         let mut delay = inputs[0].delay.max(inputs[1].delay);
         let (name, updates, timely) = if let Some(AsOf { times, .. }) = as_of {
             if !timely {
-                return fail_at(location, &format!("a side of this join {NO_EVENT_TIME}"), NO_EVENT_TIME_HELP);
+                return fail_at(
+                    location,
+                    &format!("a side of this join {NO_EVENT_TIME}"),
+                    NO_EVENT_TIME_HELP,
+                );
             }
             self.is_order_sensitive = true;
             let operator = TemporalJoin { spec: join_spec, outer: outer[0], times: *times };
-            (self.add_bolt("versions", operator, &sides, output), inputs[0].changes.has_updates, true)
+            (
+                self.add_bolt("versions", operator, &sides, output),
+                inputs[0].changes.has_updates,
+                true,
+            )
         } else if let Some(ends) = window_ends.filter(|_| timely && !updates) {
-            (self.add_bolt("join", WindowJoin { spec: join_spec, join_type, window_ends: ends }, &sides, output), false, true)
+            (
+                self.add_bolt(
+                    "join",
+                    WindowJoin { spec: join_spec, join_type, window_ends: ends },
+                    &sides,
+                    output,
+                ),
+                false,
+                true,
+            )
         } else if let Some((times, after, _)) = interval {
             self.is_order_sensitive |= outer != [false; 2];
             delay += after[0].max(after[1]).max(0);
@@ -666,11 +769,17 @@ impl PhysicalPlanner<'_> {
                 JoinType::InnerOrOuter(_) => {
                     self.add_bolt("join", RegularJoin { spec: join_spec, outer }, &sides, output)
                 }
-                _ => self.add_bolt("join", SemiJoin { spec: join_spec, is_anti: anti }, &sides, output),
+                _ => self.add_bolt(
+                    "join",
+                    SemiJoin { spec: join_spec, is_anti: anti },
+                    &sides,
+                    output,
+                ),
             };
             (name, updates || anti || outer != [false; 2], false)
         };
-        let changes = traits_after(ChangelogTraits::unknown(relation.width(), updates, timely), steps);
+        let changes =
+            traits_after(ChangelogTraits::unknown(relation.width(), updates, timely), steps);
         Ok(Stream { emitters: vec![name], delay, changes })
     }
 }

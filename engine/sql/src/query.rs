@@ -14,8 +14,8 @@ use crate::relation::{
     Column, Frame, JoinType, Operator, Order, Relation, Role, Step, clear_time_roles,
 };
 use crate::syntax::{
-    QueryBody, Expr, FunctionCall, Ident, SelectItem, Over, TextRange, Query, Select, SortKey, ExprKind, WindowCall,
-    conjuncts, error_at,
+    Expr, ExprKind, FunctionCall, Ident, Over, Query, QueryBody, Select, SelectItem, SortKey,
+    TextRange, WindowCall, conjuncts, error_at,
 };
 use crate::types::SqlType;
 
@@ -95,7 +95,11 @@ impl Selection {
                 true => Ok(first.clone()),
                 false => {
                     let message = format!("several selected columns are called `{}`", name.name);
-                    Err(error_at(&expr.location, message, "name the table, too, or give the position"))
+                    Err(error_at(
+                        &expr.location,
+                        message,
+                        "name the table, too, or give the position",
+                    ))
                 }
             })
         };
@@ -181,7 +185,9 @@ fn as_subquery_predicate(expr: &Expr) -> Option<(Option<&Expr>, &Query, bool)> {
     match &expr.kind {
         ExprKind::InQuery(of, query) => Some((Some(of), query, false)),
         ExprKind::Exists(query) => Some((None, query, false)),
-        ExprKind::Not(of) => as_subquery_predicate(of).map(|(of, query, negated)| (of, query, !negated)),
+        ExprKind::Not(of) => {
+            as_subquery_predicate(of).map(|(of, query, negated)| (of, query, !negated))
+        }
         _ => None,
     }
 }
@@ -194,7 +200,11 @@ impl Planner<'_> {
     }
 
     /// Plans a query that may refer to columns of the outer query.
-    fn plan_subquery(&self, query: &Query, outer: Option<&Scope>) -> Result<Subquery, SettingsError> {
+    fn plan_subquery(
+        &self,
+        query: &Query,
+        outer: Option<&Scope>,
+    ) -> Result<Subquery, SettingsError> {
         let mut views = self.views.clone();
         for (name, columns, cte) in &query.with {
             let inner = Planner { views: &views, ..*self };
@@ -217,7 +227,9 @@ impl Planner<'_> {
         // In a correlated subquery, order and limit apply per outer row.
         let mut partition_keys = Vec::new();
         for condition in &subquery.on {
-            let Some((_, inner_key)) = split_correlation(condition).filter(|_| query.limit.is_some()) else {
+            let Some((_, inner_key)) =
+                split_correlation(condition).filter(|_| query.limit.is_some())
+            else {
                 let help = "compare columns with `=`, and add LIMIT";
                 let message = "a query that depends on the one around cannot be sorted so";
                 return Err(error_at(&query.location, message, help));
@@ -236,7 +248,11 @@ impl Planner<'_> {
                 0 => "add LIMIT, or sort by event time first, ascending",
                 _ => "OFFSET needs a LIMIT",
             };
-            return Err(error_at(location, "a stream without end cannot be sorted like this", help));
+            return Err(error_at(
+                location,
+                "a stream without end cannot be sorted like this",
+                help,
+            ));
         }
         let operator = match (query.limit, i64::from(query.offset)) {
             (None, 0) => Operator::Sort(order),
@@ -266,7 +282,8 @@ impl Planner<'_> {
         let binder = Binder { scope: &scope, outer: None, hook: &|_| None };
         let mut bound: Vec<Vec<Expression>> = Vec::new();
         for row in rows {
-            let values = row.iter().map(|of| binder.bind_expr(of)).collect::<Result<Vec<_>, _>>()?;
+            let values =
+                row.iter().map(|of| binder.bind_expr(of)).collect::<Result<Vec<_>, _>>()?;
             if bound.first().is_some_and(|first| first.len() != values.len()) {
                 let help = "give each row the same number of values";
                 return Err(error_at(&row[0].location, "this row has another length", help));
@@ -287,8 +304,7 @@ impl Planner<'_> {
         }
         let mut typed_rows = Vec::new();
         for (row, values) in rows.iter().zip(bound) {
-            let typed =
-                values.into_iter().zip(&columns).map(|(one, of)| one.cast(of.ty).eval(&[]));
+            let typed = values.into_iter().zip(&columns).map(|(one, of)| one.cast(of.ty).eval(&[]));
             let typed = typed.collect::<Result<Vec<_>, _>>().map_err(|error| {
                 error_at(&row[0].location, error.0, "write values that fit their column")
             })?;
@@ -321,7 +337,9 @@ impl Planner<'_> {
             let message = "DISTINCT is not supported where a query depends on the one around";
             return Err(error_at(&select.location, message, "use GROUP BY"));
         }
-        if let Some((_, by)) = subquery.order.iter().zip(order).find(|(at, _)| **at >= subquery.width) {
+        if let Some((_, by)) =
+            subquery.order.iter().zip(order).find(|(at, _)| **at >= subquery.width)
+        {
             let message = "with DISTINCT, rows can be sorted only by what is selected";
             return Err(error_at(&by.expr.location, message, "select it, too"));
         }
@@ -383,7 +401,9 @@ impl Planner<'_> {
                 }
                 None => {
                     let bound = binder.bind_condition(condition)?;
-                    if bound.any_leaf(&|node| matches!(node, Node::Column(at) if *at >= SUBQUERY_BASE)) {
+                    if bound
+                        .any_leaf(&|node| matches!(node, Node::Column(at) if *at >= SUBQUERY_BASE))
+                    {
                         check_uncorrelated(&bound, &condition.location)?;
                     }
                     for conjunct in bound.conjuncts() {
@@ -392,9 +412,9 @@ impl Planner<'_> {
                 }
             }
         }
-        let (deferred, plain): (Vec<_>, Vec<_>) = plain
-            .into_iter()
-            .partition(|one| one.any_leaf(&|node| matches!(node, Node::Column(at) if *at >= SUBQUERY_BASE)));
+        let (deferred, plain): (Vec<_>, Vec<_>) = plain.into_iter().partition(|one| {
+            one.any_leaf(&|node| matches!(node, Node::Column(at) if *at >= SUBQUERY_BASE))
+        });
         relation = relation.filter(plain);
         let (joined, new_index) = self.join_scalar_subqueries(relation, subqueries.into_inner());
         let with_values = deferred.iter().map(|one| one.remap_columns(&new_index)).collect();
@@ -563,9 +583,13 @@ impl Planner<'_> {
         let hook = |expr: &Expr| bind_over(expr, &inner, &overs).or_else(|| subquery_hook(expr));
         let binder = Binder { hook: &hook, ..inner };
         let mut selection = self.bind_selection((select, order), &binder)?;
-        let (relation, subquery_index) = self.join_scalar_subqueries(relation, subqueries.into_inner());
+        let (relation, subquery_index) =
+            self.join_scalar_subqueries(relation, subqueries.into_inner());
         let (relation, over_index) = add_over(relation, overs.into_inner(), !on.is_empty())?;
-        selection.exprs.iter_mut().for_each(|one| *one = one.remap_columns(&subquery_index).remap_columns(&over_index));
+        selection
+            .exprs
+            .iter_mut()
+            .for_each(|one| *one = one.remap_columns(&subquery_index).remap_columns(&over_index));
         Ok(project(relation, selection, on))
     }
 
@@ -590,7 +614,8 @@ impl Planner<'_> {
         let mut keys = Vec::new();
         for by in &select.group {
             match as_group_window(by) {
-                Some(_) => keys.extend(WINDOW_ROLES.iter().filter_map(|role| column_with_role(scope, *role))),
+                Some(_) => keys
+                    .extend(WINDOW_ROLES.iter().filter_map(|role| column_with_role(scope, *role))),
                 None => {
                     let key = input_binder.bind_expr(by)?;
                     check_uncorrelated(&key, &by.location)?;
@@ -617,15 +642,19 @@ impl Planner<'_> {
                 && let Some((function, min_args, max_args)) = Aggregate::find(&call.name.name)
                 && !function.is_ranking()
             {
-                return Some(bind_aggregate(call, (function, min_args, max_args), &input_binder).map(|call| {
-                    let (mut calls, ty) = (calls.borrow_mut(), call.ty);
-                    let existing = calls.iter().position(|other| *other == call);
-                    let at = existing.unwrap_or(calls.len());
-                    if existing.is_none() {
-                        calls.push(call);
-                    }
-                    Expression::column(key_columns.len() + at, ty)
-                }));
+                return Some(
+                    bind_aggregate(call, (function, min_args, max_args), &input_binder).map(
+                        |call| {
+                            let (mut calls, ty) = (calls.borrow_mut(), call.ty);
+                            let existing = calls.iter().position(|other| *other == call);
+                            let at = existing.unwrap_or(calls.len());
+                            if existing.is_none() {
+                                calls.push(call);
+                            }
+                            Expression::column(key_columns.len() + at, ty)
+                        },
+                    ),
+                );
             }
             let is_name = matches!(expr.kind, ExprKind::Name(_));
             match input_binder.bind_expr(expr) {
@@ -662,18 +691,24 @@ impl Planner<'_> {
         let overs = RefCell::new(Vec::new());
         let inner = Binder { scope: &groups, outer: None, hook: &hook };
         let subqueries = RefCell::new(Vec::new());
-        let subquery_hook =
-            |expr: &Expr| self.bind_scalar_subquery(expr, &Scope::default(), &subqueries).or_else(|| hook(expr));
-        let over_hook = |expr: &Expr| bind_over(expr, &inner, &overs).or_else(|| subquery_hook(expr));
+        let subquery_hook = |expr: &Expr| {
+            self.bind_scalar_subquery(expr, &Scope::default(), &subqueries).or_else(|| hook(expr))
+        };
+        let over_hook =
+            |expr: &Expr| bind_over(expr, &inner, &overs).or_else(|| subquery_hook(expr));
         let binder = Binder { hook: &over_hook, ..inner };
         let mut selection = self.bind_selection((select, order), &binder)?;
         let having_binder = Binder { hook: &subquery_hook, ..inner };
-        let having = select.having.as_ref().map(|of| having_binder.bind_condition(of)).transpose()?;
-        let (calls, values, overs) = (calls.into_inner(), subqueries.into_inner(), overs.into_inner());
+        let having =
+            select.having.as_ref().map(|of| having_binder.bind_condition(of)).transpose()?;
+        let (calls, values, overs) =
+            (calls.into_inner(), subqueries.into_inner(), overs.into_inner());
         columns.extend(calls.iter().map(|call| Column::new("", call.ty)));
         let accumulators = Accumulators { calls: calls.clone().into(), has_retractions: false };
-        let no_rows =
-            [vec![Value::Null; key_columns.len()], accumulators.results(&accumulators.initial_states())];
+        let no_rows = [
+            vec![Value::Null; key_columns.len()],
+            accumulators.results(&accumulators.initial_states()),
+        ];
         let no_rows = no_rows.concat();
         let operator = Operator::Group { keys: key_columns, calls };
         let mut relation = Relation { operator, inputs: vec![input], columns };
@@ -685,22 +720,31 @@ impl Planner<'_> {
                                OVER or with a further query";
                 return Err(error_at(&select.location, message, "use a join"));
             }
-            let passes_having = having.as_ref().is_none_or(|having| having.holds(&no_rows) == Ok(true));
+            let passes_having =
+                having.as_ref().is_none_or(|having| having.holds(&no_rows) == Ok(true));
             let value = selection.exprs[0].eval(&no_rows).unwrap_or(Value::Null);
             empty = passes_having.then_some(EmptyGroup { value, has_having: having.is_some() });
         } else if group_key_count == 0 && self.is_bounded {
             relation = sets::with_default_row(relation, no_rows);
         }
         let (relation, subquery_index) = self.join_scalar_subqueries(relation, values);
-        let having = having.into_iter().flat_map(|of| of.remap_columns(&subquery_index).conjuncts());
+        let having =
+            having.into_iter().flat_map(|of| of.remap_columns(&subquery_index).conjuncts());
         let (relation, over_index) =
             add_over(relation.filter(having.collect()), overs, !correlated_keys.is_empty())?;
-        selection.exprs.iter_mut().for_each(|one| *one = one.remap_columns(&subquery_index).remap_columns(&over_index));
+        selection
+            .exprs
+            .iter_mut()
+            .for_each(|one| *one = one.remap_columns(&subquery_index).remap_columns(&over_index));
         let on = correlated_keys.into_iter().map(|(outer_key, at)| {
             let ty = outer_key.ty;
             Expression::predicate(EQUAL, vec![outer_key, Expression::column(at, ty)])
         });
-        Ok(Subquery { is_single_row: group_key_count == 0, empty, ..project(relation, selection, on.collect()) })
+        Ok(Subquery {
+            is_single_row: group_key_count == 0,
+            empty,
+            ..project(relation, selection, on.collect())
+        })
     }
 }
 
@@ -739,7 +783,11 @@ fn column_with_role(scope: &Scope, role: Role) -> Option<Expression> {
 
 /// Binds a window property such as `TUMBLE_START(time, ...)`, which must repeat the window of
 /// `GROUP BY`.
-fn bind_window_property(expr: &Expr, select: &Select, scope: &Scope) -> Option<Result<Expression, SettingsError>> {
+fn bind_window_property(
+    expr: &Expr,
+    select: &Select,
+    scope: &Scope,
+) -> Option<Result<Expression, SettingsError>> {
     let ExprKind::Call(call) = &expr.kind else { return None };
     let name = call.name.name.to_ascii_uppercase();
     let (kind, part) = name.split_once('_')?;
@@ -747,10 +795,15 @@ fn bind_window_property(expr: &Expr, select: &Select, scope: &Scope) -> Option<R
     let at = parts.iter().position(|other| *other == part)?;
     let window = select.group.iter().find_map(as_group_window)?;
     let binder = Binder { scope, outer: None, hook: &|_| None };
-    let args = |of: &FunctionCall| of.args.iter().map(|of| binder.bind_expr(of).ok()).collect::<Vec<_>>();
+    let args =
+        |of: &FunctionCall| of.args.iter().map(|of| binder.bind_expr(of).ok()).collect::<Vec<_>>();
     if !window.name.name.eq_ignore_ascii_case(kind) || args(window) != args(call) {
         let message = format!("{name} names another window than GROUP BY");
-        return Some(Err(error_at(&expr.location, message, "give both the same kind and arguments")));
+        return Some(Err(error_at(
+            &expr.location,
+            message,
+            "give both the same kind and arguments",
+        )));
     }
     column_with_role(scope, WINDOW_ROLES[at]).map(Ok)
 }
@@ -765,7 +818,11 @@ fn add_group_window(
         return Ok((relation, scope.clone()));
     };
     if let Some(second) = select.group.iter().filter_map(as_group_window).nth(1) {
-        return Err(error_at(&second.name.location, "GROUP BY has two windows", "remove one of them"));
+        return Err(error_at(
+            &second.name.location,
+            "GROUP BY has two windows",
+            "remove one of them",
+        ));
     }
     let Some((time, lengths)) = call.args.split_first() else {
         let help = "write TUMBLE(time, INTERVAL '10' SECOND)";
@@ -800,7 +857,8 @@ fn bind_aggregate(
         let help = format!("it takes {min_args} to {max_args}");
         return refuse(&format!("has {} arguments", call.args.len()), &help);
     }
-    let mut args = call.args.iter().map(|one| binder.bind_expr(one)).collect::<Result<Vec<_>, _>>()?;
+    let mut args =
+        call.args.iter().map(|one| binder.bind_expr(one)).collect::<Result<Vec<_>, _>>()?;
     if function.is_ranking() && (call.distinct || call.filter.is_some()) {
         return refuse("takes neither DISTINCT nor FILTER", "remove it");
     }
@@ -916,14 +974,18 @@ fn add_over(
         }
         keys.extend(sort_keys.iter().map(|(by, _)| by.clone()));
         let (input, key_columns) = result.with_keys(keys);
-        let order = sort_keys.iter().zip(&key_columns[partition_len..]).map(|((_, by), at)| to_order(&input, *at, by));
+        let order = sort_keys
+            .iter()
+            .zip(&key_columns[partition_len..])
+            .map(|((_, by), at)| to_order(&input, *at, by));
         let order = order.collect();
         first = input.width();
         let calls: Vec<AggregateCall> = overs.into_iter().map(|(_, call, _)| call).collect();
         let mut columns = input.columns.clone();
         columns.extend(calls.iter().map(|call| Column::new("", call.ty)));
         let partition = key_columns[..partition_len].to_vec();
-        let operator = Operator::Over { partition, order, calls, frame: over.frame, location: place };
+        let operator =
+            Operator::Over { partition, order, calls, frame: over.frame, location: place };
         result = Relation { operator, inputs: vec![input], columns };
     }
     Ok((result, move |at| if at >= OVER_BASE { first + at - OVER_BASE } else { at }))
@@ -949,7 +1011,12 @@ fn project(relation: Relation, selection: Selection, on: Vec<Expression>) -> Sub
         all.push(Expression::column(at, column.ty));
         columns.push(Column { name: String::new(), ..column.clone() });
     }
-    Subquery { width, on, order, ..Subquery::uncorrelated(relation.step(Step::Project(all), columns)) }
+    Subquery {
+        width,
+        on,
+        order,
+        ..Subquery::uncorrelated(relation.step(Step::Project(all), columns))
+    }
 }
 
 /// Joins a relation with a subquery on its correlated conditions.

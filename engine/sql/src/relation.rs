@@ -6,7 +6,7 @@ use stormglass_engine::api::value::Value;
 
 use crate::aggregate::{Aggregate, AggregateCall};
 use crate::expression::{EQUAL, Expression, Node, Operation};
-use crate::recognition::MatchSpec;
+use crate::match_recognize::MatchSpec;
 use crate::syntax::TextRange;
 use crate::types::SqlType;
 
@@ -264,7 +264,9 @@ impl Relation {
             Operator::Step(step @ (Step::Project(_) | Step::Extend(_))) => {
                 let input = self.inputs.remove(0);
                 let conditions = match step {
-                    Step::Project(row) => conditions.iter().map(|one| one.substitute(row)).collect(),
+                    Step::Project(row) => {
+                        conditions.iter().map(|one| one.substitute(row)).collect()
+                    }
                     Step::Extend(more) => {
                         let kept = input.columns.iter().enumerate();
                         let kept = kept.map(|(at, of)| Expression::column(at, of.ty));
@@ -280,7 +282,9 @@ impl Relation {
                 self.inputs = inputs.map(|input| input.filter(conditions.clone())).collect();
                 self
             }
-            Operator::Join { join_type: JoinType::InnerOrOuter(_), as_of: None, .. } => self.push_into_join(conditions),
+            Operator::Join { join_type: JoinType::InnerOrOuter(_), as_of: None, .. } => {
+                self.push_into_join(conditions)
+            }
             Operator::Over { .. } => self.rewrite_as_top_n(conditions),
             _ => self.add_filter(conditions),
         }
@@ -295,7 +299,9 @@ impl Relation {
     }
 
     fn push_into_join(mut self, conditions: Vec<Expression>) -> Relation {
-        let Operator::Join { join_type: JoinType::InnerOrOuter(outer), on, .. } = &mut self.operator else {
+        let Operator::Join { join_type: JoinType::InnerOrOuter(outer), on, .. } =
+            &mut self.operator
+        else {
             return self.add_filter(conditions);
         };
         let left_width = self.inputs[0].width();
@@ -313,7 +319,9 @@ impl Relation {
             };
             match (uses(0), uses(1)) {
                 (true, false) if !outer[1] => pushed[0].push(condition),
-                (false, true) if !outer[0] => pushed[1].push(condition.remap_columns(&|at| at - left_width)),
+                (false, true) if !outer[0] => {
+                    pushed[1].push(condition.remap_columns(&|at| at - left_width))
+                }
                 _ if *outer == [false; 2] => on.push(condition),
                 _ => residual.push(condition),
             }
@@ -468,7 +476,9 @@ pub(crate) fn as_equi_join(
     };
     let side = |expr: &Expression| {
         let uses = |side: usize| {
-            expr.any_leaf(&|node| matches!(node, Node::Column(at) if usize::from(*at >= left_width) == side))
+            expr.any_leaf(
+                &|node| matches!(node, Node::Column(at) if usize::from(*at >= left_width) == side),
+            )
         };
         match (uses(0), uses(1)) {
             (true, false) => Some(0),
@@ -514,15 +524,27 @@ pub(crate) struct ChangelogTraits {
 
 impl ChangelogTraits {
     /// Returns traits with no key and unknown monotonicity.
-    pub(crate) fn unknown(width: usize, has_updates: bool, follows_watermark: bool) -> ChangelogTraits {
+    pub(crate) fn unknown(
+        width: usize,
+        has_updates: bool,
+        follows_watermark: bool,
+    ) -> ChangelogTraits {
         let monotonicity = vec![Monotonicity::Unknown; width];
-        ChangelogTraits { has_updates, has_deletes: has_updates, follows_watermark, key: None, monotonicity }
+        ChangelogTraits {
+            has_updates,
+            has_deletes: has_updates,
+            follows_watermark,
+            key: None,
+            monotonicity,
+        }
     }
 
     /// Accounts for a filter, which can turn an update into a delete.
     fn apply_filter(&mut self, condition: &Expression) {
-        let changes = |at: &usize| self.monotonicity.get(*at).is_some_and(|of| *of != Monotonicity::Constant);
-        let can_change = condition.any_leaf(&|node| matches!(node, Node::Column(at) if changes(at)));
+        let changes =
+            |at: &usize| self.monotonicity.get(*at).is_some_and(|of| *of != Monotonicity::Constant);
+        let can_change =
+            condition.any_leaf(&|node| matches!(node, Node::Column(at) if changes(at)));
         self.has_deletes |= self.has_updates && can_change;
     }
 }
@@ -533,12 +555,16 @@ pub(crate) fn traits_after(mut changes: ChangelogTraits, steps: &[Step]) -> Chan
         match step {
             Step::Format(_) => {}
             Step::Filter(condition) => changes.apply_filter(condition),
-            Step::Extend(more) => changes.monotonicity.extend(more.iter().map(|_| Monotonicity::Unknown)),
+            Step::Extend(more) => {
+                changes.monotonicity.extend(more.iter().map(|_| Monotonicity::Unknown))
+            }
             Step::Windows(..) => changes.monotonicity.extend([Monotonicity::Unknown; 3]),
             Step::Repeat(_) => changes.key = None,
             Step::LookUp { join_type: JoinType::InnerOrOuter(_), width, .. } => {
                 changes.key = None;
-                changes.monotonicity.resize(changes.monotonicity.len() + width, Monotonicity::Unknown);
+                changes
+                    .monotonicity
+                    .resize(changes.monotonicity.len() + width, Monotonicity::Unknown);
             }
             Step::LookUp { on, .. } => on.iter().for_each(|on| changes.apply_filter(on)),
             Step::Project(row) => {
@@ -547,8 +573,10 @@ pub(crate) fn traits_after(mut changes: ChangelogTraits, steps: &[Step]) -> Chan
                     at.unwrap_or(Monotonicity::Unknown)
                 };
                 let monotonicity = row.iter().map(trend).collect();
-                let projected_index = |at: &usize| row.iter().position(|one| one.as_column() == Some(*at));
-                let key = changes.key.as_ref().and_then(|key| key.iter().map(projected_index).collect());
+                let projected_index =
+                    |at: &usize| row.iter().position(|one| one.as_column() == Some(*at));
+                let key =
+                    changes.key.as_ref().and_then(|key| key.iter().map(projected_index).collect());
                 changes = ChangelogTraits { monotonicity, key, ..changes };
             }
         }

@@ -7,7 +7,7 @@ use stormglass_sim::settings::SettingsError;
 
 use crate::cast;
 use crate::catalog::{ChangelogMode, Table};
-use crate::oracle::{TableContents, BatchEvaluator, BatchEvalError, Row};
+use crate::oracle::{BatchEvalError, BatchEvaluator, Row, TableContents};
 use crate::query::Planner;
 use crate::relation::{Column, Step};
 use crate::syntax::{self, Statement, error_at};
@@ -103,16 +103,22 @@ pub fn select(tables: &[StaticTable], query: &str) -> Result<StaticTable, Settin
     let planner = Planner { tables: &declared, views: &BTreeMap::new(), is_bounded: true };
     let relation = planner.plan_query(&parsed)?;
     let columns: Vec<String> = relation.columns.iter().map(|column| column.name.clone()).collect();
-    let output_fields = relation.columns.iter().map(|column| (column.name.clone(), column.ty)).collect();
+    let output_fields =
+        relation.columns.iter().map(|column| (column.name.clone(), column.ty)).collect();
     let types = relation.columns.iter().map(|column| Some(column.ty.to_string())).collect();
     let output_columns = relation.columns.clone();
     let relation = relation.step(Step::Format(output_fields), output_columns);
-    let rows = BatchEvaluator { tables: &contents, is_unordered: false, late: None }.evaluate(&relation);
+    let rows =
+        BatchEvaluator { tables: &contents, is_unordered: false, late: None }.evaluate(&relation);
     let rows = rows.map_err(|why| match why {
-        BatchEvalError::Error(error) => error_at(&location, error.0, "use TRY_CAST, or leave such rows out"),
-        BatchEvalError::OrderDependent(_) | BatchEvalError::StreamOnly => {
-            error_at(&location, "this query needs a stream", "write it as `topology.sql` of a scenario")
+        BatchEvalError::Error(error) => {
+            error_at(&location, error.0, "use TRY_CAST, or leave such rows out")
         }
+        BatchEvalError::OrderDependent(_) | BatchEvalError::StreamOnly => error_at(
+            &location,
+            "this query needs a stream",
+            "write it as `topology.sql` of a scenario",
+        ),
     })?;
     Ok(StaticTable { name: "result".into(), columns, types, rows })
 }

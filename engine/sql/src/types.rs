@@ -93,7 +93,8 @@ impl SqlType {
             "DOUBLE" | "DOUBLE PRECISION" => Double,
             "DECIMAL" | "DEC" | "NUMERIC" => {
                 let (precision, scale) = (number(10), numbers.get(1).copied().unwrap_or(0));
-                let fits = (1..=u32::from(MAX_PRECISION)).contains(&precision) && scale <= precision;
+                let fits =
+                    (1..=u32::from(MAX_PRECISION)).contains(&precision) && scale <= precision;
                 return fits.then_some(Decimal(precision as u8, scale as u8));
             }
             "CHAR" => Char(length(1, MAX_RESULT_LENGTH as u32)?),
@@ -152,20 +153,21 @@ impl SqlType {
             (a, b) if a == b => a,
             (Null, one) | (one, Null) => one,
             (a, b) if a.is_integer() && b.is_integer() => {
-                if a.precision_scale() > b.precision_scale() {
-                    a
-                } else {
-                    b
-                }
+                if a.precision_scale() > b.precision_scale() { a } else { b }
             }
             (Float, b) | (b, Float) if b.is_integer() => Float,
-            (a, b) if a.is_number() && b.is_number() => match (a.precision_scale(), b.precision_scale()) {
-                (Some((p, s)), Some((q, t))) => {
-                    let scale = s.max(t);
-                    capped_decimal(u32::from((p - s).max(q - t)) + u32::from(scale), scale.into())
+            (a, b) if a.is_number() && b.is_number() => {
+                match (a.precision_scale(), b.precision_scale()) {
+                    (Some((p, s)), Some((q, t))) => {
+                        let scale = s.max(t);
+                        capped_decimal(
+                            u32::from((p - s).max(q - t)) + u32::from(scale),
+                            scale.into(),
+                        )
+                    }
+                    _ => Double,
                 }
-                _ => Double,
-            },
+            }
             (Char(a) | Varchar(a), Char(b) | Varchar(b)) => Varchar(a.max(b)),
             (Time(a), Time(b)) => Time(a.max(b)),
             (Timestamp(a), Timestamp(b)) => Timestamp(a.max(b)),
@@ -184,7 +186,9 @@ impl SqlType {
             return None;
         }
         let common = self.common_type(other)?;
-        let (Decimal(..), Some((p, s)), Some((q, t))) = (common, self.precision_scale(), other.precision_scale()) else {
+        let (Decimal(..), Some((p, s)), Some((q, t))) =
+            (common, self.precision_scale(), other.precision_scale())
+        else {
             // A remainder has the type of the divisor.
             return Some(if op == Arithmetic::Remainder { other } else { common });
         };

@@ -28,7 +28,13 @@ impl SourceTracker {
     pub(crate) fn new(positions: &[Root]) -> Self {
         let pending = PendingRecords::new(positions);
         let committed = pending.positions();
-        SourceTracker { pending, acker: Acker::new(), committed, is_replaying: false, first_partition: 0 }
+        SourceTracker {
+            pending,
+            acker: Acker::new(),
+            committed,
+            is_replaying: false,
+            first_partition: 0,
+        }
     }
 
     /// Whether the broker has confirmed these offsets, or later ones, as durable.
@@ -57,10 +63,15 @@ impl SourceTracker {
     /// Returns the positions to fetch next and the number of records from each, or `None` if the
     /// pending limit is reached. Failed records come before new ones. For a queue, the positions
     /// are empty because the queue decides.
-    pub(crate) fn next_fetch(&mut self, positions: &[Root], env: &mut Env) -> Option<(Vec<Root>, u32)> {
+    pub(crate) fn next_fetch(
+        &mut self,
+        positions: &[Root],
+        env: &mut Env,
+    ) -> Option<(Vec<Root>, u32)> {
         let settings = env.cluster.recovery.acking()?;
         let (cap, limit) = (settings.max_pending as usize, env.cluster.flow.fetch as usize);
-        let (in_flight, waiting) = (self.pending.in_flight_count(), self.pending.replay_queue().len());
+        let (in_flight, waiting) =
+            (self.pending.in_flight_count(), self.pending.replay_queue().len());
         let mut room = cap.saturating_sub(in_flight).min(limit);
         if room < limit && env.cx.bug(PlantedBug::PendingUnlimited) {
             room = limit;
@@ -69,7 +80,10 @@ impl SourceTracker {
             return (room > 0).then_some((Vec::new(), room as u32));
         }
         self.is_replaying = waiting > 0;
-        if self.is_replaying && in_flight + waiting >= cap && env.cx.bug(PlantedBug::CapBlocksRetries) {
+        if self.is_replaying
+            && in_flight + waiting >= cap
+            && env.cx.bug(PlantedBug::CapBlocksRetries)
+        {
             return None;
         }
         if self.is_replaying {

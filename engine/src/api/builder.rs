@@ -247,7 +247,10 @@ impl TopologyBuilder {
         }
         let topology_error = |message: String| TopologyError { component: None, message };
         if sorted.is_empty() {
-            return Err(topology_error(format!("topology `{}` has no component: add a spout", self.name)));
+            return Err(topology_error(format!(
+                "topology `{}` has no component: add a spout",
+                self.name
+            )));
         }
         if self.max_parallelism == 0 {
             return Err(topology_error(
@@ -267,7 +270,8 @@ impl TopologyBuilder {
         if !with_writes.is_empty() {
             sorted = with_writes.iter().collect();
         }
-        let timer_slots: Vec<Option<u16>> = declared.iter_mut().map(timing::add_timer_cell).collect();
+        let timer_slots: Vec<Option<u16>> =
+            declared.iter_mut().map(timing::add_timer_cell).collect();
         let with_watermarks = timing::wire_watermarks(&sorted, &mut declared)?;
         if !with_watermarks.is_empty() {
             sorted = with_watermarks.iter().map(|(component, _)| component).collect();
@@ -277,7 +281,8 @@ impl TopologyBuilder {
         for (at, builder) in sorted.iter().enumerate() {
             let mut component =
                 builder.validate(at, first_task, &sorted, &ids, &declared, self.max_parallelism)?;
-            component.timing = with_watermarks.get(at).map(|(_, timing)| *timing).unwrap_or_default();
+            component.timing =
+                with_watermarks.get(at).map(|(_, timing)| *timing).unwrap_or_default();
             component.timing.timer_slot = timer_slots[at];
             component.timing.has_processing_timers = declared[at].has_processing_timers;
             component.partitions = builder.partitions(&self.topics)?;
@@ -286,7 +291,9 @@ impl TopologyBuilder {
         }
         let order = sort_topologically(&components)?;
         let has_processing_timers = declared.iter().any(|of| of.has_processing_timers);
-        if self.commutative && !with_watermarks.is_empty() || self.commutative_outputs && has_processing_timers {
+        if self.commutative && !with_watermarks.is_empty()
+            || self.commutative_outputs && has_processing_timers
+        {
             return Err(topology_error(
                 "it is declared commutative, but a bolt sets timers: the state at the end depends \
                  on what was late, and processing time on the clock. Declare \
@@ -328,7 +335,11 @@ impl ComponentBuilder {
     }
     /// Subscribes to a named stream as [`ComponentBuilder::fields`] does.
     pub fn fields_stream(&mut self, from: &str, stream: &str, fields: &[&str]) -> &mut Self {
-        self.subscribe(from, stream, GroupingSpec::Fields(fields.iter().map(SmolStr::new).collect()))
+        self.subscribe(
+            from,
+            stream,
+            GroupingSpec::Fields(fields.iter().map(SmolStr::new).collect()),
+        )
     }
     /// Subscribes to a stream: busy tasks receive fewer tuples, and tasks on other machines receive
     /// tuples only when the nearby tasks are busy.
@@ -342,7 +353,11 @@ impl ComponentBuilder {
     }
     /// Subscribes to a stream: tuples with equal values of the fields `by` go to one of two tasks.
     pub fn partial_key_grouping(&mut self, from: &str, stream: &str, by: &[&str]) -> &mut Self {
-        self.subscribe(from, stream, GroupingSpec::PartialKey(by.iter().map(SmolStr::new).collect()))
+        self.subscribe(
+            from,
+            stream,
+            GroupingSpec::PartialKey(by.iter().map(SmolStr::new).collect()),
+        )
     }
     /// Subscribes to a stream without a preference: each tuple goes to a random task.
     pub fn none_grouping(&mut self, from: &str, stream: &str) -> &mut Self {
@@ -520,7 +535,15 @@ impl ComponentBuilder {
         }
         let own = declared[at].clone();
         let reads = self.foreign_reads(all, ids, declared, &own)?;
-        let Declarer { streams, cells, operator_cells, has_partition_state: remembers, manual_ack, error: mistake, .. } = own;
+        let Declarer {
+            streams,
+            cells,
+            operator_cells,
+            has_partition_state: remembers,
+            manual_ack,
+            error: mistake,
+            ..
+        } = own;
         if let Some(mistake) = mistake.or(self.invalid_call.map(String::from)) {
             return Err(self.error(mistake));
         }
@@ -568,7 +591,8 @@ impl ComponentBuilder {
                 "it subscribes twice to stream `{stream}` of `{from}`: remove one subscription"
             )));
         }
-        let has_broadcast_state = operator_cells.iter().any(|cell| cell.kind == CellKind::Broadcast);
+        let has_broadcast_state =
+            operator_cells.iter().any(|cell| cell.kind == CellKind::Broadcast);
         if has_broadcast_state && !inputs.iter().any(|i| matches!(i.grouping, Grouping::All)) {
             return Err(self.error(
                 "it has broadcast state, which only tuples of an input grouped by `all` can write: \
@@ -645,7 +669,8 @@ impl ComponentBuilder {
             }
         }
         let all = || cells.iter().chain(operator);
-        let duplicate = all().find(|cell| all().filter(|other| other.name == cell.name).count() > 1);
+        let duplicate =
+            all().find(|cell| all().filter(|other| other.name == cell.name).count() > 1);
         if let Some(cell) = duplicate {
             return Err(self.error(format!(
                 "it declares two states called `{}`: names must be unique, because they identify \
@@ -683,7 +708,8 @@ impl ComponentBuilder {
         };
         let declared = &streams[at];
         let is_keyed_sink = matches!(self.kind, ComponentKind::Sink(how) if how.is_keyed());
-        let by = if is_keyed_sink && !key.is_empty() { &GroupingSpec::Fields(key.clone()) } else { by };
+        let by =
+            if is_keyed_sink && !key.is_empty() { &GroupingSpec::Fields(key.clone()) } else { by };
         let grouping = match by {
             GroupingSpec::Fields(names) if names.is_empty() => {
                 return Err(self.error("`.fields(..)` needs at least one field"));
@@ -691,8 +717,12 @@ impl ComponentBuilder {
             GroupingSpec::PartialKey(names) if names.is_empty() => {
                 return Err(self.error("`.partial_key_grouping(..)` needs at least one field"));
             }
-            GroupingSpec::Fields(names) => Grouping::Fields(self.positions(names, &declared.fields)?),
-            GroupingSpec::PartialKey(names) => Grouping::PartialKey(self.positions(names, &declared.fields)?),
+            GroupingSpec::Fields(names) => {
+                Grouping::Fields(self.positions(names, &declared.fields)?)
+            }
+            GroupingSpec::PartialKey(names) => {
+                Grouping::PartialKey(self.positions(names, &declared.fields)?)
+            }
             GroupingSpec::Range(name, boundaries) => {
                 let field = self.position(name, &declared.fields)?;
                 self.check_boundaries(boundaries)?;

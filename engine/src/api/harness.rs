@@ -70,7 +70,7 @@ use crate::api::time::{LateKind, LateTuple, TimeDomain, Timer, WatermarkStrategy
 use crate::api::topology::{Component, ComponentKind, Grouping, Topology};
 use crate::api::tuple::{MessageId, Tuple};
 use crate::api::value::Value;
-use crate::event_time::clock::{WatermarkValve, WatermarkEvent};
+use crate::event_time::clock::{WatermarkEvent, WatermarkValve};
 use crate::grouping::java;
 use crate::model::ids::{ComponentId, Generation, Partition, Root, TaskId};
 use crate::state::operator::OperatorState;
@@ -189,8 +189,12 @@ impl BoltHarness {
         });
         let operator_cells = &component.operator_cells;
         let operator = (!operator_cells.is_empty()).then(|| OperatorState::new(operator_cells));
-        let clock = component.timing.watermark_slot.map(|_| WatermarkValve::new(&topology, component, u16::MAX));
-        let (output, executed, wall_clock, foreign_rows) = (BoltOutput::default(), 0, 0, Vec::new());
+        let clock = component
+            .timing
+            .watermark_slot
+            .map(|_| WatermarkValve::new(&topology, component, u16::MAX));
+        let (output, executed, wall_clock, foreign_rows) =
+            (BoltOutput::default(), 0, 0, Vec::new());
         BoltHarness {
             topology,
             component_id: id,
@@ -317,7 +321,11 @@ impl BoltHarness {
     /// # Errors
     /// As [`BoltHarness::watermark`].
     pub fn idle(&mut self, (input, channel): (usize, u16), idle: bool) -> Outcome {
-        self.on_mark(input, channel, if idle { WatermarkEvent::Idle } else { WatermarkEvent::Active })
+        self.on_mark(
+            input,
+            channel,
+            if idle { WatermarkEvent::Idle } else { WatermarkEvent::Active },
+        )
     }
 
     fn on_mark(&mut self, input: usize, channel: u16, mark: WatermarkEvent) -> Outcome {
@@ -458,7 +466,8 @@ impl BoltContext for HarnessContext<'_> {
     }
     fn read(&mut self, component: &str, state: ValueState) -> Option<Value> {
         let at = self.component.reads.iter().position(|read| read.name == component);
-        let row = at.and_then(|at| self.foreign_rows.get(at)).expect("the bolt declares what it reads");
+        let row =
+            at.and_then(|at| self.foreign_rows.get(at)).expect("the bolt declares what it reads");
         row.get(usize::from(state.slot)).filter(|value| **value != Value::Null).cloned()
     }
 }

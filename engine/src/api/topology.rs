@@ -218,7 +218,8 @@ impl Component {
     /// Whether the component has keyed, operator or partition state. The stored watermark does not
     /// count.
     pub fn has_state(&self) -> bool {
-        let has_cells = self.operator_cells.len() > usize::from(self.timing.watermark_slot.is_some());
+        let has_cells =
+            self.operator_cells.len() > usize::from(self.timing.watermark_slot.is_some());
         self.is_keyed() || self.has_partition_state || has_cells
     }
     /// Returns the index of the task that reads a partition; `None` if this component does not read

@@ -95,7 +95,13 @@ pub struct Batch {
 
 impl Default for Batch {
     fn default() -> Self {
-        Batch { tuples: OpenBatch::default(), size: 0, fingerprint: 0, to_bolt: false, is_inline: true }
+        Batch {
+            tuples: OpenBatch::default(),
+            size: 0,
+            fingerprint: 0,
+            to_bolt: false,
+            is_inline: true,
+        }
     }
 }
 
@@ -273,9 +279,13 @@ impl Batch {
             heads = &heads[run_len..];
             // Usually there is only one run.
             if !heads.is_empty() {
-                remaining = &remaining[run[..run_len].iter().map(|of| usize::from(of.0.arity)).sum()..];
+                remaining =
+                    &remaining[run[..run_len].iter().map(|of| usize::from(of.0.arity)).sum()..];
             }
-            Some((stream, run[..run_len].iter().map(move |(head, _)| (head, take_values(&mut rest, head)))))
+            Some((
+                stream,
+                run[..run_len].iter().map(move |(head, _)| (head, take_values(&mut rest, head))),
+            ))
         })
     }
 }

@@ -190,7 +190,9 @@ impl Value {
         *bytes = rest;
         match tag {
             2 => Some(consume(Value::Int(i64::from_le_bytes(take_array(bytes)?)))),
-            4 => Some(consume(Value::Str(SmolStr::new(core::str::from_utf8(take_bytes(bytes)?).ok()?)))),
+            4 => Some(consume(Value::Str(SmolStr::new(
+                core::str::from_utf8(take_bytes(bytes)?).ok()?,
+            )))),
             _ => Value::decode_slow(tag, bytes).map(consume),
         }
     }
@@ -261,7 +263,8 @@ pub fn rank(key: &[Value]) -> u32 {
         Some(Value::Str(s)) => {
             let bytes = s.as_bytes();
             let zero_padded = || core::array::from_fn(|at| bytes.get(at).copied().unwrap_or(0));
-            1 << 31 | u32::from_be_bytes(bytes.first_chunk().copied().unwrap_or_else(zero_padded)) >> 1
+            1 << 31
+                | u32::from_be_bytes(bytes.first_chunk().copied().unwrap_or_else(zero_padded)) >> 1
         }
         Some(Value::Bytes(_) | Value::List(_)) => u32::MAX,
     }

@@ -13,7 +13,7 @@ use stormglass_sim::time::Span;
 
 use super::{MAIN, ReadPurpose, Store};
 use crate::message::Message;
-use crate::message::lookup::{LookupOutcome, LookupResponse, Lookup};
+use crate::message::lookup::{Lookup, LookupOutcome, LookupResponse};
 use crate::model::files::{FileId, FileReadError};
 use crate::protocol::Cx;
 use crate::state::rows::FileRows;
@@ -49,7 +49,8 @@ impl Store {
                 return;
             };
             if let Some(row) = rows.find(&lookup.key) {
-                let found = row.map_or(LookupOutcome::Deleted, |row| LookupOutcome::Row(row.clone()));
+                let found =
+                    row.map_or(LookupOutcome::Deleted, |row| LookupOutcome::Row(row.clone()));
                 return self.reply_lookup(conn, &lookup, found, cx);
             }
         }
@@ -57,7 +58,12 @@ impl Store {
     }
 
     /// Resumes or fails the lookups that waited for a file to be read.
-    pub(super) fn on_rows_read(&mut self, id: FileId, data: Result<Payload, FileReadError>, cx: &mut Cx) {
+    pub(super) fn on_rows_read(
+        &mut self,
+        id: FileId,
+        data: Result<Payload, FileReadError>,
+        cx: &mut Cx,
+    ) {
         let waiting = self.lookups.waiting.remove(&id).unwrap_or_default();
         match data.and_then(|data| FileRows::parse(&data).ok_or(FileReadError::Rotten)) {
             Ok(rows) => {
@@ -77,7 +83,8 @@ impl Store {
         cx.spend(MAIN, LOOKUP_CPU);
         let Lookup { task, generation, key: name, files } = lookup;
         let (task, generation, name, first) = (*task, *generation, name.clone(), files[0].0);
-        let reply = LookupResponse { task, generation, key: name, first_file: first, result: found };
+        let reply =
+            LookupResponse { task, generation, key: name, first_file: first, result: found };
         self.replies.write(conn, Message::LookupReply(reply.into()), cx);
     }
 }

@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use stormglass_sim::node::{ConnId, DiskOp, DiskTicket, FileName};
 use stormglass_sim::sorted::SortedMap;
 
-use super::{MAIN, Store, PARTIAL_DIR, path_of};
+use super::{MAIN, PARTIAL_DIR, Store, path_of};
 use crate::checkpoint_store::pipeline::PutPacket;
 use crate::message::Message;
 use crate::model::files::{FileId, Replicas};
@@ -226,7 +226,13 @@ impl Store {
     }
 
     /// Handles the final result from the downstream stores of a pipeline.
-    pub(crate) fn on_downstream_done(&mut self, name: WriteId, durable: bool, stores: Replicas, cx: &mut Cx) {
+    pub(crate) fn on_downstream_done(
+        &mut self,
+        name: WriteId,
+        durable: bool,
+        stores: Replicas,
+        cx: &mut Cx,
+    ) {
         if self.on_copy_done(name, durable, cx) {
             return;
         }
@@ -264,7 +270,9 @@ impl Store {
     /// Fails the writes and copies that used a lost connection to another store.
     pub(crate) fn on_peer_lost(&mut self, index: u16, conn: ConnId, cx: &mut Cx) {
         // A write that is durable downstream no longer needs the connection.
-        for name in self.matching_writes(|f| f.downstream == Some((index, conn)) && f.downstream_replicas.is_none()) {
+        for name in self.matching_writes(|f| {
+            f.downstream == Some((index, conn)) && f.downstream_replicas.is_none()
+        }) {
             match cx.bug(PlantedBug::PipelineFailureHidden) {
                 true => self.on_downstream_done(name, true, Replicas::one(index), cx),
                 false => self.fail_write(name, Replicas::one(index), cx),

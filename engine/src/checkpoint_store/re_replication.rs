@@ -42,7 +42,8 @@ impl Store {
     ) {
         let CopyRequest { file, to, generation, pipeline } = *copy;
         let is_corrupt = matches!(data, Err(FileReadError::Rotten));
-        if to == self.own_index(cx) && (data.is_ok() || is_corrupt && cx.bug(PlantedBug::RotOverlooked))
+        if to == self.own_index(cx)
+            && (data.is_ok() || is_corrupt && cx.bug(PlantedBug::RotOverlooked))
         {
             let done = Message::Copied { id: file.id, to, durable: true };
             return self.replies.write(requester, done, cx);
@@ -52,17 +53,24 @@ impl Store {
             Err(flaw) => {
                 if flaw != FileReadError::Unknown {
                     let store = self.own_index(cx);
-                    self.replies.write(requester, Message::ReplicaDamaged { id: file.id, store }, cx);
+                    self.replies.write(
+                        requester,
+                        Message::ReplicaDamaged { id: file.id, store },
+                        cx,
+                    );
                 }
                 let done = Message::Copied { id: file.id, to, durable: false };
                 return self.replies.write(requester, done, cx);
             }
         };
         let packet = self.cluster.store.packet.0;
-        let mut upload = Upload::new(file.id, generation, data, packet).with_first_pipeline(pipeline);
+        let mut upload =
+            Upload::new(file.id, generation, data, packet).with_first_pipeline(pipeline);
         upload.begin(Vec::from([to]));
         let to = (to, self.peer(to, cx));
-        self.copies.0.insert((file.id, pipeline), OutgoingCopy { requester, to, generation, upload });
+        self.copies
+            .0
+            .insert((file.id, pipeline), OutgoingCopy { requester, to, generation, upload });
         self.send_copy_packets((file.id, pipeline), cx);
     }
 

@@ -9,8 +9,8 @@ use stormglass_sim::time::{Instant, Span};
 
 use super::pending_request::{PendingRequest, TimerOutcome};
 use crate::cluster::Cluster;
-use crate::message::{ClientRequest, ClientOperation, Message};
-use crate::observation::{RegisterOp, Observation, OperationId};
+use crate::message::{ClientOperation, ClientRequest, Message};
+use crate::observation::{Observation, OperationId, RegisterOp};
 use crate::protocol::Cx;
 
 /// Operations that a client performs.
@@ -103,12 +103,18 @@ impl Client {
                 let key = cx.below(u64::from(*registers).max(1)) as u16;
                 // Distinct values leave few possible linearizations of a history.
                 let value = cx.random() >> 32 | 1;
-                let calls = [RegisterOp::Read, RegisterOp::Read, RegisterOp::Set(value), RegisterOp::Add(value)];
+                let calls = [
+                    RegisterOp::Read,
+                    RegisterOp::Read,
+                    RegisterOp::Set(value),
+                    RegisterOp::Add(value),
+                ];
                 let call = calls[cx.below(calls.len() as u64) as usize];
                 ClientOperation::Call(key, if *writes { call } else { RegisterOp::Read })
             }
             Workload::Script(steps) => {
-                let ClientStep { request: asked, timeout: patience, .. } = &steps[self.pending.request_count as usize];
+                let ClientStep { request: asked, timeout: patience, .. } =
+                    &steps[self.pending.request_count as usize];
                 deadline = patience.map_or(Instant::FAR, |patience| cx.now() + patience);
                 asked.clone()
             }

@@ -50,7 +50,15 @@ pub(crate) enum TimerOutcome {
 impl PendingRequest {
     pub(crate) fn new(cluster: Arc<Cluster>) -> Self {
         let (request_count, request, timer) = (0, None, None);
-        PendingRequest { cluster, request_count, request, coordinator_index: 0, redirects: 0, deadline: Instant::FAR, timer }
+        PendingRequest {
+            cluster,
+            request_count,
+            request,
+            coordinator_index: 0,
+            redirects: 0,
+            deadline: Instant::FAR,
+            timer,
+        }
     }
 
     /// Whether a reply is awaited.

@@ -18,7 +18,7 @@ use crate::api::value::{self, Value};
 use crate::cluster::Cluster;
 use crate::grouping;
 use crate::grouping::java;
-use crate::message::{ClientRequest, ClientOperation, Message, not_to};
+use crate::message::{ClientOperation, ClientRequest, Message, not_to};
 use crate::model::assignment::Assignment;
 use crate::model::codec::Encode;
 use crate::model::ids::{ComponentId, Generation, TaskId};
@@ -140,7 +140,9 @@ impl QueryClient {
                 self.on_timer(cx);
             }
             Event::Datagram { message, .. } => match message {
-                Message::Placement { number, assignment } => self.on_placement(number, assignment, cx),
+                Message::Placement { number, assignment } => {
+                    self.on_placement(number, assignment, cx)
+                }
                 Message::NotLeader { number, leader } => self.on_redirect(number, leader, cx),
                 Message::QueryReply { number, generation, row } => {
                     self.on_owner_reply(number, generation, row, cx);
@@ -239,7 +241,13 @@ impl QueryClient {
         let number = self.next_number(cx);
         let coordinators: &Vec<NodeId> = &self.cluster.coordinators;
         let to = coordinators[self.coordinator_index % coordinators.len()];
-        cx.send(to, Message::ClientRequest(Arc::new(ClientRequest { number, operation: ClientOperation::Placement })));
+        cx.send(
+            to,
+            Message::ClientRequest(Arc::new(ClientRequest {
+                number,
+                operation: ClientOperation::Placement,
+            })),
+        );
         self.reset_timer(RETRY_TIMEOUT, cx);
         number
     }
@@ -277,7 +285,8 @@ impl QueryClient {
         };
         if is_expected {
             let coordinators = &self.cluster.coordinators;
-            let leader_index = leader.and_then(|to| coordinators.iter().position(|node| *node == to));
+            let leader_index =
+                leader.and_then(|to| coordinators.iter().position(|node| *node == to));
             self.coordinator_index = leader_index.unwrap_or(self.coordinator_index + 1);
             self.redirected = true;
             self.reset_timer(RETRY_BACKOFF, cx);
@@ -304,7 +313,10 @@ impl QueryClient {
             self.set_phase(QueryPhase::Idle);
             return self.reset_timer(RETRY_BACKOFF, cx);
         };
-        self.confirm(OwnerReply { request: question, generation, row: value::fingerprint(&row) }, cx);
+        self.confirm(
+            OwnerReply { request: question, generation, row: value::fingerprint(&row) },
+            cx,
+        );
     }
 
     fn complete_query(&mut self, answer: OwnerReply, cx: &mut Cx) {

@@ -1,4 +1,5 @@
-//! Cassandra: the [`model`] of a replicated table, the [`node`] process, and the `client` in a worker.
+//! Cassandra: the [`model`] of a replicated table, the [`node`] process, and the `client` in a
+//! worker.
 
 pub(crate) mod client;
 pub mod model;

@@ -1,5 +1,6 @@
-//! Kafka: the [`model`] of topics, the [`broker`] process that serves the input, `sink_transactions`
-//! for transactional sinks, and `changelog_topics` for jobs that recover as Kafka Streams does.
+//! Kafka: the [`model`] of topics, the [`broker`] process that serves the input,
+//! `sink_transactions` for transactional sinks, and `changelog_topics` for jobs that recover as
+//! Kafka Streams does.
 
 pub mod broker;
 pub(crate) mod changelog_topics;

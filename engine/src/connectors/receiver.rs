@@ -6,9 +6,9 @@
 //! `transaction.timeout.ms`; a late commit receives an error. Timeouts use the machine's monotonic
 //! clock, and start over when the receiver restarts.
 //!
-//! Sinks without transactions write to `direct_writes`s, or add to what is there, or to `sum_tables`. The
-//! receiver can be a queue broker: then it keeps their records as `sink_queue`. It can also be a
-//! relational `sink_tables`, with rows that can be looked up.
+//! Sinks without transactions write to `direct_writes`s, or add to what is there, or to
+//! `sum_tables`. The receiver can be a queue broker: then it keeps their records as `sink_queue`.
+//! It can also be a relational `sink_tables`, with rows that can be looked up.
 //!
 //! Its log on disk is a sequence of frames (see [`log`]); what is visible is decided by the log
 //! alone, so a restarted receiver goes on where it was. A log that has grown is rewritten
@@ -43,8 +43,8 @@ mod direct_writes;
 pub mod log;
 mod log_writer;
 
-use direct_writes::{SinkTables, PendingWrite};
-use log::{EncodedFrames, TransactionExpiry, Frame, SinkOutput};
+use direct_writes::{PendingWrite, SinkTables};
+use log::{EncodedFrames, Frame, SinkOutput, TransactionExpiry};
 use log_writer::{LogIoResult, LogWriter};
 
 const MAIN: Lane = Lane(0);
@@ -272,7 +272,14 @@ impl Receiver {
                     self.table.commit(conn, transaction);
                 }
             }
-            &ReceiverRequest::Subscribe { task, generation, lane, retained: held, standby, local } => {
+            &ReceiverRequest::Subscribe {
+                task,
+                generation,
+                lane,
+                retained: held,
+                standby,
+                local,
+            } => {
                 let reader = Subscriber::new(conn, (generation, lane), held, (standby, local));
                 self.table.subscribe(task, reader);
             }
@@ -365,7 +372,11 @@ impl Receiver {
             self.replies.write(conn, reply, cx);
             return;
         }
-        self.log.append_and_sync(Frame::encode_all(&frames), AfterSync::Publish { conn, ids, reply }, cx);
+        self.log.append_and_sync(
+            Frame::encode_all(&frames),
+            AfterSync::Publish { conn, ids, reply },
+            cx,
+        );
     }
 
     fn abort_older(&mut self, task: TaskId, than: Generation, cx: &mut Cx) {
@@ -409,7 +420,11 @@ impl Receiver {
         let transactions = self.transactions.begin_expiry(cx.now());
         if !transactions.is_empty() {
             let frame = Frame::Expired { transactions: transactions.clone() };
-            self.log.append_and_sync(Frame::encode_all(&[frame]), AfterSync::Expire { transactions }, cx);
+            self.log.append_and_sync(
+                Frame::encode_all(&[frame]),
+                AfterSync::Expire { transactions },
+                cx,
+            );
         }
         self.set_expiry_timer(cx);
     }
@@ -445,13 +460,16 @@ impl Receiver {
                             self.topics.report_committed(&transaction, cx);
                             announced = true;
                         }
-                        PendingWrite::Subscribe(task, reader) => self.topics.subscribe(task, reader),
+                        PendingWrite::Subscribe(task, reader) => {
+                            self.topics.subscribe(task, reader)
+                        }
                         PendingWrite::Record(task, generation, output) => {
                             if let Some(messages) = &mut self.messages {
                                 messages.add(task, generation, output);
                             }
                         }
-                        PendingWrite::Row(..) | PendingWrite::Sums(_) | PendingWrite::Stored(_) => {}
+                        PendingWrite::Row(..) | PendingWrite::Sums(_) | PendingWrite::Stored(_) => {
+                        }
                     }
                 }
                 self.topics.send_updates(&mut self.replies, cx);
@@ -591,13 +609,21 @@ impl Receiver {
                     unannounced.push(transaction);
                 }
                 Frame::TasksReported => unannounced.clear(),
-                Frame::Topics { task, transactions, incarnation: life, state, bytes_per_key: key_weight, inbox } => {
+                Frame::Topics {
+                    task,
+                    transactions,
+                    incarnation: life,
+                    state,
+                    bytes_per_key: key_weight,
+                    inbox,
+                } => {
                     self.topics.restore((task, transactions, life), (&state, key_weight), inbox);
                 }
             }
         }
         if let Some(database) = &mut self.table.database {
-            let known: Vec<TransactionId> = self.transactions.iter_open().map(|(id, _)| id).collect();
+            let known: Vec<TransactionId> =
+                self.transactions.iter_open().map(|(id, _)| id).collect();
             database.keep_only(&known);
             for id in known {
                 if cx.bug(PlantedBug::PreparedForgotten) {
@@ -632,20 +658,16 @@ fn send_expired(
 ) {
     let TransactionExpiry { checkpoint, records, started_at: began } = expired;
     let age = cx.wall_clock().since(began);
-    let notice = ExpiredTransaction { id, requested_in: request_generation, checkpoint, records, age };
+    let notice =
+        ExpiredTransaction { id, requested_in: request_generation, checkpoint, records, age };
     replies.write(conn, Message::TransactionExpired(Arc::new(notice)), cx);
 }
 
 /// Reports the records of a pre-committed transaction.
 fn report_staged(id: TransactionId, checkpoint: CheckpointId, open: &OpenTransaction, cx: &mut Cx) {
     let (task, generation, records) = (id.task, id.generation, open.records.outputs.len() as u32);
-    let staged = |&SinkOutput { root, child, fingerprint: print }: &SinkOutput| Observation::Staged {
-        task,
-        generation,
-        checkpoint,
-        root,
-        child,
-        print,
+    let staged = |&SinkOutput { root, child, fingerprint: print }: &SinkOutput| {
+        Observation::Staged { task, generation, checkpoint, root, child, print }
     };
     cx.observe_all(&open.records.outputs.iter().map(staged).collect::<Vec<_>>());
     cx.observe(Observation::PreCommitted { task, generation, checkpoint, records });

@@ -118,7 +118,9 @@ impl Store {
     /// Handles a message. An object store first applies its rate limit and latency to requests from
     /// tasks.
     pub(crate) fn on_message(&mut self, conn: ConnId, message: Message, cx: &mut Cx) {
-        let Some(objects) = &mut self.objects else { return self.handle_message(conn, message, cx) };
+        let Some(objects) = &mut self.objects else {
+            return self.handle_message(conn, message, cx);
+        };
         let Some((task, generation)) = sender(&message) else {
             return self.handle_message(conn, message, cx);
         };
@@ -189,7 +191,12 @@ impl Store {
 
     /// Handles a completed or failed disk operation. Returns false if it does not belong to an
     /// upload.
-    pub(crate) fn on_upload_step(&mut self, ticket: DiskTicket, succeeded: bool, cx: &mut Cx) -> bool {
+    pub(crate) fn on_upload_step(
+        &mut self,
+        ticket: DiskTicket,
+        succeeded: bool,
+        cx: &mut Cx,
+    ) -> bool {
         let here = Replicas::one(self.own_index(cx));
         let Some(objects) = &mut self.objects else { return false };
         let Some((name, step)) = objects.tickets.remove(&ticket) else { return false };
@@ -226,8 +233,9 @@ impl Store {
     fn remove_abandoned(&mut self, cx: &mut Cx) {
         let Some(objects) = &mut self.objects else { return };
         let (now, after) = (cx.elapsed(), objects.settings.abandoned_after);
-        let is_abandoned =
-            |upload: &ObjectUpload| !upload.is_completing && now.since(upload.last_request) >= after;
+        let is_abandoned = |upload: &ObjectUpload| {
+            !upload.is_completing && now.since(upload.last_request) >= after
+        };
         let abandoned = objects.uploads.iter().filter(|(_, upload)| is_abandoned(upload));
         for name in abandoned.map(|(name, _)| *name).collect::<Vec<_>>() {
             if !cx.bug(PlantedBug::AbandonedUploadKept) {

@@ -45,7 +45,9 @@ impl Files {
                     self.replication.on_inventory(store, *up_to, files);
                 }
             }
-            Message::ReplicaDamaged { id, store } if usize::from(*store) < env.cluster().stores.len() => {
+            Message::ReplicaDamaged { id, store }
+                if usize::from(*store) < env.cluster().stores.len() =>
+            {
                 env.cx.probe(Probe::ReplicaFlawed);
                 let (checkpoint, task) = (id.checkpoint, id.task);
                 let store_node = env.cluster().stores[usize::from(*store)];
@@ -87,9 +89,12 @@ impl Files {
         if has_savepoints && env.cx.bug(PlantedBug::SavepointsNotMended) {
             files = files_of(env.metadata().retained()).copied().collect();
         }
-        for (file, action) in
-            self.replication.schedule_repairs(&files, settings.replication, settings.lost_after, now)
-        {
+        for (file, action) in self.replication.schedule_repairs(
+            &files,
+            settings.replication,
+            settings.lost_after,
+            now,
+        ) {
             let (from, to) = match action {
                 RepairAction::Record(stores) => {
                     env.propose(Command::SetReplicas { id: file.id, stores });
@@ -100,7 +105,8 @@ impl Files {
             };
             let generation = env.generation();
             let term = env.log.replica.term().0 & 0x7fff;
-            let pipeline = COPY_PIPELINE_BIT | term << 16 | self.replication.next_copy_number() & 0xffff;
+            let pipeline =
+                COPY_PIPELINE_BIT | term << 16 | self.replication.next_copy_number() & 0xffff;
             let copy = Arc::new(CopyRequest { file, to, generation, pipeline });
             env.send(store_conn(from, env), Message::Copy(copy));
         }
@@ -108,13 +114,19 @@ impl Files {
 
     /// Marks a store as reachable, and sends it a discard order, to which it replies with its
     /// inventory.
-    pub(super) fn on_store_connected(&mut self, store: u16, recovery: &dyn CoordinatorRecovery, env: &mut Env) {
+    pub(super) fn on_store_connected(
+        &mut self,
+        store: u16,
+        recovery: &dyn CoordinatorRecovery,
+        env: &mut Env,
+    ) {
         self.replication.on_connected(store);
         if env.cluster().stores.len() > 1
             && let Some(latest) = env.metadata().latest()
         {
             let (up_to, generation) = (latest.checkpoint, env.generation());
-            let order = Discard { up_to, keep: recovery.referenced_files(env.metadata()), generation };
+            let order =
+                Discard { up_to, keep: recovery.referenced_files(env.metadata()), generation };
             env.send(store_conn(store, env), Message::Discard(order.into()));
         }
     }

@@ -116,14 +116,19 @@ pub fn decide(facts: &JobFacts<'_>) -> Decision {
             let timeout = Heartbeats::new(since).deadline(&facts.settings.detector).since(since);
             let wait_is_over = all_ready || facts.now.since(since) >= timeout;
             // If no worker was lost, only the coordinator failed, which is not counted.
-            if wait_is_over && facts.has_restart_strategy && assigned.any(|slot| !slot.same_incarnation) {
+            if wait_is_over
+                && facts.has_restart_strategy
+                && assigned.any(|slot| !slot.same_incarnation)
+            {
                 return Decision::Fail;
             }
             reassign_if(wait_is_over, facts)
         }
         Stage::Fencing | Stage::Deploying => recover_lost_workers(facts).unwrap_or(Decision::Wait),
         Stage::Running if facts.checkpoints_failed && facts.has_restart_strategy => Decision::Fail,
-        Stage::Running if facts.checkpoints_failed => recover_lost_workers(facts).unwrap_or_else(|| reassign_if(true, facts)),
+        Stage::Running if facts.checkpoints_failed => {
+            recover_lost_workers(facts).unwrap_or_else(|| reassign_if(true, facts))
+        }
         Stage::Running => recover_lost_workers(facts).unwrap_or_else(|| rebalance(facts)),
     }
 }
@@ -145,7 +150,9 @@ fn recover_lost_workers(facts: &JobFacts<'_>) -> Option<Decision> {
 fn rebalance(facts: &JobFacts<'_>) -> Decision {
     match facts.rebalancing {
         None => Decision::Wait,
-        Some(Rebalance::AwaitingWorkers { since }) if workers_available(since, facts) => Decision::Prepare,
+        Some(Rebalance::AwaitingWorkers { since }) if workers_available(since, facts) => {
+            Decision::Prepare
+        }
         Some(Rebalance::AwaitingWorkers { .. }) => Decision::Wait,
         Some(Rebalance::AwaitingCheckpoint { since }) => {
             reassign_if(facts.now.since(since) >= facts.settings.deploy_timeout, facts)

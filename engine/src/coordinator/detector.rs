@@ -19,7 +19,7 @@ use alloc::collections::VecDeque;
 
 use stormglass_sim::time::{Instant, Span};
 
-use crate::planted::{PlantedBug, BugSwitches};
+use crate::planted::{BugSwitches, PlantedBug};
 
 #[cfg(test)]
 mod tests;
@@ -28,9 +28,7 @@ mod tests;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Detector {
     /// Suspects a process after a fixed time without a heartbeat.
-    Fixed {
-        timeout: Span,
-    },
+    Fixed { timeout: Span },
     /// Suspects a process when its silence is improbably long.
     Phi {
         /// Phi at which a process is suspected, in thousandths. Must exceed 301: half of all
@@ -54,7 +52,13 @@ impl Detector {
             Detector::Fixed { timeout } => Detector::Fixed { timeout: timeout + interval },
             Detector::Phi { threshold_milli, window, min_deviation, acceptable_pause, .. } => {
                 let first_estimate = interval;
-                Detector::Phi { threshold_milli, window, min_deviation, acceptable_pause, first_estimate }
+                Detector::Phi {
+                    threshold_milli,
+                    window,
+                    min_deviation,
+                    acceptable_pause,
+                    first_estimate,
+                }
             }
         }
     }
@@ -197,7 +201,8 @@ impl Heartbeats {
             (Detector::Phi { .. }, None) => unreachable!("phi expects intervals"),
             (Detector::Fixed { timeout }, _) => Some(timeout),
         };
-        let due = silence.and_then(|silence| self.last_arrival.nanos().checked_add(silence.as_nanos()));
+        let due =
+            silence.and_then(|silence| self.last_arrival.nanos().checked_add(silence.as_nanos()));
         due.map_or(Instant::FAR, Instant)
     }
 
@@ -205,7 +210,10 @@ impl Heartbeats {
     /// the window is full, it is padded with up to two intervals, a quarter above and below the
     /// initial estimate.
     fn distribution(&self, detector: &Detector) -> Option<Normal> {
-        let Detector::Phi { window, min_deviation, acceptable_pause, first_estimate: first, .. } = *detector else {
+        let Detector::Phi {
+            window, min_deviation, acceptable_pause, first_estimate: first, ..
+        } = *detector
+        else {
             return None;
         };
         let first = first.as_nanos().min(MAX_INTERVAL / 2);

@@ -100,9 +100,12 @@ pub fn plan_repair(
     is_lost: impl Fn(&StoreFacts) -> bool,
 ) -> Option<RepairAction> {
     let facts = |at: u16| &stores[usize::from(at)];
-    let has_copy = |at: &u16| !bad_replicas.contains(*at) && !is_lost(facts(*at)) && facts(*at).may_have(file.id);
+    let has_copy = |at: &u16| {
+        !bad_replicas.contains(*at) && !is_lost(facts(*at)) && facts(*at).may_have(file.id)
+    };
     let indexes = 0..stores.len() as u16;
-    let live: Vec<u16> = indexes.clone().filter(|at| file.replicas.contains(*at) && has_copy(at)).collect();
+    let live: Vec<u16> =
+        indexes.clone().filter(|at| file.replicas.contains(*at) && has_copy(at)).collect();
     if live.is_empty() || live.len() >= usize::from(replication) {
         return None;
     }
@@ -185,7 +188,8 @@ impl ReplicationMonitor {
         now: Instant,
     ) -> Vec<(FileRef, RepairAction)> {
         self.pending_copies.retain(|_, copying| now < copying.deadline);
-        let is_lost = |facts: &StoreFacts| facts.down_since.is_some_and(|at| now.since(at) >= lost_after);
+        let is_lost =
+            |facts: &StoreFacts| facts.down_since.is_some_and(|at| now.since(at) >= lost_after);
         let mut due: SortedMap<FileId, (FileRef, RepairAction)> = SortedMap::new();
         let mut known = BTreeSet::new();
         for file in files {
@@ -230,10 +234,17 @@ impl ReplicationMonitor {
         if self.next_verify_at.get(&index).is_some_and(|rested| now < *rested) {
             return None;
         }
-        let ReplicationMonitor { stores, bad_replicas: flawed, pending_copies: copying, verified_at: verified, .. } = self;
+        let ReplicationMonitor {
+            stores,
+            bad_replicas: flawed,
+            pending_copies: copying,
+            verified_at: verified,
+            ..
+        } = self;
         let store = &stores[usize::from(index)];
         let is_flawed = |id: FileId| flawed.get(&id).is_some_and(|flawed| flawed.contains(index));
-        let held = files.iter().filter(|file| file.replicas.contains(index) && store.may_have(file.id));
+        let held =
+            files.iter().filter(|file| file.replicas.contains(index) && store.may_have(file.id));
         let mut oldest = (now, None);
         for file in held.filter(|file| !is_flawed(file.id) && !copying.contains_key(&file.id)) {
             let since = *verified.entry((file.id, index)).or_insert(now);

@@ -119,7 +119,9 @@ impl FailureHistory {
         };
         // Cross-multiplied: each is one window's rate times the running times of both windows.
         let (short_rate, long_rate) = (product(short, long), product(long, short));
-        if short_rate > u128::from(RATE_CHANGE_FACTOR) * long_rate || long_rate > u128::from(RATE_CHANGE_FACTOR) * short_rate {
+        if short_rate > u128::from(RATE_CHANGE_FACTOR) * long_rate
+            || long_rate > u128::from(RATE_CHANGE_FACTOR) * short_rate
+        {
             self.long_window = short;
         }
     }

@@ -19,7 +19,7 @@ use super::decide::{Decision, JobFacts, Rebalance, Stage, decide};
 use super::env::{Env, Job, MetadataLog, ResourceLink, TimerKind};
 use super::metadata::ApplyResult;
 use super::restart::{self, FailureFacts, JobFailures, RestartStrategy};
-use super::workers::{WorkerPool, granted_incarnation, record_heartbeat, slot_count};
+use super::worker_pool::{WorkerPool, granted_incarnation, record_heartbeat, slot_count};
 use crate::event_time::alignment::WatermarkAlignment;
 use crate::message::{Deployment, Message, not_to, to};
 use crate::model::assignment::Assignment;
@@ -32,7 +32,7 @@ use crate::observation::{Observation, Suspicion};
 use crate::planted::PlantedBug;
 use crate::protocol::Cx;
 use crate::recovery;
-use crate::recovery::interface::{CoordinatorRecovery, CoordinatorAction};
+use crate::recovery::interface::{CoordinatorAction, CoordinatorRecovery};
 use crate::services::replies::Replies;
 
 /// Delay before reconnecting to a resource.
@@ -99,7 +99,17 @@ impl Leader {
         }
         let forgets_failures = failures.count > 0 && env.cx.bug(PlantedBug::FailuresForgotten);
         let alignment = WatermarkAlignment::default();
-        (job, Leader { staffing, files, recovery, alignment, monitor_timer: monitor, forgets_failures })
+        (
+            job,
+            Leader {
+                staffing,
+                files,
+                recovery,
+                alignment,
+                monitor_timer: monitor,
+                forgets_failures,
+            },
+        )
     }
 
     /// Steps down and closes all connections, so that peers look for the next leader.
@@ -171,7 +181,9 @@ impl Leader {
             }
             Message::SourceTime { generation, task, time } if generation == env.generation() => {
                 let topology = env.cluster().topology.clone();
-                if let Some(time) = self.alignment.on_source_time((task, time), generation, &topology) {
+                if let Some(time) =
+                    self.alignment.on_source_time((task, time), generation, &topology)
+                {
                     let task = TaskId::BROKER;
                     env.send_to_workers(&Message::SourceTime { generation, task, time });
                 }
@@ -197,7 +209,9 @@ impl Leader {
                 self.reconcile(env);
             }
             CoordinatorAction::CheckpointCompleted => {
-                if let Some(progress @ Rebalance::AwaitingCheckpoint { .. }) = &mut self.staffing.rebalancing {
+                if let Some(progress @ Rebalance::AwaitingCheckpoint { .. }) =
+                    &mut self.staffing.rebalancing
+                {
                     *progress = Rebalance::Checkpointed;
                     self.reconcile(env);
                 }
@@ -266,7 +280,9 @@ impl Leader {
                     false => Stage::Inherited(env.cx.now()),
                 };
             }
-            (ApplyResult::Refused, Command::MarkUnreadable { .. }) => self.files.unreadable_reporter = None,
+            (ApplyResult::Refused, Command::MarkUnreadable { .. }) => {
+                self.files.unreadable_reporter = None
+            }
             (ApplyResult::MarkedUnreadable(_), _) => self.on_checkpoint_condemned(env),
             _ => {
                 let action = self.recovery.on_applied(request, applied, env);
@@ -275,7 +291,12 @@ impl Leader {
         }
     }
 
-    pub(super) fn on_savepoint_request(&mut self, kind: CheckpointKind, requester: ClientRequestId, env: &mut Env) {
+    pub(super) fn on_savepoint_request(
+        &mut self,
+        kind: CheckpointKind,
+        requester: ClientRequestId,
+        env: &mut Env,
+    ) {
         self.recovery.on_savepoint_request(kind, requester, env);
     }
 
@@ -490,7 +511,14 @@ impl Leader {
         let basis = env.metadata().goal().version;
         let ended = self.staffing.generation_end(env);
         env.job.stage = Stage::Deciding;
-        env.propose(Command::Grant { generation, goal_version: basis, ended, workers, tasks, executors });
+        env.propose(Command::Grant {
+            generation,
+            goal_version: basis,
+            ended,
+            workers,
+            tasks,
+            executors,
+        });
     }
 
     /// Starts fencing for a newly granted generation, so that older ones have no further effect.
@@ -614,11 +642,13 @@ impl Leader {
             return;
         }
         let late = env.job.deploying.iter();
-        let is_late = |since: Instant| ignores_progress || now.since(since) >= control.deploy_timeout;
+        let is_late =
+            |since: Instant| ignores_progress || now.since(since) >= control.deploy_timeout;
         let late = late.filter(|(_, since)| is_late(**since));
         let mut late: Vec<NodeId> = late.map(|(node, _)| *node).collect();
         let is_silent = |node: &NodeId| {
-            let last_heartbeat = self.staffing.slots.get(node).map(|slot| slot.heartbeats.last_heartbeat());
+            let last_heartbeat =
+                self.staffing.slots.get(node).map(|slot| slot.heartbeats.last_heartbeat());
             last_heartbeat.is_none_or(|heard| now.since(heard) > control.heartbeat_interval * 3)
         };
         if late.iter().any(is_silent) {
@@ -682,5 +712,7 @@ fn is_fencing_complete(env: &Env) -> bool {
     };
     // Reads by an older generation have no effect, so one broker is enough.
     let broker_fenced = !cluster.uses_broker() || count_fenced(&cluster.brokers) > 0;
-    broker_fenced && count_fenced(&cluster.stores) >= cluster.fence_quorum() && count_fenced(&[cluster.receiver]) > 0
+    broker_fenced
+        && count_fenced(&cluster.stores) >= cluster.fence_quorum()
+        && count_fenced(&[cluster.receiver]) > 0
 }

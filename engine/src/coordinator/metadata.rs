@@ -18,12 +18,14 @@ use super::restart::JobFailures;
 use crate::model::assignment::Assignment;
 use crate::model::checkpoint::{CheckpointKind, CompletedCheckpoint, InitialSavepoint};
 use crate::model::codec::{Decode, Encode};
-use crate::model::command::{Answer, Command, GenerationEnd, PlacementGoal, Request, TransactionProgress};
-use crate::model::files::{FileId, FileRef, SnapshotHandle, Replicas};
+use crate::model::command::{
+    Answer, Command, GenerationEnd, PlacementGoal, Request, TransactionProgress,
+};
+use crate::model::files::{FileId, FileRef, Replicas, SnapshotHandle};
 use crate::model::ids::{Attempt, CheckpointId, Generation};
 use crate::model::state_transaction::{TransactionPhase, TxState};
 use crate::observation::RegisterOp;
-use crate::planted::{PlantedBug, BugSwitches};
+use crate::planted::{BugSwitches, PlantedBug};
 
 /// Result of applying a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -217,16 +219,34 @@ impl Metadata {
         applied
     }
 
-    fn apply_command(&mut self, command: Command, retained: u16, switches: BugSwitches) -> ApplyResult {
+    fn apply_command(
+        &mut self,
+        command: Command,
+        retained: u16,
+        switches: BugSwitches,
+    ) -> ApplyResult {
         match command {
-            Command::Grant { generation, goal_version: basis, ended, workers, tasks, executors } => {
+            Command::Grant {
+                generation,
+                goal_version: basis,
+                ended,
+                workers,
+                tasks,
+                executors,
+            } => {
                 if generation.0 != self.generation().0 + 1 || self.is_stopped {
                     return ApplyResult::Refused;
                 }
                 self.record_generation_end(ended);
                 let attempt = Attempt(self.assignment.as_ref().map_or(0, |a| a.attempt.0) + 1);
-                let assignment =
-                    Assignment { generation, attempt, goal_version: basis, workers, tasks, executors };
+                let assignment = Assignment {
+                    generation,
+                    attempt,
+                    goal_version: basis,
+                    workers,
+                    tasks,
+                    executors,
+                };
                 let assignment = Arc::new(assignment);
                 self.assignment = Some(assignment.clone());
                 ApplyResult::Granted(assignment)
@@ -244,7 +264,9 @@ impl Metadata {
                 self.step_transaction(generation, to, parts, retained, switches)
             }
             Command::SetReplicas { id, stores } => self.record_replicas(id, stores),
-            Command::MarkUnreadable { checkpoint, generation } => self.mark_unreadable(checkpoint, generation),
+            Command::MarkUnreadable { checkpoint, generation } => {
+                self.mark_unreadable(checkpoint, generation)
+            }
             Command::Join { supervisor } => self.set_member(supervisor, true),
             Command::Leave { supervisor } => self.set_member(supervisor, false),
             Command::Rebalance { workers, executors } => {
@@ -289,14 +311,22 @@ impl Metadata {
     }
 
     /// Adds the running time and the failure, if any, of a finished generation to the statistics.
-    fn record_generation_end(&mut self, GenerationEnd { failed, running_time: ran }: GenerationEnd) {
+    fn record_generation_end(
+        &mut self,
+        GenerationEnd { failed, running_time: ran }: GenerationEnd,
+    ) {
         self.experience.add_running_time(ran);
         if failed {
             self.experience.record_failure();
         }
     }
 
-    fn complete(&mut self, completed: CompletedCheckpoint, retained: u16, switches: BugSwitches) -> ApplyResult {
+    fn complete(
+        &mut self,
+        completed: CompletedCheckpoint,
+        retained: u16,
+        switches: BugSwitches,
+    ) -> ApplyResult {
         let newest = self.latest().map_or(CheckpointId(0), |latest| latest.checkpoint);
         let newest = self.savepoints.last().map_or(newest, |last| last.checkpoint.max(newest));
         let is_stopping = self.final_savepoint().is_some();
@@ -369,7 +399,14 @@ impl Metadata {
                 let (checkpoint, attempt) = (self.progress.version, assignment.attempt);
                 let ran = Span::ZERO;
                 let kind = CheckpointKind::Checkpoint;
-                let completed = CompletedCheckpoint { checkpoint, kind, generation, attempt, parts, running_time: ran };
+                let completed = CompletedCheckpoint {
+                    checkpoint,
+                    kind,
+                    generation,
+                    attempt,
+                    parts,
+                    running_time: ran,
+                };
                 let result = self.complete(completed, retained, switches);
                 assert!(matches!(result, ApplyResult::Completed(_)), "ids rise");
             }
@@ -389,7 +426,8 @@ impl Metadata {
                 older.parts.get(index).is_some_and(|of| of.files == part.files)
             };
             // An idle task reports the same files as last time.
-            if !part.files.iter().any(is_older) || self.completed.last().is_some_and(has_same_files) {
+            if !part.files.iter().any(is_older) || self.completed.last().is_some_and(has_same_files)
+            {
                 continue;
             }
             let known = known.get_or_insert_with(|| {

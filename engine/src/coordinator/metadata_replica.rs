@@ -23,11 +23,11 @@ use crate::observation::Observation;
 use crate::planted::BugSwitches;
 use crate::protocol::Cx;
 use crate::raft::{
-    self, Entry, Index, Membership, PersistId, Raft, RaftOutput, RaftPoint, RaftSnapshot, RaftRefusal,
-    ReplicaId, Term, RaftWrite, storage,
+    self, Entry, Index, Membership, PersistId, Raft, RaftOutput, RaftPoint, RaftRefusal,
+    RaftSnapshot, RaftWrite, ReplicaId, Term, storage,
 };
-use crate::services::atomic_replace::{FileReplacement, ReplacementProgress, ReplacementCheck};
-use crate::services::read_retry::{SuspectRead, RereadResult};
+use crate::services::atomic_replace::{FileReplacement, ReplacementCheck, ReplacementProgress};
+use crate::services::read_retry::{RereadResult, SuspectRead};
 
 const MAIN: Lane = Lane(0);
 /// Minimum idle time after which the last frame of the log is sealed, at the next event. Longer
@@ -343,7 +343,8 @@ impl Replica {
         self.frames = FrameEncoder::after(bytes.len());
         let (new, data) = (FileName::from("coordinator/raft.new"), Payload::new(bytes));
         let disk = |op| cx.disk(MAIN, op);
-        let new = FileReplacement::begin(new, self.file.clone(), data, ReplacementCheck::Synced, disk);
+        let new =
+            FileReplacement::begin(new, self.file.clone(), data, ReplacementCheck::Synced, disk);
         self.pending_rewrite = Some((new, through));
     }
 
@@ -381,7 +382,10 @@ impl Replica {
     /// Writes the queued writes as one frame once the previous frame is durable. Without queued
     /// writes, seals the log if that is due.
     fn flush_writes(&mut self, cx: &mut Cx) {
-        if self.pending_sync.is_some() || self.pending_rewrite.is_some() || self.pending_seal.is_some() {
+        if self.pending_sync.is_some()
+            || self.pending_rewrite.is_some()
+            || self.pending_seal.is_some()
+        {
             return;
         }
         let Some(&(through, _)) = self.queued_writes.last() else { return self.seal(cx) };

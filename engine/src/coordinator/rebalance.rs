@@ -57,7 +57,12 @@ impl LoadCounter {
             TaskLoad { task: *task, executed, cpu }
         };
         let tasks = self.tasks.iter_mut().map(take).collect();
-        LoadReport { generation: self.generation, number: self.report_count, duration: elapsed, tasks }
+        LoadReport {
+            generation: self.generation,
+            number: self.report_count,
+            duration: elapsed,
+            tasks,
+        }
     }
 }
 
@@ -112,7 +117,8 @@ impl LoadMeter {
         reports.last_number = Some(load.number);
         reports.covered += load.duration;
         reports.loads.push_back(load);
-        while reports.loads.len() > 1 && reports.covered - reports.loads[0].duration >= self.window {
+        while reports.loads.len() > 1 && reports.covered - reports.loads[0].duration >= self.window
+        {
             let oldest = reports.loads.pop_front().expect("more than one");
             reports.covered = reports.covered - oldest.duration;
         }
@@ -135,7 +141,8 @@ impl LoadMeter {
         }
         let rate = |(executed, cpu): (u64, u64)| TaskRate {
             executed: scaled_rate(executed, 1_000_000_000, reports.covered),
-            cpu_permille: u32::try_from(scaled_rate(cpu, 1_000, reports.covered)).unwrap_or(u32::MAX),
+            cpu_permille: u32::try_from(scaled_rate(cpu, 1_000, reports.covered))
+                .unwrap_or(u32::MAX),
         };
         Some(sums.into_iter().map(|(task, sum)| (task, rate(sum))).collect())
     }

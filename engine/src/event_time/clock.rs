@@ -135,7 +135,8 @@ impl Input {
             WatermarkEvent::Active if before.state != ChannelState::Idle => {}
             WatermarkEvent::Active => {
                 let caught_up = before.watermark >= self.watermark;
-                channel.state = if caught_up { ChannelState::Aligned } else { ChannelState::Behind };
+                channel.state =
+                    if caught_up { ChannelState::Aligned } else { ChannelState::Behind };
             }
         }
     }
@@ -148,7 +149,8 @@ impl WatermarkValve {
         let timed = component.inputs.iter().filter(|input| topology.is_watermark_input(input));
         let input = |from: &Component| {
             let is_spout = matches!(from.kind, ComponentKind::Spout(_));
-            let partition_count = from.partitions.end.min(partitions).saturating_sub(from.partitions.start);
+            let partition_count =
+                from.partitions.end.min(partitions).saturating_sub(from.partitions.start);
             let channel = |index: u16| Channel {
                 watermark: if is_spout && index >= partition_count { END } else { BEGINNING },
                 state: ChannelState::Aligned,
@@ -194,7 +196,10 @@ impl WatermarkValve {
         self.watermark = self.watermark.max(next);
         let is_idle = all_idle(self.statuses());
         let status = if is_idle { WatermarkEvent::Idle } else { WatermarkEvent::Active };
-        ((self.watermark > before).then_some(self.watermark), (is_idle != was_idle).then_some(status))
+        (
+            (self.watermark > before).then_some(self.watermark),
+            (is_idle != was_idle).then_some(status),
+        )
     }
 
     /// Encodes the state for a snapshot: the watermark, then for each input its number of channels,

@@ -70,7 +70,8 @@ impl SourceProgress {
         let known = |partition| before.iter().find(|of| of.partition == partition).copied();
         self.partitions.extend(positions.iter().map(|next| {
             let partition = next.partition();
-            let fresh = PartitionTime { partition, highest: None, is_idle: false, has_ended: false };
+            let fresh =
+                PartitionTime { partition, highest: None, is_idle: false, has_ended: false };
             PartitionTime { has_ended: is_end(*next), ..known(partition).unwrap_or(fresh) }
         }));
         self.partitions.sort_by_key(|of| of.partition);
@@ -148,12 +149,16 @@ impl SourceProgress {
         let (watermark, is_idle) = (combined_watermark(all.clone()), all_idle(all));
         let sent = self.last_watermark.unwrap_or(BEGINNING);
         let is_due = watermark > sent
-            && (watermark >= sent.saturating_add(strategy.every.as_millis()) || watermark == END || is_idle);
+            && (watermark >= sent.saturating_add(strategy.every.as_millis())
+                || watermark == END
+                || is_idle);
         if is_due {
             self.last_watermark = Some(watermark);
         }
-        let events =
-            [is_due.then_some(WatermarkEvent::Watermark(watermark)), (is_idle && !self.is_idle).then_some(WatermarkEvent::Idle)];
+        let events = [
+            is_due.then_some(WatermarkEvent::Watermark(watermark)),
+            (is_idle && !self.is_idle).then_some(WatermarkEvent::Idle),
+        ];
         self.is_idle = is_idle;
         events
     }

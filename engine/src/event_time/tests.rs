@@ -22,7 +22,8 @@ fn poll(progress: &mut SourceProgress) -> Vec<WatermarkEvent> {
 
 fn two_partitions() -> SourceProgress {
     let mut progress = SourceProgress::default();
-    progress.init_partitions(&[0, 1].map(|partition| Root::new(Partition(partition), 0)), |_| false);
+    progress
+        .init_partitions(&[0, 1].map(|partition| Root::new(Partition(partition), 0)), |_| false);
     progress
 }
 
@@ -37,9 +38,17 @@ fn the_slowest_partition_decides_and_the_last_word_is_the_end() {
     assert_eq!(poll(&mut progress), [], "one every 10 ms");
     progress.on_record(Partition(1), Some(110), false);
     progress.on_record(Partition(1), Some(90), false);
-    assert_eq!(poll(&mut progress), [WatermarkEvent::Watermark(104)], "a late record changes nothing");
+    assert_eq!(
+        poll(&mut progress),
+        [WatermarkEvent::Watermark(104)],
+        "a late record changes nothing"
+    );
     progress.on_record(Partition(1), None, true);
-    assert_eq!(poll(&mut progress), [WatermarkEvent::Watermark(994)], "one that has ended has no say");
+    assert_eq!(
+        poll(&mut progress),
+        [WatermarkEvent::Watermark(994)],
+        "one that has ended has no say"
+    );
     progress.on_record(Partition(0), None, true);
     assert_eq!(poll(&mut progress), [WatermarkEvent::Watermark(END)]);
 }
@@ -58,5 +67,9 @@ fn an_idle_partition_holds_nobody_back() {
     assert_eq!(progress.mark_active(Partition(1)), None, "it has been said");
     progress.on_record(Partition(0), None, true);
     progress.mark_idle(Partition(1));
-    assert_eq!(poll(&mut progress), [WatermarkEvent::Idle], "an ended one is no reason to close all windows");
+    assert_eq!(
+        poll(&mut progress),
+        [WatermarkEvent::Idle],
+        "an ended one is no reason to close all windows"
+    );
 }

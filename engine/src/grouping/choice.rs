@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use smol_str::SmolStr;
 
-use super::{RouterContext, Locality};
+use super::{Locality, RouterContext};
 use crate::api::component::{CustomStreamGrouping, GroupingContext};
 use crate::api::topology::{Component, Input, Topology};
 use crate::api::value::Value;

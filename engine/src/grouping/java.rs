@@ -24,7 +24,9 @@ fn hash_code_slow(value: &Value) -> i32 {
         Value::Bool(false) => 1237,
         Value::Int(_) => hash_code(value),
         Value::Str(s) => s.encode_utf16().fold(0, |h, unit| combine(h, unit.into())),
-        Value::Float(x) => long_hash_code(if x.is_nan() { 0x7ff8_0000_0000_0000 } else { x.to_bits() }),
+        Value::Float(x) => {
+            long_hash_code(if x.is_nan() { 0x7ff8_0000_0000_0000 } else { x.to_bits() })
+        }
         Value::Bytes(b) => bytes(b.iter().copied()),
         Value::List(items) => deep_hash_code(items.iter()),
     }

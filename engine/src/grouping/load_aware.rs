@@ -44,7 +44,8 @@ impl Ring {
     pub(super) fn new(localities: Vec<Locality>, random: Random) -> Self {
         assert!(!localities.is_empty(), "a component has tasks");
         let (weights, slots) = (alloc::vec![MAX_WEIGHT; localities.len()], Arc::from([]));
-        let mut ring = Ring { random, localities, weights, scope: Locality::Worker, slots, next: 0 };
+        let mut ring =
+            Ring { random, localities, weights, scope: Locality::Worker, slots, next: 0 };
         ring.widen_while_empty();
         ring.allocate_slots();
         ring

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use proptest::prelude::*;
 
-use super::{RouterContext, Locality, Route, Router, owner, shuffle_order};
+use super::{Locality, Route, Router, RouterContext, owner, shuffle_order};
 use crate::api::builder::TopologyBuilder;
 use crate::api::component::{Bolt, BoltContext, Outcome, Record, Spout, SpoutContext};
 use crate::api::state::ValueState;

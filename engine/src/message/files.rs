@@ -14,9 +14,7 @@ use crate::model::ids::Partition;
 #[derive(Clone, Copy, Debug, Encode)]
 pub enum FileRequest {
     /// Opens the newest file of a folder for appending.
-    Open {
-        folder: Partition,
-    },
+    Open { folder: Partition },
     /// Appends a block that is already written to the stores.
     Append {
         folder: Partition,
@@ -56,9 +54,7 @@ pub enum FileAnswer {
         to: u64,
     },
     /// Another writer holds the file's lease.
-    LeaseHeld {
-        folder: Partition,
-    },
+    LeaseHeld { folder: Partition },
     /// The file is durably renamed to its final name.
     Completed {
         folder: Partition,

@@ -5,7 +5,7 @@ use stormglass_sim::node::{self, Lane};
 use stormglass_sim::payload::Payload;
 
 use super::table::{TableCall, TableRequest};
-use super::{Message, Records, ReceiverRequest, not_to};
+use super::{Message, ReceiverRequest, Records, not_to};
 use crate::api::value::Value;
 use crate::model::codec::{Encode, Sink};
 use crate::model::ids::{Generation, Partition, TaskId};
@@ -113,7 +113,8 @@ impl node::Message for Message {
                 Message::LookupReply(looked) => looked.wire_size(),
                 Message::GetDone(got) => 24 + got.data.as_ref().map_or(0, Payload::size),
                 Message::Transaction(transaction) => match &**transaction {
-                    ReceiverRequest::Write { batches, .. } | ReceiverRequest::PreCommit { batches, .. } => {
+                    ReceiverRequest::Write { batches, .. }
+                    | ReceiverRequest::PreCommit { batches, .. } => {
                         24 + batches.iter().map(|data| data.batch.size()).sum::<u64>()
                     }
                     ReceiverRequest::Commit { ids, .. } | ReceiverRequest::Recover { ids, .. } => {

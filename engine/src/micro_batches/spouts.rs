@@ -40,7 +40,11 @@ pub struct PartitionBatches {
 impl PartitionBatches {
     /// Creates a spout that replays a batch exactly.
     pub fn transactional() -> Self {
-        PartitionBatches { is_transactional: true, uncommitted: SortedMap::new(), committed: SortedMap::new() }
+        PartitionBatches {
+            is_transactional: true,
+            uncommitted: SortedMap::new(),
+            committed: SortedMap::new(),
+        }
     }
     /// Creates a spout that starts every attempt at the end of the previous batch.
     pub fn opaque() -> Self {

@@ -159,7 +159,8 @@ impl<'a> Reader<'a> {
     ) -> Option<Vec<T>> {
         let count = self.u32()?;
         // Limit the capacity: corrupt bytes can hold any count.
-        let mut elements = Vec::with_capacity((count as usize).min(self.0.len()).min(INITIAL_CAPACITY));
+        let mut elements =
+            Vec::with_capacity((count as usize).min(self.0.len()).min(INITIAL_CAPACITY));
         for _ in 0..count {
             elements.push(read_element(self)?);
         }

@@ -10,7 +10,7 @@ use stormglass_sim::time::Span;
 use crate::coordinator::restart::JobFailures;
 use crate::model::checkpoint::CompletedCheckpoint;
 use crate::model::codec::{Decode, Encode};
-use crate::model::files::{FileId, SnapshotHandle, Replicas};
+use crate::model::files::{FileId, Replicas, SnapshotHandle};
 use crate::model::ids::{CheckpointId, ComponentId, Generation, TaskId};
 use crate::model::state_transaction::TxState;
 use crate::observation::RegisterOp;
@@ -54,10 +54,7 @@ pub enum Command {
     Complete(CompletedCheckpoint),
     /// Ends the job with a savepoint. Refused unless the savepoint is the latest and the generation
     /// is current.
-    Stop {
-        generation: Generation,
-        checkpoint: CheckpointId,
-    },
+    Stop { generation: Generation, checkpoint: CheckpointId },
     /// Moves the checkpoint spout to a new state. Refused unless the generation is current and the
     /// transition is valid.
     Step {
@@ -69,13 +66,9 @@ pub enum Command {
         parts: Vec<Arc<SnapshotHandle>>,
     },
     /// Adds a supervisor, so that its workers may be used.
-    Join {
-        supervisor: NodeId,
-    },
+    Join { supervisor: NodeId },
     /// Removes a supervisor, so that its workers are no longer used.
-    Leave {
-        supervisor: NodeId,
-    },
+    Leave { supervisor: NodeId },
     /// Redistributes the topology (Storm's `rebalance`).
     Rebalance {
         /// Number of workers to use; `None` keeps the current setting.
@@ -85,10 +78,7 @@ pub enum Command {
     },
     /// Records the stores that now hold a file. Refused if no retained checkpoint or savepoint
     /// needs the file.
-    SetReplicas {
-        id: FileId,
-        stores: Replicas,
-    },
+    SetReplicas { id: FileId, stores: Replicas },
     /// Marks a checkpoint unreadable, so that the previous one is restored from now on. Refused
     /// unless the checkpoint is the latest and the reporting generation is current. The only
     /// remaining checkpoint is not dropped: see `Metadata::is_state_lost`.
@@ -98,10 +88,7 @@ pub enum Command {
         generation: Generation,
     },
     /// A client's operation on a register.
-    Update {
-        key: u16,
-        call: RegisterOp,
-    },
+    Update { key: u16, call: RegisterOp },
     /// Records the failure of the current generation. Refused if the generation is not current or
     /// has already failed, or if the job has ended.
     Fail {

@@ -74,7 +74,11 @@ impl InputLog {
             }
         };
         let partitions = self.partitions.iter().chain(other.partitions.iter()).cloned().collect();
-        InputLog { partitions, repeats: repeats.into(), is_unbounded: self.is_unbounded || other.is_unbounded }
+        InputLog {
+            partitions,
+            repeats: repeats.into(),
+            is_unbounded: self.is_unbounded || other.is_unbounded,
+        }
     }
     /// Returns the log as a broker without idempotence stores it: each retry is a separate record.
     #[must_use]

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Span;
 
-use super::{RegisterOp, OperationId};
+use super::{OperationId, RegisterOp};
 use crate::model::ids::{
     Attempt, CheckpointId, Child, ComponentId, Generation, KeyGroup, Partition, Root, TaskId, Txid,
 };

@@ -128,7 +128,11 @@ impl Deduplicate {
     /// `keys` are the fields that identify a tuple, and by which the input is grouped. The bolt
     /// emits them, and then `fields`.
     pub fn new(keys: &[&str], fields: &[&str]) -> Deduplicate {
-        Deduplicate { keys: owned_names(keys), fields: owned_names(fields), seen: ValueState::new(0, "seen") }
+        Deduplicate {
+            keys: owned_names(keys),
+            fields: owned_names(fields),
+            seen: ValueState::new(0, "seen"),
+        }
     }
     /// Forgets a key after a time-to-live, in processing time. By default keys are kept for ever.
     #[must_use]
@@ -169,7 +173,12 @@ impl RunningAggregate {
     /// `keys` are the fields by which the input is grouped. The result is named after `field`.
     /// [`COUNT`](crate::api::window::COUNT) reads no field and accepts any name.
     pub fn new(keys: &[&str], (field, aggregate): (&str, &'static dyn Aggregate)) -> Self {
-        RunningAggregate { keys: owned_names(keys), field: field.into(), aggregate, request_field: None }
+        RunningAggregate {
+            keys: owned_names(keys),
+            field: field.into(),
+            aggregate,
+            request_field: None,
+        }
     }
     /// Emits results as replies only. The bolt subscribes to a second input by the same key: each
     /// of its tuples is a request. The reply consists of the request's field with this name, the
@@ -206,7 +215,8 @@ impl Bolt for RunningAggregate {
             });
         }
         if is_request || self.request_field.is_none() {
-            let accumulator = cx.cell(&ACCUMULATOR).cloned().unwrap_or_else(|| self.aggregate.create());
+            let accumulator =
+                cx.cell(&ACCUMULATOR).cloned().unwrap_or_else(|| self.aggregate.create());
             let mut row = project(tuple, self.request_field.as_slice())?;
             row.extend(project(tuple, &self.keys)?);
             row.push(self.aggregate.result(&accumulator));
@@ -220,8 +230,8 @@ impl Bolt for RunningAggregate {
 /// second input, grouped by `all`: every task stores the whole table, so the first input needs no
 /// key. A row whose columns are all null deletes the row of its key.
 ///
-/// For large tables, use [`Join::look_up`](crate::operators::join::Join::look_up), which spreads the rows
-/// over all tasks.
+/// For large tables, use [`Join::look_up`](crate::operators::join::Join::look_up), which spreads
+/// the rows over all tasks.
 #[derive(Clone, Debug)]
 pub struct Enrich {
     fields: Vec<SmolStr>,

@@ -226,7 +226,8 @@ impl InputReader {
         let positions = &mut self.positions[side];
         if positions.is_empty() {
             let names = keys.iter().chain([time]).chain(fields);
-            *positions = names.map(|name| field_position(tuple.fields, name)).collect::<Result<_, _>>()?;
+            *positions =
+                names.map(|name| field_position(tuple.fields, name)).collect::<Result<_, _>>()?;
         }
         let values = |places: &[usize]| places.iter().map(|at| tuple.values[*at].clone()).collect();
         let (key, rest) = positions.split_at(keys.len());

@@ -154,7 +154,8 @@ impl Candidate<'_> {
             self.fail(format!("a condition of the pattern reads stage `{stage}`: {help}"));
         }
         let events = self.path.iter().filter(move |(at, _)| self.plan.stages[*at].name == stage);
-        let buffered = events.filter_map(|(_, event)| self.events.iter().find(|of| of.number == *event));
+        let buffered =
+            events.filter_map(|(_, event)| self.events.iter().find(|of| of.number == *event));
         buffered.map(move |of| self.value(matcher::list_items(&of.row), field))
     }
 
@@ -380,7 +381,8 @@ impl Pattern {
         let mut previous: Option<&Stage> = None;
         for (at, stage) in self.stages.iter().enumerate() {
             let (name, is_unbounded) = (&stage.name, matches!(stage.times, Some((_, None))));
-            let stage_error = |problem: &str| Some(format!("stage `{name}` of its pattern {problem}"));
+            let stage_error =
+                |problem: &str| Some(format!("stage `{name}` of its pattern {problem}"));
             if self.stages[..at].iter().any(|other| other.name == *name) {
                 return stage_error("has the name of another one: give each its own");
             }
@@ -400,7 +402,9 @@ impl Pattern {
             }
             let needs_repetition = stage.greedy || stage.inner_contiguity != Contiguity::FollowedBy;
             if stage.until.is_some() && !is_unbounded || needs_repetition && stage.times.is_none() {
-                return stage_error("takes one event: only a repeated one can be greedy or have an end");
+                return stage_error(
+                    "takes one event: only a repeated one can be greedy or have an end",
+                );
             }
             previous = Some(stage);
         }

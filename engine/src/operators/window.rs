@@ -205,7 +205,13 @@ impl Window {
     ) -> WindowBolt {
         let keys = keys.iter().map(SmolStr::new).collect();
         let (time, field, positions) = (SmolStr::new(time), SmolStr::new(field), Vec::new());
-        WindowBolt { windows: WindowOperator { window: self, aggregate }, keys, time, field, positions }
+        WindowBolt {
+            windows: WindowOperator { window: self, aggregate },
+            keys,
+            time,
+            field,
+            positions,
+        }
     }
 
     /// Returns start and end of each window of a tuple, newest first. Arithmetic wraps as in Java.
@@ -411,7 +417,9 @@ impl WindowOperator {
             (Some(evictor), Value::List(elements)) => {
                 evict(*evictor, Arc::make_mut(elements));
                 let mut result = self.aggregate.create();
-                elements.iter().for_each(|one| self.aggregate.add(&mut result, &decode_element(one).1));
+                elements
+                    .iter()
+                    .for_each(|one| self.aggregate.add(&mut result, &decode_element(one).1));
                 self.aggregate.result(&result)
             }
             (_, contents) => self.aggregate.result(contents),
@@ -451,9 +459,14 @@ impl WindowOperator {
                 open.resize(at + stride, Value::Null);
                 let max_timestamp = Window::max_timestamp(end);
                 let fires_at_end = !matches!(self.window.trigger, WindowTrigger::Count(_));
-                effects.timers_to_set.extend(Some(max_timestamp).filter(|last| *last > now && fires_at_end));
+                effects
+                    .timers_to_set
+                    .extend(Some(max_timestamp).filter(|last| *last > now && fires_at_end));
                 let deletion = self.window.deletion_time(end);
-                effects.timers_to_set.extend(Some(deletion).filter(|at| *at != END && (*at != max_timestamp || !fires_at_end)));
+                effects.timers_to_set.extend(
+                    Some(deletion)
+                        .filter(|at| *at != END && (*at != max_timestamp || !fires_at_end)),
+                );
             }
             let window = &mut open[at..at + stride];
             if self.add(window, tuple, now, effects) {
@@ -505,7 +518,9 @@ impl WindowOperator {
         *open = untouched.chain(merged).collect();
         let timers = |end: i64| [Window::max_timestamp(end), self.window.close_time(end)];
         let is_needed = |at: &i64| open.chunks(stride).any(|of| timers(bounds(of).1).contains(at));
-        effects.timers_to_delete.extend(old.iter().flat_map(|of| timers(bounds(of).1)).filter(|at| !is_needed(at)));
+        effects
+            .timers_to_delete
+            .extend(old.iter().flat_map(|of| timers(bounds(of).1)).filter(|at| !is_needed(at)));
         effects.timers_to_set.extend(timers(end).into_iter().filter(|at| *at > now));
         (start, end)
     }
@@ -559,7 +574,8 @@ impl WindowOperator {
                 open = Value::List(Arc::default());
             }
             let Value::List(windows) = &mut open else { return };
-            accepted = self.add_to_windows(Arc::make_mut(windows), (time, item), gap, now, &mut effects);
+            accepted =
+                self.add_to_windows(Arc::make_mut(windows), (time, item), gap, now, &mut effects);
             if !windows.is_empty() {
                 *cell = open;
             }
@@ -620,7 +636,11 @@ pub(crate) fn event_time(value: &Value, name: &str) -> Result<i64, ComponentErro
 
 /// Checks the value of a field before it is aggregated.
 #[inline]
-pub(crate) fn check_aggregate_input(value: &Value, name: &str, aggregate: &dyn Aggregate) -> Outcome {
+pub(crate) fn check_aggregate_input(
+    value: &Value,
+    name: &str,
+    aggregate: &dyn Aggregate,
+) -> Outcome {
     aggregate.check(value).map_err(|rule| wrong_value(name, value, rule))
 }
 
@@ -644,7 +664,10 @@ fn emit_result(mut row: Vec<Value>, result: Value, cx: &mut dyn BoltContext) {
 
 impl WindowBolt {
     /// Returns the field positions of the tuple's input, resolving them on first use.
-    fn resolve_positions(&mut self, tuple: &Tuple<'_>) -> Result<Arc<FieldPositions>, ComponentError> {
+    fn resolve_positions(
+        &mut self,
+        tuple: &Tuple<'_>,
+    ) -> Result<Arc<FieldPositions>, ComponentError> {
         let Tuple { fields, input, .. } = *tuple;
         if let Some(Some(positions)) = self.positions.get(input) {
             return Ok(Arc::clone(positions));
@@ -702,7 +725,8 @@ impl Bolt for WindowBolt {
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let positions = self.resolve_positions(tuple)?;
         let FieldPositions { keys, time, field } = &*positions;
-        let (time, now) = self.windows.time_and_watermark((&tuple.values[*time], &self.time), cx)?;
+        let (time, now) =
+            self.windows.time_and_watermark((&tuple.values[*time], &self.time), cx)?;
         let item = field.map_or(&Value::Null, |at| &tuple.values[at]);
         check_aggregate_input(item, &self.field, self.windows.aggregate)?;
         let gap = self.windows.window.gap(tuple)?;

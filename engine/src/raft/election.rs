@@ -41,7 +41,8 @@ impl Raft {
     /// from a current leader, it does not update its term or grant its vote" (4.2.3).
     fn has_recent_leader(&self, now: Instant) -> bool {
         let min_timeout = self.settings.election_timeout.0;
-        self.role == RaftRole::Leader || self.leader_seen_at.is_some_and(|heard| now.since(heard) < min_timeout)
+        self.role == RaftRole::Leader
+            || self.leader_seen_at.is_some_and(|heard| now.since(heard) < min_timeout)
     }
 
     /// "If one server's current term is smaller than the other's, then it updates its current term

@@ -47,11 +47,12 @@ impl Entry {
     #[must_use]
     pub fn size(&self) -> u64 {
         const HEADER: u64 = 17;
-        HEADER + match &self.body {
-            EntryBody::Blank => 0,
-            EntryBody::Command(bytes) => bytes.len() as u64,
-            EntryBody::Membership(membership) => membership.size(),
-        }
+        HEADER
+            + match &self.body {
+                EntryBody::Blank => 0,
+                EntryBody::Command(bytes) => bytes.len() as u64,
+                EntryBody::Membership(membership) => membership.size(),
+            }
     }
 }
 

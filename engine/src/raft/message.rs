@@ -48,9 +48,7 @@ pub enum MessageKind {
         transfer: bool,
     },
     /// Reply to [`MessageKind::Vote`].
-    VoteReply {
-        granted: bool,
-    },
+    VoteReply { granted: bool },
     /// Entries to append after `prev` (AppendEntries, 3.5). Without entries, only checks that the
     /// logs match at `prev`.
     Append {
@@ -63,9 +61,7 @@ pub enum MessageKind {
         commit: Index,
     },
     /// Confirms that the sender's log is durable and matches the leader's up to `matched`.
-    AppendReply {
-        matched: Index,
-    },
+    AppendReply { matched: Index },
     /// Reports that the sender's log does not match the leader's at `prev`.
     AppendReject {
         /// Value of `prev` in the rejected append.
@@ -82,9 +78,7 @@ pub enum MessageKind {
         commit: Index,
     },
     /// Reply to [`MessageKind::Heartbeat`].
-    HeartbeatReply {
-        round: u64,
-    },
+    HeartbeatReply { round: u64 },
     /// A chunk of a snapshot (InstallSnapshot).
     Chunk {
         /// The last index that the snapshot covers.
@@ -117,22 +111,23 @@ impl RaftMessage {
     #[must_use]
     pub fn wire_size(&self) -> u64 {
         const HEADER: u64 = 5;
-        HEADER + match &self.kind {
-            MessageKind::Stale | MessageKind::TimeoutNow => 0,
-            MessageKind::VoteReply { .. } => 1,
-            MessageKind::PreVoteReply { .. } => 5,
-            MessageKind::AppendReply { .. } | MessageKind::HeartbeatReply { .. } => 8,
-            MessageKind::Vote { .. } => 13,
-            MessageKind::PreVote { .. }
-            | MessageKind::Heartbeat { .. }
-            | MessageKind::ChunkReply { .. } => 16,
-            MessageKind::AppendReject { .. } => 20,
-            MessageKind::Append { entries, .. } => {
-                24 + entries.iter().map(Entry::size).sum::<u64>()
+        HEADER
+            + match &self.kind {
+                MessageKind::Stale | MessageKind::TimeoutNow => 0,
+                MessageKind::VoteReply { .. } => 1,
+                MessageKind::PreVoteReply { .. } => 5,
+                MessageKind::AppendReply { .. } | MessageKind::HeartbeatReply { .. } => 8,
+                MessageKind::Vote { .. } => 13,
+                MessageKind::PreVote { .. }
+                | MessageKind::Heartbeat { .. }
+                | MessageKind::ChunkReply { .. } => 16,
+                MessageKind::AppendReject { .. } => 20,
+                MessageKind::Append { entries, .. } => {
+                    24 + entries.iter().map(Entry::size).sum::<u64>()
+                }
+                MessageKind::Chunk { membership, data, .. } => {
+                    32 + membership.size() + data.len() as u64
+                }
             }
-            MessageKind::Chunk { membership, data, .. } => {
-                32 + membership.size() + data.len() as u64
-            }
-        }
     }
 }

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use stormglass_derive::Facts;
 
 use crate::model::codec::{Decode, Encode};
-use crate::planted::{PlantedBug, BugSwitches};
+use crate::planted::{BugSwitches, PlantedBug};
 use crate::raft::entry::{Entry, RaftSnapshot};
 use crate::raft::message::RaftMessage;
 use crate::raft::types::{Index, ReplicaId, Term};
@@ -20,10 +20,7 @@ pub struct PersistId(pub u64);
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
 pub enum RaftWrite {
     /// Term and vote.
-    HardState {
-        term: Term,
-        vote: Option<ReplicaId>,
-    },
+    HardState { term: Term, vote: Option<ReplicaId> },
     /// Entries that replace the log from the first entry's index on.
     Entries(Vec<Entry>),
     /// Snapshot that replaces a prefix of the log. Later entries stay if the log matches the

@@ -99,7 +99,8 @@ impl Raft {
         }
         self.disk.confirmed = through;
         let mut log_persisted = false;
-        while let Some((_, last)) = self.disk.pending_writes.pop_front_if(|(id, _)| *id <= through) {
+        while let Some((_, last)) = self.disk.pending_writes.pop_front_if(|(id, _)| *id <= through)
+        {
             self.disk.durable_index = last;
             log_persisted = true;
         }

@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 
 use stormglass_sim::time::Instant;
 
-use crate::planted::{PlantedBug, BugSwitches};
+use crate::planted::{BugSwitches, PlantedBug};
 use crate::raft::entry::RaftSnapshot;
 use crate::raft::output::{RaftOutput, bug};
 use crate::raft::types::Index;

@@ -13,7 +13,7 @@ use stormglass_sim::time::{Instant, Span};
 use crate::planted::PlantedBug;
 use crate::raft::message::MessageKind;
 use crate::raft::output::{RaftOutput, bug};
-use crate::raft::replica::{Raft, PendingRead};
+use crate::raft::replica::{PendingRead, Raft};
 use crate::raft::types::{Index, RaftRefusal, ReplicaId};
 
 impl Raft {
@@ -122,13 +122,15 @@ impl Raft {
         leading.pending_rounds.push_back((round, now));
         // A follower's unmatched entries may be from another leader, so it must not commit them.
         let commit_for = |matched: Index, out: &mut Vec<RaftOutput>| {
-            let ignores_match = bug(switches, PlantedBug::RaftCommitUnmatched, matched < commit, out);
+            let ignores_match =
+                bug(switches, PlantedBug::RaftCommitUnmatched, matched < commit, out);
             if ignores_match { commit } else { commit.min(matched) }
         };
         let heartbeat = |(id, progress): (&ReplicaId, &super::progress::Progress)| {
             (*id, MessageKind::Heartbeat { round, commit: commit_for(progress.matched, out) })
         };
-        let heartbeats: Vec<(ReplicaId, MessageKind)> = leading.progress.iter().map(heartbeat).collect();
+        let heartbeats: Vec<(ReplicaId, MessageKind)> =
+            leading.progress.iter().map(heartbeat).collect();
         heartbeats.into_iter().for_each(|(id, kind)| self.send(id, kind, out));
         self.confirm_rounds(now, out);
     }
@@ -147,7 +149,9 @@ impl Raft {
             return;
         }
         leading.confirmed_round = round;
-        while let Some((_, sent)) = leading.pending_rounds.pop_front_if(|(number, _)| *number <= round) {
+        while let Some((_, sent)) =
+            leading.pending_rounds.pop_front_if(|(number, _)| *number <= round)
+        {
             leading.lease_start = Some(sent);
         }
         leading.reads.retain(|read| match read.index {

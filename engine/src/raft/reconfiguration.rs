@@ -12,6 +12,7 @@ use crate::raft::output::{RaftOutput, RaftPoint};
 use crate::raft::progress::Progress;
 use crate::raft::replica::Raft;
 use crate::raft::types::{Index, RaftRefusal, ReplicaId};
+
 impl Raft {
     /// Returns the greatest value that a quorum of `membership` has reached.
     pub(super) fn quorum_value<T: Ord + Copy>(

@@ -15,6 +15,7 @@ use crate::raft::message::RaftMessage;
 use crate::raft::output::PersistId;
 use crate::raft::progress::Progress;
 use crate::raft::types::{Index, RaftRole, ReplicaId, ReplicaSettings, Term};
+
 /// A Raft replica.
 ///
 /// Every input is a method call, which appends actions to `out` for the driver to execute in order.

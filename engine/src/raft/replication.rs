@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use stormglass_sim::time::Instant;
 
 use crate::planted::PlantedBug;
-use crate::raft::entry::{EntryBody, Entry, fingerprint};
+use crate::raft::entry::{Entry, EntryBody, fingerprint};
 use crate::raft::message::MessageKind;
 use crate::raft::output::{RaftOutput, RaftPoint, RaftWrite};
 use crate::raft::progress::{ProgressState, reset_progress};
@@ -16,7 +16,11 @@ impl Raft {
     /// Appends an entry to the in-memory log.
     fn push_entry(&mut self, entry: Entry, now: Instant, out: &mut Vec<RaftOutput>) {
         let Entry { index, term, .. } = entry;
-        out.push(RaftOutput::Point(RaftPoint::Appended { index, term, print: fingerprint(&entry.body) }));
+        out.push(RaftOutput::Point(RaftPoint::Appended {
+            index,
+            term,
+            print: fingerprint(&entry.body),
+        }));
         let membership = match &entry.body {
             EntryBody::Membership(membership) => Some(membership.clone()),
             _ => None,
@@ -62,7 +66,9 @@ impl Raft {
             let is_behind = progress.next <= self.log.last();
             let can_send = match progress.state {
                 ProgressState::Probe { waiting } => is_behind && !waiting,
-                ProgressState::Replicate => is_behind && !progress.is_full(self.settings.inflight_bytes),
+                ProgressState::Replicate => {
+                    is_behind && !progress.is_full(self.settings.inflight_bytes)
+                }
                 ProgressState::Snapshot(_) => return self.send_chunks(to, out),
             };
             if !can_send || !self.send_append(to, u64::from(self.settings.append_bytes), out) {
@@ -103,7 +109,8 @@ impl Raft {
         out: &mut Vec<RaftOutput>,
     ) {
         self.process_append(from, request, now, out);
-        let find_ready = |raft: &Raft| raft.early_appends.iter().position(|early| early.prev <= raft.log.last());
+        let find_ready =
+            |raft: &Raft| raft.early_appends.iter().position(|early| early.prev <= raft.log.last());
         while let Some(at) = find_ready(self) {
             let request = self.early_appends.remove(at);
             // Another message may have delivered these entries meanwhile.
@@ -125,7 +132,13 @@ impl Raft {
     }
 
     /// Accepts or rejects an append.
-    fn process_append(&mut self, from: ReplicaId, request: AppendRequest, now: Instant, out: &mut Vec<RaftOutput>) {
+    fn process_append(
+        &mut self,
+        from: ReplicaId,
+        request: AppendRequest,
+        now: Instant,
+        out: &mut Vec<RaftOutput>,
+    ) {
         let gap = request.prev > self.log.last() && !request.entries.is_empty();
         // If the last entry has this leader's term, the log is a prefix of the leader's.
         if gap && self.log.last_term() == self.term {
@@ -141,7 +154,12 @@ impl Raft {
         let base = self.log.base();
         if matched < base {
             // A late message: the snapshot already covers its entries.
-            return self.send_when_durable(base, from, MessageKind::AppendReply { matched: base }, out);
+            return self.send_when_durable(
+                base,
+                from,
+                MessageKind::AppendReply { matched: base },
+                out,
+            );
         }
         if prev >= base && self.log.term_at(prev) != Some(prev_term) {
             let (hint, hint_term) = self.log.last_possible_match(prev, prev_term);
@@ -250,7 +268,8 @@ impl Raft {
         let Some(leading) = &self.leader_state else { return };
         let idle: Vec<ReplicaId> = (leading.progress.iter())
             .filter(|(_, progress)| {
-                let idle = matches!(progress.state, ProgressState::Replicate) && !progress.has_inflight();
+                let idle =
+                    matches!(progress.state, ProgressState::Replicate) && !progress.has_inflight();
                 // A follower that lacks entries receives the commit index with them.
                 idle && progress.sent_commit < self.commit && progress.next > self.log.last()
             })
@@ -266,7 +285,8 @@ impl Raft {
         now: Instant,
         out: &mut Vec<RaftOutput>,
     ) {
-        let Some(progress) = self.leader_state.as_mut().and_then(|l| l.progress.get_mut(&from)) else {
+        let Some(progress) = self.leader_state.as_mut().and_then(|l| l.progress.get_mut(&from))
+        else {
             return;
         };
         if matched > self.log.last() {
@@ -300,7 +320,8 @@ impl Raft {
         (hint, hint_term): (Index, Term),
         out: &mut Vec<RaftOutput>,
     ) {
-        let Some(progress) = self.leader_state.as_mut().and_then(|l| l.progress.get_mut(&from)) else {
+        let Some(progress) = self.leader_state.as_mut().and_then(|l| l.progress.get_mut(&from))
+        else {
             return;
         };
         let stale = match progress.state {
@@ -311,7 +332,8 @@ impl Raft {
         if stale {
             return;
         }
-        let (possible_match, _) = self.log.last_possible_match(hint.min(Index(prev.0 - 1)), hint_term);
+        let (possible_match, _) =
+            self.log.last_possible_match(hint.min(Index(prev.0 - 1)), hint_term);
         progress.next = possible_match.max(progress.matched).next();
         reset_progress(self.switches, progress, ProgressState::Probe { waiting: false }, out);
         self.replicate(from, out);
@@ -326,7 +348,8 @@ impl Raft {
         now: Instant,
         out: &mut Vec<RaftOutput>,
     ) {
-        let Some(progress) = self.leader_state.as_mut().and_then(|l| l.progress.get_mut(&to)) else {
+        let Some(progress) = self.leader_state.as_mut().and_then(|l| l.progress.get_mut(&to))
+        else {
             return;
         };
         let since = now.since(progress.retried_at);

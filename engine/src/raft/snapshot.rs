@@ -11,8 +11,8 @@ use crate::raft::log::Log;
 use crate::raft::membership::{Membership, MembershipHistory};
 use crate::raft::message::MessageKind;
 use crate::raft::output::{RaftOutput, RaftPoint, RaftWrite};
-use crate::raft::progress::{ProgressState, OutgoingSnapshot, reset_progress};
-use crate::raft::replica::{SnapshotChunk, Raft, IncomingSnapshot};
+use crate::raft::progress::{OutgoingSnapshot, ProgressState, reset_progress};
+use crate::raft::replica::{IncomingSnapshot, Raft, SnapshotChunk};
 use crate::raft::types::{Index, ReplicaId};
 
 impl Raft {
@@ -38,7 +38,8 @@ impl Raft {
 
     /// "The leader must occasionally send snapshots to followers that lag behind" (5).
     pub(super) fn begin_snapshot(&mut self, to: ReplicaId, out: &mut Vec<RaftOutput>) {
-        let Some(progress) = self.leader_state.as_mut().and_then(|l| l.progress.get_mut(&to)) else {
+        let Some(progress) = self.leader_state.as_mut().and_then(|l| l.progress.get_mut(&to))
+        else {
             return;
         };
         let Some(snapshot) = self.log.snapshot().cloned() else { return };
@@ -61,7 +62,9 @@ impl Raft {
         let total = snapshot.data.len();
         // An empty snapshot is sent as one empty chunk.
         let empty = total == 0 && !sending.has_sent;
-        while empty && chunks.is_empty() || sending.sent < total && sending.fits(chunk_bytes, window) {
+        while empty && chunks.is_empty()
+            || sending.sent < total && sending.fits(chunk_bytes, window)
+        {
             let end = total.min(sending.sent + chunk_bytes);
             chunks.push((sending.sent, Arc::from(&snapshot.data[sending.sent..end])));
             sending.sent = end;
@@ -98,7 +101,12 @@ impl Raft {
             // log entries following it" (figure 5.3).
             let matched = index.max(self.log.base());
             self.commit_to(matched, now, out);
-            return self.send_when_durable(matched, from, MessageKind::AppendReply { matched }, out);
+            return self.send_when_durable(
+                matched,
+                from,
+                MessageKind::AppendReply { matched },
+                out,
+            );
         }
         if self.incoming_snapshot.as_ref().is_none_or(|receiving| receiving.index < index) {
             self.incoming_snapshot = Some(IncomingSnapshot { index, data: Vec::new() });
@@ -147,7 +155,8 @@ impl Raft {
         received: u64,
         out: &mut Vec<RaftOutput>,
     ) {
-        let Some(progress) = self.leader_state.as_mut().and_then(|l| l.progress.get_mut(&from)) else {
+        let Some(progress) = self.leader_state.as_mut().and_then(|l| l.progress.get_mut(&from))
+        else {
             return;
         };
         let ProgressState::Snapshot(sending) = &mut progress.state else { return };

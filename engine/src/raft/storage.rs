@@ -17,8 +17,8 @@ use core::fmt;
 
 use crate::model::codec::{Decode, Encode, Reader};
 use crate::model::frame::{FrameEncoder, read_frame};
-use crate::planted::{PlantedBug, BugSwitches};
-use crate::raft::entry::{RaftDurableState, Entry};
+use crate::planted::{BugSwitches, PlantedBug};
+use crate::raft::entry::{Entry, RaftDurableState};
 use crate::raft::output::RaftWrite;
 use crate::raft::types::Term;
 
@@ -80,8 +80,13 @@ pub fn recover(bytes: &[u8]) -> Result<(RaftDurableState, usize), CorruptRaftLog
     while at < bytes.len() {
         let current = read_frame(0, bytes, at).filter(|(place, ..)| *place == at as u64);
         let Some((_, body, end)) = current else {
-            let has_later_frame = (at..bytes.len()).any(|later| read_frame(0, bytes, later).is_some());
-            return if has_later_frame || at == 0 { Err(CorruptRaftLog { offset: at }) } else { Ok((durable, at)) };
+            let has_later_frame =
+                (at..bytes.len()).any(|later| read_frame(0, bytes, later).is_some());
+            return if has_later_frame || at == 0 {
+                Err(CorruptRaftLog { offset: at })
+            } else {
+                Ok((durable, at))
+            };
         };
         let mut reader = Reader(body);
         while !reader.0.is_empty() {

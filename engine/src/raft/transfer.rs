@@ -8,7 +8,7 @@ use crate::planted::PlantedBug;
 use crate::raft::message::MessageKind;
 use crate::raft::output::{RaftOutput, RaftPoint, bug};
 use crate::raft::replica::{Raft, Transfer};
-use crate::raft::types::{RaftRole, RaftRefusal, ReplicaId};
+use crate::raft::types::{RaftRefusal, RaftRole, ReplicaId};
 
 impl Raft {
     /// Starts transferring leadership to another voter. Until the transfer completes or an election
@@ -57,7 +57,9 @@ impl Raft {
     /// aborts the transfer and resumes accepting client requests."
     pub(super) fn tick_transfer(&mut self, now: Instant, out: &mut Vec<RaftOutput>) {
         let Some(leading) = &mut self.leader_state else { return };
-        let Some(expired) = leading.transfer.take_if(|transfer| now >= transfer.deadline) else { return };
+        let Some(expired) = leading.transfer.take_if(|transfer| now >= transfer.deadline) else {
+            return;
+        };
         if bug(self.switches, PlantedBug::RaftTransferNeverEnds, true, out) {
             leading.transfer = Some(Transfer { deadline: Instant::FAR, ..expired });
         }

@@ -16,7 +16,7 @@ use crate::recovery::interface::{TaskRecovery, Woken};
 use crate::state::snapshot::Snapshot;
 use crate::task::links::{Env, Failed};
 use crate::task::restore::FileDownload;
-use crate::task::runtime::{TaskRuntime, Role, RestoreStage};
+use crate::task::runtime::{RestoreStage, Role, TaskRuntime};
 use crate::task::timer_tokens;
 use crate::task::timer_tokens::Token;
 
@@ -48,7 +48,12 @@ impl AckingTask {
             && self.commits_state
             && !bolt.states.is_empty()
         {
-            stepping.on_restored(&mut bolt.states, self.restored_checkpoint, deployment.transaction, env);
+            stepping.on_restored(
+                &mut bolt.states,
+                self.restored_checkpoint,
+                deployment.transaction,
+                env,
+            );
         }
         body.become_ready(self.restored_checkpoint, env);
     }
@@ -68,7 +73,8 @@ impl AckingTask {
                 let committed = offsets.positions.iter().find(|(p, _)| *p == start.partition());
                 committed.map_or(start, |(partition, offset)| Root::new(*partition, *offset))
             };
-            let mut positions: Vec<Root> = source.initial_positions(env).into_iter().map(committed_or).collect();
+            let mut positions: Vec<Root> =
+                source.initial_positions(env).into_iter().map(committed_or).collect();
             for next in positions.iter_mut().filter(|next| next.offset() > 0) {
                 if !env.cluster.recovery.tracks_tuples() && env.cx.bug(PlantedBug::CommitOffByOne) {
                     *next = Root::new(next.partition(), next.offset() - 1);
@@ -87,7 +93,8 @@ impl TaskRecovery for AckingTask {
 
     /// Requests a source's offsets or a keyed bolt's state files. Other tasks have no state.
     fn deploy(&mut self, body: &mut TaskRuntime, deployment: &Deployment, env: &mut Env) {
-        self.restored_checkpoint = deployment.restore.as_ref().map(|(completed, _)| completed.checkpoint);
+        self.restored_checkpoint =
+            deployment.restore.as_ref().map(|(completed, _)| completed.checkpoint);
         if let Role::Source(source) = &body.role {
             return match source.tracker {
                 Some(_) => body.become_ready(None, env),
@@ -97,7 +104,9 @@ impl TaskRecovery for AckingTask {
         let restore = deployment.restore.as_ref();
         let part = restore.map(|(completed, _)| &completed.parts[usize::from(body.id.0) - 1]);
         match part.filter(|part| !part.files.is_empty()) {
-            Some(part) => body.stage = RestoreStage::Reading(FileDownload::begin(body.id, &part.files, env)),
+            Some(part) => {
+                body.stage = RestoreStage::Reading(FileDownload::begin(body.id, &part.files, env))
+            }
             None => self.on_state_loaded(body, deployment, env),
         }
     }
@@ -164,7 +173,13 @@ impl TaskRecovery for AckingTask {
                     Role::Bolt(bolt) => Some(&mut bolt.states).filter(|states| !states.is_empty()),
                     Role::Source(_) | Role::Sink(_) => None,
                 };
-                return Ok(stepping.on_checkpoint_tuple(step, states, &mut body.uploads, &mut body.outbox, env));
+                return Ok(stepping.on_checkpoint_tuple(
+                    step,
+                    states,
+                    &mut body.uploads,
+                    &mut body.outbox,
+                    env,
+                ));
             }
             // Ignore replies from a connection that has since closed: the generation cannot
             // continue.
@@ -181,7 +196,12 @@ impl TaskRecovery for AckingTask {
         Ok(false)
     }
 
-    fn on_timer(&mut self, token: Token, body: &mut TaskRuntime, env: &mut Env) -> Result<Woken, Failed> {
+    fn on_timer(
+        &mut self,
+        token: Token,
+        body: &mut TaskRuntime,
+        env: &mut Env,
+    ) -> Result<Woken, Failed> {
         match token {
             Token::Acks(..) => {
                 if let Some(stepping) = &mut self.steps {
@@ -217,14 +237,21 @@ impl TaskRecovery for AckingTask {
 
     /// Without acking, records are emitted only after the offsets past them are committed, so none
     /// is ever read twice.
-    fn accepts_records(&mut self, records: &Arc<Records>, body: &mut TaskRuntime, env: &mut Env) -> bool {
+    fn accepts_records(
+        &mut self,
+        records: &Arc<Records>,
+        body: &mut TaskRuntime,
+        env: &mut Env,
+    ) -> bool {
         let Role::Source(source) = &body.role else { return true };
-        let Some(tracker) = source.tracker.as_ref().filter(|_| !env.cluster.recovery.tracks_tuples())
+        let Some(tracker) =
+            source.tracker.as_ref().filter(|_| !env.cluster.recovery.tracks_tuples())
         else {
             return true;
         };
         let mut positions = source.next_offsets_after(records);
-        let emits_early = positions != source.next_offsets() && env.cx.bug(PlantedBug::EmittedBeforeCommit);
+        let emits_early =
+            positions != source.next_offsets() && env.cx.bug(PlantedBug::EmittedBeforeCommit);
         if emits_early {
             positions = source.next_offsets();
         }
@@ -262,7 +289,12 @@ fn request_start_offsets(task: TaskId, env: &mut Env) {
 }
 
 /// Sends the broker a request to commit or to return a source's offsets.
-fn send_offsets_request(task: TaskId, positions: Vec<(Partition, u64)>, request: OffsetsRequest, env: &mut Env) {
+fn send_offsets_request(
+    task: TaskId,
+    positions: Vec<(Partition, u64)>,
+    request: OffsetsRequest,
+    env: &mut Env,
+) {
     let component = env.cluster.topology.component_of(task).id;
     let (generation, lane) = (env.generation, env.lane(task));
     let offsets = Offsets { task, generation, component, positions, request, lane };

@@ -17,7 +17,9 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::connectors::receiver::log::TransactionRecords;
-use crate::message::topics::{InboxOffset, RetainedTaskState, TaskIncarnation, TaskTransaction, TopicRead, TopicState};
+use crate::message::topics::{
+    InboxOffset, RetainedTaskState, TaskIncarnation, TaskTransaction, TopicRead, TopicState,
+};
 use crate::message::{Data, Deployment, Message, ReceiverRequest, not_to};
 use crate::model::ids::Root;
 use crate::names::Site;
@@ -28,7 +30,7 @@ use crate::recovery::interface::{TaskRecovery, Woken};
 use crate::state::backend::Backend;
 use crate::state::snapshot::Snapshot;
 use crate::task::links::{Env, Failed};
-use crate::task::runtime::{TaskRuntime, Role, RestoreStage};
+use crate::task::runtime::{RestoreStage, Role, TaskRuntime};
 use crate::task::timer_tokens;
 use crate::task::timer_tokens::Token;
 
@@ -92,7 +94,8 @@ impl ChangelogTask {
             }
             Role::Bolt(_) => false,
         };
-        let has_changes = moved || progress.consumed != progress.committed.0 || !progress.emitted.is_empty();
+        let has_changes =
+            moved || progress.consumed != progress.committed.0 || !progress.emitted.is_empty();
         if !has_changes || self.is_timer_set {
             return;
         }
@@ -128,10 +131,15 @@ impl ChangelogTask {
         if is_new && !self.is_standby {
             let is_replicated = env.cluster.recovery.is_active_replication();
             let node = Some(env.cx.me()).filter(|_| !is_replicated || is_source(&body.role));
-            progress.incarnation = TaskIncarnation { node, first_transaction: progress.transactions };
+            progress.incarnation =
+                TaskIncarnation { node, first_transaction: progress.transactions };
             if !is_source(&body.role) {
                 let (generation, tuples) = (env.generation, progress.consumed.tuples);
-                env.cx.observe(Observation::Acking(AckingEvent::Began { task, generation, tuples }));
+                env.cx.observe(Observation::Acking(AckingEvent::Began {
+                    task,
+                    generation,
+                    tuples,
+                }));
             }
         }
         if self.is_standby {
@@ -189,16 +197,19 @@ impl TaskRecovery for ChangelogTask {
         }
         let can_reuse_state = !is_replicated || !is_source(&body.role);
         // A standby's uncommitted changes will never be committed.
-        let dirty = self.is_standby && body.progress.as_ref().is_some_and(ChangelogProgress::is_dirty);
-        let retained = body.progress.as_ref().filter(|_| can_reuse_state && !dirty).map(|progress| {
-            let (consumed, received) = (progress.consumed.batches, progress.next_batch);
-            let skips_prefetched = received > consumed && env.cx.bug(PlantedBug::PrefetchedConsumed);
-            RetainedTaskState {
-                incarnation: progress.incarnation,
-                transactions: progress.transactions,
-                next_batch: if skips_prefetched { received } else { consumed },
-            }
-        });
+        let dirty =
+            self.is_standby && body.progress.as_ref().is_some_and(ChangelogProgress::is_dirty);
+        let retained =
+            body.progress.as_ref().filter(|_| can_reuse_state && !dirty).map(|progress| {
+                let (consumed, received) = (progress.consumed.batches, progress.next_batch);
+                let skips_prefetched =
+                    received > consumed && env.cx.bug(PlantedBug::PrefetchedConsumed);
+                RetainedTaskState {
+                    incarnation: progress.incarnation,
+                    transactions: progress.transactions,
+                    next_batch: if skips_prefetched { received } else { consumed },
+                }
+            });
         let standby = self.is_standby;
         let local = matches!(env.cluster.state.backend, Backend::Log);
         send(ReceiverRequest::Subscribe { task, generation, lane, retained, standby, local }, env);
@@ -230,7 +241,12 @@ impl TaskRecovery for ChangelogTask {
         })
     }
 
-    fn on_timer(&mut self, token: Token, body: &mut TaskRuntime, env: &mut Env) -> Result<Woken, Failed> {
+    fn on_timer(
+        &mut self,
+        token: Token,
+        body: &mut TaskRuntime,
+        env: &mut Env,
+    ) -> Result<Woken, Failed> {
         if let Token::Commit(..) = token {
             self.is_timer_set = false;
             commit(body, env);
@@ -315,7 +331,8 @@ fn apply_transaction(transaction: &TaskTransaction, body: &mut TaskRuntime, env:
     }
     if let Some(progress) = &mut body.progress {
         progress.transactions = transaction.number + 1;
-        (progress.consumed, progress.next_batch) = (transaction.inbox_offset, transaction.inbox_offset.batches);
+        (progress.consumed, progress.next_batch) =
+            (transaction.inbox_offset, transaction.inbox_offset.batches);
         progress.committed.0 = transaction.inbox_offset;
         append_local(progress, transaction, env);
     }

@@ -49,9 +49,19 @@ pub(crate) trait CoordinatorRecovery: fmt::Debug + Send + Sync {
     /// Handles a timer that the mechanism has set.
     fn on_timer(&mut self, token: u64, env: &mut CoordinatorEnv) -> CoordinatorAction;
     /// Called after a replicated command was applied.
-    fn on_applied(&mut self, request: &Request, applied: &ApplyResult, env: &mut CoordinatorEnv) -> CoordinatorAction;
+    fn on_applied(
+        &mut self,
+        request: &Request,
+        applied: &ApplyResult,
+        env: &mut CoordinatorEnv,
+    ) -> CoordinatorAction;
     /// Handles an operator's savepoint request. Refuses it by default.
-    fn on_savepoint_request(&mut self, _kind: CheckpointKind, requester: ClientRequestId, env: &mut CoordinatorEnv) {
+    fn on_savepoint_request(
+        &mut self,
+        _kind: CheckpointKind,
+        requester: ClientRequestId,
+        env: &mut CoordinatorEnv,
+    ) {
         env.refuse(requester);
     }
     /// Returns all files that must not be deleted.
@@ -99,14 +109,24 @@ pub(crate) trait TaskRecovery: fmt::Debug + Send + Sync {
         env: &mut Env,
     ) -> Result<Woken, Failed>;
     /// Handles a timer that the mechanism has set.
-    fn on_timer(&mut self, token: Token, body: &mut TaskRuntime, env: &mut Env) -> Result<Woken, Failed>;
+    fn on_timer(
+        &mut self,
+        token: Token,
+        body: &mut TaskRuntime,
+        env: &mut Env,
+    ) -> Result<Woken, Failed>;
     /// Whether inputs may be executed.
     fn may_execute(&self) -> bool {
         true
     }
     /// Whether a source may process fetched records now. If not, the mechanism passes them on
     /// later.
-    fn accepts_records(&mut self, _records: &Arc<Records>, _body: &mut TaskRuntime, _env: &mut Env) -> bool {
+    fn accepts_records(
+        &mut self,
+        _records: &Arc<Records>,
+        _body: &mut TaskRuntime,
+        _env: &mut Env,
+    ) -> bool {
         true
     }
     /// Called after a source has processed a fetch reply.

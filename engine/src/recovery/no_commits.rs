@@ -16,7 +16,7 @@ use crate::coordinator::env::{Env, TimerKind};
 use crate::coordinator::metadata::ApplyResult;
 use crate::message::Message;
 use crate::model::command::Request;
-use crate::recovery::interface::{CoordinatorRecovery, CoordinatorAction};
+use crate::recovery::interface::{CoordinatorAction, CoordinatorRecovery};
 
 const REPLACE_TIMER: u64 = TimerKind::Covered.token();
 
@@ -38,7 +38,11 @@ impl CoordinatorRecovery for NoCommits {
         CoordinatorAction::Nothing
     }
     fn on_timer(&mut self, token: u64, _: &mut Env) -> CoordinatorAction {
-        if token == REPLACE_TIMER { CoordinatorAction::CheckpointCompleted } else { CoordinatorAction::Nothing }
+        if token == REPLACE_TIMER {
+            CoordinatorAction::CheckpointCompleted
+        } else {
+            CoordinatorAction::Nothing
+        }
     }
     fn on_applied(&mut self, _: &Request, _: &ApplyResult, _: &mut Env) -> CoordinatorAction {
         CoordinatorAction::Nothing

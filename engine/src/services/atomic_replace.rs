@@ -93,7 +93,9 @@ impl FileReplacement {
                 self.pending.push(disk(DiskOp::Read { file: self.temp_file.clone() }));
                 self.next = NextStep::Compare(expected);
             }
-            (NextStep::Compare(expected), DiskReply::Data(data)) if data.fingerprint() == expected => {
+            (NextStep::Compare(expected), DiskReply::Data(data))
+                if data.fingerprint() == expected =>
+            {
                 self.rename(disk);
             }
             (NextStep::Compare(_), _) => return self.fail(),

@@ -4,7 +4,7 @@
 use stormglass_sim::node::{DiskError, DiskOp, DiskReply, DiskTicket, FileName, Lane};
 use stormglass_sim::payload::Payload;
 
-use super::atomic_replace::{FileReplacement, ReplacementProgress, ReplacementCheck};
+use super::atomic_replace::{FileReplacement, ReplacementCheck, ReplacementProgress};
 use crate::model::codec::{Decode, Encode};
 use crate::model::frame::{FrameEncoder, read_frame};
 use crate::protocol::Cx;

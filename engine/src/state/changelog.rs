@@ -40,7 +40,8 @@ impl Changelog {
         self.key_weight = key_weight.or(self.key_weight);
         self.increment_bytes += changes.changed_size();
         self.snapshots.push(changes.clone());
-        if self.snapshots.len() > COMPACTION_THRESHOLD && self.increment_bytes > 4 * self.base_bytes {
+        if self.snapshots.len() > COMPACTION_THRESHOLD && self.increment_bytes > 4 * self.base_bytes
+        {
             self.compact();
         }
     }

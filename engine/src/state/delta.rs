@@ -46,9 +46,9 @@ impl GroupMerger {
     /// Applies deltas of key groups. Returns `None` if one is malformed.
     #[must_use]
     pub fn apply_deltas(&mut self, changed: &[GroupSnapshot]) -> Option<()> {
-        changed
-            .iter()
-            .try_for_each(|group| merge_rows(self.groups.entry(group.group).or_default(), &group.data))
+        changed.iter().try_for_each(|group| {
+            merge_rows(self.groups.entry(group.group).or_default(), &group.data)
+        })
     }
 
     /// Applies the entries of a local store. Returns `None` if a key is malformed.
@@ -67,16 +67,17 @@ impl GroupMerger {
     /// encoded size: the task that restores them recomputes it from its cells.
     pub fn finish(self) -> Vec<GroupSnapshot> {
         let non_empty = self.groups.into_iter().filter(|(_, rows)| !rows.is_empty());
-        non_empty.map(|(group, rows)| {
-            let keys = rows.len() as u32;
-            let mut out = keys.to_le_bytes().to_vec();
-            for (key, row) in rows {
-                encode_values(&key, &mut out);
-                out.extend_from_slice(&row);
-            }
-            GroupSnapshot { group, keys, data: Payload::new(out) }
-        })
-        .collect()
+        non_empty
+            .map(|(group, rows)| {
+                let keys = rows.len() as u32;
+                let mut out = keys.to_le_bytes().to_vec();
+                for (key, row) in rows {
+                    encode_values(&key, &mut out);
+                    out.extend_from_slice(&row);
+                }
+                GroupSnapshot { group, keys, data: Payload::new(out) }
+            })
+            .collect()
     }
 }
 
@@ -89,7 +90,10 @@ fn merge_rows(rows: &mut BTreeMap<Key, Vec<u8>>, data: &Payload) -> Option<()> {
 
 /// Calls `visit` for each row of an encoded key group or delta, in order, with `None` for a deleted
 /// row. Returns `None` if the encoding is malformed.
-pub(super) fn for_each_row(data: &Payload, mut visit: impl FnMut(Key, Option<&[u8]>)) -> Option<()> {
+pub(super) fn for_each_row(
+    data: &Payload,
+    mut visit: impl FnMut(Key, Option<&[u8]>),
+) -> Option<()> {
     let (count, mut bytes) = data.bytes().split_first_chunk::<4>()?;
     for _ in 0..u32::from_le_bytes(*count) {
         let key = decode_values(&mut bytes)?;

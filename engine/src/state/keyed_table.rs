@@ -156,7 +156,13 @@ impl Table {
                 compare_keys(&values[last], current_key).is_lt().then_some(())?;
             }
             let (hash, key) = (java::deep_hash_code(current_key.iter()), key_len as u16);
-            entries.push(Entry { hash, group, key_len: key, encoded_offset: from as u32, encoded_len: len as u32 });
+            entries.push(Entry {
+                hash,
+                group,
+                key_len: key,
+                encoded_offset: from as u32,
+                encoded_len: len as u32,
+            });
         }
         bytes.is_empty().then_some(())
     }
@@ -218,8 +224,8 @@ impl Table {
                 && let Some([key, .., cell]) =
                     self.values.get(first..first.wrapping_add(self.width))
             {
-                read ^=
-                    entry.key_len ^ u16::from(matches!(key, Value::Null) ^ matches!(cell, Value::Null));
+                read ^= entry.key_len
+                    ^ u16::from(matches!(key, Value::Null) ^ matches!(cell, Value::Null));
             }
         }
         core::hint::black_box(read);
@@ -299,7 +305,13 @@ impl Table {
     pub(super) fn insert(&mut self, (hash, group): (i32, u16), key: &[Value]) -> usize {
         self.values.extend_from_slice(key);
         self.values.extend(core::iter::repeat_with(|| Value::Null).take(self.cells));
-        self.push(Entry { hash, group, key_len: key.len() as u16, encoded_offset: 0, encoded_len: 0 });
+        self.push(Entry {
+            hash,
+            group,
+            key_len: key.len() as u16,
+            encoded_offset: 0,
+            encoded_len: 0,
+        });
         self.len() - 1
     }
 
@@ -352,7 +364,8 @@ impl Table {
         let room = 2 * (self.len() + more);
         if self.index.len() < room {
             self.index = vec![EMPTY; room.next_power_of_two().max(8)];
-            (0..self.len()).for_each(|position| self.insert_bucket(self.entries[position].hash, position));
+            (0..self.len())
+                .for_each(|position| self.insert_bucket(self.entries[position].hash, position));
         }
     }
 

@@ -94,7 +94,12 @@ impl OperatorState {
 /// round-robin, starting with those of the first task, and a list that gets no element is unset.
 /// The broadcast map is copied from one snapshot, because all are equal. Returns `None` if a
 /// snapshot is not an encoding of `states`.
-pub fn repartition(parts: &[Payload], states: &[StateSchema], index: u16, tasks: u16) -> Option<Payload> {
+pub fn repartition(
+    parts: &[Payload],
+    states: &[StateSchema],
+    index: u16,
+    tasks: u16,
+) -> Option<Payload> {
     if parts.len() == usize::from(tasks) {
         return parts.get(usize::from(index)).cloned();
     }

@@ -32,10 +32,7 @@ pub struct StateSchema {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum RestoreError {
     /// The checkpoint holds a state that the bolt does not declare.
-    Undeclared {
-        name: SmolStr,
-        version: u16,
-    },
+    Undeclared { name: SmolStr, version: u16 },
     /// The versions differ, and the bolt registers no migration from the stored one.
     Version {
         name: SmolStr,

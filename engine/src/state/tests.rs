@@ -221,7 +221,9 @@ fn many_keys_go_and_the_others_stay() {
     (0..2_000).for_each(|number| state.load(&key(number), vec![number.into()]));
     state.snapshot();
     let is_retained = |number: &i64| number % 100 == 0;
-    assert!((0..2_000).filter(|number| !is_retained(number)).all(|number| state.unload(&key(number))));
+    assert!(
+        (0..2_000).filter(|number| !is_retained(number)).all(|number| state.unload(&key(number)))
+    );
     let mut fresh = self::state();
     (0..2_000).filter(is_retained).for_each(|number| fresh.load(&key(number), vec![number.into()]));
     assert!((0..2_000).all(|number| state.row(&key(number)) == fresh.row(&key(number))));

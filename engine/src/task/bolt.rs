@@ -12,7 +12,7 @@ use crate::api::time::{TimeDomain, Timer};
 use crate::api::topology::{Component, Grouping};
 use crate::api::tuple::{Head, MessageId, Tuple};
 use crate::api::value::Value;
-use crate::event_time::clock::{WatermarkValve, WatermarkEvent};
+use crate::event_time::clock::{WatermarkEvent, WatermarkValve};
 use crate::message::Data;
 use crate::message::table::LookUpAnswer;
 use crate::model::ids::{Child, KeyGroup, Root, TaskId, Tree};
@@ -64,7 +64,11 @@ impl BoltTask {
             let at = Instant(u64::try_from(next).unwrap_or(0).saturating_mul(1_000_000));
             let after = at.since(env.cx.wall_clock());
             let after = if stalled { after.max(STALLED_RETRY_DELAY) } else { after };
-            env.cx.set_timer(env.lane(task), after, timer_tokens::processing_time(task, env.generation));
+            env.cx.set_timer(
+                env.lane(task),
+                after,
+                timer_tokens::processing_time(task, env.generation),
+            );
         }
     }
 
@@ -87,13 +91,21 @@ impl BoltTask {
         let cluster = env.cluster;
         self.timer_rounds += 1;
         let (generation, group) = (env.generation, None);
-        let (root, child) = (Root::timer(generation, self.timer_rounds), Child::tick(task.0.into()));
+        let (root, child) =
+            (Root::timer(generation, self.timer_rounds), Child::tick(task.0.into()));
         let mut cx = Emitter::new((task, component), (keyed, operator.as_mut()), outbox, env);
         if let Some(clock) = clock {
             cx.set_watermark(clock.watermark());
         }
         cx.begin(root, child, true);
-        cx.env.buffer_observation(Observation::Executed { task, from: task, generation, root, child, group });
+        cx.env.buffer_observation(Observation::Executed {
+            task,
+            from: task,
+            generation,
+            root,
+            child,
+            group,
+        });
         cx.outbox.begin_tree(Tree::NONE);
         while let Some((at, key)) = cx.next_processing_timer() {
             let timer = Timer { domain: TimeDomain::Processing, at, key: &key };
@@ -156,13 +168,26 @@ impl BoltTask {
                 }
                 cx.begin(root, child, broadcast);
                 let key = &mut self.key_buffer;
-                let group = cx.state().map(|state| select_key(state, head.hash, grouping, values, key));
-                cx.env.buffer_observation(Observation::Executed { task, from, generation, root, child, group });
+                let group =
+                    cx.state().map(|state| select_key(state, head.hash, grouping, values, key));
+                cx.env.buffer_observation(Observation::Executed {
+                    task,
+                    from,
+                    generation,
+                    root,
+                    child,
+                    group,
+                });
                 (tuple.values, tuple.root, tuple.id) = (values, root, cx.anchor_to(head));
                 let outcome = self.bolt.execute(&tuple, &mut cx);
                 let unused = cx.unused_streams();
                 if unused != 0 && !cx.is_unacked() {
-                    cx.env.buffer_observation(Observation::Ended { task, generation, root, unused });
+                    cx.env.buffer_observation(Observation::Ended {
+                        task,
+                        generation,
+                        root,
+                        unused,
+                    });
                 }
                 if outcome.is_err() || cx.has_failed() {
                     return Err(cx.on_error(outcome.err().unwrap_or_else(ComponentError::failed)));

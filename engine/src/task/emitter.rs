@@ -20,7 +20,7 @@ use crate::api::topology::Component;
 use crate::api::tuple::{Head, MessageId};
 use crate::api::value::Value;
 use crate::connectors::cassandra::client;
-use crate::event_time::clock::{WatermarkValve, WatermarkEvent};
+use crate::event_time::clock::{WatermarkEvent, WatermarkValve};
 use crate::model::ids::{Child, ComponentId, Root, StreamId, TaskId, Tree};
 use crate::observation::Observation;
 use crate::observation::acking::AckingEvent;
@@ -96,7 +96,17 @@ impl Execution {
     fn new(root: Root, parent: Child, broadcast: bool) -> Self {
         let (next, used, unfollowed) = ((0, 1), 0, (0, 0));
         let (clock, number, verdict) = (None, 0, None);
-        Execution { root, parent, is_broadcast: broadcast, next, used_streams: used, unanchored: unfollowed, wall_clock: clock, number, verdict }
+        Execution {
+            root,
+            parent,
+            is_broadcast: broadcast,
+            next,
+            used_streams: used,
+            unanchored: unfollowed,
+            wall_clock: clock,
+            number,
+            verdict,
+        }
     }
 }
 
@@ -175,7 +185,14 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
 
     #[cold]
     fn hold_or_fail(&mut self, head: &Head, from: TaskId) {
-        let Execution { next: (next, _), used_streams: used, unanchored: unfollowed, number, verdict, .. } = self.input;
+        let Execution {
+            next: (next, _),
+            used_streams: used,
+            unanchored: unfollowed,
+            number,
+            verdict,
+            ..
+        } = self.input;
         let (edges, used) = (self.outbox.edges_with(head, from), used & !unfollowed.0);
         if verdict.is_some() {
             return self.fail_tuple(head, edges);
@@ -183,7 +200,9 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         if self.env.cx.bug(PlantedBug::AckedOnReturn) {
             self.outbox.ack(head, Some(edges));
         }
-        self.outbox.unacked.hold(number, HeldTuple { head: *head, edges, next_child: next, used_streams: used });
+        self.outbox
+            .unacked
+            .hold(number, HeldTuple { head: *head, edges, next_child: next, used_streams: used });
     }
 
     /// Reports a tuple that the bolt has failed to the acker.
@@ -255,7 +274,9 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         if self.watermark == clock.watermark() || !self.env.cx.bug(PlantedBug::StaleWatermarkSeen) {
             self.watermark = clock.watermark();
         }
-        if let (Some(operator), Some(slot)) = (&mut self.operator, self.component.timing.watermark_slot) {
+        if let (Some(operator), Some(slot)) =
+            (&mut self.operator, self.component.timing.watermark_slot)
+        {
             operator.update(slot, &mut |cell| *cell = clock.to_value());
         }
     }
@@ -541,7 +562,9 @@ impl BoltContext for Emitter<'_, '_, '_> {
         }
         let (declared, declare) = match domain {
             TimeDomain::Event => (self.component.timing.watermark_slot.is_some(), "timers"),
-            TimeDomain::Processing => (self.component.timing.has_processing_timers, "processing_timers"),
+            TimeDomain::Processing => {
+                (self.component.timing.has_processing_timers, "processing_timers")
+            }
         };
         let state = self.state().filter(|_| declared);
         if !state.is_some_and(|state| state.change_timer(domain, at, sets)) {
@@ -608,8 +631,11 @@ impl BoltContext for Emitter<'_, '_, '_> {
         if self.env.cx.bug(PlantedBug::LateAnchorIgnored) {
             sent = edges;
         }
-        let Execution { next: (next, _), used_streams: used, .. } = core::mem::replace(&mut self.input, current);
-        self.outbox.unacked.hold(number, HeldTuple { head, edges: sent, next_child: next, used_streams: used });
+        let Execution { next: (next, _), used_streams: used, .. } =
+            core::mem::replace(&mut self.input, current);
+        self.outbox
+            .unacked
+            .hold(number, HeldTuple { head, edges: sent, next_child: next, used_streams: used });
     }
     fn look_up(&mut self, table: &str, key: &[Value]) {
         let exists = self.env.cluster.lookup_target(self.env.cx.me(), 0).is_some();

@@ -155,7 +155,12 @@ impl ForeignReads {
         let (generation, number, fingerprint) =
             (env.generation, query.number, value::fingerprint(&row));
         query.row = Some(row);
-        env.cx.observe(Observation::StateRead { task, generation, question: number, row: fingerprint });
+        env.cx.observe(Observation::StateRead {
+            task,
+            generation,
+            question: number,
+            row: fingerprint,
+        });
         if self.current_batch().is_some_and(|next| self.is_ready(next)) {
             self.reset_timer(None, task, env);
         }
@@ -163,7 +168,10 @@ impl ForeignReads {
 
     /// Takes the rows of the batch that is about to be executed.
     pub(crate) fn take(&mut self) -> ForeignRows {
-        let Some(BatchReads { queries: questions, query_indexes: needs, .. }) = self.batch.take() else { return Vec::new() };
+        let Some(BatchReads { queries: questions, query_indexes: needs, .. }) = self.batch.take()
+        else {
+            return Vec::new();
+        };
         needs.iter().map(|need| questions[(*need)?].row.clone()).collect()
     }
 }

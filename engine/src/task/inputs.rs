@@ -89,7 +89,13 @@ impl Inputs {
                 let slot = &mut channel_from[usize::from(from.0) - 1];
                 if *slot == NO_CHANNEL {
                     *slot = channels.len() as u16;
-                    channels.push(Channel { from, is_blocked: false, barrier: None, credit_owed: 0, carries_state_writes: writes });
+                    channels.push(Channel {
+                        from,
+                        is_blocked: false,
+                        barrier: None,
+                        credit_owed: 0,
+                        carries_state_writes: writes,
+                    });
                 }
             }
         }
@@ -270,7 +276,8 @@ impl Inputs {
             _ => {}
         }
         let at = self.channel_index(from);
-        let passes = self.channels[at].carries_state_writes && env.cx.bug(PlantedBug::WritesPassBarriers);
+        let passes =
+            self.channels[at].carries_state_writes && env.cx.bug(PlantedBug::WritesPassBarriers);
         self.channels[at].is_blocked = !passes;
         let aligning = self.aligning.get_or_insert(BarrierCount { checkpoint, arrived: 0 });
         aligning.arrived += 1;

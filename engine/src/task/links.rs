@@ -208,7 +208,12 @@ impl Env<'_, '_> {
     }
 
     /// Reports that a task has reached a step of a checkpoint.
-    pub(crate) fn observe_step(&mut self, step: CheckpointStep, task: TaskId, checkpoint: CheckpointId) {
+    pub(crate) fn observe_step(
+        &mut self,
+        step: CheckpointStep,
+        task: TaskId,
+        checkpoint: CheckpointId,
+    ) {
         let generation = self.generation;
         self.cx.observe(Observation::Stepped { step, task, generation, checkpoint });
     }

@@ -14,7 +14,7 @@ use crate::acker::edge_id;
 use crate::api::topology::{Component, ComponentKind};
 use crate::api::tuple::{Batch, Head, OpenBatch};
 use crate::api::value::Value;
-use crate::grouping::{RouterContext, FULL_LOAD, Locality, Route, Router};
+use crate::grouping::{FULL_LOAD, Locality, Route, Router, RouterContext};
 use crate::message::acking::Ack;
 use crate::message::{Data, Message};
 use crate::model::checkpoint::Barrier;
@@ -96,12 +96,15 @@ impl Outbox {
             (&cluster.topology, &cluster.flow, *generation, cx.me());
         let locality = |target: TaskId| match places[usize::from(target.0) - 1] {
             TaskLocation::Local => Locality::Worker,
-            TaskLocation::Peer(peer) if links.peers[usize::from(peer)].node.machine == me.machine => {
+            TaskLocation::Peer(peer)
+                if links.peers[usize::from(peer)].node.machine == me.machine =>
+            {
                 Locality::Host
             }
             TaskLocation::Peer(_) => Locality::Rack,
         };
-        let mut emitting = RouterContext { task, generation, locality: &locality, rng: &mut || cx.random() };
+        let mut emitting =
+            RouterContext { task, generation, locality: &locality, rng: &mut || cx.random() };
         let mut routers = Vec::new();
         let mut channels: Vec<Channel> = Vec::new();
         let mut channel_to = alloc::vec![NO_CHANNEL; usize::from(topology.tasks())];
@@ -238,8 +241,9 @@ impl Outbox {
             let Outbox { routers, channels, channel_to, .. } = self;
             let places = env.locations;
             let is_local = |to: TaskId| places[usize::from(to.0) - 1] == TaskLocation::Local;
-            let ignores_local = channels.iter().any(|channel| channel.has_stalled && is_local(channel.to))
-                && env.cx.bug(PlantedBug::LocalLoadIgnored);
+            let ignores_local =
+                channels.iter().any(|channel| channel.has_stalled && is_local(channel.to))
+                    && env.cx.bug(PlantedBug::LocalLoadIgnored);
             let load = |to: TaskId| {
                 if ignores_local && is_local(to) {
                     return 0;
@@ -430,7 +434,8 @@ impl Outbox {
 
     fn dispatch(&mut self, at: usize, barrier: Option<Barrier>, env: &mut Env) {
         let channel = &mut self.channels[at];
-        channel.recent_batch_len = channel.open.len().max(channel.recent_batch_len - channel.recent_batch_len / 8);
+        channel.recent_batch_len =
+            channel.open.len().max(channel.recent_batch_len - channel.recent_batch_len / 8);
         let mut batch = core::mem::take(&mut channel.open).close(channel.to_bolt);
         self.open_batches -= u16::from(!batch.is_empty());
         if channel.is_slow_target && batch.len() > channel.batch_size {
@@ -513,8 +518,10 @@ impl Channel {
     /// Allocates the next batch.
     #[inline(never)]
     fn open_batch(&mut self, arity: usize) {
-        self.open =
-            OpenBatch::with_capacity((self.recent_batch_len + self.recent_batch_len / 4 + 1).next_multiple_of(4), arity);
+        self.open = OpenBatch::with_capacity(
+            (self.recent_batch_len + self.recent_batch_len / 4 + 1).next_multiple_of(4),
+            arity,
+        );
     }
 
     /// Returns the target's load, up to [`FULL_LOAD`]: the fraction of the credit window that it

@@ -16,7 +16,7 @@ use super::source::state::SourceState;
 use crate::checkpoint_store::pipeline::join_packets;
 use crate::message::{Get, Message};
 use crate::model::checkpoint::CompletedCheckpoint;
-use crate::model::files::{FileId, FileRef, FileReadError, Replicas, checksum};
+use crate::model::files::{FileId, FileReadError, FileRef, Replicas, checksum};
 use crate::model::ids::{Partition, TaskId};
 use crate::planted::PlantedBug;
 use crate::state::insert_group;
@@ -84,10 +84,13 @@ impl FileDownload {
     /// Requests each incomplete file that has no request in flight.
     pub(crate) fn request_missing(&mut self, env: &mut Env) {
         let (task, generation) = (self.task, env.generation);
-        for file in self.files.iter_mut().filter(|f| f.contents.is_none() && f.requested_from.is_none()) {
+        for file in
+            self.files.iter_mut().filter(|f| f.contents.is_none() && f.requested_from.is_none())
+        {
             let stores = &mut env.links.stores;
             let flawed = file.bad_replicas;
-            let is_usable = |store: &&u16| !flawed.contains(**store) && stores.is_reachable(**store);
+            let is_usable =
+                |store: &&u16| !flawed.contains(**store) && stores.is_reachable(**store);
             let Some(&store) = file.order.iter().find(is_usable) else { continue };
             file.requested_from = Some(store);
             let get = Get { id: file.file.id, checksum: file.file.checksum, task, generation };
@@ -116,7 +119,9 @@ impl FileDownload {
         env: &mut Env,
     ) -> DownloadStatus {
         let is_pending = |file: &&mut File| file.file.id == id && file.contents.is_none();
-        let Some(file) = self.files.iter_mut().find(is_pending) else { return DownloadStatus::InProgress };
+        let Some(file) = self.files.iter_mut().find(is_pending) else {
+            return DownloadStatus::InProgress;
+        };
         let Some(store) = file.requested_from else { return DownloadStatus::InProgress };
         let flaw = match data {
             Ok(data) => file.add(packets, data),
@@ -125,12 +130,19 @@ impl FileDownload {
         if let Some(flaw) = flaw {
             return self.on_read_error(id, store, flaw, env);
         }
-        let all: Option<Vec<Payload>> = self.files.iter().map(|file| file.contents.clone()).collect();
+        let all: Option<Vec<Payload>> =
+            self.files.iter().map(|file| file.contents.clone()).collect();
         all.map_or(DownloadStatus::InProgress, DownloadStatus::Complete)
     }
 
     /// Handles a store's reply that its copy is missing, corrupt or unreadable.
-    fn on_read_error(&mut self, id: FileId, store: u16, flaw: FileReadError, env: &mut Env) -> DownloadStatus {
+    fn on_read_error(
+        &mut self,
+        id: FileId,
+        store: u16,
+        flaw: FileReadError,
+        env: &mut Env,
+    ) -> DownloadStatus {
         let file = self.files.iter_mut().find(|file| file.file.id == id).expect("it was asked for");
         file.packets.clear();
         file.requested_from = None;
@@ -140,7 +152,9 @@ impl FileDownload {
             file.order.retain(|other| *other != store);
             file.order.push(store);
             let others = file.order.iter().any(|other| {
-                *other != store && !file.bad_replicas.contains(*other) && env.links.stores.is_reachable(*other)
+                *other != store
+                    && !file.bad_replicas.contains(*other)
+                    && env.links.stores.is_reachable(*other)
             });
             if !others {
                 return DownloadStatus::Unreadable;
@@ -191,7 +205,11 @@ impl File {
 
 /// Returns a task's state if `completed` is the savepoint that the job started from. The state is
 /// redistributed from the snapshots of all previous tasks of its component.
-pub(crate) fn rescaled_snapshot(task: TaskId, completed: &CompletedCheckpoint, env: &mut Env) -> Option<Snapshot> {
+pub(crate) fn rescaled_snapshot(
+    task: TaskId,
+    completed: &CompletedCheckpoint,
+    env: &mut Env,
+) -> Option<Snapshot> {
     let cluster = env.cluster;
     let origin = cluster.origin.as_ref()?;
     if origin.completed.checkpoint != completed.checkpoint {

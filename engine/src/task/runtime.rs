@@ -207,8 +207,10 @@ impl TaskRuntime {
         env: &mut Env,
     ) {
         let Role::Bolt(bolt) = &mut self.role else { return };
-        let merged =
-            bolt.states.remote_mut().and_then(|(remote, _)| remote.merges.on_packet(id, packets, data, env));
+        let merged = bolt
+            .states
+            .remote_mut()
+            .and_then(|(remote, _)| remote.merges.on_packet(id, packets, data, env));
         match merged {
             Some((barrier, Some(whole))) => {
                 env.cx.probe(Probe::FilesMerged);
@@ -262,7 +264,9 @@ impl TaskRuntime {
     pub(crate) fn is_state_lost(&self) -> bool {
         match (&self.stage, &self.role) {
             (RestoreStage::Reading(reading), _) => reading.is_lost(),
-            (_, Role::Bolt(bolt)) => bolt.states.remote_ref().is_some_and(RemoteState::is_origin_lost),
+            (_, Role::Bolt(bolt)) => {
+                bolt.states.remote_ref().is_some_and(RemoteState::is_origin_lost)
+            }
             _ => false,
         }
     }

@@ -57,9 +57,13 @@ impl Sink {
     pub(crate) fn new(task: TaskId, inputs: Inputs, delivery: Delivery, cluster: &Cluster) -> Self {
         let recovery = &cluster.recovery;
         let writer = match recovery.effective_delivery(delivery) {
-            _ if recovery.commit_interval().is_some() => SinkWriter::Topic(TransactionRecords::default()),
+            _ if recovery.commit_interval().is_some() => {
+                SinkWriter::Topic(TransactionRecords::default())
+            }
             Delivery::Transactional => SinkWriter::TwoPhase(TwoPhaseWriter::new(task)),
-            direct => SinkWriter::Direct(DirectWriter::new(task, direct, cluster.receiver_is_queue)),
+            direct => {
+                SinkWriter::Direct(DirectWriter::new(task, direct, cluster.receiver_is_queue))
+            }
         };
         Sink { task, inputs, writer, unacked_records: 0 }
     }

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use super::links::Env;
 use crate::message::Message;
 use crate::model::checkpoint::Barrier;
-use crate::model::files::{FileId, FileRef, SnapshotHandle, Replicas};
+use crate::model::files::{FileId, FileRef, Replicas, SnapshotHandle};
 use crate::model::ids::{CheckpointId, TaskId};
 use crate::names::{Probe, Site};
 use crate::observation::{AbortReason, CheckpointStep};
@@ -83,14 +83,25 @@ impl SnapshotUploads {
         }
         let (state, checksum) = (snapshot.state_size(), snapshot.checksum());
         let base = barrier.base.filter(|_| !barrier.kind.is_savepoint());
-        let unchanged = |of: &&DurableSnapshot| Some(of.checkpoint) == base && of.checksum == checksum;
+        let unchanged =
+            |of: &&DurableSnapshot| Some(of.checkpoint) == base && of.checksum == checksum;
         // An unchanged snapshot reuses the file of the base checkpoint, which is retained.
         let (data, bytes, mut part) = match self.acknowledged.iter().find(unchanged) {
             Some(last) => (None, last.bytes, Arc::clone(&last.part)),
             None => {
                 let (data, files) = (snapshot.encode_with(checksum), snapshot.base().to_vec());
                 let bytes = data.size();
-                (Some(data), bytes, Arc::new(SnapshotHandle { task, state_size: state, pause: sync_duration, inline: None, files }))
+                (
+                    Some(data),
+                    bytes,
+                    Arc::new(SnapshotHandle {
+                        task,
+                        state_size: state,
+                        pause: sync_duration,
+                        inline: None,
+                        files,
+                    }),
+                )
             }
         };
         if part.state_size != state {
@@ -119,7 +130,14 @@ impl SnapshotUploads {
             }
             env.observe_step(CheckpointStep::Uploading, task, checkpoint);
         }
-        self.pending.push(PendingUpload { checkpoint, part, bytes, checksum, unconfirmed, awaits_receiver });
+        self.pending.push(PendingUpload {
+            checkpoint,
+            part,
+            bytes,
+            checksum,
+            unconfirmed,
+            awaits_receiver,
+        });
         self.acknowledge(env);
     }
 
@@ -163,13 +181,20 @@ impl SnapshotUploads {
 
     /// Acknowledges the snapshots that are durable.
     fn acknowledge(&mut self, env: &mut Env) {
-        let is_durable = |w: &PendingUpload| w.unconfirmed.is_empty() && w.awaits_receiver.is_none();
+        let is_durable =
+            |w: &PendingUpload| w.unconfirmed.is_empty() && w.awaits_receiver.is_none();
         while let Some(at) = self.pending.iter().position(is_durable) {
-            let PendingUpload { checkpoint, part, bytes, checksum: print, .. } = self.pending.remove(at);
+            let PendingUpload { checkpoint, part, bytes, checksum: print, .. } =
+                self.pending.remove(at);
             let (generation, attempt) = (env.generation, env.attempt);
             if part.inline.is_none() {
                 let part = part.clone();
-                self.acknowledged.push(DurableSnapshot { checkpoint, part, bytes, checksum: print });
+                self.acknowledged.push(DurableSnapshot {
+                    checkpoint,
+                    part,
+                    bytes,
+                    checksum: print,
+                });
             }
             let ack = Message::Acknowledge { checkpoint, generation, attempt, part };
             env.send_to_coordinator(ack);

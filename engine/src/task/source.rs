@@ -118,7 +118,12 @@ impl Source {
     /// Takes over the state of `previous`, whose pending replies will not arrive.
     pub(crate) fn continue_from(&mut self, previous: Source, env: &mut Env) {
         let (fetching, resting, alone) = (false, false, Brokerless::default());
-        *self = Source { is_fetching: fetching, is_poll_timer_set: resting, brokerless: alone, ..previous };
+        *self = Source {
+            is_fetching: fetching,
+            is_poll_timer_set: resting,
+            brokerless: alone,
+            ..previous
+        };
         if env.cluster.medium.is_queue() {
             self.on_queue_lost(env);
         } else if self.has_pending_records() && env.cx.bug(PlantedBug::PendingForgotten) {
@@ -130,7 +135,8 @@ impl Source {
     /// this source replaces within a generation.
     pub(crate) fn inherit_pending(&mut self, previous: &Source) {
         self.is_inactive = previous.is_inactive;
-        (self.is_fetching, self.is_poll_timer_set) = (previous.is_fetching, previous.is_poll_timer_set);
+        (self.is_fetching, self.is_poll_timer_set) =
+            (previous.is_fetching, previous.is_poll_timer_set);
     }
 
     /// Activates or deactivates reading. A fetch in flight is not cancelled.
@@ -172,7 +178,9 @@ impl Source {
             if let Some(time) = &mut self.time {
                 time.progress = match cluster.checkpoint.event_time {
                     true => saved.time,
-                    false => SourceProgress { ticks: saved.time.ticks, ..SourceProgress::default() },
+                    false => {
+                        SourceProgress { ticks: saved.time.ticks, ..SourceProgress::default() }
+                    }
                 };
             }
         }
@@ -399,8 +407,11 @@ impl Source {
         // A batch ends when the input is drained, or at the latest after the checkpoint interval. A
         // repeatable batch must also have reached its end offsets.
         let interval = cluster.checkpoint.interval;
-        let is_complete = self.batch_ends.as_ref().is_none_or(|ends| ends.is_complete(&self.positions));
-        self.batch_started_at.take_if(|since| is_complete && (!is_full_fetch || env.cx.now().since(*since) >= interval));
+        let is_complete =
+            self.batch_ends.as_ref().is_none_or(|ends| ends.is_complete(&self.positions));
+        self.batch_started_at.take_if(|since| {
+            is_complete && (!is_full_fetch || env.cx.now().since(*since) >= interval)
+        });
         if is_full_fetch {
             self.poll(outbox.is_stalled(), env);
         }
@@ -465,7 +476,14 @@ impl Source {
             cx.outbox.begin_tree(if follows { Tree::new(task, number) } else { Tree::NONE });
         }
         let (from, group) = (TaskId::BROKER, None);
-        cx.env.buffer_observation(Observation::Executed { task, from, generation, root, child, group });
+        cx.env.buffer_observation(Observation::Executed {
+            task,
+            from,
+            generation,
+            root,
+            child,
+            group,
+        });
         cx.begin(root, child, false);
         if let Some(time) = &mut self.time {
             time.before_record(root, cx);
@@ -602,7 +620,8 @@ impl Source {
     pub(crate) fn snapshot(&self, env: &Env) -> Snapshot {
         let time = self.time.as_ref().map(|time| time.progress.clone()).unwrap_or_default();
         let ends = self.batch_ends.as_ref().map_or_else(Vec::new, |ends| ends.next_end().to_vec());
-        let state = SourceState { partitions: self.partition_states.clone(), time, batch_ends: ends };
+        let state =
+            SourceState { partitions: self.partition_states.clone(), time, batch_ends: ends };
         let component = env.cluster.topology.component_of(self.task);
         let operator = state.encode(component, &env.cluster.recovery);
         Snapshot { positions: self.positions.clone(), operator, ..Snapshot::default() }

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use super::bolt::BoltTask;
 use super::links::Env;
-use super::runtime::{TaskRuntime, Role};
+use super::runtime::{Role, TaskRuntime};
 use super::snapshot_upload::SnapshotUploads;
 use crate::api::topology::{Component, Grouping, Topology};
 use crate::api::value::Value;
@@ -20,7 +20,11 @@ use crate::planted::PlantedBug;
 use crate::state::rows::GroupedKey;
 
 /// Returns the keys of a batch's tuples.
-pub(crate) fn batch_keys(data: &Data, component: &Component, topology: &Topology) -> Vec<GroupedKey> {
+pub(crate) fn batch_keys(
+    data: &Data,
+    component: &Component,
+    topology: &Topology,
+) -> Vec<GroupedKey> {
     let emitter = topology.component_of(data.from);
     let keyed = data.batch.iter().filter_map(|(head, values)| {
         let input = component.input(emitter.id, head.stream)?;
@@ -62,7 +66,8 @@ impl BoltTask {
         }
         let cluster = env.cluster;
         let component = cluster.topology.component_of(task);
-        if let Some(batch) = inputs.find_ready(has_rows, false).and_then(|at| inputs.queued_at(at)) {
+        if let Some(batch) = inputs.find_ready(has_rows, false).and_then(|at| inputs.queued_at(at))
+        {
             reads.begin_batch(batch, (task, component), env);
         }
     }

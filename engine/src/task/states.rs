@@ -22,13 +22,13 @@ use crate::state::rows::GroupedKey;
 use crate::state::schema::{Mapping, RestoreError, StateSchema};
 use crate::state::snapshot::{Increment, Snapshot};
 use crate::task::snapshot_upload::SnapshotUploads;
+use crate::task::states::backing::Backing;
 use crate::task::states::remote::RemoteState;
-use crate::task::states::saving::Backing;
 
+pub(crate) mod backing;
 pub(crate) mod local;
 pub(crate) mod remote;
 mod row_cache;
-pub(crate) mod saving;
 
 /// State of a bolt task; `None` for a scope in which the bolt declares no state.
 #[derive(Clone, Debug)]
@@ -269,7 +269,8 @@ impl States {
 
     /// Whether a task of this component can start without state, and fetch rows on demand.
     pub(crate) fn restores_lazily(component: &Component, env: &Env) -> bool {
-        let has_only_rows = component.operator_cells.is_empty() && component.timing.timer_slot.is_none();
+        let has_only_rows =
+            component.operator_cells.is_empty() && component.timing.timer_slot.is_none();
         // In-flight data of unaligned checkpoints is in the files too, and must be read first.
         let remote = matches!(env.cluster.state.backend, Backend::Remote);
         remote && component.is_keyed() && has_only_rows && !env.cluster.barriers.may_overtake()

@@ -53,7 +53,14 @@ impl Stores {
         let links = cluster.stores.iter().map(|node| Link::connect(*node, cx)).collect();
         let retries = cluster.checkpoint.retries;
         let (uploads, refused) = (Vec::new(), Vec::new());
-        Stores { links, settings: cluster.store, retries, uploads, throttled: refused, backoff_rounds: 0 }
+        Stores {
+            links,
+            settings: cluster.store,
+            retries,
+            uploads,
+            throttled: refused,
+            backoff_rounds: 0,
+        }
     }
 
     /// Returns the index of the store at the other end of a connection.
@@ -87,7 +94,8 @@ impl Stores {
     /// such stores the upload waits: fewer replicas would not fence writers of older generations
     /// (see [`Cluster::fenced_stores`]).
     fn start(&mut self, upload: &mut Upload, cx: &mut Cx) {
-        let usable = |at: &u16| self.links[usize::from(*at)].is_open && !upload.failed().contains(*at);
+        let usable =
+            |at: &u16| self.links[usize::from(*at)].is_open && !upload.failed().contains(*at);
         let all = 0..self.links.len() as u16;
         let mut route = preferred_stores(upload.file().id, all.filter(usable));
         let replication = usize::from(self.settings.replication);
@@ -109,7 +117,13 @@ impl Stores {
 
     /// Handles the acknowledgement of packets by the end of a pipeline. With an object store,
     /// completes the upload after the last packet.
-    pub(crate) fn on_packets_acked(&mut self, id: FileId, pipeline: u32, packets: u32, cx: &mut Cx) -> UploadStatus {
+    pub(crate) fn on_packets_acked(
+        &mut self,
+        id: FileId,
+        pipeline: u32,
+        packets: u32,
+        cx: &mut Cx,
+    ) -> UploadStatus {
         self.backoff_rounds = 0;
         let at = self.uploads.iter().position(|upload| upload.file().id == id);
         let Some(at) = at else { return UploadStatus::Pending };

@@ -63,7 +63,10 @@ pub(super) fn size_hint(message: &Message) -> usize {
 /// If the message is not one that workers exchange.
 pub fn write<P: ThriftProtocol>(message: &Message, sent: Instant, to: &mut Vec<u8>) {
     let write_header = |name, to: &mut Vec<u8>| {
-        P::write_message(&ThriftMessage { kind: ThriftMessageKind::Oneway, name, sequence_id: 0 }, to);
+        P::write_message(
+            &ThriftMessage { kind: ThriftMessageKind::Oneway, name, sequence_id: 0 },
+            to,
+        );
     };
     let mut last = 0;
     match message {
@@ -302,7 +305,11 @@ fn finish_struct<P: ThriftProtocol>(last: i16, known: i16, from: &mut &[u8]) -> 
 }
 
 #[cold]
-fn skip_unknown_fields<P: ThriftProtocol>(mut last: i16, known: i16, mut from: &[u8]) -> Option<&[u8]> {
+fn skip_unknown_fields<P: ThriftProtocol>(
+    mut last: i16,
+    known: i16,
+    mut from: &[u8],
+) -> Option<&[u8]> {
     while let Some(field) = P::read_field(&mut last, &mut from)? {
         if field.id <= known {
             return None;

@@ -11,7 +11,7 @@ use crate::api::tuple::{Head, OpenBatch};
 use crate::api::value::Value;
 use crate::message::acking::{Ack, Acks};
 use crate::message::{Credit, Data, Message};
-use crate::model::checkpoint::{Barrier, CheckpointKind, BarrierAlignment};
+use crate::model::checkpoint::{Barrier, BarrierAlignment, CheckpointKind};
 use crate::model::codec::Decode;
 use crate::model::ids::{CheckpointId, Child, Generation, Root, StreamId, TaskId, Tree};
 
@@ -61,7 +61,12 @@ fn data(to_bolt: bool) -> Data {
         from: TaskId(1),
         to: TaskId(u16::MAX),
         batch: batch.close(to_bolt),
-        barrier: Some(Barrier { checkpoint, kind, base: None, alignment: BarrierAlignment::Unaligned }),
+        barrier: Some(Barrier {
+            checkpoint,
+            kind,
+            base: None,
+            alignment: BarrierAlignment::Unaligned,
+        }),
         credits: vec![credit; 2],
         lane: Lane(7),
     }

@@ -151,7 +151,11 @@ const MAX_DEPTH: u32 = 64;
 
 /// Skips the value of a field.
 pub fn skip<P: ThriftProtocol>(field: &ThriftField, from: &mut &[u8]) -> Option<()> {
-    if field.bool_value.is_some() { Some(()) } else { skip_value::<P>(field.field_type, from, MAX_DEPTH) }
+    if field.bool_value.is_some() {
+        Some(())
+    } else {
+        skip_value::<P>(field.field_type, from, MAX_DEPTH)
+    }
 }
 
 fn skip_value<P: ThriftProtocol>(ty: ThriftType, from: &mut &[u8], depth: u32) -> Option<()> {

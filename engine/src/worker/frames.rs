@@ -67,7 +67,8 @@ impl Env<'_, '_> {
         self.cx.spend(lane, cpu);
         if wire.encryption {
             let count = number.count;
-            self.cx.observe(Observation::Wire(WireEvent::Sealed { nonce_life: incarnation, count }));
+            self.cx
+                .observe(Observation::Wire(WireEvent::Sealed { nonce_life: incarnation, count }));
         }
         Message::Frame { lane: message.lane(), bytes: Payload::new(bytes) }
     }
@@ -90,7 +91,8 @@ pub(crate) fn receive(
     let read =
         frame::read(bytes.bytes(), wire, wire_key, peer).and_then(|(number, message, cpu)| {
             cx.spend(lane, cpu);
-            let is_new = connection.advance_if_new(lane, number) || cx.bug(PlantedBug::ReplayedFrameTaken);
+            let is_new =
+                connection.advance_if_new(lane, number) || cx.bug(PlantedBug::ReplayedFrameTaken);
             if is_new { Ok(message) } else { Err(WireFault::Replayed) }
         });
     read.map_err(|fault| {
@@ -112,8 +114,14 @@ mod tests {
         let mut connection = InboundConnection::default();
         let number = |count| FrameId { incarnation: 1, count };
         assert!(connection.advance_if_new(Lane(1), number(5)));
-        assert!(connection.advance_if_new(Lane(2), number(4)), "threads do not wait for each other");
-        assert!(!connection.advance_if_new(Lane(1), number(5)) && !connection.advance_if_new(Lane(1), number(4)));
+        assert!(
+            connection.advance_if_new(Lane(2), number(4)),
+            "threads do not wait for each other"
+        );
+        assert!(
+            !connection.advance_if_new(Lane(1), number(5))
+                && !connection.advance_if_new(Lane(1), number(4))
+        );
         assert!(connection.advance_if_new(Lane(1), number(6)));
     }
 }

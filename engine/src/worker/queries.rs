@@ -54,7 +54,8 @@ impl Worker {
         if job.generation != query.generation {
             return None;
         }
-        let at = job.local_index.get(usize::from(query.task.0).wrapping_sub(1)).copied().flatten()?;
+        let at =
+            job.local_index.get(usize::from(query.task.0).wrapping_sub(1)).copied().flatten()?;
         let hash = java::deep_hash_code(query.key.iter());
         job.tasks[usize::from(at)].runtime.row(hash, &query.key).map(Arc::from)
     }

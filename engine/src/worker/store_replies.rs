@@ -15,7 +15,13 @@ impl Worker {
                 let Some(job) = &self.job else { return };
                 let deployment = job.deployment.clone();
                 self.with_task(reply.task, reply.generation, cx, |task, env| {
-                    if !task.on_file_packet(reply.id, reply.packet, reply.data.clone(), &deployment, env) {
+                    if !task.on_file_packet(
+                        reply.id,
+                        reply.packet,
+                        reply.data.clone(),
+                        &deployment,
+                        env,
+                    ) {
                         report_unreadable(task, env);
                     }
                     Ok(())
@@ -46,7 +52,9 @@ impl Worker {
             Message::PutDone { id, pipeline, durable, stores } => {
                 self.with_task(id.task, id.generation, cx, |task, env| {
                     match env.links.stores.on_put_done(id, pipeline, durable, stores, env.cx) {
-                        UploadStatus::Durable => task.runtime.uploads.on_file_durable(id, stores, env),
+                        UploadStatus::Durable => {
+                            task.runtime.uploads.on_file_durable(id, stores, env)
+                        }
                         UploadStatus::Failed => task.runtime.uploads.on_file_failed(id, env),
                         UploadStatus::Pending => {}
                     }

@@ -26,7 +26,7 @@ use crate::recovery::task_recovery;
 use crate::state::snapshot::Snapshot;
 use crate::task::links::{Env, Failed};
 use crate::task::restore::DownloadStatus;
-use crate::task::runtime::{TaskRuntime, Role, RestoreStage};
+use crate::task::runtime::{RestoreStage, Role, TaskRuntime};
 use crate::task::state_prefetch::batch_keys;
 use crate::task::timer_tokens;
 use crate::task::timer_tokens::Token;
@@ -190,7 +190,9 @@ impl Task {
     /// Fires the bolt's due processing-time timers, or tries again later under back-pressure.
     pub(crate) fn on_processing_timer(&mut self, env: &mut Env) -> Result<(), Failed> {
         let may_execute = env.is_running && self.may_execute(env);
-        let TaskRuntime { id, role: Role::Bolt(bolt), outbox, .. } = &mut self.runtime else { return Ok(()) };
+        let TaskRuntime { id, role: Role::Bolt(bolt), outbox, .. } = &mut self.runtime else {
+            return Ok(());
+        };
         if bolt.is_stopped {
             return Ok(());
         }
@@ -206,7 +208,11 @@ impl Task {
     }
 
     /// Queues the reply to a table lookup. The bolt receives it once there is no back-pressure.
-    pub(crate) fn on_lookup_reply(&mut self, row: Arc<LookUpAnswer>, env: &mut Env) -> Result<(), Failed> {
+    pub(crate) fn on_lookup_reply(
+        &mut self,
+        row: Arc<LookUpAnswer>,
+        env: &mut Env,
+    ) -> Result<(), Failed> {
         if let Role::Bolt(bolt) = &mut self.runtime.role {
             bolt.lookup_replies.push(row);
         }
@@ -230,7 +236,11 @@ impl Task {
     }
 
     /// Handles the reply to a fetch.
-    pub(crate) fn on_records(&mut self, records: &Arc<Records>, env: &mut Env) -> Result<(), Failed> {
+    pub(crate) fn on_records(
+        &mut self,
+        records: &Arc<Records>,
+        env: &mut Env,
+    ) -> Result<(), Failed> {
         if !self.recovery.accepts_records(records, &mut self.runtime, env) {
             return Ok(());
         }
@@ -288,7 +298,8 @@ impl Task {
 
     /// Planted bug: the task is not woken for batches that a barrier has just unblocked.
     fn misses_wakeup(&mut self, data: &Data, env: &mut Env) -> bool {
-        let has_next = data.barrier.is_some() && self.runtime.inputs().is_some_and(|of| of.has_next());
+        let has_next =
+            data.barrier.is_some() && self.runtime.inputs().is_some_and(|of| of.has_next());
         has_next && env.cx.bug(PlantedBug::InputUnnoticed)
     }
 

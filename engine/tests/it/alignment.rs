@@ -13,7 +13,7 @@ use stormglass_sim::time::Span;
 
 use crate::host::Host;
 use crate::host::cluster::Variant;
-use crate::host::speech::{LineTokens, parse};
+use crate::host::message_text::{LineTokens, parse};
 
 /// Number of checkpoints whose barriers each channel carries.
 const CHECKPOINTS: u32 = 4;

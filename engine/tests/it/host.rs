@@ -20,10 +20,10 @@ use stormglass_sim::time::{Instant, Span};
 
 pub(crate) mod cluster;
 pub(crate) mod files;
+pub(crate) mod message_text;
 pub(crate) mod permits;
 pub(crate) mod replicas;
 pub(crate) mod script;
-pub(crate) mod speech;
 pub(crate) mod topics;
 
 /// One process and its environment.
@@ -201,11 +201,15 @@ impl Context<ClusterProtocol> for HostContext {
         self.now
     }
     fn send(&mut self, to: NodeId, message: Message) {
-        self.lines.push(format!("send {}: {}", speech::node(to), speech::format_message(&message)));
+        self.lines.push(format!(
+            "send {}: {}",
+            message_text::node(to),
+            message_text::format_message(&message)
+        ));
     }
     fn connect(&mut self, to: NodeId) -> ConnId {
         self.conns.push(to);
-        self.lines.push(format!("connect c{} to {}", self.conns.len(), speech::node(to)));
+        self.lines.push(format!("connect c{} to {}", self.conns.len(), message_text::node(to)));
         ConnId(self.conns.len() as u64)
     }
     fn write(&mut self, conn: ConnId, message: Message) -> Result<(), WriteError<Message>> {
@@ -213,21 +217,33 @@ impl Context<ClusterProtocol> for HostContext {
             return Err(WriteError::Gone(message));
         }
         if self.full.contains(&conn) {
-            self.lines.push(format!("refused c{}: {}", conn.0, speech::format_message(&message)));
+            self.lines.push(format!(
+                "refused c{}: {}",
+                conn.0,
+                message_text::format_message(&message)
+            ));
             return Err(WriteError::Full(message));
         }
-        let peer = speech::node(self.conns[conn.0 as usize - 1]);
-        self.lines.push(format!("write c{} to {peer}: {}", conn.0, speech::format_message(&message)));
+        let peer = message_text::node(self.conns[conn.0 as usize - 1]);
+        self.lines.push(format!(
+            "write c{} to {peer}: {}",
+            conn.0,
+            message_text::format_message(&message)
+        ));
         self.written.push((conn, message));
         Ok(())
     }
     fn close(&mut self, conn: ConnId) {
         self.closed.insert(conn);
-        let peer = speech::node(self.conns[conn.0 as usize - 1]);
+        let peer = message_text::node(self.conns[conn.0 as usize - 1]);
         self.lines.push(format!("close c{} to {peer}", conn.0));
     }
     fn post(&mut self, lane: Lane, message: Message) {
-        self.lines.push(format!("post to lane {}: {}", lane.0, speech::format_message(&message)));
+        self.lines.push(format!(
+            "post to lane {}: {}",
+            lane.0,
+            message_text::format_message(&message)
+        ));
         self.posted.push_back((lane, message));
     }
     fn set_timer(&mut self, lane: Lane, after: Span, token: u64) -> TimerId {
@@ -242,7 +258,7 @@ impl Context<ClusterProtocol> for HostContext {
     }
     fn disk(&mut self, lane: Lane, op: DiskOp) -> DiskTicket {
         let ticket = DiskTicket(self.next_id());
-        self.lines.push(format!("disk: {}", speech::disk(&op)));
+        self.lines.push(format!("disk: {}", message_text::disk(&op)));
         self.disk.push_back((ticket, lane, op));
         ticket
     }
@@ -271,7 +287,7 @@ impl Context<ClusterProtocol> for HostContext {
         self.lines.push("exit".to_string());
     }
     fn observe(&mut self, observation: Observation) {
-        self.lines.push(format!("observe {}", speech::observation(&observation)));
+        self.lines.push(format!("observe {}", message_text::observation(&observation)));
         self.observations.push(observation);
     }
     fn probe(&mut self, probe: Probe) {

@@ -4,8 +4,8 @@
 mod alignment;
 mod dialogues;
 mod host;
-mod overtaking;
 mod raft;
 mod raft_host;
 mod raft_laws;
 mod raft_recovery;
+mod unaligned;

@@ -12,8 +12,8 @@ use stormglass_engine::model::frame::FrameEncoder;
 use stormglass_engine::planted::BugSwitches;
 use stormglass_engine::raft::storage::{recover, rewrite};
 use stormglass_engine::raft::{
-    Index, Membership, PersistId, Raft, RaftMessage, RaftOutput, RaftRole, ReplicaId,
-    ReplicaSettings, Term, RaftWrite,
+    Index, Membership, PersistId, Raft, RaftMessage, RaftOutput, RaftRole, RaftWrite, ReplicaId,
+    ReplicaSettings, Term,
 };
 use stormglass_sim::hash::Mixer;
 use stormglass_sim::machine::{DiskSpec, MachineSpec};

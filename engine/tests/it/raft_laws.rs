@@ -42,7 +42,8 @@ fn env_number(name: &str, default: u64) -> u64 {
 fn report(profile: Profile, plan: Plan, bug: Option<PlantedBug>) -> String {
     let Err(violation) = run(&plan, bug) else { return "it passes".to_string() };
     let invariant = violation.invariant;
-    let fails = |plan: &Plan| run(plan, bug).is_err_and(|violation| violation.invariant == invariant);
+    let fails =
+        |plan: &Plan| run(plan, bug).is_err_and(|violation| violation.invariant == invariant);
     let plan = plan.shrink(fails);
     let (_, trace) = run_traced(&plan, bug, CheckScope::All, true);
     let last =
@@ -68,7 +69,9 @@ fn campaign(profile: Profile, count: u64) -> RunStats {
 fn min_activity(profile: Profile) -> RunStats {
     let least = RunStats { events: 40_000, elections: 200, committed: 1000, ..RunStats::default() };
     match profile {
-        Profile::Swarm => RunStats { crashes: 100, targeted: 30, memberships: 100, reads: 300, ..least },
+        Profile::Swarm => {
+            RunStats { crashes: 100, targeted: 30, memberships: 100, reads: 300, ..least }
+        }
         Profile::Points => RunStats { crashes: 300, targeted: 100, ..least },
         Profile::Isolation => RunStats { crashes: 100, reads: 100, ..least },
         Profile::Membership => RunStats { memberships: 2000, installed: 3, ..least },

@@ -9,7 +9,7 @@ use clap::Args;
 use serde::Serialize;
 use stormglass_format::units::{Bandwidth, Rate, Share, Size};
 use stormglass_scenarios::studies::advise::{
-    BestInterval, ClusterProfile, Sensitivity, RUNS, SimulatedCosts,
+    BestInterval, ClusterProfile, RUNS, Sensitivity, SimulatedCosts,
 };
 use stormglass_sim::time::Span;
 use stormglass_topologies::Registry;
@@ -116,7 +116,8 @@ impl Advice {
             None => &["asynchronous", "blocking"],
         };
         let standstills = cluster.blocking_times(&simulated);
-        let answers = standstills.iter().map(|standstill| cluster.best_interval(&simulated, *standstill));
+        let answers =
+            standstills.iter().map(|standstill| cluster.best_interval(&simulated, *standstill));
         let answers = names.iter().copied().zip(answers).collect();
         Advice { cluster, simulated, answers }
     }

@@ -1,6 +1,6 @@
 //! `budget`: which faults a cluster must tolerate, as a table.
 
-use stormglass_format::budget::{BudgetCell, Harm, BudgetGuarantee, Service, cell};
+use stormglass_format::budget::{BudgetCell, BudgetGuarantee, Harm, Service, cell};
 use stormglass_format::scenario::ActionKind;
 
 use crate::cli::{CommandResult, ExitStatus};
@@ -31,7 +31,10 @@ pub fn budget() -> CommandResult {
         "tolerated: the job completes within `phases.lull` after the fault, and all invariants \
          hold",
     );
-    line(symbol(BudgetGuarantee::MayStop), "the job may stop for good, but no safety invariant breaks");
+    line(
+        symbol(BudgetGuarantee::MayStop),
+        "the job may stop for good, but no safety invariant breaks",
+    );
     line(
         symbol(BudgetGuarantee::Outside),
         "out of scope: nothing is promised, and no fault generator injects it",

@@ -58,7 +58,8 @@ pub fn calibrate(args: &CalibrateArgs, registry: &Registry) -> Result<CommandRes
         jobs: super::job_count(args.jobs),
     };
     let mut progress = Progress::new("repeat failures", failures as u64);
-    let mut costs = calibration.replay(&measured, fitted, &mut || progress.record_run(0, false, None))?;
+    let mut costs =
+        calibration.replay(&measured, fitted, &mut || progress.record_run(0, false, None))?;
     progress.finish();
     let needs_fit = fitted > 0 && costs.differs_significantly();
     if needs_fit {
@@ -125,7 +126,8 @@ fn page(
     out += &(lines(&format!("{all}. {fit_note}{others}")).join("\n") + "\n\n");
     out += &table(costs, is_fitted, terminal);
     if !measured.unused_columns.is_empty() {
-        let unused = format!("Columns without a meaning here: {}.", measured.unused_columns.join(", "));
+        let unused =
+            format!("Columns without a meaning here: {}.", measured.unused_columns.join(", "));
         out += &format!("{}\n", lines(&unused).join("\n"));
     }
     out
@@ -180,7 +182,8 @@ fn table(costs: &CalibratedCosts, fitted: bool, terminal: Terminal) -> String {
         };
         let real = mean(|of| of.measured.recovery);
         let simulated = |mean: f64| [time(mean), format!("{:.2}", mean / real.max(1e-3))];
-        let mut row = vec!["mean".to_string(), time(mean(|of| of.measured.checkpoint_age)), time(real)];
+        let mut row =
+            vec!["mean".to_string(), time(mean(|of| of.measured.checkpoint_age)), time(real)];
         row.extend(simulated(mean(|of| of.before)));
         if fitted {
             row.extend(simulated(mean(|of| of.after)));

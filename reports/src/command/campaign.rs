@@ -88,7 +88,10 @@ struct ReportOptions<'a> {
 /// If the arguments or an input file are invalid, or the run folder cannot be written.
 pub fn campaign(args: &CampaignArgs, registry: &Registry) -> Result<CommandResult, Error> {
     let whole_catalog = args.scenarios.is_empty();
-    let seeds = args.seeds.clone().unwrap_or(0..if whole_catalog { DEFAULT_CATALOG_SEEDS } else { DEFAULT_SEEDS });
+    let seeds = args
+        .seeds
+        .clone()
+        .unwrap_or(0..if whole_catalog { DEFAULT_CATALOG_SEEDS } else { DEFAULT_SEEDS });
     let request = CampaignRequest { args, seeds, bugs: super::bugs(&args.bugs)?, registry };
     // Load all scenarios before running any, so that errors are reported at once.
     let mut scenarios = request.load_scenarios()?;
@@ -101,7 +104,8 @@ pub fn campaign(args: &CampaignArgs, registry: &Registry) -> Result<CommandResul
     }
     let mut limits = Limits::new(args, &scenarios);
     let name = if let [one] = &scenarios[..] { &one.scenario.name } else { "campaign" };
-    let mut progress = Progress::new(name, scenarios.iter().map(|one| request.remaining_runs(one)).sum());
+    let mut progress =
+        Progress::new(name, scenarios.iter().map(|one| request.remaining_runs(one)).sum());
     for at in 0..scenarios.len() {
         limits.start_scenario(scenarios.len() - at);
         request.run(&mut scenarios[at], folder.as_mut(), &mut limits, &mut progress)?;
@@ -168,7 +172,8 @@ impl CampaignRequest<'_> {
         let load = |name: &String| {
             let (scenario, files) = files::load_scenario(name, &self.args.settings)?;
             let topology = Some(scenario.topology(self.registry)?);
-            let mut results = ScenarioResults::new(scenario, topology, files, self.seed_range_text());
+            let mut results =
+                ScenarioResults::new(scenario, topology, files, self.seed_range_text());
             results.tally.wanted = self.args.shard.count(&self.seeds);
             Ok(results)
         };
@@ -180,7 +185,10 @@ impl CampaignRequest<'_> {
     }
 
     /// Opens the run folder, if one was requested, and adds its stored rows to `scenarios`.
-    fn open_folder(&self, scenarios: &mut [ScenarioResults]) -> Result<Option<Folder<Manifest>>, Error> {
+    fn open_folder(
+        &self,
+        scenarios: &mut [ScenarioResults],
+    ) -> Result<Option<Folder<Manifest>>, Error> {
         let args = self.args;
         let Some(path) = args.out.as_ref().or(args.resume.as_ref()) else { return Ok(None) };
         let sources = scenarios.iter().map(|done| SavedScenario::from_scenario(&done.scenario));
@@ -188,7 +196,9 @@ impl CampaignRequest<'_> {
         let names: BTreeSet<&String> = written.iter().map(|scenario| &scenario.name).collect();
         if names.len() < written.len() {
             let message = "two of the scenarios have the same name";
-            return Err(Diagnostic::new("", message).help("give one of them another `name`").into());
+            return Err(Diagnostic::new("", message)
+                .help("give one of them another `name`")
+                .into());
         }
         let mut bugs: Vec<String> = self.bugs.iter().map(|bug| bug.name().to_string()).collect();
         bugs.sort_unstable();
@@ -233,7 +243,14 @@ impl CampaignRequest<'_> {
             return Ok(());
         }
         progress.set_part(&results.scenario.name);
-        let ScenarioResults { scenario, topology: Some(topology), files, tally, seeds: recorded, .. } = results
+        let ScenarioResults {
+            scenario,
+            topology: Some(topology),
+            files,
+            tally,
+            seeds: recorded,
+            ..
+        } = results
         else {
             return Ok(());
         };

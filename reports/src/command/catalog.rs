@@ -66,9 +66,12 @@ pub fn list(args: &ListArgs) -> CommandResult {
         return CommandResult::new(super::to_json(&all), ExitStatus::Holds);
     }
     let terminal = Terminal::of_stdout();
-    let widest = main_items.iter().chain(&special_items).map(|item| item.name.len()).max().unwrap_or(0);
+    let widest =
+        main_items.iter().chain(&special_items).map(|item| item.name.len()).max().unwrap_or(0);
     let mut text = String::new();
-    for (title, items) in [(title, main_items), ("For one planted bug or figure each", special_items)] {
+    for (title, items) in
+        [(title, main_items), ("For one planted bug or figure each", special_items)]
+    {
         if items.is_empty() {
             continue;
         }
@@ -135,7 +138,12 @@ pub fn observation_schema() -> CommandResult {
 /// figures.
 pub fn completions(shell: clap_complete::Shell) -> CommandResult {
     let mut text = Vec::new();
-    clap_complete::generate(shell, &mut with_possible_values(Cli::command()), "stormglass", &mut text);
+    clap_complete::generate(
+        shell,
+        &mut with_possible_values(Cli::command()),
+        "stormglass",
+        &mut text,
+    );
     CommandResult::new(String::from_utf8_lossy(&text).into_owned(), ExitStatus::Holds)
 }
 

@@ -112,11 +112,13 @@ fn run(
 ) -> Result<Results, Diagnostic> {
     let seeds = args.seeds.clone().unwrap_or(0..DEFAULT_SEEDS);
     let deadline = args.time_limit.map(|limit| Instant::now() + limit);
-    let mut results = Results::new(variants, seeds.clone(), shell::command(&repeat_arguments(args, &seeds)));
+    let mut results =
+        Results::new(variants, seeds.clone(), shell::command(&repeat_arguments(args, &seeds)));
     let comparison = &variants.comparison;
     let runs = (seeds.end - seeds.start).saturating_mul(comparison.variants.len() as u64);
     let mut progress = Progress::new(&results.name, runs);
-    let run_seed = |seed| comparison.run(registry, &|variant, file| variants.files[variant].load(file), seed);
+    let run_seed =
+        |seed| comparison.run(registry, &|variant, file| variants.files[variant].load(file), seed);
     campaign::run(&run_seed, super::job_count(args.jobs), seeds, &|_| true, |runs| {
         for (number, run) in runs.iter().enumerate() {
             let broken = results.add(number, run, args.out.as_deref());

@@ -101,10 +101,11 @@ pub fn explain(args: &ExplainArgs, registry: &Registry) -> Result<CommandResult,
     let points = likelihood::points(&outcome, violation.at, args.points);
     let total_runs = points.len() as u64 * args.forks;
     let mut runs = 0;
-    let curve = likelihood::failure_curve(&setup, violation.invariant(), &points, args.forks, || {
-        runs += 1;
-        progress.show(&format!("continuations: run {runs} of {total_runs}"));
-    });
+    let curve =
+        likelihood::failure_curve(&setup, violation.invariant(), &points, args.forks, || {
+            runs += 1;
+            progress.show(&format!("continuations: run {runs} of {total_runs}"));
+        });
     drop(progress);
     let terminal = Terminal::of_stdout();
     let replay_command = shell::replay(&args.case);
@@ -167,7 +168,12 @@ struct Explanation<'a> {
 
 impl Explanation<'_> {
     fn page(&self) -> String {
-        let parts = [failure::page(&self.report), self.chain_section(), self.faults_section(), self.curve_section()];
+        let parts = [
+            failure::page(&self.report),
+            self.chain_section(),
+            self.faults_section(),
+            self.curve_section(),
+        ];
         let footer = format!(
             "digest  {}\nseed    {}\nreplay  {}\n",
             self.report.outcome.digest, self.report.outcome.seed, self.report.rerun_command
@@ -192,10 +198,12 @@ impl Explanation<'_> {
                 (ChainEvent::Observed(what), Some(node)) => names.observation_by(node, what),
                 (what, _) => self.describe_event(&names, what),
             };
-            let mut causes: Vec<String> = link.predecessors.iter().map(|at| (at + 1).to_string()).collect();
+            let mut causes: Vec<String> =
+                link.predecessors.iter().map(|at| (at + 1).to_string()).collect();
             if let Some(message) = &link.message {
                 let links = &self.chain.links;
-                let is_sender_listed = link.predecessors.iter().any(|at| links[*at].node == Some(message.from));
+                let is_sender_listed =
+                    link.predecessors.iter().any(|at| links[*at].node == Some(message.from));
                 let from = if is_sender_listed { String::new() } else { names.node(message.from) };
                 causes.push(format!("{} {from}", message.name).trim_end().to_string());
             }
@@ -203,8 +211,13 @@ impl Explanation<'_> {
                 ChainEvent::Fault(_) => Style::Yellow,
                 ChainEvent::Observed(_) => Style::Plain,
             };
-            let cells =
-                [(number + 1).to_string(), words::instant(link.at), process, event, causes.join(", ")];
+            let cells = [
+                (number + 1).to_string(),
+                words::instant(link.at),
+                process,
+                event,
+                causes.join(", "),
+            ];
             table.styled_row(cells.map(|cell| (cell, style)));
         }
         if self.chain.links.is_empty() {
@@ -270,7 +283,8 @@ impl Explanation<'_> {
 
     /// Summarises the required faults in one sentence.
     fn faults_conclusion(&self) -> String {
-        let needed: Vec<&FaultSensitivity> = self.faults.iter().filter(|fault| fault.is_needed()).collect();
+        let needed: Vec<&FaultSensitivity> =
+            self.faults.iter().filter(|fault| fault.is_needed()).collect();
         let other_failure = needed.iter().find_map(|fault| match fault.without {
             RerunResult::Other(invariant) => Some((fault.fault, invariant.name())),
             RerunResult::Passes | RerunResult::Same => None,
@@ -390,7 +404,9 @@ fn ending_cell(ending: Option<RerunResult>) -> (String, Style) {
         None => ("-".to_string(), Style::Dim),
         Some(RerunResult::Passes) => ("passes".to_string(), Style::Green),
         Some(RerunResult::Same) => ("same failure".to_string(), Style::Plain),
-        Some(RerunResult::Other(invariant)) => (format!("breaks {}", invariant.name()), Style::Yellow),
+        Some(RerunResult::Other(invariant)) => {
+            (format!("breaks {}", invariant.name()), Style::Yellow)
+        }
     }
 }
 

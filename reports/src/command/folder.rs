@@ -117,7 +117,8 @@ impl<M: Manifest> Folder<M> {
         }
         std::fs::create_dir_all(path).map_err(|error| unwritable(path, &error))?;
         let json = crate::command::to_json(manifest);
-        files::write(&path.join(manifest_file_name::<M>()), json.as_bytes()).map_err(Error::unwritable)?;
+        files::write(&path.join(manifest_file_name::<M>()), json.as_bytes())
+            .map_err(Error::unwritable)?;
         Folder::open(path)
     }
 
@@ -149,9 +150,11 @@ impl<M: Manifest> Folder<M> {
             on_row(row);
             Ok(())
         })?;
-        truncate(&folder.rows, valid_len).map_err(|error| unwritable(&path.join(ROWS_FILE), &error))?;
+        truncate(&folder.rows, valid_len)
+            .map_err(|error| unwritable(&path.join(ROWS_FILE), &error))?;
         let times_len = read_complete_lines(&path.join(TIMES_FILE), |_, _| Ok(()))?;
-        truncate(&folder.times, times_len).map_err(|error| unwritable(&path.join(TIMES_FILE), &error))?;
+        truncate(&folder.times, times_len)
+            .map_err(|error| unwritable(&path.join(TIMES_FILE), &error))?;
         Ok(folder)
     }
 

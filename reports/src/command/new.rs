@@ -168,13 +168,18 @@ fn check_folder(folder: &Path) -> Result<(), Diagnostic> {
         Ok(true) => Ok(()),
         Ok(false) => Err(problem("the folder exists and is not empty").help("choose another name")),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
-        Err(error) => Err(problem(&format!("cannot be used as a folder: {}", describe_io_error(&error)))),
+        Err(error) => {
+            Err(problem(&format!("cannot be used as a folder: {}", describe_io_error(&error))))
+        }
     }
 }
 
 fn write(path: &Path, text: &str) -> Result<(), Diagnostic> {
     let created = path.parent().map_or(Ok(()), std::fs::create_dir_all);
     created.and_then(|()| std::fs::write(path, text)).map_err(|error| {
-        Diagnostic::new(&path.display().to_string(), format!("cannot be written: {}", describe_io_error(&error)))
+        Diagnostic::new(
+            &path.display().to_string(),
+            format!("cannot be written: {}", describe_io_error(&error)),
+        )
     })
 }

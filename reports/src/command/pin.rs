@@ -47,7 +47,8 @@ pub fn pin(args: &PinArgs, registry: &Registry) -> Result<CommandResult, Error> 
         let problem = Diagnostic::new(&path.display().to_string(), "this case exists already");
         return Err(problem.help("choose another --name").into());
     }
-    let result = pinned::run_case(&case, registry).map_err(|problem| files::with_source(problem, &source))?;
+    let result = pinned::run_case(&case, registry)
+        .map_err(|problem| files::with_source(problem, &source))?;
     let _ = cli::take_last_panic();
     if !matches!(result, RegressionResult::Passed | RegressionResult::Regressed { .. }) {
         let reason = pinned::describe_result(&case, &result, registry);
@@ -57,7 +58,8 @@ pub fn pin(args: &PinArgs, registry: &Registry) -> Result<CommandResult, Error> 
                     it was recorded";
         return Err(problem.help(help).into());
     }
-    case.story = args.story.clone().or(case.story.clone()).or_else(|| regression::describe_bugs(&case));
+    case.story =
+        args.story.clone().or(case.story.clone()).or_else(|| regression::describe_bugs(&case));
     files::write_as_is(&case, &path).map_err(Error::unwritable)?;
     Ok(CommandResult::new(page(&case, &invariant, &result, &path, registry), ExitStatus::Holds))
 }
@@ -78,24 +80,37 @@ fn pinned_path(args: &PinArgs) -> Result<PathBuf, Diagnostic> {
     Ok(folder.join(format!("{name}.case.json")))
 }
 
-fn page(case: &Case, invariant: &str, result: &RegressionResult, path: &Path, registry: &Registry) -> String {
+fn page(
+    case: &Case,
+    invariant: &str,
+    result: &RegressionResult,
+    path: &Path,
+    registry: &Registry,
+) -> String {
     let folder = path.parent().unwrap_or(Path::new(""));
     let line = |label: &str, text: &str| labelled(label, text, 2, 8, Terminal::of_stdout());
     let proved = match (result, case.bugs.is_empty()) {
         (RegressionResult::Regressed { .. }, true) => {
             format!("breaks {invariant}: the test fails until the bug is fixed")
         }
-        (RegressionResult::Regressed { .. }, false) => pinned::describe_result(case, result, registry),
+        (RegressionResult::Regressed { .. }, false) => {
+            pinned::describe_result(case, result, registry)
+        }
         (_, true) => "passes: the bug it reproduced is fixed".to_string(),
         (_, false) => {
             format!("breaks {invariant} with {} planted, holds without", case.bugs.join(", "))
         }
     };
     let call = format!(
-        "call stormglass::pinned::assert_kept({:?}, &Registry::default()) in a #[test], with your \
+        "call crate::pinned::assert_kept({:?}, &Registry::default()) in a #[test], with your \
          own topologies in the registry",
         folder.display().to_string()
     );
     let description = case.story.as_deref().map_or(String::new(), |story| line("story", story));
-    format!("pinned: {}\n{}{description}{}", path.display(), line("proved", &proved), line("test", &call))
+    format!(
+        "pinned: {}\n{}{description}{}",
+        path.display(),
+        line("proved", &proved),
+        line("test", &call)
+    )
 }

@@ -64,7 +64,8 @@ fn broken_invariant(outcome: &RunOutcome) -> Option<&'static str> {
 }
 
 fn is_reproduced(case: &Case, outcome: &RunOutcome) -> bool {
-    let same_verdict = case.verdict == outcome.verdict.name() && case.law.as_deref() == broken_invariant(outcome);
+    let same_verdict =
+        case.verdict == outcome.verdict.name() && case.law.as_deref() == broken_invariant(outcome);
     same_verdict && case.digest == outcome.digest.to_string()
 }
 
@@ -105,7 +106,9 @@ fn replay_by_triggers(case: &Case, registry: &Registry) -> String {
     setup.plan = setup.plan.unresolved();
     let outcome = setup.run();
     let result = match broken_invariant(&outcome) {
-        Some(invariant) if invariant == recorded => format!("the same invariant breaks ({invariant})"),
+        Some(invariant) if invariant == recorded => {
+            format!("the same invariant breaks ({invariant})")
+        }
         Some(invariant) => format!("another invariant breaks ({invariant})"),
         None => match outcome.faults.iter().filter(|fault| fault.at.is_none()).count() {
             0 => format!("no invariant breaks: {}", outcome.verdict.name()),

@@ -89,7 +89,15 @@ pub(super) fn stdout_report<'a>(
     timeline: bool,
 ) -> Report<'a> {
     let terminal = Terminal::of_stdout();
-    Report { scenario, topology, outcome, rerun_command: repeat, show_timeline: timeline, terminal, shrunk: None }
+    Report {
+        scenario,
+        topology,
+        outcome,
+        rerun_command: repeat,
+        show_timeline: timeline,
+        terminal,
+        shrunk: None,
+    }
 }
 
 /// Renders a report as text or JSON, with the exit status of its verdict.

@@ -47,8 +47,8 @@ pub fn shrink(args: &ShrinkArgs, registry: &Registry) -> Result<CommandResult, E
     let case = files::read_case(&args.case)?;
     let budget = ShrinkBudget { runs: args.runs, jobs: super::job_count(args.jobs) };
     let signals = Signals::listen();
-    let shrunk =
-        shrink_with_progress(&case, registry, budget).map_err(|problem| files::with_source(problem, &source))?;
+    let shrunk = shrink_with_progress(&case, registry, budget)
+        .map_err(|problem| files::with_source(problem, &source))?;
     let out_path = args.small.clone().unwrap_or_else(|| files::shrunk_case_path(&args.case));
     files::write_case(&shrunk.case, &out_path).map_err(Error::unwritable)?;
     let text = match args.json {
@@ -69,12 +69,13 @@ pub(super) fn shrink_with_progress(
 ) -> Result<ShrunkCase, Diagnostic> {
     let files = Files::of_case(case);
     let (status, signals) = (StatusLine::new(), Signals::listen());
-    let mut shrunk = shrink::shrink(case, registry, &|name| files.load(name), budget, &mut |progress| {
-        let ShrinkProgress { runs, pass: trying, faults } = progress;
-        let faults = plural(faults as u64, "fault");
-        status.show(&format!("shrinking  {runs}/{}  {faults}, fewer {trying}", budget.runs));
-        if signals.exit_status().is_some() { Next::Stop } else { Next::Continue }
-    });
+    let mut shrunk =
+        shrink::shrink(case, registry, &|name| files.load(name), budget, &mut |progress| {
+            let ShrinkProgress { runs, pass: trying, faults } = progress;
+            let faults = plural(faults as u64, "fault");
+            status.show(&format!("shrinking  {runs}/{}  {faults}, fewer {trying}", budget.runs));
+            if signals.exit_status().is_some() { Next::Stop } else { Next::Continue }
+        });
     drop(status);
     // Panics in the engine or in user code are already reported as verdicts.
     let _ = cli::take_last_panic();
@@ -89,10 +90,22 @@ fn page(shrunk: &ShrunkCase, out_path: &Path, terminal: Terminal) -> String {
     let ShrunkCase { case, shrinkage, scenario, topology, outcome, .. } = shrunk;
     let repeat = &shell::replay(out_path);
     let shrunk = Some(*shrinkage);
-    let report = Report { scenario, topology, outcome, rerun_command: repeat, show_timeline: false, terminal, shrunk };
+    let report = Report {
+        scenario,
+        topology,
+        outcome,
+        rerun_command: repeat,
+        show_timeline: false,
+        terminal,
+        shrunk,
+    };
     let scenario_text: String = case.scenario.lines().map(|line| format!("  {line}\n")).collect();
     let parts = [
-        format!("{} {}\n", terminal.styled(Style::Green, "shrunk:"), failure::describe_shrinkage(shrinkage)),
+        format!(
+            "{} {}\n",
+            terminal.styled(Style::Green, "shrunk:"),
+            failure::describe_shrinkage(shrinkage)
+        ),
         format!("{}{scenario_text}", report.heading("Smallest scenario that fails")),
         report.faults_section(),
         report.operations_section(),

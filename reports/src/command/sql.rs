@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde_json::json;
 use stormglass_engine::api::value::Value;
-use stormglass_format::problem::{SourceLocation, Diagnostic};
+use stormglass_format::problem::{Diagnostic, SourceLocation};
 use stormglass_scenarios::outcome::rows::{PublishedRow, RowField, RowRecording, SinkRows};
 use stormglass_scenarios::outcome::{Cause, RunOutcome, Verdict};
 use stormglass_scenarios::run::{ComponentTable, Run, Setup};
@@ -44,8 +44,10 @@ pub fn sql(args: &SqlArgs, registry: &Registry) -> Result<CommandResult, Diagnos
         }
         Some(query) => {
             let selected = select(&tables, query).map_err(|error| {
-                let table_name = query.get(error.span.clone()).unwrap_or_default().trim_matches('`');
-                let needs_state = !has_state && topology.find(table_name).is_some_and(|of| of.is_keyed());
+                let table_name =
+                    query.get(error.span.clone()).unwrap_or_default().trim_matches('`');
+                let needs_state =
+                    !has_state && topology.find(table_name).is_some_and(|of| of.is_keyed());
                 let help = if needs_state { no_state_hint.to_string() } else { error.help };
                 let problem = Diagnostic::new("the query", error.message).help(help);
                 problem.at(SourceLocation::from_range(query, error.span))
@@ -105,7 +107,9 @@ fn render_result(StaticTable { columns, types, rows, .. }: StaticTable, json: bo
 
 fn list_tables_json(tables: &[StaticTable]) -> String {
     let line = |table: &StaticTable| {
-        json!({ "table": table.name, "rows": table.rows.len(), "columns": table.columns }).to_string() + "\n"
+        json!({ "table": table.name, "rows": table.rows.len(), "columns": table.columns })
+            .to_string()
+            + "\n"
     };
     tables.iter().map(line).collect()
 }

@@ -11,7 +11,7 @@ use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::campaign::{Next, Shard};
 use stormglass_scenarios::studies::sweep::facts::Measure;
 use stormglass_scenarios::studies::sweep::grid::{Grid, GridAxis};
-use stormglass_scenarios::studies::sweep::{SweepRow, Sweep, SweepResults};
+use stormglass_scenarios::studies::sweep::{Sweep, SweepResults, SweepRow};
 use stormglass_topologies::Registry;
 
 use super::folder::{Folder, FolderRow};
@@ -200,7 +200,8 @@ fn run_missing(
     rows: &mut Vec<SweepRow>,
     folder: &mut Folder<Manifest>,
 ) -> Result<Option<ExitStatus>, Error> {
-    let recorded: BTreeSet<u64> = rows.iter().map(|row| sweep.run_number(row.cell, row.seed)).collect();
+    let recorded: BTreeSet<u64> =
+        rows.iter().map(|row| sweep.run_number(row.cell, row.seed)).collect();
     let is_pending = |number: u64| args.shard.contains(number) && !recorded.contains(&number);
     let total = (0..sweep.runs()).filter(|number| is_pending(*number)).count() as u64;
     if total == 0 {

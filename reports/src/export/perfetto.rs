@@ -12,7 +12,7 @@ use std::ops::Range;
 
 use stormglass_engine::model::ids::TaskId;
 use stormglass_engine::observation::Observation;
-use stormglass_scenarios::outcome::recording::{RunHistory, CheckpointEnd};
+use stormglass_scenarios::outcome::recording::{CheckpointEnd, RunHistory};
 use stormglass_scenarios::outcome::{RecoveryFacts, RunOutcome};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
@@ -59,7 +59,13 @@ pub fn trace(input: &TraceInput<'_>) -> Vec<u8> {
         for process_run in history.lifetimes.iter().filter(|life| life.node == node) {
             let until = process_run.until.unwrap_or(input.outcome.ended);
             let name = format!("process {}", process_run.incarnation);
-            tracks.add_clipped(input, &input.names.node(node), "runs", process_run.from..until, name);
+            tracks.add_clipped(
+                input,
+                &input.names.node(node),
+                "runs",
+                process_run.from..until,
+                name,
+            );
         }
     }
     add_checkpoint_tracks(input, history, &mut tracks);
@@ -82,7 +88,13 @@ fn add_cluster_tracks(input: &TraceInput<'_>, history: &RunHistory, tracks: &mut
     }
     let phases = outcome.recoveries.iter().flat_map(RecoveryFacts::intervals);
     for (phase, from, length) in phases.filter(|(.., length)| !length.is_zero()) {
-        tracks.add_clipped(input, CLUSTER, "recovery", from..from + length, PHASES[phase].0.to_string());
+        tracks.add_clipped(
+            input,
+            CLUSTER,
+            "recovery",
+            from..from + length,
+            PHASES[phase].0.to_string(),
+        );
     }
     for (index, generation) in history.generations.iter().enumerate() {
         let next = history.generations.get(index + 1).map_or(outcome.ended, |next| next.granted);
@@ -106,7 +118,13 @@ fn add_cluster_tracks(input: &TraceInput<'_>, history: &RunHistory, tracks: &mut
         let time = Instant::ZERO + series.width * index;
         if input.window.contains(&time) {
             let rate = |n: u64| n * 1_000_000_000 / series.width.as_nanos();
-            tracks.add_counter_value(CLUSTER, "read", "records/s", time, rate(bucket.read + bucket.replayed));
+            tracks.add_counter_value(
+                CLUSTER,
+                "read",
+                "records/s",
+                time,
+                rate(bucket.read + bucket.replayed),
+            );
             tracks.add_counter_value(CLUSTER, "visible", "outputs/s", time, rate(bucket.visible));
             tracks.add_counter_value(CLUSTER, "lag", "records", time, bucket.lag);
         }
@@ -144,8 +162,10 @@ fn add_observations(input: &TraceInput<'_>, flows: Option<&Flows>, tracks: &mut 
     while let Some(((stamp, observation), _)) = rest.split_first() {
         let process = input.names.node(stamp.node);
         let Observation::Executed { task, .. } = *observation else {
-            let arrows = flows.map(|flows| flows.arrows_at(stamp.event, observation)).unwrap_or_default();
-            let mut slice = Slice::instant(stamp.time, facts::name(observation).to_string(), arrows);
+            let arrows =
+                flows.map(|flows| flows.arrows_at(stamp.event, observation)).unwrap_or_default();
+            let mut slice =
+                Slice::instant(stamp.time, facts::name(observation).to_string(), arrows);
             slice.annotations = facts::facts(observation, input.names);
             let track = match task_of(observation) {
                 Some(task) => input.names.topology.task_name(task),
@@ -174,7 +194,8 @@ fn add_observations(input: &TraceInput<'_>, flows: Option<&Flows>, tracks: &mut 
         let duration = (cpu * tuples).max(MIN_BATCH_DURATION);
         let from = stamp.time.max(busy_until.get(&task).copied().unwrap_or(Instant::ZERO));
         busy_until.insert(task, from + duration);
-        let arrows = flows.map(|flows| flows.arrows_at(stamp.event, observation)).unwrap_or_default();
+        let arrows =
+            flows.map(|flows| flows.arrows_at(stamp.event, observation)).unwrap_or_default();
         let mut slice = Slice::instant(from, words::plural(tuples, "tuple"), arrows);
         slice.until = Some(from + duration);
         slice.annotations = facts::facts(observation, input.names);

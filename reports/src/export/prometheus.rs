@@ -44,7 +44,8 @@ struct MetricsWriter {
 
 /// Renders the metrics of a run.
 pub fn text(outcome: &RunOutcome) -> String {
-    let labels = format_labels(&[("scenario", &outcome.scenario), ("seed", &outcome.seed.to_string())]);
+    let labels =
+        format_labels(&[("scenario", &outcome.scenario), ("seed", &outcome.seed.to_string())]);
     let mut writer = MetricsWriter { text: String::new(), common_labels: labels };
     writer.write_run(outcome);
     writer.write_flow(outcome);
@@ -61,7 +62,11 @@ impl MetricsWriter {
         let (digest, verdict) = (digest.to_string(), verdict.name());
         self.family("run_info", "gauge", "The run; its value is always 1.");
         self.sample("run_info", &[("verdict", verdict), ("digest", &digest)], "1");
-        self.gauge("run_seconds", "Virtual time at the end of the run.", &nanos_as_seconds(ended.nanos()));
+        self.gauge(
+            "run_seconds",
+            "Virtual time at the end of the run.",
+            &nanos_as_seconds(ended.nanos()),
+        );
         self.counter("input_records_total", "Records of the input.", input.records);
         self.counter("faults_total", "Faults of the plan.", outcome.faults.len() as u64);
         let effective = outcome.effective_faults() as u64;
@@ -126,14 +131,20 @@ impl MetricsWriter {
             let family = format!("component_{name}");
             self.family(&family, kind, help);
             for component in components {
-                self.sample(&family, &[("component", &component.component)], &value(&component.all));
+                self.sample(
+                    &family,
+                    &[("component", &component.component)],
+                    &value(&component.all),
+                );
             }
             let family = format!("task_{name}");
             self.family(&family, kind, help);
             for component in components {
                 for (number, task) in component.by_task.iter().enumerate() {
-                    let labels =
-                        [("component", component.component.as_str()), ("task", &number.to_string())];
+                    let labels = [
+                        ("component", component.component.as_str()),
+                        ("task", &number.to_string()),
+                    ];
                     self.sample(&family, &labels, &value(task));
                 }
             }
@@ -146,7 +157,12 @@ impl MetricsWriter {
         self.counter("checkpoints_completed_total", "Checkpoints completed.", facts.completed);
         let aborted: Vec<(&str, u64)> =
             facts.aborted.iter().map(|(why, n)| (abort_name(*why), *n)).collect();
-        self.labelled_counter("checkpoints_aborted_total", "Checkpoints aborted.", "reason", &aborted);
+        self.labelled_counter(
+            "checkpoints_aborted_total",
+            "Checkpoints aborted.",
+            "reason",
+            &aborted,
+        );
         self.summary("checkpoint_seconds", "Time from trigger to completion.", &facts.duration);
         let help = "Logical size of the last completed checkpoint.";
         self.gauge("checkpoint_last_bytes", help, &facts.last_bytes.to_string());
@@ -201,8 +217,16 @@ impl MetricsWriter {
     }
 
     fn sample(&mut self, name: &str, labels: &[(&str, &str)], value: &str) {
-        let extra_labels = if labels.is_empty() { String::new() } else { ",".to_string() + &format_labels(labels) };
-        let _ = writeln!(self.text, "stormglass_{name}{{{}{extra_labels}}} {value}", self.common_labels);
+        let extra_labels = if labels.is_empty() {
+            String::new()
+        } else {
+            ",".to_string() + &format_labels(labels)
+        };
+        let _ = writeln!(
+            self.text,
+            "stormglass_{name}{{{}{extra_labels}}} {value}",
+            self.common_labels
+        );
     }
 
     fn counter(&mut self, name: &str, help: &str, value: u64) {
@@ -227,7 +251,9 @@ impl MetricsWriter {
     fn summary(&mut self, name: &str, help: &str, quantiles: &Quantiles) {
         self.family(name, "summary", help);
         if quantiles.count > 0 {
-            for (quantile, span) in [("0.5", quantiles.p50), ("0.95", quantiles.p95), ("0.99", quantiles.p99)] {
+            for (quantile, span) in
+                [("0.5", quantiles.p50), ("0.95", quantiles.p95), ("0.99", quantiles.p99)]
+            {
                 self.sample(name, &[("quantile", quantile)], &nanos_as_seconds(span.as_nanos()));
             }
             self.sample(name, &[("quantile", "1")], &nanos_as_seconds(quantiles.max.as_nanos()));

@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stormglass_engine::observation::Observation;
+use stormglass_sim::causality::CausalLog;
 use stormglass_sim::node::NodeId;
-use stormglass_sim::past::CausalLog;
 use stormglass_sim::watch::Stamp;
 
 use crate::words::{self, Names};
@@ -24,9 +24,14 @@ type VectorClock = Arc<BTreeMap<NodeId, u64>>;
 /// Renders the observations as a ShiViz log.
 pub fn log(past: &CausalLog, observations: &[(Stamp, Observation)], names: &Names<'_>) -> String {
     let mut out = String::new();
-    for ((stamp, observation), clock) in observations.iter().zip(vector_clocks(past, observations)) {
+    for ((stamp, observation), clock) in observations.iter().zip(vector_clocks(past, observations))
+    {
         let host = names.node(stamp.node);
-        out.push_str(&format!("{} at {}\n", names.observation(observation), words::instant(stamp.time)));
+        out.push_str(&format!(
+            "{} at {}\n",
+            names.observation(observation),
+            words::instant(stamp.time)
+        ));
         let entries = clock.iter().map(|(node, n)| format!("\"{}\":{n}", names.node(*node)));
         out.push_str(&format!("{host} {{{}}}\n", entries.collect::<Vec<_>>().join(",")));
     }
@@ -63,7 +68,8 @@ impl ClockTracker {
         let Some(node) = recorded.node else { return };
         let mut clock = self.nodes.get(&node).cloned().unwrap_or_default();
         if let Some(cause) = recorded.cause.and_then(|cause| self.events.get(&cause)) {
-            let is_newer = |(node, n): &(&NodeId, &u64)| clock.get(node).is_none_or(|known| known < n);
+            let is_newer =
+                |(node, n): &(&NodeId, &u64)| clock.get(node).is_none_or(|known| known < n);
             let newer: Vec<(NodeId, u64)> =
                 cause.iter().filter(is_newer).map(|(node, n)| (*node, *n)).collect();
             if !newer.is_empty() {

@@ -7,7 +7,7 @@ use stormglass_scenarios::studies::sweep::statistics::Summary;
 
 use super::FigureInput;
 use super::titles::{self, TitleSubject};
-use crate::plot::{Axis, Layer, SeriesStyle, Panel, Plot};
+use crate::plot::{Axis, Layer, Panel, Plot, SeriesStyle};
 
 /// One line of a plot.
 #[derive(Clone, Debug, PartialEq)]
@@ -22,7 +22,11 @@ pub struct Series {
 /// averaged measures, otherwise p50, p5 and p95.
 pub(super) fn centre_and_band(measure: Measure, summary: &Summary) -> (f64, f64, f64) {
     match measure.is_averaged() {
-        true => (summary.mean, (summary.mean - 2.0 * summary.error).max(0.0), summary.mean + 2.0 * summary.error),
+        true => (
+            summary.mean,
+            (summary.mean - 2.0 * summary.error).max(0.0),
+            summary.mean + 2.0 * summary.error,
+        ),
         false => (summary.p50, summary.p5, summary.p95),
     }
 }
@@ -44,7 +48,9 @@ pub fn plot(input: &FigureInput<'_>, measures: &[Measure], subject: Option<Title
     // Panels with the same lines share a legend.
     if panels.len() > 1 && data[0].series.len() > 1 {
         let names = data[0].series.iter().enumerate();
-        legend = names.map(|(number, series)| (SeriesStyle::nth(number), series.label.clone())).collect();
+        legend = names
+            .map(|(number, series)| (SeriesStyle::nth(number), series.label.clone()))
+            .collect();
         let layers = panels.iter_mut().flat_map(|panel| &mut panel.layers);
         for layer in layers {
             if let Layer::Line { label, .. } = layer {
@@ -75,7 +81,8 @@ const COMPLEMENT_THRESHOLD: f64 = 0.8;
 fn collect_panels(input: &FigureInput<'_>, measures: &[Measure]) -> Vec<PanelData> {
     let is_nearly_one = |measure: Measure| {
         let all = input.swept.points.iter().map(|point| point.summary(measure));
-        all.filter(|of| of.samples > 0).all(|of| centre_and_band(measure, &of).0 >= COMPLEMENT_THRESHOLD)
+        all.filter(|of| of.samples > 0)
+            .all(|of| centre_and_band(measure, &of).0 >= COMPLEMENT_THRESHOLD)
     };
     let plotted_measure = |measure: &Measure| match measure.complement() {
         Some(missing) if is_nearly_one(*measure) => missing,

@@ -43,7 +43,8 @@ pub struct Page<'a> {
 
 pub fn html(page: &Page<'_>) -> String {
     let title = escaped(&page.plot.title);
-    let question = page.question.map_or(String::new(), |asks| format!("<p>{}</p>\n", escaped(asks)));
+    let question =
+        page.question.map_or(String::new(), |asks| format!("<p>{}</p>\n", escaped(asks)));
     let comparison = match page.formula_comparison {
         "" => String::new(),
         text => format!("<h2>Comparison with the formulas</h2>\n<pre>{}</pre>\n", escaped(text)),
@@ -80,7 +81,12 @@ fn table(swept: &SweepResults, measures: &[Measure]) -> String {
             match summary.samples {
                 0 => "<td>".to_string(),
                 1 => format!("<td>{}", with_unit(summary.p50)),
-                _ => format!("<td>{} ({} to {})", with_unit(summary.p50), with_unit(summary.p5), with_unit(summary.p95)),
+                _ => format!(
+                    "<td>{} ({} to {})",
+                    with_unit(summary.p50),
+                    with_unit(summary.p5),
+                    with_unit(summary.p95)
+                ),
             }
         });
         let cells: String = at.chain([runs]).chain(values).collect();

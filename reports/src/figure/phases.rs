@@ -5,9 +5,9 @@ use stormglass_scenarios::studies::sweep::grid::GridAxis;
 use stormglass_scenarios::studies::sweep::statistics::Summary;
 
 use super::FigureInput;
-use super::shape::{to_point, describe_line};
+use super::shape::{describe_line, to_point};
 use super::titles::capitalize;
-use crate::plot::{Axis, Colour, Dash, Hatch, Layer, SeriesStyle, Mark, Panel, Plot, quantity};
+use crate::plot::{Axis, Colour, Dash, Hatch, Layer, Mark, Panel, Plot, SeriesStyle, quantity};
 
 #[cfg(test)]
 mod tests;
@@ -42,13 +42,15 @@ impl RecoveryBreakdown {
 pub fn plot(input: &FigureInput<'_>) -> Plot {
     let axis = &super::with_readable_name(&input.swept.grid.axes[0]);
     let other_indices = vec![0; input.swept.grid.axes.len() - 1];
-    let breakdown = |(x, point): (f64, &stormglass_scenarios::studies::sweep::CellResults)| RecoveryBreakdown {
-        x,
-        phases: PHASES.map(|(measure, ..)| point.summary(measure).p50),
-        total: point.summary(Measure::RecoveryTime),
-    };
+    let breakdown =
+        |(x, point): (f64, &stormglass_scenarios::studies::sweep::CellResults)| RecoveryBreakdown {
+            x,
+            phases: PHASES.map(|(measure, ..)| point.summary(measure).p50),
+            total: point.summary(Measure::RecoveryTime),
+        };
     let breakdowns = input.swept.along_axis(0, &other_indices).into_iter().map(breakdown);
-    let all: Vec<RecoveryBreakdown> = breakdowns.filter(|recoveries| recoveries.total.samples > 0).collect();
+    let all: Vec<RecoveryBreakdown> =
+        breakdowns.filter(|recoveries| recoveries.total.samples > 0).collect();
     let samples: u64 = all.iter().map(|recoveries| recoveries.total.samples).sum();
     let subtitle = format!(
         "Scenario {}, by {}: time from a fault until outputs are as timely as without faults. \
@@ -106,8 +108,11 @@ pub fn title(axis: &GridAxis, breakdowns: &[RecoveryBreakdown]) -> String {
     let measure = Measure::RecoveryTime;
     let line: Vec<_> = breakdowns.iter().map(|one| to_point(measure, one.x, &one.total)).collect();
     let trend = capitalize(&describe_line(measure.label(), measure.unit(), axis, &line));
-    let first_dominant = breakdowns.iter().position(|recoveries| recoveries.reprocessing_share() > 0.5);
-    let stays_dominant = |from: usize| breakdowns[from..].iter().all(|recoveries| recoveries.reprocessing_share() > 0.5);
+    let first_dominant =
+        breakdowns.iter().position(|recoveries| recoveries.reprocessing_share() > 0.5);
+    let stays_dominant = |from: usize| {
+        breakdowns[from..].iter().all(|recoveries| recoveries.reprocessing_share() > 0.5)
+    };
     match first_dominant {
         Some(0) if stays_dominant(0) => format!("{trend}; most of it is replay and catch-up"),
         Some(from) if stays_dominant(from) => {

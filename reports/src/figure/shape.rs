@@ -17,10 +17,7 @@ pub enum LineShape {
     /// No two points differ significantly.
     Flat,
     /// Rising or falling between two points, and flat outside them.
-    Slope {
-        from: usize,
-        to: usize,
-    },
+    Slope { from: usize, to: usize },
     /// One point is higher than both ends.
     Peak(usize),
     /// One point is lower than both ends.
@@ -43,7 +40,8 @@ const MIN_STANDARD_ERRORS: f64 = 3.0;
 
 /// Whether two values differ by more than their errors explain.
 pub fn differ(a: &DataPoint, b: &DataPoint) -> bool {
-    let min_relative = if a.error > 0.0 && b.error > 0.0 { MIN_RELATIVE_DIFF } else { FALLBACK_RELATIVE_DIFF };
+    let min_relative =
+        if a.error > 0.0 && b.error > 0.0 { MIN_RELATIVE_DIFF } else { FALLBACK_RELATIVE_DIFF };
     let min_absolute = MIN_STANDARD_ERRORS * libm::sqrt(a.error * a.error + b.error * b.error);
     (a.y - b.y).abs() > min_absolute.max(min_relative * a.y.abs().max(b.y.abs()))
 }
@@ -87,7 +85,8 @@ impl LineShape {
         // A segment is flat if it changes by at most a quarter of what a constant slope would give.
         let is_flat = |a: usize, b: usize| {
             let linear_change = (b - a) as f64 / end as f64 * total_change;
-            !differ(&line[a], &line[b]) && (line[b].y - line[a].y).abs() <= linear_change.abs() / 4.0
+            !differ(&line[a], &line[b])
+                && (line[b].y - line[a].y).abs() <= linear_change.abs() / 4.0
         };
         let from = (0..end).rev().find(|at| (0..=*at).all(|b| is_flat(0, b))).unwrap_or(0);
         let to = (from + 1..=end).find(|at| (*at..=end).all(|a| is_flat(a, end))).unwrap_or(end);

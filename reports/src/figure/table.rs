@@ -98,7 +98,11 @@ pub fn points_csv(swept: &SweepResults) -> String {
             let labels = [measure.name(), measure.unit().name()].map(str::to_string);
             let counts = [point.runs.len() as u64, samples].map(|n| n.to_string());
             let numbers = [mean, error, min, p5, p50, p95, max].map(|n| n.to_string());
-            let cells = axis_values(&swept.grid, cell).into_iter().chain(labels).chain(counts).chain(numbers);
+            let cells = axis_values(&swept.grid, cell)
+                .into_iter()
+                .chain(labels)
+                .chain(counts)
+                .chain(numbers);
             out += &csv_line(cells);
         }
     }

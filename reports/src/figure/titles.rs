@@ -5,8 +5,8 @@ use stormglass_scenarios::studies::sweep::facts::Measure;
 use stormglass_scenarios::studies::sweep::grid::{GridAxis, Unit};
 use stormglass_scenarios::studies::sweep::statistics::DataPoint;
 
-use super::lines::{Series, PanelData, centre_and_band};
-use super::shape::{differ, to_point, describe_line};
+use super::lines::{PanelData, Series, centre_and_band};
+use super::shape::{describe_line, differ, to_point};
 use crate::plot::quantity;
 
 #[cfg(test)]
@@ -67,7 +67,8 @@ fn series_points(series: &Series, measure: Measure) -> Vec<DataPoint> {
 /// the points at their last common x value.
 fn widest_gap(a: &Series, b: &Series, measure: Measure) -> Option<(DataPoint, DataPoint)> {
     let (a, b) = (series_points(a, measure), series_points(b, measure));
-    let pair_up = |one: &DataPoint| b.iter().find(|other| other.x == one.x).map(|other| (*one, *other));
+    let pair_up =
+        |one: &DataPoint| b.iter().find(|other| other.x == one.x).map(|other| (*one, *other));
     let pairs = || a.iter().filter_map(pair_up);
     let gap = |pair: &(DataPoint, DataPoint)| (pair.0.y - pair.1.y).abs();
     let significant = pairs().filter(|(one, other)| differ(one, other));
@@ -99,7 +100,8 @@ fn state_size_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
         for full in panel.series.iter().filter(|series| series.label.starts_with("full")) {
             let links = full.label.trim_start_matches("full, ").to_string();
             let incremental_label = format!("increments, {links}");
-            let Some(increments) = panel.series.iter().find(|of| of.label == incremental_label) else {
+            let Some(increments) = panel.series.iter().find(|of| of.label == incremental_label)
+            else {
                 continue;
             };
             let (full_point, incremental_point) = widest_gap(full, increments, measure)?;
@@ -110,12 +112,20 @@ fn state_size_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
     let ratio = |slow: &DataPoint, fast: &DataPoint| slow.y / fast.y.max(1e-12);
     let differing = pairs.iter().filter(|(whole, parts, ..)| differ(whole, parts));
     let apart = differing.map(|(full, incremental, _, facet)| match full.y < incremental.y {
-        true => {
-            (ratio(incremental, full), incremental, "incremental checkpoints as from full", full, facet)
-        }
-        false => {
-            (ratio(full, incremental), full, "full checkpoints as from incremental", incremental, facet)
-        }
+        true => (
+            ratio(incremental, full),
+            incremental,
+            "incremental checkpoints as from full",
+            full,
+            facet,
+        ),
+        false => (
+            ratio(full, incremental),
+            full,
+            "full checkpoints as from incremental",
+            incremental,
+            facet,
+        ),
     });
     if let Some((ratio, slow, comparison, fast, facet)) = apart.max_by(|a, b| a.0.total_cmp(&b.0)) {
         return Some(format!(
@@ -147,10 +157,12 @@ fn heartbeat_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
     for series in &panel.series {
         // Find the shortest timeout from which all longer ones stay below the limit.
         let acceptable = series.points.iter().rev();
-        let few = acceptable.take_while(|(_, summary)| centre_and_band(suspicions, summary).0 < MAX_FALSE_SUSPICIONS);
+        let few = acceptable.take_while(|(_, summary)| {
+            centre_and_band(suspicions, summary).0 < MAX_FALSE_SUSPICIONS
+        });
         let Some((timeout, _)) = few.last() else { continue };
-        let Some(delay) =
-            find_series(panels, detection, &series.label).and_then(|of| value_at(of, detection, *timeout))
+        let Some(delay) = find_series(panels, detection, &series.label)
+            .and_then(|of| value_at(of, detection, *timeout))
         else {
             continue;
         };
@@ -168,7 +180,8 @@ fn heartbeat_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
         ));
     };
     let timeout_text = quantity(timeout, axis.unit);
-    let heartbeats = if label.is_empty() { String::new() } else { format!(" with heartbeats {label}") };
+    let heartbeats =
+        if label.is_empty() { String::new() } else { format!(" with heartbeats {label}") };
     Some(format!(
         "A heartbeat timeout of {timeout_text}{heartbeats} gives less than one false suspicion per hour, and \
          detects a failure after {}",
@@ -178,7 +191,10 @@ fn heartbeat_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
 
 fn latency_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
     let measure = Measure::LatencyMedian;
-    let lines = [find_series(panels, measure, "transactional")?, find_series(panels, measure, "idempotent")?];
+    let lines = [
+        find_series(panels, measure, "transactional")?,
+        find_series(panels, measure, "idempotent")?,
+    ];
     let (slow, fast) = widest_gap(lines[0], lines[1], measure)?;
     let time = |seconds: f64| quantity(seconds, measure.unit());
     let interval = quantity(slow.x, axis.unit);
@@ -199,7 +215,9 @@ fn latency_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
 
 fn alignment_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
     let (expired, duration) = (Measure::Expired, Measure::CheckpointDuration);
-    let both_series = |measure| Some([find_series(panels, measure, "aligned")?, find_series(panels, measure, "unaligned")?]);
+    let both_series = |measure| {
+        Some([find_series(panels, measure, "aligned")?, find_series(panels, measure, "unaligned")?])
+    };
     let lines = both_series(expired)?;
     let (aligned, unaligned) = widest_gap(lines[0], lines[1], expired)?;
     let format_x = |x: f64| quantity(x, axis.unit);
@@ -210,7 +228,8 @@ fn alignment_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
         let in_flight = held.map_or(String::new(), |bytes| {
             format!(", which store {} of in-flight data", quantity(bytes, Unit::Bytes))
         });
-        let unaligned_share = if unaligned.y > 0.0 { share(unaligned.y) } else { "none".to_string() };
+        let unaligned_share =
+            if unaligned.y > 0.0 { share(unaligned.y) } else { "none".to_string() };
         return Some(format!(
             "At a load of {}, {} of aligned checkpoints expire and {unaligned_share} of unaligned ones{in_flight}",
             format_x(aligned.x),
@@ -241,7 +260,8 @@ fn headroom_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
     // Ratio of catch-up time to downtime, in the series where it is largest.
     let ratio = |x: f64| {
         let ratios = panel.series.iter().filter_map(|series| {
-            let down_seconds = find_series(panels, downtime, &series.label).and_then(|of| value_at(of, downtime, x))?;
+            let down_seconds = find_series(panels, downtime, &series.label)
+                .and_then(|of| value_at(of, downtime, x))?;
             Some((value_at(series, catch_up, x)? / down_seconds.max(1e-9), series.label.as_str()))
         });
         ratios.max_by(|a, b| a.0.total_cmp(&b.0))
@@ -293,7 +313,10 @@ fn lateness_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
     let completeness = quantity(1.0 - MAX_LATE_SHARE, late.unit());
     // Find the series that needs the longest wait.
     let required_wait = |series: &Series| {
-        let acceptable = series_points(series, late).into_iter().rev().take_while(|point| point.y <= MAX_LATE_SHARE);
+        let acceptable = series_points(series, late)
+            .into_iter()
+            .rev()
+            .take_while(|point| point.y <= MAX_LATE_SHARE);
         (acceptable.last().map_or(f64::INFINITY, |point| point.x), series.label.clone())
     };
     let (wait, label) =
@@ -328,7 +351,8 @@ fn remote_state_title(axis: &GridAxis, panels: &[PanelData]) -> Option<String> {
     for panel in panels.iter().filter(|panel| panel.measure == Measure::Throughput) {
         let find = |label: &str| panel.series.iter().find(|series| series.label == label);
         let (stores, disk) = (find("in the stores")?, find("on the local disk")?);
-        let (stores, disk) = (series_points(stores, panel.measure), series_points(disk, panel.measure));
+        let (stores, disk) =
+            (series_points(stores, panel.measure), series_points(disk, panel.measure));
         match crossing(&stores, &disk) {
             Some(x) => {
                 remote.push(format!("{} (with {})", quantity(x, axis.unit), panel.facet));

@@ -6,11 +6,13 @@ use stormglass_scenarios::studies::sweep::CellResults;
 use stormglass_scenarios::studies::sweep::facts::{Measure, SweepFacts};
 use stormglass_scenarios::studies::sweep::grid::{GridAxis, Unit};
 use stormglass_scenarios::studies::sweep::statistics::{Cubic, DataPoint, mean};
-use stormglass_scenarios::studies::sweep::work::{FormulaParameters, UsefulWorkComparison, compare, fit_optimum};
+use stormglass_scenarios::studies::sweep::useful_work::{
+    FormulaParameters, UsefulWorkComparison, compare, fit_optimum,
+};
 
 use super::FigureInput;
 use super::shape::LineShape;
-use crate::plot::{Axis, Colour, Dash, Hatch, Layer, SeriesStyle, Mark, Panel, Plot, quantity};
+use crate::plot::{Axis, Colour, Dash, Hatch, Layer, Mark, Panel, Plot, SeriesStyle, quantity};
 
 #[cfg(test)]
 mod tests;
@@ -71,7 +73,8 @@ pub fn analyse(input: &FigureInput<'_>) -> Option<MeasuredWork> {
     let axis = &input.swept.grid.axes[0];
     let adaptive_index = axis.points.iter().position(|point| point.number.is_none());
     let adaptive = adaptive_index.map(|index| {
-        let stride: usize = input.swept.grid.axes[1..].iter().map(|axis| axis.points.len()).product();
+        let stride: usize =
+            input.swept.grid.axes[1..].iter().map(|axis| axis.points.len()).product();
         let point = &input.swept.points[index * stride];
         let (work, error) = mean(&point.samples(Measure::UsefulWork));
         (work, error, point.summary(Measure::Interval).p50)
@@ -86,7 +89,8 @@ fn overhead(assumptions: FormulaParameters, point: &CellResults) -> [f64; 3] {
         mean(&point.runs.iter().map(|run| of(&run.facts)).collect::<Vec<_>>()).0
     };
     let run_seconds = |facts: &SweepFacts| facts.ended_ns as f64 / 1e9;
-    let checkpoints = mean_over_runs(&|facts| facts.completed as f64 * assumptions.cost / run_seconds(facts));
+    let checkpoints =
+        mean_over_runs(&|facts| facts.completed as f64 * assumptions.cost / run_seconds(facts));
     let down = mean_over_runs(&|facts| facts.downtime.1 as f64 / 1e9 / run_seconds(facts));
     let lost = 1.0 - mean(&point.samples(Measure::UsefulWork)).0;
     [checkpoints, down, (lost - checkpoints - down).max(0.0)]
@@ -148,7 +152,9 @@ impl MeasuredWork {
     pub fn verdict(&self) -> String {
         let outliers = self.compared.iter().filter(|one| one.z_score() > 3.0).count();
         let max_error = self.compared.iter().map(|one| one.error).fold(0.0, f64::max);
-        let max_of = |of: &dyn Fn(&UsefulWorkComparison) -> f64| self.compared.iter().map(of).fold(0.0, f64::max);
+        let max_of = |of: &dyn Fn(&UsefulWorkComparison) -> f64| {
+            self.compared.iter().map(of).fold(0.0, f64::max)
+        };
         let agreement = match outliers {
             0 => format!(
                 "Measurements agree with the exact formula within 3 standard errors (max {}).",
@@ -221,13 +227,15 @@ fn useful_work_panel(axis: &GridAxis, analysis: &MeasuredWork) -> Panel {
     let mut layers = Vec::new();
     const STEPS: u32 = 120;
     let x_at = |step: u32| x.from * libm::pow(x.to / x.from, f64::from(step) / f64::from(STEPS));
-    let formula = (0..=STEPS).map(|step| (x_at(step), analysis.assumptions.useful_work(x_at(step))));
+    let formula =
+        (0..=STEPS).map(|step| (x_at(step), analysis.assumptions.useful_work(x_at(step))));
     layers.push(Layer::Line {
         points: formula.collect(),
         look: SeriesStyle::line(Colour::Muted, Dash::Solid),
         label: "exact formula".to_string(),
     });
-    let needs_correction = analysis.compared.iter().any(|one| one.formula - one.adjusted_formula() > 0.01);
+    let needs_correction =
+        analysis.compared.iter().any(|one| one.formula - one.adjusted_formula() > 0.01);
     if needs_correction {
         let points = analysis.compared.iter().map(|one| (one.interval, one.adjusted_formula()));
         let look = SeriesStyle::line(Colour::Purple, Dash::Dots);
@@ -294,8 +302,11 @@ fn overhead_panel(axis: &GridAxis, analysis: &MeasuredWork) -> Panel {
 /// States which interval gives the most useful work.
 pub fn title(analysis: &MeasuredWork) -> String {
     // Compare the lost share, because shares near 1 have only tiny relative differences.
-    let loss =
-        |one: &UsefulWorkComparison| DataPoint { x: one.interval, y: 1.0 - one.measured, error: one.error };
+    let loss = |one: &UsefulWorkComparison| DataPoint {
+        x: one.interval,
+        y: 1.0 - one.measured,
+        error: one.error,
+    };
     let line: Vec<DataPoint> = analysis.compared.iter().map(loss).collect();
     let (Some(first), Some(last)) = (line.first(), line.last()) else {
         return "No data".to_string();

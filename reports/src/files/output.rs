@@ -56,7 +56,9 @@ impl Output {
         });
         match renamed {
             // The reader, e.g. `head`, closed the pipe early.
-            Err(error) if self.temp_path.is_none() && error.kind() == ErrorKind::BrokenPipe => Ok(()),
+            Err(error) if self.temp_path.is_none() && error.kind() == ErrorKind::BrokenPipe => {
+                Ok(())
+            }
             result => result.map_err(|error| unwritable(&self.path, &error)),
         }?;
         self.temp_path = None;

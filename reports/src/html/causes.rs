@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
+use stormglass_sim::causality::{CausalKind, CausalLog};
 use stormglass_sim::node::NodeId;
-use stormglass_sim::past::{CausalLog, CausalKind};
 
 /// Maximum number of events on a page; more would make it slow to open.
 const MAX_EVENTS: usize = 60_000;
@@ -91,7 +91,9 @@ fn include_chain(past: &CausalLog, event: u64, included: &mut BTreeMap<u64, Opti
     let mut next = Some(event);
     for _ in 0..MAX_CAUSE_DEPTH {
         let Some(event) = next.filter(|event| !included.contains_key(event)) else { return };
-        let Some(recorded) = past.get(event).filter(|_| included.len() < MAX_EVENTS) else { return };
+        let Some(recorded) = past.get(event).filter(|_| included.len() < MAX_EVENTS) else {
+            return;
+        };
         included.insert(event, recorded.cause);
         next = recorded.cause;
     }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use stormglass_engine::model::ids::TaskId;
 use stormglass_scenarios::checkers::finding::Witness;
-use stormglass_scenarios::outcome::recording::{RunHistory, CheckpointEnd, TimeSeries};
+use stormglass_scenarios::outcome::recording::{CheckpointEnd, RunHistory, TimeSeries};
 use stormglass_scenarios::outcome::{RunOutcome, recording};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
@@ -214,8 +214,9 @@ impl ChartData {
 fn add_witnesses(entries: &mut Vec<TimelineEvent>, outcome: &RunOutcome, names: &Names<'_>) {
     for witness in outcome.violations().iter().flat_map(|violation| &violation.events) {
         let (at, node, words) = (witness.at, witness.node, names.observation(&witness.observation));
-        let is_same =
-            |entry: &&mut TimelineEvent| (entry.at, entry.node, &entry.description) == (at, node, &words);
+        let is_same = |entry: &&mut TimelineEvent| {
+            (entry.at, entry.node, &entry.description) == (at, node, &words)
+        };
         if let Some(entry) = entries.iter_mut().find(is_same) {
             entry.symbol = WITNESS;
             continue;
@@ -249,7 +250,12 @@ fn focus_range(outcome: &RunOutcome) -> Option<[u64; 2]> {
 impl Lanes {
     fn incarnation(&self, life: &recording::ProcessLifetime) -> IncarnationJson {
         let recording::ProcessLifetime { node, incarnation, from, until } = *life;
-        IncarnationJson { node: self.index_of(node), life: incarnation, from: micros(from), until: optional_micros(until) }
+        IncarnationJson {
+            node: self.index_of(node),
+            life: incarnation,
+            from: micros(from),
+            until: optional_micros(until),
+        }
     }
 
     fn band(&self, band: &recording::FaultInterval) -> FaultBandJson {
@@ -301,7 +307,8 @@ fn fault(fault: &stormglass_scenarios::outcome::FaultOutcome) -> FaultJson {
 fn recovery_stages(recovery: &stormglass_scenarios::outcome::RecoveryFacts) -> Vec<RecoveryJson> {
     let time = text::recovery::format_time(recovery.time()).unwrap_or_default();
     let title = format!("recovery time {time}; {}", text::recovery::restarts_note(recovery));
-    let beginnings = recovery.intervals().filter(|(phase, ..)| *phase == 0).map(|(_, from, _)| from);
+    let beginnings =
+        recovery.intervals().filter(|(phase, ..)| *phase == 0).map(|(_, from, _)| from);
     let stage = |(began, phases): (Instant, &[Span; 5])| RecoveryJson {
         title: title.clone(),
         began: micros(began),
@@ -315,7 +322,14 @@ fn checkpoint(history: &recording::CheckpointHistory) -> CheckpointJson {
         at.map_or(-1, |at| (at.since(history.triggered).as_nanos() / 1_000) as i64)
     };
     let part = |part: &recording::TaskCheckpointHistory| {
-        let steps = [part.aligning, part.snapshot, part.barriers_sent, part.uploading, part.acked, part.notified];
+        let steps = [
+            part.aligning,
+            part.snapshot,
+            part.barriers_sent,
+            part.uploading,
+            part.acked,
+            part.notified,
+        ];
         let [aligning, cut, sent, uploading, acked, notified] = steps.map(since);
         let task = i64::from(part.task.0) - 1;
         [task, aligning, cut, sent, uploading, acked, notified, part.bytes as i64]
@@ -352,7 +366,11 @@ fn series_columns(series: &TimeSeries) -> SeriesColumns {
     columns
 }
 
-fn observation_columns(shown: &[&TimelineEvent], lanes: &Lanes, events: &Events) -> ObservationColumns {
+fn observation_columns(
+    shown: &[&TimelineEvent],
+    lanes: &Lanes,
+    events: &Events,
+) -> ObservationColumns {
     let mut story = ObservationColumns::default();
     let mut last = 0;
     for entry in shown {

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use stormglass_scenarios::outcome::recording::{CheckpointHistory, RunHistory, CheckpointEnd};
+use stormglass_scenarios::outcome::recording::{CheckpointEnd, CheckpointHistory, RunHistory};
 use stormglass_scenarios::outcome::{
     ComponentFacts, FaultOutcome, LoadFacts, RecoveryFacts, RestartFacts,
 };
@@ -106,7 +106,10 @@ fn tiles(report: &Report<'_>) -> String {
         let p99 = words::span(flow.latency.p99);
         tile(words::span(flow.latency.p50), format!("latency p50; p99 {p99}"));
         let baseline_lag = count(flow.calm_lag);
-        tile(count(flow.max_lag), format!("max lag in records; {baseline_lag} (p99) without faults"));
+        tile(
+            count(flow.max_lag),
+            format!("max lag in records; {baseline_lag} (p99) without faults"),
+        );
     }
     if !outcome.faults.is_empty() {
         let effective = outcome.effective_faults();
@@ -152,7 +155,8 @@ fn violations(report: &Report<'_>) -> String {
     match out.is_empty() {
         true => out,
         false => {
-            let heading = if report.misses_thresholds() { "Missed thresholds" } else { "Broken invariants" };
+            let heading =
+                if report.misses_thresholds() { "Missed thresholds" } else { "Broken invariants" };
             format!("<section id=\"broken\"><h2>{heading}</h2>\n{out}</section>\n")
         }
     }
@@ -292,7 +296,10 @@ fn recoveries(report: &Report<'_>) -> String {
                 format!("<i title=\"{title}\" style=\"{style}\"></i>")
             })
             .collect();
-        let mut cells = vec![(true, text::fault_number(recovery.fault)), (false, text::restarts_note(recovery))];
+        let mut cells = vec![
+            (true, text::fault_number(recovery.fault)),
+            (false, text::restarts_note(recovery)),
+        ];
         cells.extend(recovery.phases().map(|length| (true, words::span(length))));
         cells.push((true, text::format_time(recovery.time()).unwrap_or_default()));
         cells.push((false, format!("<div class=\"phases\">{bar}</div>")));
@@ -318,7 +325,9 @@ fn checkpoints(report: &Report<'_>, run_history: &RunHistory) -> String {
         let end = history.end.map(|(at, _)| at);
         let duration = end.map_or("-".to_string(), |at| words::span(at.since(history.triggered)));
         let (result, bytes) = match history.end {
-            Some((_, CheckpointEnd::Completed { bytes })) => ("completed".to_string(), words::bytes(bytes)),
+            Some((_, CheckpointEnd::Completed { bytes })) => {
+                ("completed".to_string(), words::bytes(bytes))
+            }
             Some((_, CheckpointEnd::Aborted(reason))) => {
                 (format!("<span class=\"aborted\">{}</span>", reason.text()), "-".to_string())
             }

@@ -165,11 +165,17 @@ impl DrawingBackend for Canvas<'_> {
         corners: I,
         style: &S,
     ) -> DrawResult {
-        let (points, paint) = (corners.into_iter().map(to_pixel_point).collect(), paint(style.color()));
+        let (points, paint) =
+            (corners.into_iter().map(to_pixel_point).collect(), paint(style.color()));
         self.push_shape(Shape::Fill { points, paint })
     }
 
-    fn draw_text<T: BackendTextStyle>(&mut self, text: &str, style: &T, at: BackendCoord) -> DrawResult {
+    fn draw_text<T: BackendTextStyle>(
+        &mut self,
+        text: &str,
+        style: &T,
+        at: BackendCoord,
+    ) -> DrawResult {
         let (size, weight) = (style.size() / UNITS_PER_PIXEL, weight(style.style()));
         let (x, y) = to_pixel_point(at);
         let length = text_width(text, size, weight);

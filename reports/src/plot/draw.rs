@@ -92,14 +92,21 @@ pub(super) fn draw(plot: &Plot) -> Picture {
         y += 18.0;
     }
     for ((row, x), (look, label)) in keys.iter().zip(&plot.legend) {
-        pen.legend_entry((*x, titles_bottom + 14.0 + *row as f64 * labels::LEGEND_ROW_HEIGHT), *look, label);
+        pen.legend_entry(
+            (*x, titles_bottom + 14.0 + *row as f64 * labels::LEGEND_ROW_HEIGHT),
+            *look,
+            label,
+        );
     }
     let panel_width = (content_width - PANEL_GAP * (columns - 1) as f64) / columns as f64;
     for (number, panel) in plot.panels.iter().enumerate() {
         let (row, column) = (number / columns, number % columns);
         let left = MARGIN + column as f64 * (panel_width + PANEL_GAP);
         let top = header_height + row as f64 * row_height;
-        pen.panel(panel, Frame { left, top, right: left + panel_width, bottom: top + row_height - 18.0 });
+        pen.panel(
+            panel,
+            Frame { left, top, right: left + panel_width, bottom: top + row_height - 18.0 },
+        );
     }
     let mut y = height - footer_height + 6.0;
     for line in &notes {
@@ -196,11 +203,18 @@ impl Pen<'_> {
     }
 
     fn disc(&self, at: PixelPos, radius: f64, colour: RGBAColor) {
-        self.expect_drawn(self.area.draw(&Circle::new(to_backend_coord(at), to_units(radius), colour.filled())));
+        self.expect_drawn(self.area.draw(&Circle::new(
+            to_backend_coord(at),
+            to_units(radius),
+            colour.filled(),
+        )));
     }
 
     fn rectangle(&self, frame: Frame, colour: RGBAColor) {
-        let corners = [to_backend_coord((frame.left, frame.top)), to_backend_coord((frame.right, frame.bottom))];
+        let corners = [
+            to_backend_coord((frame.left, frame.top)),
+            to_backend_coord((frame.right, frame.bottom)),
+        ];
         self.expect_drawn(self.area.draw(&Rectangle::new(corners, colour.filled())));
     }
 
@@ -208,7 +222,14 @@ impl Pen<'_> {
         let mut top = frame.top;
         if !panel.title.is_empty() {
             let (at, colour) = ((frame.left, top), Colour::Ink.dark());
-            self.text(&panel.title, at, SUBTITLE_SIZE, Weight::Bold, colour, (HPos::Left, VPos::Top));
+            self.text(
+                &panel.title,
+                at,
+                SUBTITLE_SIZE,
+                Weight::Bold,
+                colour,
+                (HPos::Left, VPos::Top),
+            );
             top += 21.0;
         }
         let muted = Colour::Muted.dark();
@@ -216,7 +237,8 @@ impl Pen<'_> {
         self.text(&panel.y.label, at, LABEL_SIZE, Weight::Regular, muted, (HPos::Left, VPos::Top));
         top += 20.0;
         let y_ticks = ticks(&panel.y, ((frame.bottom - top) / 42.0) as usize);
-        let widths = y_ticks.iter().map(|tick| text_width(&tick.label, LABEL_SIZE, Weight::Regular));
+        let widths =
+            y_ticks.iter().map(|tick| text_width(&tick.label, LABEL_SIZE, Weight::Regular));
         let left = frame.left + widths.fold(0.0, f64::max) + 10.0;
         let right = frame.right - labels::right_margin(panel);
         let vertical_labels = labels::layout_vertical_labels(panel, left, right);
@@ -244,13 +266,21 @@ impl Pen<'_> {
         }
         self.line(&[(left, inner.bottom), (right, inner.bottom)], 1.2, AXIS_COLOUR.to_rgba());
         for tick in &x_ticks {
-            let (x, length) = (projection.x(tick.value), if tick.label.is_empty() { 3.0 } else { 5.0 });
+            let (x, length) =
+                (projection.x(tick.value), if tick.label.is_empty() { 3.0 } else { 5.0 });
             self.line(&[(x, inner.bottom), (x, inner.bottom + length)], 1.0, AXIS_COLOUR.to_rgba());
             let (at, anchor) = ((x, inner.bottom + 9.0), (HPos::Center, VPos::Top));
             self.text(&tick.label, at, LABEL_SIZE, Weight::Regular, muted, anchor);
         }
         let at = ((left + right) / 2.0, inner.bottom + 26.0);
-        self.text(&panel.x.label, at, LABEL_SIZE, Weight::Regular, muted, (HPos::Center, VPos::Top));
+        self.text(
+            &panel.x.label,
+            at,
+            LABEL_SIZE,
+            Weight::Regular,
+            muted,
+            (HPos::Center, VPos::Top),
+        );
         self.vertical_lines(&vertical_labels, &projection);
         self.draw_end_labels(panel, &projection);
     }

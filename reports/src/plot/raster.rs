@@ -3,7 +3,7 @@
 
 use ab_glyph_rasterizer::{Point, Rasterizer, point};
 
-use super::canvas::{PixelPoint, Paint, Picture, Shape};
+use super::canvas::{Paint, Picture, PixelPoint, Shape};
 use super::font::{self, EM, Weight};
 
 /// Output pixels per picture pixel, in each dimension.
@@ -112,7 +112,9 @@ impl RgbImage {
                     "L" => area.lines.push((to_bitmap(from), to_bitmap(to))),
                     "Q" => {
                         let control = points[0];
-                        area.curve(|t| to_bitmap(lerp(lerp(from, control, t), lerp(control, to, t), t)));
+                        area.curve(|t| {
+                            to_bitmap(lerp(lerp(from, control, t), lerp(control, to, t), t))
+                        });
                     }
                     _ => {}
                 }
@@ -189,7 +191,11 @@ fn encode(bitmap: &RgbImage) -> Vec<u8> {
     header.extend([8, 2, 0, 0, 0]);
     let mut out = b"\x89PNG\r\n\x1a\n".to_vec();
     write_chunk(&mut out, *b"IHDR", &header);
-    write_chunk(&mut out, *b"IDAT", &miniz_oxide::deflate::compress_to_vec_zlib(&data, COMPRESSION_LEVEL));
+    write_chunk(
+        &mut out,
+        *b"IDAT",
+        &miniz_oxide::deflate::compress_to_vec_zlib(&data, COMPRESSION_LEVEL),
+    );
     write_chunk(&mut out, *b"IEND", &[]);
     out
 }

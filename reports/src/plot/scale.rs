@@ -37,14 +37,18 @@ fn log_ticks(axis: &Axis, max_labels: usize) -> Vec<Tick> {
     let first = libm::floor(libm::log10(axis.from)) as i32;
     let last = libm::ceil(libm::log10(axis.to)) as i32;
     let candidates: Vec<(f64, u32, i32)> = (first..=last)
-        .flat_map(|power| (1..=9).map(move |digit| (times_power_of_ten(digit, power), digit, power)))
+        .flat_map(|power| {
+            (1..=9).map(move |digit| (times_power_of_ten(digit, power), digit, power))
+        })
         .filter(|(at, ..)| (from..=to).contains(at))
         .collect();
-    let fits = |set: &&&[u32]| candidates.iter().filter(|(_, n, _)| set.contains(n)).count() <= max_labels;
+    let fits =
+        |set: &&&[u32]| candidates.iter().filter(|(_, n, _)| set.contains(n)).count() <= max_labels;
     // With very many decades, label only every second or third one.
     let set = DIGIT_SETS.iter().find(fits).unwrap_or(&DIGIT_SETS[3]);
     let decades = candidates.iter().filter(|(_, digit, _)| *digit == 1).count();
-    let decade_step = if set.len() == 1 { decades.div_ceil(max_labels.max(1)).max(1) as i32 } else { 1 };
+    let decade_step =
+        if set.len() == 1 { decades.div_ceil(max_labels.max(1)).max(1) as i32 } else { 1 };
     let label = |(at, digit, power): (f64, u32, i32)| {
         let has_label = set.contains(&digit) && power.rem_euclid(decade_step) == 0;
         Tick { value: at, label: if has_label { tick_label(at, axis.unit) } else { String::new() } }
@@ -65,7 +69,8 @@ fn linear_ticks(axis: &Axis, max_labels: usize) -> Vec<Tick> {
     }
     let min_step = span / max_labels.max(1) as f64;
     let power = libm::floor(libm::log10(min_step)) as i32;
-    let steps = (power..power + 3).flat_map(|power| [1, 2, 5].map(|digit| times_power_of_ten(digit, power)));
+    let steps = (power..power + 3)
+        .flat_map(|power| [1, 2, 5].map(|digit| times_power_of_ten(digit, power)));
     let step = steps.into_iter().find(|step| *step >= min_step * 0.999).unwrap_or(span);
     let first = libm::ceil(axis.from / step - 1e-9) as i64;
     let last = libm::floor(axis.to / step + 1e-9) as i64;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-use super::canvas::{PixelPoint, Paint, Picture, Shape};
+use super::canvas::{Paint, Picture, PixelPoint, Shape};
 use super::font::{self, EM, Weight};
 use crate::page::escaped;
 
@@ -84,7 +84,9 @@ fn write_shape(out: &mut String, shape: &Shape, used: &mut UsedGlyphs) {
                 format_args!("{:.6}", size / EM),
                 paint_attributes(*paint, "fill")
             );
-            for glyph in font::layout_line(text, *weight).0.iter().filter(|glyph| !glyph.path.is_empty()) {
+            for glyph in
+                font::layout_line(text, *weight).0.iter().filter(|glyph| !glyph.path.is_empty())
+            {
                 let key = (*weight == Weight::Bold, glyph.id);
                 used.insert(key, glyph.path);
                 let (name, x) = (glyph_element_id(key.0, key.1), format_coord(glyph.x));

@@ -3,7 +3,7 @@
 use stormglass_scenarios::outcome::recording::{Bucket, TimeSeries};
 use stormglass_sim::time::Span;
 
-use super::{sparkline, peaks, rates};
+use super::{peaks, rates, sparkline};
 
 #[test]
 fn nothing_is_blank_and_the_most_is_full() {

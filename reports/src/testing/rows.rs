@@ -178,8 +178,11 @@ impl TestRun {
             }
             if !others.is_empty() {
                 let lines: String = table.iter().map(PublishedRow::json).collect();
-                let (more, table_fingerprint) = (count(others.len() as u64), fingerprint(lines.as_bytes()));
-                out += &format!("  and {more} more; fingerprint of all rows: {table_fingerprint:016x}\n");
+                let (more, table_fingerprint) =
+                    (count(others.len() as u64), fingerprint(lines.as_bytes()));
+                out += &format!(
+                    "  and {more} more; fingerprint of all rows: {table_fingerprint:016x}\n"
+                );
             }
         }
         out

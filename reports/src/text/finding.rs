@@ -1,7 +1,7 @@
 //! One sentence per finding: which component did what, and what was expected instead.
 
 use stormglass_engine::observation::RegisterOp;
-use stormglass_scenarios::checkers::finding::{Finding, RegisterCall, MessageTemplate};
+use stormglass_scenarios::checkers::finding::{Finding, MessageTemplate, RegisterCall};
 use stormglass_sim::node::NodeId;
 
 use crate::rows;
@@ -58,7 +58,8 @@ impl Names<'_> {
                     0 => String::new(),
                     n => format!(" (after {} earlier ones)", count(*n)),
                 };
-                let calls: Vec<String> = operations.iter().map(|asked| self.register_call(asked)).collect();
+                let calls: Vec<String> =
+                    operations.iter().map(|asked| self.register_call(asked)).collect();
                 format!(
                     "no order of these operations on register {register}{start} explains their \
                      answers{earlier}: {}",

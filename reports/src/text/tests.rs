@@ -8,7 +8,7 @@ use stormglass_engine::model::ids::{
     CheckpointId, Child, ComponentId, Generation, Partition, Root, TaskId,
 };
 use stormglass_engine::observation::{
-    AbortReason, RegisterOp, Observation, OperationId, Resource, Suspicion,
+    AbortReason, Observation, OperationId, RegisterOp, Resource, Suspicion,
 };
 use stormglass_engine::raft::{Index, ReplicaId, Term};
 use stormglass_format::budget::{DestroyedCopy, LossProof};
@@ -16,10 +16,13 @@ use stormglass_format::catalog;
 use stormglass_format::scenario::{MetricValue, Role, Scenario, Threshold};
 use stormglass_format::units::Text;
 use stormglass_scenarios::checkers::finding::{
-    ClusterFinding as C, OrderViolation, Finding as F, Invariant, LogEntry, Name, MissingStep, OutputRow,
-    RaftFinding as R, RegisterCall, StateRow, TupleId, UserText, FindingTopology, Witness, SinkWrite,
+    ClusterFinding as C, Finding as F, FindingTopology, Invariant, LogEntry, MissingStep, Name,
+    OrderViolation, OutputRow, RaftFinding as R, RegisterCall, SinkWrite, StateRow, TupleId,
+    UserText, Witness,
 };
-use stormglass_scenarios::checkers::pending::{CrashLoop, Obstacle, Pending, UnfinishedRun, StalledActivity};
+use stormglass_scenarios::checkers::pending::{
+    CrashLoop, Obstacle, Pending, StalledActivity, UnfinishedRun,
+};
 use stormglass_scenarios::outcome::{Skipped, Warning, Why};
 use stormglass_scenarios::run::placement::ClusterLayout;
 use stormglass_scenarios::run::published_topic::TopicFacts;
@@ -101,7 +104,13 @@ fn every_finding_has_its_sentence() {
     let operation = OperationId { client, number: 5 };
     let written = |tuple, fingerprint| SinkWrite { tuple, fingerprint, key };
     let at = |seconds: u64| Instant::ZERO + Span::secs(seconds);
-    let register_call = |call, answer, until| RegisterCall { operation, call, answer, invoked_at: at(1), replied_at: until };
+    let register_call = |call, answer, until| RegisterCall {
+        operation,
+        call,
+        answer,
+        invoked_at: at(1),
+        replied_at: until,
+    };
     let row = |n: i64| Some(StateRow { key: vec![Value::from("a")], cells: vec![Value::from(n)] });
     let after = Span::secs(60);
     let pending = Pending::Records { partition: Partition(0), covered: 0, records: 250 };
@@ -193,7 +202,13 @@ fn every_finding_has_its_sentence() {
         F::StateInField { component: counts, root },
         F::NotRepeatable { component: counts, root },
         F::ExecutedBeforeRestore { task, root, generation },
-        F::OutOfOrder { task, tuple, from: words, generation, why: OrderViolation::NextTuple(other) },
+        F::OutOfOrder {
+            task,
+            tuple,
+            from: words,
+            generation,
+            why: OrderViolation::NextTuple(other),
+        },
         F::NeverSent { task, tuple },
         F::OrderChanged { task, tuple, expected: other },
         F::Misrouted {
@@ -290,7 +305,9 @@ fn every_finding_has_its_sentence() {
         F::FailedEarly { task: words, root, waited: Span::secs(3), timeout: Span::secs(30) },
         F::TooManyPending { task: words, pending: 251, most: 250 },
         F::SinkFailed { task: publish },
-        F::Unfinished { what: UnfinishedRun { after, pending, crash_loop: failing, obstacle: None } },
+        F::Unfinished {
+            what: UnfinishedRun { after, pending, crash_loop: failing, obstacle: None },
+        },
         F::Panicked { message: error(), event: 123, seed: 7, executing: Some((task, root)) },
         F::Panicked { message: error(), event: 123, seed: 7, executing: None },
         F::CheckPanicked {
@@ -361,7 +378,8 @@ fn every_finding_about_raft_has_its_sentence() {
     ];
     assert_all(R::NAMES, all.iter().map(R::name));
     let names = cluster.names();
-    let lines = all.map(|what| format!("{}: {}\n", what.name(), names.finding(&what.for_replica(leader))));
+    let lines =
+        all.map(|what| format!("{}: {}\n", what.name(), names.finding(&what.for_replica(leader))));
     insta::assert_snapshot!(lines.concat());
 }
 
@@ -421,8 +439,9 @@ fn every_finding_about_the_cluster_has_its_sentence() {
     ];
     assert_all(C::NAMES, all.iter().map(|(_, what)| what.name()));
     let names = cluster.names();
-    let lines = all
-        .map(|(process, what)| format!("{}: {}\n", what.name(), names.finding(&what.for_process(process))));
+    let lines = all.map(|(process, what)| {
+        format!("{}: {}\n", what.name(), names.finding(&what.for_process(process)))
+    });
     insta::assert_snapshot!(lines.concat());
 }
 
@@ -446,7 +465,9 @@ fn every_reason_has_its_sentence() {
         },
     };
     let aborted = |reason| blocked_by(Obstacle::Aborted { times: 12, reason, timeout });
-    let still = |what| blocked_by(Obstacle::Stalled { activity: what, since: Instant::ZERO + Span::secs(7) });
+    let still = |what| {
+        blocked_by(Obstacle::Stalled { activity: what, since: Instant::ZERO + Span::secs(7) })
+    };
     let restarted = |reason| blocked_by(Obstacle::Restarted { times: 12, reason, timeout });
     let stores = CrashLoop { role: Role::Store, processes: 2, total: 3, node: None, exits: 9 };
     let error = UserText("not a word".to_string());

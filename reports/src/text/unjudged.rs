@@ -6,7 +6,9 @@ use std::collections::BTreeMap;
 use stormglass_engine::observation::{AbortReason, Suspicion};
 use stormglass_format::budget::{DestroyedCopy, LossProof, quorum};
 use stormglass_format::scenario::Role;
-use stormglass_scenarios::checkers::pending::{CrashLoop, Obstacle, Pending, UnfinishedRun, StalledActivity};
+use stormglass_scenarios::checkers::pending::{
+    CrashLoop, Obstacle, Pending, StalledActivity, UnfinishedRun,
+};
 use stormglass_scenarios::outcome::{RunOutcome, Skipped, Verdict, Warning, Why};
 use stormglass_sim::fault::DamageKind;
 
@@ -53,9 +55,9 @@ impl Names<'_> {
             !matches!(warning, Warning::BugNotReached { .. } | Warning::BugNotNoticed { .. })
         });
         let of_job = job_warnings.map(|warning| (warning.name(), self.warning(warning)));
-        let uncompared = outcome
-            .uncompared()
-            .map(|why| (why.name(), format!("the result was not compared: {}", self.skip_reason(why))));
+        let uncompared = outcome.uncompared().map(|why| {
+            (why.name(), format!("the result was not compared: {}", self.skip_reason(why)))
+        });
         let all = of_job.chain(uncompared).filter(|_| outcome.verdict == Verdict::Holds);
         all.map(|(name, sentence)| (name.to_string(), sentence)).collect()
     }
@@ -159,7 +161,9 @@ fn describe_obstacle(obstacle: &Obstacle) -> String {
                              committed"
                     )
                 }
-                StalledActivity::Checkpoints => format!("no checkpoint has been triggered since {since}"),
+                StalledActivity::Checkpoints => {
+                    format!("no checkpoint has been triggered since {since}")
+                }
                 StalledActivity::Tasks => format!("no task has executed anything since {since}"),
             }
         }

@@ -41,7 +41,12 @@ fn a_question_that_makes_no_sense_is_answered_with_its_argument() {
         let name = argument.split('=').next().unwrap();
         let others = QUESTION.iter().copied().filter(|other| !other.starts_with(name));
         let output = folder.run(&others.chain([*argument]).collect::<Vec<_>>());
-        assert_eq!((output.code, output.out.as_str()), (Some(64), ""), "{argument}: {}", output.err);
+        assert_eq!(
+            (output.code, output.out.as_str()),
+            (Some(64), ""),
+            "{argument}: {}",
+            output.err
+        );
         assert!(output.err.contains(name), "{argument}: {}", output.err);
         format!("{argument}\n{}", output.err)
     };

@@ -26,10 +26,19 @@ fn an_unknown_scenario_is_answered_with_the_nearest_name() {
         &usage_error(&folder, &["run", "flight-dealys"]),
         &["flight-dealys", "did you mean `flight-delays`"],
     );
-    assert_contains(&usage_error(&folder, &["run", "zebra"]), &["consensus, coordinator-storm, data-storm"]);
-    assert_contains(&usage_error(&folder, &["run", "mine.toml"]), &["mine.toml", "there is no such file"]);
+    assert_contains(
+        &usage_error(&folder, &["run", "zebra"]),
+        &["consensus, coordinator-storm, data-storm"],
+    );
+    assert_contains(
+        &usage_error(&folder, &["run", "mine.toml"]),
+        &["mine.toml", "there is no such file"],
+    );
     assert_contains(&usage_error(&folder, &["run", "./"]), &["cannot be read"]);
-    assert_contains(&usage_error(&folder, &["campaign", "word-count", "zebra", "--seeds", "0..2"]), &["zebra"]);
+    assert_contains(
+        &usage_error(&folder, &["campaign", "word-count", "zebra", "--seeds", "0..2"]),
+        &["zebra"],
+    );
 }
 
 #[test]
@@ -37,7 +46,10 @@ fn a_wrong_setting_is_shown_where_it_stands() {
     let folder = Folder::new("wrong_setting");
     let set = |setting: &str| usage_error(&folder, &["run", "word-count", "--set", setting]);
     assert_contains(&set("topology.name=word-cuont"), &["word-cuont", "did you mean `word-count`"]);
-    assert_contains(&set("checkpoint.intervall=2s"), &["intervall", "^", "did you mean `interval`"]);
+    assert_contains(
+        &set("checkpoint.intervall=2s"),
+        &["intervall", "^", "did you mean `interval`"],
+    );
     assert_contains(&set("checkpoint.interval=2"), &["^", "2s"]);
     assert_contains(&set("cluster.workers=0"), &["--set", "workers"]);
     assert_contains(&set("checkpoint.interval=0s"), &["--set", "interval"]);
@@ -54,14 +66,26 @@ fn a_wrong_argument_is_reported_by_the_argument_parser() {
     assert_contains(&usage_error(&folder, &[]), &["Usage"]);
     assert_contains(&usage_error(&folder, &["runn"]), &["runn", "'run'"]);
     assert_contains(&usage_error(&folder, &["run"]), &["SCENARIO"]);
-    assert_contains(&usage_error(&folder, &["run", "word-count", "--seed", "x"]), &["`x` is not a seed"]);
-    assert_contains(&usage_error(&folder, &["run", "word-count", "--sed", "7"]), &["--sed", "--se"]);
+    assert_contains(
+        &usage_error(&folder, &["run", "word-count", "--seed", "x"]),
+        &["`x` is not a seed"],
+    );
+    assert_contains(
+        &usage_error(&folder, &["run", "word-count", "--sed", "7"]),
+        &["--sed", "--se"],
+    );
     assert_contains(
         &usage_error(&folder, &["run", "word-count", "--bug", "zombie-acepted"]),
         &["did you mean `zombie-accepted`"],
     );
-    assert_contains(&usage_error(&folder, &["campaign", "word-count", "--seeds", "5..5"]), &["the end is excluded"]);
-    assert_contains(&usage_error(&folder, &["run", "word-count", "--seed", "-1"]), &["`-1` is not a seed"]);
+    assert_contains(
+        &usage_error(&folder, &["campaign", "word-count", "--seeds", "5..5"]),
+        &["the end is excluded"],
+    );
+    assert_contains(
+        &usage_error(&folder, &["run", "word-count", "--seed", "-1"]),
+        &["`-1` is not a seed"],
+    );
     assert_contains(
         &usage_error(&folder, &["campaign", "word-count", "--seeds", "0..2", "--jobs", "0"]),
         &["--jobs"],
@@ -93,7 +117,10 @@ fn a_plan_or_a_case_of_another_version_is_refused() {
         &["old.case.json", "version 99", "reads 1"],
     );
     folder.write("torn.case.json", &case[..case.len() / 2]);
-    assert_contains(&usage_error(&folder, &["replay", "torn.case.json"]), &["torn.case.json:", "damaged"]);
+    assert_contains(
+        &usage_error(&folder, &["replay", "torn.case.json"]),
+        &["torn.case.json:", "damaged"],
+    );
     assert_contains(&usage_error(&folder, &["replay", "no.case.json"]), &["there is no such file"]);
 
     let plan = r#"{ "version": 99, "scenario": "word-count", "seed": "7", "faults": [] }"#;
@@ -126,7 +153,10 @@ fn a_row_that_cannot_be_read_is_counted_and_shown() {
     assert_contains(&again.out, &["dead letters  1 record", "reproduced: same digest"]);
     folder.write("mine.csv", &format!("date,origin,destination,delay,distance\n{good}"));
     let changed = usage_error(&folder, &["replay", "mine.case.json"]);
-    assert_contains(&changed, &["mine.toml:4", "`mine.csv` has changed", "digest", "restore the file"]);
+    assert_contains(
+        &changed,
+        &["mine.toml:4", "`mine.csv` has changed", "digest", "restore the file"],
+    );
 }
 
 #[test]
@@ -137,7 +167,10 @@ fn a_run_that_was_never_disturbed_could_not_be_judged() {
     let small = ["word-count", "--set", "input.words.count=500", "--set", fault];
     let output = folder.run(&[&["run"][..], &small].concat());
     assert_eq!(output.code, Some(2), "{}{}", output.out, output.err);
-    assert_contains(&output.out, &["not judged: no fault", "never triggered", "Faults: 0 of 1 took"]);
+    assert_contains(
+        &output.out,
+        &["not judged: no fault", "never triggered", "Faults: 0 of 1 took"],
+    );
     let campaign = folder.run(&[&["campaign", "--seeds", "0..3"][..], &small].concat());
     assert_eq!(campaign.code, Some(2));
     assert_contains(&campaign.out, &["3 runs of word-count, first seed 0: no fault"]);
@@ -147,7 +180,10 @@ fn a_run_that_was_never_disturbed_could_not_be_judged() {
 fn a_missing_file_is_named_with_the_line_that_asks_for_it() {
     let folder = Folder::new("missing_csv");
     folder.write("mine.toml", USER_SCENARIO);
-    assert_contains(&usage_error(&folder, &["run", "mine.toml"]), &["mine.toml:4", "mine.csv", "no such file", "^"]);
+    assert_contains(
+        &usage_error(&folder, &["run", "mine.toml"]),
+        &["mine.toml:4", "mine.csv", "no such file", "^"],
+    );
     folder.write("mine.csv", "date,origin,destination,delay,distance\n");
     assert_contains(&usage_error(&folder, &["run", "mine.toml"]), &["no row"]);
 }

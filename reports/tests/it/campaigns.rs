@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::program::{ProgramOutput, Folder};
+use crate::program::{Folder, ProgramOutput};
 
 /// Campaign of a small job with worker crashes.
 const SMALL: [&str; 5] = [
@@ -137,9 +137,13 @@ fn a_folder_of_another_campaign_is_refused() {
         &folder.run(&small_campaign(&["--seeds", "0..2", "--out", "it"])),
         &["it: this folder already has a campaign", "--resume"],
     );
-    let resume = |more: &[&str]| folder.run(&[&small_campaign(more)[..], &["--resume", "it"]].concat());
+    let resume =
+        |more: &[&str]| folder.run(&[&small_campaign(more)[..], &["--resume", "it"]].concat());
     assert_refused(&resume(&["--seeds", "0..4"]), &["its seeds are 0..2 (shard 1/1), not 0..4"]);
-    assert_refused(&resume(&["--seeds", "0..2", BUG]), &["its planted bugs are none, not restore-one"]);
+    assert_refused(
+        &resume(&["--seeds", "0..2", BUG]),
+        &["its planted bugs are none, not restore-one"],
+    );
     assert_refused(
         &resume(&["--seeds", "0..2", "--set", "input.rate=1k/s"]),
         &["its settings of word-count are"],
@@ -190,7 +194,11 @@ fn shards_with_a_time_limit_merge_without_gaps() {
         let limit = ["--seeds", "1000000", "--time-limit", "1s", "--shard", shard, "--out", out];
         let output = folder.run(&small_campaign(&limit));
         assert_eq!(output.code, Some(0), "{output:?}");
-        assert!(output.out.contains("of 500,000 seeds, stopped by the time limit"), "{}", output.out);
+        assert!(
+            output.out.contains("of 500,000 seeds, stopped by the time limit"),
+            "{}",
+            output.out
+        );
         assert!(output.err.contains("seeds/s"), "{}", output.err);
     }
     let merged = folder.run(&["merge", "1", "2", "--out", "both"]);
@@ -204,7 +212,8 @@ fn shards_with_a_time_limit_merge_without_gaps() {
 #[test]
 fn an_interrupted_campaign_reports_and_can_be_continued() {
     let folder = Folder::new("interrupted");
-    let arguments = small_campaign(&["--seeds", "0..1000000", "--junit", "it.xml", "--resume", "it"]);
+    let arguments =
+        small_campaign(&["--seeds", "0..1000000", "--junit", "it.xml", "--resume", "it"]);
     let child = folder.spawn_with_output(&arguments);
     let rows = || std::fs::read_to_string(folder.path("it/rows.jsonl")).unwrap_or_default();
     while rows().lines().count() < 3 {

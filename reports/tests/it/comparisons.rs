@@ -1,6 +1,6 @@
 //! End-to-end tests of the `compare` command: its reports, files and exit codes.
 
-use crate::program::{ProgramOutput, Folder};
+use crate::program::{Folder, ProgramOutput};
 
 /// Comparison of two recovery mechanisms on a small job with one crash.
 const SMALL: [&str; 6] = [
@@ -57,7 +57,8 @@ fn the_help_of_compare() {
 /// The planted bug affects only checkpoints, so the variant with stateful bolts holds.
 #[test]
 fn a_broken_variant_decides_the_exit_code() {
-    let (folder, output) = compare("comparison-broken", &["--seeds=2", "--bug=restore-one-too-far"]);
+    let (folder, output) =
+        compare("comparison-broken", &["--seeds=2", "--bug=restore-one-too-far"]);
     assert_eq!(output.code, Some(1), "{output:?}");
     assert!(output.out.starts_with("Exactly-once is broken in 2 of 2 runs with checkpoints\n"));
     let holds = output.out.lines().find(|line| line.starts_with("holds")).unwrap();

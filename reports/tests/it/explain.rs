@@ -1,6 +1,6 @@
 //! Tests of the `explain` command: text, JSON, and the state of single processes.
 
-use crate::program::{ProgramOutput, FLIGHTS, Folder, flights_with_bug};
+use crate::program::{FLIGHTS, Folder, ProgramOutput, flights_with_bug};
 
 /// Runs the flights scenario, with or without the planted bug, and saves its case as `it.json`.
 fn saved_case(test: &str, bug: bool) -> Folder {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use crate::program::{ProgramOutput, Folder};
+use crate::program::{Folder, ProgramOutput};
 
 /// A short run with a crash and a slow store.
 const SHORT: [&str; 6] = ["run", "word-count", "--seed", "3", "--set", "input.words.count=3000"];
@@ -46,7 +46,9 @@ fn schema_error(schema: &Value, root: &Value, value: &Value) -> Option<String> {
                 return Some(format!("{value} has no {name}"));
             }
             for (name, value) in fields {
-                let Some(schema) = properties.get(name) else { return Some(format!("`{name}` is extra")) };
+                let Some(schema) = properties.get(name) else {
+                    return Some(format!("`{name}` is extra"));
+                };
                 if let Some(complaint) = schema_error(schema, root, value) {
                     return Some(format!("{name}: {complaint}"));
                 }
@@ -104,7 +106,8 @@ fn json_lines_follow_their_schema() {
 fn what_is_written_changes_nothing_and_a_window_is_a_part_of_it() {
     let folder = Folder::new("windows");
     let quiet = run(&folder, &[]);
-    let exporting = run(&folder, &["--export", "jsonl=all.jsonl", "--export", "prometheus=run.prom"]);
+    let exporting =
+        run(&folder, &["--export", "jsonl=all.jsonl", "--export", "prometheus=run.prom"]);
     assert_eq!(quiet, exporting);
     run(&folder, &["--export", "jsonl=part.jsonl", "--from", "1s", "--until", "1500ms"]);
     let inside = |line: &&str| {

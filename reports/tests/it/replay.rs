@@ -68,7 +68,8 @@ fn two_processes_print_the_same() {
 #[test]
 fn a_timeline_does_not_change_the_run() {
     let folder = Folder::new("listeners");
-    let (silent, with_timeline) = (folder.run(&flights_with_bug(&[])), folder.run(&flights_with_bug(&["--timeline"])));
+    let (silent, with_timeline) =
+        (folder.run(&flights_with_bug(&[])), folder.run(&flights_with_bug(&["--timeline"])));
     let digest = |page: &str| page.lines().find(|l| l.starts_with("digest")).unwrap().to_string();
     assert_eq!(digest(&silent.out), digest(&with_timeline.out));
 }

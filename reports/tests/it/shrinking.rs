@@ -6,7 +6,7 @@ use stormglass::pinned;
 use stormglass_scenarios::failure::regression::RegressionResult;
 use stormglass_topologies::Registry;
 
-use crate::program::{ProgramOutput, Folder, flights_with_bug};
+use crate::program::{Folder, ProgramOutput, flights_with_bug};
 
 const CASE: [&str; 2] = ["--case", "it.case.json"];
 
@@ -37,7 +37,10 @@ fn a_failure_is_shrunk_replayed_and_pinned() {
     let shrunk = folder.run(&["shrink", "it.case.json", "--jobs", "1"]);
     assert_eq!((shrunk.code, shrunk.err.as_str()), (Some(1), ""), "{}", shrunk.out);
     assert_contains(&shrunk.out, &["shrunk: 5 faults to 1, 2,000 records to ", " runs\n"]);
-    assert_contains(&shrunk.out, &["Broken: legal-order", "\n  shrunk      5 faults to 1", "  flight-delays"]);
+    assert_contains(
+        &shrunk.out,
+        &["Broken: legal-order", "\n  shrunk      5 faults to 1", "  flight-delays"],
+    );
     let side_by_side = folder.run(&["shrink", "it.case.json", "--jobs", "3"]);
     assert_eq!(side_by_side, shrunk, "the number of jobs shows nowhere");
 
@@ -50,8 +53,14 @@ fn a_failure_is_shrunk_replayed_and_pinned() {
     let pin = ["pin", "it.min.case.json", "--into", "kept", "--name", "one-too-far"];
     let pinned = folder.run(&pin);
     assert_eq!((pinned.code, pinned.err.as_str()), (Some(0), ""), "{}", pinned.out);
-    assert_contains(&pinned.out, &["pinned: kept/one-too-far.case.json", "a source skips one record"]);
-    assert_contains(&pinned.out, &["breaks legal-order with restore-one-too-far planted, holds without"]);
+    assert_contains(
+        &pinned.out,
+        &["pinned: kept/one-too-far.case.json", "a source skips one record"],
+    );
+    assert_contains(
+        &pinned.out,
+        &["breaks legal-order with restore-one-too-far planted, holds without"],
+    );
     assert_refused(&folder.run(&pin), &["this case exists already", "another --name"]);
 
     let (pinned_dir, registry) = (folder.path("kept"), Registry::default());
@@ -104,8 +113,14 @@ fn what_is_no_failure_cannot_be_shrunk_or_pinned() {
     // A case that now holds can be pinned as a fixed bug.
     let pinned = folder.run(&["pin", "mended.json", "--story", "off by one"]);
     assert_eq!(pinned.code, Some(0), "{}", pinned.err);
-    assert_contains(&pinned.out, &["pinned: regressions/mended.case.json", "off by one", "is fixed"]);
-    assert_refused(&folder.run(&["pin", "it.case.json", "--name", "a/b"]), &["`a/b` is not a valid name"]);
+    assert_contains(
+        &pinned.out,
+        &["pinned: regressions/mended.case.json", "off by one", "is fixed"],
+    );
+    assert_refused(
+        &folder.run(&["pin", "it.case.json", "--name", "a/b"]),
+        &["`a/b` is not a valid name"],
+    );
 }
 
 #[test]

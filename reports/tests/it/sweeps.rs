@@ -71,7 +71,10 @@ fn what_makes_no_sense_is_refused() {
     folder.run(&small_sweep(&["--out", "there"]));
     for (arguments, expected) in [
         (small_sweep(&["--out", "there"]), "--resume continues it"),
-        (small_sweep(&["--resume", "there", "--set=cluster.cores=3"]), "this folder has another sweep"),
+        (
+            small_sweep(&["--resume", "there", "--set=cluster.cores=3"]),
+            "this folder has another sweep",
+        ),
         (vec!["sweep", "interval"], "a sweep needs a --vary"),
         (vec!["sweep"], "required arguments were not provided"),
         (vec!["sweep", "--figure", "recovery-by-intervall"], "did you mean `recovery-by-interval`"),

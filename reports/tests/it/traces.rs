@@ -69,8 +69,10 @@ impl Message {
         while !bytes.is_empty() {
             let key = varint(&mut bytes);
             let number = (key >> 3) as u32;
-            let known = SCHEMA.iter().find(|(message, n, ..)| *message == message_type && *n == number);
-            let (_, _, name, kind) = known.unwrap_or_else(|| panic!("{message_type} has no field {number}"));
+            let known =
+                SCHEMA.iter().find(|(message, n, ..)| *message == message_type && *n == number);
+            let (_, _, name, kind) =
+                known.unwrap_or_else(|| panic!("{message_type} has no field {number}"));
             let field = match (key & 7, kind) {
                 (0, Type::Number) => Field::Number(varint(&mut bytes)),
                 (1, Type::Fixed) => {
@@ -87,7 +89,9 @@ impl Message {
                         _ => Field::Text(String::from_utf8(value.to_vec()).unwrap()),
                     }
                 }
-                (wire, kind) => panic!("{message_type}.{name} is {kind:?} and has wire type {wire}"),
+                (wire, kind) => {
+                    panic!("{message_type}.{name} is {kind:?} and has wire type {wire}")
+                }
             };
             fields.push((*name, field));
         }

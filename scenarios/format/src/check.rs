@@ -7,7 +7,7 @@
 
 use stormglass_sim::time::Span;
 
-use crate::problem::{Diagnostic, InvalidValue, require_positive, invalid};
+use crate::problem::{Diagnostic, InvalidValue, invalid, require_positive};
 use crate::scenario::{
     ActionKind, FaultSpec, InputSource, KeyedStateSettings, Medium, Scenario, SourceText,
     StateBackend,
@@ -190,7 +190,8 @@ fn check_topics(scenario: &Scenario) -> Result<(), InvalidValue> {
         ];
         if let Some((key, _)) = shared_keys.iter().find(|(_, set)| *set) {
             let help = format!("write `input.{key}`: it holds for all topics");
-            return invalid(*key, format!("`{key}` cannot be set for one topic"), help).map_err(locate);
+            return invalid(*key, format!("`{key}` cannot be set for one topic"), help)
+                .map_err(locate);
         }
         if let InputSource::Topic { .. } = topic.source {
             let help = "write it as `input`, and the other source here";
@@ -224,7 +225,11 @@ fn check_counts(scenario: &Scenario) -> Result<(), InvalidValue> {
         ("cluster.cores", cluster.cores.into(), "a machine needs at least 1 core"),
         ("cluster.racks", cluster.racks.into(), "`cluster.racks` must be at least 1"),
         ("cluster.zones", cluster.zones.into(), "`cluster.zones` must be at least 1"),
-        ("checkpoint.retained", retained.into(), "at least 1 checkpoint must be kept to restore from"),
+        (
+            "checkpoint.retained",
+            retained.into(),
+            "at least 1 checkpoint must be kept to restore from",
+        ),
         (
             "checkpoint.max-concurrent",
             concurrent.into(),
@@ -262,7 +267,11 @@ fn check_counts(scenario: &Scenario) -> Result<(), InvalidValue> {
         ("network.worker-bandwidth", network.worker_bandwidth),
     ] {
         if bandwidth == Some(Bandwidth(0)) {
-            return invalid(path, "a link needs some bandwidth", "remove it for unlimited bandwidth");
+            return invalid(
+                path,
+                "a link needs some bandwidth",
+                "remove it for unlimited bandwidth",
+            );
         }
     }
     Ok(())
@@ -360,14 +369,22 @@ fn check_timing(scenario: &Scenario) -> Result<(), InvalidValue> {
             `checkpoint.timeout` ({}) and `cluster.deploy-timeout` ({})",
             checkpoint.timeout, cluster.deploy_timeout
         );
-        return invalid(*path, message, format!("write at most {max_latency}, or raise the timeouts"));
+        return invalid(
+            *path,
+            message,
+            format!("write at most {max_latency}, or raise the timeouts"),
+        );
     }
     let (interval, timeout) = (cluster.heartbeat_interval, cluster.heartbeat_timeout);
     if timeout <= interval {
         let message = format!(
             "a timeout of {timeout} suspects every worker: heartbeats are {interval} apart"
         );
-        return invalid("cluster.heartbeat-timeout", message, "write the time of several heartbeats");
+        return invalid(
+            "cluster.heartbeat-timeout",
+            message,
+            "write the time of several heartbeats",
+        );
     }
     if network.latency.min > network.latency.max {
         return invalid("network.latency", "the range ends before it begins", "");

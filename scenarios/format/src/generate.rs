@@ -20,13 +20,13 @@ use crate::scenario::{FaultSpec, OperationSpec, Scenario, SubmissionSpec, Time, 
 use crate::units::Share;
 
 mod chaos;
-mod draws;
 mod fault;
+mod keyed_rng;
 #[cfg(test)]
 mod tests;
 
 pub use chaos::{Precondition, phase_trigger};
-use draws::KeyedRng;
+use keyed_rng::KeyedRng;
 
 /// Generates the fault plan of a seed. `scenario` must be the one drawn for that seed
 /// ([`Scenario::drawn`]). `duration` is the length of the input: see

@@ -16,13 +16,13 @@ use crate::problem::{Diagnostic, suggest};
 use crate::scenario::{InputSettings, InputSource, Scenario};
 use crate::units::Rate;
 
-mod disorder;
+mod irregularities;
 #[cfg(test)]
 mod tests;
 mod zipf;
 
-pub use disorder::retention;
-use disorder::{Arrivals, Poison, RankRotation, WeightedRoundRobin};
+pub use irregularities::retention;
+use irregularities::{Arrivals, Poison, RankRotation, WeightedRoundRobin};
 pub use zipf::{Zipf, word};
 
 /// Maximum number of records. A run holds all of them in memory.
@@ -61,7 +61,8 @@ impl Scenario {
                 InputSource::Generator { .. } => "generator.name",
                 _ => "csv.file",
             };
-            let located = self.origin.error_at_value(&format!("{key}.{path}"), problem.message.clone());
+            let located =
+                self.origin.error_at_value(&format!("{key}.{path}"), problem.message.clone());
             Diagnostic { help: problem.help, ..located }
         })
     }
@@ -111,7 +112,13 @@ fn build(
                 text.clone_from(&words[rank as usize]);
                 Some(())
             };
-            Ok(distribute(input, readers, seed, usize::try_from(*count).unwrap_or_default(), next_word))
+            Ok(distribute(
+                input,
+                readers,
+                seed,
+                usize::try_from(*count).unwrap_or_default(),
+                next_word,
+            ))
         }
         InputSource::Generator { name, limit } => {
             let Some(generate) = registry.generator(name) else {
@@ -177,7 +184,8 @@ fn distribute(
 ) -> InputLog {
     let partitions = usize::from(input.partitions).max(1);
     let capacity = size_hint.min(1 << 24) / partitions + 1;
-    let mut logs: Vec<Vec<Record>> = (0..partitions).map(|_| Vec::with_capacity(capacity)).collect();
+    let mut logs: Vec<Vec<Record>> =
+        (0..partitions).map(|_| Vec::with_capacity(capacity)).collect();
     let mut arrivals = Arrivals::new(input.rate, input.burst, seed);
     let mut poison = input.poison.map(|share| Poison::new(share, seed));
     let mut partitioner = WeightedRoundRobin::new(partitions, &input.shares);
@@ -194,7 +202,8 @@ fn distribute(
         }
         generated[partition] += 1;
         let key = (0..).zip(readers).find_map(|(at, spout)| Some((at, spout.record_key(&text)?)));
-        let destination = key.map_or(partition, |key: (u32, _)| *partition_by_key.entry(key).or_insert(partition));
+        let destination = key
+            .map_or(partition, |key: (u32, _)| *partition_by_key.entry(key).or_insert(partition));
         if let Some(poison) = &mut poison {
             poison.maybe_corrupt(&mut text);
         }
@@ -203,7 +212,7 @@ fn distribute(
     let log = match input.repeats {
         None => InputLog::new(logs),
         Some(share) => {
-            let repeats = disorder::repeats(&logs, share, seed);
+            let repeats = irregularities::repeats(&logs, share, seed);
             InputLog::new(logs).with_repeats(repeats)
         }
     };

@@ -6,7 +6,7 @@ use serde::ser::{Serialize, SerializeMap, SerializeSeq, Serializer};
 pub use stormglass_sim::settings::SettingsValue;
 use stormglass_sim::settings::{SettingsError, SettingsTree, TreeEntry, TreeNode};
 
-use crate::problem::{SourceLocation, Diagnostic};
+use crate::problem::{Diagnostic, SourceLocation};
 
 /// Reads a value from the tree of a JSON text.
 ///
@@ -222,8 +222,9 @@ impl Parser<'_> {
         }
         self.position = (self.position + 1).min(bytes.len());
         let text = self.json.get(start..self.position).unwrap_or_default();
-        serde_json::from_str(text)
-            .map_err(|_| SettingsError::new(start..self.position, "this text in quotes is damaged", ""))
+        serde_json::from_str(text).map_err(|_| {
+            SettingsError::new(start..self.position, "this text in quotes is damaged", "")
+        })
     }
 
     fn literal(&mut self) -> Result<SettingsTree, SettingsError> {

@@ -2,12 +2,14 @@
 //! replayed. [`generate::plan`](crate::generate::plan) creates them.
 
 use stormglass_engine::planted::RareEvent;
-use stormglass_sim::settings::{self, Field, SettingsError, Schema, SettingsValue, TreeEntry, TreeNode};
+use stormglass_sim::settings::{
+    self, Field, Schema, SettingsError, SettingsValue, TreeEntry, TreeNode,
+};
 use stormglass_sim::time::{Instant, Span};
 
 use crate::json;
 use crate::problem::Diagnostic;
-use crate::scenario::{Action, PlannedEventTrigger, Operation, Scenario, Target};
+use crate::scenario::{Action, Operation, PlannedEventTrigger, Scenario, Target};
 use crate::units::{Drawn, Text, UnitError};
 
 /// Version of the plan format that this program reads and writes.
@@ -246,7 +248,8 @@ pub fn read_versioned<T: SettingsValue>(
     match version {
         Some(version) if version == expected.to_string() => json::read(&tree, text, source),
         Some(version) => {
-            let message = format!("the {kind} has version {version}, this program reads {expected}");
+            let message =
+                format!("the {kind} has version {version}, this program reads {expected}");
             let help = format!("run its scenario and seed again to write a {kind} of this version");
             Err(Diagnostic::new(source, message).help(help))
         }

@@ -64,7 +64,12 @@ impl SourceLocation {
 impl Diagnostic {
     /// Creates a diagnostic without a location.
     pub fn new(source: &str, message: impl Into<String>) -> Diagnostic {
-        Diagnostic { source: source.to_string(), location: None, message: message.into(), help: None }
+        Diagnostic {
+            source: source.to_string(),
+            location: None,
+            message: message.into(),
+            help: None,
+        }
     }
     /// Sets the location.
     pub fn at(mut self, location: SourceLocation) -> Diagnostic {

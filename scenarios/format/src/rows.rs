@@ -112,7 +112,12 @@ impl PublishedRow {
     }
 
     #[track_caller]
-    fn get_as<'a, T>(&'a self, field: &str, kind: &str, read: impl Fn(&'a Value) -> Option<T>) -> T {
+    fn get_as<'a, T>(
+        &'a self,
+        field: &str,
+        kind: &str,
+        read: impl Fn(&'a Value) -> Option<T>,
+    ) -> T {
         let value = &self[field];
         let Some(read) = read(value) else { panic!("field `{field}` is {value}, not {kind}") };
         read
@@ -250,7 +255,10 @@ fn canonical_text(value: &TreeNode, json: &str) -> String {
             written.trim_end_matches('0').trim_end_matches('.').to_string()
         }
         SettingsTree::List(all) => {
-            format!("[{}]", all.iter().map(|one| canonical_text(one, json)).collect::<Vec<_>>().join(","))
+            format!(
+                "[{}]",
+                all.iter().map(|one| canonical_text(one, json)).collect::<Vec<_>>().join(",")
+            )
         }
         _ => written.to_string(),
     }
@@ -347,7 +355,10 @@ fn read_lines(
             continue;
         }
         let row = read_line(line.trim_end(), topology, (sink, &fields)).map_err(|mistake| {
-            SettingsError { span: mistake.span.start + offset..mistake.span.end + offset, ..mistake }
+            SettingsError {
+                span: mistake.span.start + offset..mistake.span.end + offset,
+                ..mistake
+            }
         })?;
         if let Some(row) = row {
             let written = line[row.span.clone()].to_string();

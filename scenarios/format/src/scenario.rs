@@ -56,7 +56,7 @@ use stormglass_engine::micro_batches::spouts::SpoutKind;
 use stormglass_engine::wire::settings::WireSettings;
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;
-use stormglass_sim::settings::{self, Field, SettingsError, Schema, SettingsValue, Slot, TreeNode};
+use stormglass_sim::settings::{self, Field, Schema, SettingsError, SettingsValue, Slot, TreeNode};
 use stormglass_sim::time::Span;
 
 use crate::problem::Diagnostic;
@@ -72,7 +72,6 @@ mod document;
 mod event;
 mod fault;
 mod input;
-mod on;
 mod operation;
 mod phase;
 mod recovery;
@@ -84,6 +83,7 @@ mod tests;
 mod threshold;
 mod time;
 mod topology;
+mod trigger;
 
 pub use action::{
     Action, ActionEntry, ActionKey, ActionKind, ActionSpec, Among, Break, Harm, PowerDomain,
@@ -101,16 +101,18 @@ pub use document::SourceText;
 pub use event::{EventKind, EventSubject};
 pub use fault::{FaultSpec, TriggerSpec};
 pub use input::{Burst, DatabaseSettings, InputSettings, InputSource, Medium};
-pub use on::{PlannedEventTrigger, EventTrigger, EventTriggerSpec, TaskThreshold, TriggerEvent};
 pub use operation::{Operation, OperationSpec};
-pub use phase::{ProtocolPhases, Phase, ProtocolKind, ProtocolRole};
+pub use phase::{Phase, ProtocolKind, ProtocolPhases, ProtocolRole};
 pub use recovery::{Alignment, BarrierSettings, Guarantee, RecoveryMechanism};
 pub use state::{KeyedStateSettings, StateBackend};
 pub use submission::SubmissionSpec;
 pub use target::{Actor, Role, Target};
-pub use threshold::{MetricValue, Comparison, Metric, Threshold, UnknownRecovery};
+pub use threshold::{Comparison, Metric, MetricValue, Threshold, UnknownRecovery};
 pub use time::Time;
 pub use topology::{TopologyChoice, TopologySettings};
+pub use trigger::{
+    EventTrigger, EventTriggerSpec, PlannedEventTrigger, TaskThreshold, TriggerEvent,
+};
 
 /// Declares the top-level keys of a scenario file, each with its type and default. A key without
 /// documentation uses that of its type.

@@ -36,11 +36,13 @@ pub fn scenario_schema(registry: &Registry) -> Json {
 
 /// Appends the default of the Storm profile to the description of each key for which it differs.
 fn add_storm_defaults(cluster: &mut Json) {
-    let profile_keys = |profile| match settings::describe("", ClusterSettings::for_profile(profile).fields()) {
-        Schema::Table(_, known) => known,
-        _ => Vec::new(),
-    };
-    for (catalog, storm) in profile_keys(Profile::Catalog).iter().zip(profile_keys(Profile::Storm)) {
+    let profile_keys =
+        |profile| match settings::describe("", ClusterSettings::for_profile(profile).fields()) {
+            Schema::Table(_, known) => known,
+            _ => Vec::new(),
+        };
+    for (catalog, storm) in profile_keys(Profile::Catalog).iter().zip(profile_keys(Profile::Storm))
+    {
         let Some(default) = storm.default.filter(|storm| catalog.default.as_ref() != Some(storm))
         else {
             continue;
@@ -48,7 +50,8 @@ fn add_storm_defaults(cluster: &mut Json) {
         let description = &mut cluster[catalog.key]["description"];
         let text = description.as_str().unwrap_or_default();
         if catalog.key != "profile" {
-            *description = json!(format!("{text} With profile = \"storm\": {}.", unquoted(&default)));
+            *description =
+                json!(format!("{text} With profile = \"storm\": {}.", unquoted(&default)));
         }
     }
 }

@@ -11,7 +11,7 @@ mod form;
 #[cfg(test)]
 mod tests;
 
-pub use form::{Drawn, Form, PickMin, Pick, Quantum, Stated, rounded};
+pub use form::{Drawn, Form, Pick, PickMin, Quantum, Stated, rounded};
 #[doc(hidden)]
 pub use stormglass_sim::names as plain_names;
 

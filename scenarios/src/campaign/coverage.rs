@@ -29,12 +29,14 @@ fn can_reach(scenario: &Scenario, probe: Probe) -> bool {
     let Scenario { checkpoint, state, cluster, .. } = scenario;
     let barriers = scenario.recovery.takes_checkpoints();
     let unaligned = scenario.barriers.alignment == Alignment::Unaligned;
-    let has_operation =
-        |predicate: fn(&Operation) -> bool| scenario.operations.iter().any(|spec| predicate(&spec.operation));
+    let has_operation = |predicate: fn(&Operation) -> bool| {
+        scenario.operations.iter().any(|spec| predicate(&spec.operation))
+    };
     // Faults on a coordinator affect its Raft log.
     let harms_coordinator = |predicate: fn(Harm) -> bool| {
-        let is_match =
-            |fault: &FaultSpec| predicate(fault.action.kind().harm()) && fault.target.is_coordinator();
+        let is_match = |fault: &FaultSpec| {
+            predicate(fault.action.kind().harm()) && fault.target.is_coordinator()
+        };
         // Chaos can target any process.
         !scenario.chaos.is_empty() || scenario.faults.iter().any(is_match)
     };
@@ -57,7 +59,9 @@ fn can_reach(scenario: &Scenario, probe: Probe) -> bool {
             barriers && checkpoint.max_concurrent > 1
         }
         Probe::FailuresNotTolerated => checkpoint.tolerated_failures.is_some(),
-        Probe::SavepointRestored => has_operation(|operation| matches!(operation, Operation::Savepoint {})),
+        Probe::SavepointRestored => {
+            has_operation(|operation| matches!(operation, Operation::Savepoint {}))
+        }
         Probe::GenerationAdopted | Probe::RetryRecognised => {
             cluster.coordinators.max > 1 || harms_coordinator(|_| true)
         }

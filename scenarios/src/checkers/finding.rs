@@ -13,7 +13,7 @@ use stormglass_engine::model::ids::{
 pub use stormglass_engine::observation::fact::{Fact, IsFact};
 use stormglass_engine::observation::{Observation, OperationId, Resource};
 pub use stormglass_format::budget::Name;
-use stormglass_format::scenario::{MetricValue, Metric, Role, Threshold, UnknownRecovery};
+use stormglass_format::scenario::{Metric, MetricValue, Role, Threshold, UnknownRecovery};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
@@ -28,7 +28,7 @@ mod raft;
 
 pub use cluster::ClusterFinding;
 pub use facts::{
-    OrderViolation, LogEntry, MissingStep, OutputRow, RegisterCall, StateRow, TupleId, SinkWrite,
+    LogEntry, MissingStep, OrderViolation, OutputRow, RegisterCall, SinkWrite, StateRow, TupleId,
 };
 pub use invariant::Invariant;
 pub use raft::RaftFinding;

@@ -79,10 +79,7 @@ pub enum Obstacle {
         timeout: Span,
     },
     /// An activity has stalled.
-    Stalled {
-        activity: StalledActivity,
-        since: Instant,
-    },
+    Stalled { activity: StalledActivity, since: Instant },
     /// The job restarted.
     Restarted {
         times: u64,

@@ -10,7 +10,7 @@ use stormglass_format::scenario;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 
-use super::checker::{RunDescription, Findings, CheckedEvent};
+use super::checker::{CheckedEvent, Findings, RunDescription};
 
 pub(crate) mod acking;
 pub(crate) mod barriers;

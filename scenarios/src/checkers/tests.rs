@@ -8,22 +8,22 @@ macro_rules! assert_found {
     };
 }
 
+mod building_blocks;
 mod cluster;
 mod control;
-mod cuts;
-mod direct;
-mod excuses;
+mod direct_sinks;
 mod expiry;
 mod in_flight;
+mod loss_proofs;
 mod media;
 mod mini;
 mod orders;
 mod outputs;
-mod parts;
 mod random;
 mod restores;
 mod routes;
 mod savepoints;
+mod snapshots;
 mod stores;
 pub(crate) mod topologies;
 
@@ -40,7 +40,7 @@ use stormglass_sim::fault::DamageKind;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
-use super::checker::{RunDescription, FaultEffects};
+use super::checker::{FaultEffects, RunDescription};
 use super::finding::Name;
 use super::{Checkers, Common, Recovery};
 use crate::checkers::finding::{Invariant, Violation};
@@ -89,7 +89,10 @@ pub(super) fn conditions_of(topology: &Arc<Topology>, log: &InputLog) -> RunDesc
 }
 
 /// Returns the conditions with a modified scenario.
-pub(crate) fn with_scenario(conditions: RunDescription, change: impl FnOnce(&mut Scenario)) -> RunDescription {
+pub(crate) fn with_scenario(
+    conditions: RunDescription,
+    change: impl FnOnce(&mut Scenario),
+) -> RunDescription {
     let mut scenario = Scenario::clone(&conditions.scenario);
     change(&mut scenario);
     RunDescription { scenario: Arc::new(scenario), ..conditions }
@@ -135,7 +138,8 @@ fn expect_violation(mini: &MiniEngine, events: &[Event], invariant: Invariant) -
 
 /// Runs word count on an engine that restores the checkpoint before the newest.
 fn run_with_stale_restore(delivery: Delivery) -> MiniEngine {
-    let mut mini = MiniEngine::new(topologies::word_count_with(delivery), topologies::log(3, 300), 11);
+    let mut mini =
+        MiniEngine::new(topologies::word_count_with(delivery), topologies::log(3, 300), 11);
     for _ in 0..2 {
         mini.remember_checkpoint();
         for _ in 0..60 {

@@ -12,7 +12,7 @@ use stormglass_format::json;
 use stormglass_format::plan::Plan;
 use stormglass_format::problem::Diagnostic;
 use stormglass_format::scenario::{InputSource, Scenario};
-use stormglass_sim::settings::{SettingsError, Schema, SettingsValue, TreeNode};
+use stormglass_sim::settings::{Schema, SettingsError, SettingsValue, TreeNode};
 use stormglass_topologies::Registry;
 
 use crate::failure::shrink::Shrinkage;
@@ -105,8 +105,11 @@ impl Case {
         self.plan.check(&scenario, &self.source)?;
         let mut setup = Setup::with_plan(&scenario, registry, loader, self.plan.clone())?;
         self.check_input(&setup)?;
-        setup.bugs =
-            self.bugs.iter().map(|bug| planted_bugs::find_engine_bug(bug)).collect::<Result<_, _>>()?;
+        setup.bugs = self
+            .bugs
+            .iter()
+            .map(|bug| planted_bugs::find_engine_bug(bug))
+            .collect::<Result<_, _>>()?;
         Ok(setup)
     }
 

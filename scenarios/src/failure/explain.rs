@@ -1,8 +1,8 @@
 //! Explanation of why a run failed.
 //!
 //! In reading order: [`chain`], the few events that matter in causal order; [`critical`], which
-//! single fault turns the verdict if it is moved or removed; [`likelihood`], how likely the failure was
-//! when the run had come so far, by forks of the world; [`state`], what a process holds at an
+//! single fault turns the verdict if it is moved or removed; [`likelihood`], how likely the failure
+//! was when the run had come so far, by forks of the world; [`state`], what a process holds at an
 //! instant.
 //!
 //! All of these work by running again. A run is a pure function, so it can be repeated with more

@@ -22,9 +22,7 @@ pub enum RegressionResult {
     /// The case holds, and its planted bugs, if any, are still caught.
     Passed,
     /// An invariant is broken without any planted bug: the bug is back or was never fixed.
-    Regressed {
-        violation: Violation,
-    },
+    Regressed { violation: Violation },
     /// The planted bug was reached, but no checker detected it.
     Missed,
     /// With the planted bug, a different invariant than the recorded one broke first.
@@ -42,16 +40,18 @@ pub enum RegressionResult {
         bugs: Vec<Name>,
     },
     /// The run ended with the verdict `could-not-judge`.
-    Inconclusive {
-        reason: Why,
-    },
+    Inconclusive { reason: Why },
 }
 
 /// Runs a pinned case with its planted bugs, if it has any, and then without them.
 ///
 /// # Errors
 /// If the case is not valid for this version of the program.
-pub fn check(case: &Case, registry: &Registry, loader: &Loader<'_>) -> Result<RegressionResult, Diagnostic> {
+pub fn check(
+    case: &Case,
+    registry: &Registry,
+    loader: &Loader<'_>,
+) -> Result<RegressionResult, Diagnostic> {
     let mut setup = case.setup(registry, loader)?;
     setup.plan = setup.plan.unresolved();
     if !setup.bugs.is_empty() {
@@ -96,12 +96,16 @@ fn find_unreached(outcome: &RunOutcome) -> Option<RegressionResult> {
     let faults: Vec<_> = faults.map(|fault| (fault.number, fault.planned.clone())).collect();
     let bugs = outcome.reached.iter().filter(|(_, times)| *times == 0);
     let bugs: Vec<_> = bugs.map(|(name, _)| Name(name.to_string())).collect();
-    (!faults.is_empty() || !bugs.is_empty()).then_some(RegressionResult::NotReached { faults, bugs })
+    (!faults.is_empty() || !bugs.is_empty())
+        .then_some(RegressionResult::NotReached { faults, bugs })
 }
 
 /// Returns the descriptions of the case's planted bugs, joined by semicolons.
 pub fn describe_bugs(case: &Case) -> Option<String> {
-    let descriptions: Vec<&str> =
-        case.bugs.iter().filter_map(|name| Some(planted_bugs::find(name).ok()?.description)).collect();
+    let descriptions: Vec<&str> = case
+        .bugs
+        .iter()
+        .filter_map(|name| Some(planted_bugs::find(name).ok()?.description))
+        .collect();
     (!descriptions.is_empty()).then(|| descriptions.join("; "))
 }

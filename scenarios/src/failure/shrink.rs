@@ -15,9 +15,9 @@
 //! Shrinking is deterministic: the same case and budget give the same result for any number of
 //! parallel jobs.
 //!
-//! In reading order: `lists` (what may be left out), `numbers` (what there may be less of), `rounding`
-//! (what may be written more plainly), `search` (what has been tried), `ddmin` (delta debugging
-//! itself), `text` (a scenario's keys).
+//! In reading order: `lists` (what may be left out), `numbers` (what there may be less of),
+//! `rounding` (what may be written more plainly), `search` (what has been tried), `ddmin` (delta
+//! debugging itself), `text` (a scenario's keys).
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -147,15 +147,25 @@ pub fn shrink(
     if scenario.cluster.coordinators != drawn.cluster.coordinators {
         text.set("cluster.coordinators", u64::from(drawn.cluster.coordinators.min));
     }
-    let bugs = case.bugs.iter().map(|bug| planted_bugs::find_engine_bug(bug)).collect::<Result<_, _>>()?;
+    let bugs =
+        case.bugs.iter().map(|bug| planted_bugs::find_engine_bug(bug)).collect::<Result<_, _>>()?;
     let original = Candidate { text, plan: case.plan.unresolved(), bugs };
     let source = &case.source;
-    let mut runner = CandidateRunner { reason, source, registry, loader, must_pass_without_bugs: false, max_size: None };
-    runner.must_pass_without_bugs = !original.bugs.is_empty() && runner.passes_without_bugs(&original);
+    let mut runner = CandidateRunner {
+        reason,
+        source,
+        registry,
+        loader,
+        must_pass_without_bugs: false,
+        max_size: None,
+    };
+    runner.must_pass_without_bugs =
+        !original.bugs.is_empty() && runner.passes_without_bugs(&original);
     let size = PlanSize::from_setup(&runner.setup(&original)?);
     runner.max_size = Some(size);
     // If the case was shrunk before, keep its original size and add up the runs.
-    let (earlier_runs, before) = case.shrunk.map_or((0, size), |shrunk| (shrunk.runs, shrunk.before));
+    let (earlier_runs, before) =
+        case.shrunk.map_or((0, size), |shrunk| (shrunk.runs, shrunk.before));
     let mut report = |runs, pass, best: &Candidate| {
         progress(ShrinkProgress { runs, pass, faults: best.plan.faults.len() })
     };
@@ -282,7 +292,8 @@ impl Failure for CandidateRunner<'_> {
             _ => Run::new(setup).first_violation(),
         }));
         let Ok(Some(violation)) = violation else { return false };
-        FailureKey::of(&violation) == self.reason && (!self.must_pass_without_bugs || self.passes_without_bugs(candidate))
+        FailureKey::of(&violation) == self.reason
+            && (!self.must_pass_without_bugs || self.passes_without_bugs(candidate))
     }
 }
 

@@ -5,7 +5,7 @@
 //! one direction. Slow links and packet loss do not justify a suspicion.
 
 use stormglass_engine::observation::{Observation, Suspicion};
-use stormglass_sim::fault::{Fault, Links, Impairment};
+use stormglass_sim::fault::{Fault, Impairment, Links};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
@@ -115,7 +115,13 @@ impl DetectionMetrics {
     fn on_suspicion(&mut self, at: Stamp, node: NodeId, reason: Suspicion) {
         let started = self.workers.get(&node).map_or(Instant::ZERO, |worker| worker.started);
         let unreachable_since = self.unreachable_since(at, node);
-        self.unclassified.push(NewSuspicion { at: at.time, node, reason, started, unreachable_since });
+        self.unclassified.push(NewSuspicion {
+            at: at.time,
+            node,
+            reason,
+            started,
+            unreachable_since,
+        });
     }
 
     /// Returns the processes suspected since the last sample.
@@ -126,7 +132,9 @@ impl DetectionMetrics {
     /// Classifies the suspicions since the last sample. `died` returns the last crash time of a
     /// process.
     pub(super) fn classify(&mut self, died: impl Fn(NodeId) -> Option<Instant>) {
-        for NewSuspicion { at, node, reason, started, unreachable_since: trouble } in std::mem::take(&mut self.unclassified) {
+        for NewSuspicion { at, node, reason, started, unreachable_since: trouble } in
+            std::mem::take(&mut self.unclassified)
+        {
             self.suspicions += 1;
             let died = died(node).filter(|died| *died >= started && *died <= at);
             if let Some(since) = died.into_iter().chain(trouble).min() {

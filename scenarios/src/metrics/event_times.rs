@@ -51,9 +51,11 @@ impl EventTimes {
             for read in partitions {
                 let known = self.sources.entry((spout.id, read.partition)).or_default();
                 if read.highest > known.highest {
-                    (known.highest, known.advanced_at, known.stalled.0) = (read.highest, now, Span::ZERO);
+                    (known.highest, known.advanced_at, known.stalled.0) =
+                        (read.highest, now, Span::ZERO);
                 }
-                let watermark_of = |time: i64| time.saturating_sub(strategy.disorder.as_millis() + 1);
+                let watermark_of =
+                    |time: i64| time.saturating_sub(strategy.disorder.as_millis() + 1);
                 known.watermark = known.highest.map_or(BEGINNING, watermark_of);
                 known.is_active = !read.is_idle && !read.has_ended;
             }
@@ -61,7 +63,9 @@ impl EventTimes {
         let interval = now.since(std::mem::replace(&mut self.last_sample, now));
         for bolt in event_time_bolts(dataflow) {
             let Some((source, mut time)) = self.slowest(dataflow, bolt) else { continue };
-            if time.advanced_at == now || self.sources_of(dataflow, bolt).all(|(_, other)| other.advanced_at < now) {
+            if time.advanced_at == now
+                || self.sources_of(dataflow, bolt).all(|(_, other)| other.advanced_at < now)
+            {
                 continue;
             }
             if time.stalled.1 < now {
@@ -98,6 +102,7 @@ impl EventTimes {
 
 /// Returns the bolts with event-time timers, upstream ones first.
 pub(crate) fn event_time_bolts(dataflow: &Dataflow) -> impl Iterator<Item = &Component> {
-    let timed = |of: &&Component| of.timing.timer_slot.is_some() && of.timing.watermark_slot.is_some();
+    let timed =
+        |of: &&Component| of.timing.timer_slot.is_some() && of.timing.watermark_slot.is_some();
     dataflow.topology.in_order().filter(timed)
 }

@@ -31,7 +31,12 @@ pub(super) struct LeaderMetrics {
 }
 
 impl LeaderMetrics {
-    pub(super) fn on_observation(&mut self, at: Stamp, observation: &Observation, leadership: &LeaderTracker) {
+    pub(super) fn on_observation(
+        &mut self,
+        at: Stamp,
+        observation: &Observation,
+        leadership: &LeaderTracker,
+    ) {
         match *observation {
             Observation::Raft(point) => self.on_raft_event(at, point, leadership.elected),
             Observation::Invoked { operation, .. } => {

@@ -9,7 +9,7 @@ use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Rate;
 
-use super::useful::WorkTracker;
+use super::useful_work::WorkTracker;
 use super::{SAMPLE_INTERVAL, milli_per_second};
 use crate::outcome::{ComponentFacts, LoadFacts};
 
@@ -73,7 +73,10 @@ impl LoadSampler {
         held_up.resize(usize::from(tasks), 0);
         waiting.resize(usize::from(tasks), 0);
         for worker in workers {
-            worker.visit_backpressure(|task| held_up[task_index(task)] += 1, |to, tuples| waiting[task_index(to)] += tuples);
+            worker.visit_backpressure(
+                |task| held_up[task_index(task)] += 1,
+                |to, tuples| waiting[task_index(to)] += tuples,
+            );
         }
     }
 
@@ -103,13 +106,15 @@ impl LoadSampler {
         let (first, last) = self.devices.store_bytes.unwrap_or((stored, stored));
         self.devices.store_bytes = Some((first, stored));
         self.devices.idle_samples = if stored > last { 0 } else { self.devices.idle_samples + 1 };
-        self.devices.active_samples += u64::from(SAMPLE_INTERVAL * self.devices.idle_samples < Span::secs(1));
+        self.devices.active_samples +=
+            u64::from(SAMPLE_INTERVAL * self.devices.idle_samples < Span::secs(1));
     }
 
     /// Returns the stores' throughput in bytes per second, if they were active almost continuously
     /// for about `waited` or longer.
     pub(crate) fn store_throughput(&self, waited: Span) -> Option<u64> {
-        let DeviceSamples { samples: looks, active_samples: storing, store_bytes: stored, .. } = &self.devices;
+        let DeviceSamples { samples: looks, active_samples: storing, store_bytes: stored, .. } =
+            &self.devices;
         let (first, last) = (*stored)?;
         let is_long_enough = SAMPLE_INTERVAL * *looks >= waited.scale(9, 10);
         (is_long_enough && last > first && storing * 1_000_000 > looks * SATURATION_PPM)
@@ -124,7 +129,13 @@ impl LoadSampler {
 
     /// Whether the object store has run at more than two thirds of its request limit for at least
     /// `waited`. Refused requests are retried later.
-    pub(crate) fn is_rate_limited(&self, limit: Rate, waited: Span, now: Instant, accepted: u64) -> bool {
+    pub(crate) fn is_rate_limited(
+        &self,
+        limit: Rate,
+        waited: Span,
+        now: Instant,
+        accepted: u64,
+    ) -> bool {
         let Some((since, before)) = self.devices.requests else { return false };
         let needed = limit.time_for(accepted.saturating_sub(before));
         now.since(since) >= waited && needed.scale(3, 2) > now.since(since)
@@ -155,7 +166,8 @@ impl LoadSampler {
                 .clone()
                 .map(|task| LoadFacts {
                     busy: share_ppm(useful.busy_time(task), window),
-                    back_pressured: count_of(&self.back_pressured, task) * 1_000_000 / self.samples.max(1),
+                    back_pressured: count_of(&self.back_pressured, task) * 1_000_000
+                        / self.samples.max(1),
                     ..self.flow(useful.executions(task), count_of(&self.waiting, task), window)
                 })
                 .collect();

@@ -54,7 +54,13 @@ impl HistoryRecorder {
     }
 
     /// Records whether an incarnation of a process is up.
-    pub(crate) fn on_liveness(&mut self, now: Instant, node: NodeId, incarnation: u32, is_up: bool) {
+    pub(crate) fn on_liveness(
+        &mut self,
+        now: Instant,
+        node: NodeId,
+        incarnation: u32,
+        is_up: bool,
+    ) {
         let newest = self.newest.get(&node).copied();
         let current = newest.map(|at| &mut self.lifetimes[at]).filter(|life| life.until.is_none());
         match current {
@@ -75,7 +81,9 @@ impl HistoryRecorder {
             Observation::WorkerStarted { node, incarnation } if node == at.node => {
                 self.on_liveness(now, node, incarnation, true);
             }
-            Observation::ZombieExit { node, .. } => self.on_liveness(now, node, at.incarnation, false),
+            Observation::ZombieExit { node, .. } => {
+                self.on_liveness(now, node, at.incarnation, false)
+            }
             _ => {}
         }
     }

@@ -174,7 +174,8 @@ impl RestartTracker {
 
     /// Returns the work that the sources have left after a failure, once the job runs again.
     pub(crate) fn backlog(&self) -> Option<Backlog> {
-        let is_behind = |last: &&Restart| last.is_running && !last.is_settled && last.failure().is_some();
+        let is_behind =
+            |last: &&Restart| last.is_running && !last.is_settled && last.failure().is_some();
         let last = self.all.last().filter(is_behind)?;
         Some(if last.replay_until.is_some() { Backlog::Replay } else { Backlog::Lag })
     }
@@ -194,7 +195,14 @@ impl RestartTracker {
         let now = at.time;
         let mut add_failure = |kind, node| {
             let (offsets, died, doubted) = (offsets.highest.to_vec(), None, false);
-            self.failures.push(Failure { kind, detected: now, node, died, offsets, is_doubted: doubted });
+            self.failures.push(Failure {
+                kind,
+                detected: now,
+                node,
+                died,
+                offsets,
+                is_doubted: doubted,
+            });
         };
         match *observation {
             Observation::Suspected { node, reason } => {
@@ -232,8 +240,10 @@ impl RestartTracker {
                 }
             }
             Observation::Restored { task, generation, .. } => {
-                let is_active = self.is_active_replication || generations.worker(task) == Some(at.node);
-                let last = self.all.last_mut().filter(|of| is_active && of.generation == generation);
+                let is_active =
+                    self.is_active_replication || generations.worker(task) == Some(at.node);
+                let last =
+                    self.all.last_mut().filter(|of| is_active && of.generation == generation);
                 if let Some(last) = last {
                     last.on_restored(now, task);
                 }
@@ -281,7 +291,9 @@ impl RestartTracker {
             return RestartCause::Failure(failure.clone());
         }
         let takeover = self.takeover.take().map(|(noticed, missing)| {
-            let has_fault = |node: &NodeId| self.unblamed_faults.iter().any(|of| of.node.machine == node.machine);
+            let has_fault = |node: &NodeId| {
+                self.unblamed_faults.iter().any(|of| of.node.machine == node.machine)
+            };
             let node = missing.iter().copied().find(has_fault).or(missing.first().copied());
             let (kind, offsets) = (FailureKind::NewLeader, furthest.to_vec());
             Failure { kind, detected: noticed, node, died: None, offsets, is_doubted: false }
@@ -311,8 +323,10 @@ impl RestartTracker {
     /// recently active fault, and among those one on the same machine. A fault is blamed only once,
     /// unless it repeats.
     fn blame(&mut self, failure: &Failure) -> Option<(InjectedFault, bool)> {
-        let is_on_machine = |of: &InjectedFault| failure.node.is_some_and(|node| node.machine == of.node.machine);
-        let is_recent = |of: &InjectedFault| failure.detected.since(of.until) <= self.max_detection_time;
+        let is_on_machine =
+            |of: &InjectedFault| failure.node.is_some_and(|node| node.machine == of.node.machine);
+        let is_recent =
+            |of: &InjectedFault| failure.detected.since(of.until) <= self.max_detection_time;
         let find_last = |predicate: &dyn Fn(&InjectedFault) -> bool| {
             self.unblamed_faults.iter().rposition(|of| of.at <= failure.detected && predicate(of))
         };
@@ -396,8 +410,11 @@ impl RestartTracker {
 
     /// Records the source positions, and whether the lag is as low as before the faults.
     pub(super) fn on_sample(&mut self, now: Instant, position: &[u64], is_low: bool) {
-        let Some(last) = self.all.last_mut().filter(|of| of.is_running && !of.is_settled) else { return };
-        last.replay_until.take_if(|offsets| position.iter().zip(&*offsets).all(|(next, to)| next >= to));
+        let Some(last) = self.all.last_mut().filter(|of| of.is_running && !of.is_settled) else {
+            return;
+        };
+        last.replay_until
+            .take_if(|offsets| position.iter().zip(&*offsets).all(|(next, to)| next >= to));
         match is_low && last.has_replayed() {
             true => last.is_settled = now.since(*last.low_since.get_or_insert(now)) >= SETTLE_TIME,
             false => last.low_since = None,

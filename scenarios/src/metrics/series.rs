@@ -29,7 +29,12 @@ pub(crate) struct SeriesBuilder {
 
 impl Default for SeriesBuilder {
     fn default() -> Self {
-        SeriesBuilder { width: SAMPLE_INTERVAL, merge_factor: 5, closed: Vec::new(), current: Default::default() }
+        SeriesBuilder {
+            width: SAMPLE_INTERVAL,
+            merge_factor: 5,
+            closed: Vec::new(),
+            current: Default::default(),
+        }
     }
 }
 

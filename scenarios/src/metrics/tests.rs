@@ -1,9 +1,9 @@
 //! Tests of the leader and detection metrics, with handwritten histories.
 
 use stormglass_engine::model::ids::{Generation, TaskId};
-use stormglass_engine::observation::{RegisterOp, Observation as O, OperationId, Suspicion};
+use stormglass_engine::observation::{Observation as O, OperationId, RegisterOp, Suspicion};
 use stormglass_engine::raft::{Index, RaftPoint, Term};
-use stormglass_sim::fault::{Fault, Links, Impairment};
+use stormglass_sim::fault::{Fault, Impairment, Links};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::watch::Stamp;
@@ -110,7 +110,8 @@ fn operations_are_counted_once() {
     let mut leaders = Measured::default();
     for number in 1..=3 {
         let operation = OperationId { client: B, number };
-        leaders.on_observation(stamp(1, B), &O::Invoked { operation, key: 0, call: RegisterOp::Read });
+        leaders
+            .on_observation(stamp(1, B), &O::Invoked { operation, key: 0, call: RegisterOp::Read });
         for at in [4, 6] {
             if number < 3 {
                 leaders.on_observation(stamp(at, B), &O::Responded { operation, value: 0 });

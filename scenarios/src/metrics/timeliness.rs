@@ -119,7 +119,11 @@ pub(crate) struct Timeliness {
 
 impl Timeliness {
     /// Creates a tracker that compares with `baseline`, or records a baseline if that is `None`.
-    pub(crate) fn new(scenario: &Scenario, components: usize, baseline: Option<Arc<Baseline>>) -> Self {
+    pub(crate) fn new(
+        scenario: &Scenario,
+        components: usize,
+        baseline: Option<Arc<Baseline>>,
+    ) -> Self {
         let empty = vec![Envelope::default(); components];
         let interval = scenario.checkpoint.interval * scenario.checkpoints_per_record();
         Timeliness {
@@ -167,7 +171,8 @@ impl Timeliness {
             return self.recorded.executions[component].add(bucket, now.since(arrival).max(wait));
         };
         // With active replication, a lagging copy delays nothing while another copy keeps up.
-        let is_relevant = last_failure.is_some() && self.mechanism != RecoveryMechanism::ActiveReplication;
+        let is_relevant =
+            last_failure.is_some() && self.mechanism != RecoveryMechanism::ActiveReplication;
         let usual = is_relevant.then(|| baseline.executions[component].max_near(bucket)).flatten();
         if let Some(late) = usual.and_then(|usual| Overdue::detect(arrival, now, usual, wait)) {
             let late = Overdue { kind: OverdueKind::Execution, ..late.not_before(last_failure) };
@@ -202,9 +207,12 @@ impl Timeliness {
         let overdue = Overdue::detect(previous_output, now, max_gap + wait, wait);
         overdue.into_iter().for_each(|late| late.add_to(&mut self.late_outputs));
         let usual = arrival.zip(baseline.outputs[sink].max_near(bucket));
-        if let Some(late) = usual.and_then(|(arrival, usual)| Overdue::detect(arrival, now, usual, wait)) {
+        if let Some(late) =
+            usual.and_then(|(arrival, usual)| Overdue::detect(arrival, now, usual, wait))
+        {
             // Outside of transactions, a restart repeats outputs that were on time before.
-            late.not_before(last_failure.filter(|_| !is_transaction)).add_to(&mut self.late_outputs);
+            late.not_before(last_failure.filter(|_| !is_transaction))
+                .add_to(&mut self.late_outputs);
         }
     }
 }

@@ -3,11 +3,11 @@
 use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, Topology};
 use stormglass_engine::model::ids::{CheckpointId, TaskId};
 use stormglass_format::scenario::{
-    Actor, EventKind, ProtocolPhases, Phase, ProtocolKind, ProtocolRole, Role, Target,
+    Actor, EventKind, Phase, ProtocolKind, ProtocolPhases, ProtocolRole, Role, Target,
 };
 use stormglass_sim::node::NodeId;
 
-use crate::protocol_state::{TrackedCheckpoint, ProtocolTracker};
+use crate::protocol_state::{ProtocolTracker, TrackedCheckpoint};
 use crate::run::placement::ClusterLayout;
 
 #[cfg(test)]
@@ -71,7 +71,8 @@ impl TargetResolver<'_> {
             Target::Reporter => context.reporter,
             Target::Other(role) => {
                 let by = context.reporter;
-                let own_role = by.and_then(|by| self.layout.role_of(by)).filter(|(of, _)| of == role);
+                let own_role =
+                    by.and_then(|by| self.layout.role_of(by)).filter(|(of, _)| of == role);
                 let next = own_role.and_then(|(_, number)| self.layout.node(*role, number + 1));
                 next.or_else(|| self.layout.node(*role, 1)).filter(|other| Some(*other) != by)
             }
@@ -87,7 +88,9 @@ impl TargetResolver<'_> {
             Actor::Candidate => return leadership.candidate(),
             Actor::NewLeader => return leadership.new_leader(),
             Actor::Voter => return leadership.last_voter,
-            Actor::HolderOfLastBarrier => checkpoint.and_then(TrackedCheckpoint::last_barrier_holder),
+            Actor::HolderOfLastBarrier => {
+                checkpoint.and_then(TrackedCheckpoint::last_barrier_holder)
+            }
             Actor::SlowestToAck => checkpoint.and_then(TrackedCheckpoint::slowest),
             Actor::LastToAck => checkpoint.and_then(TrackedCheckpoint::last_acknowledged),
             Actor::PreCommittedSink => transactions.last_pre_committed(),
@@ -120,11 +123,17 @@ impl TargetResolver<'_> {
 
     /// Whether a protocol is in `phase`. If `checkpoint` is given, checkpoint and sink phases refer
     /// to that checkpoint.
-    pub(crate) fn is_in_phase(&self, phase: Phase, checkpoint: Option<CheckpointId>, current: ProtocolPhases) -> bool {
+    pub(crate) fn is_in_phase(
+        &self,
+        phase: Phase,
+        checkpoint: Option<CheckpointId>,
+        current: ProtocolPhases,
+    ) -> bool {
         let ProtocolTracker { checkpoints, transactions, .. } = self.protocols;
         match (phase.protocol(), checkpoint) {
             (ProtocolKind::Checkpoint, Some(of)) => {
-                checkpoints.get(of).map_or(Phase::BetweenCheckpoints, TrackedCheckpoint::phase) == phase
+                checkpoints.get(of).map_or(Phase::BetweenCheckpoints, TrackedCheckpoint::phase)
+                    == phase
             }
             (ProtocolKind::Sink, Some(of)) => transactions.phase(Some(of)) == phase,
             _ => current.contains(phase),

@@ -3,7 +3,8 @@
 use stormglass_engine::model::ids::{CheckpointId, TaskId};
 use stormglass_engine::observation::Observation;
 use stormglass_format::scenario::{
-    PlannedEventTrigger, EventKind, EventSubject, ProtocolPhases, Phase, ProtocolKind, TaskThreshold, TriggerEvent,
+    EventKind, EventSubject, Phase, PlannedEventTrigger, ProtocolKind, ProtocolPhases,
+    TaskThreshold, TriggerEvent,
 };
 use stormglass_sim::time::Instant;
 use stormglass_sim::watch::Stamp;
@@ -56,8 +57,12 @@ impl TriggerInput<'_> {
 }
 
 impl ConditionalTrigger {
-    pub(crate) fn new(awaited: &PlannedEventTrigger, targets: &TargetResolver<'_>) -> ConditionalTrigger {
-        let mut stages: Vec<TriggerStage> = awaited.chain().map(|on| TriggerStage::new(on, targets)).collect();
+    pub(crate) fn new(
+        awaited: &PlannedEventTrigger,
+        targets: &TargetResolver<'_>,
+    ) -> ConditionalTrigger {
+        let mut stages: Vec<TriggerStage> =
+            awaited.chain().map(|on| TriggerStage::new(on, targets)).collect();
         stages.reverse();
         ConditionalTrigger { stages, current: 0 }
     }
@@ -112,7 +117,13 @@ impl TriggerStage {
             _ => None,
         };
         let was_in_phase = matches!(awaited.event, TriggerEvent::Entered(phase) if ProtocolPhases::INITIAL.contains(phase));
-        TriggerStage { awaited: awaited.clone(), required_tasks: tasks, occurrences: 0, groups: Vec::new(), was_in_phase }
+        TriggerStage {
+            awaited: awaited.clone(),
+            required_tasks: tasks,
+            occurrences: 0,
+            groups: Vec::new(),
+            was_in_phase,
+        }
     }
 
     /// Activates the stage. It counts from the next observation on.
@@ -141,34 +152,51 @@ impl TriggerStage {
 
     fn conditions_hold(&self, subject: &EventSubject, input: &TriggerInput<'_>) -> bool {
         let on = &self.awaited;
-        let same = |wanted: Option<u32>, actual: Option<u32>| wanted.is_none_or(|n| actual == Some(n));
+        let same =
+            |wanted: Option<u32>, actual: Option<u32>| wanted.is_none_or(|n| actual == Some(n));
         let is_event = matches!(on.event, TriggerEvent::Observed(_));
         on.since.is_none_or(|since| input.at.time >= Instant::ZERO + since)
             && (!is_event || same(on.checkpoint, subject.checkpoint.map(|id| id.0)))
             && same(on.generation, subject.generation.map(|id| id.0))
-            && on
-                .component
-                .as_ref()
-                .is_none_or(|of| subject.task.is_some_and(|task| input.targets.is_task_of(task, of)))
+            && on.component.as_ref().is_none_or(|of| {
+                subject.task.is_some_and(|task| input.targets.is_task_of(task, of))
+            })
             && on.reporter.as_ref().is_none_or(|by| input.targets.matches(by, input.at.node))
-            && ProtocolKind::ALL.iter().all(|protocol| self.matches_during(*protocol, subject, input))
+            && ProtocolKind::ALL
+                .iter()
+                .all(|protocol| self.matches_during(*protocol, subject, input))
     }
 
     /// Whether `protocol` is in one of the phases that `during` lists for it. True if none is
     /// listed.
-    fn matches_during(&self, protocol: ProtocolKind, subject: &EventSubject, input: &TriggerInput<'_>) -> bool {
+    fn matches_during(
+        &self,
+        protocol: ProtocolKind,
+        subject: &EventSubject,
+        input: &TriggerInput<'_>,
+    ) -> bool {
         let mut named = self.awaited.during.iter().filter(|phase| phase.protocol() == protocol);
         let Some(first) = named.next() else { return true };
-        self.is_in_phase(*first, input, Some(subject)) || named.any(|p| self.is_in_phase(*p, input, Some(subject)))
+        self.is_in_phase(*first, input, Some(subject))
+            || named.any(|p| self.is_in_phase(*p, input, Some(subject)))
     }
 
     /// Whether `phase` holds. It refers to the checkpoint that the trigger names; otherwise a
     /// checkpoint phase refers to the checkpoint of `subject`.
-    fn is_in_phase(&self, phase: Phase, input: &TriggerInput<'_>, subject: Option<&EventSubject>) -> bool {
+    fn is_in_phase(
+        &self,
+        phase: Phase,
+        input: &TriggerInput<'_>,
+        subject: Option<&EventSubject>,
+    ) -> bool {
         let about = subject.filter(|_| phase.protocol() == ProtocolKind::Checkpoint);
         let about = about.and_then(|subject| subject.checkpoint);
         let checkpoint = self.awaited.checkpoint.map(CheckpointId).or(about);
-        input.targets.is_in_phase(phase, checkpoint, input.targets.protocols.phases(input.at.time, input.backlog))
+        input.targets.is_in_phase(
+            phase,
+            checkpoint,
+            input.targets.protocols.phases(input.at.time, input.backlog),
+        )
     }
 
     /// Counts the reporting task, and returns whether it is the last one required. Always true if

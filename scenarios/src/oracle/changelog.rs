@@ -14,7 +14,7 @@ use stormglass_engine::model::ids::{Child, Partition, Root, TaskId};
 use crate::checkers::finding::TupleId;
 use crate::oracle::dataflow::{Dataflow, KeyGroupAssigner, hash_fields};
 use crate::oracle::keyed_state::OracleTable;
-use crate::oracle::user_code::{UserCode, Execution, TaskInput, ExecutionHost, key_of};
+use crate::oracle::user_code::{Execution, ExecutionHost, TaskInput, UserCode, key_of};
 
 /// User code with its state and its unconsumed output tuples.
 #[derive(Clone, Debug)]
@@ -104,8 +104,9 @@ impl ChangelogOracle {
         let topology = &dataflow.topology;
         let components = topology.components();
         let assigner = KeyGroupAssigner::new(topology);
-        let table =
-            |c: &Component| c.is_keyed().then(|| Arc::new(OracleTable::new(assigner, c.cells.len())));
+        let table = |c: &Component| {
+            c.is_keyed().then(|| Arc::new(OracleTable::new(assigner, c.cells.len())))
+        };
         let mut operator_state = vec![Vec::new()];
         let mut code = vec![UserCode::Sink];
         for task in (1..=topology.tasks()).map(TaskId) {
@@ -114,7 +115,9 @@ impl ChangelogOracle {
             code.push(UserCode::new(component, task));
         }
         let uses_time = |c: &Component| {
-            c.timing.source.is_some() || c.timing.watermark_slot.is_some() || c.timing.timer_slot.is_some()
+            c.timing.source.is_some()
+                || c.timing.watermark_slot.is_some()
+                || c.timing.timer_slot.is_some()
         };
         ChangelogOracle {
             code,
@@ -198,7 +201,11 @@ impl ChangelogOracle {
         Some(fingerprint(&self.take(sink, tuple)?.values))
     }
 
-    fn take(&mut self, receiver: &Component, TupleId { root, child }: TupleId) -> Option<EmittedTuple> {
+    fn take(
+        &mut self,
+        receiver: &Component,
+        TupleId { root, child }: TupleId,
+    ) -> Option<EmittedTuple> {
         let sent = &mut self.sent[usize::from(receiver.id.0)];
         let pending = sent.get_mut(usize::from(root.partition().0))?;
         let at = root.offset().checked_sub(pending.first)? as usize;
@@ -234,7 +241,8 @@ impl ChangelogOracle {
                 };
                 for copy in 0..copies {
                     let child = outlet.child_at(input.child.step(number), copy);
-                    let tuple = EmittedTuple { child, input: outlet.input, values: Arc::clone(&values) };
+                    let tuple =
+                        EmittedTuple { child, input: outlet.input, values: Arc::clone(&values) };
                     self.sent[usize::from(outlet.to)][partition].add(offset, tuple);
                 }
             }

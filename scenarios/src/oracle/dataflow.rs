@@ -88,7 +88,8 @@ impl Outlet {
     /// Returns the child number that an emitted tuple has at the subscriber's task `index`.
     #[inline(always)]
     pub(crate) fn child_at(&self, child: Child, index: u16) -> Child {
-        let copies = matches!(self.grouping, Grouping::All | Grouping::Custom(_)) && !self.carries_watermarks;
+        let copies = matches!(self.grouping, Grouping::All | Grouping::Custom(_))
+            && !self.carries_watermarks;
         child.via(self.first_input, if copies { index } else { 0 })
     }
 }
@@ -97,7 +98,10 @@ impl Dataflow {
     pub(crate) fn new(topology: Arc<Topology>) -> Self {
         let components = topology.components();
         let mut dataflow = Dataflow {
-            routing: components.iter().map(|c| ComponentRouting::new(c, components.len())).collect(),
+            routing: components
+                .iter()
+                .map(|c| ComponentRouting::new(c, components.len()))
+                .collect(),
             component_of: vec![0; usize::from(topology.tasks()) + 1],
             channel_count: 0,
             topology: Arc::clone(&topology),
@@ -126,10 +130,12 @@ impl Dataflow {
             if self.routing[at].channels_from.is_empty() {
                 self.routing[at].channels_from = vec![NO_CHANNEL; self.component_of.len()];
             }
-            let mut first_channel = self.routing[at].channels_from[usize::from(component.first_task.0)];
+            let mut first_channel =
+                self.routing[at].channels_from[usize::from(component.first_task.0)];
             if first_channel == NO_CHANNEL {
                 first_channel = self.channel_count as u32;
-                self.channel_count += usize::from(component.parallelism) * usize::from(to.parallelism);
+                self.channel_count +=
+                    usize::from(component.parallelism) * usize::from(to.parallelism);
                 for (index, task) in component.tasks().enumerate() {
                     self.routing[at].channels_from[usize::from(task.0)] =
                         first_channel + index as u32 * u32::from(to.parallelism);
@@ -172,8 +178,11 @@ impl Dataflow {
     }
     /// Returns the components upstream of `component`.
     pub(crate) fn upstream(&self, component: &Component) -> impl Iterator<Item = &Component> {
-        let both =
-            self.topology.components().iter().zip(&self.routing[usize::from(component.id.0)].upstream);
+        let both = self
+            .topology
+            .components()
+            .iter()
+            .zip(&self.routing[usize::from(component.id.0)].upstream);
         both.filter(|(_, leads)| **leads).map(|(component, _)| component)
     }
     /// The component of a task, if there is such a task.
@@ -201,7 +210,9 @@ impl Dataflow {
     fn reachable(&self, from: &Component, streams: u16) -> Vec<bool> {
         let mut reached = vec![false; self.routing.len()];
         let outlets = &self.routing[usize::from(from.id.0)].outlets;
-        let in_set = |outlet: &&Outlet| !outlet.carries_watermarks && streams >> outlet.stream.min(15) & 1 == 1;
+        let in_set = |outlet: &&Outlet| {
+            !outlet.carries_watermarks && streams >> outlet.stream.min(15) & 1 == 1
+        };
         for first in outlets.iter().filter(in_set).map(|outlet| usize::from(outlet.to)) {
             reached[first] = true;
             for (at, part) in self.routing.iter().enumerate() {

@@ -156,7 +156,9 @@ impl Oracle {
             watermarks: vec![Vec::new(); topology.components().len()],
             late: Vec::new(),
             results: vec![SinkResults::default(); topology.components().len()],
-            reversed: topology.is_commutative().then(|| Box::new(ReorderedEvaluator::new(&dataflow))),
+            reversed: topology
+                .is_commutative()
+                .then(|| Box::new(ReorderedEvaluator::new(&dataflow))),
             is_disabled: false,
             saves_rows: false,
             scratch: epoch::Scratch::default(),
@@ -205,7 +207,9 @@ impl Oracle {
             reversed.dataflow = Arc::clone(&self.dataflow);
         }
         self.is_disabled = from.is_disabled;
-        for (component, rows) in self.dataflow.topology.components().iter().zip(&from.operator_state) {
+        for (component, rows) in
+            self.dataflow.topology.components().iter().zip(&from.operator_state)
+        {
             for (index, task) in component.tasks().enumerate() {
                 let state = &mut self.operator_state[usize::from(task.0)];
                 match rows.len() == usize::from(component.parallelism) {
@@ -314,7 +318,8 @@ impl Oracle {
         for component in self.dataflow.topology.components() {
             let positions = &mut self.positions[usize::from(component.id.0)];
             for task in component.tasks() {
-                let reported = history.task(task).into_iter().flat_map(|of| of.positions(checkpoint));
+                let reported =
+                    history.task(task).into_iter().flat_map(|of| of.positions(checkpoint));
                 for next in reported {
                     let partition = usize::from(next.partition().0);
                     if partition < positions.len() && reader_task(component, partition) == task {
@@ -326,7 +331,12 @@ impl Oracle {
     }
 
     /// Compares the key groups of a checkpoint with the tables.
-    fn compare_keyed_state(&mut self, checkpoint: CheckpointId, history: &History, findings: &mut Findings) {
+    fn compare_keyed_state(
+        &mut self,
+        checkpoint: CheckpointId,
+        history: &History,
+        findings: &mut Findings,
+    ) {
         let dataflow = &self.dataflow;
         for (component, table) in dataflow.topology.components().iter().zip(&mut self.tables) {
             let Some(table) = table.as_mut().map(Arc::make_mut) else { continue };
@@ -334,14 +344,18 @@ impl Oracle {
             let mut missing = vec![true; usize::from(table.group_count())];
             let mut unmatched_keys = table.key_count();
             for task in component.tasks() {
-                for event in history.task(task).into_iter().flat_map(|of| of.snapshot_events(checkpoint)) {
-                    let Observation::GroupCut { group, keys, print: found, .. } = event.observation else {
+                for event in
+                    history.task(task).into_iter().flat_map(|of| of.snapshot_events(checkpoint))
+                {
+                    let Observation::GroupCut { group, keys, print: found, .. } = event.observation
+                    else {
                         continue;
                     };
                     let group = group.0;
                     let (expected_keys, expected) = table.group_fingerprint(group);
                     if let Some(missing) = missing.get_mut(usize::from(group)) {
-                        unmatched_keys -= if std::mem::take(missing) { expected_keys as usize } else { 0 };
+                        unmatched_keys -=
+                            if std::mem::take(missing) { expected_keys as usize } else { 0 };
                     }
                     let groups = dataflow.topology.max_parallelism();
                     let index = owner(group, component.parallelism, groups);
@@ -361,7 +375,8 @@ impl Oracle {
                     }
                 }
             }
-            let mut groups = 0..if self.saves_rows || unmatched_keys == 0 { 0 } else { table.group_count() };
+            let mut groups =
+                0..if self.saves_rows || unmatched_keys == 0 { 0 } else { table.group_count() };
             let lost = groups.find(|g| missing[usize::from(*g)] && !table.is_empty(*g));
             if let Some(group) = lost {
                 let (component, (keys, _)) = (component.id, table.group_fingerprint(group));
@@ -372,12 +387,18 @@ impl Oracle {
     }
 
     /// Compares the operator and broadcast state of each task.
-    fn compare_operator_state(&self, checkpoint: CheckpointId, history: &History, findings: &mut Findings) {
+    fn compare_operator_state(
+        &self,
+        checkpoint: CheckpointId,
+        history: &History,
+        findings: &mut Findings,
+    ) {
         let components = self.dataflow.topology.components().iter();
         let stateful = components.filter(|component| !component.operator_cells.is_empty());
         for task in stateful.flat_map(Component::tasks) {
             let expected = row_fingerprint(&self.operator_state[usize::from(task.0)]);
-            let mut events = history.task(task).into_iter().flat_map(|of| of.snapshot_events(checkpoint));
+            let mut events =
+                history.task(task).into_iter().flat_map(|of| of.snapshot_events(checkpoint));
             let reported = events.find_map(|seen| match seen.observation {
                 Observation::OperatorCut { print, .. } => Some((print, *seen)),
                 _ => None,
@@ -385,7 +406,11 @@ impl Oracle {
             let found = reported.map(|(print, _)| print);
             if found != Some(expected) {
                 let finding = Finding::OperatorStateDiffers { task, checkpoint, found, expected };
-                findings.report(self.dataflow.subject(task), finding, reported.map(|(_, seen)| seen));
+                findings.report(
+                    self.dataflow.subject(task),
+                    finding,
+                    reported.map(|(_, seen)| seen),
+                );
             }
         }
     }
@@ -442,9 +467,10 @@ pub(crate) fn reader_task(component: &Component, partition: usize) -> TaskId {
 /// partition. Empty for other components.
 fn initial_offsets(component: &Component, log: &InputLog) -> Vec<u64> {
     let ComponentKind::Spout(_) = component.kind else { return Vec::new() };
-    let initial_offset = |(partition, log): (usize, &PartitionLog)| match reader_task(component, partition) {
-        TaskId::BROKER => log.len(),
-        _ => 0,
-    };
+    let initial_offset =
+        |(partition, log): (usize, &PartitionLog)| match reader_task(component, partition) {
+            TaskId::BROKER => log.len(),
+            _ => 0,
+        };
     log.partitions.iter().enumerate().map(initial_offset).collect()
 }

@@ -39,20 +39,23 @@ impl SpoutWatermarks {
     pub(crate) fn inherit(&mut self, from: &SpoutWatermarks) {
         self.partitions.clone_from(&from.partitions);
         let ticks = from.tasks.iter().map(|task| task.ticks).max().unwrap_or(0);
-        self.tasks.iter_mut().for_each(|task| *task = EmittedStatus { ticks, ..EmittedStatus::default() });
+        self.tasks
+            .iter_mut()
+            .for_each(|task| *task = EmittedStatus { ticks, ..EmittedStatus::default() });
     }
 
     /// Resets everything except the tick counts.
     pub(crate) fn reset(&mut self) {
         self.partitions.fill((None, false));
-        self.tasks
-            .iter_mut()
-            .for_each(|task| *task = EmittedStatus { ticks: task.ticks, ..EmittedStatus::default() });
+        self.tasks.iter_mut().for_each(|task| {
+            *task = EmittedStatus { ticks: task.ticks, ..EmittedStatus::default() }
+        });
     }
 
     /// Returns the first task that reads partitions and has not emitted the final watermark.
     pub(crate) fn unfinished_task(&self) -> Option<usize> {
-        let mut readers = self.tasks.iter().take(self.partitions.len().saturating_sub(self.first_partition));
+        let mut readers =
+            self.tasks.iter().take(self.partitions.len().saturating_sub(self.first_partition));
         readers.position(|told| told.watermark != Some(END))
     }
 
@@ -93,7 +96,8 @@ impl SpoutWatermarks {
         has_ended: impl Fn(usize) -> bool,
     ) -> Vec<Value> {
         let tasks = self.tasks.len();
-        let assigned = self.partitions.iter().enumerate().skip(self.first_partition + task).step_by(tasks);
+        let assigned =
+            self.partitions.iter().enumerate().skip(self.first_partition + task).step_by(tasks);
         let open: SmallVec<[(i64, bool); 4]> = assigned
             .filter(|(at, _)| !has_ended(*at))
             .map(|(_, (time, idle))| {
@@ -109,7 +113,8 @@ impl SpoutWatermarks {
         let emitted = &mut self.tasks[task];
         let (now, last) = (combined_watermark(&open), emitted.watermark.unwrap_or(BEGINNING));
         let mut signals = Vec::new();
-        let is_due = now == END || all_idle || now >= last.saturating_add(strategy.every.as_millis());
+        let is_due =
+            now == END || all_idle || now >= last.saturating_add(strategy.every.as_millis());
         if now > last && is_due {
             emitted.watermark = Some(now);
             signals.push(Value::Int(now));
@@ -141,7 +146,11 @@ const IDLE: i64 = 1;
 const CATCHING_UP: i64 = 2;
 
 impl WatermarkMerger {
-    pub(crate) fn new(topology: &Topology, component: &Component, partitions: usize) -> WatermarkMerger {
+    pub(crate) fn new(
+        topology: &Topology,
+        component: &Component,
+        partitions: usize,
+    ) -> WatermarkMerger {
         let timed = component.inputs.iter().filter(|input| topology.is_watermark_input(input));
         let mut all: Vec<_> = timed
             .map(|input| {
@@ -240,7 +249,12 @@ fn all_idle(channels: &[i64]) -> bool {
 }
 
 /// Applies a signal from one channel and updates the watermark of its input.
-fn update_channel(words: &mut [i64], (input, tasks): (usize, usize), channel: usize, signal: &Value) {
+fn update_channel(
+    words: &mut [i64],
+    (input, tasks): (usize, usize),
+    channel: usize,
+    signal: &Value,
+) {
     let (now, state) = (words[input + 1], words[channel + 1]);
     match signal {
         Value::Int(_) if state == IDLE => return,

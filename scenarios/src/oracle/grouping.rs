@@ -53,8 +53,9 @@ impl GroupingRouter {
         node_of: &dyn Fn(TaskId) -> Option<NodeId>,
     ) -> Self {
         let shuffle = |tasks: u16| Shuffle::new(tasks, generation, from, outlet.stream);
-        let is_local =
-            |index: &u16| node_of(TaskId(outlet.first_task + index)).is_some_and(|n| node_of(from) == Some(n));
+        let is_local = |index: &u16| {
+            node_of(TaskId(outlet.first_task + index)).is_some_and(|n| node_of(from) == Some(n))
+        };
         match &outlet.grouping {
             Grouping::Shuffle => GroupingRouter::Shuffle(shuffle(outlet.tasks)),
             Grouping::LocalOrShuffle => {
@@ -64,7 +65,9 @@ impl GroupingRouter {
                     count => GroupingRouter::Local(shuffle(count), local),
                 }
             }
-            Grouping::PartialKey(_) => GroupingRouter::PartialKey(vec![0; usize::from(outlet.tasks)]),
+            Grouping::PartialKey(_) => {
+                GroupingRouter::PartialKey(vec![0; usize::from(outlet.tasks)])
+            }
             Grouping::Custom(custom) => {
                 let mut of_user = custom.clone();
                 let task = |index: u16| TaskId(outlet.first_task + index);
@@ -81,7 +84,9 @@ impl GroupingRouter {
                 of_user.prepare(&context, &stream.name, &targets);
                 GroupingRouter::Custom(of_user)
             }
-            Grouping::LoadAwareShuffle | Grouping::None | Grouping::Random => GroupingRouter::Reported,
+            Grouping::LoadAwareShuffle | Grouping::None | Grouping::Random => {
+                GroupingRouter::Reported
+            }
             Grouping::Fields(_)
             | Grouping::All
             | Grouping::Global
@@ -92,11 +97,18 @@ impl GroupingRouter {
 
     /// Returns the targets of the next tuple that `from` emits. Only for groupings for which
     /// [`needs_router`] is true.
-    pub(crate) fn route(&mut self, outlet: &Outlet, from: TaskId, values: &[Value]) -> ExpectedTargets {
+    pub(crate) fn route(
+        &mut self,
+        outlet: &Outlet,
+        from: TaskId,
+        values: &[Value],
+    ) -> ExpectedTargets {
         match (self, &outlet.grouping) {
             (_, Grouping::Range { field, boundaries }) => {
                 let value = values.get(usize::from(*field)).unwrap_or(&Value::Null);
-                ExpectedTargets::One(boundaries.iter().filter(|boundary| *boundary < value).count() as u16)
+                ExpectedTargets::One(
+                    boundaries.iter().filter(|boundary| *boundary < value).count() as u16
+                )
             }
             (GroupingRouter::PartialKey(sent), Grouping::PartialKey(fields)) => {
                 let [a, b] = partial_key_targets(values, fields, outlet.tasks).map(usize::from);
@@ -107,10 +119,14 @@ impl GroupingRouter {
             (GroupingRouter::Custom(custom), _) => {
                 let chosen = custom.choose_tasks(from, values);
                 let index = |task: &TaskId| task.0.wrapping_sub(outlet.first_task);
-                ExpectedTargets::Each(chosen.iter().map(index).filter(|index| *index < outlet.tasks).collect())
+                ExpectedTargets::Each(
+                    chosen.iter().map(index).filter(|index| *index < outlet.tasks).collect(),
+                )
             }
             (GroupingRouter::Shuffle(shuffle), _) => ExpectedTargets::One(shuffle.next_target()),
-            (GroupingRouter::Local(shuffle, targets), _) => ExpectedTargets::One(targets[usize::from(shuffle.next_target())]),
+            (GroupingRouter::Local(shuffle, targets), _) => {
+                ExpectedTargets::One(targets[usize::from(shuffle.next_target())])
+            }
             _ => ExpectedTargets::Reported,
         }
     }

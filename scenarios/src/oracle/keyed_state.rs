@@ -124,7 +124,8 @@ impl GroupState {
     /// Sorts the row list by key.
     fn sort(&mut self, rows: &Rows) {
         let key = |at: &RowEntry| rows.row(at.row as usize).0;
-        let compare = |a: &RowEntry, b: &RowEntry| a.rank.cmp(&b.rank).then_with(|| key(a).cmp(key(b)));
+        let compare =
+            |a: &RowEntry, b: &RowEntry| a.rank.cmp(&b.rank).then_with(|| key(a).cmp(key(b)));
         if self.order.len() - self.sorted > 64 {
             self.order.sort_by(compare);
         } else {
@@ -179,7 +180,8 @@ impl OracleTable {
         let next =
             groups.filter_map(|group| self.groups[usize::from(group)].next_timer(domain)).min();
         let next = next.filter(|(at, _)| *at <= until);
-        let next = next.and_then(|(at, hash)| Some((at, hash, self.timer_key((domain, at), hash)?)));
+        let next =
+            next.and_then(|(at, hash)| Some((at, hash, self.timer_key((domain, at), hash)?)));
         let next = next.map(|(at, hash, key)| (at, hash, key.to_vec()));
         if next.is_none() && is_event_time {
             // Include all groups: other tasks may still have timers to fire.
@@ -192,7 +194,9 @@ impl OracleTable {
     /// Returns the smallest key with this hash that has this timer.
     fn timer_key(&self, timer: (TimeDomain, i64), hash: i32) -> Option<&[Value]> {
         let (slot, rows) = (self.timer_slot?, self.rows.with_hash(hash).map(|row| self.row(row)));
-        rows.filter(|(_, cells)| decode_timers(cells.get(slot)).contains(&timer)).map(|(key, _)| key).min()
+        rows.filter(|(_, cells)| decode_timers(cells.get(slot)).contains(&timer))
+            .map(|(key, _)| key)
+            .min()
     }
 
     /// The key and the cells of a row.
@@ -235,7 +239,8 @@ impl OracleTable {
         let (changed, result) = change(KeyRow { cells, exists: &mut exists });
         if changed {
             // If the row was dirty already, so is its group.
-            let was_dirty = found.row.is_some_and(|at| std::mem::replace(&mut self.changed[at], true));
+            let was_dirty =
+                found.row.is_some_and(|at| std::mem::replace(&mut self.changed[at], true));
             if !was_dirty {
                 self.groups[usize::from(found.group)].fingerprint = None;
             }
@@ -281,7 +286,8 @@ impl OracleTable {
                     self.groups[usize::from(self.rows.header(moved).group)].is_stale = true;
                 }
                 self.rows.remove(at);
-                (self.listed_rows, self.has_stale_group) = (self.listed_rows.min(self.rows.len()), true);
+                (self.listed_rows, self.has_stale_group) =
+                    (self.listed_rows.min(self.rows.len()), true);
                 self.changed.swap_remove(at);
             }
             None if exists => {
@@ -317,7 +323,9 @@ impl OracleTable {
     /// 16-bit count.
     #[inline]
     pub(crate) fn group_fingerprint(&mut self, group: u16) -> (u32, u64) {
-        let Some(&GroupState { keys, fingerprint: print, .. }) = self.groups.get(usize::from(group)) else {
+        let Some(&GroupState { keys, fingerprint: print, .. }) =
+            self.groups.get(usize::from(group))
+        else {
             return (0, 0);
         };
         (keys, print.unwrap_or_else(|| self.encode(group.into())))
@@ -327,7 +335,8 @@ impl OracleTable {
     fn encode(&mut self, group: usize) -> u64 {
         self.update_row_lists();
         self.groups[group].sort(&self.rows);
-        let OracleTable { rows, groups, changed, empty_cells: none, encode_buffer: spare, .. } = self;
+        let OracleTable { rows, groups, changed, empty_cells: none, encode_buffer: spare, .. } =
+            self;
         let GroupState { keys, order, encoding: last, fingerprint: print, .. } = &mut groups[group];
         let mut out = std::mem::take(spare);
         out.clear();
@@ -360,7 +369,8 @@ impl OracleTable {
             let mut rebuilt = vec![Vec::new(); self.groups.len()];
             for at in 0..self.listed_rows {
                 let group = usize::from(self.rows.header(at).group);
-                rebuilt[group].extend(self.groups[group].is_stale.then(|| RowEntry::new(&self.rows, at)));
+                rebuilt[group]
+                    .extend(self.groups[group].is_stale.then(|| RowEntry::new(&self.rows, at)));
             }
             for (group, order) in self.groups.iter_mut().zip(rebuilt).filter(|of| of.0.is_stale) {
                 (group.order, group.sorted, group.is_stale) = (order, 0, false);
@@ -396,7 +406,10 @@ impl OracleTable {
     pub(crate) fn equals(&self, other: &OracleTable) -> bool {
         let same = |at: usize| {
             let (key, cells) = self.row(at);
-            other.rows.find(self.rows.header(at).hash, key).is_some_and(|at| other.row(at).1 == cells)
+            other
+                .rows
+                .find(self.rows.header(at).hash, key)
+                .is_some_and(|at| other.row(at).1 == cells)
         };
         self.rows.len() == other.rows.len() && (0..self.rows.len()).all(same)
     }

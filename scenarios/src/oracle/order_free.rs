@@ -20,12 +20,12 @@ use stormglass_engine::api::value::{Value, fingerprint};
 use stormglass_engine::model::ids::{ComponentId, Generation, Partition, Root, TaskId};
 use stormglass_engine::model::log::{InputLog, PartitionLog};
 
-use super::dataflow::{Dataflow, KeyGroupAssigner, ComponentRouting, hash_fields};
+use super::dataflow::{ComponentRouting, Dataflow, KeyGroupAssigner, hash_fields};
 use super::event_time::set_timer;
 use super::grouping::{ExpectedTargets, GroupingRouter};
 use super::keyed_state::OracleTable;
 use super::results::SinkResults;
-use super::user_code::{UserCode, Execution, TaskInput, ExecutionHost, key_fields, key_of};
+use super::user_code::{Execution, ExecutionHost, TaskInput, UserCode, key_fields, key_of};
 use crate::checkers::checker::Findings;
 use crate::checkers::finding::{Finding, OutputRow, StateRow, UserText};
 use crate::outcome::Skipped;
@@ -71,7 +71,8 @@ pub(crate) fn compare(
     if compares_outputs && pass.is_valid() {
         pass.compare_results(results, |again| again.run(log), findings);
     }
-    let full_finding = pass.compare_state(state).filter(|_| reversed.is_some() || pass.failure.is_some());
+    let full_finding =
+        pass.compare_state(state).filter(|_| reversed.is_some() || pass.failure.is_some());
     match full_finding.or(reversed_finding) {
         Some(what) => findings.report(dataflow.subject_of(what.0), what.1, []),
         None => pass.check_comparable()?,
@@ -80,7 +81,10 @@ pub(crate) fn compare(
 }
 
 /// Returns the first pair of rows in which two tables differ.
-fn first_difference(reordered: &OracleTable, actual: &OracleTable) -> Option<(Option<StateRow>, Option<StateRow>)> {
+fn first_difference(
+    reordered: &OracleTable,
+    actual: &OracleTable,
+) -> Option<(Option<StateRow>, Option<StateRow>)> {
     let (mut free, mut ordered) = (reordered.rows(), actual.rows());
     loop {
         let (a, b) = (free.next(), ordered.next());
@@ -133,7 +137,12 @@ impl TupleWatermark {
         watermark: i64,
         lost_watermark: i64,
     ) -> TupleWatermark {
-        TupleWatermark { fingerprint: TupleWatermark::fingerprint_of(input, values), watermark, lost_watermark, root }
+        TupleWatermark {
+            fingerprint: TupleWatermark::fingerprint_of(input, values),
+            watermark,
+            lost_watermark,
+            root,
+        }
     }
 
     fn fingerprint_of(input: u16, values: &[Value]) -> u64 {
@@ -206,7 +215,8 @@ pub(crate) fn fails_on_input(
     dataflow: &Arc<Dataflow>,
     log: &InputLog,
 ) -> Option<(usize, ComponentError)> {
-    ReorderedEvaluator::by_event_time(dataflow, log, &vec![Vec::new(); dataflow.routing.len()]).into_failure()
+    ReorderedEvaluator::by_event_time(dataflow, log, &vec![Vec::new(); dataflow.routing.len()])
+        .into_failure()
 }
 
 /// Returns, by partition, the event times of the tuples that a spout emits, in order.
@@ -230,11 +240,14 @@ impl ReorderedEvaluator {
         let routers = |component: &Component| {
             let outlets = dataflow.routing[usize::from(component.id.0)].outlets.iter();
             let (from, generation) = (component.first_task, Generation(0));
-            outlets.map(|outlet| GroupingRouter::new(dataflow, outlet, from, generation, &|_| None)).collect()
+            outlets
+                .map(|outlet| GroupingRouter::new(dataflow, outlet, from, generation, &|_| None))
+                .collect()
         };
         let assigner = KeyGroupAssigner::new(&dataflow.topology);
         let table = |c: &Component| {
-            let table = || OracleTable::new(assigner, c.cells.len()).with_timers(c.timing.timer_slot);
+            let table =
+                || OracleTable::new(assigner, c.cells.len()).with_timers(c.timing.timer_slot);
             c.is_keyed().then(|| Arc::new(table()))
         };
         let components = dataflow.topology.components();
@@ -252,7 +265,10 @@ impl ReorderedEvaluator {
             inboxes: vec![Vec::new(); components.len()],
             arenas: vec![Vec::new(); components.len()],
             routers: components.iter().map(routers).collect(),
-            operator_state: components.iter().map(|c| vec![Value::Null; c.operator_cells.len()]).collect(),
+            operator_state: components
+                .iter()
+                .map(|c| vec![Value::Null; c.operator_cells.len()])
+                .collect(),
             results: vec![SinkResults::default(); components.len()],
             example: None,
             used_nondet: false,
@@ -263,7 +279,11 @@ impl ReorderedEvaluator {
     }
 
     /// Creates an evaluator and runs all records in event-time order.
-    fn by_event_time(dataflow: &Arc<Dataflow>, log: &InputLog, watermarks: &TupleWatermarks) -> Self {
+    fn by_event_time(
+        dataflow: &Arc<Dataflow>,
+        log: &InputLog,
+        watermarks: &TupleWatermarks,
+    ) -> Self {
         let mut watermarks = watermarks.clone();
         watermarks.iter_mut().for_each(|of| of.sort_unstable());
         let mut pass = ReorderedEvaluator::new(dataflow);
@@ -330,7 +350,8 @@ impl ReorderedEvaluator {
             let mut second_pass = ReorderedEvaluator::new(&self.dataflow);
             second_pass.is_relevant.fill(true);
             second_pass.watermarks.clone_from(&self.watermarks);
-            second_pass.example = reordered.first_missing_in(of_run).map(|output| (at, output, Vec::new()));
+            second_pass.example =
+                reordered.first_missing_in(of_run).map(|output| (at, output, Vec::new()));
             run(&mut second_pass);
             let example = second_pass.example.map(|(.., values)| OutputRow(values));
             let component = ComponentId(at as u16);
@@ -404,13 +425,27 @@ impl ReorderedEvaluator {
         if !self.is_valid() {
             return;
         }
-        let ReorderedEvaluator { dataflow, code, tables, inboxes, arenas, is_relevant: matters, routers: ways, operator_state: own, used_nondet: asked, .. } = self;
+        let ReorderedEvaluator {
+            dataflow,
+            code,
+            tables,
+            inboxes,
+            arenas,
+            is_relevant: matters,
+            routers: ways,
+            operator_state: own,
+            used_nondet: asked,
+            ..
+        } = self;
         let watermarks = self.watermarks.as_ref();
         let mut arena = std::mem::take(&mut arenas[at]);
         let mut replay = BlockReplay {
             component,
             routing: &dataflow.routing[at],
-            has_relevant_subscriber: dataflow.routing[at].outlets.iter().any(|of| matters[usize::from(of.to)]),
+            has_relevant_subscriber: dataflow.routing[at]
+                .outlets
+                .iter()
+                .any(|of| matters[usize::from(of.to)]),
             is_relevant: matters,
             routers: &mut ways[at],
             inboxes,
@@ -429,11 +464,19 @@ impl ReorderedEvaluator {
         });
         let emitted: Vec<&[Value]> = emitted.collect();
         let outcome = match &mut code[at] {
-            UserCode::Spout(spout) => replay.run_spout(spout.as_mut(), &mut own[at], first, records),
+            UserCode::Spout(spout) => {
+                replay.run_spout(spout.as_mut(), &mut own[at], first, records)
+            }
             UserCode::Bolt(bolt) => {
                 let state = (tables[at].as_mut().map(Arc::make_mut), &mut own[at][..]);
                 let tuple_watermarks = watermarks.as_ref().map(|all| &all[at][..]);
-                replay.run_bolt(bolt.as_mut(), (&inbox, tuple_watermarks), &emitted, dataflow, state)
+                replay.run_bolt(
+                    bolt.as_mut(),
+                    (&inbox, tuple_watermarks),
+                    &emitted,
+                    dataflow,
+                    state,
+                )
             }
             UserCode::Sink => {
                 let example = self.example.as_mut().filter(|(sink, ..)| *sink == at);
@@ -535,18 +578,25 @@ impl BlockReplay<'_> {
             let QueuedTuple { input, time, arena_offset: at, arity, .. } = run[0];
             let feed = &feeds[usize::from(input)];
             if let Some(met) = watermarks {
-                self.fire_timers(bolt, table.as_deref_mut(), operator_state, time.saturating_sub(1))?;
+                self.fire_timers(
+                    bolt,
+                    table.as_deref_mut(),
+                    operator_state,
+                    time.saturating_sub(1),
+                )?;
                 let values = &emitted[feed.from][at as usize..][..usize::from(arity)];
                 let tuple = TupleWatermark::fingerprint_of(input, values);
                 let count = occurrences.entry(tuple).or_default();
                 let entry = TupleWatermark::find(met, tuple, *count);
-                *self.missed_late_tuple |= entry.is_some_and(|met| met.was_late_before_restart(time));
+                *self.missed_late_tuple |=
+                    entry.is_some_and(|met| met.was_late_before_restart(time));
                 let recorded = entry.map_or(BEGINNING, |met| met.watermark);
                 *count += 1;
                 (self.time, self.watermark) = (time, recorded.max(time.saturating_sub(1)));
             }
             let table = table.as_deref_mut().filter(|_| feed.is_keyed);
-            let outcome = self.execute_tuples(bolt, run, (feed, emitted[feed.from]), (table, operator_state));
+            let outcome =
+                self.execute_tuples(bolt, run, (feed, emitted[feed.from]), (table, operator_state));
             outcome.map_err(|error| (self.root, error))?;
         }
         match watermarks {
@@ -570,11 +620,17 @@ impl BlockReplay<'_> {
             (self.root, tuple.root, tuple.values) = (root, root, values);
             match &mut table {
                 None => Execution::new(&mut *self, None, operator_state).execute(bolt, &tuple)?,
-                Some(table) => {
-                    table.with_row(hash, key_of(values, feed.key_fields, &mut key_buffer), |row| {
-                        (true, Execution::new(&mut *self, Some(row), operator_state).execute(bolt, &tuple))
-                    })?
-                }
+                Some(table) => table.with_row(
+                    hash,
+                    key_of(values, feed.key_fields, &mut key_buffer),
+                    |row| {
+                        (
+                            true,
+                            Execution::new(&mut *self, Some(row), operator_state)
+                                .execute(bolt, &tuple),
+                        )
+                    },
+                )?,
             }
         }
         Ok(())
@@ -590,7 +646,8 @@ impl BlockReplay<'_> {
         until: i64,
     ) -> Result<(), (Root, ComponentError)> {
         let slot = self.component.timing.timer_slot.unwrap_or_default();
-        let (domain, groups) = (TimeDomain::Event, 0..table.as_ref().map_or(0, |of| of.group_count()));
+        let (domain, groups) =
+            (TimeDomain::Event, 0..table.as_ref().map_or(0, |of| of.group_count()));
         while let Some(table) = table.as_deref_mut()
             && let Some((at, hash, key)) = table.next_timer(domain, until, groups.clone())
         {
@@ -635,7 +692,16 @@ impl BlockReplay<'_> {
     #[inline(never)]
     fn route(&mut self, stream: u16, direct: Option<TaskId>, values: &[Value]) {
         let BlockReplay {
-            component, routing: part, is_relevant: matters, routers: ways, inboxes, arena, root, time, event_time_error: untimed, ..
+            component,
+            routing: part,
+            is_relevant: matters,
+            routers: ways,
+            inboxes,
+            arena,
+            root,
+            time,
+            event_time_error: untimed,
+            ..
         } = &mut *self;
         if let Some((_, field, _)) = component.timing.source.filter(|(of, ..)| of.0 == stream) {
             match &values[usize::from(field)] {
@@ -665,7 +731,8 @@ impl BlockReplay<'_> {
                 (Grouping::Direct, None) | (_, Some(_)) => (0, 0),
                 (_, None) => (1, 0),
             };
-            let tuple = QueuedTuple { root, hash, arena_offset: at, arity, input: outlet.input, time };
+            let tuple =
+                QueuedTuple { root, hash, arena_offset: at, arity, input: outlet.input, time };
             (0..copies).for_each(|_| inboxes[to].push(tuple));
             reached |= copies > 0;
         }

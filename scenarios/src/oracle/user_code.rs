@@ -137,7 +137,11 @@ pub(crate) struct Execution<'a, O> {
 
 impl<'a, O: ExecutionHost> Execution<'a, O> {
     #[inline]
-    pub(crate) fn new(out: O, row: Option<KeyRow<'a>>, operator_state: &'a mut [Value]) -> Execution<'a, O> {
+    pub(crate) fn new(
+        out: O,
+        row: Option<KeyRow<'a>>,
+        operator_state: &'a mut [Value],
+    ) -> Execution<'a, O> {
         let (clock, changed, undeclared, failed) = (None, false, None, false);
         Execution { out, row, operator_state, clock, changed, undeclared, failed }
     }
@@ -189,7 +193,9 @@ impl<O: ExecutionHost> Collector for Execution<'_, O> {
 
 impl<O: ExecutionHost> SpoutContext for Execution<'_, O> {
     fn state(&mut self) -> &mut Value {
-        self.operator_state.first_mut().expect("a spout that has not declared its state fails in the engine")
+        self.operator_state
+            .first_mut()
+            .expect("a spout that has not declared its state fails in the engine")
     }
 }
 
@@ -230,7 +236,9 @@ impl<O: ExecutionHost> BoltContext for Execution<'_, O> {
     fn update(&mut self, cell: &Cell, change: &mut dyn FnMut(&mut Value)) {
         let slot = usize::from(cell.slot);
         match &mut self.row {
-            _ if !cell.kind.is_keyed() && slot < self.operator_state.len() => change(&mut self.operator_state[slot]),
+            _ if !cell.kind.is_keyed() && slot < self.operator_state.len() => {
+                change(&mut self.operator_state[slot])
+            }
             Some(row) if cell.kind.is_keyed() && slot < row.cells.len() => {
                 self.changed |= row.update(slot, change);
             }

@@ -19,7 +19,7 @@ use stormglass_format::scenario::{Guarantee, Medium, Scenario};
 use super::dataflow::Dataflow;
 use super::order_free::event_times;
 use super::results::SinkResults;
-use crate::checkers::checker::{RunDescription, Findings};
+use crate::checkers::checker::{Findings, RunDescription};
 use crate::checkers::data_plane::late_tuples::LateEntry;
 use crate::checkers::finding::{Finding, Name, OutputRow, UserText};
 use crate::checkers::recovery::mechanism::RecoveryChecker;
@@ -83,7 +83,9 @@ impl WholeInputCheck {
                 let subject = || self.dataflow.subject_of(sink.id);
                 found.into_iter().for_each(|what| findings.report(subject(), what, []));
             });
-            findings.checks.push(CheckFacts::new(CheckKind::WholeInput, result).with_subject(&sink.name));
+            findings
+                .checks
+                .push(CheckFacts::new(CheckKind::WholeInput, result).with_subject(&sink.name));
         }
     }
 
@@ -133,7 +135,11 @@ impl WholeInputCheck {
     }
 
     /// Checks that the job has published its final table, and returns the reason to skip otherwise.
-    fn check_table_is_final(&self, recovery: &dyn RecoveryChecker, end: &RunEnd<'_>) -> Result<(), Skipped> {
+    fn check_table_is_final(
+        &self,
+        recovery: &dyn RecoveryChecker,
+        end: &RunEnd<'_>,
+    ) -> Result<(), Skipped> {
         let components = self.dataflow.topology.components();
         let has_event_time = components.iter().any(|of| of.timing.watermark_slot.is_some());
         if !recovery.has_finished() {
@@ -183,7 +189,11 @@ impl WholeInputCheck {
     }
 
     /// Returns the records of each spout, with the watermarks that they saw.
-    fn input_records(&self, recovery: &dyn RecoveryChecker, late: &[LateEntry]) -> Vec<ReadRecord<'_>> {
+    fn input_records(
+        &self,
+        recovery: &dyn RecoveryChecker,
+        late: &[LateEntry],
+    ) -> Vec<ReadRecord<'_>> {
         let topology = &*self.dataflow.topology;
         let is_spout = |component: &Component| component.inputs.is_empty();
         // Consider only bolts next to spouts: further downstream, watermarks depend on bolt speed.
@@ -192,7 +202,8 @@ impl WholeInputCheck {
         });
         let mut watermarks: BTreeMap<Root, i64> = BTreeMap::new();
         for bolt in first_bolts {
-            let evaluated = recovery.oracle_results().map(|of| &of.watermarks[usize::from(bolt.id.0)]);
+            let evaluated =
+                recovery.oracle_results().map(|of| &of.watermarks[usize::from(bolt.id.0)]);
             let reported = late.iter().filter(|late| late.1.bolt == bolt.name);
             let reported = reported.map(|late| (late.0, late.1.watermark));
             let evaluated = evaluated.into_iter().flatten().map(|met| (met.root, met.watermark));
@@ -210,7 +221,8 @@ impl WholeInputCheck {
                     spout: &spout.name,
                     partition,
                     record,
-                    watermark: watermarks.get(&Root::new(partition, offset)).copied().unwrap_or(BEGINNING),
+                    watermark:
+                        watermarks.get(&Root::new(partition, offset)).copied().unwrap_or(BEGINNING),
                 }));
             }
         }

@@ -167,8 +167,10 @@ impl RunOutcome {
                 None => Err(Skipped::NoSample),
                 Some(_) => Ok(()),
             };
-            self.checks
-                .push(CheckFacts::new(CheckKind::Thresholds, result).with_subject(threshold.metric.name()));
+            self.checks.push(
+                CheckFacts::new(CheckKind::Thresholds, result)
+                    .with_subject(threshold.metric.name()),
+            );
         }
     }
     /// Whether a check ran, at least for one of its subjects.

@@ -1,6 +1,6 @@
 //! Compares the metrics of a run with the thresholds of its scenario.
 
-use stormglass_format::scenario::{MetricValue, Metric, Threshold};
+use stormglass_format::scenario::{Metric, MetricValue, Threshold};
 
 use super::{Quantiles, RunOutcome, Verdict};
 use crate::checkers::finding::{Finding, Subject, Violation};

@@ -11,7 +11,7 @@ use stormglass_format::scenario::Phase;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Instant;
 
-use crate::outcome::recording::{CheckpointHistory, CheckpointEnd, TaskCheckpointHistory};
+use crate::outcome::recording::{CheckpointEnd, CheckpointHistory, TaskCheckpointHistory};
 
 /// Number of checkpoints that are tracked. No more than this are ever pending at once.
 const MAX_TRACKED: usize = 4;
@@ -110,15 +110,21 @@ impl CheckpointTracker {
         match *observation {
             Observation::CheckpointTriggered { checkpoint, .. } => self.begin(checkpoint, now),
             Observation::Stepped { step, task, checkpoint, .. } => match step {
-                CheckpointStep::Aligning => self.advance(checkpoint, task, SnapshotProgress::Aligning),
-                CheckpointStep::Uploading => self.advance(checkpoint, task, SnapshotProgress::Uploading),
+                CheckpointStep::Aligning => {
+                    self.advance(checkpoint, task, SnapshotProgress::Aligning)
+                }
+                CheckpointStep::Uploading => {
+                    self.advance(checkpoint, task, SnapshotProgress::Uploading)
+                }
                 CheckpointStep::Notified => {
                     self.advance(checkpoint, task, SnapshotProgress::Notified);
                     self.finish_if_notified(checkpoint);
                 }
                 CheckpointStep::BarrierSent => {}
             },
-            Observation::Cut { task, checkpoint, .. } => self.advance(checkpoint, task, SnapshotProgress::Snapshotted),
+            Observation::Cut { task, checkpoint, .. } => {
+                self.advance(checkpoint, task, SnapshotProgress::Snapshotted)
+            }
             Observation::CheckpointAcked { checkpoint, task, .. } => {
                 self.advance(checkpoint, task, SnapshotProgress::Acknowledged);
             }
@@ -159,8 +165,11 @@ impl CheckpointTracker {
             self.recent.pop_front();
         }
         let mut tasks_at_step = [0; SnapshotProgress::Notified as usize + 1];
-        tasks_at_step[SnapshotProgress::NotStarted as usize] =
-            self.initial_progress.iter().filter(|come| **come == SnapshotProgress::NotStarted).count() as u16;
+        tasks_at_step[SnapshotProgress::NotStarted as usize] = self
+            .initial_progress
+            .iter()
+            .filter(|come| **come == SnapshotProgress::NotStarted)
+            .count() as u16;
         self.recent.push_back(TrackedCheckpoint {
             checkpoint,
             triggered,
@@ -178,7 +187,8 @@ impl CheckpointTracker {
         let to_notify = self.tasks_to_notify;
         if let Some(tracked) = self.find(checkpoint) {
             let notified = tracked.tasks_at_step[SnapshotProgress::Notified as usize];
-            tracked.is_finished |= tracked.is_complete && to_notify.is_some_and(|told| notified >= told);
+            tracked.is_finished |=
+                tracked.is_complete && to_notify.is_some_and(|told| notified >= told);
         }
     }
 
@@ -233,7 +243,8 @@ impl TrackedCheckpoint {
 
     /// Whether all participating tasks have acknowledged.
     fn is_acknowledged(&self) -> bool {
-        self.count_reached(SnapshotProgress::Acknowledged) == self.count_reached(SnapshotProgress::NotStarted)
+        self.count_reached(SnapshotProgress::Acknowledged)
+            == self.count_reached(SnapshotProgress::NotStarted)
     }
 
     pub(crate) fn phase(&self) -> Phase {
@@ -266,7 +277,9 @@ impl TrackedCheckpoint {
     /// Returns a task that has not acknowledged, preferably one that has not even taken its
     /// snapshot.
     pub(crate) fn slowest(&self) -> Option<TaskId> {
-        self.tasks_before(SnapshotProgress::Snapshotted).next().or_else(|| self.tasks_before(SnapshotProgress::Acknowledged).next())
+        self.tasks_before(SnapshotProgress::Snapshotted)
+            .next()
+            .or_else(|| self.tasks_before(SnapshotProgress::Acknowledged).next())
     }
 
     pub(crate) fn last_acknowledged(&self) -> Option<TaskId> {
@@ -339,13 +352,18 @@ impl Recording {
     }
 
     /// Returns the history of a task in a checkpoint, creating it if necessary.
-    fn task_history(&mut self, checkpoint: CheckpointId, task: TaskId) -> Option<&mut TaskCheckpointHistory> {
+    fn task_history(
+        &mut self,
+        checkpoint: CheckpointId,
+        task: TaskId,
+    ) -> Option<&mut TaskCheckpointHistory> {
         let at = self.index_of(checkpoint)?;
         let parts = &mut self.checkpoints[at].parts;
         let at = match parts.binary_search_by_key(&task, |part| part.task) {
             Ok(at) => at,
             Err(at) => {
-                parts.insert(at, TaskCheckpointHistory { task, ..TaskCheckpointHistory::default() });
+                parts
+                    .insert(at, TaskCheckpointHistory { task, ..TaskCheckpointHistory::default() });
                 at
             }
         };

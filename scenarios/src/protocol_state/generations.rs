@@ -34,7 +34,9 @@ enum JobState {
     Starting,
     Running,
     /// The generation must be replaced. `ran` is whether it had reached `Running`.
-    Failed { ran: bool },
+    Failed {
+        ran: bool,
+    },
     /// The generation has failed, and the job waits for its restart delay.
     Delayed,
     Ended,
@@ -77,7 +79,13 @@ impl GenerationTracker {
                 self.last_restored = None;
                 self.silenced.clear();
                 let (granted, running, tasks) = (now, None, Vec::new());
-                self.history.push(GenerationHistory { generation, granted, running, restore, tasks });
+                self.history.push(GenerationHistory {
+                    generation,
+                    granted,
+                    running,
+                    restore,
+                    tasks,
+                });
             }
             Observation::Assigned { generation, task, node } => {
                 let last = self.history.last_mut().filter(|last| last.generation == generation);
@@ -92,7 +100,8 @@ impl GenerationTracker {
                 if generation == self.generation {
                     self.state = JobState::Running;
                 }
-                if let Some(entry) = self.history.iter_mut().rfind(|of| of.generation == generation) {
+                if let Some(entry) = self.history.iter_mut().rfind(|of| of.generation == generation)
+                {
                     entry.running.get_or_insert(now);
                 }
             }

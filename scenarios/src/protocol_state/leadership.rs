@@ -83,7 +83,9 @@ impl LeaderTracker {
             {
                 self.joint_index = joint.then_some(index);
             }
-            RaftPoint::Truncated { from } => self.joint_index = self.joint_index.filter(|joint| *joint < from),
+            RaftPoint::Truncated { from } => {
+                self.joint_index = self.joint_index.filter(|joint| *joint < from)
+            }
             RaftPoint::SnapshotSent { to, .. } if is_leader => self.snapshot_target = Some(to),
             RaftPoint::SnapshotInstalled { .. } => self.snapshot_target = None,
             _ => {}

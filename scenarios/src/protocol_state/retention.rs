@@ -26,7 +26,9 @@ impl<T> Retention<T> {
         self.retained.push((checkpoint, kind, value));
         while self.retained.len() > self.limit {
             let base = self.retained.iter().rposition(|(_, kind, _)| !kind.is_savepoint());
-            let Some(oldest) = (0..self.retained.len() - 1).find(|at| Some(*at) != base) else { break };
+            let Some(oldest) = (0..self.retained.len() - 1).find(|at| Some(*at) != base) else {
+                break;
+            };
             self.retained.remove(oldest);
         }
     }

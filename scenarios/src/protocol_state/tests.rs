@@ -209,7 +209,11 @@ fn an_outage_goes_through_its_phases() {
     assert_eq!(at(tracker.grant(2)), Phase::Restore);
     assert_eq!(at(tracker.run(1)), Phase::Restore, "an older generation runs");
     tracker.restored(1, 2).restored(2, 1).restored(3, 2);
-    assert_eq!(tracker.generations.restoring_task(), Some(TaskId(2)), "that was an older generation's");
+    assert_eq!(
+        tracker.generations.restoring_task(),
+        Some(TaskId(2)),
+        "that was an older generation's"
+    );
     assert_eq!(at(tracker.suspect(2)), Phase::Decision);
     assert_eq!(at(tracker.grant(3)), Phase::Restore);
     (1..=TASKS).for_each(|task| _ = tracker.restored(task, 3));
@@ -291,7 +295,10 @@ fn leadership_goes_through_its_phases() {
     assert_eq!(tracker.observe_raft(LEADER, member(10, true)), Phase::MembershipChange);
     assert_eq!(tracker.observe_raft(LEADER, member(11, false)), Phase::Serving);
     assert_eq!(tracker.observe_raft(OTHER, member(10, true)), Phase::MembershipChange);
-    assert_eq!(tracker.observe_raft(OTHER, RaftPoint::Truncated { from: Index(10) }), Phase::Serving);
+    assert_eq!(
+        tracker.observe_raft(OTHER, RaftPoint::Truncated { from: Index(10) }),
+        Phase::Serving
+    );
 
     let begins = RaftPoint::TransferBegan { to: ReplicaId(1) };
     assert_eq!(tracker.observe_raft(LEADER, begins), Phase::Transferring);

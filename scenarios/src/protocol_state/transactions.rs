@@ -25,7 +25,8 @@ impl TransactionTracker {
     /// Records staged outputs, which all belong to one transaction.
     #[inline]
     pub(crate) fn on_staged(&mut self, observations: &[Observation]) {
-        let Some(&Observation::Staged { task, generation, checkpoint, .. }) = observations.first() else {
+        let Some(&Observation::Staged { task, generation, checkpoint, .. }) = observations.first()
+        else {
             return;
         };
         let key = (task, generation, checkpoint);
@@ -69,8 +70,11 @@ impl TransactionTracker {
             {
                 // The transaction of an aborted checkpoint is covered by the next checkpoint of its
                 // generation.
-                let covered = |(_, by, ends): TransactionKey| by == generation && ends <= checkpoint;
-                self.pre_committed.iter_mut().for_each(|(name, complete)| *complete |= covered(*name));
+                let covered =
+                    |(_, by, ends): TransactionKey| by == generation && ends <= checkpoint;
+                self.pre_committed
+                    .iter_mut()
+                    .for_each(|(name, complete)| *complete |= covered(*name));
             }
             _ => {}
         }
@@ -95,7 +99,8 @@ impl TransactionTracker {
     /// Returns the phase of the transactions of one checkpoint, or of all if `checkpoint` is
     /// `None`.
     pub(crate) fn phase(&self, checkpoint: Option<CheckpointId>) -> Phase {
-        let is_selected = |((.., ends), _): &&(TransactionKey, bool)| checkpoint.is_none_or(|of| of == *ends);
+        let is_selected =
+            |((.., ends), _): &&(TransactionKey, bool)| checkpoint.is_none_or(|of| of == *ends);
         let phases = self.pre_committed.iter().filter(is_selected).map(|(_, complete)| *complete);
         match phases.max() {
             None => Phase::SinksOpen,

@@ -28,7 +28,8 @@ impl Setup {
             other.setup = other.setup.clone().without_faults();
         }
         (self.rows, self.expected) = (RowRecording::None, Arc::default());
-        (self.record_control_events, self.record_causes, self.record_history, self.fail_fast) = (false, false, false, false);
+        (self.record_control_events, self.record_causes, self.record_history, self.fail_fast) =
+            (false, false, false, false);
         self
     }
 }
@@ -38,7 +39,9 @@ impl Run {
     pub(super) fn with_baseline(setup: Setup) -> Run {
         if setup.plan.faults.is_empty() && setup.plan.rare_events.is_empty() {
             let mut run = Run::start(setup);
-            run.for_each_topology(|run| run.recovery_measurement = RecoveryMeasurement::WithoutFaults);
+            run.for_each_topology(|run| {
+                run.recovery_measurement = RecoveryMeasurement::WithoutFaults
+            });
             return run;
         }
         let mut fault_free = Run::start(setup.clone().without_faults());
@@ -110,7 +113,9 @@ impl Run {
         let timeliness = match (self.recovery_measurement, &metrics.timeliness) {
             (RecoveryMeasurement::Off, _) => return no_recoveries(RecoveryTime::NotMeasured),
             _ if faults.is_empty() && !failed => return no_recoveries(RecoveryTime::NoFaults),
-            (RecoveryMeasurement::Impossible(why), _) => return no_recoveries(RecoveryTime::Unknown(why)),
+            (RecoveryMeasurement::Impossible(why), _) => {
+                return no_recoveries(RecoveryTime::Unknown(why));
+            }
             (RecoveryMeasurement::On, Some(timeliness)) => timeliness,
             _ => return no_recoveries(RecoveryTime::Unknown(UnknownRecovery::BaselineRestarts)),
         };

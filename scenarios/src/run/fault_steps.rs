@@ -5,7 +5,7 @@ use stormglass_format::scenario::{Among, PowerDomain, Role, Shape, Ways};
 use stormglass_format::units::{Drift, SignedSpan};
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::fault::{
-    Break, ClockStep, DiskFailure, Fault, Links, MessageAction, Party, Impairment, partition,
+    Break, ClockStep, DiskFailure, Fault, Impairment, Links, MessageAction, Party, partition,
 };
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::net::Latency;
@@ -93,12 +93,14 @@ impl Run {
             Action::LosePackets { ways, share, run, .. } => {
                 degrade(ways, Impairment { loss_ppm: share.0, loss_burst: *run, ..healthy() })
             }
-            Action::DuplicatePackets { ways, share, late, .. } => {
-                degrade(ways, Impairment { duplicate_ppm: share.0, duplicate_delay: *late, ..healthy() })
-            }
-            Action::ReorderPackets { ways, share, late, .. } => {
-                degrade(ways, Impairment { reorder_ppm: share.0, reorder_extra: *late, ..healthy() })
-            }
+            Action::DuplicatePackets { ways, share, late, .. } => degrade(
+                ways,
+                Impairment { duplicate_ppm: share.0, duplicate_delay: *late, ..healthy() },
+            ),
+            Action::ReorderPackets { ways, share, late, .. } => degrade(
+                ways,
+                Impairment { reorder_ppm: share.0, reorder_extra: *late, ..healthy() },
+            ),
             Action::CorruptPackets { ways, share, .. } => {
                 degrade(ways, Impairment { corrupt_ppm: share.0, ..healthy() })
             }
@@ -203,15 +205,17 @@ impl Run {
                 steps
             }
             Action::CrashMachine { down, leaves } => {
-                let leaves =
-                    leaves.map(|leaves| (Span::ZERO, Fault::NextPowerLoss { machine, mode: leaves }));
+                let leaves = leaves
+                    .map(|leaves| (Span::ZERO, Fault::NextPowerLoss { machine, mode: leaves }));
                 leaves.into_iter().chain([off(machine), on(*down)]).collect()
             }
             Action::WipeAndRejoin { down } => {
                 vec![off(machine), (Span::ZERO, Fault::WipeDisk { machine }), on(*down)]
             }
             Action::PowerLoss { of, down, stagger } => {
-                let Some((rack, zone)) = self.layout.rack_and_zone(machine) else { return Vec::new() };
+                let Some((rack, zone)) = self.layout.rack_and_zone(machine) else {
+                    return Vec::new();
+                };
                 let domain = match of {
                     PowerDomain::Rack => self.layout.rack(rack),
                     PowerDomain::Zone => self.layout.zone(zone),

@@ -17,7 +17,10 @@ use crate::outcome::recording::FaultInterval;
 
 impl Run {
     /// Injects a fault whose trigger has fired, and schedules its later steps.
-    pub(super) fn inject_planned(&mut self, FiredFault { fault, target, context, observation }: FiredFault) {
+    pub(super) fn inject_planned(
+        &mut self,
+        FiredFault { fault, target, context, observation }: FiredFault,
+    ) {
         let now = self.world.now();
         let planned = &self.setup.plan.faults[fault];
         let observation = Some(observation).filter(|number| *number > 0);
@@ -62,14 +65,24 @@ impl Run {
         for (after, step) in steps {
             match after.is_zero() {
                 true => self.inject_step(fault, &step),
-                false => self.scheduled_steps.push(ScheduledStep { at: now + after, plan_index: fault, fault: step }),
+                false => self.scheduled_steps.push(ScheduledStep {
+                    at: now + after,
+                    plan_index: fault,
+                    fault: step,
+                }),
             }
         }
         let state = &self.faults[fault];
         if state.has_hit || !state.armed.is_empty() {
             let repeats = matches!(action.kind(), ActionKind::CrashLoop);
-            let injected =
-                InjectedFault { fault: fault + 1, at: now, until: action_end.max(last), node, offsets, repeats };
+            let injected = InjectedFault {
+                fault: fault + 1,
+                at: now,
+                until: action_end.max(last),
+                node,
+                offsets,
+                repeats,
+            };
             let observer = self.world.watcher_mut();
             observer.metrics.restarts.on_fault(injected);
         }
@@ -80,7 +93,8 @@ impl Run {
     pub(super) fn inject_due_steps(&mut self) {
         let now = self.world.now();
         while let Some(at) = self.scheduled_steps.iter().position(|later| later.at <= now) {
-            let ScheduledStep { plan_index: number, fault: what, .. } = self.scheduled_steps.remove(at);
+            let ScheduledStep { plan_index: number, fault: what, .. } =
+                self.scheduled_steps.remove(at);
             self.inject_step(number, &what);
             let crashed = match what {
                 Fault::Crash { node } => Some(node),
@@ -90,8 +104,14 @@ impl Run {
             if let Some(node) = crashed {
                 let observer = self.world.watcher_mut();
                 let offsets = observer.metrics.max_offsets().to_vec();
-                let injected =
-                    InjectedFault { fault: number + 1, at: now, until: now, node, offsets, repeats: false };
+                let injected = InjectedFault {
+                    fault: number + 1,
+                    at: now,
+                    until: now,
+                    node,
+                    offsets,
+                    repeats: false,
+                };
                 observer.metrics.restarts.on_fault(injected);
             }
             self.record_lifetimes();

@@ -21,7 +21,9 @@ use stormglass_sim::time::{Instant, Span};
 
 use super::Run;
 use super::fault_effects::FaultState;
-use crate::checkers::checker::{RunnableTask, ClusterSnapshot, ReplicaStatus, AckerStatus, UploadStatus};
+use crate::checkers::checker::{
+    AckerStatus, ClusterSnapshot, ReplicaStatus, RunnableTask, UploadStatus,
+};
 use crate::checkers::checkpoints::files::FileDefect;
 use crate::checkers::finding::Witness;
 use crate::checkers::pending::Pending;
@@ -46,7 +48,8 @@ impl Run {
         let now = self.world.now();
         let since = std::mem::replace(&mut self.disturbed_until, now);
         let turnover = self.world.lifecycle_changes();
-        let is_unchanged = self.faults.is_empty() && self.down.0 == turnover && self.down.1.is_empty();
+        let is_unchanged =
+            self.faults.is_empty() && self.down.0 == turnover && self.down.1.is_empty();
         if !is_unchanged || now >= self.next_inspection {
             self.update_disturbed(since, now);
         }
@@ -171,10 +174,12 @@ impl Run {
             if worker.generation() != self.world.watcher().protocols.generations.generation {
                 continue;
             }
-            all.extend(worker.pending_trees().filter(|(_, trees)| *trees > 0).map(|(task, trees)| {
-                let read = self.world.watcher().metrics.executions(task);
-                AckerStatus { task, node, trees, records_read: read }
-            }));
+            all.extend(worker.pending_trees().filter(|(_, trees)| *trees > 0).map(
+                |(task, trees)| {
+                    let read = self.world.watcher().metrics.executions(task);
+                    AckerStatus { task, node, trees, records_read: read }
+                },
+            ));
         }
         all
     }
@@ -200,9 +205,14 @@ impl Run {
         let NetworkSettings { patience, keepalive, .. } = self.setup.scenario.network;
         let RunObserver { metrics, protocols, .. } = world.watcher();
         let brokers = self.layout.nodes(Role::Broker);
-        let role_calm_since =
-            |role| self.layout.iter_nodes(role).map(|node| calm_since_of(&node)).fold(Instant::ZERO, Ord::max);
-        let (brokers_calm, coordinators_calm) = (role_calm_since(Role::Broker), role_calm_since(Role::Coordinator));
+        let role_calm_since = |role| {
+            self.layout
+                .iter_nodes(role)
+                .map(|node| calm_since_of(&node))
+                .fold(Instant::ZERO, Ord::max)
+        };
+        let (brokers_calm, coordinators_calm) =
+            (role_calm_since(Role::Broker), role_calm_since(Role::Coordinator));
         // The lag is unknown here: only the queue knows which source gets the next record, and only
         // the name node knows what was appended to files.
         let medium = self.setup.scenario.input.medium;
@@ -213,8 +223,8 @@ impl Run {
         // Without a broker, records arrive by the clock of the reader's machine, which may be slow.
         let drift_ppm =
             if in_files || medium == Medium::Spout { self.setup.scenario.clock.drift.0 } else { 0 };
-        let arrived =
-            Instant::ZERO + now.since(Instant::ZERO).scale(1_000_000 - u64::from(drift_ppm), 1_000_000);
+        let arrived = Instant::ZERO
+            + now.since(Instant::ZERO).scale(1_000_000 - u64::from(drift_ppm), 1_000_000);
         let input_calm = match medium {
             Medium::StoredFiles => brokers_calm.max(role_calm_since(Role::Store)),
             _ => brokers_calm,
@@ -246,7 +256,12 @@ impl Run {
                     Some(awaited) => calm_since_of(&node).max(awaited) + patience.max(keepalive),
                     None => calm_since_of(&node),
                 };
-                all.push(RunnableTask { task, node, executed: metrics.executions(task), healthy_since: calm_since });
+                all.push(RunnableTask {
+                    task,
+                    node,
+                    executed: metrics.executions(task),
+                    healthy_since: calm_since,
+                });
             }
         }
         all
@@ -255,7 +270,8 @@ impl Run {
     /// Returns a worker in the current assignment whose supervisor is not a cluster member.
     fn non_member_worker(&self) -> Option<(Generation, NodeId)> {
         let metadata = self.newest_metadata()?;
-        let current = metadata.assignment().filter(|of| of.goal_version == metadata.goal().version)?;
+        let current =
+            metadata.assignment().filter(|of| of.goal_version == metadata.goal().version)?;
         let members = ascending(metadata.supervisors().map(|supervisor| supervisor.machine));
         let is_member = |node: &NodeId| members.binary_search(&node.machine).is_ok();
         let workers = current.workers.iter().map(|(worker, _)| *worker);
@@ -288,7 +304,8 @@ impl Run {
             nodes.clone_from(&self.down.1);
         }
         // An operation that started on a slow disk can outlast the fault.
-        let targets = self.faults.iter().filter_map(|state| state.target_until).map(|(node, _)| node);
+        let targets =
+            self.faults.iter().filter_map(|state| state.target_until).map(|(node, _)| node);
         nodes.extend(targets.filter(|node| self.world.is_disk_slowed(node.machine)));
         for (planned, state) in active {
             let own = self.world.nodes().filter(|node| self.layout.contains(*node));
@@ -309,7 +326,8 @@ impl Run {
             ActionKind::Partition | ActionKind::PowerLoss | ActionKind::RollingRestart
         );
         let role = || self.layout.role_of(node).map(|(role, _)| role);
-        is_cluster_wide || target.machine == node.machine
+        is_cluster_wide
+            || target.machine == node.machine
             || action.to().is_some_and(|to| to.role().is_none() || to.role() == role())
     }
 
@@ -323,15 +341,19 @@ impl Run {
             since.sort_unstable();
             since.get(quorum(voters.len()) - 1).copied().unwrap_or(Instant::ZERO)
         };
-        let since = self.memberships().map(|(_, of)| majority_since(&of.voters).max(majority_since(&of.outgoing)));
+        let since = self
+            .memberships()
+            .map(|(_, of)| majority_since(&of.voters).max(majority_since(&of.outgoing)));
         since.max().unwrap_or(self.world.now())
     }
 
     /// Returns the membership of each coordinator that has read its log.
     fn memberships(&self) -> impl Iterator<Item = (NodeId, &Membership)> {
-        self.layout.iter_nodes(Role::Coordinator).filter_map(|node| match self.world.process(node)? {
-            Node::Coordinator(coordinator) => Some((node, coordinator.membership()?)),
-            _ => None,
+        self.layout.iter_nodes(Role::Coordinator).filter_map(|node| {
+            match self.world.process(node)? {
+                Node::Coordinator(coordinator) => Some((node, coordinator.membership()?)),
+                _ => None,
+            }
         })
     }
 
@@ -342,7 +364,9 @@ impl Run {
         };
         let leaders = self.layout.iter_nodes(Role::Broker).filter_map(process);
         let look = |(partition, epoch, broker)| {
-            let kept = process(broker)?.durable_end(partition).filter(|_| !self.may_have_lost_data(broker))?;
+            let kept = process(broker)?
+                .durable_end(partition)
+                .filter(|_| !self.may_have_lost_data(broker))?;
             Some(ReplicaStatus { partition, epoch, broker, records: kept })
         };
         leaders.flat_map(|leader| leader.in_sync()).filter_map(look).collect()
@@ -420,7 +444,8 @@ impl Run {
         if copies >= usize::from(self.setup.scenario.store.replication) {
             return None;
         }
-        let gone = (copies == 0).then(|| self.file_loss_proof(completed.checkpoint, file)).flatten();
+        let gone =
+            (copies == 0).then(|| self.file_loss_proof(completed.checkpoint, file)).flatten();
         let short = FileDefect::UnderReplicated(file.id.checkpoint, file.id.task);
         Some(gone.map_or(short, FileDefect::Lost))
     }
@@ -447,7 +472,8 @@ impl Run {
             let has = |node: &&NodeId| self.world.cached_file(node.machine, &path).is_some();
             let holders: Vec<NodeId> = stores.iter().filter(has).copied().collect();
             let lacks = |node: &&NodeId| {
-                self.world.durable_file(node.machine, &path).is_none() && !self.may_have_lost_data(**node)
+                self.world.durable_file(node.machine, &path).is_none()
+                    && !self.may_have_lost_data(**node)
             };
             let volatile: Vec<_> = holders.iter().filter(lacks).map(|at| (id, *at)).collect();
             self.volatile.extend(volatile);
@@ -465,7 +491,8 @@ impl Run {
         for file in files_of(&completed).filter(|file| file.id.checkpoint == completed.checkpoint) {
             let path = checkpoint_store::path_of(file.id);
             let lacks = |node: &NodeId| {
-                self.world.cached_file(node.machine, &path).is_none() && !self.may_have_lost_data(*node)
+                self.world.cached_file(node.machine, &path).is_none()
+                    && !self.may_have_lost_data(*node)
             };
             if let Some(store) = file.replicas.iter().map(|at| stores[usize::from(at)]).find(lacks)
             {

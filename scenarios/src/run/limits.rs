@@ -89,7 +89,8 @@ impl Run {
     pub(super) fn sample_limits(&mut self, now: Instant) {
         let Some(limits) = &mut self.limits else { return };
         let (observer, charged) = (self.world.watcher(), self.world.work().bytes);
-        let commits = observer.metrics.completed_checkpoints() + observer.metrics.committed_offsets();
+        let commits =
+            observer.metrics.completed_checkpoints() + observer.metrics.committed_offsets();
         let epoch = (commits, observer.protocols.generations.generation);
         if epoch != limits.epoch {
             (limits.epoch, limits.released) = (epoch, charged);

@@ -35,8 +35,8 @@ impl Run {
         let completed = world.watcher().metrics.completed_checkpoints();
         let phases = world.watcher().phases(now);
         let startup_phases = [Phase::Deployment, Phase::Restore, Phase::Rescale];
-        let is_waiting =
-            !phases.contains(Phase::BetweenCheckpoints) || startup_phases.iter().any(|of| phases.contains(*of));
+        let is_waiting = !phases.contains(Phase::BetweenCheckpoints)
+            || startup_phases.iter().any(|of| phases.contains(*of));
         if is_waiting {
             let machines = self.layout.machines().chain(self.layout.shared_machines());
             let devices = machines.flat_map(|of| Device::ALL.map(|device| (of, device)));

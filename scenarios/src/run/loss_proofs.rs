@@ -86,7 +86,11 @@ impl Run {
     }
 
     /// Returns a proof if no store has an intact copy of the file.
-    pub(super) fn file_loss_proof(&self, checkpoint: CheckpointId, file: &FileRef) -> Option<LossProof> {
+    pub(super) fn file_loss_proof(
+        &self,
+        checkpoint: CheckpointId,
+        file: &FileRef,
+    ) -> Option<LossProof> {
         let (stores, path) = (self.layout.nodes(Role::Store), checkpoint_store::path_of(file.id));
         let is_sound = |node: &NodeId| {
             let (cached, durable) = (
@@ -120,7 +124,8 @@ impl Run {
         let both = (1..).zip(self.setup.plan.faults.iter().zip(&self.faults));
         let culprit = both.filter(|(_, (planned, state))| {
             let resolved = state.resolved.as_ref();
-            let is_on_process = resolved.is_some_and(|struck| struck.target == process && struck.at <= at);
+            let is_on_process =
+                resolved.is_some_and(|struck| struck.target == process && struck.at <= at);
             is_on_process && planned.action.destroys()
         });
         culprit.last().map(|(number, _)| number)
@@ -131,6 +136,7 @@ impl Run {
         let Some((node, _)) = self.faults[number - 1].target_until else { return 0 };
         let process = self.layout.name(node);
         let damage = self.world.damage(node.machine).into_iter();
-        damage.filter(|damage| self.damaging_fault(&process, damage.at) == Some(number)).count() as u64
+        damage.filter(|damage| self.damaging_fault(&process, damage.at) == Some(number)).count()
+            as u64
     }
 }

@@ -106,7 +106,11 @@ impl ClusterLayout {
     pub(crate) fn sharing_workers(self, last: &ClusterLayout, machines: u16) -> Self {
         let NodeId { machine, port } = last.first_supervisor();
         let shared = Some(NodeId { machine, port: port + last.slots + 1 });
-        ClusterLayout { shared_supervisor: shared, workers: last.workers, ..self.with_offset(machines) }
+        ClusterLayout {
+            shared_supervisor: shared,
+            workers: last.workers,
+            ..self.with_offset(machines)
+        }
     }
 
     /// Returns the directory for the files of this topology's workers.
@@ -322,7 +326,11 @@ impl ClusterLayout {
         seed: u64,
         world: &mut World<Node, W>,
     ) {
-        assert_eq!(world.machine_count(), usize::from(self.first_machine), "the next machines are ours");
+        assert_eq!(
+            world.machine_count(),
+            usize::from(self.first_machine),
+            "the next machines are ours"
+        );
         // The operator's clock does not drift: operations are scheduled in true time, like faults.
         let operators = self.machines_of(Role::Operator);
         for (number, id) in (0..).zip(self.machines()) {
@@ -336,9 +344,9 @@ impl ClusterLayout {
                 _ => network.bandwidth,
             };
             let nic = nic.map(|bandwidth| bandwidth.0);
-            let (rack, zone) = self
-                .rack_and_zone(id)
-                .map_or((0, 0), |(rack, zone)| (self.first_machine + rack, self.first_machine + zone));
+            let (rack, zone) = self.rack_and_zone(id).map_or((0, 0), |(rack, zone)| {
+                (self.first_machine + rack, self.first_machine + zone)
+            });
             let spec = machine_spec(scenario);
             world.add_machine(MachineSpec { rack, zone, clock_ppm, wall_offset, nic, ..spec });
         }

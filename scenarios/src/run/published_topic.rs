@@ -164,7 +164,9 @@ impl TopicReader {
             ReceiverRequest::Write { id, batches } if self.is_sink_task(id.task) => {
                 self.write(now, *id, None, batches);
             }
-            ReceiverRequest::PreCommit { id, checkpoint, batches } if self.is_sink_task(id.task) => {
+            ReceiverRequest::PreCommit { id, checkpoint, batches }
+                if self.is_sink_task(id.task) =>
+            {
                 self.write(now, *id, Some(*checkpoint), batches);
             }
             // A restarted receiver has lost the transactions that were not durable.
@@ -173,7 +175,8 @@ impl TopicReader {
                     one.id.task == *task && one.id.generation < *generation && !one.is_durable
                 });
             }
-            ReceiverRequest::Append { first, data } | ReceiverRequest::Upsert { first, data, .. }
+            ReceiverRequest::Append { first, data }
+            | ReceiverRequest::Upsert { first, data, .. }
                 if self.is_sink_task(first.task) =>
             {
                 let records = self.to_records(now, first.task, std::slice::from_ref(data));
@@ -195,7 +198,10 @@ impl TopicReader {
         match *observation {
             Observation::PreCommitted { task, generation, checkpoint, .. } => {
                 let is_match = matcher(task, generation, Some(checkpoint));
-                self.writers.iter_mut().filter(|one| is_match(one)).for_each(|w| w.is_durable = true);
+                self.writers
+                    .iter_mut()
+                    .filter(|one| is_match(one))
+                    .for_each(|w| w.is_durable = true);
             }
             Observation::Published { task, generation, checkpoint, .. } => {
                 self.end_transactions(now, true, matcher(task, generation, Some(checkpoint)));
@@ -234,10 +240,18 @@ impl TopicReader {
                 transaction_timeout: self.transaction_timeout.as_millis(),
                 ..ProducerSettings::default()
             });
-            let begun = producer.init(&mut self.topics, to_millis(now)).and_then(|()| producer.begin());
+            let begun =
+                producer.init(&mut self.topics, to_millis(now)).and_then(|()| producer.begin());
             self.error = self.error.or(begun.err());
             let (checkpoint, is_durable, records, ended) = (None, false, 0, None);
-            let new = TransactionProducer { id, producer, checkpoint, is_durable, records, ended_at: ended };
+            let new = TransactionProducer {
+                id,
+                producer,
+                checkpoint,
+                is_durable,
+                records,
+                ended_at: ended,
+            };
             self.writers.push(new);
             self.writers.len() - 1
         });
@@ -276,7 +290,8 @@ impl TopicReader {
                 let partition = key.is_empty().then_some(index as u32);
                 let key = (!key.is_empty()).then(|| topic::write(&key));
                 let key = key.as_ref().map(String::as_bytes);
-                let record = TopicRecord::new(to_millis(now), key, Some(topic::write(values).as_bytes()));
+                let record =
+                    TopicRecord::new(to_millis(now), key, Some(topic::write(values).as_bytes()));
                 records.push(OutgoingRecord { topic: TOPIC_NAME.into(), partition, record });
             }
         }
@@ -299,7 +314,12 @@ impl TopicReader {
     }
 
     /// Commits or aborts the open transactions that match `filter`.
-    fn end_transactions(&mut self, now: Instant, commits: bool, filter: impl Fn(&TransactionProducer) -> bool) {
+    fn end_transactions(
+        &mut self,
+        now: Instant,
+        commits: bool,
+        filter: impl Fn(&TransactionProducer) -> bool,
+    ) {
         for position in 0..self.writers.len() {
             let writer = &mut self.writers[position];
             if writer.ended_at.is_some() || !filter(writer) {
@@ -336,7 +356,8 @@ impl TopicReader {
                     let written = &self.writer_offsets[partition];
                     let index = written.partition_point(|(first, _)| *first <= stored.offset) - 1;
                     let writer = self.writers.get(written[index].1);
-                    let wait = writer.and_then(|w| w.ended_at).map_or(Span::ZERO, |at| now.since(at));
+                    let wait =
+                        writer.and_then(|w| w.ended_at).map_or(Span::ZERO, |at| now.since(at));
                     if wait.is_zero() {
                         continue;
                     }

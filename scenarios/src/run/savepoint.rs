@@ -63,8 +63,13 @@ impl Savepoint {
         read: impl Fn(&FileRef) -> Option<Payload>,
     ) -> Result<Self, Diagnostic> {
         let inline = |part: &Arc<SnapshotHandle>| {
-            let data = read_snapshot(part, &read).map_err(|why| not_restorable(completed.checkpoint, &why))?;
-            Ok(Arc::new(SnapshotHandle { inline: Some(data), files: Vec::new(), ..(**part).clone() }))
+            let data = read_snapshot(part, &read)
+                .map_err(|why| not_restorable(completed.checkpoint, &why))?;
+            Ok(Arc::new(SnapshotHandle {
+                inline: Some(data),
+                files: Vec::new(),
+                ..(**part).clone()
+            }))
         };
         let original = completed;
         let completed = CompletedCheckpoint {
@@ -107,7 +112,11 @@ impl Savepoint {
     }
 
     /// Checks that `topology` has the same maximum parallelism and components as the savepoint.
-    pub(crate) fn check_compatible(&self, scenario: &Scenario, topology: &Topology) -> Result<(), Diagnostic> {
+    pub(crate) fn check_compatible(
+        &self,
+        scenario: &Scenario,
+        topology: &Topology,
+    ) -> Result<(), Diagnostic> {
         let fail = |path: &str, message: String, help: &str| {
             Err(scenario.origin.error_at_value(path, message).help(help))
         };
@@ -131,13 +140,19 @@ impl Savepoint {
     pub(crate) fn origin(&self, topology: &Topology) -> Arc<InitialSavepoint> {
         assert_eq!(topology.components().len(), self.task_ranges.len(), "it was compared before");
         let shape = self.task_ranges.iter().map(|(_, tasks)| tasks.clone()).collect();
-        Arc::new(InitialSavepoint { completed: Arc::clone(&self.completed), component_ranges: shape })
+        Arc::new(InitialSavepoint {
+            completed: Arc::clone(&self.completed),
+            component_ranges: shape,
+        })
     }
 }
 
 /// Reads a task's snapshot, which is inline, in one file, or in a base file plus increments. Fails
 /// if a file is lost or corrupt, or the snapshot contains in-flight data.
-fn read_snapshot(part: &SnapshotHandle, read: &impl Fn(&FileRef) -> Option<Payload>) -> Result<Payload, String> {
+fn read_snapshot(
+    part: &SnapshotHandle,
+    read: &impl Fn(&FileRef) -> Option<Payload>,
+) -> Result<Payload, String> {
     let read_intact = |file: &FileRef| {
         read(file).ok_or_else(|| format!("no store has a sound copy of file {}", file.id))
     };

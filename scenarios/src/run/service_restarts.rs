@@ -64,8 +64,10 @@ impl Run {
 
     fn failing_in_role(&self, role: Role) -> Option<CrashLoop> {
         let all = self.layout.nodes(role);
-        let keeps_exiting = |of: &&ServiceExits| of.count >= CRASH_LOOP_EXITS && of.last >= self.healed_at;
-        let failing = self.service_exits.iter().filter(|of| all.contains(&of.node)).filter(keeps_exiting);
+        let keeps_exiting =
+            |of: &&ServiceExits| of.count >= CRASH_LOOP_EXITS && of.last >= self.healed_at;
+        let failing =
+            self.service_exits.iter().filter(|of| all.contains(&of.node)).filter(keeps_exiting);
         let failing: Vec<&ServiceExits> = failing.collect();
         let (processes, of) = (failing.len(), all.len());
         let node = match failing[..] {
@@ -80,7 +82,8 @@ impl Run {
     fn is_held_down(&self, node: NodeId, now: Instant) -> bool {
         let name = self.layout.name(node);
         let mut both = self.setup.plan.faults.iter().zip(&self.faults);
-        let has_repair = self.scheduled_steps.iter().any(|later| later.fault == Fault::Start { node });
+        let has_repair =
+            self.scheduled_steps.iter().any(|later| later.fault == Fault::Start { node });
         has_repair
             || both.any(|(planned, state)| {
                 let lasting = planned.action.lasting().copied().unwrap_or(Span::ZERO);

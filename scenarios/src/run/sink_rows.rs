@@ -89,9 +89,9 @@ impl Run {
     pub(super) fn add_skipped_row_checks(&self, outcome: &mut RunOutcome) {
         if outcome.checks.iter().all(|of| of.check != CheckKind::ExpectedRows) {
             let skipped = CheckFacts::new(CheckKind::ExpectedRows, Err(Skipped::AlreadyDecided));
-            outcome
-                .checks
-                .extend(self.setup.expected.iter().map(|of| skipped.clone().with_subject(&of.sink)));
+            outcome.checks.extend(
+                self.setup.expected.iter().map(|of| skipped.clone().with_subject(&of.sink)),
+            );
         }
     }
 
@@ -108,9 +108,9 @@ impl Run {
                     events: Vec::new(),
                 }));
             });
-            outcome
-                .checks
-                .push(CheckFacts::new(CheckKind::ExpectedRows, result).with_subject(&expected.sink));
+            outcome.checks.push(
+                CheckFacts::new(CheckKind::ExpectedRows, result).with_subject(&expected.sink),
+            );
         }
         Some(violations).filter(|all| !all.is_empty())
     }

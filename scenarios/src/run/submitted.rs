@@ -25,7 +25,7 @@ use stormglass_sim::time::{Instant, Span};
 use stormglass_topologies::Registry;
 
 use super::{Run, Setup, upstream};
-use crate::checkers::finding::{Finding, Name, Violation, FindingTopology};
+use crate::checkers::finding::{Finding, FindingTopology, Name, Violation};
 use crate::outcome::rows::SinkRows;
 use crate::outcome::{RunOutcome, SubmittedFacts, Unjudged, Verdict, Why};
 use crate::run::placement::ClusterLayout;
@@ -64,7 +64,8 @@ impl Setup {
         let times = generate::submission_times(&host, self.plan.seed, input::duration(&self.log));
         for (number, (spec, at)) in (1..).zip(host.submissions.iter().zip(times)) {
             let path = format!("submit.{number}.scenario");
-            let other = upstream::load_scenario(&host, &spec.scenario, &spec.settings, &path, loader)?;
+            let other =
+                upstream::load_scenario(&host, &spec.scenario, &spec.settings, &path, loader)?;
             // Derive a separate seed; the same seed would generate equal inputs.
             let purpose = [fingerprint(b"submitted"), number];
             let seed = RandomStream::new(self.plan.seed, &purpose).next_u64();
@@ -77,8 +78,14 @@ impl Setup {
             let (other_loader, delay) =
                 (upstream::relative_loader(&spec.scenario, loader), at.since(Instant::ZERO));
             let setup = Setup::build(&other, registry, seed, |other, topology| {
-                let (log, topic) =
-                    upstream::build_input(other, topology, registry, seed, &other_loader, &[&host])?;
+                let (log, topic) = upstream::build_input(
+                    other,
+                    topology,
+                    registry,
+                    seed,
+                    &other_loader,
+                    &[&host],
+                )?;
                 let mut plan = generate::plan(other, seed, input::duration(&log))?;
                 for operation in &mut plan.operations {
                     operation.at += delay;
@@ -176,9 +183,12 @@ impl Run {
     /// Handles the queued checkpoint events of the submitted topologies.
     pub(super) fn drain_submitted_events(&mut self) {
         for at in 0..self.submitted.len() {
-            let events = std::mem::take(&mut self.world.watcher_mut().submitted[at].1.storage_events);
+            let events =
+                std::mem::take(&mut self.world.watcher_mut().submitted[at].1.storage_events);
             if !events.is_empty() {
-                self.with_submitted(at, |run| events.into_iter().for_each(|what| run.on_storage_event(what)));
+                self.with_submitted(at, |run| {
+                    events.into_iter().for_each(|what| run.on_storage_event(what))
+                });
             }
         }
     }
@@ -186,8 +196,9 @@ impl Run {
     /// Runs the final checks of the submitted topologies, and merges the results into `outcome`.
     pub(super) fn check_submitted(&mut self, outcome: &mut RunOutcome) {
         for at in 0..self.submitted.len() {
-            let (submitted, killed) =
-                self.with_submitted(at, |run| (run.final_checks(), run.world.watcher().checkers.killed_at()));
+            let (submitted, killed) = self.with_submitted(at, |run| {
+                (run.final_checks(), run.world.watcher().checkers.killed_at())
+            });
             let SubmittedRun { at, run, .. } = &self.submitted[at];
             let name = run.setup.topology.name();
             // A topology can be submitted several times; number the later submissions.
@@ -203,7 +214,9 @@ impl Run {
                 let part = facts.subject.as_ref().map_or(String::new(), |of| format!("/{of}"));
                 outcome.checks.push(facts.with_subject(&format!("{prefix}{part}")));
             }
-            outcome.warnings.extend(submitted.warnings.into_iter().map(|of| of.in_topology(&prefix)));
+            outcome
+                .warnings
+                .extend(submitted.warnings.into_iter().map(|of| of.in_topology(&prefix)));
             outcome.submitted.push(SubmittedFacts {
                 topology: name.to_string(),
                 at: *at,

@@ -74,13 +74,16 @@ fn catch_user_panic(
 /// Returns the spouts that read the topic starting at `first_partition`.
 fn spouts_of(topology: &Topology, first_partition: usize) -> Vec<&dyn Spout> {
     let components = topology.components().iter();
-    components.filter_map(|component| match &component.kind {
-        ComponentKind::Spout(spout) if usize::from(component.partitions.start) == first_partition => {
-            Some(&**spout)
-        }
-        _ => None,
-    })
-    .collect()
+    components
+        .filter_map(|component| match &component.kind {
+            ComponentKind::Spout(spout)
+                if usize::from(component.partitions.start) == first_partition =>
+            {
+                Some(&**spout)
+            }
+            _ => None,
+        })
+        .collect()
 }
 
 /// Builds the topic named `input`, running the upstream scenario if there is one.
@@ -147,7 +150,8 @@ pub(super) fn load_scenario(
     path: &str,
     loader: &Loader<'_>,
 ) -> Result<Scenario, Diagnostic> {
-    let error = |message: String, help: String| scenario.origin.error_at_value(path, message).help(help);
+    let error =
+        |message: String, help: String| scenario.origin.error_at_value(path, message).help(help);
     let loaded = match from.ends_with(".toml") {
         true => {
             let text = loader(from).map_err(|why| error(why, String::new()))?;

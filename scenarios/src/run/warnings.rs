@@ -68,7 +68,9 @@ impl Run {
                 && of.name != DEAD_LETTERS
                 && !of.inputs.iter().all(is_reject_stream)
         });
-        silent.map(|sink| Warning::NothingPublished { sink: component_name(sink), records }).collect()
+        silent
+            .map(|sink| Warning::NothingPublished { sink: component_name(sink), records })
+            .collect()
     }
 
     /// Returns one warning per source partition that holds back a watermark at the end of the run,
@@ -84,7 +86,11 @@ impl Run {
                 let waiting = times.filter(|of| Some(*of) > time.highest).count() as u64;
                 (waiting > 0).then_some((source, time.highest, Ok(waiting)))
             });
-            let past_stall = self.event_times.longest_stalls.get(&component.id).filter(|of| of.0 >= STALL_THRESHOLD);
+            let past_stall = self
+                .event_times
+                .longest_stalls
+                .get(&component.id)
+                .filter(|of| of.0 >= STALL_THRESHOLD);
             let stood = past_stall.map(|&(time, source, highest)| (source, highest, Err(time)));
             let found = current_stall.or(stood).filter(|(source, ..)| !reported.contains(source));
             let Some((source @ (spout, partition), highest, extent)) = found else { continue };

@@ -22,7 +22,7 @@ use crate::campaign::{self, Next};
 use crate::run::Setup;
 use crate::studies::sweep::facts::SweepFacts;
 use crate::studies::sweep::statistics::mean;
-use crate::studies::sweep::work::FormulaParameters;
+use crate::studies::sweep::useful_work::FormulaParameters;
 
 #[cfg(test)]
 mod tests;
@@ -168,8 +168,9 @@ impl ClusterProfile {
             ("--standstill", self.standstill.map_or(1, Span::as_nanos), "1s"),
             ("--pause", self.pause.as_nanos(), "5s"),
         ];
-        let problem =
-            |argument: &str, message: &str, help: &str| Err(Diagnostic::new(argument, message).help(help));
+        let problem = |argument: &str, message: &str, help: &str| {
+            Err(Diagnostic::new(argument, message).help(help))
+        };
         if let Some((argument, _, example)) = positive.iter().find(|(_, value, _)| *value == 0) {
             return problem(argument, "must be greater than 0", &format!("write e.g. {example}"));
         }
@@ -237,7 +238,10 @@ impl ClusterProfile {
     /// Returns the optimal interval if a checkpoint blocks processing for `standstill` seconds.
     pub fn best_interval(&self, simulated: &SimulatedCosts, standstill: f64) -> BestInterval {
         // Checkpoints do not overlap.
-        let interval = self.assumptions(simulated, standstill).optimal_period().max(2.0 * simulated.checkpoint);
+        let interval = self
+            .assumptions(simulated, standstill)
+            .optimal_period()
+            .max(2.0 * simulated.checkpoint);
         let checkpoint_age = interval / 2.0 + simulated.checkpoint;
         let downtime = simulated.detection + simulated.restart;
         BestInterval {
@@ -273,7 +277,13 @@ impl ClusterProfile {
         on_run: &mut dyn FnMut(u64),
     ) -> Result<SimulatedCosts, Diagnostic> {
         let mut simulated = SimulatedCosts::estimated(self);
-        let first = self.run(&simulated, &[AdviceRun::FaultFree, AdviceRun::Pauses], registry, jobs, on_run)?;
+        let first = self.run(
+            &simulated,
+            &[AdviceRun::FaultFree, AdviceRun::Pauses],
+            registry,
+            jobs,
+            on_run,
+        )?;
         let baseline_interval = self.fault_free_interval();
         simulated.checkpoint = first[0].checkpoint[3] as f64 / 1e9;
         simulated.latency = first[0].latency[1] as f64 / 1e9 - baseline_interval / 2.0;
@@ -283,8 +293,9 @@ impl ClusterProfile {
         let phases = || (0..PHASES).map(|phase| (phase as f64 + 0.5) / PHASES as f64);
         let failures_at =
             |recovery, interval| phases().map(move |at| AdviceRun::Failure(recovery, interval, at));
-        let checkpoints =
-            intervals.iter().flat_map(|interval| failures_at(RecoveryMechanism::Checkpoints, *interval));
+        let checkpoints = intervals
+            .iter()
+            .flat_map(|interval| failures_at(RecoveryMechanism::Checkpoints, *interval));
         let standstill = self.blocking_times(&simulated)[0];
         let longest = intervals[INTERVALS as usize - 1];
         let interval = self.best_interval(&simulated, standstill).interval.min(longest);
@@ -311,7 +322,8 @@ impl ClusterProfile {
             .map(|(interval, runs)| FailureCost {
                 interval: *interval,
                 recovery: mean_of(runs, &total),
-                repeated: mean_of(runs, &|run| run.replayed as f64) * interval / self.records_per_interval(),
+                repeated: mean_of(runs, &|run| run.replayed as f64) * interval
+                    / self.records_per_interval(),
             })
             .collect();
         simulated.others = (OTHER_MECHANISMS.iter().zip(others.chunks(PHASES as usize)))
@@ -343,7 +355,8 @@ impl ClusterProfile {
             ..simulated.clone()
         };
         let (same, pause) = (simulated.clone(), self.pause.as_secs_f64());
-        let slower_detection = SimulatedCosts { detection: simulated.detection + pause, ..same.clone() };
+        let slower_detection =
+            SimulatedCosts { detection: simulated.detection + pause, ..same.clone() };
         let standstill = self.standstill.map(|standstill| standstill * 2);
         let (state, bandwidth) = (Size(self.state.0 * 2), Bandwidth(self.bandwidth.0 * 2));
         let load = Share(self.load.0 * 2);
@@ -360,7 +373,8 @@ impl ClusterProfile {
         let answer = |(argument, cluster, simulated): (_, ClusterProfile, SimulatedCosts)| {
             let standstills = cluster.blocking_times(&simulated).into_iter();
             let keeps_up = |_: &f64| cluster.load.0 < 1_000_000;
-            let answers = standstills.filter(keeps_up).map(|of| cluster.best_interval(&simulated, of));
+            let answers =
+                standstills.filter(keeps_up).map(|of| cluster.best_interval(&simulated, of));
             Sensitivity { argument, answers: answers.collect() }
         };
         variants.into_iter().map(answer).collect()
@@ -370,7 +384,8 @@ impl ClusterProfile {
     /// capped in length.
     fn intervals(&self, simulated: &SimulatedCosts) -> Vec<f64> {
         let best = self.blocking_times(simulated).into_iter();
-        let best: Vec<f64> = best.map(|cost| self.best_interval(simulated, cost).interval).collect();
+        let best: Vec<f64> =
+            best.map(|cost| self.best_interval(simulated, cost).interval).collect();
         let longest = best.iter().copied().fold(0.0, f64::max) * 1.5;
         let shortest = best.iter().copied().fold(f64::MAX, f64::min) / 1.5;
         let to = longest.min(MAX_INTERVAL_SECS.max(4.0 * simulated.checkpoint));
@@ -422,8 +437,12 @@ impl ClusterProfile {
     fn scenario_text(&self, simulated: &SimulatedCosts, kind: AdviceRun) -> String {
         let timeout = self.heartbeat_timeout();
         let (recovery, interval, sink) = match kind {
-            AdviceRun::FaultFree => (RecoveryMechanism::Checkpoints, self.fault_free_interval(), "transactional"),
-            AdviceRun::Pauses => (RecoveryMechanism::Checkpoints, self.fault_free_interval(), "idempotent"),
+            AdviceRun::FaultFree => {
+                (RecoveryMechanism::Checkpoints, self.fault_free_interval(), "transactional")
+            }
+            AdviceRun::Pauses => {
+                (RecoveryMechanism::Checkpoints, self.fault_free_interval(), "idempotent")
+            }
             AdviceRun::Failure(recovery, interval, _) => (recovery, interval, "idempotent"),
         };
         let (fault, first_fault, duration) = match kind {
@@ -432,17 +451,22 @@ impl ClusterProfile {
                 let every = 3.0 * timeout;
                 let pause = format!("pause = {{ who = \"worker\", for = \"{}\" }}", self.pause);
                 let times = format!("every = \"{}\"\ntimes = {PAUSES}", duration_text(every));
-                let fault = format!("[[fault]]\nat = \"{}\"\n{times}\n{pause}\n", duration_text(every));
+                let fault =
+                    format!("[[fault]]\nat = \"{}\"\n{times}\n{pause}\n", duration_text(every));
                 (fault, every, every * (PAUSES + 2) as f64)
             }
             AdviceRun::Failure(_, _, phase) => {
                 let at = interval * (1.0 + phase) + simulated.checkpoint;
                 let checkpoint_age = interval * phase + simulated.checkpoint;
                 let downtime = timeout + HEARTBEAT_SECS + simulated.restart;
-                let recovery = (downtime + self.load() * checkpoint_age) / (1.0 - self.load()) * 1.2 + 60.0;
-                let crash = format!("who = \"worker-of:count\", down = \"{}\"", duration_text(recovery));
-                let fault =
-                    format!("[[fault]]\nat = \"{}\"\ncrash-machine = {{ {crash} }}\n", duration_text(at));
+                let recovery =
+                    (downtime + self.load() * checkpoint_age) / (1.0 - self.load()) * 1.2 + 60.0;
+                let crash =
+                    format!("who = \"worker-of:count\", down = \"{}\"", duration_text(recovery));
+                let fault = format!(
+                    "[[fault]]\nat = \"{}\"\ncrash-machine = {{ {crash} }}\n",
+                    duration_text(at)
+                );
                 (fault, at, at + recovery)
             }
         };
@@ -522,7 +546,12 @@ impl SimulatedCosts {
     fn estimated(cluster: &ClusterProfile) -> SimulatedCosts {
         let transfer = cluster.transfer_secs();
         let detection = cluster.heartbeat_timeout();
-        SimulatedCosts { checkpoint: transfer, detection, restart: transfer, ..SimulatedCosts::default() }
+        SimulatedCosts {
+            checkpoint: transfer,
+            detection,
+            restart: transfer,
+            ..SimulatedCosts::default()
+        }
     }
 
     /// Returns the mean recovery time at an interval, from a linear fit of the simulated failures.

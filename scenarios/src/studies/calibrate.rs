@@ -73,11 +73,15 @@ impl MeasuredFailures {
         let mut lines = (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty());
         let header = lines.next().map_or("", |(_, line)| line);
         let names: Vec<&str> = header.split(',').map(str::trim).collect();
-        if let Some(missing) = [AGE_COLUMN, RECOVERY_COLUMN].iter().find(|name| !names.contains(name)) {
-            let help = format!("a table of failures has the columns {AGE_COLUMN} and {RECOVERY_COLUMN}");
+        if let Some(missing) =
+            [AGE_COLUMN, RECOVERY_COLUMN].iter().find(|name| !names.contains(name))
+        {
+            let help =
+                format!("a table of failures has the columns {AGE_COLUMN} and {RECOVERY_COLUMN}");
             return Err(problem(format!("there is no column `{missing}`")).help(help));
         }
-        let columns: Vec<ColumnKind<'_>> = names.iter().map(|name| column_kind(name, scenario)).collect();
+        let columns: Vec<ColumnKind<'_>> =
+            names.iter().map(|name| column_kind(name, scenario)).collect();
         let mut failures = Vec::new();
         for (line, values) in lines {
             let values: Vec<&str> = values.split(',').map(str::trim).collect();
@@ -86,8 +90,12 @@ impl MeasuredFailures {
                 let message = format!("line {line} has {have} values, and the header {need}");
                 return Err(problem(message));
             }
-            let mut failure =
-                MeasuredFailure { line, checkpoint_age: Span::ZERO, recovery: Span::ZERO, settings: vec![] };
+            let mut failure = MeasuredFailure {
+                line,
+                checkpoint_age: Span::ZERO,
+                recovery: Span::ZERO,
+                settings: vec![],
+            };
             for ((name, value), column) in names.iter().zip(values).zip(&columns) {
                 let number = || match value.parse::<f64>() {
                     Ok(number) if (0.0..1e12).contains(&number) => Ok(number),
@@ -252,7 +260,11 @@ impl Calibration<'_> {
     ///
     /// # Errors
     /// If a job did not recover.
-    pub fn fit(&self, costs: &mut CalibratedCosts, on_run: &mut dyn FnMut()) -> Result<(), Diagnostic> {
+    pub fn fit(
+        &self,
+        costs: &mut CalibratedCosts,
+        on_run: &mut dyn FnMut(),
+    ) -> Result<(), Diagnostic> {
         let training: Vec<MeasuredFailure> =
             costs.training_set().map(|failure| failure.measured.clone()).collect();
         let excess = |times: &[Span]| {
@@ -260,7 +272,8 @@ impl Calibration<'_> {
             mean(&both.map(|(time, of)| residual_secs(*time, of)).collect::<Vec<f64>>()).0
         };
         let mut total = (costs.deploy_time + costs.load_time).as_secs_f64();
-        let mut last = excess(&costs.training_set().map(|failure| failure.after).collect::<Vec<_>>());
+        let mut last =
+            excess(&costs.training_set().map(|failure| failure.after).collect::<Vec<_>>());
         // Each second of downtime costs more than a second, because it leaves a backlog.
         let mut slope = 2.0;
         for _ in 0..FIT_STEPS {
@@ -268,7 +281,11 @@ impl Calibration<'_> {
             let span = Span::nanos((next * 1e9) as u64);
             costs.load_time = self.scenario.cluster.load_time.min(span);
             costs.deploy_time = span - costs.load_time;
-            let current = excess(&self.recovery_times(&training, (costs.deploy_time, costs.load_time), on_run)?);
+            let current = excess(&self.recovery_times(
+                &training,
+                (costs.deploy_time, costs.load_time),
+                on_run,
+            )?);
             let secant = (current - last) / (next - total);
             slope = if secant.is_finite() && secant > 0.5 { secant } else { slope };
             (total, last) = (next, current);
@@ -301,7 +318,11 @@ impl Calibration<'_> {
         Ok(times)
     }
 
-    fn simulate_failure(&self, failure: &MeasuredFailure, costs: &[String]) -> Result<Span, Diagnostic> {
+    fn simulate_failure(
+        &self,
+        failure: &MeasuredFailure,
+        costs: &[String],
+    ) -> Result<Span, Diagnostic> {
         let settings: Vec<String> = failure.settings.iter().chain(costs).cloned().collect();
         let at = self.injection_time(failure, &settings)?;
         let end = at.since(Instant::ZERO) + failure.recovery * RECOVERY_MARGIN + WARM_UP;
@@ -316,14 +337,19 @@ impl Calibration<'_> {
                     failure.line,
                     outcome.verdict.name()
                 );
-                Err(Diagnostic::new("", message).help("is the cluster of the scenario fast enough?"))
+                Err(Diagnostic::new("", message)
+                    .help("is the cluster of the scenario fast enough?"))
             }
         }
     }
 
     /// Returns the time at which to inject the fault, so that the latest completed checkpoint has
     /// the measured age.
-    fn injection_time(&self, failure: &MeasuredFailure, settings: &[String]) -> Result<Instant, Diagnostic> {
+    fn injection_time(
+        &self,
+        failure: &MeasuredFailure,
+        settings: &[String],
+    ) -> Result<Instant, Diagnostic> {
         let no_faults = ["fault=[]".to_string()];
         let interval = self.scenario_with(settings, WARM_UP, &no_faults)?.checkpoint.interval;
         let end = WARM_UP + interval + Span::secs(1);
@@ -331,7 +357,9 @@ impl Calibration<'_> {
         setup.record_history = true;
         let timeline = setup.run().chronicle.expect("it was asked for");
         let complete = timeline.checkpoints.iter().find_map(|of| match of.end {
-            Some((at, CheckpointEnd::Completed { .. })) if of.triggered >= Instant::ZERO + WARM_UP => {
+            Some((at, CheckpointEnd::Completed { .. }))
+                if of.triggered >= Instant::ZERO + WARM_UP =>
+            {
                 Some((of.triggered, at))
             }
             _ => None,

@@ -128,7 +128,8 @@ impl Variant {
         };
         // Some sinks duplicate outputs under any mechanism, so fall back to weaker guarantees.
         let weaker = Guarantee::ALL.iter().filter(|guarantee| **guarantee > strongest);
-        with_guarantee(&strongest).or_else(|problem| weaker.map(with_guarantee).find_map(Result::ok).ok_or(problem))
+        with_guarantee(&strongest)
+            .or_else(|problem| weaker.map(with_guarantee).find_map(Result::ok).ok_or(problem))
     }
 }
 

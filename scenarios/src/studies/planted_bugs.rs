@@ -3,7 +3,8 @@
 //! In reading order: `matrix` is the table of all planted bugs. [`worlds`] draws runs from the
 //! general catalog, [`search`] looks for all bugs in those runs, and [`canaries`] are searches with
 //! a known result. [`hunt`] runs the scenario that reaches one bug quickly
-//! ([`catalog::of_bugs`](crate::catalog::of_bugs)). [`fork`] compares a run with its own clone.
+//! ([`catalog::bug_scenarios`](crate::catalog::bug_scenarios)). [`fork`] compares a run with its
+//! own clone.
 
 use stormglass_engine::api::topology::Topology;
 use stormglass_engine::planted::PlantedBug;

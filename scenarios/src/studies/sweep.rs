@@ -44,7 +44,7 @@ pub mod grid;
 pub mod statistics;
 #[cfg(test)]
 mod tests;
-pub mod work;
+pub mod useful_work;
 
 use facts::{Measure, SweepFacts};
 use grid::Grid;
@@ -137,7 +137,12 @@ impl Sweep {
     ///
     /// # Errors
     /// If the run cannot be set up.
-    pub fn run_one(&self, registry: &Registry, load: &Loader<'_>, number: u64) -> Result<SweepRow, Diagnostic> {
+    pub fn run_one(
+        &self,
+        registry: &Registry,
+        load: &Loader<'_>,
+        number: u64,
+    ) -> Result<SweepRow, Diagnostic> {
         let cell = (number / self.runs_per_cell()) as usize;
         let seed = self.seeds.start + number % self.runs_per_cell();
         let scenario = &self.cells[cell];

@@ -48,7 +48,11 @@ pub fn event(seed: u64, at: Root) -> Option<String> {
             let (bidder, price) =
                 (person(draw(round + 1), partition), 100 + draw(10_000) * (1 + draw(10)));
             let channel = CHANNELS[draw(6) as usize];
-            format!("bid,{},{bidder},{price},{channel},{}", auction(auction_number), format_time(ms))
+            format!(
+                "bid,{},{bidder},{price},{channel},{}",
+                auction(auction_number),
+                format_time(ms)
+            )
         }
     })
 }

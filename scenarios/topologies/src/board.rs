@@ -31,7 +31,8 @@ pub const MEAN: AggregatingState = AggregatingState::new(3, "mean", &Mean);
 /// Histogram of delays.
 pub const DELAY_HISTOGRAM: UserState = UserState::new(4, "spread", &Histogram);
 /// Destination of the last flight. Expires if it is not accessed for 2 s.
-pub const LAST_DESTINATION: ValueState = ValueState::new(5, "last").ttl(Ttl::since_read(Span::secs(2)));
+pub const LAST_DESTINATION: ValueState =
+    ValueState::new(5, "last").ttl(Ttl::since_read(Span::secs(2)));
 /// Longest alerted delay of each airport.
 pub const ALERTS: BroadcastState = BroadcastState::new(0, "alerts");
 /// Buffered updates of the current batch.

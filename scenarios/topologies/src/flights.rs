@@ -107,7 +107,10 @@ fn is_timestamp(text: &[u8]) -> bool {
         return false;
     }
     let two_digits = |at: usize| (text[at] - b'0') * 10 + (text[at + 1] - b'0');
-    (1..=12).contains(&two_digits(5)) && (1..=31).contains(&two_digits(8)) && two_digits(11) < 24 && two_digits(14) < 60
+    (1..=12).contains(&two_digits(5))
+        && (1..=31).contains(&two_digits(8))
+        && two_digits(11) < 24
+        && two_digits(14) < 60
 }
 
 fn is_airport(text: &[u8]) -> bool {

@@ -56,7 +56,7 @@ use std::sync::Arc;
 
 use stormglass_engine::api::builder::TopologyBuilder;
 use stormglass_engine::model::ids::Root;
-use stormglass_sim::settings::{SettingsError, Schema, SettingsValue, TreeNode};
+use stormglass_sim::settings::{Schema, SettingsError, SettingsValue, TreeNode};
 
 pub mod accounts;
 pub mod answers;
@@ -101,7 +101,11 @@ impl TopologyFactory for fn() -> TopologyBuilder {
             None => Ok(self()),
             Some(entry) => {
                 let message = "this topology has no settings";
-                Err(SettingsError::new(entry.key_span.clone(), message, "remove `topology.settings`"))
+                Err(SettingsError::new(
+                    entry.key_span.clone(),
+                    message,
+                    "remove `topology.settings`",
+                ))
             }
         }
     }
@@ -133,7 +137,8 @@ impl fmt::Debug for Registry {
 impl Default for Registry {
     fn default() -> Self {
         let empty = Registry { factories: BTreeMap::new(), generators: BTreeMap::new() };
-        empty.with("word-count", words::topology)
+        empty
+            .with("word-count", words::topology)
             .with("accounts", accounts::topology)
             .with("balances", accounts::view)
             .with("word-totals", words::totals)

@@ -51,7 +51,8 @@ impl Spout for Reports {
     fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
         let (draw, time) = self.delays.sample(record);
         let machine = fingerprint(record.text.as_bytes());
-        let period_hash = fingerprint(&(machine ^ (time / WORKLOAD_PERIOD_MS) as u64).to_le_bytes());
+        let period_hash =
+            fingerprint(&(machine ^ (time / WORKLOAD_PERIOD_MS) as u64).to_le_bytes());
         // The load is normally steady, and spikes in one of ten periods.
         let work = if period_hash.is_multiple_of(10) { 50 } else { period_hash % 5 };
         let load = 5 + machine % 35 + work + (draw >> 40) % 10;
@@ -96,7 +97,9 @@ pub fn topology(settings: &MachineLoad) -> TopologyBuilder {
     let machine = ["machine"];
     let load = Window::tumbling(settings.window).aggregate(&machine, "time", ("load", AVERAGE));
     builder.bolt("load", load, 3).fields("reports", &machine);
-    builder.bolt("unusual", AnomalyDetector { limit: settings.limit.into() }, 2).fields("load", &machine);
+    builder
+        .bolt("unusual", AnomalyDetector { limit: settings.limit.into() }, 2)
+        .fields("load", &machine);
     let row = ["machine", "window_start"];
     builder.sink("dashboard", 2).shuffle("load").key(&row);
     builder.sink("alarms", 1).shuffle("unusual").key(&row);

@@ -132,7 +132,8 @@ pub fn topology(settings: &TableUse) -> TopologyBuilder {
     builder.bolt("count", Count, 2).fields("words", &["word"]);
     builder.sink("publish", 2).fields("count", &["word"]).idempotent();
     if settings.look_ups {
-        let known = KnownRows { table: "publish", default_value: Value::Int(0), waiting: Vec::new() };
+        let known =
+            KnownRows { table: "publish", default_value: Value::Int(0), waiting: Vec::new() };
         builder.bolt("known", known, 2).fields("words", &["word"]);
         builder.sink("seen", 1).shuffle("known");
     }

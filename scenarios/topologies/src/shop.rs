@@ -152,7 +152,8 @@ pub fn fraud(settings: &ShopEvents) -> TopologyBuilder {
     let same_article = |event: &stormglass_engine::operators::pattern::Candidate<'_>| {
         event.taken("payment", "article").next() == Some(event.get("article"))
     };
-    let unconfirmed = large.not_followed_by("confirmation", same_article).within(settings.window).sorted();
+    let unconfirmed =
+        large.not_followed_by("confirmation", same_article).within(settings.window).sorted();
     let customer = ["customer"];
     for (name, pattern) in [("thefts", thefts), ("unconfirmed", unconfirmed)] {
         let bolt = pattern.detect(&customer, "time", &fields);

@@ -6,7 +6,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 use core::ops::Range;
 
-use crate::disk::strike::FileDraws;
+use crate::disk::failure::FileDraws;
 use crate::fault::PowerLoss;
 use crate::node::DiskError;
 use crate::payload::Payload;
@@ -395,7 +395,8 @@ impl SectorLoss {
     /// Fills a sector with random bytes, from the first to the last byte that was to change.
     fn fill_garbage(&self, sector: usize, remaining: &mut [u8], new: &[u8]) {
         let differs = |at: &usize| remaining[*at] != new[*at];
-        let (first, last) = ((0..remaining.len()).find(differs), (0..remaining.len()).rfind(differs));
+        let (first, last) =
+            ((0..remaining.len()).find(differs), (0..remaining.len()).rfind(differs));
         let (Some(first), Some(last)) = (first, last) else { return };
         for (at, byte) in remaining.iter_mut().enumerate().take(last + 1).skip(first) {
             *byte = self.draws.below(BYTES + (sector + at) as u64, 256) as u8;

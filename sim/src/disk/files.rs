@@ -3,14 +3,14 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use crate::chance::Draws;
 use crate::disk::DiskResult;
-use crate::disk::books::DamageLog;
 use crate::disk::content::{Content, claim_survived};
-use crate::disk::strike::{FileDraws, MatchedFailure};
+use crate::disk::damage::DamageLog;
+use crate::disk::failure::{FileDraws, MatchedFailure};
 use crate::fault::{Damage, DamageKind, PowerLoss};
 use crate::node::{DiskError, DiskOp, DiskReply, FileName};
 use crate::payload::Payload;
+use crate::rng::Draws;
 use crate::sorted::{SortedMap, SortedSet};
 use crate::time::Instant;
 
@@ -37,7 +37,10 @@ pub(crate) enum Action {
 
 impl Action {
     fn is_read_only(&self) -> bool {
-        matches!(self, Action::ReadAt { .. } | Action::Op(DiskOp::Read { .. } | DiskOp::List { .. }))
+        matches!(
+            self,
+            Action::ReadAt { .. } | Action::Op(DiskOp::Read { .. } | DiskOp::List { .. })
+        )
     }
 
     /// Returns the number of bytes that the device transfers for this operation.
@@ -208,7 +211,10 @@ impl Files {
     }
 
     /// Returns the files whose names start with `prefix`, in order.
-    pub(crate) fn with_prefix(&self, prefix: &str) -> impl Iterator<Item = (&FileName, u32, &Content)> {
+    pub(crate) fn with_prefix(
+        &self,
+        prefix: &str,
+    ) -> impl Iterator<Item = (&FileName, u32, &Content)> {
         let names = self.names.range(FileName::from(prefix)..);
         let named = names.take_while(move |(name, _)| name.starts_with(prefix));
         named.map(|(name, inode)| (name, *inode, self.inode(*inode)))
@@ -239,7 +245,13 @@ impl Files {
     }
 
     /// Overwrites durable contents of a file. Returns whether any byte changed.
-    pub(crate) fn overwrite_durable(&mut self, inode: u32, offset: u64, data: &[u8], at: Instant) -> bool {
+    pub(crate) fn overwrite_durable(
+        &mut self,
+        inode: u32,
+        offset: u64,
+        data: &[u8],
+        at: Instant,
+    ) -> bool {
         let content = self.inodes.get_mut(&inode).expect("a place is in a file");
         let changed = content.overwrite_durable(offset, data);
         if changed {
@@ -415,7 +427,8 @@ impl Files {
         let dirty = |content: &Content| !content.is_clean();
         let had_unsynced = !changes.is_empty() || self.inodes.values().any(dirty);
         let mut losses = Losses { had_unsynced, ..Losses::default() };
-        let (file_draws, dir_draws) = (self.dirty_file_draws(draws, at), FileDraws::new(draws, at, ""));
+        let (file_draws, dir_draws) =
+            (self.dirty_file_draws(draws, at), FileDraws::new(draws, at, ""));
         let claims = self.damage_log.on_power_loss();
         self.lose_names(changes, mode, dir_draws, &mut losses, at);
         self.names = self.durable_names.clone();
@@ -474,7 +487,8 @@ impl Files {
                 continue;
             }
             losses.names += 1;
-            if let DirChange::Create { name, inode } | DirChange::Rename { to: name, inode, .. } = change
+            if let DirChange::Create { name, inode } | DirChange::Rename { to: name, inode, .. } =
+                change
                 && claimed
             {
                 self.damage_log.record_damage(inode, &name, DamageKind::NeverSynced, at);

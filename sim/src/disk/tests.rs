@@ -8,11 +8,11 @@ use alloc::{format, vec};
 use proptest::prelude::*;
 
 use super::*;
-use crate::chance::{RngRoot, Purpose};
 use crate::disk::content::{Content, SECTOR};
 use crate::fault::DiskFailure;
 use crate::node::FileName;
 use crate::payload::Payload;
+use crate::rng::{Purpose, RngRoot};
 
 mod faults;
 
@@ -140,7 +140,9 @@ impl Model {
             }
             let Some(left) = remaining else { continue };
             prop_assert_eq!(files.durable(&name(file)), Some(left.clone()));
-            if let Some(&inode) = self.durable.get(&file).filter(|_| !self.unsynced_names.contains(&file)) {
+            if let Some(&inode) =
+                self.durable.get(&file).filter(|_| !self.unsynced_names.contains(&file))
+            {
                 let (new, old) = &self.inodes[inode];
                 check_sectors(left.bytes(), new, old)?;
             } else {
@@ -337,7 +339,10 @@ fn a_payload_weighs_what_it_is_said_to() {
 
 fn arm(disk: &mut Disk, kind: DiskFailure, id: u32) {
     let (prefix, until) = ("".into(), Instant::FAR);
-    disk.arm(Instant(0), ArmedFailure { kind, prefix, remaining: 1, pending: 0, until, id: ArmedId(id) });
+    disk.arm(
+        Instant(0),
+        ArmedFailure { kind, prefix, remaining: 1, pending: 0, until, id: ArmedId(id) },
+    );
 }
 
 #[test]
@@ -367,7 +372,8 @@ fn armed_failures_hit_the_next_operations_of_their_kind() {
 fn a_full_disk_refuses() {
     let spec = DiskSpec { capacity: 10, ..DiskSpec::default() };
     let mut disk = Disk::new(spec, RngRoot::new(1).draws(Purpose::Disk, 0));
-    let full = disk.perform_blocking(Instant(0), Instant(0), ME, Action::Op(write("a", b"12345678901")));
+    let full =
+        disk.perform_blocking(Instant(0), Instant(0), ME, Action::Op(write("a", b"12345678901")));
     assert_eq!(full.0, Err(DiskError::Full));
     let fits = disk.perform_blocking(full.1, full.1, ME, Action::Op(write("a", b"1234567890")));
     assert_eq!(fits.0, Ok(DiskReply::Done));

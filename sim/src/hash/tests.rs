@@ -6,7 +6,8 @@ use super::*;
 #[test]
 fn golden_vectors_are_pinned() {
     let bytes: Vec<u8> = (0..=255).collect();
-    let fingerprints: Vec<u64> = [0, 1, 8, 63, 64, 100, 256].map(|n| fingerprint(&bytes[..n])).to_vec();
+    let fingerprints: Vec<u64> =
+        [0, 1, 8, 63, 64, 100, 256].map(|n| fingerprint(&bytes[..n])).to_vec();
     assert_eq!(
         fingerprints,
         [

@@ -64,7 +64,9 @@ impl Shift {
         match self.period {
             None if elapsed >= self.duration => self.amount,
             None => self.amount * i128::from(elapsed.0) / i128::from(self.duration.0),
-            Some(period) if elapsed < self.duration && (elapsed.0 / period.0).is_multiple_of(2) => self.amount,
+            Some(period) if elapsed < self.duration && (elapsed.0 / period.0).is_multiple_of(2) => {
+                self.amount
+            }
             Some(_) => 0,
         }
     }
@@ -117,8 +119,9 @@ impl Clock {
             return now + after;
         }
         let target = self.monotonic(now) + after;
-        let extrapolate =
-            |(true_time, local): (Instant, Instant), rate| true_time + to_true_time(target.since(local), rate);
+        let extrapolate = |(true_time, local): (Instant, Instant), rate| {
+            true_time + to_true_time(target.since(local), rate)
+        };
         let true_time = match &self.drift {
             None => extrapolate((Instant::ZERO, Instant::ZERO), rate(self.base_ppm)),
             Some(drift) if target <= drift.end.1 => extrapolate(drift.start, drift.rate),
@@ -177,7 +180,8 @@ impl Clock {
             self.freeze = None;
         }
         let is_expired = |shift: &Shift| shift.start + shift.duration <= now;
-        let shifted: i128 = self.shifts.iter().filter(|s| is_expired(s)).map(|s| s.offset_at(now)).sum();
+        let shifted: i128 =
+            self.shifts.iter().filter(|s| is_expired(s)).map(|s| s.offset_at(now)).sum();
         self.wall_offset += shifted;
         self.shifts.retain(|shift| !is_expired(shift));
     }
@@ -220,6 +224,7 @@ impl Clock {
             frozen.until = now;
         }
         self.fold_expired(now);
-        self.freeze = Some(Freeze { reading: self.unfrozen_wall(now), until: now + duration, jumps });
+        self.freeze =
+            Some(Freeze { reading: self.unfrozen_wall(now), until: now + duration, jumps });
     }
 }

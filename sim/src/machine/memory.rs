@@ -54,7 +54,13 @@ impl Memory {
     }
 
     /// Sets the reservation of `part` at `site` to `bytes`.
-    pub(crate) fn reserve(&mut self, now: Instant, site: u16, part: u32, bytes: u64) -> ReserveResult {
+    pub(crate) fn reserve(
+        &mut self,
+        now: Instant,
+        site: u16,
+        part: u32,
+        bytes: u64,
+    ) -> ReserveResult {
         let previous = self.reserved.get(&(site, part)).copied().unwrap_or(0);
         if bytes == previous {
             return ReserveResult::Granted;

@@ -97,7 +97,8 @@ impl Card {
 
     /// Whether the card is transferring data and is not throttled.
     pub(crate) fn is_busy(&self, now: Instant) -> bool {
-        let is_transferring = [&self.outbound, &self.inbound].iter().any(|way| way.busy_period(now).is_some());
+        let is_transferring =
+            [&self.outbound, &self.inbound].iter().any(|way| way.busy_period(now).is_some());
         is_transferring && self.throttles.iter().all(|t| t.until <= now)
     }
 

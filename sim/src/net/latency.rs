@@ -1,6 +1,6 @@
 //! Latency distributions.
 
-use crate::chance::Draws;
+use crate::rng::Draws;
 use crate::time::Span;
 
 #[cfg(test)]
@@ -10,10 +10,7 @@ mod tests;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Latency {
     /// Uniform over `min..=max`.
-    Uniform {
-        min: Span,
-        max: Span,
-    },
+    Uniform { min: Span, max: Span },
     /// A minimum plus an exponentially distributed delay, which models queueing.
     Exponential {
         min: Span,

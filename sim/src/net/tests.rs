@@ -89,7 +89,8 @@ fn a_packet_takes_longer_from_one_zone_to_another() {
     net.zones = vec![1, 1, 2];
     for (to, longer) in [(1, 0), (2, 1_000)] {
         let link = net.link(MachineId(0), MachineId(to), &rng);
-        let times = [net.sample_datagram(link).first.expect("nothing is lost"), net.sample_segment(link)];
+        let times =
+            [net.sample_datagram(link).first.expect("nothing is lost"), net.sample_segment(link)];
         assert!(
             times.iter().all(|time| (longer + 10..=longer + 20).contains(&time.0)),
             "{times:?}"

@@ -9,9 +9,11 @@ pub fn nearest<'a>(name: &str, candidates: impl IntoIterator<Item = &'a str>) ->
     let normalize = |name: &str| name.to_lowercase().replace(['_', ' '], "-");
     let wanted = normalize(name);
     let limit = (wanted.chars().count() / 3).max(1);
-    let scored =
-        candidates.into_iter().map(|candidate| (distance(&wanted, &normalize(candidate)), candidate));
-    scored.filter(|(distance, _)| *distance <= limit)
+    let scored = candidates
+        .into_iter()
+        .map(|candidate| (distance(&wanted, &normalize(candidate)), candidate));
+    scored
+        .filter(|(distance, _)| *distance <= limit)
         .min_by_key(|(distance, _)| *distance)
         .map(|(_, candidate)| candidate)
 }

@@ -143,7 +143,12 @@ impl TreeNode {
 
 impl SettingsError {
     pub fn new(span: Range<usize>, message: impl Into<String>, help: impl Into<String>) -> Self {
-        SettingsError { span, message: message.into(), help: help.into(), suggested_key: String::new() }
+        SettingsError {
+            span,
+            message: message.into(),
+            help: help.into(),
+            suggested_key: String::new(),
+        }
     }
     /// Prepends `key` to the suggested key, for passing the error up to the parent table.
     pub(super) fn prefix_key(mut self, key: &str) -> SettingsError {

@@ -37,8 +37,8 @@ impl Text for Drift {
 
     fn parse(text: &str) -> Result<Self, UnitError> {
         let (is_negative, magnitude) = split_sign(text);
-        let Share(ppm) =
-            Share::parse(magnitude).map_err(|error| signed_error::<Self>(error, text, Share::EXAMPLE))?;
+        let Share(ppm) = Share::parse(magnitude)
+            .map_err(|error| signed_error::<Self>(error, text, Share::EXAMPLE))?;
         let ppm = ppm as i32;
         Ok(Drift(if is_negative { -ppm } else { ppm }))
     }
@@ -55,8 +55,8 @@ impl Text for SignedSpan {
 
     fn parse(text: &str) -> Result<Self, UnitError> {
         let (is_negative, magnitude) = split_sign(text);
-        let span =
-            Span::parse(magnitude).map_err(|error| signed_error::<Self>(error, text, Span::EXAMPLE))?;
+        let span = Span::parse(magnitude)
+            .map_err(|error| signed_error::<Self>(error, text, Span::EXAMPLE))?;
         let Ok(nanos) = i64::try_from(span.as_nanos()) else {
             let message = format!("`{text}` is too large");
             return Err(UnitError::new(message, "write less than 292 years"));

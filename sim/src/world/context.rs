@@ -214,7 +214,8 @@ impl<P: Process, W: Watcher<P>> Context<P::Protocol> for HandlerContext<'_, P, W
         let node = &self.kernel.nodes[self.owner.slot as usize];
         let busy = node.lanes.get(usize::from(lane.0)).map_or(Instant::ZERO, |l| l.busy_until);
         let from = self.effect_time.max(busy);
-        let end = self.kernel.machine(self.me.machine).schedule_work(from.since(busy), from, duration);
+        let end =
+            self.kernel.machine(self.me.machine).schedule_work(from.since(busy), from, duration);
         self.occupy(lane, end);
     }
 
@@ -344,7 +345,11 @@ impl<P: Process, W> BlockingDisk for HandlerContext<'_, P, W> {
         result
     }
     fn write_at(&mut self, file: &str, offset: u64, data: &[u8]) -> Result<(), DiskError> {
-        self.perform_blocking(Action::WriteAt { file: file.into(), offset, data: Payload::new(data) })
+        self.perform_blocking(Action::WriteAt {
+            file: file.into(),
+            offset,
+            data: Payload::new(data),
+        })
     }
     fn set_len(&mut self, file: &str, len: u64) -> Result<(), DiskError> {
         self.perform_blocking(Action::SetLen { file: file.into(), len })

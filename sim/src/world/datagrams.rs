@@ -158,7 +158,8 @@ impl<P: Process> Kernel<P> {
                 }
             }
             let event = Event::Datagram { from, message };
-            self.queue.push(arrives, Envelope::Datagram { to, link, delayed_sender, departs, event });
+            self.queue
+                .push(arrives, Envelope::Datagram { to, link, delayed_sender, departs, event });
         }
     }
 
@@ -182,7 +183,11 @@ impl<P: Process> Kernel<P> {
 
     /// Flips a bit of a message in transit. Returns `None` if the corruption is detected.
     #[cold]
-    pub(crate) fn corrupt_message(&mut self, message: &MessageOf<P>, bit: u64) -> Option<MessageOf<P>> {
+    pub(crate) fn corrupt_message(
+        &mut self,
+        message: &MessageOf<P>,
+        bit: u64,
+    ) -> Option<MessageOf<P>> {
         let flipped = message.corrupt(bit).filter(|_| !self.net.spec.checksums);
         let count = &mut self.net.corrupted;
         let count = if flipped.is_some() { &mut count.delivered } else { &mut count.detected };

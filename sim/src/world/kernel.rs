@@ -9,8 +9,7 @@ use alloc::vec::Vec;
 use core::hint::cold_path;
 
 use super::limits::WorkMeter;
-use crate::chance::{RngRoot, Draws, Purpose};
-use crate::conn::{SegmentBody, Conns};
+use crate::conn::{Conns, SegmentBody};
 use crate::disk::{OpStatus, ProcessId};
 use crate::fault::ArmedId;
 use crate::machine::Machine;
@@ -20,6 +19,7 @@ use crate::node::{
     ConnId, DiskTicket, Event, Exit, Lane, MachineId, MessageOf, NodeId, Process, TimerId,
 };
 use crate::queue::{Handle, Queue};
+use crate::rng::{Draws, Purpose, RngRoot};
 use crate::time::{Instant, Span};
 use crate::trace::Trace;
 use crate::world::datagrams::MessageFault;
@@ -373,7 +373,12 @@ impl<P: Process> Kernel<P> {
     }
 
     /// Schedules an event for lane 0 of an incarnation, in order with other events at that time.
-    pub(crate) fn schedule_event(&mut self, at: Instant, owner: ProcessId, event: Event<MessageOf<P>>) {
+    pub(crate) fn schedule_event(
+        &mut self,
+        at: Instant,
+        owner: ProcessId,
+        event: Event<MessageOf<P>>,
+    ) {
         self.queue.push_in_order(at, Envelope::Event { owner, lane: Lane(0), event });
     }
 

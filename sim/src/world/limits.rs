@@ -48,7 +48,10 @@ impl<P: Process> Kernel<P> {
         let is_memory = work.bytes > limit.bytes;
         if is_memory || work.events > limit.events {
             self.meter.exceeded = Some(ExceededLimit { is_memory, part });
-            panic!("the run has reached its limit on {}", if is_memory { "memory" } else { "events" });
+            panic!(
+                "the run has reached its limit on {}",
+                if is_memory { "memory" } else { "events" }
+            );
         }
     }
 }

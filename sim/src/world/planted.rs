@@ -3,9 +3,9 @@
 use alloc::vec;
 use alloc::vec::Vec;
 
-use crate::chance::{RngRoot, Draws, Purpose};
 use crate::hash::fingerprint;
 use crate::node::{Name, NodeId};
+use crate::rng::{Draws, Purpose, RngRoot};
 
 /// The planted bugs of a world, by their index.
 #[derive(Clone, Debug)]

@@ -18,15 +18,15 @@ use crate::watch::{Stamp, Watch, Watcher};
 use crate::world::World;
 
 mod breaks;
+mod causality;
 mod connections;
 mod crashes;
 mod disks;
 mod faults;
+mod impairments;
 mod lanes;
 mod machines;
-mod past;
 mod runs;
-mod weather;
 
 /// A numbered message with a given wire size and lane.
 #[derive(Clone, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 //! Transport of messages over connections: transmission, flow control, timeouts and resets.
 
-use crate::conn::{PipeTimeout, SegmentBody, Conn, Endpoint, HeldSegment, Phase, Segment};
+use crate::conn::{Conn, Endpoint, HeldSegment, Phase, PipeTimeout, Segment, SegmentBody};
 use crate::disk::ProcessId;
 use crate::fault::{MessageAction, Tampering};
 use crate::node::{
@@ -13,7 +13,7 @@ use crate::world::kernel::{Envelope, Kernel};
 /// Event to deliver, if any, with the slot of the receiving process and its lane.
 pub(crate) type Delivery<M> = Option<(u32, Lane, Event<M>)>;
 
-mod trouble;
+mod faults;
 
 /// Slot of a connection end that no process has accepted yet.
 const NO_SLOT: u32 = u32::MAX;
@@ -104,8 +104,13 @@ impl<P: Process> Kernel<P> {
             if state.unacked_bytes == 0 || state.unacked_bytes + size <= buffer {
                 state.unacked_bytes += size;
                 let (body, extra) = (SegmentBody::Data(message), Span::ZERO);
-                let held =
-                    HeldSegment { body, bytes: size, departs, extra_latency: extra, cause: self.queue.current_cause() };
+                let held = HeldSegment {
+                    body,
+                    bytes: size,
+                    departs,
+                    extra_latency: extra,
+                    cause: self.queue.current_cause(),
+                };
                 self.send_segment(id.0, pipe, held, from, to);
                 return Ok(());
             }
@@ -173,7 +178,13 @@ impl<P: Process> Kernel<P> {
         departs: Instant,
         extra: Span,
     ) {
-        let held = HeldSegment { body, bytes, departs, extra_latency: extra, cause: self.queue.current_cause() };
+        let held = HeldSegment {
+            body,
+            bytes,
+            departs,
+            extra_latency: extra,
+            cause: self.queue.current_cause(),
+        };
         let (from, to) = self.route(id, pipe);
         let reachable = self.is_reachable(from, to);
         let conn = self.conn(id);
@@ -390,7 +401,8 @@ impl<P: Process> Kernel<P> {
         let (now, timeout) = (self.now, self.net.spec.ack_timeout);
         let conn = self.conn(id);
         let oldest = conn.pipes[pipe].oldest_departure();
-        let expired = oldest.map_or(alarm.is_keepalive, |oldest| oldest + timeout <= now || alarm.is_keepalive);
+        let expired = oldest
+            .map_or(alarm.is_keepalive, |oldest| oldest + timeout <= now || alarm.is_keepalive);
         if !expired {
             self.update_timeout(id, pipe);
             return None;
@@ -532,7 +544,12 @@ impl<P: Process> Kernel<P> {
     }
 
     /// Accepts a connection request, or refuses it if no process is running at the address.
-    fn on_connect_request(&mut self, id: u64, address: NodeId, peer: NodeId) -> Delivery<MessageOf<P>> {
+    fn on_connect_request(
+        &mut self,
+        id: u64,
+        address: NodeId,
+        peer: NodeId,
+    ) -> Delivery<MessageOf<P>> {
         let now = self.now;
         let found = self.slot(address).filter(|&slot| self.nodes[slot as usize].alive);
         let Some(slot) = found else {

@@ -323,7 +323,10 @@ fn every_fault_makes_a_liar_of_the_unprotected_alone() {
             let (end, took_effect) = run_row(row, unprotected, seed, true);
             hits += u32::from(took_effect);
             lies += u32::from(end == BankOutcome::Lied);
-            assert!(end != BankOutcome::Lied || took_effect, "{context}: it lies for another reason");
+            assert!(
+                end != BankOutcome::Lied || took_effect,
+                "{context}: it lies for another reason"
+            );
             let (end, _) = run_row(row, protected, seed, true);
             assert_ne!(end, BankOutcome::Lied, "{context}: with the protection");
             stops += u32::from(end == BankOutcome::Stopped);

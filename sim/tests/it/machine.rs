@@ -44,7 +44,10 @@ impl Message for TestMessage {
         100
     }
     fn digest(&self, into: &mut Mixer) {
-        let (TestMessage::Ask(a) | TestMessage::Answer(a, _) | TestMessage::Do(a, _) | TestMessage::Done(a)) = self;
+        let (TestMessage::Ask(a)
+        | TestMessage::Answer(a, _)
+        | TestMessage::Do(a, _)
+        | TestMessage::Done(a)) = self;
         into.word(*a);
     }
 }

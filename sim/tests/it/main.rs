@@ -4,4 +4,4 @@
 mod disk;
 mod machine;
 mod network;
-mod slips;
+mod pitfalls;

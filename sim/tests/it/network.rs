@@ -6,7 +6,7 @@
 //! (`lease`). Each row names a fault and its protection, and runs over twenty seeds.
 
 use stormglass_sim::fault::{
-    Break, Effect, Fault, Links, MessageAction, Party, Impairment, partition,
+    Break, Effect, Fault, Impairment, Links, MessageAction, Party, partition,
 };
 use stormglass_sim::net::{Latency, NetworkSpec};
 use stormglass_sim::node::{MachineId, NodeId, Process};
@@ -64,7 +64,10 @@ fn check<L: Copy + std::fmt::Debug>(name: &str, run: Protocol<L>, lacks: L, faul
         // The protected protocol may never send the message that the fault waits for.
         hit += u64::from(protected.all_hit);
         let unprotected = run(seed, Some(lacks), faults);
-        assert!(unprotected.all_hit, "{name}: seed {seed}: the fault hit nothing without {lacks:?}");
+        assert!(
+            unprotected.all_hit,
+            "{name}: seed {seed}: the fault hit nothing without {lacks:?}"
+        );
         broken += u64::from(unprotected.outcome.is_err());
     }
     assert!(hit * 4 >= SEEDS * 3, "{name}: the fault hit only {hit} of {SEEDS}");
@@ -81,7 +84,7 @@ fn impair(links: Links, weather: Impairment, duration: Span) -> Vec<TimedFault> 
 
 #[test]
 fn impairments_break_a_courier_without_sequencing_or_retransmission() {
-    use courier::Lacks::{Checksum, Sequencing, Retransmission, Session};
+    use courier::Lacks::{Checksum, Retransmission, Sequencing, Session};
     let forward = || Links::one(courier::CLIENT.machine, courier::SERVER.machine);
     let (none, duration) = (Impairment::default(), Span::millis(400));
     let third = 300_000;
@@ -98,7 +101,11 @@ fn impairments_break_a_courier_without_sequencing_or_retransmission() {
             Impairment { reorder_ppm: third, reorder_extra: Span::millis(15), ..none },
         ),
         ("a heavy tail", Sequencing, Impairment { tail_ppm: 1_000_000, tail, ..none }),
-        ("an exponential tail", Sequencing, Impairment { tail_ppm: 1_000_000, tail: exponential, ..none }),
+        (
+            "an exponential tail",
+            Sequencing,
+            Impairment { tail_ppm: 1_000_000, tail: exponential, ..none },
+        ),
         ("a slow link that is not down", Sequencing, Impairment::slow(Span::millis(80))),
         ("a clog", Sequencing, Impairment::clog()),
         ("a bandwidth collapse", Sequencing, Impairment { speed: Some(3_000), ..none }),
@@ -136,7 +143,7 @@ fn a_network_with_checksums_needs_none_above() {
 
 #[test]
 fn narrow_cards_and_cuts_hurt_a_courier() {
-    use courier::Lacks::{Sequencing, Retransmission};
+    use courier::Lacks::{Retransmission, Sequencing};
     let (client, server) = (courier::CLIENT.machine, courier::SERVER.machine);
     for machine in [client, server] {
         let slow = Fault::SlowCard { machine, speed: 3_000, duration: Span::millis(400) };
@@ -155,7 +162,7 @@ fn narrow_cards_and_cuts_hurt_a_courier() {
 
 #[test]
 fn one_message_is_enough() {
-    use courier::Lacks::{Checksum, Sequencing, Retransmission, Session};
+    use courier::Lacks::{Checksum, Retransmission, Sequencing, Session};
     let (from, to) = (courier::CLIENT, courier::SERVER);
     let rows = [
         ("one lost", Retransmission, 7, MessageAction::Drop),
@@ -215,7 +222,11 @@ fn partitions_of_every_shape_split_a_lease_without_majority() {
         let links = Links::Of(MachineId(machine));
         (
             ms(at),
-            Fault::Impair { links, impairment: Impairment::clog(), duration: Span::millis(duration) },
+            Fault::Impair {
+                links,
+                impairment: Impairment::clog(),
+                duration: Span::millis(duration),
+            },
         )
     };
     let swizzle =

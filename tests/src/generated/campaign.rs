@@ -88,7 +88,9 @@ pub fn run_and_check(setup: Setup) -> Result<u64, JobFailure> {
     let (names, outcome) = (Names { places, topology: &topology }, setup.run());
     match &outcome.verdict {
         Verdict::Holds => Ok(outcome.published.values().sum()),
-        Verdict::CouldNotJudge(unjudged) => Err(JobFailure::NotJudged(names.unjudged_reason(&unjudged.why))),
+        Verdict::CouldNotJudge(unjudged) => {
+            Err(JobFailure::NotJudged(names.unjudged_reason(&unjudged.why)))
+        }
         Verdict::Broken { violations } => {
             let first = &violations[0];
             let (name, at) = (first.finding.name(), instant(first.at));

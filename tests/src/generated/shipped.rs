@@ -19,7 +19,8 @@ const VIEWS: &[&str] = &[
     "input.topic.settings = ['topology.settings.window=1s', 'fault=[]', 'chaos=[]', \
      'input.words.count=180', 'input.rate=30/s']",
 ];
-const SHORT_WINDOW: &[&str] = &["topology.settings.window = '1s'", "topology.settings.delay = '500ms'"];
+const SHORT_WINDOW: &[&str] =
+    &["topology.settings.window = '1s'", "topology.settings.delay = '500ms'"];
 const FEW_CUSTOMERS: &[&str] = &["topology.settings.customers = 4"];
 
 /// Each topology with its settings, and whether a replay writes the same keys to its sinks.

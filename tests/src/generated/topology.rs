@@ -13,7 +13,7 @@ use stormglass_engine::operators::window::{COUNT, LATE, SUM, SessionGap, Window}
 use stormglass_sim::time::Span;
 
 use super::Draft;
-use super::bolts::{Events, FIELDS, Neighbours, ODD, CustomBolt, event};
+use super::bolts::{CustomBolt, Events, FIELDS, Neighbours, ODD, event};
 use super::records::{self, DISORDER};
 
 stormglass_sim::settings! {

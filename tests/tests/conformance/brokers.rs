@@ -255,8 +255,10 @@ impl QueueReplay {
     fn channel(&self, step: &Value) -> Result<ConsumerId, String> {
         let name = step["consumer"].as_str().unwrap_or_default();
         let message = step["message"].as_str().unwrap_or_default();
-        let candidates = self.channels.iter().enumerate().filter(|(_, channel)| channel.name == name);
-        let best = candidates.max_by_key(|(at, channel)| (channel.unacked.contains_key(message), *at));
+        let candidates =
+            self.channels.iter().enumerate().filter(|(_, channel)| channel.name == name);
+        let best =
+            candidates.max_by_key(|(at, channel)| (channel.unacked.contains_key(message), *at));
         let id = best.map(|(at, _)| ConsumerId(at as u32));
         id.ok_or_else(|| "there is no such consumer".into())
     }

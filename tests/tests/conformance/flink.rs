@@ -294,7 +294,8 @@ pub(crate) fn run(case: &Json) -> Compared {
                 match watermark {
                     Some(time) => operators[0].watermark(channel(at), time)?,
                     None => {
-                        let values = ["key", "timestamp", "value"].map(|name| from_json(&step[name]));
+                        let values =
+                            ["key", "timestamp", "value"].map(|name| from_json(&step[name]));
                         operators[0].execute(channel(at).0, &values)?;
                     }
                 }

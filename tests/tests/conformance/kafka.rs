@@ -7,10 +7,10 @@ use serde_json::Value;
 use crate::{Outcome, first_difference};
 
 mod clients;
-mod play;
+mod replay;
 mod step;
 
-use play::Replayer;
+use replay::Replayer;
 
 /// Whether a case was recorded from Kafka's broker, and not from Kafka Streams.
 pub(crate) fn handles_case(folder: &str, system: &str) -> bool {

@@ -44,17 +44,42 @@ struct System {
 }
 
 const SYSTEMS: &[System] = &[
-    System { name: "flink", handles_case: flink::handles_case, run: flink::run, expected: [239, 2, 0] },
-    System { name: "kafka", handles_case: kafka::handles_case, run: kafka::run, expected: [62, 0, 0] },
-    System { name: "storm", handles_case: storm::handles_case, run: storm::run, expected: [11, 3, 0] },
+    System {
+        name: "flink",
+        handles_case: flink::handles_case,
+        run: flink::run,
+        expected: [239, 2, 0],
+    },
+    System {
+        name: "kafka",
+        handles_case: kafka::handles_case,
+        run: kafka::run,
+        expected: [62, 0, 0],
+    },
+    System {
+        name: "storm",
+        handles_case: storm::handles_case,
+        run: storm::run,
+        expected: [11, 3, 0],
+    },
     System {
         name: "kafka-streams",
         handles_case: streams::handles_case,
         run: streams::run,
         expected: [9, 1, 0],
     },
-    System { name: "trident", handles_case: trident::handles_case, run: trident::run, expected: [14, 1, 0] },
-    System { name: "rabbitmq", handles_case: brokers::handles_case, run: brokers::run, expected: [8, 0, 0] },
+    System {
+        name: "trident",
+        handles_case: trident::handles_case,
+        run: trident::run,
+        expected: [14, 1, 0],
+    },
+    System {
+        name: "rabbitmq",
+        handles_case: brokers::handles_case,
+        run: brokers::run,
+        expected: [8, 0, 0],
+    },
     System {
         name: "cassandra",
         handles_case: cassandra::handles_case,
@@ -67,7 +92,12 @@ const SYSTEMS: &[System] = &[
         run: postgres::run,
         expected: [11, 0, 0],
     },
-    System { name: "thrift", handles_case: thrift::handles_case, run: thrift::run, expected: [8, 0, 0] },
+    System {
+        name: "thrift",
+        handles_case: thrift::handles_case,
+        run: thrift::run,
+        expected: [8, 0, 0],
+    },
 ];
 
 /// Environment variable that overrides the folder of cases.

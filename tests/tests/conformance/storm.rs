@@ -40,7 +40,9 @@ pub(crate) fn run(case: &Json) -> Outcome {
     match first_difference(steps, &sorted(recorded), &rows) {
         None => Outcome::Equal,
         // The case resets a message timeout, which the replay ignores.
-        Some(_) if play.has_timeout_reset => Outcome::DiffersByDesign("no bolt can reset a message timeout"),
+        Some(_) if play.has_timeout_reset => {
+            Outcome::DiffersByDesign("no bolt can reset a message timeout")
+        }
         Some(difference) => Outcome::Differs(difference),
     }
 }
@@ -91,7 +93,8 @@ struct Replayer {
 impl Replayer {
     fn new(case: &Json) -> Result<Replayer, String> {
         let (mut downstream, mut scripts) = (BTreeMap::new(), BTreeMap::new());
-        let (mut timeout, mut max_pending, mut has_acker, mut replays_failed) = (30, usize::MAX, true, false);
+        let (mut timeout, mut max_pending, mut has_acker, mut replays_failed) =
+            (30, usize::MAX, true, false);
         for (name, value) in case["parameters"].as_object().into_iter().flatten() {
             match (name.as_str(), value) {
                 ("topology", Json::String(chain)) => {
@@ -109,7 +112,9 @@ impl Replayer {
                     scripts.extend(all.iter().map(|(bolt, does)| (bolt.clone(), act(does))));
                 }
                 ("messageTimeoutSeconds", of) => timeout = of.as_u64().unwrap_or(timeout),
-                ("topology.max.spout.pending", of) => max_pending = of.as_u64().unwrap_or(1) as usize,
+                ("topology.max.spout.pending", of) => {
+                    max_pending = of.as_u64().unwrap_or(1) as usize
+                }
                 ("topology.acker.executors", of) => has_acker = of.as_u64() != Some(0),
                 ("spoutEmitsFailedTuplesAgain", of) => replays_failed = of == &json!(true),
                 (other, _) => return Err(format!("unknown parameter {other}")),
@@ -211,7 +216,8 @@ impl Replayer {
 
     fn new_edge(&mut self) -> u64 {
         // Pseudo-random ids, so that no small set of them XORs to zero.
-        self.last_edge = self.last_edge.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(0x9e37_79b9);
+        self.last_edge =
+            self.last_edge.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(0x9e37_79b9);
         self.last_edge
     }
 

@@ -142,7 +142,8 @@ impl<'a> Replayer<'a> {
         let events = || self.steps.iter().filter_map(|step| step["event"].as_str());
         let commits = events().any(|event| event == "commit");
         // Until the application starts, records wait in their topic.
-        let mut is_running = events().find(|event| ["start", "stop"].contains(event)) != Some("start");
+        let mut is_running =
+            events().find(|event| ["start", "stop"].contains(event)) != Some("start");
         let mut failed = Vec::new();
         for (number, step) in self.steps.iter().enumerate() {
             match step["event"].as_str() {
@@ -217,7 +218,9 @@ impl<'a> Replayer<'a> {
     fn resume(&mut self, number: usize) -> Result<(), String> {
         self.restore()?;
         let uncommitted = self.committed..=number;
-        uncommitted.filter(|at| self.steps[*at]["event"].is_null()).try_for_each(|at| self.process(at))
+        uncommitted
+            .filter(|at| self.steps[*at]["event"].is_null())
+            .try_for_each(|at| self.process(at))
     }
 
     fn send(&mut self, topic: SmolStr, value: &str) -> Result<(), String> {

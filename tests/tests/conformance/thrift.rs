@@ -60,7 +60,8 @@ fn hexadecimal(bytes: &[u8]) -> String {
 fn encode<P: ThriftProtocol>(description: &str) -> Result<Vec<u8>, String> {
     let mut bytes = Vec::new();
     if let Some(message) = description.strip_prefix("message:") {
-        let (kind, name, number) = parse_message(message).ok_or(format!("what is {description}"))?;
+        let (kind, name, number) =
+            parse_message(message).ok_or(format!("what is {description}"))?;
         let message = ThriftMessage { kind, name: &name, sequence_id: number };
         P::write_message(&message, &mut bytes);
         let mut rest = &bytes[..];

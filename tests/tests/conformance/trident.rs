@@ -40,7 +40,9 @@ pub(crate) fn run(case: &Json) -> Outcome {
         let output = match &case["parameters"]["spout"] {
             _ if case["input"][0].get("batch").is_some() => replay_table_calls(case),
             Json::String(spout) if spout.starts_with("ordinary") => records::replay(case),
-            _ if case["parameters"].get("maxSpoutPending").is_some() => batches::replay_pipelined(case),
+            _ if case["parameters"].get("maxSpoutPending").is_some() => {
+                batches::replay_pipelined(case)
+            }
             _ => batches::replay(case, undoes_attempts),
         };
         output.map_or_else(|unknown| Some(format!("  {unknown}")), |rows| difference(case, &rows))

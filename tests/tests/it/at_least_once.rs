@@ -25,7 +25,8 @@ fn crashes_show_duplicates_and_never_a_loss() {
         let outcome = setup(&scenario, seed).run();
         assert_holds(&outcome);
         assert!(outcome.effective_faults() > 0 && !outcome.restarts.is_empty());
-        with_duplicates += u32::from(outcome.duplicates.updates > 0 && outcome.duplicates.outputs > 0);
+        with_duplicates +=
+            u32::from(outcome.duplicates.updates > 0 && outcome.duplicates.outputs > 0);
     }
     assert!(with_duplicates >= 2, "{with_duplicates} of 8 seeds showed what the mode cannot keep");
 }

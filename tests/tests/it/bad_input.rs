@@ -13,7 +13,7 @@ use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::tuple::Tuple;
 use stormglass_format::catalog;
 use stormglass_format::scenario::{
-    ActionSpec, EventKind, FaultSpec, EventTrigger, Scenario, Target, Time, TriggerEvent,
+    ActionSpec, EventKind, EventTrigger, FaultSpec, Scenario, Target, Time, TriggerEvent,
 };
 use stormglass_format::units::{Bandwidth, Between, Share};
 use stormglass_scenarios::checkers::finding::{Finding, Name, Subject};
@@ -49,7 +49,10 @@ fn malformed_rows_become_dead_letters_despite_faults() {
     let outcome = run_file(&text).unwrap();
     assert_holds(&outcome);
     assert_eq!(malformed, 571);
-    assert_eq!(outcome.published["dead-letters"], malformed, "each is counted once, replayed or not");
+    assert_eq!(
+        outcome.published["dead-letters"], malformed,
+        "each is counted once, replayed or not"
+    );
     assert_eq!(outcome.published["publish"], 2 * (4_000 - malformed));
     assert!(!outcome.restarts.is_empty() && outcome.flow.replayed > 0);
 }
@@ -130,7 +133,10 @@ fn faults_without_a_trigger_or_target_are_reported() {
     let mut never_fires = calm.clone();
     let crash = ActionSpec::Crash { down: None };
     never_fires.faults.push(FaultSpec::once(
-        EventTrigger::new(TriggerEvent::Observed(EventKind::CheckpointAborted), Between::just(1_000)),
+        EventTrigger::new(
+            TriggerEvent::Observed(EventKind::CheckpointAborted),
+            Between::just(1_000),
+        ),
         crash.clone(),
         Target::WorkerOf("count".to_string()),
     ));

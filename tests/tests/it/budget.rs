@@ -6,7 +6,9 @@ use std::sync::Arc;
 use stormglass_format::budget::LossProof;
 use stormglass_format::catalog;
 use stormglass_format::plan::{Plan, PlannedAction, PlannedFault, Trigger, VERSION};
-use stormglass_format::scenario::{PlannedEventTrigger, EventKind, Role, Scenario, Target, TriggerEvent};
+use stormglass_format::scenario::{
+    EventKind, PlannedEventTrigger, Role, Scenario, Target, TriggerEvent,
+};
 use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::outcome::{Cause, RunOutcome, Unjudged, Why};
 use stormglass_scenarios::run::Setup;
@@ -112,8 +114,10 @@ fn the_only_copy_of_a_checkpoint_is_proved_to_be_gone() {
 #[test]
 fn the_receivers_log_is_proved_to_be_gone() {
     let at_completion = |action| {
-        let trigger =
-            Trigger::On(PlannedEventTrigger::new(TriggerEvent::Observed(EventKind::CheckpointCompleted), 4));
+        let trigger = Trigger::On(PlannedEventTrigger::new(
+            TriggerEvent::Observed(EventKind::CheckpointCompleted),
+            4,
+        ));
         let target = Target::Member(Role::Receiver, 1);
         PlannedFault { trigger, action, target, resolved: None }
     };

@@ -34,7 +34,10 @@ fn copies_are_faster_than_standby_replicas_and_these_than_a_restore() {
     let active = recovery_time(&["recovery=active-replication"]);
     // Transferring a quarter of the state takes two seconds.
     assert!(restored > HEARTBEAT_TIMEOUT + Span::secs(2), "{restored}");
-    assert!(standby > HEARTBEAT_TIMEOUT && standby < HEARTBEAT_TIMEOUT + Span::secs(1), "{standby}");
+    assert!(
+        standby > HEARTBEAT_TIMEOUT && standby < HEARTBEAT_TIMEOUT + Span::secs(1),
+        "{standby}"
+    );
     assert!(active < Span::secs(1), "{active}");
 }
 

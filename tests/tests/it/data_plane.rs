@@ -194,7 +194,8 @@ at = "60%"
 crash = { who = "worker" }
 "#;
     let scenario = parse(&format!("{BASE_SCENARIO}{faults}"), &[]);
-    let late = parse(&format!("{BASE_SCENARIO}{faults}"), &["fault.1.trim.keep=0", "fault.1.at=61%"]);
+    let late =
+        parse(&format!("{BASE_SCENARIO}{faults}"), &["fault.1.trim.keep=0", "fault.1.at=61%"]);
     for seed in SEEDS {
         let outcome = run(&scenario, seed, None);
         assert_holds(&outcome);

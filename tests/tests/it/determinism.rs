@@ -11,7 +11,7 @@ use std::process::Command;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::run::{Run, Setup};
 use stormglass_sim::time::Instant;
-use stormglass_tests::parting::describe_divergence;
+use stormglass_tests::divergence::describe_divergence;
 use stormglass_tests::runs::{assert_holds, scenario, setup, short};
 
 const NAMES: [&str; 5] =
@@ -25,7 +25,10 @@ fn assert_repeats(first: &Setup, second: &Setup) {
     if left.digest != right.digest {
         let divergence = describe_divergence(&Run::new(first.clone()), &Run::new(second.clone()));
         let (name, seed) = (&left.scenario, left.seed);
-        panic!("two runs of {name} with seed {seed} differ: {}\n{divergence}", first.scenario.summary);
+        panic!(
+            "two runs of {name} with seed {seed} differ: {}\n{divergence}",
+            first.scenario.summary
+        );
     }
     assert_eq!(left, right, "equal histories give equal outcomes");
     assert_holds(&left);
@@ -45,8 +48,8 @@ fn recording_does_not_change_a_run() {
         let quiet = setup(&scenario(name, short(name)), 4);
         let recorded = Setup { record_control_events: true, record_history: true, ..quiet.clone() };
         let mut observed = 0;
-        let mut outcome =
-            Run::new(recorded).finish_with_listener(true, |_, observations| observed += observations.len());
+        let mut outcome = Run::new(recorded)
+            .finish_with_listener(true, |_, observations| observed += observations.len());
         let chronicle = outcome.chronicle.take().expect("somebody asked for it");
         assert!(!outcome.story.is_empty() && observed > outcome.story.len(), "{name}");
         assert!(!chronicle.series.buckets.is_empty() && !chronicle.lifetimes.is_empty(), "{name}");

@@ -146,7 +146,10 @@ fn aligned_sources_wait_for_each_other() {
     };
     let ((free, free_lag), (aligned, aligned_lag)) = (run("clocks"), run("aligned"));
     assert_eq!(free, aligned);
-    assert!(aligned_lag > 2 * free_lag, "{aligned_lag} records behind with alignment, {free_lag} without");
+    assert!(
+        aligned_lag > 2 * free_lag,
+        "{aligned_lag} records behind with alignment, {free_lag} without"
+    );
 }
 
 /// Builds a topology that aggregates the visitors of each page per second, as a list in arrival

@@ -100,7 +100,11 @@ impl Fuzz {
                 |text: &str| text.trim_start_matches(|c: char| !c.is_alphabetic()).to_string();
             !old.is_empty() && all.iter().any(|of| unit(of) == unit(old))
         };
-        match kinds.into_iter().find(|all| has_same_unit(all)).filter(|_| !self.draws.is_multiple_of(10)) {
+        match kinds
+            .into_iter()
+            .find(|all| has_same_unit(all))
+            .filter(|_| !self.draws.is_multiple_of(10))
+        {
             Some(kind) => self.one_of(kind),
             None => {
                 let kind = self.one_of(&kinds);
@@ -143,7 +147,8 @@ fn fuzz_seeds(default_count: u64, attempt: impl Fn(&mut Fuzz) -> Option<String>)
             Err(_) => Some(format!("{seed}: a panic: {:#?}", fuzz.changes)),
         }
     };
-    let failures: Vec<String> = range_from_env("STORMGLASS_FUZZ", 0..default_count).filter_map(run_seed).collect();
+    let failures: Vec<String> =
+        range_from_env("STORMGLASS_FUZZ", 0..default_count).filter_map(run_seed).collect();
     assert!(failures.is_empty(), "{}:\n{}", failures.len(), failures.join("\n"));
 }
 

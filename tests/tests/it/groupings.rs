@@ -131,12 +131,16 @@ survive! {
 
 #[test]
 fn all_survives() {
-    assert_eq!(run_with_faults(|| with_grouping(|to| _ = to.all("words", "default")), 3), [8 * 9_000; 3]);
+    assert_eq!(
+        run_with_faults(|| with_grouping(|to| _ = to.all("words", "default")), 3),
+        [8 * 9_000; 3]
+    );
 }
 
 #[test]
 fn custom_survives() {
-    let custom = || with_grouping(|to| _ = to.custom_grouping("words", "default", RoundRobin::default()));
+    let custom =
+        || with_grouping(|to| _ = to.custom_grouping("words", "default", RoundRobin::default()));
     let published = run_with_faults(custom, 5);
     let mut calm = scenario(FAULTY_SCENARIO);
     calm.faults.clear();
@@ -189,7 +193,10 @@ impl Bolt for StreamPerTask {
 fn load_aware_topology(cpu: Span) -> TopologyBuilder {
     let mut builder = TopologyBuilder::new("groupings");
     builder.spout("words", Words, 2);
-    builder.bolt("signed", StreamPerTask, 4).cpu(cpu).load_aware_shuffle_grouping("words", "default");
+    builder
+        .bolt("signed", StreamPerTask, 4)
+        .cpu(cpu)
+        .load_aware_shuffle_grouping("words", "default");
     for name in STREAMS {
         builder.sink(name, 1).shuffle_stream("signed", name);
     }

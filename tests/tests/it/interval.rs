@@ -16,7 +16,7 @@ use stormglass_scenarios::run::Setup;
 use stormglass_scenarios::studies::sweep::facts::{Measure, SweepFacts};
 use stormglass_scenarios::studies::sweep::grid::{Grid, GridAxis};
 use stormglass_scenarios::studies::sweep::statistics::mean;
-use stormglass_scenarios::studies::sweep::work::{FormulaParameters, compare, fit_optimum};
+use stormglass_scenarios::studies::sweep::useful_work::{FormulaParameters, compare, fit_optimum};
 use stormglass_scenarios::studies::sweep::{Sweep, SweepResults};
 use stormglass_sim::time::Span;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
@@ -119,7 +119,11 @@ fn the_adaptive_interval_finds_the_optimum() {
     let runs = runs(None, 40, 20);
     let intervals: Vec<f64> = runs.iter().filter_map(interval_after_30_failures).collect();
     assert!(intervals.len() >= 18, "{} seeds had 31 failures", intervals.len());
-    assert!(share_near_optimum(&intervals) >= 0.9, "{:.2} of {intervals:?}", share_near_optimum(&intervals));
+    assert!(
+        share_near_optimum(&intervals) >= 0.9,
+        "{:.2} of {intervals:?}",
+        share_near_optimum(&intervals)
+    );
     // Control: an interval that stays far from the optimum does not count as near.
     for times in [1.0 / 3.0, 3.0] {
         assert_eq!(share_near_optimum(&[best() * times; 20]), 0.0);

@@ -93,7 +93,10 @@ fn a_bolt_that_runs_away_is_stopped_under_each_mechanism() {
              input = {{ rate = '100/s', words = {{ count = 100, vocabulary = 1 }} }}"
         );
         let emits = run(Runaway::EmitsForEver, &settings);
-        assert!(matches!(unjudged_reason(&emits), Why::MemoryLimit { task: Some(_), .. }), "{recovery}");
+        assert!(
+            matches!(unjudged_reason(&emits), Why::MemoryLimit { task: Some(_), .. }),
+            "{recovery}"
+        );
         // No task is running if the limit is detected by measuring all state.
         let doubles = run(Runaway::DoublesState, &settings);
         assert!(matches!(unjudged_reason(&doubles), Why::MemoryLimit { .. }), "{recovery}");
@@ -109,7 +112,10 @@ fn timers_without_an_end_reach_the_limit_on_events() {
 #[test]
 fn state_counts_across_checkpoints_and_tuples_do_not() {
     let input = "input = { rate = '10/s', words = { count = 300, skew = 0.0 } }";
-    assert!(matches!(unjudged_reason(&run(Runaway::AccumulatesKeys, input)), Why::MemoryLimit { .. }));
+    assert!(matches!(
+        unjudged_reason(&run(Runaway::AccumulatesKeys, input)),
+        Why::MemoryLimit { .. }
+    ));
     // All tuples together exceed the limit, but those between two checkpoints do not.
     for recovery in ["checkpoints", "changelog", "acking", "stateful-bolts"] {
         let (recovery, guarantee) = (format!("recovery={recovery}"), "guarantee=at-least-once");

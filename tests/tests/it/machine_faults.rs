@@ -18,7 +18,11 @@ type Plan = Vec<(u64, Fault)>;
 const SHORT: [&str; 1] = ["input.words.count=8000"];
 
 /// Runs `word-count` with the faults of `plan` instead of its own.
-fn run_with_faults(settings: &[&str], seed: u64, plan: impl Fn(&ClusterLayout) -> Plan) -> RunOutcome {
+fn run_with_faults(
+    settings: &[&str],
+    seed: u64,
+    plan: impl Fn(&ClusterLayout) -> Plan,
+) -> RunOutcome {
     let scenario = scenario("word-count", &[&SHORT, settings].concat());
     let calm = Scenario { faults: vec![], ..(*scenario).clone() };
     let mut run = Run::new(setup(&calm.into(), seed));
@@ -119,7 +123,8 @@ fn the_power_of_a_rack_or_zone_comes_back() {
         "store.nodes=3",
         "store.replication=2",
     ];
-    let domains: [fn(&ClusterLayout) -> Domain; 3] = [|of| of.rack(1), |of| of.rack(2), |of| of.zone(1)];
+    let domains: [fn(&ClusterLayout) -> Domain; 3] =
+        [|of| of.rack(1), |of| of.rack(2), |of| of.zone(1)];
     for (domain, seed) in domains.into_iter().zip(1..) {
         let outcome = run_with_faults(&settings, seed, |places| {
             let domain = domain(places);

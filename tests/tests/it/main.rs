@@ -2,7 +2,6 @@
 //! once.
 
 mod actions;
-mod aiming;
 mod any_order;
 mod at_least_once;
 mod backends;
@@ -18,6 +17,7 @@ mod databases;
 mod determinism;
 mod event_time;
 mod exactly_once;
+mod fault_targeting;
 mod forks;
 mod fuzz;
 mod generated;
@@ -36,7 +36,7 @@ mod pinned;
 mod production;
 mod queues;
 mod rare_events;
-mod recovery_laws;
+mod recovery_properties;
 mod recovery_time;
 mod regressions;
 mod remote_state;

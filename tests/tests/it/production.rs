@@ -47,7 +47,8 @@ fn a_planted_bug_is_found_after_a_crash() {
     let (mut restored, mut broken) = (0, 0);
     for number in scenario_numbers(2..4) {
         let mut setup = setup(&scenario(number, (5, 90), crash), number);
-        setup.bugs = vec![planted_bugs::find_engine_bug("restore-one-too-far").expect("it is planted")];
+        setup.bugs =
+            vec![planted_bugs::find_engine_bug("restore-one-too-far").expect("it is planted")];
         let outcome = setup.run();
         if outcome.restored_checkpoints() > 0 {
             restored += 1;

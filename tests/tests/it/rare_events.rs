@@ -48,7 +48,10 @@ fn the_seed_selects_the_enabled_rare_events() {
     let mean = numbers.iter().sum::<usize>() as f64 / numbers.len() as f64;
     let all = RareEvent::ALL.len() as f64;
     assert!((mean - all / 4.0).abs() < all / 10.0, "{numbers:?}");
-    assert!(scenario_with(&[]).rare_events.0 == 0 && setup(&scenario_with(&[]), 1).plan.rare_events.is_empty());
+    assert!(
+        scenario_with(&[]).rare_events.0 == 0
+            && setup(&scenario_with(&[]), 1).plan.rare_events.is_empty()
+    );
 }
 
 #[test]

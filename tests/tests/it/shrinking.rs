@@ -146,13 +146,16 @@ fn a_stale_pinned_case_reports_why() {
     assert_eq!(check(&fixed), RegressionResult::Passed, "the clean engine holds");
 
     let other = Case { law: Some("fencing".to_string()), ..small.clone() };
-    let RegressionResult::OtherInvariant { violation, .. } = check(&other) else { panic!("{:?}", check(&other)) };
+    let RegressionResult::OtherInvariant { violation, .. } = check(&other) else {
+        panic!("{:?}", check(&other))
+    };
     assert_eq!(violation.invariant(), Invariant::LegalOrder);
     let unplanted = Case { bugs: vec!["ttl-ignored".to_string()], ..small.clone() };
     assert!(matches!(check(&unplanted), RegressionResult::NotReached { .. }));
     let mut calm = fixed;
     calm.plan.faults.iter_mut().for_each(|fault| {
-        fault.trigger = Trigger::On(EventTrigger::new(TriggerEvent::Observed(EventKind::Published), 1_000_000));
+        fault.trigger =
+            Trigger::On(EventTrigger::new(TriggerEvent::Observed(EventKind::Published), 1_000_000));
     });
     match check(&calm) {
         RegressionResult::NotReached { faults, .. } => assert_eq!(faults[0].0, 1),

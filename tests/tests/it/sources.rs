@@ -114,8 +114,9 @@ fn a_topology_reads_two_topics_and_its_spouts_remember() {
 #[test]
 fn a_spout_that_forgets_is_noticed() {
     let bugs = vec![PlantedBug::SourceTimeForgotten];
-    let broken =
-        |seed| Setup { bugs: bugs.clone(), ..orders_setup(&[], seed) }.run().verdict.name() == "broken";
+    let broken = |seed| {
+        Setup { bugs: bugs.clone(), ..orders_setup(&[], seed) }.run().verdict.name() == "broken"
+    };
     assert!((0..4).any(broken));
 }
 

@@ -7,7 +7,7 @@ use stormglass_engine::api::value::Value;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::outcome::rows::RowRecording;
 use stormglass_scenarios::run::Setup;
-use stormglass_sql::{StaticTable, SqlPlan, select};
+use stormglass_sql::{SqlPlan, StaticTable, select};
 use stormglass_tests::runs::assert_holds;
 use stormglass_topologies::Registry;
 

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use stormglass_tests::sources::{Source, tree};
 
-mod rings;
+mod import_cycles;
 
 /// A rule, its rationale, and example files that violate it.
 struct Rule {
@@ -125,7 +125,7 @@ const RULES: &[Rule] = &[
     Rule {
         name: "rings",
         why: "a part can be read without the rest: few files import each other in a ring",
-        check: rings::find_cycles,
+        check: import_cycles::find_cycles,
         counterexamples: &[&[
             ("engine/src/a.rs", "use crate::b::B;"),
             ("engine/src/b.rs", "use super::{c::C, d::D};"),
@@ -274,7 +274,8 @@ fn vocabulary(tree: &[Source]) -> Vec<String> {
     // depend on the simulator.
     const VOCABULARY: [&str; 9] =
         ["node", "time", "hash", "payload", "units", "names", "settings", "choices", "sorted"];
-    let engine = tree.iter().filter(|source| source.top_folder() == "engine" && source.is_product());
+    let engine =
+        tree.iter().filter(|source| source.top_folder() == "engine" && source.is_product());
     engine
         .flat_map(|source| {
             check_lines(source, |line| {
@@ -297,7 +298,8 @@ fn uses_std(line: &str, module: &str) -> bool {
 }
 
 fn no_io(tree: &[Source]) -> Vec<String> {
-    let product = tree.iter().filter(|source| source.top_folder() == "scenarios" && source.is_product());
+    let product =
+        tree.iter().filter(|source| source.top_folder() == "scenarios" && source.is_product());
     product
         .flat_map(|source| {
             check_lines(source, |line| {
@@ -400,7 +402,8 @@ fn reachable(tree: &[Source]) -> Vec<String> {
             Some((parent, name)) => (vec![format!("{room}/src/{parent}.rs")], name),
             None => (vec![format!("{room}/src/lib.rs"), format!("{room}/src/main.rs")], inner),
         };
-        let parent = |path: &Source| parents.contains(&path.path) && declared_modules(path).contains(name);
+        let parent =
+            |path: &Source| parents.contains(&path.path) && declared_modules(path).contains(name);
         if !tree.iter().any(parent) {
             complaints.push(format!("{}: not declared in {}", source.path, parents[0]));
         }

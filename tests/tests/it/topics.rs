@@ -102,7 +102,8 @@ fn a_plain_sink_repeats_itself_to_its_readers() {
     let plain = ["topology.sinks.publish=plain", "guarantee=at-least-once"];
     let settings = "'topology.sinks.publish=plain', 'guarantee=at-least-once'";
     let setup_for = |seed| downstream_setup("word-count", settings, &[], seed);
-    let setup = (0..20).map(setup_for).find(|setup| facts(setup).repeated > 0).expect("a seed repeats");
+    let setup =
+        (0..20).map(setup_for).find(|setup| facts(setup).repeated > 0).expect("a seed repeats");
     let (outputs, upstream) = published("word-count", &plain, setup.plan.seed);
     assert_eq!(facts(&setup).repeated, upstream.duplicates.outputs);
     assert!(setup.log.len() >= outputs);

@@ -7,7 +7,7 @@ use stormglass_format::scenario::Role;
 use stormglass_scenarios::run::Setup;
 use stormglass_scenarios::run::placement::ClusterLayout;
 use stormglass_sim::fault::{
-    Break, ClockStep, DiskFailure, Fault, Links, MessageAction, Party, Impairment, partition,
+    Break, ClockStep, DiskFailure, Fault, Impairment, Links, MessageAction, Party, partition,
 };
 use stormglass_sim::hash::Mixer;
 use stormglass_sim::net::{Latency, NetworkSpec};

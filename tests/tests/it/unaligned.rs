@@ -67,7 +67,8 @@ fn back_pressure_delays_aligned_ones_only() {
 #[test]
 fn restored_in_flight_data_is_persisted_again() {
     let often = ["checkpoint.alignment=unaligned", "checkpoint.interval=100ms"];
-    let scenario = scenario("word-count", &[&BACKPRESSURE[..9], &BACKPRESSURE[10..], &often].concat());
+    let scenario =
+        scenario("word-count", &[&BACKPRESSURE[..9], &BACKPRESSURE[10..], &often].concat());
     let again = (0..6).map(|seed| {
         let outcome = setup(&scenario, seed).run();
         assert_holds(&outcome);

@@ -184,7 +184,8 @@ fn disordered(seed: u64) -> String {
 fn late_rows_are_left_out_of_the_comparison() {
     for seed in range_from_env("LATE_ROWS", 0..2) {
         for (number, select) in (seed as usize..).zip(TIMED_QUERIES) {
-            let (sql, settings) = (format!("{TIMED_TABLES}{select}"), EXACTLY_ONCE[number % EXACTLY_ONCE.len()]);
+            let (sql, settings) =
+                (format!("{TIMED_TABLES}{select}"), EXACTLY_ONCE[number % EXACTLY_ONCE.len()]);
             let outcome = query(&sql, &disordered(seed), settings, CRASH, seed).run();
             let case = format!("seed {seed}, {settings:?}: {select}");
             assert_eq!(outcome.violations(), [], "{case}");
@@ -298,7 +299,9 @@ fn an_error_that_needs_state_is_reported_as_it_is() {
     let records = "1,2026-01-01 00:00:00\n2,2026-01-01 00:00:01\n";
     for settings in EXACTLY_ONCE {
         let outcome = query(sql, records, settings, "", 0).run();
-        let Why::BoltFails { error, .. } = unjudged_reason(&outcome) else { panic!("{:?}", outcome.verdict) };
+        let Why::BoltFails { error, .. } = unjudged_reason(&outcome) else {
+            panic!("{:?}", outcome.verdict)
+        };
         assert!(error.0.contains("zero"), "{error}");
         assert_eq!(outcome.unjudged().map(|of| of.cause), Some(Cause::JobFailed));
         assert!(outcome.errors.iter().map(|of| of.times).sum::<u64>() <= 4, "{settings:?}");

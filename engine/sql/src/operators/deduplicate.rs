@@ -25,7 +25,13 @@ impl StreamOperator for KeepLastRow {
         declarer.state(ROW);
     }
 
-    fn on_row(&self, _: usize, change: RowKind, input: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+    fn on_row(
+        &self,
+        _: usize,
+        change: RowKind,
+        input: &[Value],
+        cx: &mut OperatorContext<'_>,
+    ) -> Outcome {
         let before = cx.bolt.get(ROW).cloned().filter(|before| *before != Value::Null);
         if !change.adds() {
             if let Some(before) = before.filter(|_| change == RowKind::Delete) {
@@ -66,7 +72,13 @@ impl StreamOperator for KeepFirstRow {
         }
     }
 
-    fn on_row(&self, _: usize, _: RowKind, input: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+    fn on_row(
+        &self,
+        _: usize,
+        _: RowKind,
+        input: &[Value],
+        cx: &mut OperatorContext<'_>,
+    ) -> Outcome {
         let before = cx.bolt.get(ROW).cloned().filter(|before| *before != Value::Null);
         let time = self.time.and_then(|column| input[column].as_int());
         if let Some(time) = time.filter(|time| *time < cx.watermark()) {
@@ -81,7 +93,8 @@ impl StreamOperator for KeepFirstRow {
             return cx.emit(RowKind::Insert, input.to_vec());
         };
         let Some(time) = time else { return Ok(()) };
-        if let Some(before) = before.as_ref().and_then(|before| unpack_row(before)[column].as_int()) {
+        if let Some(before) = before.as_ref().and_then(|before| unpack_row(before)[column].as_int())
+        {
             if before <= time || cx.bolt.bug(PlantedBug::FirstRowByArrival) {
                 return Ok(());
             }
@@ -95,6 +108,10 @@ impl StreamOperator for KeepFirstRow {
     fn on_timer(&self, _: i64, _: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
         let first = cx.bolt.get(ROW).cloned().unwrap_or(EMITTED);
         cx.bolt.put(ROW, EMITTED);
-        if first == EMITTED { Ok(()) } else { cx.emit(RowKind::Insert, unpack_row(&first).to_vec()) }
+        if first == EMITTED {
+            Ok(())
+        } else {
+            cx.emit(RowKind::Insert, unpack_row(&first).to_vec())
+        }
     }
 }

@@ -30,7 +30,13 @@ impl StreamOperator for GroupAggregate {
         }
     }
 
-    fn on_row(&self, _: usize, change: RowKind, row: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+    fn on_row(
+        &self,
+        _: usize,
+        change: RowKind,
+        row: &[Value],
+        cx: &mut OperatorContext<'_>,
+    ) -> Outcome {
         if !change.adds() && cx.bolt.bug(PlantedBug::RetractionIgnored) {
             return Ok(());
         }

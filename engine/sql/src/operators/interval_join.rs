@@ -29,7 +29,11 @@ pub(crate) struct IntervalJoin {
 impl IntervalJoin {
     /// Returns the time up to which rows of a side can no longer match.
     fn expired_until(&self, side: usize, watermark: i64) -> i64 {
-        if watermark == END { END } else { watermark.saturating_sub(self.upper_bounds[side]).saturating_sub(1) }
+        if watermark == END {
+            END
+        } else {
+            watermark.saturating_sub(self.upper_bounds[side]).saturating_sub(1)
+        }
     }
 
     /// Sets the cleanup timer of a side for the expiry of a row with this time.
@@ -48,7 +52,13 @@ impl StreamOperator for IntervalJoin {
         declarer.state(ROWS[0]).state(ROWS[1]).state(CLEANUP_TIMERS).timers();
     }
 
-    fn on_row(&self, side: usize, _: RowKind, input: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+    fn on_row(
+        &self,
+        side: usize,
+        _: RowKind,
+        input: &[Value],
+        cx: &mut OperatorContext<'_>,
+    ) -> Outcome {
         let (spec, other, watermark) = (&self.spec, 1 - side, cx.watermark());
         let Some(time) = input[self.times[side]].as_int() else { return Ok(()) };
         let (from, to) = (time - self.upper_bounds[other], time + self.upper_bounds[side]);
@@ -60,9 +70,13 @@ impl StreamOperator for IntervalJoin {
         for entry in buffered.chunks_exact(3) {
             let at = entry[0].as_int().unwrap_or(0);
             let (candidate, mut joined) = (unpack_row(&entry[1]), entry[2] == Value::Bool(true));
-            if (from..=to).contains(&at) && spec.can_match(side, input) && spec.matches(side, input, candidate)? {
+            if (from..=to).contains(&at)
+                && spec.can_match(side, input)
+                && spec.matches(side, input, candidate)?
+            {
                 (has_match, joined) = (true, true);
-                old_matches.extend((time <= watermark && at <= watermark).then(|| candidate.to_vec()));
+                old_matches
+                    .extend((time <= watermark && at <= watermark).then(|| candidate.to_vec()));
                 cx.emit(RowKind::Insert, spec.concat(side, input, Some(candidate)))?;
             }
             if at > expired {
@@ -76,7 +90,8 @@ impl StreamOperator for IntervalJoin {
             let has_effect = has_match || watermark < to || self.outer[side];
             let kind = if has_effect { LateKind::Processed } else { LateKind::Dropped };
             // With such bounds, a row can expire before the watermark has reached it.
-            let matches = Some(old_matches).filter(|_| self.upper_bounds[other] >= 0 || watermark >= to);
+            let matches =
+                Some(old_matches).filter(|_| self.upper_bounds[other] >= 0 || watermark >= to);
             let late = LateRow::new(kind, side, RowKind::Insert, input);
             LateRow { matches, other_time_column: self.times[other], ..late }.report(time, cx);
         }

@@ -25,7 +25,10 @@ pub(crate) struct JoinSpec {
 impl JoinSpec {
     /// Whether a row can match at all: none of its keys is null, except null-safe ones.
     pub(crate) fn can_match(&self, side: usize, row: &[Value]) -> bool {
-        self.keys[side].iter().zip(&self.null_safe).all(|(at, nulls)| *nulls || row[*at] != Value::Null)
+        self.keys[side]
+            .iter()
+            .zip(&self.null_safe)
+            .all(|(at, nulls)| *nulls || row[*at] != Value::Null)
     }
 
     /// Concatenates two rows, left side first. A missing row is padded with nulls.
@@ -85,7 +88,13 @@ fn find_matches(
 }
 
 /// Adds one copy of a row to the state of its side, or removes one.
-fn update_state(side: usize, input: &[Value], adds: bool, match_count: i64, cx: &mut OperatorContext<'_>) {
+fn update_state(
+    side: usize,
+    input: &[Value],
+    adds: bool,
+    match_count: i64,
+    cx: &mut OperatorContext<'_>,
+) {
     let key = pack_row(input);
     let known = ROWS[side].get(cx.bolt, &key).and_then(Value::as_int);
     match (known, adds) {
@@ -130,11 +139,23 @@ impl StreamOperator for RegularJoin {
         declarer.state(ROWS[0]).state(ROWS[1]);
     }
 
-    fn on_row(&self, side: usize, change: RowKind, input: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+    fn on_row(
+        &self,
+        side: usize,
+        change: RowKind,
+        input: &[Value],
+        cx: &mut OperatorContext<'_>,
+    ) -> Outcome {
         let (spec, other) = (&self.spec, 1 - side);
         let found = find_matches(spec, side, input, cx)?;
         let match_count: i64 = found.iter().map(|partner| partner.copies).sum();
-        update_state(side, input, change.adds(), if self.outer[side] { match_count } else { 0 }, cx);
+        update_state(
+            side,
+            input,
+            change.adds(),
+            if self.outer[side] { match_count } else { 0 },
+            cx,
+        );
         if found.is_empty() {
             return match self.outer[side] {
                 true => {
@@ -170,7 +191,12 @@ impl StreamOperator for RegularJoin {
         }
         if self.outer[other] && !change.adds() {
             for matched in &found {
-                matched.emit_if_count(1, RowKind::Insert, &spec.concat(other, unpack_row(&matched.row), None), cx)?;
+                matched.emit_if_count(
+                    1,
+                    RowKind::Insert,
+                    &spec.concat(other, unpack_row(&matched.row), None),
+                    cx,
+                )?;
                 matched.store_count(other, matched.match_count - 1, cx);
             }
         }
@@ -190,7 +216,13 @@ impl StreamOperator for SemiJoin {
         declarer.state(ROWS[0]).state(ROWS[1]);
     }
 
-    fn on_row(&self, side: usize, change: RowKind, input: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+    fn on_row(
+        &self,
+        side: usize,
+        change: RowKind,
+        input: &[Value],
+        cx: &mut OperatorContext<'_>,
+    ) -> Outcome {
         let found = find_matches(&self.spec, side, input, cx)?;
         if side == 0 {
             let match_count = found.iter().map(|partner| partner.copies).sum();
@@ -233,7 +265,13 @@ impl StreamOperator for WindowJoin {
         declarer.state(WINDOW[0]).state(WINDOW[1]).timers();
     }
 
-    fn on_row(&self, side: usize, _: RowKind, input: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+    fn on_row(
+        &self,
+        side: usize,
+        _: RowKind,
+        input: &[Value],
+        cx: &mut OperatorContext<'_>,
+    ) -> Outcome {
         let end = input[self.window_ends[side]].as_int().unwrap_or(i64::MAX) - 1;
         if end > cx.watermark() {
             WINDOW[side].add(cx.bolt, pack_row(input));

@@ -9,7 +9,7 @@ use stormglass_engine::operators::pattern::{Candidate, Pattern, PatternBolt, Ski
 use stormglass_sim::time::Span;
 
 use super::{OperatorContext, RowKind, StreamOperator, unpack_row};
-use crate::recognition::MatchSpec;
+use crate::match_recognize::MatchSpec;
 use crate::syntax::SkipTo;
 
 impl MatchSpec {
@@ -112,7 +112,13 @@ pub(crate) struct MatchMeasures {
 }
 
 impl StreamOperator for MatchMeasures {
-    fn on_row(&self, _: usize, change: RowKind, input: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+    fn on_row(
+        &self,
+        _: usize,
+        change: RowKind,
+        input: &[Value],
+        cx: &mut OperatorContext<'_>,
+    ) -> Outcome {
         let (keys, found) = input.split_at(self.spec.partition.len());
         let [time, stages @ ..] = found else { return Ok(()) };
         // An event with a single field is stored as that field, not as a list.

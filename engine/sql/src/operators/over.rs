@@ -57,14 +57,18 @@ impl OverTime {
         if self.frame.preceding.is_none() {
             return cx.watermark();
         }
-        cx.bolt.get(PARTITION).and_then(|seen| unpack_row(seen).get(4)?.as_int()).unwrap_or(i64::MIN)
+        cx.bolt
+            .get(PARTITION)
+            .and_then(|seen| unpack_row(seen).get(4)?.as_int())
+            .unwrap_or(i64::MIN)
     }
 
     /// Emits the rows that share the time `at`, each with its results.
     fn emit_peers(&self, at: i64, rows: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
         let partition = cx.take_list(&PARTITION);
         let number = |at: usize| partition.get(at).and_then(Value::as_int).unwrap_or(0);
-        let list = |at: usize| partition.get(at).map_or(Vec::new(), |value| unpack_row(value).to_vec());
+        let list =
+            |at: usize| partition.get(at).map_or(Vec::new(), |value| unpack_row(value).to_vec());
         let (count, groups, mut states, mut history) = (number(0), number(1), list(2), list(3));
         if states.is_empty() {
             states = self.calls.initial_states();
@@ -110,7 +114,9 @@ impl OverTime {
         });
         let mut retained = lags.max().unwrap_or(0);
         match self.frame {
-            Frame { preceding: Some(before), by_rows: true } => retained = retained.max(before as usize),
+            Frame { preceding: Some(before), by_rows: true } => {
+                retained = retained.max(before as usize)
+            }
             Frame { preceding: Some(before), by_rows: false } => {
                 let oldest = Value::Int(at.saturating_sub(before));
                 let in_range = history.chunks_exact(2).filter(|entry| entry[0] >= oldest).count();
@@ -120,8 +126,13 @@ impl OverTime {
         }
         history.drain(..history.len().saturating_sub(2 * retained));
         let count = count + rows.len() as i64;
-        let partition =
-            vec![count.into(), (groups + 1).into(), pack_row(&states), pack_row(&history), at.into()];
+        let partition = vec![
+            count.into(),
+            (groups + 1).into(),
+            pack_row(&states),
+            pack_row(&history),
+            at.into(),
+        ];
         cx.put_list(&PARTITION, partition);
         Ok(())
     }
@@ -135,7 +146,13 @@ impl StreamOperator for OverTime {
         }
     }
 
-    fn on_row(&self, _: usize, _: RowKind, input: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+    fn on_row(
+        &self,
+        _: usize,
+        _: RowKind,
+        input: &[Value],
+        cx: &mut OperatorContext<'_>,
+    ) -> Outcome {
         let Some(column) = self.time else { return self.emit_peers(0, &[pack_row(input)], cx) };
         let Some(time) = input[column].as_int() else { return Ok(()) };
         if time <= self.late_until(cx) {
@@ -177,7 +194,8 @@ impl OverValue {
     /// Computes the results for each of the sorted `rows`.
     fn results(&self, rows: &[Value]) -> Result<Vec<Vec<Value>>, ComponentError> {
         let (mut states, mut output, mut groups) = (self.calls.initial_states(), Vec::new(), 0);
-        let is_equal = |a: &Value, b: &Value| compare_rows(&self.order, unpack_row(a), unpack_row(b)).is_eq();
+        let is_equal =
+            |a: &Value, b: &Value| compare_rows(&self.order, unpack_row(a), unpack_row(b)).is_eq();
         for peers in rows.chunk_by(is_equal) {
             let start = output.len();
             if !self.by_rows {
@@ -192,7 +210,13 @@ impl OverValue {
                 let mut results = self.calls.results(&states);
                 let earlier =
                     |offset: usize| rows.get((start + peer_index).checked_sub(offset)?).cloned();
-                fill_rankings(&self.calls, &mut results, (start as i64, groups), &earlier, peer_index)?;
+                fill_rankings(
+                    &self.calls,
+                    &mut results,
+                    (start as i64, groups),
+                    &earlier,
+                    peer_index,
+                )?;
                 output.push(results);
             }
             groups += 1;
@@ -206,12 +230,20 @@ impl StreamOperator for OverValue {
         declarer.state(ROWS);
     }
 
-    fn on_row(&self, _: usize, change: RowKind, input: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+    fn on_row(
+        &self,
+        _: usize,
+        change: RowKind,
+        input: &[Value],
+        cx: &mut OperatorContext<'_>,
+    ) -> Outcome {
         let mut rows = cx.take_list(&ROWS);
         let before = self.results(&rows)?;
         let (mut old, mut inserted_at) = (Vec::new(), None);
         if change.adds() {
-            let precedes = |other: &Value| compare_rows(&self.order, unpack_row(other), input) != Ordering::Greater;
+            let precedes = |other: &Value| {
+                compare_rows(&self.order, unpack_row(other), input) != Ordering::Greater
+            };
             let at = rows.partition_point(precedes);
             rows.insert(at, pack_row(input));
             inserted_at = Some(at);

@@ -45,7 +45,13 @@ pub(crate) struct TopN {
 
 impl TopN {
     /// Emits a row with its row number, if the 0-based `index` is within the rank range.
-    fn emit(&self, change: RowKind, packed_row: &Value, index: usize, cx: &mut OperatorContext<'_>) -> Outcome {
+    fn emit(
+        &self,
+        change: RowKind,
+        packed_row: &Value,
+        index: usize,
+        cx: &mut OperatorContext<'_>,
+    ) -> Outcome {
         let rank = index as i64 + 1;
         if !(self.from..=self.to).contains(&rank) {
             return Ok(());
@@ -95,7 +101,13 @@ impl StreamOperator for TopN {
         }
     }
 
-    fn on_row(&self, _: usize, change: RowKind, input: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+    fn on_row(
+        &self,
+        _: usize,
+        change: RowKind,
+        input: &[Value],
+        cx: &mut OperatorContext<'_>,
+    ) -> Outcome {
         if let Some(end) = self.window_end {
             let end = input[end].as_int().unwrap_or(i64::MAX) - 1;
             if end <= cx.watermark() {
@@ -109,22 +121,25 @@ impl StreamOperator for TopN {
         }
         let before = cx.take_list(&ROWS);
         let (to, packed_row) = (usize::try_from(self.to).unwrap_or(usize::MAX), pack_row(input));
-        let keeps_all = matches!(self.strategy, RankStrategy::Retract | RankStrategy::UpdateStoreAll(_));
+        let keeps_all =
+            matches!(self.strategy, RankStrategy::Retract | RankStrategy::UpdateStoreAll(_));
         let mut after = before.clone();
         let old_index = match &self.strategy {
             RankStrategy::AppendOnly => None,
             RankStrategy::Retract if change.adds() => None,
             RankStrategy::Retract => before.iter().position(|other| unpack_row(other) == input),
-            RankStrategy::UpdateFast(key) | RankStrategy::UpdateStoreAll(key) => {
-                before.iter().position(|other| key.iter().all(|at| unpack_row(other)[*at] == input[*at]))
-            }
+            RankStrategy::UpdateFast(key) | RankStrategy::UpdateStoreAll(key) => before
+                .iter()
+                .position(|other| key.iter().all(|at| unpack_row(other)[*at] == input[*at])),
         };
         if let Some(was) = old_index {
             after.remove(was);
         }
         let new_index = match old_index {
             _ if !change.adds() => None,
-            Some(was) if compare_rows(&self.order, unpack_row(&before[was]), input).is_eq() => Some(was),
+            Some(was) if compare_rows(&self.order, unpack_row(&before[was]), input).is_eq() => {
+                Some(was)
+            }
             _ => Some(self.insertion_index(&after, input)),
         };
         if let Some(is) = new_index {

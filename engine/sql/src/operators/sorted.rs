@@ -6,7 +6,9 @@ use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::time::LateKind;
 use stormglass_engine::api::value::Value;
 
-use super::{OperatorContext, RowKind, StreamOperator, encode_kind, decode_kind, pack_row, unpack_row};
+use super::{
+    OperatorContext, RowKind, StreamOperator, decode_kind, encode_kind, pack_row, unpack_row,
+};
 use crate::late::LateRow;
 use crate::relation::{Order, compare_rows};
 
@@ -27,7 +29,13 @@ impl StreamOperator for EventTimeSort {
         declarer.state(WAITING).state(LAST_EMITTED).timers();
     }
 
-    fn on_row(&self, _: usize, _: RowKind, input: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+    fn on_row(
+        &self,
+        _: usize,
+        _: RowKind,
+        input: &[Value],
+        cx: &mut OperatorContext<'_>,
+    ) -> Outcome {
         let last = cx.bolt.get(LAST_EMITTED).and_then(Value::as_int).unwrap_or(i64::MIN);
         let Some(time) = input[self.order[0].column].as_int() else { return Ok(()) };
         if time <= last {
@@ -43,7 +51,8 @@ impl StreamOperator for EventTimeSort {
 
     fn on_timer(&self, at: i64, _: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
         let is_due = |one: &Value| unpack_row(one)[self.order[0].column] <= Value::Int(at);
-        let (mut due, waiting): (Vec<_>, Vec<_>) = cx.take_list(&WAITING).into_iter().partition(is_due);
+        let (mut due, waiting): (Vec<_>, Vec<_>) =
+            cx.take_list(&WAITING).into_iter().partition(is_due);
         cx.put_list(&WAITING, waiting);
         cx.bolt.put(LAST_EMITTED, at.into());
         due.sort_by(|a, b| compare_rows(&self.order, unpack_row(a), unpack_row(b)));
@@ -70,7 +79,13 @@ impl StreamOperator for SessionWindows {
         declarer.state(OPEN_SESSIONS).timers();
     }
 
-    fn on_row(&self, _: usize, change: RowKind, input: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+    fn on_row(
+        &self,
+        _: usize,
+        change: RowKind,
+        input: &[Value],
+        cx: &mut OperatorContext<'_>,
+    ) -> Outcome {
         let Some(time) = input[self.time].as_int() else { return Ok(()) };
         let (mut start, mut end, mut rows) = (time, time + self.gap, Vec::new());
         let (sessions, mut open) = (cx.take_list(&OPEN_SESSIONS), Vec::new());

@@ -7,7 +7,9 @@ use stormglass_engine::api::time::LateKind;
 use stormglass_engine::api::value::Value;
 
 use super::join::JoinSpec;
-use super::{OperatorContext, RowKind, StreamOperator, encode_kind, decode_kind, pack_row, unpack_row};
+use super::{
+    OperatorContext, RowKind, StreamOperator, decode_kind, encode_kind, pack_row, unpack_row,
+};
 use crate::late::LateRow;
 
 /// Per side: a flat list of (time, kind, row) triples. Left rows are in arrival order; versions are
@@ -39,7 +41,13 @@ impl StreamOperator for TemporalJoin {
         declarer.state(ROWS[0]).state(ROWS[1]).state(TIMER).timers();
     }
 
-    fn on_row(&self, side: usize, change: RowKind, input: &[Value], cx: &mut OperatorContext<'_>) -> Outcome {
+    fn on_row(
+        &self,
+        side: usize,
+        change: RowKind,
+        input: &[Value],
+        cx: &mut OperatorContext<'_>,
+    ) -> Outcome {
         // Ignore `-U`: it carries the time of the old version, which stays valid until the next.
         if side == 1 && change == RowKind::UpdateBefore {
             return Ok(());
@@ -56,8 +64,10 @@ impl StreamOperator for TemporalJoin {
         if side == 0 {
             entries.extend(entry);
         } else {
-            let earlier = entries.chunks_exact(3).take_while(|version| entry_time(version) < at).count();
-            let is_known = entries.chunks_exact(3).nth(earlier).is_some_and(|of| entry_time(of) == at);
+            let earlier =
+                entries.chunks_exact(3).take_while(|version| entry_time(version) < at).count();
+            let is_known =
+                entries.chunks_exact(3).nth(earlier).is_some_and(|of| entry_time(of) == at);
             let index = 3 * earlier;
             entries.splice(index..index + if is_known { 3 } else { 0 }, entry);
         }
@@ -83,16 +93,20 @@ impl StreamOperator for TemporalJoin {
                 kept.extend_from_slice(entry);
                 continue;
             }
-            let valid = versions.chunks_exact(3).take_while(|version| entry_time(version) <= at).last();
+            let valid =
+                versions.chunks_exact(3).take_while(|version| entry_time(version) <= at).last();
             let valid = valid.filter(|version| decode_kind(&version[1]).adds());
             let code = entry[1].as_int().unwrap_or(0);
             let (change, spec) = (decode_kind(&Value::Int(code % LATE_OFFSET)), &self.spec);
             if code >= LATE_OFFSET {
                 let matches = Some(valid.iter().map(|of| unpack_row(&of[2]).to_vec()).collect());
-                LateRow { matches, ..LateRow::new(LateKind::Note, 0, change, left_row) }.report(at, cx);
+                LateRow { matches, ..LateRow::new(LateKind::Note, 0, change, left_row) }
+                    .report(at, cx);
             }
             match valid.map(|version| unpack_row(&version[2])) {
-                Some(version) if spec.can_match(0, left_row) && spec.matches(0, left_row, version)? => {
+                Some(version)
+                    if spec.can_match(0, left_row) && spec.matches(0, left_row, version)? =>
+                {
                     cx.emit(change, spec.concat(0, left_row, Some(version)))?;
                 }
                 _ if self.outer => cx.emit(change, spec.concat(0, left_row, None))?,
@@ -100,7 +114,8 @@ impl StreamOperator for TemporalJoin {
             }
         }
         // Keep the version that is valid at the watermark, and drop older ones.
-        let old = versions.chunks_exact(3).take_while(|version| entry_time(version) <= watermark).count();
+        let old =
+            versions.chunks_exact(3).take_while(|version| entry_time(version) <= watermark).count();
         versions.drain(..3 * old.saturating_sub(1));
         cx.put_list(&ROWS[0], kept);
         cx.put_list(&ROWS[1], versions);

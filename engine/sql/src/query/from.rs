@@ -3,11 +3,15 @@
 use stormglass_engine::api::value::Value;
 use stormglass_sim::settings::{SettingsError, suggest};
 
-use super::{Subquery, Planner, join_subquery, rename_columns};
+use super::{Planner, Subquery, join_subquery, rename_columns};
 use crate::binder::{Binder, Scope};
 use crate::expression::{Expression, Node, Operation};
-use crate::relation::{AsOf, Column, JoinType, Operator, Relation, Role, Step, WindowAssigner, as_equi_join};
-use crate::syntax::{Expr, Ident, JoinClause, TextRange, TableRefKind, Select, TableRef, WindowCall, error_at};
+use crate::relation::{
+    AsOf, Column, JoinType, Operator, Relation, Role, Step, WindowAssigner, as_equi_join,
+};
+use crate::syntax::{
+    Expr, Ident, JoinClause, Select, TableRef, TableRefKind, TextRange, WindowCall, error_at,
+};
 use crate::types::SqlType;
 
 /// A planned item of `FROM`, with its table name and its `FOR SYSTEM_TIME AS OF` expression.
@@ -60,9 +64,18 @@ impl Planner<'_> {
                 };
                 if clause.outer[1] {
                     let message = "versions are joined only with the rows on their left";
-                    return Err(error_at(&clause.source.location, message, "use JOIN or LEFT JOIN"));
+                    return Err(error_at(
+                        &clause.source.location,
+                        message,
+                        "use JOIN or LEFT JOIN",
+                    ));
                 }
-                *as_of = Some(self.resolve_as_of(&joined.inputs, time, all, [&clause.source.location, place])?);
+                *as_of = Some(self.resolve_as_of(
+                    &joined.inputs,
+                    time,
+                    all,
+                    [&clause.source.location, place],
+                )?);
             }
         }
         Ok((joined, joined_scope))
@@ -106,7 +119,8 @@ impl Planner<'_> {
         match &relation.operator {
             Operator::Table(at) => Some(self.tables[*at].key.clone()).filter(|key| !key.is_empty()),
             Operator::Step(Step::Project(all)) => {
-                let projected_index = |at: &usize| all.iter().position(|one| one.as_column() == Some(*at));
+                let projected_index =
+                    |at: &usize| all.iter().position(|one| one.as_column() == Some(*at));
                 self.version_key(&relation.inputs[0])?.iter().map(projected_index).collect()
             }
             Operator::Rank { partition, order, from: 1, to: 1, .. } => match order[..] {
@@ -119,11 +133,17 @@ impl Planner<'_> {
         }
     }
 
-    fn plan_item<'q>(&self, source: &'q TableRef, left: Option<&Scope>) -> Result<FromItem<'q>, SettingsError> {
+    fn plan_item<'q>(
+        &self,
+        source: &'q TableRef,
+        left: Option<&Scope>,
+    ) -> Result<FromItem<'q>, SettingsError> {
         let (subquery, table_name, as_of) = match &source.kind {
-            TableRefKind::Table(name, as_of) => {
-                (Subquery::uncorrelated(self.resolve_table(name)?), Some(name.name.clone()), as_of.as_ref())
-            }
+            TableRefKind::Table(name, as_of) => (
+                Subquery::uncorrelated(self.resolve_table(name)?),
+                Some(name.name.clone()),
+                as_of.as_ref(),
+            ),
             TableRefKind::Query { query, lateral } => {
                 (self.plan_subquery(query, left.filter(|_| *lateral))?, None, None)
             }
@@ -133,7 +153,11 @@ impl Planner<'_> {
                     && !call.name.name.eq_ignore_ascii_case("SESSION")
                 {
                     let message = "only SESSION takes PARTITION BY";
-                    return Err(error_at(&by.location, message, "add the column to GROUP BY instead"));
+                    return Err(error_at(
+                        &by.location,
+                        message,
+                        "add the column to GROUP BY instead",
+                    ));
                 }
                 (Subquery::uncorrelated(assign_windows(call, relation, &scope, false)?), None, None)
             }
@@ -147,11 +171,18 @@ impl Planner<'_> {
     }
 
     /// Plans a source that is not the right side of a join, and returns it with its scope.
-    pub(super) fn plan_source(&self, source: &TableRef) -> Result<(Relation, Scope), SettingsError> {
+    pub(super) fn plan_source(
+        &self,
+        source: &TableRef,
+    ) -> Result<(Relation, Scope), SettingsError> {
         let item = self.plan_item(source, None)?;
         if let Some(time) = item.as_of {
             let message = "FOR SYSTEM_TIME AS OF is supported only on the right side of a join";
-            return Err(error_at(&time.location, message, "remove it, or join this table to another"));
+            return Err(error_at(
+                &time.location,
+                message,
+                "remove it, or join this table to another",
+            ));
         }
         let scope = scope_of(&item.subquery.relation, item.name.as_deref());
         Ok((item.subquery.relation, scope))
@@ -268,7 +299,12 @@ fn windowed_columns(relation: &Relation, time: usize) -> Vec<Column> {
     columns
 }
 
-fn assign_sessions(relation: Relation, partition: Vec<Expression>, time: usize, gap: i64) -> Relation {
+fn assign_sessions(
+    relation: Relation,
+    partition: Vec<Expression>,
+    time: usize,
+    gap: i64,
+) -> Relation {
     let (input, partition) = relation.with_keys(partition);
     let columns = windowed_columns(&input, time);
     Relation { operator: Operator::Sessions { partition, time, gap }, inputs: vec![input], columns }

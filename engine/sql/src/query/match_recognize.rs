@@ -9,16 +9,22 @@ use super::{Planner, bind_aggregate};
 use crate::aggregate::Aggregate;
 use crate::binder::{Binder, MAX_DELAY_MS, Scope};
 use crate::expression::Expression;
-use crate::recognition::{MatchSelector, MatchExpr, MatchSpec, Stage, MatchRef};
+use crate::match_recognize::{MatchExpr, MatchRef, MatchSelector, MatchSpec, Stage};
 use crate::relation::{Column, Operator, Relation, Role};
-use crate::syntax::{Expr, FunctionCall, Ident, MatchRecognize, SkipTo, TableRef, ExprKind, Variable, error_at};
+use crate::syntax::{
+    Expr, ExprKind, FunctionCall, Ident, MatchRecognize, SkipTo, TableRef, Variable, error_at,
+};
 use crate::types::SqlType;
 
 /// Maximum count in a quantifier. The pattern has one state per repetition.
 const MAX_REPEATS: usize = 10_000;
 
 impl Planner<'_> {
-    pub(super) fn plan_match(&self, table: &TableRef, clause: &MatchRecognize) -> Result<Relation, SettingsError> {
+    pub(super) fn plan_match(
+        &self,
+        table: &TableRef,
+        clause: &MatchRecognize,
+    ) -> Result<Relation, SettingsError> {
         let (relation, scope) = self.plan_source(table)?;
         let binder = Binder { scope: &scope, outer: None, hook: &|_| None };
         let mut partition = Vec::new();
@@ -31,9 +37,14 @@ impl Planner<'_> {
         }
         let time = binder.bind_expr(&clause.order[0].expr)?;
         let time = time.as_column().filter(|_| binder.role(&time) == Role::Rowtime);
-        let Some(time) = time.filter(|_| clause.order.len() == 1 && !clause.order[0].descending) else {
+        let Some(time) = time.filter(|_| clause.order.len() == 1 && !clause.order[0].descending)
+        else {
             let help = "write ORDER BY and the column of the WATERMARK, nothing else";
-            return Err(error_at(&clause.order[0].expr.location, "a pattern follows event time", help));
+            return Err(error_at(
+                &clause.order[0].expr.location,
+                "a pattern follows event time",
+                help,
+            ));
         };
         let names: Vec<&str> = clause.pattern.iter().map(|of| of.name.name.as_str()).collect();
         let variable_index = |name: &Ident| {
@@ -78,22 +89,28 @@ impl Planner<'_> {
         let mut measures = Vec::new();
         for (expr, name) in &clause.measures {
             let bound = bind_match_expr(expr, &scope, &names, None)?;
-            let is_time = matches!(&bound.refs[..], [MatchRef { selector: MatchSelector::Time, .. }])
-                && bound.expression.as_column().is_some();
+            let is_time =
+                matches!(&bound.refs[..], [MatchRef { selector: MatchSelector::Time, .. }])
+                    && bound.expression.as_column().is_some();
             let role = if is_time { Role::Rowtime } else { Role::Plain };
             columns.push(Column::new(&name.name, bound.expression.ty).with_role(role));
             measures.push(bound);
         }
         let skip = clause.skip.clone();
         let within = within.transpose()?;
-        let recognition = MatchSpec { partition, time_column: time, stages, skip, within, measures };
+        let recognition =
+            MatchSpec { partition, time_column: time, stages, skip, within, measures };
         let operator = Operator::Match(recognition.into());
         Ok(Relation { operator, inputs: vec![relation], columns })
     }
 }
 
 /// Rejects the pattern variables and quantifiers that Flink rejects.
-fn check_variable(variable: &Variable, is_last: bool, earlier: &[&str]) -> Result<(), SettingsError> {
+fn check_variable(
+    variable: &Variable,
+    is_last: bool,
+    earlier: &[&str],
+) -> Result<(), SettingsError> {
     let (name, times) = (&variable.name, (variable.min, variable.max));
     let refuse = |message: String, help: &str| Err(error_at(&name.location, message, help));
     if earlier.contains(&name.name.as_str()) {
@@ -156,10 +173,16 @@ fn bind_match_expr(
     let bind_call = |call: &FunctionCall| -> Result<Option<Expression>, SettingsError> {
         let name = call.name.name.to_ascii_uppercase();
         if call.over.is_some() {
-            return Err(error_at(&call.name.location, "OVER cannot stand in a pattern", "remove it"));
+            return Err(error_at(
+                &call.name.location,
+                "OVER cannot stand in a pattern",
+                "remove it",
+            ));
         }
         match (name.as_str(), &call.args[..]) {
-            ("MATCH_ROWTIME", []) => Ok(Some(add_ref(None, MatchSelector::Time, SqlType::Timestamp(3)))),
+            ("MATCH_ROWTIME", []) => {
+                Ok(Some(add_ref(None, MatchSelector::Time, SqlType::Timestamp(3))))
+            }
             ("PREV" | "NEXT", _) => {
                 let help = "write LAST(A.column, 1) for the row before";
                 Err(error_at(&call.name.location, format!("{name} is not supported"), help))
@@ -176,8 +199,11 @@ fn bind_match_expr(
                     })
                 };
                 let (row_offset, ty) = (rest.first().map_or(Ok(0), offset)?, of.ty);
-                let selector =
-                    if name == "FIRST" { MatchSelector::First(row_offset, of) } else { MatchSelector::Last(row_offset, of) };
+                let selector = if name == "FIRST" {
+                    MatchSelector::First(row_offset, of)
+                } else {
+                    MatchSelector::Last(row_offset, of)
+                };
                 Ok(Some(add_ref(variable, selector, ty)))
             }
             _ => {

@@ -3,12 +3,12 @@
 use stormglass_engine::api::value::Value;
 use stormglass_sim::settings::SettingsError;
 
-use super::{Subquery, Planner, check_comparable, join_subquery};
+use super::{Planner, Subquery, check_comparable, join_subquery};
 use crate::aggregate::{Aggregate, AggregateCall};
 use crate::expression::{Expression, Node, Operation};
 use crate::functions;
 use crate::relation::{Column, JoinType, Operator, Relation, Role, Step};
-use crate::syntax::{QueryBody, TextRange, SetOperator, error_at};
+use crate::syntax::{QueryBody, SetOperator, TextRange, error_at};
 use crate::types::SqlType;
 
 impl Planner<'_> {
@@ -21,9 +21,11 @@ impl Planner<'_> {
             }
             QueryBody::Query(query) => self.plan_query(query),
             QueryBody::Values(rows) => self.plan_values(rows),
-            QueryBody::Set { operator, all, sides, location: place } => {
-                plan_set_operation((self.plan_body(&sides[0])?, self.plan_body(&sides[1])?), (*operator, *all), place)
-            }
+            QueryBody::Set { operator, all, sides, location: place } => plan_set_operation(
+                (self.plan_body(&sides[0])?, self.plan_body(&sides[1])?),
+                (*operator, *all),
+                place,
+            ),
         }
     }
 }
@@ -54,7 +56,9 @@ fn plan_set_operation(
     Ok(match (operator, all) {
         (SetOperator::Union, true) => union(left, right),
         (SetOperator::Union, false) => union(left, right).distinct(),
-        (SetOperator::Intersect, false) => join_on_all_columns(left, right, JoinType::Semi).distinct(),
+        (SetOperator::Intersect, false) => {
+            join_on_all_columns(left, right, JoinType::Semi).distinct()
+        }
         (SetOperator::Except, false) => join_on_all_columns(left, right, JoinType::Anti).distinct(),
         (operator, true) => plan_multiset(left, right, operator == SetOperator::Intersect),
     })
@@ -89,7 +93,10 @@ fn join_on_all_columns(left: Relation, right: Relation, join_type: JoinType) -> 
     let is_same = |(at, column): (usize, &Column)| {
         let outer = Expression::new(Node::Outer(at), column.ty);
         let both = vec![outer, Expression::column(at, column.ty)];
-        Expression::predicate(Operation::Not, vec![Expression::predicate(Operation::IsDistinct, both)])
+        Expression::predicate(
+            Operation::Not,
+            vec![Expression::predicate(Operation::IsDistinct, both)],
+        )
     };
     let on = right.columns.iter().enumerate().map(is_same).collect();
     join_subquery(left, Subquery { on, ..Subquery::uncorrelated(right) }, join_type)

@@ -3,7 +3,7 @@
 use stormglass_sim::settings::SettingsError;
 
 use super::tokens::{Parser, Token};
-use super::{Expr, FunctionCall, Ident, Over, TextRange, SortKey, ExprKind, error_at};
+use super::{Expr, ExprKind, FunctionCall, Ident, Over, SortKey, TextRange, error_at};
 use crate::types::{Arithmetic, SqlType};
 
 type ParseResult<T> = Result<T, SettingsError>;
@@ -195,7 +195,11 @@ impl Parser<'_> {
                 };
                 if self.at_symbol(",") {
                     let help = "compare the columns one by one";
-                    return Err(error_at(&self.location(), "rows of values are not supported", help));
+                    return Err(error_at(
+                        &self.location(),
+                        "rows of values are not supported",
+                        help,
+                    ));
                 }
                 self.expect_symbol(")")?;
                 what
@@ -326,7 +330,11 @@ impl Parser<'_> {
         }
         let found = SqlType::parse(&type_text).filter(|_| !self.at_symbol("<"));
         found.ok_or_else(|| {
-            error_at(&self.range_from(start), format!("the type {type_text} is not supported"), TYPES_HELP)
+            error_at(
+                &self.range_from(start),
+                format!("the type {type_text} is not supported"),
+                TYPES_HELP,
+            )
         })
     }
 
@@ -438,7 +446,10 @@ impl Parser<'_> {
             let preceding = if self.eat_keyword("UNBOUNDED PRECEDING") {
                 None
             } else if self.eat_keyword("CURRENT ROW") {
-                Some(Expr { kind: ExprKind::Null, location: self.range_from(self.location().start) })
+                Some(Expr {
+                    kind: ExprKind::Null,
+                    location: self.range_from(self.location().start),
+                })
             } else {
                 let bound = self.sum()?;
                 if !self.eat_keyword("PRECEDING") {

@@ -4,8 +4,8 @@ use stormglass_sim::settings::SettingsError;
 
 use super::tokens::{Parser, Token};
 use super::{
-    QueryBody, Expr, Ident, SelectItem, JoinClause, MatchRecognize, Query, TableRefKind, Select, SetOperator, SkipTo, TableRef,
-    Variable, WindowCall, error_at,
+    Expr, Ident, JoinClause, MatchRecognize, Query, QueryBody, Select, SelectItem, SetOperator,
+    SkipTo, TableRef, TableRefKind, Variable, WindowCall, error_at,
 };
 
 type ParseResult<T> = Result<T, SettingsError>;
@@ -138,11 +138,23 @@ impl Parser<'_> {
         for keyword in ["WINDOW", "QUALIFY"] {
             if self.at_keyword(keyword) {
                 let help = "write the window behind OVER, and conditions on it in a query around";
-                return Err(error_at(&self.location(), format!("{keyword} is not supported"), help));
+                return Err(error_at(
+                    &self.location(),
+                    format!("{keyword} is not supported"),
+                    help,
+                ));
             }
         }
         let location = self.range_from(start);
-        Ok(QueryBody::Select(Box::new(Select { distinct, items, from, filter, group, having, location })))
+        Ok(QueryBody::Select(Box::new(Select {
+            distinct,
+            items,
+            from,
+            filter,
+            group,
+            having,
+            location,
+        })))
     }
 
     fn group_by(&mut self) -> ParseResult<Vec<Expr>> {
@@ -164,7 +176,8 @@ impl Parser<'_> {
         if self.eat_symbol("*") {
             return Ok(SelectItem::Wildcard(None, self.range_from(start)));
         }
-        if let (Token::Word(_) | Token::Quoted(_), Token::Symbol(".")) = (self.peek(), self.peek_second())
+        if let (Token::Word(_) | Token::Quoted(_), Token::Symbol(".")) =
+            (self.peek(), self.peek_second())
             && self.at_table_wildcard()
         {
             let table = self.expect_ident()?;
@@ -173,7 +186,8 @@ impl Parser<'_> {
             return Ok(SelectItem::Wildcard(Some(table), self.range_from(start)));
         }
         let expr = self.expr()?;
-        let name = if self.eat_keyword("AS") { Some(self.expect_ident()?) } else { self.eat_ident() };
+        let name =
+            if self.eat_keyword("AS") { Some(self.expect_ident()?) } else { self.eat_ident() };
         Ok(SelectItem::Expr(expr, name))
     }
 
@@ -183,7 +197,8 @@ impl Parser<'_> {
     }
 
     fn join_clauses(&mut self) -> ParseResult<Vec<JoinClause>> {
-        let mut clauses = vec![JoinClause { source: self.table_ref()?, outer: [false; 2], on: None }];
+        let mut clauses =
+            vec![JoinClause { source: self.table_ref()?, outer: [false; 2], on: None }];
         let mut has_comma = false;
         loop {
             if self.eat_symbol(",") {
@@ -242,14 +257,20 @@ impl Parser<'_> {
         if self.eat_keyword("MATCH_RECOGNIZE") {
             let matches = self.match_recognize()?;
             let rows = TableRefKind::Matches(Box::new(source), Box::new(matches));
-            source = TableRef { kind: rows, alias: None, columns: Vec::new(), location: self.range_from(start) };
+            source = TableRef {
+                kind: rows,
+                alias: None,
+                columns: Vec::new(),
+                location: self.range_from(start),
+            };
             self.alias(&mut source, start)?;
         }
         Ok(source)
     }
 
     fn alias(&mut self, source: &mut TableRef, start: usize) -> ParseResult<()> {
-        source.alias = if self.eat_keyword("AS") { Some(self.expect_ident()?) } else { self.eat_ident() };
+        source.alias =
+            if self.eat_keyword("AS") { Some(self.expect_ident()?) } else { self.eat_ident() };
         if source.alias.is_some() {
             source.columns = self.column_list()?;
         }
@@ -296,7 +317,9 @@ impl Parser<'_> {
         self.expect_symbol("(")?;
         loop {
             let mut label = None;
-            if let (Token::Word(word), Token::Symbol("=>")) = (self.peek().clone(), self.peek_second()) {
+            if let (Token::Word(word), Token::Symbol("=>")) =
+                (self.peek().clone(), self.peek_second())
+            {
                 label = Some(Ident { name: word, location: self.next().1 });
                 self.next();
             }
@@ -385,7 +408,11 @@ impl Parser<'_> {
         })?;
         for (at, (name, _)) in define.iter().enumerate() {
             let is_given = define[..at].iter().any(|(other, _)| other.name == name.name);
-            Self::reject_duplicate(is_given, &name.location, &format!("the condition of `{}`", name.name))?;
+            Self::reject_duplicate(
+                is_given,
+                &name.location,
+                &format!("the condition of `{}`", name.name),
+            )?;
         }
         self.expect_symbol(")")?;
         Ok(MatchRecognize { partition, order, measures, skip, pattern, within, define })
@@ -393,7 +420,9 @@ impl Parser<'_> {
 
     /// Parses a pattern variable with its quantifier.
     fn variable(&mut self) -> ParseResult<Variable> {
-        for (symbol, construct) in [("(", "groups are"), ("|", "alternatives are"), ("{-", "`{-` is")] {
+        for (symbol, construct) in
+            [("(", "groups are"), ("|", "alternatives are"), ("{-", "`{-` is")]
+        {
             if self.at_symbol(symbol) {
                 let help = "use one query for each pattern";
                 let message = format!("{construct} not supported in a pattern");

@@ -109,9 +109,11 @@ fn lex_quoted(text: &str, quote: char) -> Option<(String, usize)> {
 /// in the script, for errors.
 fn lex_token(text: &str, offset: usize) -> Result<(Token, usize), SettingsError> {
     let first = text.chars().next().unwrap_or(' ');
-    let prefix_len = |accepts: &dyn Fn(char) -> bool| text.find(|letter| !accepts(letter)).unwrap_or(text.len());
+    let prefix_len =
+        |accepts: &dyn Fn(char) -> bool| text.find(|letter| !accepts(letter)).unwrap_or(text.len());
     if first.is_alphabetic() || first == '_' {
-        let length = prefix_len(&|letter| letter.is_alphanumeric() || letter == '_' || letter == '$');
+        let length =
+            prefix_len(&|letter| letter.is_alphanumeric() || letter == '_' || letter == '$');
         return Ok((Token::Word(text[..length].to_string()), length));
     }
     let second = text[first.len_utf8()..].chars().next().unwrap_or(' ');
@@ -310,9 +312,15 @@ impl<'a> Parser<'a> {
     }
 
     /// Rejects a clause that has already been given.
-    pub(super) fn reject_duplicate(is_given: bool, location: &TextRange, clause: &str) -> Result<(), SettingsError> {
+    pub(super) fn reject_duplicate(
+        is_given: bool,
+        location: &TextRange,
+        clause: &str,
+    ) -> Result<(), SettingsError> {
         match is_given {
-            true => Err(error_at(location, format!("{clause} is given twice"), "remove one of them")),
+            true => {
+                Err(error_at(location, format!("{clause} is given twice"), "remove one of them"))
+            }
             false => Ok(()),
         }
     }

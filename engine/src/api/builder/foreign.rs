@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use smol_str::SmolStr;
 use stormglass_sim::sorted::SortedMap;
 
-use super::{GroupingSpec, ComponentBuilder, Subscription, TopologyError};
+use super::{ComponentBuilder, GroupingSpec, Subscription, TopologyError};
 use crate::api::foreign::{ForeignRead, StateWriteAdapter};
 use crate::api::stream::{Declarer, write_stream_name};
 use crate::api::topology::ComponentKind;

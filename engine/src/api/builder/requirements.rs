@@ -33,8 +33,10 @@ impl ComponentBuilder {
             && !(min..=max).contains(&inputs.len())
         {
             let plural = if inputs.len() == 1 { "" } else { "s" };
-            return Err(self
-                .error(format!("it has {} subscription{plural}, but needs {expected}", inputs.len())));
+            return Err(self.error(format!(
+                "it has {} subscription{plural}, but needs {expected}",
+                inputs.len()
+            )));
         }
         let fields: Vec<&Fields> = inputs.iter().map(|input| &stream(input).fields).collect();
         if let Some((at, name)) = first_missing(&own.requirements, &fields) {
@@ -74,7 +76,10 @@ impl ComponentBuilder {
 }
 
 /// Returns the first required field that an input lacks, with the index of that input.
-fn first_missing<'a>(requirements: &'a [Requirement], inputs: &[&Fields]) -> Option<(usize, &'a SmolStr)> {
+fn first_missing<'a>(
+    requirements: &'a [Requirement],
+    inputs: &[&Fields],
+) -> Option<(usize, &'a SmolStr)> {
     inputs.iter().enumerate().find_map(|(at, fields)| {
         let mut required =
             requirements.iter().filter(|of| of.inputs.contains(&at)).flat_map(|of| &of.fields);

@@ -9,7 +9,7 @@ use alloc::{format, vec};
 
 use smol_str::SmolStr;
 
-use super::{GroupingSpec, ComponentBuilder, Subscription, TopologyError};
+use super::{ComponentBuilder, GroupingSpec, Subscription, TopologyError};
 use crate::api::cell::{Cell, CellKind};
 use crate::api::stream::{DEFAULT_STREAM, Declarer};
 use crate::api::time::{Timing, WATERMARKS, WatermarkStrategy};
@@ -18,7 +18,9 @@ use crate::model::ids::StreamId;
 
 /// Adds the cell that stores a key's timers, if the component sets any. Returns its slot.
 pub(super) fn add_timer_cell(declared: &mut Declarer) -> Option<u16> {
-    let Declarer { cells, has_event_timers: timers, has_processing_timers: processing_timers, .. } = declared;
+    let Declarer {
+        cells, has_event_timers: timers, has_processing_timers: processing_timers, ..
+    } = declared;
     let slot = cells.len() as u16;
     (*timers || *processing_timers).then(|| {
         cells.push(Cell::new(slot, "timers", CellKind::Value));
@@ -37,7 +39,8 @@ pub(super) fn wire_watermarks(
     }
     let index_of = |name: &SmolStr| all.iter().position(|component| component.name == *name);
     let emitters = |component: &ComponentBuilder| -> Vec<usize> {
-        let mut emitters: Vec<usize> = component.inputs.iter().filter_map(|i| index_of(&i.from)).collect();
+        let mut emitters: Vec<usize> =
+            component.inputs.iter().filter_map(|i| index_of(&i.from)).collect();
         emitters.sort_unstable();
         emitters.dedup();
         emitters

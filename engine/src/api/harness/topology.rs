@@ -122,7 +122,12 @@ impl TopologyHarness {
     }
 
     /// Returns the rows of other components' state that a tuple reads, one per declared read.
-    fn read_foreign_rows(&self, component: &Component, input: usize, values: &[Value]) -> Vec<Vec<Value>> {
+    fn read_foreign_rows(
+        &self,
+        component: &Component,
+        input: usize,
+        values: &[Value],
+    ) -> Vec<Vec<Value>> {
         let row = |read: &ForeignRead| {
             let key: Key =
                 read.keys[input].iter().map(|at| values[usize::from(*at)].clone()).collect();
@@ -151,7 +156,9 @@ impl TopologyHarness {
                         continue;
                     }
                     let foreign_rows = match &element {
-                        StreamElement::Tuple(tuple) => self.read_foreign_rows(component, at, &tuple.values),
+                        StreamElement::Tuple(tuple) => {
+                            self.read_foreign_rows(component, at, &tuple.values)
+                        }
                         StreamElement::Watermark(_) => Vec::new(),
                     };
                     let Some(bolt) = &mut self.bolts[usize::from(component.id.0)] else {
@@ -169,7 +176,10 @@ impl TopologyHarness {
                     let emitted = bolt.take_emitted().into_iter().map(StreamElement::Tuple);
                     queue.extend(emitted.map(|sent| (component.id, sent)));
                     if bolt.current_watermark() > old_watermark {
-                        queue.push_back((component.id, StreamElement::Watermark(bolt.current_watermark())));
+                        queue.push_back((
+                            component.id,
+                            StreamElement::Watermark(bolt.current_watermark()),
+                        ));
                     }
                 }
             }

@@ -284,7 +284,10 @@ fn the_order_has_emitters_first_and_names_second() {
 
 /// Asserts the error of a sink `a` with three tasks and the subscription that `subscribe` adds.
 #[track_caller]
-fn assert_sink_rejected(subscribe: impl FnOnce(&mut crate::api::builder::ComponentBuilder), message: &str) {
+fn assert_sink_rejected(
+    subscribe: impl FnOnce(&mut crate::api::builder::ComponentBuilder),
+    message: &str,
+) {
     assert_rejected(|builder| subscribe(builder.sink("a", 3)), message);
 }
 

@@ -159,7 +159,11 @@ pub(crate) fn update(task: TaskId, table: ComponentId, update: TableUpdate, env:
 fn read_counter(task: TaskId, table: ComponentId, key: Vec<Value>, env: &mut Env) {
     let row = RowKey { table, key: value::fingerprint(&key) };
     let request = env.links.table.last_request + 1;
-    env.buffer_observation(Observation::Table(TableEvent::CounterAsked { request, table, key: row.key }));
+    env.buffer_observation(Observation::Table(TableEvent::CounterAsked {
+        request,
+        table,
+        key: row.key,
+    }));
     submit(task, Some(TableRequest::Read(row.all_shards())), Purpose::Count(table, key), env);
 }
 
@@ -224,7 +228,8 @@ fn send(number: u32, env: &mut Env) {
 /// Resends the requests that have timed out.
 pub(crate) fn retry_timed_out(env: &mut Env) {
     let now = env.cx.now();
-    let is_late = |open: &PendingCall| open.in_flight.as_ref().is_some_and(|(.., again)| *again <= now);
+    let is_late =
+        |open: &PendingCall| open.in_flight.as_ref().is_some_and(|(.., again)| *again <= now);
     let pending = env.links.table.pending.iter();
     let late: Vec<u32> =
         pending.filter(|(_, open)| is_late(open)).map(|(number, _)| *number).collect();
@@ -244,7 +249,9 @@ pub(crate) fn on_reply(reply: &TableReply, env: &mut Env) {
     let task = open.task;
     if !open.purpose.is_from_sink() {
         let pending = env.links.table.pending.remove(&number);
-        return pending.into_iter().for_each(|of| complete_bolt_request(number, of, &call.operation, &reply.rows, env));
+        return pending
+            .into_iter()
+            .for_each(|of| complete_bolt_request(number, of, &call.operation, &reply.rows, env));
     }
     observe_acknowledged(&call.operation, env);
     notify_sink(task, env);
@@ -261,7 +268,13 @@ fn observe_acknowledged(request: &TableRequest, env: &mut Env) {
 }
 
 /// Handles the reply to a bolt's request.
-fn complete_bolt_request(number: u32, pending: PendingCall, request: &TableRequest, rows: &LatestRows, env: &mut Env) {
+fn complete_bolt_request(
+    number: u32,
+    pending: PendingCall,
+    request: &TableRequest,
+    rows: &LatestRows,
+    env: &mut Env,
+) {
     let task = pending.task;
     match pending.purpose {
         Purpose::LookUp(table, key) => complete_lookup(number, (task, table, key), rows, env),
@@ -341,7 +354,8 @@ fn complete_lookup(
 
 /// Notifies a sink of its acknowledged writes and flushes, in request order.
 fn notify_sink(task: TaskId, env: &mut Env) {
-    let is_next = |(_, open): &(&u32, &PendingCall)| open.task == task && open.purpose.is_from_sink();
+    let is_next =
+        |(_, open): &(&u32, &PendingCall)| open.task == task && open.purpose.is_from_sink();
     let lane = env.lane(task);
     loop {
         let next = env.links.table.pending.iter().find(is_next);

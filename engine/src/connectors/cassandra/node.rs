@@ -162,7 +162,8 @@ impl TableNode {
                 self.send_to_replicas(write, table, cx);
             }
             TableRequest::Read(key) => {
-                let read = ReplicaRequest::new(Some(reply_to), LatestRows::default(), table.settings.read);
+                let read =
+                    ReplicaRequest::new(Some(reply_to), LatestRows::default(), table.settings.read);
                 self.send_to_replicas(ReplicaRequest { read_key: Some(*key), ..read }, table, cx);
             }
             TableRequest::Replicate(rows) => {
@@ -264,7 +265,9 @@ impl TableNode {
             return self.send_to_replicas(everywhere, table, cx);
         }
         pending.replied = pending.replied.with(at);
-        if pending.client.is_some() && table.meets_consistency(pending.level, pending.replied, cx.me()) {
+        if pending.client.is_some()
+            && table.meets_consistency(pending.level, pending.replied, cx.me())
+        {
             self.on_consistency_met(number, table, cx);
         } else if pending.replied == pending.targets {
             self.requests.remove(&number);
@@ -276,7 +279,8 @@ impl TableNode {
         let Some(pending) = self.requests.get_mut(&number) else { return };
         let Some(client) = pending.client.take() else { return };
         if pending.read_key.is_none() {
-            let rows = if pending.returns_rows { pending.rows.clone() } else { LatestRows::default() };
+            let rows =
+                if pending.returns_rows { pending.rows.clone() } else { LatestRows::default() };
             if pending.replied == pending.targets {
                 self.requests.remove(&number);
             }
@@ -285,7 +289,11 @@ impl TableNode {
         let Some(read) = self.requests.remove(&number) else { return };
         if read.has_mismatch && !cx.bug(PlantedBug::ReadRepairSkipped) {
             let repair = ReplicaRequest::new(Some(client), read.rows, read.level);
-            return self.send_to_replicas(ReplicaRequest { returns_rows: true, ..repair }, table, cx);
+            return self.send_to_replicas(
+                ReplicaRequest { returns_rows: true, ..repair },
+                table,
+                cx,
+            );
         }
         reply(client, read.rows, cx);
     }
@@ -293,7 +301,8 @@ impl TableNode {
     /// Expires requests, retries refused ballots, sends hints, and runs bootstrap and repair.
     fn tick(&mut self, table: &TableCluster, cx: &mut Cx) {
         let now = cx.now();
-        let if_expired = |(number, of): (&u32, &ReplicaRequest)| (of.deadline <= now).then_some(*number);
+        let if_expired =
+            |(number, of): (&u32, &ReplicaRequest)| (of.deadline <= now).then_some(*number);
         let expired: Vec<u32> = self.requests.iter().filter_map(if_expired).collect();
         for pending in expired.into_iter().filter_map(|number| self.requests.remove(&number)) {
             if pending.read_key.is_some() {
@@ -316,7 +325,11 @@ impl TableNode {
                     rows.set_timestamps((cx.wall_clock().nanos() / 1_000) as i64);
                 }
                 let hint = ReplicaRequest::new(None, rows, table.settings.write);
-                self.send_to_replicas(ReplicaRequest { targets: Replicas::one(at as u16), ..hint }, table, cx);
+                self.send_to_replicas(
+                    ReplicaRequest { targets: Replicas::one(at as u16), ..hint },
+                    table,
+                    cx,
+                );
             }
         }
         if !self.rows.is_ready() {

@@ -25,7 +25,7 @@ use crate::model::files::FileId;
 use crate::model::ids::Partition;
 use crate::model::log::InputLog;
 use crate::names::Probe;
-use crate::observation::growing::GrowingFileEvent;
+use crate::observation::hdfs::GrowingFileEvent;
 use crate::observation::{Observation, Resource};
 use crate::planted::PlantedBug;
 use crate::protocol::Cx;
@@ -182,7 +182,9 @@ impl NameNode {
             FileRequest::Open { folder } => {
                 let (now, started_at, lease) = (cx.elapsed(), self.started_at, self.settings.lease);
                 let last_contact = &self.last_contact;
-                let is_alive = |writer: u16| now.since(*last_contact.get(&writer).unwrap_or(&started_at)) < lease;
+                let is_alive = |writer: u16| {
+                    now.since(*last_contact.get(&writer).unwrap_or(&started_at)) < lease
+                };
                 let path = folder_path(folder);
                 let lease = self.namespace.open(&path, writer, self.settings.rename, is_alive);
                 let next = self.namespace.end(&path);
@@ -191,7 +193,8 @@ impl NameNode {
             FileRequest::Append { folder, lease, block, closes } => {
                 let path = folder_path(folder);
                 let current = self.namespace.lease(&path).unwrap_or_default();
-                let checked_lease = if cx.bug(PlantedBug::LeaseUnchecked) { current } else { lease };
+                let checked_lease =
+                    if cx.bug(PlantedBug::LeaseUnchecked) { current } else { lease };
                 let (from, to) = (block.from, block.to);
                 let appended = self.namespace.append(&path, checked_lease, block, closes);
                 appended.then_some(FileAnswer::Appended { folder, lease, from, to })
@@ -249,8 +252,10 @@ impl NameNode {
         if answers.is_empty() {
             self.namespace = self.durable.get().clone();
             for folder in (0..self.log.partitions.len() as u16).map(Partition) {
-                let (end, complete) =
-                    (self.namespace.end(&folder_path(folder)), self.namespace.complete_end(&folder_path(folder)));
+                let (end, complete) = (
+                    self.namespace.end(&folder_path(folder)),
+                    self.namespace.complete_end(&folder_path(folder)),
+                );
                 let recovered = GrowingFileEvent::Recovered { folder, end };
                 cx.observe(Observation::GrowingFile(recovered));
                 if self.settings.rename {

@@ -26,7 +26,7 @@ use crate::model::ids::{Attempt, CheckpointId, Generation, Partition, TaskId};
 use crate::model::log::InputLog;
 use crate::protocol::Cx;
 use crate::task::links::Link;
-use crate::task::store_client::{UploadStatus, Stores};
+use crate::task::store_client::{Stores, UploadStatus};
 
 const MAIN: Lane = Lane(0);
 const RECONNECT_DELAY: Span = Span::millis(200);
@@ -133,7 +133,10 @@ impl FileWriter {
 
     fn send_request(&mut self, request: FileRequest, cx: &mut Cx) {
         if let Some((name_node, _)) = &mut self.links {
-            name_node.send(Message::File { writer: self.index_and_count.0, request: Arc::new(request) }, cx);
+            name_node.send(
+                Message::File { writer: self.index_and_count.0, request: Arc::new(request) },
+                cx,
+            );
         }
     }
 
@@ -167,7 +170,10 @@ impl FileWriter {
         let (log, now) = (&self.log.partitions[usize::from(partition.0)], cx.elapsed());
         let folder = &mut self.folders[usize::from(partition.0)];
         let records_per_file = u64::from(self.settings.records);
-        let (from, to) = (folder.next_offset, log.end_at(now).min((folder.next_offset / records_per_file + 1) * records_per_file));
+        let (from, to) = (
+            folder.next_offset,
+            log.end_at(now).min((folder.next_offset / records_per_file + 1) * records_per_file),
+        );
         if from == to && folder.has_records && self.settings.rename {
             return self.complete_file(partition, lease, cx);
         }
@@ -206,7 +212,9 @@ impl FileWriter {
             Message::PutDone { id, pipeline, durable, stores: replicas } => {
                 match stores.on_put_done(id, pipeline, durable, replicas, cx) {
                     UploadStatus::Durable => self.on_block_durable(id, replicas, cx),
-                    UploadStatus::Failed => self.folders[usize::from(id.task.0)].pending_block = None,
+                    UploadStatus::Failed => {
+                        self.folders[usize::from(id.task.0)].pending_block = None
+                    }
                     UploadStatus::Pending => {}
                 }
             }
@@ -232,13 +240,15 @@ impl FileWriter {
             FileAnswer::LeaseHeld { folder } => self.drop_lease(folder),
             FileAnswer::Opened { folder, lease, next } => {
                 let folder = &mut self.folders[usize::from(folder.0)];
-                (folder.lease, folder.request_pending, folder.has_records) = (Some(lease), false, false);
+                (folder.lease, folder.request_pending, folder.has_records) =
+                    (Some(lease), false, false);
                 (folder.next_offset, folder.pending_block) = (next, None);
             }
             FileAnswer::Appended { folder: partition, lease, to, .. } => {
                 let folder = &mut self.folders[usize::from(partition.0)];
                 if folder.lease == Some(lease) {
-                    (folder.next_offset, folder.pending_block, folder.has_records) = (to, None, true);
+                    (folder.next_offset, folder.pending_block, folder.has_records) =
+                        (to, None, true);
                     let is_full = to % u64::from(self.settings.records) == 0;
                     if is_full && self.settings.rename {
                         self.complete_file(partition, lease, cx);

@@ -194,7 +194,8 @@ impl Broker {
                 Event::Received { conn, .. } if !changes.is_ready() => return cx.close(*conn),
                 _ => {}
             }
-            let is_own_timer = matches!(&event, Event::Timer { timer, .. } if changes.on_timer(*timer));
+            let is_own_timer =
+                matches!(&event, Event::Timer { timer, .. } if changes.on_timer(*timer));
             if let Some(log) = changes.advance(cx) {
                 self.log = log;
             }
@@ -304,7 +305,8 @@ impl Broker {
         match command {
             ConsoleRequest::Rewind { records, duration: lasting } => {
                 let (records, until) = (records.into(), now + lasting);
-                self.rewind_fault = Some(RewindFault { request, records, until, is_reported: false });
+                self.rewind_fault =
+                    Some(RewindFault { request, records, until, is_reported: false });
             }
             ConsoleRequest::Trim { keep } => {
                 for partition in (0..self.start_offsets.len() as u16).map(Partition) {

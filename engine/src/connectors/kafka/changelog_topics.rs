@@ -13,7 +13,10 @@ use stormglass_sim::node::{ConnId, Lane};
 use stormglass_sim::sorted::SortedMap;
 
 use crate::connectors::receiver::log::{Frame, SinkOutput};
-use crate::message::topics::{InboxOffset, RetainedTaskState, STATE_CHUNK_SIZE, TaskIncarnation, TaskTransaction, TopicRead, TopicState};
+use crate::message::topics::{
+    InboxOffset, RetainedTaskState, STATE_CHUNK_SIZE, TaskIncarnation, TaskTransaction, TopicRead,
+    TopicState,
+};
 use crate::message::{Data, Message};
 use crate::model::ids::{Generation, TaskId};
 use crate::observation::Observation;
@@ -150,9 +153,13 @@ impl Topics {
     /// committed since.
     pub(crate) fn subscribe(&mut self, task: TaskId, mut subscriber: Subscriber) {
         let topics = self.tasks.entry(task).or_default();
-        let is_newest = |held: &RetainedTaskState| held.incarnation.can_continue(topics.durable, topics.incarnation);
+        let is_newest = |held: &RetainedTaskState| {
+            held.incarnation.can_continue(topics.durable, topics.incarnation)
+        };
         subscriber.retained = subscriber.retained.filter(is_newest);
-        let should_keep = |old: &Subscriber| old.generation == subscriber.generation && old.conn != subscriber.conn;
+        let should_keep = |old: &Subscriber| {
+            old.generation == subscriber.generation && old.conn != subscriber.conn
+        };
         topics.subscribers.retain(should_keep);
         topics.keeps_recent |= subscriber.local || !topics.subscribers.is_empty();
         topics.subscribers.push(subscriber);
@@ -215,8 +222,15 @@ impl Topics {
         let changelog = Changelog::new(state.snapshot.clone(), bytes_per_key);
         let (accepted, durable, consumed) = (transactions, transactions, state.inbox_offset);
         let inbox = inbox.into();
-        let topics =
-            TaskTopics { accepted, durable, incarnation, consumed, changelog, inbox, ..TaskTopics::default() };
+        let topics = TaskTopics {
+            accepted,
+            durable,
+            incarnation,
+            consumed,
+            changelog,
+            inbox,
+            ..TaskTopics::default()
+        };
         self.tasks.insert(task, topics);
     }
 }
@@ -253,7 +267,8 @@ impl TaskTopics {
                 return None;
             }
             if *left > 0 {
-                (*left, *in_flight, read.chunk_size) = (*left - 1, *in_flight + 1, STATE_CHUNK_SIZE);
+                (*left, *in_flight, read.chunk_size) =
+                    (*left - 1, *in_flight + 1, STATE_CHUNK_SIZE);
                 return Some(read);
             }
             (reader.chunks, read.chunk_size) = (None, size % STATE_CHUNK_SIZE);
@@ -268,7 +283,11 @@ impl TaskTopics {
         // none.
         let transactions = if reader.standby { self.durable } else { u64::MAX };
         let next = read.first_batch + read.batches.len() as u64;
-        reader.retained = Some(RetainedTaskState { incarnation: TaskIncarnation::default(), transactions, next_batch: next });
+        reader.retained = Some(RetainedTaskState {
+            incarnation: TaskIncarnation::default(),
+            transactions,
+            next_batch: next,
+        });
         Some(read)
     }
 }

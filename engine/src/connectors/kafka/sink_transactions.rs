@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Instant;
 
-use crate::connectors::receiver::log::{TransactionExpiry, Frame, SinkOutput, TransactionRecords};
+use crate::connectors::receiver::log::{Frame, SinkOutput, TransactionExpiry, TransactionRecords};
 use crate::message::Data;
 use crate::model::files::TransactionId;
 use crate::model::ids::{CheckpointId, Generation, TaskId};
@@ -55,8 +55,10 @@ impl TransactionStore {
         (checkpoint, started_at, expires): (CheckpointId, Instant, Instant),
         records: Arc<TransactionRecords>,
     ) {
-        let (checkpoint, decision, is_visible) = (Some(checkpoint), CommitDecision::Undecided, false);
-        let open = OpenTransaction { records, checkpoint, started_at, expires, decision, is_visible };
+        let (checkpoint, decision, is_visible) =
+            (Some(checkpoint), CommitDecision::Undecided, false);
+        let open =
+            OpenTransaction { records, checkpoint, started_at, expires, decision, is_visible };
         self.open.insert(id, open);
     }
 
@@ -132,7 +134,8 @@ impl TransactionStore {
         for id in ids {
             let Some(open) = self.open.get_mut(id) else { continue };
             let covers_checkpoint = open.checkpoint.is_some_and(|ends| ends <= permit.checkpoint());
-            let covers_attempt = (id.generation, id.attempt) <= (permit.generation(), permit.attempt());
+            let covers_attempt =
+                (id.generation, id.attempt) <= (permit.generation(), permit.attempt());
             if covers_checkpoint && covers_attempt && open.decision != CommitDecision::Expiring {
                 open.decision = CommitDecision::Committing;
                 covered.push(*id);
@@ -150,7 +153,10 @@ impl TransactionStore {
     ) -> Vec<(TransactionId, OpenTransaction)> {
         let is_older = |id: &TransactionId| id.task == task && id.generation < than;
         self.expired.retain(|id, _| !is_older(id));
-        let ids = self.open.iter().filter(|(id, open)| is_older(id) && open.decision == CommitDecision::Undecided);
+        let ids = self
+            .open
+            .iter()
+            .filter(|(id, open)| is_older(id) && open.decision == CommitDecision::Undecided);
         let ids: Vec<TransactionId> = ids.map(|(id, _)| *id).collect();
         ids.into_iter().filter_map(|id| Some((id, self.open.remove(&id)?))).collect()
     }
@@ -169,7 +175,8 @@ impl TransactionStore {
 
     /// Returns the earliest deadline of an undecided transaction.
     pub(crate) fn next_expiry(&self) -> Option<Instant> {
-        let undecided = self.open.values().filter(|open| open.decision == CommitDecision::Undecided);
+        let undecided =
+            self.open.values().filter(|open| open.decision == CommitDecision::Undecided);
         undecided.map(|open| open.expires).min()
     }
 
@@ -191,8 +198,9 @@ impl TransactionStore {
         if !expired.is_empty() {
             frames.push(Frame::Expired { transactions: expired });
         }
-        let pre_commit_frame =
-            |(id, open): (&TransactionId, &OpenTransaction)| Some(open.as_frame(*id, open.checkpoint?));
+        let pre_commit_frame = |(id, open): (&TransactionId, &OpenTransaction)| {
+            Some(open.as_frame(*id, open.checkpoint?))
+        };
         frames.extend(self.open.iter().filter_map(pre_commit_frame));
         frames
     }
@@ -200,7 +208,12 @@ impl TransactionStore {
 
 impl OpenTransaction {
     fn as_frame(&self, id: TransactionId, checkpoint: CheckpointId) -> Frame {
-        Frame::PreCommit { id, checkpoint, started_at: self.started_at, records: self.records.clone() }
+        Frame::PreCommit {
+            id,
+            checkpoint,
+            started_at: self.started_at,
+            records: self.records.clone(),
+        }
     }
     fn as_expired(&self) -> TransactionExpiry {
         let records = self.records.outputs.len() as u32;

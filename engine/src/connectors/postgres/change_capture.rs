@@ -159,7 +159,8 @@ impl ChangeCapture {
         if !self.durable.is_writing() && *self.durable.get() != committed && !committed.is_empty() {
             self.durable.write(committed, cx);
         }
-        let next = |table: &CapturedTable| (Partition(table.id.0 as u16), self.plan_end(table, now));
+        let next =
+            |table: &CapturedTable| (Partition(table.id.0 as u16), self.plan_end(table, now));
         let next: Vec<(Partition, u64)> = self.tables.iter().map(next).collect();
         if self.timer.is_none()
             && let Some(next) = self.plan.next_arrival(&next, now)
@@ -178,12 +179,14 @@ impl ChangeCapture {
     fn publish(&mut self, at: usize, cx: &mut Cx) {
         let table = &mut self.tables[at];
         let mut durable = self.durable.get().get(at).copied().unwrap_or_default();
-        let has_unsynced = table.pending_commits.back().is_some_and(|(committed, _)| *committed > durable);
+        let has_unsynced =
+            table.pending_commits.back().is_some_and(|(committed, _)| *committed > durable);
         if has_unsynced && self.has_reported && cx.bug(PlantedBug::ReadBeforeCommit) {
             durable = u64::MAX;
         }
         let before = table.readable;
-        while let Some((_, records)) = table.pending_commits.pop_front_if(|(of, _)| *of <= durable) {
+        while let Some((_, records)) = table.pending_commits.pop_front_if(|(of, _)| *of <= durable)
+        {
             table.readable = records;
         }
         let (partition, epoch, end) = (Partition(at as u16), cx.incarnation(), table.readable);
@@ -221,8 +224,15 @@ impl ChangeCapture {
                 self.database.roll_back(txn);
             }
             let txn = self.database.begin();
-            if self.execute_statements(at, txn, changes).is_ok() && self.database.commit(txn).is_ok() {
-                texts.extend(read_changes(&mut self.tables[at].reader, self.database.log(), number, cx));
+            if self.execute_statements(at, txn, changes).is_ok()
+                && self.database.commit(txn).is_ok()
+            {
+                texts.extend(read_changes(
+                    &mut self.tables[at].reader,
+                    self.database.log(),
+                    number,
+                    cx,
+                ));
             } else {
                 self.database.roll_back(txn);
             }
@@ -272,10 +282,11 @@ impl ChangeCapture {
 
     /// Returns the records produced so far, followed by those that are still planned.
     fn log(&self) -> InputLog {
-        let table_records = |(table, plan): (&CapturedTable, &PartitionLog)| match &table.actual_records {
-            None => plan.records().to_vec(),
-            Some(other) => [other, &plan.records()[table.committed as usize..]].concat(),
-        };
+        let table_records =
+            |(table, plan): (&CapturedTable, &PartitionLog)| match &table.actual_records {
+                None => plan.records().to_vec(),
+                Some(other) => [other, &plan.records()[table.committed as usize..]].concat(),
+            };
         let all = self.tables.iter().zip(self.plan.partitions.iter()).map(table_records);
         InputLog { is_unbounded: self.plan.is_unbounded, ..InputLog::new(all.collect()) }
     }
@@ -290,13 +301,19 @@ fn transaction_id(record: &Record) -> Option<u64> {
 fn transaction_end(plan: &PartitionLog, from: u64, arrived: u64) -> Option<u64> {
     let mut rest = plan.records()[from as usize..].iter();
     let first = transaction_id(rest.next()?);
-    let others = rest.take_while(|record| first.is_some() && transaction_id(record) == first).count();
+    let others =
+        rest.take_while(|record| first.is_some() && transaction_id(record) == first).count();
     let end = from + 1 + others as u64;
     (end <= arrived).then_some(end)
 }
 
 /// Reads the new changes and formats them as record texts.
-fn read_changes(reader: &mut ChangeReader, log: &ChangeLog, transaction: u64, cx: &mut Cx) -> Vec<SmolStr> {
+fn read_changes(
+    reader: &mut ChangeReader,
+    log: &ChangeLog,
+    transaction: u64,
+    cx: &mut Cx,
+) -> Vec<SmolStr> {
     let mut texts = Vec::new();
     for event in reader.read(log) {
         let ChangeEvent::Row(RowChange { kind, old, new, .. }) = event else { continue };

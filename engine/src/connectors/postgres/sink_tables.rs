@@ -169,9 +169,10 @@ impl SinkDatabase {
     }
 
     fn inserted_frame(&self, id: TransactionId) -> Frame {
-        let written = self.open.get(&id).into_iter().flat_map(|(by, _)| self.database.written_rows(*by));
-        let rows =
-            written.filter_map(|(table, row)| SinkRow::from_columns(ComponentId(table.0 as u16), row));
+        let written =
+            self.open.get(&id).into_iter().flat_map(|(by, _)| self.database.written_rows(*by));
+        let rows = written
+            .filter_map(|(table, row)| SinkRow::from_columns(ComponentId(table.0 as u16), row));
         Frame::Inserted { id, rows: Arc::new(rows.collect()) }
     }
 
@@ -275,7 +276,8 @@ impl SinkDatabase {
 
     /// Returns an observation for each visible row, followed by the row count.
     pub(crate) fn row_observations(&self) -> Vec<Observation> {
-        let mut all: Vec<Observation> = self.visible_rows().map(|row| row.to_observation()).collect();
+        let mut all: Vec<Observation> =
+            self.visible_rows().map(|row| row.to_observation()).collect();
         all.push(Observation::RowsKept { rows: all.len() as u64 });
         all
     }

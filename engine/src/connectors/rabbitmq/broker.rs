@@ -29,10 +29,10 @@ use crate::services::durable_value::DurableValue;
 use crate::services::fence::Fence;
 use crate::services::replies::Replies;
 
-mod done;
+mod done_records;
 mod input_queue;
 
-use done::DoneRecords;
+use done_records::DoneRecords;
 use input_queue::{InputQueue, TaskConsumer};
 
 /// CPU time to serve a request.

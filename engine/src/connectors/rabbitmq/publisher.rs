@@ -38,7 +38,8 @@ impl Publisher {
 
     /// Republishes all retained messages. Returns the number of records in them.
     pub(crate) fn republish(&mut self, env: &mut Env) -> u32 {
-        if let Some(ReceiverRequest::Flush { writer, checkpoint }) = self.0.back().map(|last| &**last)
+        if let Some(ReceiverRequest::Flush { writer, checkpoint }) =
+            self.0.back().map(|last| &**last)
             && env.cx.bug(PlantedBug::UnconfirmedForgotten)
         {
             let confirmed = Message::PreCommitted { id: *writer, checkpoint: *checkpoint };

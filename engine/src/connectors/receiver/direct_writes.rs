@@ -58,7 +58,8 @@ pub(crate) enum PendingWrite {
 impl SinkTables {
     /// Queues records of a plain sink.
     pub(crate) fn append(&mut self, first: TransactionId, data: &Data) {
-        let record = |tuple| PendingWrite::Record(first.task, first.generation, SinkOutput::new(tuple));
+        let record =
+            |tuple| PendingWrite::Record(first.task, first.generation, SinkOutput::new(tuple));
         self.queued.extend(data.batch.heads().map(record));
         match self.database.as_ref().map(|database| database.to_rows(first, None, data)) {
             Some(rows) => self.store(rows),
@@ -75,9 +76,15 @@ impl SinkTables {
     }
 
     /// Queues messages for the output queue.
-    pub(crate) fn publish(&mut self, first: TransactionId, outputs: Vec<SinkOutput>, value_bytes: u64) {
+    pub(crate) fn publish(
+        &mut self,
+        first: TransactionId,
+        outputs: Vec<SinkOutput>,
+        value_bytes: u64,
+    ) {
         let TransactionId { task, generation, .. } = first;
-        self.queued.extend(outputs.iter().map(|output| PendingWrite::Record(task, generation, *output)));
+        self.queued
+            .extend(outputs.iter().map(|output| PendingWrite::Record(task, generation, *output)));
         let frame = Frame::Published { task, generation, outputs, value_bytes };
         frame.append_to(&mut self.frames);
     }
@@ -152,7 +159,11 @@ impl SinkTables {
         self.syncing = false;
         for write in writes {
             match write {
-                &PendingWrite::Record(task, generation, SinkOutput { root, child, fingerprint: print }) => {
+                &PendingWrite::Record(
+                    task,
+                    generation,
+                    SinkOutput { root, child, fingerprint: print },
+                ) => {
                     cx.observe(Observation::Appended { task, generation, root, child, print });
                 }
                 &PendingWrite::Row(row, SinkOutput { root, child, fingerprint: print }) => {
@@ -177,7 +188,9 @@ impl SinkTables {
                     let keys = self.sums.add(batch);
                     self.sums.report(batch.task, keys, cx);
                 }
-                PendingWrite::Flush { .. } | PendingWrite::Task(..) | PendingWrite::Subscribe(..) => {}
+                PendingWrite::Flush { .. }
+                | PendingWrite::Task(..)
+                | PendingWrite::Subscribe(..) => {}
             }
         }
     }

@@ -120,9 +120,7 @@ pub enum Frame {
         records: Arc<TransactionRecords>,
     },
     /// Commit of these transactions, which makes them visible.
-    Commit {
-        ids: Vec<TransactionId>,
-    },
+    Commit { ids: Vec<TransactionId> },
     /// Abort of the uncommitted transactions of a task's older generations.
     AbortOlder {
         task: TaskId,
@@ -130,13 +128,9 @@ pub enum Frame {
         generation: Generation,
     },
     /// Marker that the commit of these transactions has been reported.
-    CommitReported {
-        ids: Vec<TransactionId>,
-    },
+    CommitReported { ids: Vec<TransactionId> },
     /// Transactions that timed out: they are aborted and accept no more records.
-    Expired {
-        transactions: Vec<(TransactionId, TransactionExpiry)>,
-    },
+    Expired { transactions: Vec<(TransactionId, TransactionExpiry)> },
     /// Upserted rows, each replacing the row with its key.
     Rows {
         rows: Vec<TableRow>,
@@ -182,14 +176,9 @@ pub enum Frame {
         value_bytes: u64,
     },
     /// Committed rows of a database.
-    Stored {
-        rows: Arc<Vec<SinkRow>>,
-    },
+    Stored { rows: Arc<Vec<SinkRow>> },
     /// Rows that a transaction inserted into a database. Valid only together with its pre-commit.
-    Inserted {
-        id: TransactionId,
-        rows: Arc<Vec<SinkRow>>,
-    },
+    Inserted { id: TransactionId, rows: Arc<Vec<SinkRow>> },
 }
 
 /// Encoded frames, which are [sealed](seal) once their file offset is known.

@@ -12,8 +12,8 @@ use stormglass_sim::sorted::SortedMap;
 use super::MAIN;
 use super::log::{EncodedFrames, Frame, seal};
 use crate::protocol::Cx;
-use crate::services::atomic_replace::{FileReplacement, ReplacementProgress, ReplacementCheck};
-use crate::services::read_retry::{SuspectRead, RereadResult};
+use crate::services::atomic_replace::{FileReplacement, ReplacementCheck, ReplacementProgress};
+use crate::services::read_retry::{RereadResult, SuspectRead};
 
 /// Writer of the log file. `T` is the action to take once a write is durable.
 #[derive(Clone, Debug)]
@@ -128,7 +128,9 @@ impl<T> LogWriter<T> {
         (self.bytes, self.size) = (self.bytes + len, self.size + size);
         let data = Payload::with_fingerprint(bytes, fingerprint).with_logical_size(size);
         cx.disk(MAIN, DiskOp::Append { file: self.file.clone(), data });
-        if self.rewriting == RewriteState::Idle && self.size >= self.limit.max(2 * self.compacted_size) {
+        if self.rewriting == RewriteState::Idle
+            && self.size >= self.limit.max(2 * self.compacted_size)
+        {
             self.rewriting = RewriteState::Due;
         }
     }
@@ -186,7 +188,9 @@ impl<T> LogWriter<T> {
         if self.reading == Some(ticket) {
             self.reading = None;
             return match result {
-                Ok(DiskReply::Data(data)) if self.torn.as_ref().is_none_or(|t| t.matches(&data)) => {
+                Ok(DiskReply::Data(data))
+                    if self.torn.as_ref().is_none_or(|t| t.matches(&data)) =>
+                {
                     (self.bytes, self.size) = (data.bytes().len() as u64, data.size());
                     if self.torn.is_some() {
                         return LogIoResult::Read(Some(data));

@@ -51,7 +51,12 @@ fn healthy(number: u16) -> SlotFacts {
 }
 /// A slot with a worker that has no tasks.
 fn spare(number: u16) -> SlotFacts {
-    SlotFacts { assigned: false, same_incarnation: false, runs_generation: false, ..healthy(number) }
+    SlotFacts {
+        assigned: false,
+        same_incarnation: false,
+        runs_generation: false,
+        ..healthy(number)
+    }
 }
 /// A slot without a registered worker.
 fn empty(number: u16) -> SlotFacts {
@@ -69,7 +74,15 @@ fn returned(number: u16, reason: Suspicion) -> SlotFacts {
 /// The facts `seconds` after second 100.
 fn facts(seconds: u64, stage: Stage, slots: &[SlotFacts]) -> JobFacts<'_> {
     let (now, settings) = (at(100 + seconds), &SETTINGS);
-    JobFacts { now, stage, slots, settings, rebalancing: None, checkpoints_failed: false, has_restart_strategy: false }
+    JobFacts {
+        now,
+        stage,
+        slots,
+        settings,
+        rebalancing: None,
+        checkpoints_failed: false,
+        has_restart_strategy: false,
+    }
 }
 
 /// Returns the decision `seconds` after second 100.
@@ -106,7 +119,12 @@ fn while_a_decision_is_replicated_nothing_else_is_decided() {
 fn a_generation_that_an_earlier_coordinator_left() {
     use Decision::{Adopt, Wait};
     let inherited = Stage::Inherited(at(100));
-    let unregistered = |n| SlotFacts { ready: false, same_incarnation: false, runs_generation: false, ..healthy(n) };
+    let unregistered = |n| SlotFacts {
+        ready: false,
+        same_incarnation: false,
+        runs_generation: false,
+        ..healthy(n)
+    };
     let not_running = |n| SlotFacts { runs_generation: false, ..healthy(n) };
     let table = [
         ("all its workers run it", 0, [healthy(1), healthy(2)], Adopt),
@@ -114,7 +132,12 @@ fn a_generation_that_an_earlier_coordinator_left() {
         ("one has not been heard from yet", 4, [healthy(1), unregistered(2)], Wait),
         ("one stays silent", 5, [healthy(1), unregistered(2)], reassign_to(&[1])),
         ("one is there and does not run it", 0, [healthy(1), not_running(2)], reassign_to(&[1, 2])),
-        ("one does not run it, another has not been heard", 4, [not_running(1), unregistered(2)], Wait),
+        (
+            "one does not run it, another has not been heard",
+            4,
+            [not_running(1), unregistered(2)],
+            Wait,
+        ),
         ("all are silent and nobody is there", 99, [unregistered(1), unregistered(2)], Wait),
         ("all are silent and a spare is there", 5, [unregistered(1), spare(2)], reassign_to(&[2])),
     ];
@@ -133,15 +156,45 @@ fn a_generation_that_is_placed() {
         ("all is well", 99, [healthy(1), healthy(2)], Wait),
         ("who has no tasks does not matter", 99, [healthy(1), unassigned], Wait),
         ("a spare worker changes nothing", 99, [healthy(1), spare(2)], Wait),
-        ("one fell silent: not waited for", 0, [healthy(1), gone(2, HeartbeatTimeout)], reassign_to(&[1])),
-        ("one did not deploy: not waited for", 0, [healthy(1), gone(2, DeployTimeout)], reassign_to(&[1])),
+        (
+            "one fell silent: not waited for",
+            0,
+            [healthy(1), gone(2, HeartbeatTimeout)],
+            reassign_to(&[1]),
+        ),
+        (
+            "one did not deploy: not waited for",
+            0,
+            [healthy(1), gone(2, DeployTimeout)],
+            reassign_to(&[1]),
+        ),
         ("one died and will be restarted", 9, [healthy(1), gone(2, ConnectionLost)], Wait),
-        ("one died and is not restarted", 10, [healthy(1), gone(2, ConnectionLost)], reassign_to(&[1])),
+        (
+            "one died and is not restarted",
+            10,
+            [healthy(1), gone(2, ConnectionLost)],
+            reassign_to(&[1]),
+        ),
         ("one died and so did its supervisor", 0, [healthy(1), orphan], reassign_to(&[1])),
-        ("one died and is back", 1, [healthy(1), returned(2, ConnectionLost)], reassign_to(&[1, 2])),
+        (
+            "one died and is back",
+            1,
+            [healthy(1), returned(2, ConnectionLost)],
+            reassign_to(&[1, 2]),
+        ),
         ("a task failed, its worker is restarted", 9, [healthy(1), gone(2, TaskFailed)], Wait),
-        ("a task failed, its worker is back", 2, [healthy(1), returned(2, TaskFailed)], reassign_to(&[1, 2])),
-        ("one was found to be new", 0, [healthy(1), returned(2, Reincarnated)], reassign_to(&[1, 2])),
+        (
+            "a task failed, its worker is back",
+            2,
+            [healthy(1), returned(2, TaskFailed)],
+            reassign_to(&[1, 2]),
+        ),
+        (
+            "one was found to be new",
+            0,
+            [healthy(1), returned(2, Reincarnated)],
+            reassign_to(&[1, 2]),
+        ),
         (
             "one fell silent while another may be back: waited for it",
             3,
@@ -175,9 +228,27 @@ fn a_generation_that_does_not_follow_the_goal() {
         ("one has left, and runs on until then", 0, staffing, [healthy(1), departed(2)], Prepare),
         ("a checkpoint is on the way", 29, covering, [healthy(1), spare(2)], Wait),
         ("a checkpoint takes too long", 30, covering, [healthy(1), spare(2)], reassign_to(&[1, 2])),
-        ("a checkpoint is complete", 0, Rebalance::Checkpointed, [healthy(1), spare(2)], reassign_to(&[1, 2])),
-        ("who has left gets nothing", 0, Rebalance::Checkpointed, [healthy(1), departed(2)], reassign_to(&[1])),
-        ("a failure does not wait for the checkpoint", 0, covering, [failed, spare(2)], reassign_to(&[2])),
+        (
+            "a checkpoint is complete",
+            0,
+            Rebalance::Checkpointed,
+            [healthy(1), spare(2)],
+            reassign_to(&[1, 2]),
+        ),
+        (
+            "who has left gets nothing",
+            0,
+            Rebalance::Checkpointed,
+            [healthy(1), departed(2)],
+            reassign_to(&[1]),
+        ),
+        (
+            "a failure does not wait for the checkpoint",
+            0,
+            covering,
+            [failed, spare(2)],
+            reassign_to(&[2]),
+        ),
     ];
     for (situation, seconds, rebalancing, slots, decision) in table {
         let rebalancing = Some(rebalancing);
@@ -203,7 +274,13 @@ fn a_restart_strategy_is_asked_after_every_failure() {
             reassign_to(&[1]),
         ),
         ("a worker falls silent", 0, Stage::Running, [healthy(1), gone(2, HeartbeatTimeout)], Fail),
-        ("one died and will return", 0, Stage::Running, [healthy(1), gone(2, ConnectionLost)], Fail),
+        (
+            "one died and will return",
+            0,
+            Stage::Running,
+            [healthy(1), gone(2, ConnectionLost)],
+            Fail,
+        ),
         ("a task failed", 0, Stage::Running, [healthy(1), returned(2, TaskFailed)], Fail),
         ("one dies early", 0, Stage::Deploying, [healthy(1), gone(2, ConnectionLost)], Fail),
         ("one dies even earlier", 0, Stage::Fencing, [healthy(1), gone(2, ConnectionLost)], Fail),
@@ -211,9 +288,21 @@ fn a_restart_strategy_is_asked_after_every_failure() {
         ("a leader finds a new worker", 0, inherited, [healthy(1), restarted], Fail),
         ("a leader waits for a worker", 4, inherited, [healthy(1), silent], Wait),
         ("a leader misses a worker", 5, inherited, [healthy(1), silent], Fail),
-        ("a leader was lost before the job ran", 0, inherited, [healthy(1), idle], reassign_to(&[1, 2])),
+        (
+            "a leader was lost before the job ran",
+            0,
+            inherited,
+            [healthy(1), idle],
+            reassign_to(&[1, 2]),
+        ),
         ("the delay is not over", 2, Stage::Failed(at(103)), [healthy(1), healthy(2)], Wait),
-        ("the delay is over", 3, Stage::Failed(at(103)), [healthy(1), healthy(2)], reassign_to(&[1, 2])),
+        (
+            "the delay is over",
+            3,
+            Stage::Failed(at(103)),
+            [healthy(1), healthy(2)],
+            reassign_to(&[1, 2]),
+        ),
         (
             "the delay is over, and one is still to return",
             3,
@@ -229,8 +318,13 @@ fn a_restart_strategy_is_asked_after_every_failure() {
     let slots = [healthy(1), healthy(2)];
     let failed = JobFacts { checkpoints_failed: true, ..facts(0, Stage::Running, &slots) };
     assert_eq!(decide(&failed), reassign_to(&[1, 2]));
-    assert_eq!(decide(&JobFacts { has_restart_strategy: true, ..failed }), Fail, "too many checkpoints failed");
+    assert_eq!(
+        decide(&JobFacts { has_restart_strategy: true, ..failed }),
+        Fail,
+        "too many checkpoints failed"
+    );
     let rebalancing = Some(Rebalance::Checkpointed);
-    let planned = JobFacts { rebalancing, has_restart_strategy: true, ..facts(0, Stage::Running, &slots) };
+    let planned =
+        JobFacts { rebalancing, has_restart_strategy: true, ..facts(0, Stage::Running, &slots) };
     assert_eq!(decide(&planned), reassign_to(&[1, 2]), "an operator's wish is no failure");
 }

@@ -4,7 +4,7 @@ use proptest::prelude::*;
 use stormglass_sim::time::{Instant, Span};
 
 use super::{Detector, Heartbeats};
-use crate::planted::{PlantedBug, BugSwitches};
+use crate::planted::{BugSwitches, PlantedBug};
 
 const FIXED: Detector = Detector::Fixed { timeout: Span::secs(30) };
 const PHI: Detector = Detector::Phi {
@@ -21,7 +21,8 @@ const fn ms(millis: u64) -> Instant {
 
 /// Records a heartbeat, with no planted bug active.
 fn beat(beats: &mut Heartbeats, detector: &Detector, now: Instant) {
-    let reached = beats.on_heartbeat(detector, now, now.nanos() / 1_000_000_000, BugSwitches::default());
+    let reached =
+        beats.on_heartbeat(detector, now, now.nanos() / 1_000_000_000, BugSwitches::default());
     assert_eq!(reached, None);
 }
 
@@ -86,11 +87,17 @@ fn regular_heartbeats_are_missed_soon_and_irregular_ones_later() {
 #[test]
 fn a_pause_that_is_acceptable_only_shifts() {
     let pause = Span::secs(3);
-    let Detector::Phi { threshold_milli, window, min_deviation, first_estimate: first, .. } = PHI else {
+    let Detector::Phi { threshold_milli, window, min_deviation, first_estimate: first, .. } = PHI
+    else {
         unreachable!()
     };
-    let patient =
-        Detector::Phi { threshold_milli, window, min_deviation, first_estimate: first, acceptable_pause: pause };
+    let patient = Detector::Phi {
+        threshold_milli,
+        window,
+        min_deviation,
+        first_estimate: first,
+        acceptable_pause: pause,
+    };
     let beats = heartbeats_at(&PHI, &[1_000, 1_900, 3_000]);
     assert_eq!(beats.deadline(&patient), beats.deadline(&PHI) + pause);
 }

@@ -81,7 +81,8 @@ fn a_file_is_copied_once_at_a_time_and_again_if_that_fails() {
         monitor.on_inventory(store, CheckpointId(3), &files);
     }
     let replicated = file(&[0, 1]);
-    let due = |all: &mut ReplicationMonitor, now| all.schedule_repairs(&[replicated], 2, LOST_AFTER, now);
+    let due =
+        |all: &mut ReplicationMonitor, now| all.schedule_repairs(&[replicated], 2, LOST_AFTER, now);
     let first = due(&mut monitor, NOW);
     let [(_, RepairAction::Copy { from: 0, to })] = first[..] else { panic!("{first:?}") };
     assert!(due(&mut monitor, NOW).is_empty(), "it is under way");
@@ -89,7 +90,10 @@ fn a_file_is_copied_once_at_a_time_and_again_if_that_fails() {
     assert_eq!(due(&mut monitor, NOW), first, "it failed");
     assert!(due(&mut monitor, NOW + Span::secs(30)).is_empty(), "each byte adds a microsecond");
     assert_eq!(due(&mut monitor, NOW + Span::secs(31)), first, "nobody heard of it again");
-    assert_eq!(monitor.on_copy_done(&replicated, to, true), Some(Replicas::one(0).with(1).with(to)));
+    assert_eq!(
+        monitor.on_copy_done(&replicated, to, true),
+        Some(Replicas::one(0).with(1).with(to))
+    );
     assert!(due(&mut monitor, NOW + Span::secs(31)).len() <= 1);
 }
 
@@ -104,7 +108,11 @@ fn a_flaw_is_forgotten_with_the_copy_that_had_it() {
     assert!(monitor.schedule_repairs(&[replicated], 2, LOST_AFTER, NOW).is_empty());
     monitor.mark_bad_replica(id(0), 1);
     let due = monitor.schedule_repairs(&[replicated], 2, LOST_AFTER, NOW);
-    assert_eq!(due, [(replicated, RepairAction::Copy { from: 0, to: 1 })], "it is written anew in its place");
+    assert_eq!(
+        due,
+        [(replicated, RepairAction::Copy { from: 0, to: 1 })],
+        "it is written anew in its place"
+    );
     assert_eq!(monitor.on_copy_done(&replicated, 1, true), Some(replicated.replicas));
     assert!(monitor.schedule_repairs(&[replicated], 2, LOST_AFTER, NOW).is_empty());
 }
@@ -119,7 +127,9 @@ fn replicas_are_verified_one_at_a_time_and_again() {
     // The third store has lost its copy, but the file has enough others.
     let one = file(&[0, 1, 2]);
     let other = FileRef { id: id(1), ..file(&[0, 1]) };
-    let due = |all: &mut ReplicationMonitor, after| all.schedule_repairs(&[one, other], 2, LOST_AFTER, NOW + after);
+    let due = |all: &mut ReplicationMonitor, after| {
+        all.schedule_repairs(&[one, other], 2, LOST_AFTER, NOW + after)
+    };
     assert!(due(&mut monitor, Span::ZERO).is_empty());
     assert!(due(&mut monitor, Span::secs(9)).is_empty());
     let first = due(&mut monitor, Span::secs(10));

@@ -31,7 +31,8 @@ fn poisson(seed: u64, mean: f64) -> impl Iterator<Item = f64> {
 }
 
 fn decision(experience: &FailureHistory, interval: Span) -> IntervalDecision {
-    let facts = IntervalFacts { settings: &SETTINGS, initial: INITIAL, interval, history: experience };
+    let facts =
+        IntervalFacts { settings: &SETTINGS, initial: INITIAL, interval, history: experience };
     decide(&facts)
 }
 

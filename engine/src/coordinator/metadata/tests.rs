@@ -10,11 +10,11 @@ use crate::coordinator::metadata::{ApplyResult, Metadata};
 use crate::model::checkpoint::{CheckpointKind, CompletedCheckpoint};
 use crate::model::codec::Decode;
 use crate::model::command::{Command, GenerationEnd, Request};
-use crate::model::files::{FileId, FileRef, SnapshotHandle, Replicas};
+use crate::model::files::{FileId, FileRef, Replicas, SnapshotHandle};
 use crate::model::ids::{Attempt, CheckpointId, ComponentId, Generation, TaskId, Txid};
 use crate::model::state_transaction::{TransactionPhase, TxState};
 use crate::observation::RegisterOp;
-use crate::planted::{PlantedBug, BugSwitches};
+use crate::planted::{BugSwitches, PlantedBug};
 
 const A: NodeId = NodeId::new(4, 1);
 const B: NodeId = NodeId::new(5, 1);
@@ -38,7 +38,8 @@ fn apply(metadata: &mut Metadata, command: Command, retained: u16) -> ApplyResul
 
 fn completed(checkpoint: u32, generation: u32) -> CompletedCheckpoint {
     let (task, state, stopped, files) = (TaskId(1), 10, Span::secs(1), Vec::new());
-    let part = Arc::new(SnapshotHandle { task, state_size: state, pause: stopped, inline: None, files });
+    let part =
+        Arc::new(SnapshotHandle { task, state_size: state, pause: stopped, inline: None, files });
     CompletedCheckpoint {
         checkpoint: CheckpointId(checkpoint),
         kind: CheckpointKind::Checkpoint,
@@ -63,10 +64,14 @@ fn a_grant_must_follow_the_current_generation() {
     let mut metadata = Metadata::default();
     assert_eq!(metadata.generation(), Generation(0));
     assert_eq!(apply(&mut metadata, grant(2), 1), ApplyResult::Refused);
-    let ApplyResult::Granted(first) = apply(&mut metadata, grant(1), 1) else { panic!("it follows") };
+    let ApplyResult::Granted(first) = apply(&mut metadata, grant(1), 1) else {
+        panic!("it follows")
+    };
     assert_eq!(apply(&mut metadata, grant(1), 1), ApplyResult::Refused, "it came twice");
     assert_eq!(apply(&mut metadata, grant(3), 1), ApplyResult::Refused, "one is missing");
-    let ApplyResult::Granted(second) = apply(&mut metadata, grant(2), 1) else { panic!("it follows") };
+    let ApplyResult::Granted(second) = apply(&mut metadata, grant(2), 1) else {
+        panic!("it follows")
+    };
     assert_eq!((first.attempt, second.attempt), (Attempt(1), Attempt(2)));
     assert_eq!(metadata.assignment(), Some(&second));
 }
@@ -238,10 +243,18 @@ fn a_request_that_comes_again_changes_nothing_and_gets_the_same_answer() {
     assert_eq!(metadata.apply(add(B, 1), 1, NO_BUGS), ApplyResult::Updated(10), "another client's");
     assert_eq!(metadata.apply(add(A, 1), 1, NO_BUGS), ApplyResult::Duplicate(Some(5)));
     assert_eq!(metadata.apply(add(A, 3), 1, NO_BUGS), ApplyResult::Updated(15));
-    assert_eq!(metadata.apply(add(A, 2), 1, NO_BUGS), ApplyResult::Duplicate(None), "its client has gone on");
+    assert_eq!(
+        metadata.apply(add(A, 2), 1, NO_BUGS),
+        ApplyResult::Duplicate(None),
+        "its client has gone on"
+    );
     assert_eq!(metadata.register(7), 15);
     metadata.drop_session(A);
-    assert_eq!(metadata.apply(add(A, 3), 1, NO_BUGS), ApplyResult::Updated(20), "nothing is known of it");
+    assert_eq!(
+        metadata.apply(add(A, 3), 1, NO_BUGS),
+        ApplyResult::Updated(20),
+        "nothing is known of it"
+    );
 }
 
 #[test]
@@ -276,10 +289,13 @@ fn experience_follows_what_is_decided() {
     assert_eq!((seen.checkpoints, seen.cost), (1, Span::secs(1)), "a completion counts once");
     assert_eq!((seen.long_window.running, seen.long_window.failures_micro), (Span::secs(9), 0));
     let replace = |metadata: &mut Metadata, generation, failed| {
-        let Command::Grant { goal_version: basis, workers, tasks, executors, .. } = grant(0) else { return };
+        let Command::Grant { goal_version: basis, workers, tasks, executors, .. } = grant(0) else {
+            return;
+        };
         let (generation, ran) = (Generation(generation), Span::secs(7));
         let ended = GenerationEnd { failed, running_time: ran };
-        let grant = Command::Grant { generation, goal_version: basis, ended, workers, tasks, executors };
+        let grant =
+            Command::Grant { generation, goal_version: basis, ended, workers, tasks, executors };
         apply(metadata, grant, 1);
     };
     replace(&mut metadata, 2, false);
@@ -308,7 +324,13 @@ fn part() -> impl Strategy<Value = Arc<SnapshotHandle>> {
     (any::<(u16, u64)>(), span(), inline, prop::collection::vec(file, 0..3)).prop_map(
         |((task, state), stopped, inline, files)| {
             let inline = inline.map(Payload::new);
-            Arc::new(SnapshotHandle { task: TaskId(task), state_size: state, pause: stopped, inline, files })
+            Arc::new(SnapshotHandle {
+                task: TaskId(task),
+                state_size: state,
+                pause: stopped,
+                inline,
+                files,
+            })
         },
     )
 }
@@ -321,7 +343,8 @@ fn span() -> impl Strategy<Value = Span> {
 fn command() -> impl Strategy<Value = Command> {
     let workers = prop::collection::vec((node(), any::<u32>()), 0..3);
     let tasks = prop::collection::vec(node(), 0..4);
-    let ended = (any::<bool>(), span()).prop_map(|(failed, ran)| GenerationEnd { failed, running_time: ran });
+    let ended = (any::<bool>(), span())
+        .prop_map(|(failed, ran)| GenerationEnd { failed, running_time: ran });
     let executors = prop::collection::vec((any::<u16>().prop_map(ComponentId), any::<u16>()), 0..3);
     let call = prop_oneof![
         Just(RegisterOp::Read),

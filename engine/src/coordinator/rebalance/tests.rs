@@ -6,7 +6,7 @@ use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
 use crate::coordinator::rebalance::{
-    LoadMeter, RebalanceDecision, RebalanceFacts, RebalanceSettings, LoadCounter, TaskRate, decide,
+    LoadCounter, LoadMeter, RebalanceDecision, RebalanceFacts, RebalanceSettings, TaskRate, decide,
 };
 use crate::coordinator::schedule::executors;
 use crate::model::assignment::{LoadReport, TaskLoad};
@@ -120,7 +120,10 @@ fn reports_that_do_not_count() {
     assert!(meter.on_report(A, full(8)), "one that was lost leaves no hole: it was not measured");
     meter.reset(Generation(4));
     assert!(!meter.has_full_window(A));
-    assert!(meter.on_report(A, LoadReport { generation: Generation(4), ..full(1) }), "numbers begin anew");
+    assert!(
+        meter.on_report(A, LoadReport { generation: Generation(4), ..full(1) }),
+        "numbers begin anew"
+    );
 }
 
 #[test]
@@ -151,7 +154,12 @@ fn reports_over_no_time_or_of_absurd_loads_do_no_harm() {
     assert!(meter.on_report(A, report(1, 0, &[(1, 5, 5)])));
     assert_eq!(meter.worker_load(A), Some(0));
     let absurd = TaskLoad { task: TaskId(1), executed: u64::MAX, cpu: Span(u64::MAX) };
-    let load = LoadReport { generation: GENERATION, number: 2, duration: Span::nanos(1), tasks: vec![absurd] };
+    let load = LoadReport {
+        generation: GENERATION,
+        number: 2,
+        duration: Span::nanos(1),
+        tasks: vec![absurd],
+    };
     assert!(meter.on_report(A, load));
     assert_eq!(meter.worker_load(A), Some(u32::MAX));
 }

@@ -55,14 +55,29 @@ fn each_strategy_follows_flink() {
     let table = [
         ("none", RestartStrategy::NoRestart {}, &[10][..], ms_then_fail(&[])),
         ("fixed, no attempt", fixed(0), &[10], ms_then_fail(&[])),
-        ("fixed, two attempts, however late", fixed(2), &[10, 20, 99_999], ms_then_fail(&[3_000; 2])),
+        (
+            "fixed, two attempts, however late",
+            fixed(2),
+            &[10, 20, 99_999],
+            ms_then_fail(&[3_000; 2]),
+        ),
         ("a rate of one", rate(1), &[10, 70], ms_then_fail(&[2_000])),
         ("a rate of one, kept", rate(1), &[10, 71, 132], ms(&[2_000; 3])),
         ("a rate of two", rate(2), &[10, 11, 80, 81, 82], ms_then_fail(&[2_000; 4])),
-        ("growing", exponential(3_600, None), often, ms(&[1_000, 2_000, 4_000, 8_000, 10_000, 10_000])),
+        (
+            "growing",
+            exponential(3_600, None),
+            often,
+            ms(&[1_000, 2_000, 4_000, 8_000, 10_000, 10_000]),
+        ),
         // The second failure comes 60 s after a restart and resets; the third comes after 59 s.
         ("growing, reset", exponential(60, None), &[10, 71, 131], ms(&[1_000, 1_000, 2_000])),
-        ("growing, limited", exponential(60, Some(2)), &[10, 20, 30], ms_then_fail(&[1_000, 2_000])),
+        (
+            "growing, limited",
+            exponential(60, Some(2)),
+            &[10, 20, 30],
+            ms_then_fail(&[1_000, 2_000]),
+        ),
         (
             "growing, limited until it is reset",
             exponential(60, Some(2)),

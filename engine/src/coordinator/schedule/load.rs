@@ -82,8 +82,10 @@ impl Layout {
         for executor in &unassigned {
             // Break ties by executor count, so that idle executors are spread too.
             let worker_loads = self.worker_loads();
-            let executor_count = |worker| self.worker_of.iter().filter(|at| **at == Some(worker)).count();
-            let least = (0..self.workers.len()).min_by_key(|w| (worker_loads[*w], executor_count(*w)));
+            let executor_count =
+                |worker| self.worker_of.iter().filter(|at| **at == Some(worker)).count();
+            let least =
+                (0..self.workers.len()).min_by_key(|w| (worker_loads[*w], executor_count(*w)));
             self.worker_of[*executor] = least;
         }
         unassigned.is_empty()
@@ -123,7 +125,9 @@ impl Layout {
             (loads[from] - self.loads[executor]).max(loads[to] + self.loads[executor])
         };
         let lowers = |&(one, to): &(usize, usize)| to != from && peak_after(one, to) < loads[from];
-        let Some((executor, to)) = moves.filter(lowers).min_by_key(|(one, to)| peak_after(*one, *to)) else {
+        let Some((executor, to)) =
+            moves.filter(lowers).min_by_key(|(one, to)| peak_after(*one, *to))
+        else {
             return false;
         };
         self.worker_of[executor] = Some(to);

@@ -10,7 +10,7 @@ use crate::api::stream::Declarer;
 use crate::api::tuple::Tuple;
 use crate::model::ids::TaskId;
 
-mod laws;
+mod properties;
 
 /// Parses space-separated `machine:port` slots.
 fn slots(text: &str) -> Vec<NodeId> {

@@ -5,7 +5,12 @@ use super::*;
 const BOTH: [Partition; 2] = [Partition(0), Partition(1)];
 
 /// Reads `count` records of each partition and returns the offset ranges.
-fn read(spout: &mut PartitionBatches, txid: u32, partitions: &[Partition], count: u64) -> Vec<(u64, u64)> {
+fn read(
+    spout: &mut PartitionBatches,
+    txid: u32,
+    partitions: &[Partition],
+    count: u64,
+) -> Vec<(u64, u64)> {
     let ranges = spout.read(Txid(txid), partitions, |_, from| from + count);
     ranges.into_iter().map(|(_, range)| (range.start, range.end)).collect()
 }

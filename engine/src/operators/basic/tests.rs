@@ -18,7 +18,8 @@ fn a_transformation_gives_any_number_of_tuples() {
         let word = tuple.values[0].as_str().unwrap_or_default();
         word.split(' ').map(|word| vec![word.into()]).collect()
     };
-    let mut task = BoltHarness::new(Transform::flat_map(&["word"], split_words), &["line"], &["line"]);
+    let mut task =
+        BoltHarness::new(Transform::flat_map(&["word"], split_words), &["line"], &["line"]);
     task.execute(0, &["to be".into()]).unwrap();
     assert_eq!(rows(&mut task), r#"["to"] ["be"]"#);
     let length =

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use stormglass_sim::time::Span;
 
-use super::{Join, InputReader, insert_sorted, list_items, drain_while};
+use super::{InputReader, Join, drain_while, insert_sorted, list_items};
 use crate::api::cell::{Cell, CellKind};
 use crate::api::component::{Bolt, BoltContext, Outcome};
 use crate::api::stream::Declarer;
@@ -70,15 +70,21 @@ impl Bolt for IntervalJoin {
         for side in self.reader.join.sides(tuple) {
             let input = self.reader.read(tuple, side)?;
             if input.time < cx.watermark() {
-                cx.emit_to(LATE, &self.reader.join.output_row(&input.key, &[input.time], input.unmatched(side)));
+                cx.emit_to(
+                    LATE,
+                    &self.reader.join.output_row(&input.key, &[input.time], input.unmatched(side)),
+                );
                 continue;
             }
             let (from, to) = self.bounds[side];
             let interval = input.time.saturating_add(from)..=input.time.saturating_add(to);
-            let in_interval = |of: &[Value]| of[0].as_int().is_some_and(|time| interval.contains(&time));
+            let in_interval =
+                |of: &[Value]| of[0].as_int().is_some_and(|time| interval.contains(&time));
             let others = cx.cell(&BUFFERS[1 - side]).map_or(&[][..], list_items).chunks(3);
-            let partners: Vec<[Value; 2]> =
-                others.filter(|of| in_interval(of)).map(|of| [of[0].clone(), of[1].clone()]).collect();
+            let partners: Vec<[Value; 2]> = others
+                .filter(|of| in_interval(of))
+                .map(|of| [of[0].clone(), of[1].clone()])
+                .collect();
             if !partners.is_empty() && !cx.bug(PlantedBug::PartnerNotNoted) {
                 cx.update(&BUFFERS[1 - side], &mut |cell| {
                     let Value::List(all) = cell else { return };
@@ -111,8 +117,13 @@ impl Bolt for IntervalJoin {
             let mut expired = Vec::new();
             cx.update(tuples, &mut |cell| expired = drain_while::<3>(cell, is_expired));
             let is_unmatched = |of: &&[Value]| of[2] == Value::Bool(false);
-            for entry in expired.chunks(3).filter(is_unmatched).filter(|_| self.reader.join.kind.is_outer(side)) {
-                let sides = if side == 0 { [Some(&entry[1]), None] } else { [None, Some(&entry[1])] };
+            for entry in expired
+                .chunks(3)
+                .filter(is_unmatched)
+                .filter(|_| self.reader.join.kind.is_outer(side))
+            {
+                let sides =
+                    if side == 0 { [Some(&entry[1]), None] } else { [None, Some(&entry[1])] };
                 cx.emit(&self.reader.join.output_row(timer.key, &[timer.at], sides));
             }
         }

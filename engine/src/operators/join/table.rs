@@ -4,7 +4,7 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::{Join, JoinKind, InputReader, list_items};
+use super::{InputReader, Join, JoinKind, list_items};
 use crate::api::component::{Bolt, BoltContext, Outcome};
 use crate::api::state::ValueState;
 use crate::api::stream::Declarer;
@@ -61,7 +61,8 @@ impl Bolt for TableJoin {
                 cx.put(ROWS[side], rows[side].clone().unwrap_or(Value::Null));
             }
             let times = rows.iter().flatten().filter_map(|row| list_items(row)[0].as_int());
-            let time = if self.is_table_table { times.fold(input.time, i64::max) } else { input.time };
+            let time =
+                if self.is_table_table { times.fold(input.time, i64::max) } else { input.time };
             if self.is_joined(&rows) && (self.is_table_table || side == 0) {
                 let sides = rows.each_ref().map(|row| row.as_ref().map(|row| &list_items(row)[1]));
                 cx.emit(&self.reader.join.output_row(&input.key, &[time], sides));

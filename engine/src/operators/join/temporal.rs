@@ -4,7 +4,7 @@
 use alloc::vec::Vec;
 
 use super::table::reject_join_kind;
-use super::{Join, InputReader, insert_sorted, list_items, drain_while};
+use super::{InputReader, Join, drain_while, insert_sorted, list_items};
 use crate::api::cell::{Cell, CellKind};
 use crate::api::component::{Bolt, BoltContext, Outcome};
 use crate::api::stream::Declarer;
@@ -45,7 +45,10 @@ impl Bolt for VersionJoin {
         for side in self.reader.join.sides(tuple) {
             let input = self.reader.read(tuple, side)?;
             if input.time <= cx.watermark() {
-                cx.emit_to(LATE, &self.reader.join.output_row(&input.key, &[input.time], input.unmatched(side)));
+                cx.emit_to(
+                    LATE,
+                    &self.reader.join.output_row(&input.key, &[input.time], input.unmatched(side)),
+                );
                 continue;
             }
             let entry = [Value::Int(input.time), input.fields];
@@ -61,8 +64,10 @@ impl Bolt for VersionJoin {
         cx.update(&BUFFERS[0], &mut |cell| due = drain_while::<2>(cell, is_due));
         let use_newest = cx.bug(PlantedBug::NewestVersionJoined);
         cx.update(&BUFFERS[1], &mut |cell| {
-            let last =
-                list_items(cell).chunks(2).rfind(|of| use_newest || is_due(of)).map(<[Value]>::to_vec);
+            let last = list_items(cell)
+                .chunks(2)
+                .rfind(|of| use_newest || is_due(of))
+                .map(<[Value]>::to_vec);
             let Some(last) = last else { return };
             // A deleted row needs no version.
             let has_values = list_items(&last[1]).iter().any(|field| *field != Value::Null);
@@ -72,7 +77,8 @@ impl Bolt for VersionJoin {
         for entry in due.chunks(2) {
             let version = version.as_ref().map(|of| &of[1]);
             if version.is_some() || self.reader.join.kind.is_outer(0) {
-                let row = self.reader.join.output_row(timer.key, &[timer.at], [Some(&entry[1]), version]);
+                let row =
+                    self.reader.join.output_row(timer.key, &[timer.at], [Some(&entry[1]), version]);
                 cx.emit(&row);
             }
         }

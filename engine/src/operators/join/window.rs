@@ -4,13 +4,13 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::{Join, InputReader, list_items};
+use super::{InputReader, Join, list_items};
 use crate::api::component::{Bolt, BoltContext, Outcome};
 use crate::api::stream::Declarer;
 use crate::api::time::{LateKind, Timer};
 use crate::api::tuple::Tuple;
 use crate::api::value::Value;
-use crate::operators::window::{COLLECT, WindowOperator, Window};
+use crate::operators::window::{COLLECT, Window, WindowOperator};
 
 /// Joins tuples in windows, see [`Join::in_window`] and [`Join::co_group`].
 #[derive(Clone, Debug)]
@@ -33,7 +33,10 @@ impl WindowJoin {
     fn emit(&self, prefix: &[Value], tuples: &Value, cx: &mut dyn BoltContext) {
         let join = &self.reader.join;
         let side = |side: i64| {
-            let of_side = list_items(tuples).iter().map(list_items).filter(move |of| of[0] == Value::Int(side));
+            let of_side = list_items(tuples)
+                .iter()
+                .map(list_items)
+                .filter(move |of| of[0] == Value::Int(side));
             of_side.map(|of| &of[1]).collect::<Vec<&Value>>()
         };
         let (left, right) = (side(0), side(1));
@@ -42,7 +45,8 @@ impl WindowJoin {
                 [field] => field.clone(),
                 _ => (*fields).clone(),
             };
-            let to_list = |of: &[&Value]| Value::List(Arc::new(of.iter().map(unwrap_single).collect()));
+            let to_list =
+                |of: &[&Value]| Value::List(Arc::new(of.iter().map(unwrap_single).collect()));
             return cx.emit(&[prefix, &[to_list(&left), to_list(&right)]].concat());
         }
         let mut emit = |both| cx.emit(&join.output_row(prefix, &[], both));
@@ -74,7 +78,8 @@ impl Bolt for WindowJoin {
         for side in self.reader.join.sides(tuple) {
             let input = self.reader.read(tuple, side)?;
             let time_field = &self.reader.join.inputs[side].time;
-            let (time, now) = self.windows.time_and_watermark((&Value::Int(input.time), time_field), cx)?;
+            let (time, now) =
+                self.windows.time_and_watermark((&Value::Int(input.time), time_field), cx)?;
             let item = Value::List(Arc::new([Value::Int(side as i64), input.fields].into()));
             let gap = self.windows.window.gap(tuple)?;
             let (accepted, effects) = self.windows.insert((time, &item), gap, now, cx);

@@ -149,7 +149,11 @@ impl Automaton {
     }
 
     /// Returns the final state if it is reachable from `from` without another event.
-    fn reachable_final_state(&self, from: usize, holds: &dyn Fn(usize, bool) -> bool) -> Option<usize> {
+    fn reachable_final_state(
+        &self,
+        from: usize,
+        holds: &dyn Fn(usize, bool) -> bool,
+    ) -> Option<usize> {
         let mut stack = vec![from];
         while let Some(at) = stack.pop() {
             let edges = self.states[at].edges.iter();
@@ -313,7 +317,12 @@ impl Builder<'_> {
     }
 
     /// Adds a state that takes any number of events.
-    fn add_loop(&mut self, at: usize, next: usize, (take, ignore): (Guard, Option<Guard>)) -> usize {
+    fn add_loop(
+        &mut self,
+        at: usize,
+        next: usize,
+        (take, ignore): (Guard, Option<Guard>),
+    ) -> usize {
         let state = self.add_state(StateKind::Normal, at, true);
         if self.stages[at].greedy && self.stages[at].until.is_some() {
             self.until_copy = Some((next, self.copy_state(next)));
@@ -372,7 +381,8 @@ impl Builder<'_> {
             return next;
         }
         let copy = self.copy_state(next);
-        let stop_states: Vec<usize> = negations.iter().filter_map(|not| self.stop_states[*not]).collect();
+        let stop_states: Vec<usize> =
+            negations.iter().filter_map(|not| self.stop_states[*not]).collect();
         let mut edges = core::mem::take(&mut self.states[copy].edges);
         edges.retain(|edge| edge.action != Action::Proceed || !stop_states.contains(&edge.to));
         for edge in edges.iter_mut().filter(|edge| edge.action == Action::Proceed) {

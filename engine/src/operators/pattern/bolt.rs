@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use smol_str::SmolStr;
 
 use super::matcher::{MatchResult, Matcher, list_items};
-use super::{Contiguity, CompiledPattern, TIMED_OUT};
+use super::{CompiledPattern, Contiguity, TIMED_OUT};
 use crate::api::cell::{Cell, CellKind};
 use crate::api::component::{Bolt, BoltContext, Outcome};
 use crate::api::stream::Declarer;
@@ -62,8 +62,12 @@ impl PatternBolt {
                 Value::List(Arc::new(events.map(|(_, row)| event(row)).collect()))
             };
             let time = Value::Int(matched.timed_out.unwrap_or(time));
-            let row: Vec<Value> =
-                key.iter().cloned().chain([time]).chain(self.positive_stages().map(stage)).collect();
+            let row: Vec<Value> = key
+                .iter()
+                .cloned()
+                .chain([time])
+                .chain(self.positive_stages().map(stage))
+                .collect();
             match matched.timed_out {
                 Some(_) => cx.emit_to(TIMED_OUT, &row),
                 None => cx.emit(&row),
@@ -77,10 +81,14 @@ impl Bolt for PatternBolt {
         self.error.iter().for_each(|mistake| _ = declarer.refuse(mistake.as_str()));
         let keys: Vec<&str> = self.keys.iter().map(SmolStr::as_str).collect();
         let stages = self.positive_stages().map(|at| self.plan.stages[at].name.as_str());
-        let match_fields: Vec<&str> = keys.iter().copied().chain(["match_time"]).chain(stages).collect();
+        let match_fields: Vec<&str> =
+            keys.iter().copied().chain(["match_time"]).chain(stages).collect();
         let fields = self.plan.fields.iter().map(SmolStr::as_str);
         let late_fields: Vec<&str> = keys.iter().copied().chain(["time"]).chain(fields).collect();
-        declarer.stream(&match_fields).named_stream(TIMED_OUT, &match_fields).named_stream(LATE, &late_fields);
+        declarer
+            .stream(&match_fields)
+            .named_stream(TIMED_OUT, &match_fields)
+            .named_stream(LATE, &late_fields);
         declarer.cell(WAITING).cell(MATCHES).timers();
         declarer.input_key(.., &self.keys).input_fields(.., &[&self.time]);
         declarer.input_fields(.., &self.plan.fields);
@@ -91,7 +99,8 @@ impl Bolt for PatternBolt {
         let positions = &mut self.positions[tuple.input];
         if positions.is_empty() {
             let names = self.keys.iter().chain([&self.time]).chain(&self.plan.fields);
-            *positions = names.map(|name| field_position(tuple.fields, name)).collect::<Result<_, _>>()?;
+            *positions =
+                names.map(|name| field_position(tuple.fields, name)).collect::<Result<_, _>>()?;
         }
         let value = |at: &usize| tuple.values[*at].clone();
         let (keys, places) = positions.split_at(self.keys.len());

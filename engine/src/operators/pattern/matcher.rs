@@ -79,7 +79,8 @@ impl MatchHeap {
     }
     fn sift_down(&mut self, mut at: usize) {
         loop {
-            let first_event = |at: usize| self.0.get(at).map_or(i64::MAX, PartialMatch::first_event);
+            let first_event =
+                |at: usize| self.0.get(at).map_or(i64::MAX, PartialMatch::first_event);
             let (left, right) = (2 * at + 1, 2 * at + 2);
             let smaller = if first_event(right) < first_event(left) { right } else { left };
             if first_event(smaller) >= first_event(at) {
@@ -114,7 +115,11 @@ impl Matcher {
     /// Creates a matcher without any events.
     pub(super) fn new(automaton: &Automaton) -> Matcher {
         let empty = PartialMatch { state: automaton.start, path: Vec::new() };
-        Matcher { partial: MatchHeap([empty].into()), complete: MatchHeap::default(), events: Vec::new() }
+        Matcher {
+            partial: MatchHeap([empty].into()),
+            complete: MatchHeap::default(),
+            events: Vec::new(),
+        }
     }
 
     /// Encodes events, partial matches and complete matches as cell contents. Null if there are no
@@ -123,7 +128,8 @@ impl Matcher {
         if self.partial.0.len() == 1 && self.complete.0.is_empty() {
             return Value::Null;
         }
-        let event = |of: &BufferedEvent| [Value::Int(of.number), Value::Int(of.time), of.row.clone()];
+        let event =
+            |of: &BufferedEvent| [Value::Int(of.number), Value::Int(of.time), of.row.clone()];
         let events = self.events.iter().flat_map(event).collect();
         let matches = |of: &MatchHeap| of.0.iter().map(PartialMatch::to_value).collect();
         let all: [Vec<Value>; 3] = [events, matches(&self.partial), matches(&self.complete)];
@@ -137,7 +143,8 @@ impl Matcher {
             time: fields[1].as_int().unwrap_or(0),
             row: fields[2].clone(),
         };
-        let matches = |of: &Value| MatchHeap(list_items(of).iter().map(PartialMatch::from_value).collect());
+        let matches =
+            |of: &Value| MatchHeap(list_items(of).iter().map(PartialMatch::from_value).collect());
         Matcher {
             partial: matches(partial),
             complete: matches(complete),
@@ -160,7 +167,8 @@ impl Matcher {
     ) -> Result<(Vec<MatchResult>, bool), ComponentError> {
         let error = OnceCell::new();
         let number = self.events.last().map_or(0, |last| last.number + 1);
-        let (mut partial, mut complete, mut started) = (MatchHeap::default(), MatchHeap::default(), false);
+        let (mut partial, mut complete, mut started) =
+            (MatchHeap::default(), MatchHeap::default(), false);
         for current in &self.partial.0 {
             let (path, events, row) = (&current.path[..], &self.events[..], list_items(row));
             let candidate = Candidate { plan, time, row, path, events, error: &error };
@@ -187,7 +195,9 @@ impl Matcher {
             }
         }
         self.events.push(BufferedEvent { number, time, row: row.clone() });
-        error.into_inner().map_or(Ok((self.apply_skip_strategy(partial, complete, plan), started)), Err)
+        error
+            .into_inner()
+            .map_or(Ok((self.apply_skip_strategy(partial, complete, plan), started)), Err)
     }
 
     /// Advances time to `now`; no earlier event will arrive. Returns the matches that complete or
@@ -201,7 +211,8 @@ impl Matcher {
                 // Arithmetic wraps as in Java.
                 (now.wrapping_sub(since) >= limit).then(|| since.wrapping_add(limit))
             };
-            let step_expiry = expired_at(current.path.last(), plan.automaton.step_timeout(current.state));
+            let step_expiry =
+                expired_at(current.path.last(), plan.automaton.step_timeout(current.state));
             match step_expiry.or_else(|| expired_at(current.path.first(), plan.automaton.within)) {
                 None => partial.push(current),
                 Some(_) if plan.automaton.kind(current.state) == StateKind::Pending => {
@@ -216,17 +227,24 @@ impl Matcher {
     }
 
     fn match_result(&self, matched: &PartialMatch) -> MatchResult {
-        let events = matched.path.iter().map(|(stage, event)| (*stage, self.event(*event).row.clone()));
+        let events =
+            matched.path.iter().map(|(stage, event)| (*stage, self.event(*event).row.clone()));
         MatchResult { events: events.collect(), timed_out: None }
     }
 
     /// Returns the complete matches that the skip strategy lets through, stores the remaining
     /// matches, and drops unreferenced events.
-    fn apply_skip_strategy(&mut self, mut partial: MatchHeap, complete: MatchHeap, plan: &CompiledPattern) -> Vec<MatchResult> {
+    fn apply_skip_strategy(
+        &mut self,
+        mut partial: MatchHeap,
+        complete: MatchHeap,
+        plan: &CompiledPattern,
+    ) -> Vec<MatchResult> {
         complete.0.into_iter().for_each(|one| self.complete.push(one));
         let mut results = Vec::new();
         while let Some(first) = self.complete.first() {
-            let has_earlier = partial.first().is_some_and(|other| other.first_event() < first.first_event());
+            let has_earlier =
+                partial.first().is_some_and(|other| other.first_event() < first.first_event());
             if has_earlier && plan.skip != Skip::None {
                 break;
             }
@@ -241,14 +259,16 @@ impl Matcher {
                 Skip::ToFirst(name) => path.find(|(at, _)| is_named(*at, name)).map(|of| of.1),
                 Skip::ToLast(name) => path.rfind(|(at, _)| is_named(*at, name)).map(|of| of.1),
             };
-            let survives = |other: &PartialMatch| skip_to.is_none_or(|until| other.first_event() >= until);
+            let survives =
+                |other: &PartialMatch| skip_to.is_none_or(|until| other.first_event() >= until);
             partial.retain(survives);
             self.complete.retain(survives);
             results.push(self.match_result(&matched));
         }
         self.partial = partial;
         let all = || self.partial.0.iter().chain(&self.complete.0);
-        let is_referenced = |event: &BufferedEvent| all().any(|one| one.path.iter().any(|of| of.1 == event.number));
+        let is_referenced =
+            |event: &BufferedEvent| all().any(|one| one.path.iter().any(|of| of.1 == event.number));
         let referenced: Vec<bool> = self.events.iter().map(is_referenced).collect();
         let mut kept = referenced.into_iter();
         self.events.retain(|_| kept.next() == Some(true));

@@ -43,7 +43,8 @@ fn a_condition_sees_what_the_match_has_taken() {
 
 #[test]
 fn a_match_survives_a_restart_and_then_leaves_nothing_behind() {
-    let pattern = Pattern::begin("one", amount_is(1)).followed_by("two", amount_is(2)).within(Span::secs(1));
+    let pattern =
+        Pattern::begin("one", amount_is(1)).followed_by("two", amount_is(2)).within(Span::secs(1));
     let mut task = task(pattern, &[(100, 1), (300, 3), (1_200, 1)]);
     task.watermark((0, 0), 400).unwrap();
     task.restore(&task.snapshot(), true);
@@ -89,14 +90,23 @@ fn an_impossible_pattern_is_refused() {
     let one = || Pattern::begin("one", amount_is(1));
     let cases = [
         (one().next("one", amount_is(2)), "has the name of another one"),
-        (one().optional().not_next("two", amount_is(2)), "`two` of its pattern forbids an event after"),
-        (one().not_next("two", amount_is(2)).optional(), "`two` of its pattern stands for no event"),
+        (
+            one().optional().not_next("two", amount_is(2)),
+            "`two` of its pattern forbids an event after",
+        ),
+        (
+            one().not_next("two", amount_is(2)).optional(),
+            "`two` of its pattern stands for no event",
+        ),
         (one().one_or_more().greedy().next("two", amount_is(2)).optional(), "after a greedy one"),
         (one().times_between(3, 2), "`one` of its pattern takes no event"),
         (one().greedy(), "only a repeated one can be greedy"),
         (one().times(2).until(amount_is(3)), "or have an end"),
         (one().not_followed_by("two", amount_is(2)), "the absence of `two`, which has no end"),
-        (one().next("two", amount_is(2)).skip(Skip::ToFirst("three".into())), "stages are one, two"),
+        (
+            one().next("two", amount_is(2)).skip(Skip::ToFirst("three".into())),
+            "stages are one, two",
+        ),
     ];
     for (pattern, expected) in cases {
         let mut builder = TopologyBuilder::new("payments");

@@ -84,7 +84,8 @@ impl Aggregate for Average {
     }
     fn merge(&self, accumulator: &mut Value, other: &Value) {
         if let (Value::List(pair), Value::List(other)) = (accumulator, other)
-            && let ([sum, count], [other_sum, other_count]) = (&mut Arc::make_mut(pair)[..], &other[..])
+            && let ([sum, count], [other_sum, other_count]) =
+                (&mut Arc::make_mut(pair)[..], &other[..])
         {
             SUM.merge(sum, other_sum);
             COUNT.merge(count, other_count);

@@ -97,6 +97,14 @@ fn logs_may_match_no_further_than_terms_allow() {
     }
     let mut short = log.clone();
     short.compact(snapshot(4, 4));
-    assert_eq!(short.last_possible_match(Index(6), Term(3)), (Index(4), Term(4)), "the snapshot is settled");
-    assert_eq!(short.last_possible_match(Index(2), Term(9)), (Index(2), Term(0)), "before it, all may be");
+    assert_eq!(
+        short.last_possible_match(Index(6), Term(3)),
+        (Index(4), Term(4)),
+        "the snapshot is settled"
+    );
+    assert_eq!(
+        short.last_possible_match(Index(2), Term(9)),
+        (Index(2), Term(0)),
+        "before it, all may be"
+    );
 }

@@ -31,7 +31,12 @@ fn what_arrived_makes_room() {
 #[test]
 fn nothing_is_under_way_in_a_new_state() {
     let (mut progress, mut out) = (replicating(), Vec::new());
-    reset_progress(BugSwitches::default(), &mut progress, ProgressState::Probe { waiting: false }, &mut out);
+    reset_progress(
+        BugSwitches::default(),
+        &mut progress,
+        ProgressState::Probe { waiting: false },
+        &mut out,
+    );
     assert!(!progress.is_full(1) && !progress.has_inflight() && out.is_empty());
 }
 

@@ -191,7 +191,8 @@ fn a_rewritten_file_keeps_the_state_and_accepts_appends() {
 fn the_planted_bug_forgets_term_and_vote_and_says_so() {
     let switches = BugSwitches::from_fn(|bug| bug == PlantedBug::RaftVoteLostOnCompaction);
     let mut reported = Vec::new();
-    let durable = RaftDurableState { term: Term(7), vote: Some(ReplicaId(2)), ..RaftDurableState::default() };
+    let durable =
+        RaftDurableState { term: Term(7), vote: Some(ReplicaId(2)), ..RaftDurableState::default() };
     let bytes = rewrite(&durable, switches, |bug| reported.push(bug));
     let (durable, _) = recover(&bytes).expect("it is sound");
     assert_eq!((durable.term, durable.vote), (Term(1), None));
@@ -206,7 +207,8 @@ fn the_planted_bug_forgets_term_and_vote_and_says_so() {
 fn a_rewritten_file_that_rots_is_not_an_empty_one() {
     let data = Arc::from(vec![7; 512]);
     let snapshot = RaftSnapshot { index: Index(9), term: Term(3), membership: membership(), data };
-    let mut durable = RaftDurableState { term: Term(4), vote: Some(ReplicaId(1)), ..RaftDurableState::default() };
+    let mut durable =
+        RaftDurableState { term: Term(4), vote: Some(ReplicaId(1)), ..RaftDurableState::default() };
     durable.snapshot = Some(Arc::new(snapshot));
     let bytes = rewrite(&durable, BugSwitches::default(), |_| {});
     assert_eq!(recover(&bytes), Ok((durable, bytes.len())));

@@ -21,7 +21,7 @@ use stormglass_sim::time::{Instant, Span};
 
 use crate::cluster::CheckpointSettings;
 use crate::model::assignment::Assignment;
-use crate::model::checkpoint::{Barrier, CheckpointKind, CompletedCheckpoint, BarrierAlignment};
+use crate::model::checkpoint::{Barrier, BarrierAlignment, CheckpointKind, CompletedCheckpoint};
 use crate::model::command::ClientRequestId;
 use crate::model::files::{FileId, FileRef, SnapshotHandle};
 use crate::model::ids::{Attempt, CheckpointId, Generation};
@@ -132,7 +132,12 @@ impl CheckpointRegistry {
         let pending = core::mem::take(&mut self.pending);
         let failures = core::mem::take(&mut self.failures);
         let reused_files = self.reused_files.take();
-        *self = CheckpointRegistry { last_trigger: now, failures, reused_files, ..CheckpointRegistry::default() };
+        *self = CheckpointRegistry {
+            last_trigger: now,
+            failures,
+            reused_files,
+            ..CheckpointRegistry::default()
+        };
         pending.iter().map(|pending| pending.to_aborted(AbortReason::Superseded, false)).collect()
     }
 
@@ -247,7 +252,8 @@ impl CheckpointRegistry {
             self.last_trigger = now;
         }
         let base_id = base.as_ref().map(|base| base.checkpoint);
-        let barrier = Barrier { checkpoint, kind, base: base_id, alignment: BarrierAlignment::Aligned };
+        let barrier =
+            Barrier { checkpoint, kind, base: base_id, alignment: BarrierAlignment::Aligned };
         let newest = self.pending.last().map(|pending| pending.barrier.checkpoint);
         assert!(newest < Some(checkpoint), "ids rise");
         self.pending.push(PendingCheckpoint {
@@ -279,7 +285,8 @@ impl CheckpointRegistry {
         let Some(at) = self.position(checkpoint) else { return AcknowledgeResult::Discarded };
         let task = usize::from(part.task.0).wrapping_sub(1);
         let pending = &self.pending[at];
-        let is_current = (pending.generation, pending.attempt) == (generation, attempt) || any_attempt;
+        let is_current =
+            (pending.generation, pending.attempt) == (generation, attempt) || any_attempt;
         let Some(slot) = pending.parts.get(task).filter(|_| is_current) else {
             return AcknowledgeResult::Unknown;
         };
@@ -307,7 +314,12 @@ impl CheckpointRegistry {
 
     /// Whether all files that a snapshot shares with other checkpoints are still protected from
     /// deletion.
-    fn has_live_base(&self, checkpoint: CheckpointId, part: &SnapshotHandle, retained: &[Arc<CompletedCheckpoint>]) -> bool {
+    fn has_live_base(
+        &self,
+        checkpoint: CheckpointId,
+        part: &SnapshotHandle,
+        retained: &[Arc<CompletedCheckpoint>],
+    ) -> bool {
         // Fast path: the shared files usually belong to the task's snapshot in the last checkpoint.
         let last = retained.last().and_then(|last| last.parts.get(usize::from(part.task.0) - 1));
         let last = last.map_or(&[][..], |last| &last.files);
@@ -385,7 +397,8 @@ impl CheckpointRegistry {
         self.last_completion = Some(now);
         self.failures.on_success(checkpoint);
         let older: Vec<PendingCheckpoint> = self.pending.drain(..=at).collect();
-        let subsumed = |pending: &PendingCheckpoint| pending.to_aborted(AbortReason::Subsumed, false);
+        let subsumed =
+            |pending: &PendingCheckpoint| pending.to_aborted(AbortReason::Subsumed, false);
         older[..at].iter().map(subsumed).collect()
     }
 

@@ -6,7 +6,9 @@ use alloc::vec::Vec;
 use stormglass_sim::sorted::SortedSet;
 use stormglass_sim::time::{Instant, Span};
 
-use super::checkpoints::{AcknowledgeResult, CheckpointRegistry, AbortedCheckpoint, CheckpointAck, failures};
+use super::checkpoints::{
+    AbortedCheckpoint, AcknowledgeResult, CheckpointAck, CheckpointRegistry, failures,
+};
 use crate::api::topology::ComponentKind;
 use crate::coordinator::env::{Env, TimerKind};
 use crate::coordinator::metadata::{ApplyResult, Metadata};
@@ -20,7 +22,7 @@ use crate::model::permit::CommitPermit;
 use crate::names::Probe;
 use crate::observation::{AbortReason, Observation, Resource};
 use crate::planted::{PlantedBug, RareEvent};
-use crate::recovery::interface::{CoordinatorRecovery, CoordinatorAction};
+use crate::recovery::interface::{CoordinatorAction, CoordinatorRecovery};
 
 const TRIGGER_TIMER: u64 = TimerKind::CheckpointDue.token();
 const TIMEOUT_TIMER: u64 = TimerKind::CheckpointTimeout.token();
@@ -106,7 +108,8 @@ impl CoordinatorRecovery for CheckpointCoordinator {
                 CoordinatorAction::Nothing
             }
             TIMEOUT_TIMER => {
-                let (was_aborted, action) = self.abort(CheckpointId(token as u32), AbortReason::Expired, env);
+                let (was_aborted, action) =
+                    self.abort(CheckpointId(token as u32), AbortReason::Expired, env);
                 if was_aborted {
                     env.cx.probe(Probe::CheckpointExpired);
                 }
@@ -116,11 +119,18 @@ impl CoordinatorRecovery for CheckpointCoordinator {
         }
     }
 
-    fn on_applied(&mut self, request: &Request, applied: &ApplyResult, env: &mut Env) -> CoordinatorAction {
+    fn on_applied(
+        &mut self,
+        request: &Request,
+        applied: &ApplyResult,
+        env: &mut Env,
+    ) -> CoordinatorAction {
         match (applied, &request.command) {
             (ApplyResult::Reserved(checkpoint), _) => self.begin(*checkpoint, env),
             (ApplyResult::Completed(completed), _) => return self.on_completed(completed, env),
-            (ApplyResult::Refused, Command::Reserve { .. }) => self.checkpoints.on_reservation_refused(),
+            (ApplyResult::Refused, Command::Reserve { .. }) => {
+                self.checkpoints.on_reservation_refused()
+            }
             (ApplyResult::Refused, Command::Complete(completed)) => {
                 env.cx.probe(Probe::CompletionOvertaken);
                 return self.abort(completed.checkpoint, AbortReason::Finalize, env).1;
@@ -136,7 +146,12 @@ impl CoordinatorRecovery for CheckpointCoordinator {
 
     /// Refuses the request if the job is stopping or the queue is full. Ignores it while the job is
     /// not running; the operator retries.
-    fn on_savepoint_request(&mut self, kind: CheckpointKind, asker: ClientRequestId, env: &mut Env) {
+    fn on_savepoint_request(
+        &mut self,
+        kind: CheckpointKind,
+        asker: ClientRequestId,
+        env: &mut Env,
+    ) {
         let is_stopping = env.metadata().final_savepoint().is_some();
         if is_stopping || env.is_running() && !self.checkpoints.request_savepoint(kind, asker) {
             return env.refuse(asker);
@@ -184,7 +199,8 @@ impl CheckpointCoordinator {
 
     /// Reserves a checkpoint id if a checkpoint is due.
     fn trigger_if_due(&mut self, env: &mut Env) {
-        if !env.is_running() || env.metadata().final_savepoint().is_some() || self.awaits_batch(env) {
+        if !env.is_running() || env.metadata().final_savepoint().is_some() || self.awaits_batch(env)
+        {
             return;
         }
         if self.checkpoints.reserve(&env.checkpoint_settings(), env.cx.now()).is_some() {
@@ -228,14 +244,19 @@ impl CheckpointCoordinator {
         match result {
             AcknowledgeResult::Accepted => {}
             AcknowledgeResult::Last(completed, asker) => {
-                let completed = CompletedCheckpoint { running_time: env.take_running_time(env.cx.now()), ..completed };
+                let completed = CompletedCheckpoint {
+                    running_time: env.take_running_time(env.cx.now()),
+                    ..completed
+                };
                 env.propose_for(asker, Command::Complete(completed));
             }
             AcknowledgeResult::MissingBase => {
                 let reason = AbortReason::Declined;
                 return self.on_decline(checkpoint, (generation, attempt), reason, env);
             }
-            AcknowledgeResult::Discarded | AcknowledgeResult::Unknown | AcknowledgeResult::Duplicate => {
+            AcknowledgeResult::Discarded
+            | AcknowledgeResult::Unknown
+            | AcknowledgeResult::Duplicate => {
                 env.cx.probe(Probe::LateAcknowledgement);
                 if generation < env.generation() {
                     env.cx.observe(Observation::Refused { resource, generation, task });
@@ -246,7 +267,11 @@ impl CheckpointCoordinator {
     }
 
     /// Handles an applied completion: notifies the sinks and discards unreferenced files.
-    fn on_completed(&mut self, completed: &CompletedCheckpoint, env: &mut Env) -> CoordinatorAction {
+    fn on_completed(
+        &mut self,
+        completed: &CompletedCheckpoint,
+        env: &mut Env,
+    ) -> CoordinatorAction {
         let subsumed = self.checkpoints.complete(completed.checkpoint, env.cx.now());
         env.adapt_interval();
         if completed.kind.notifies_tasks() || env.cx.bug(PlantedBug::SavepointNotRestored) {
@@ -275,7 +300,8 @@ impl CheckpointCoordinator {
             self.referenced_files(env.metadata())
         };
         // Only the planted bug needs the base files.
-        let needs_bases = env.cx.bugs_are_watched() || env.cx.bug_is_on(PlantedBug::PendingBaseDeleted);
+        let needs_bases =
+            env.cx.bugs_are_watched() || env.cx.bug_is_on(PlantedBug::PendingBaseDeleted);
         if needs_bases && env.cluster().state.incremental {
             let bases = self.checkpoints.base_only_files(env.metadata().retained());
             if !bases.is_empty() && env.cx.bug(PlantedBug::PendingBaseDeleted) {
@@ -331,7 +357,8 @@ impl CheckpointCoordinator {
         let Some(kind) = self.checkpoints.pending_kind(checkpoint) else {
             return (false, CoordinatorAction::Nothing);
         };
-        let any_reason = !failures::counts_as_failure(reason, kind) && env.cx.bug(PlantedBug::AnyReasonCounts);
+        let any_reason =
+            !failures::counts_as_failure(reason, kind) && env.cx.bug(PlantedBug::AnyReasonCounts);
         let aborted = self.checkpoints.abort(checkpoint, reason, tolerated, any_reason);
         let Some(mut given_up) = aborted else { return (false, CoordinatorAction::Nothing) };
         if kind.stops_job() && env.cx.bug(PlantedBug::StopFailureIgnored) {

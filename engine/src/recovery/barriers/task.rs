@@ -13,7 +13,7 @@ use alloc::vec::Vec;
 use stormglass_sim::node::TimerId;
 
 use crate::message::{Deployment, Message, not_to};
-use crate::model::checkpoint::{Barrier, BarrierMode, CompletedCheckpoint, BarrierAlignment};
+use crate::model::checkpoint::{Barrier, BarrierAlignment, BarrierMode, CompletedCheckpoint};
 use crate::model::ids::{CheckpointId, TaskId};
 use crate::model::permit::CommitPermit;
 use crate::names::{Probe, Site};
@@ -24,7 +24,7 @@ use crate::state::snapshot::in_flight::{InFlight, TupleIdHasher};
 use crate::task::inputs::unaligned::InFlightCollection;
 use crate::task::links::{Env, Failed};
 use crate::task::restore::FileDownload;
-use crate::task::runtime::{TaskRuntime, Role, RestoreStage};
+use crate::task::runtime::{RestoreStage, Role, TaskRuntime};
 use crate::task::states::{States, local};
 use crate::task::timer_tokens::Token;
 use crate::task::{restore, timer_tokens};
@@ -146,7 +146,8 @@ impl TaskRecovery for TaskCheckpointer {
                     sink.on_pre_committed(checkpoint);
                 }
                 if let Some(open) = &mut self.pending {
-                    open.awaited_precommit = open.awaited_precommit.filter(|ends| *ends > checkpoint);
+                    open.awaited_precommit =
+                        open.awaited_precommit.filter(|ends| *ends > checkpoint);
                 }
                 body.uploads.on_pre_committed(checkpoint, env);
             }
@@ -166,7 +167,12 @@ impl TaskRecovery for TaskCheckpointer {
     }
 
     /// Switches a checkpoint to unaligned after its alignment timeout.
-    fn on_timer(&mut self, token: Token, body: &mut TaskRuntime, env: &mut Env) -> Result<Woken, Failed> {
+    fn on_timer(
+        &mut self,
+        token: Token,
+        body: &mut TaskRuntime,
+        env: &mut Env,
+    ) -> Result<Woken, Failed> {
         let Token::Alignment(..) = token else { return Ok(false) };
         let Some((checkpoint, _)) = self.alignment_timer.take() else { return Ok(false) };
         env.cx.probe(Probe::AlignmentTimedOut);
@@ -318,15 +324,23 @@ impl TaskCheckpointer {
         let mut snapshot = source.take_snapshot(barrier, env);
         match pace {
             BarrierAlignment::Unaligned => snapshot.in_flight = body.outbox.overtake(barrier, env),
-            BarrierAlignment::Aligned | BarrierAlignment::Timed(_) => body.outbox.broadcast_barrier(barrier, env),
+            BarrierAlignment::Aligned | BarrierAlignment::Timed(_) => {
+                body.outbox.broadcast_barrier(barrier, env)
+            }
         }
-        let pending = PendingSnapshot { barrier, snapshot, awaited_precommit: None, collects_input: false };
+        let pending =
+            PendingSnapshot { barrier, snapshot, awaited_precommit: None, collects_input: false };
         self.submit(pending, body, env);
     }
 
     /// Snapshots the state of a bolt or sink, without in-flight data. Fails if the memory for the
     /// state is refused.
-    fn snapshot_state(&mut self, barrier: Barrier, body: &mut TaskRuntime, env: &mut Env) -> Result<PendingSnapshot, Failed> {
+    fn snapshot_state(
+        &mut self,
+        barrier: Barrier,
+        body: &mut TaskRuntime,
+        env: &mut Env,
+    ) -> Result<PendingSnapshot, Failed> {
         let (task, checkpoint) = (body.id, barrier.checkpoint);
         self.stop_savepoint = barrier.kind.stops_job().then_some(checkpoint);
         let mut snapshot = Snapshot::default();
@@ -338,7 +352,9 @@ impl TaskCheckpointer {
                 bolt.states.make_incremental(&barrier, &body.uploads, &mut snapshot, env);
                 reserve_state_memory(task, bolt.states.memory(&snapshot), env)?;
             }
-            Role::Sink(sink) => awaited_precommit = sink.snapshot_state(&barrier, &mut snapshot, env),
+            Role::Sink(sink) => {
+                awaited_precommit = sink.snapshot_state(&barrier, &mut snapshot, env)
+            }
             Role::Source(_) => {}
         }
         Ok(PendingSnapshot { barrier, snapshot, awaited_precommit, collects_input: false })
@@ -346,7 +362,12 @@ impl TaskCheckpointer {
 
     /// Takes an unaligned snapshot, which includes the input and output data that the barriers
     /// overtake.
-    fn snapshot_unaligned(&mut self, barrier: Barrier, body: &mut TaskRuntime, env: &mut Env) -> Result<(), Failed> {
+    fn snapshot_unaligned(
+        &mut self,
+        barrier: Barrier,
+        body: &mut TaskRuntime,
+        env: &mut Env,
+    ) -> Result<(), Failed> {
         let (task, generation, checkpoint) = (body.id, env.generation, barrier.checkpoint);
         env.cx.observe(Observation::Cut { task, generation, checkpoint });
         let sent = body.outbox.overtake(barrier, env);
@@ -372,12 +393,17 @@ impl TaskCheckpointer {
     }
 
     fn upload_if_complete(&mut self, body: &mut TaskRuntime, env: &mut Env) {
-        let Some(&PendingSnapshot { barrier, collects_input: collects, .. }) = self.pending.as_ref() else { return };
+        let Some(&PendingSnapshot { barrier, collects_input: collects, .. }) =
+            self.pending.as_ref()
+        else {
+            return;
+        };
         let checkpoint = barrier.checkpoint;
         if body.outbox.has_queued_barrier(checkpoint) {
             return;
         }
-        let late = match body.inputs().filter(|_| collects).map(|of| of.take_collected(checkpoint)) {
+        let late = match body.inputs().filter(|_| collects).map(|of| of.take_collected(checkpoint))
+        {
             None => Vec::new(),
             Some(InFlightCollection::Complete(late)) => late,
             Some(InFlightCollection::Waiting) => return,
@@ -414,14 +440,17 @@ impl TaskCheckpointer {
         if let Some((checkpoint, at)) = due {
             let after = at.since(env.cx.now());
             let token = timer_tokens::alignment(body.id, env.generation);
-            self.alignment_timer = Some((checkpoint, env.cx.set_timer(env.lane(body.id), after, token)));
+            self.alignment_timer =
+                Some((checkpoint, env.cx.set_timer(env.lane(body.id), after, token)));
         }
     }
 
     /// Reports to the coordinator that a sink has finished, if the job stops with a savepoint up to
     /// `up_to` and nothing is left to commit.
     fn report_if_finished(&self, up_to: CheckpointId, body: &TaskRuntime, env: &mut Env) {
-        let Some(checkpoint) = self.stop_savepoint.filter(|ending| *ending <= up_to) else { return };
+        let Some(checkpoint) = self.stop_savepoint.filter(|ending| *ending <= up_to) else {
+            return;
+        };
         if let Role::Sink(sink) = &body.role
             && sink.is_fully_committed()
         {

@@ -62,7 +62,8 @@ impl LocalChangelog {
         }
         let file = file_name(task);
         let frames = FrameEncoder { file: fingerprint(file.as_bytes()), offset: 0 };
-        let mut local = LocalChangelog { task, file, frames, next_transaction: transactions, state_bytes: 0 };
+        let mut local =
+            LocalChangelog { task, file, frames, next_transaction: transactions, state_bytes: 0 };
         let bytes_per_key = env.cluster.topology.bytes_per_key().map(|size| size.0);
         let data = local.encode_frame(state.inbox_offset, &state.snapshot, bytes_per_key);
         local.state_bytes = local.frames.offset;
@@ -76,7 +77,13 @@ impl LocalChangelog {
     }
 
     /// Appends a durable transaction, and compacts the file if it has grown too large.
-    pub(crate) fn append(&mut self, number: u64, offset: InboxOffset, changes: &Snapshot, env: &mut Env) {
+    pub(crate) fn append(
+        &mut self,
+        number: u64,
+        offset: InboxOffset,
+        changes: &Snapshot,
+        env: &mut Env,
+    ) {
         if number != self.next_transaction {
             // The initial state already includes this transaction.
             return;
@@ -92,7 +99,12 @@ impl LocalChangelog {
         }
     }
 
-    fn encode_frame(&mut self, offset: InboxOffset, changes: &Snapshot, bytes_per_key: Option<u64>) -> Payload {
+    fn encode_frame(
+        &mut self,
+        offset: InboxOffset,
+        changes: &Snapshot,
+        bytes_per_key: Option<u64>,
+    ) -> Payload {
         let changes = changes.encode();
         let (size, bytes) = (changes.size(), changes.bytes().to_vec());
         let rest = size.saturating_sub(bytes.len() as u64);

@@ -21,7 +21,7 @@ use crate::api::topology::{Component, ComponentKind, Topology};
 use crate::api::tuple::Head;
 use crate::message::acking::{Ack, Acks, CheckpointTuple, Emission};
 use crate::message::{Data, Message};
-use crate::model::checkpoint::{Barrier, CheckpointKind, BarrierAlignment};
+use crate::model::checkpoint::{Barrier, BarrierAlignment, CheckpointKind};
 use crate::model::ids::{CheckpointId, TaskId, Tree, Txid};
 use crate::model::state_transaction::{CheckpointAction, TxState};
 use crate::names::Probe;
@@ -201,7 +201,9 @@ impl StepExecutor {
             Some(states) => self.execute_step(step, states, parts, outbox, env),
         }
         self.last_txid = match step.action {
-            CheckpointAction::Rollback if !env.cx.bug(PlantedBug::RollbackKeepsTxid) => Txid(step.txid.0 - 1),
+            CheckpointAction::Rollback if !env.cx.bug(PlantedBug::RollbackKeepsTxid) => {
+                Txid(step.txid.0 - 1)
+            }
             _ => step.txid,
         };
         !could_execute && self.may_execute()
@@ -235,7 +237,12 @@ impl StepExecutor {
                 states.snapshot_state(self.task, version, &mut snapshot, env);
                 // The task acknowledges the step when the upload is durable.
                 let (kind, base) = (CheckpointKind::Checkpoint, None);
-                let barrier = Barrier { checkpoint: version, kind, base, alignment: BarrierAlignment::Aligned };
+                let barrier = Barrier {
+                    checkpoint: version,
+                    kind,
+                    base,
+                    alignment: BarrierAlignment::Aligned,
+                };
                 parts.upload(barrier, &snapshot, None, env);
                 return self.forward(&step, outbox, env);
             }

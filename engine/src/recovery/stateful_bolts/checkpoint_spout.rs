@@ -151,7 +151,12 @@ impl CheckpointSpout {
         }
     }
 
-    fn record_reply(&mut self, number: Option<u32>, task: TaskId, part: Option<Arc<SnapshotHandle>>) -> bool {
+    fn record_reply(
+        &mut self,
+        number: Option<u32>,
+        task: TaskId,
+        part: Option<Arc<SnapshotHandle>>,
+    ) -> bool {
         let StepState::Emitted { emission, missing, parts } = &mut self.step else { return false };
         if number.is_some_and(|of| *emission != of) || !missing.remove(&task) {
             return false;
@@ -167,7 +172,8 @@ impl CheckpointSpout {
     /// Enters recovery because an emission failed or timed out. Returns false if it is not the
     /// current emission.
     pub fn fail(&mut self, number: u32) -> bool {
-        let is_current = matches!(&self.step, StepState::Emitted { emission, .. } if *emission == number);
+        let is_current =
+            matches!(&self.step, StepState::Emitted { emission, .. } if *emission == number);
         if is_current {
             (self.recovering, self.step) = (true, StepState::Idle);
         }

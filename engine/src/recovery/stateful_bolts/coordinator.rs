@@ -25,7 +25,7 @@ use crate::model::state_transaction::TransactionPhase;
 use crate::names::Probe;
 use crate::observation::{AbortReason, Observation};
 use crate::planted::PlantedBug;
-use crate::recovery::interface::{CoordinatorRecovery, CoordinatorAction};
+use crate::recovery::interface::{CoordinatorAction, CoordinatorRecovery};
 
 const STEP_TIMER: u64 = TimerKind::StepDue.token();
 const TIMEOUT_TIMER: u64 = TimerKind::StepTimeout.token();
@@ -89,7 +89,12 @@ impl CoordinatorRecovery for CommitCoordinator {
     }
 
     /// Continues after the checkpoint spout's new state is persisted.
-    fn on_applied(&mut self, _: &Request, applied: &ApplyResult, env: &mut Env) -> CoordinatorAction {
+    fn on_applied(
+        &mut self,
+        _: &Request,
+        applied: &ApplyResult,
+        env: &mut Env,
+    ) -> CoordinatorAction {
         let ApplyResult::Stepped(TransactionProgress { state, version }) = *applied else {
             return CoordinatorAction::Nothing;
         };
@@ -180,7 +185,8 @@ impl CommitCoordinator {
         let (checkpoint, bytes) = (version, part.state_size);
         env.cx.observe(Observation::CheckpointAcked { checkpoint, task, attempt, bytes });
         let all_prepared = self.spout.on_prepared(progress.state, part);
-        if all_prepared || self.spout.is_partly_prepared() && env.cx.bug(PlantedBug::PreparedByOne) {
+        if all_prepared || self.spout.is_partly_prepared() && env.cx.bug(PlantedBug::PreparedByOne)
+        {
             self.spout.force_acked();
             self.advance(env);
         }
@@ -213,7 +219,9 @@ fn pad_snapshots(prepared: Vec<Arc<SnapshotHandle>>, env: &Env) -> Vec<Arc<Snaps
     let snapshot_of = |task| {
         let prepared = prepared.iter().find(|part| part.task == task).cloned();
         let (state, inline, files, stopped) = (0, None, Vec::new(), Span::ZERO);
-        prepared.unwrap_or_else(|| Arc::new(SnapshotHandle { task, state_size: state, inline, files, pause: stopped }))
+        prepared.unwrap_or_else(|| {
+            Arc::new(SnapshotHandle { task, state_size: state, inline, files, pause: stopped })
+        })
     };
     env.cluster().tasks().map(snapshot_of).collect()
 }

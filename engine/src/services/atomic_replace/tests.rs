@@ -153,10 +153,15 @@ fn a_file_gets_its_name_when_it_is_durable() {
     for (description, check, steps) in CASES {
         let mut disk = FakeDisk::default();
         let (new, file) = (FileName::from("log.new"), FileName::from("log"));
-        let mut replacement = FileReplacement::begin(new, file, data(), check, |op| disk.submit(op));
+        let mut replacement =
+            FileReplacement::begin(new, file, data(), check, |op| disk.submit(op));
         assert_eq!(disk.0, ["write", "sync"], "{description}");
         for (reply, expected) in steps {
-            assert_eq!(react(&mut replacement, reply, &mut disk), *expected, "{description}: {reply}");
+            assert_eq!(
+                react(&mut replacement, reply, &mut disk),
+                *expected,
+                "{description}: {reply}"
+            );
         }
     }
 }

@@ -1,8 +1,8 @@
 //! The log-and-snapshot store: a file of frames on the local disk, for one attempt of one task.
 //!
 //! The first frame holds the initial state. Each later frame holds the changes of one executed
-//! batch or a checkpoint marker. [Frames](Frames) are appended without waiting for the disk. A lost
-//! or torn frame ends the log, even if valid frames follow.
+//! batch or a checkpoint marker. [Frames](FrameEncoder) are appended without waiting for the disk.
+//! A lost or torn frame ends the log, even if valid frames follow.
 //!
 //! A checkpoint can be restored from a log that contains its marker: the frames up to the marker
 //! are replayed, and later ones are ignored. When the changes outgrow the state, the log is
@@ -101,7 +101,11 @@ pub enum ReplayTarget {
 
 /// Replays the contents of `file` up to `target`. Returns the entries in key order and the bytes
 /// stored with the last marker replayed, or `None` if the log does not reach `target`.
-pub fn recover(file: &str, contents: &[u8], target: ReplayTarget) -> Option<(Vec<StoredEntry>, Vec<u8>)> {
+pub fn recover(
+    file: &str,
+    contents: &[u8],
+    target: ReplayTarget,
+) -> Option<(Vec<StoredEntry>, Vec<u8>)> {
     let file = fingerprint(file.as_bytes());
     let (mut at, mut state, mut marker_data) = (0, BTreeMap::new(), Vec::new());
     while let Some((offset, body, end)) = read_frame(file, contents, at)

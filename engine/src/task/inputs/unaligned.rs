@@ -90,8 +90,9 @@ impl Inputs {
         let at = self.channel_index(data.from);
         let (from, to, barrier) = (data.from, data.to, data.barrier);
         let delivered = self.channels[at].barrier.map(|(checkpoint, _)| checkpoint);
-        if let Some(UnalignedCheckpoint { barrier: pending, stage: Stage::Collecting(pieces), .. }) =
-            &mut self.unaligned
+        if let Some(UnalignedCheckpoint {
+            barrier: pending, stage: Stage::Collecting(pieces), ..
+        }) = &mut self.unaligned
             && delivered != Some(pending.checkpoint)
             && !data.batch.is_empty()
         {
@@ -125,7 +126,9 @@ impl Inputs {
                 env.cx.probe(Probe::BarrierWhileRefilled);
             }
             let stage = Stage::Aligning(match pace {
-                BarrierAlignment::Timed(lasted) => Some(CheckpointAge { since: env.cx.now(), elapsed: lasted }),
+                BarrierAlignment::Timed(lasted) => {
+                    Some(CheckpointAge { since: env.cx.now(), elapsed: lasted })
+                }
                 BarrierAlignment::Aligned | BarrierAlignment::Unaligned => None,
             });
             self.unaligned = Some(UnalignedCheckpoint { barrier, arrived: 0, stage });
@@ -157,7 +160,9 @@ impl Inputs {
     /// Returns the checkpoint being aligned, and the time at which its alignment times out.
     pub(crate) fn alignment_deadline(&self, timeout: Span) -> Option<(CheckpointId, Instant)> {
         let newest = self.unaligned.as_ref()?;
-        let Stage::Aligning(Some(CheckpointAge { since, elapsed: lasted })) = newest.stage else { return None };
+        let Stage::Aligning(Some(CheckpointAge { since, elapsed: lasted })) = newest.stage else {
+            return None;
+        };
         let left = if lasted < timeout { timeout - lasted } else { Span::ZERO };
         Some((newest.checkpoint(), since + left))
     }
@@ -176,7 +181,9 @@ impl Inputs {
     /// Returns the pace with which to forward the barrier of the checkpoint being aligned.
     pub(crate) fn pace(&self, now: Instant) -> BarrierAlignment {
         match self.unaligned.as_ref().map(|newest| &newest.stage) {
-            Some(Stage::Aligning(Some(wait))) => BarrierAlignment::Timed(wait.elapsed + now.since(wait.since)),
+            Some(Stage::Aligning(Some(wait))) => {
+                BarrierAlignment::Timed(wait.elapsed + now.since(wait.since))
+            }
             _ => BarrierAlignment::Aligned,
         }
     }
@@ -228,7 +235,8 @@ impl Inputs {
 
     /// Dequeues the first batch whose channel is not blocked.
     pub(crate) fn next(&mut self, env: &mut Env) -> Option<Arc<Data>> {
-        let ready = |(_, data): &(u64, Arc<Data>)| !self.channels[self.channel_index(data.from)].is_blocked;
+        let ready =
+            |(_, data): &(u64, Arc<Data>)| !self.channels[self.channel_index(data.from)].is_blocked;
         let at = self.queue.iter().position(ready)?;
         let is_new_data = |entry: &(u64, Arc<Data>)| entry.1.generation != RESTORED && ready(entry);
         let newer = self.queue.iter().position(is_new_data).filter(|newer| *newer > at);

@@ -62,7 +62,11 @@ impl Outbox {
     }
 
     /// Returns the time at which a queued barrier of this checkpoint times out.
-    pub(crate) fn alignment_deadline(&self, checkpoint: CheckpointId, timeout: Span) -> Option<Instant> {
+    pub(crate) fn alignment_deadline(
+        &self,
+        checkpoint: CheckpointId,
+        timeout: Span,
+    ) -> Option<Instant> {
         let waiting = self.channels.iter().find_map(|channel| {
             let at = channel.barrier_index(checkpoint)?;
             channel.queue[at].barrier
@@ -77,7 +81,8 @@ impl Outbox {
     #[must_use]
     pub(crate) fn restore_in_flight(&mut self, in_flight: InFlight, env: &Env) -> bool {
         let InFlight { from, to, batch } = in_flight;
-        let at = self.channel_to.get(usize::from(to.0).wrapping_sub(1)).copied().unwrap_or(NO_CHANNEL);
+        let at =
+            self.channel_to.get(usize::from(to.0).wrapping_sub(1)).copied().unwrap_or(NO_CHANNEL);
         if from != self.task || at == NO_CHANNEL {
             return false;
         }
@@ -104,7 +109,8 @@ impl Channel {
     fn barrier_index(&self, checkpoint: CheckpointId) -> Option<usize> {
         self.queue.iter().position(|data| {
             data.barrier.is_some_and(|barrier| {
-                barrier.checkpoint == checkpoint && matches!(barrier.alignment, BarrierAlignment::Timed(_))
+                barrier.checkpoint == checkpoint
+                    && matches!(barrier.alignment, BarrierAlignment::Timed(_))
             })
         })
     }
@@ -126,7 +132,9 @@ impl Channel {
     fn send_ahead(&mut self, from: TaskId, barrier: Barrier, env: &mut Env) {
         let (to, generation, lane) = (self.to, env.generation, env.data_lane(self.to));
         let credits = match env.location(to) {
-            TaskLocation::Peer(peer) => core::mem::take(&mut env.links.peers[usize::from(peer)].pending_credits),
+            TaskLocation::Peer(peer) => {
+                core::mem::take(&mut env.links.peers[usize::from(peer)].pending_credits)
+            }
             TaskLocation::Local => Vec::new(),
         };
         let barrier = Some(Barrier { alignment: BarrierAlignment::Unaligned, ..barrier });

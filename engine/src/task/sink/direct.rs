@@ -7,8 +7,8 @@
 //! confirm the earlier writes, as Flink's sinks flush in `snapshotState`. No write covered by a
 //! completed checkpoint can therefore be lost.
 //!
-//! If the cluster has a distributed [`client`], idempotent sinks write there, and the receiver hears
-//! nothing of it.
+//! If the cluster has a distributed [`client`], idempotent sinks write there, and the receiver
+//! hears nothing of it.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -52,7 +52,16 @@ impl DirectWriter {
         let sums = (delivery == Delivery::Aggregating).then(Box::default);
         let keyed = delivery.is_keyed();
         let publisher = publishes.then(Publisher::default);
-        DirectWriter { task, is_keyed: keyed, sums, publisher, sequence: 0, has_unflushed: false, flush_requested: asked, confirmed }
+        DirectWriter {
+            task,
+            is_keyed: keyed,
+            sums,
+            publisher,
+            sequence: 0,
+            has_unflushed: false,
+            flush_requested: asked,
+            confirmed,
+        }
     }
 
     fn send(&mut self, transaction: ReceiverRequest, env: &mut Env) {
@@ -104,7 +113,11 @@ impl DirectWriter {
 
     /// Asks the receiver to confirm all writes. Returns the checkpoint whose confirmation is
     /// outstanding, if any.
-    pub(crate) fn flush(&mut self, checkpoint: CheckpointId, env: &mut Env) -> Option<CheckpointId> {
+    pub(crate) fn flush(
+        &mut self,
+        checkpoint: CheckpointId,
+        env: &mut Env,
+    ) -> Option<CheckpointId> {
         if self.has_unflushed {
             (self.has_unflushed, self.flush_requested) = (false, checkpoint);
             let writer = self.current_id(env);
@@ -113,7 +126,8 @@ impl DirectWriter {
                 false => self.send(ReceiverRequest::Flush { writer, checkpoint }, env),
             }
         }
-        let is_outstanding = self.flush_requested > self.confirmed && !env.cx.bug(PlantedBug::FlushNotAwaited);
+        let is_outstanding =
+            self.flush_requested > self.confirmed && !env.cx.bug(PlantedBug::FlushNotAwaited);
         is_outstanding.then_some(self.flush_requested)
     }
 
@@ -135,7 +149,8 @@ fn keys(topology: &Topology, component: &Component, data: &Data) -> Vec<u64> {
     let mut key: Vec<Value> = Vec::new();
     let fingerprints = data.batch.iter().map(|(head, values)| {
         let mut inputs = component.inputs.iter();
-        let subscription = inputs.find(|input| input.from == emitter && input.stream == head.stream);
+        let subscription =
+            inputs.find(|input| input.from == emitter && input.stream == head.stream);
         let Some(Grouping::Fields(fields)) = subscription.map(|input| &input.grouping) else {
             unreachable!("the builder checks that inputs of keyed sinks are fields-grouped")
         };

@@ -186,7 +186,11 @@ impl TwoPhaseWriter {
         if !self.is_retry_scheduled {
             self.is_retry_scheduled = true;
             let lane = env.lane(self.task);
-            env.cx.set_timer(lane, RETRY_DELAY, timer_tokens::retry_commit(self.task, env.generation));
+            env.cx.set_timer(
+                lane,
+                RETRY_DELAY,
+                timer_tokens::retry_commit(self.task, env.generation),
+            );
         }
     }
 
@@ -214,7 +218,8 @@ impl TwoPhaseWriter {
             return env.report_broken(receiver, None);
         };
         self.pending.retain(|(id, _)| *id != gone.id);
-        let ExpiredTransaction { id: TransactionId { task, generation, .. }, records, age, .. } = *gone;
+        let ExpiredTransaction { id: TransactionId { task, generation, .. }, records, age, .. } =
+            *gone;
         let lost = Observation::TransactionLost { task, generation, checkpoint, records, age };
         env.cx.observe(lost);
     }

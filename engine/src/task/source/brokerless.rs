@@ -13,7 +13,7 @@ use crate::checkpoint_store::path_of;
 use crate::message::Message;
 use crate::message::fetch::{FETCH_WAIT, Fetch, Records};
 use crate::message::files::FileBlocks;
-use crate::model::files::{FileId, FileRef, FileReadError};
+use crate::model::files::{FileId, FileReadError, FileRef};
 use crate::model::ids::Partition;
 use crate::model::input_files::InputMedium;
 use crate::task::links::Env;
@@ -45,7 +45,8 @@ impl Source {
         let ranges: Vec<_> = from.iter().filter_map(due).collect();
         if ranges.is_empty() && !self.brokerless.has_waited {
             (self.brokerless.has_waited, self.is_poll_timer_set) = (true, true);
-            let after = medium.time_to_next(from, now).map_or(FETCH_WAIT, |next| next.min(FETCH_WAIT));
+            let after =
+                medium.time_to_next(from, now).map_or(FETCH_WAIT, |next| next.min(FETCH_WAIT));
             env.cx.set_timer(lane, after, timer_tokens::poll(task, generation));
             return;
         }

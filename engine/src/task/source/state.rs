@@ -73,7 +73,8 @@ impl SourceState {
     /// Adds the state of the partitions for which `reads` is true to `into`.
     pub(crate) fn merge_into(self, into: &mut SourceState, reads: impl Fn(Partition) -> bool) {
         let owned = self.partitions.iter().filter(|(partition, _)| reads(**partition));
-        owned.for_each(|(partition, value)| drop(into.partitions.insert(*partition, value.clone())));
+        owned
+            .for_each(|(partition, value)| drop(into.partitions.insert(*partition, value.clone())));
         into.batch_ends.extend(self.batch_ends.iter().filter(|end| reads(end.partition())));
         self.time.redistribute(&mut into.time, reads);
     }

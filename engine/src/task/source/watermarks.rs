@@ -42,7 +42,14 @@ impl SourceTime {
         let (_, _, strategy) = component.timing.source?;
         let (progress, log, heard) = (SourceProgress::default(), None, Vec::new());
         let (slowest, told) = (END, None);
-        Some(Box::new(SourceTime { strategy, progress, log, last_record_at: heard, slowest, last_report_at: told }))
+        Some(Box::new(SourceTime {
+            strategy,
+            progress,
+            log,
+            last_record_at: heard,
+            slowest,
+            last_report_at: told,
+        }))
     }
 
     /// Whether watermark alignment is enabled.
@@ -96,7 +103,10 @@ impl SourceTime {
             progress.init_partitions(positions, |next| self.is_end(next));
             self.progress = progress;
             let all_ended = self.progress.partitions.iter().all(|of| of.has_ended);
-            return positions.first().copied().filter(|_| all_ended && !self.progress.has_sent_end());
+            return positions
+                .first()
+                .copied()
+                .filter(|_| all_ended && !self.progress.has_sent_end());
         }
         for (partition, last_record_at) in &mut self.last_record_at {
             if records.ranges.iter().any(|(of, ..)| of == partition) {
@@ -117,7 +127,14 @@ impl SourceTime {
         self.progress.ticks += 1;
         let (generation, from, group) = (cx.env.generation, TaskId::BROKER, None);
         let (root, child) = (next, Child::tick(self.progress.ticks));
-        cx.env.buffer_observation(Observation::Executed { task, from, generation, root, child, group });
+        cx.env.buffer_observation(Observation::Executed {
+            task,
+            from,
+            generation,
+            root,
+            child,
+            group,
+        });
         cx.begin(root, child, false);
         // No record is read, so no acker expects these marks.
         cx.outbox.begin_tree(Tree::NONE);

@@ -14,8 +14,10 @@ use crate::model::ids::{Generation, KeyGroup, TaskId};
 use crate::names::Probe;
 use crate::planted::{PlantedBug, RareEvent};
 use crate::state::backend::log::{Log, ReplayTarget, recover};
-use crate::state::backend::{Backend, CheckpointMarker, EntryChange, KeyRange, StorageError, StoredEntry};
-use crate::state::delta::{Keys, GroupMerger, range_of};
+use crate::state::backend::{
+    Backend, CheckpointMarker, EntryChange, KeyRange, StorageError, StoredEntry,
+};
+use crate::state::delta::{GroupMerger, Keys, range_of};
 use crate::state::snapshot::Snapshot;
 use crate::state::{GroupSnapshot, KeyedState, insert_group};
 use crate::task::links::Env;
@@ -79,7 +81,11 @@ fn decode_marker(file: &str, bytes: &[u8]) -> Option<(CheckpointMarker, Snapshot
 /// Restores a task's snapshot from the local disk, if possible. Searches the stores of the
 /// checkpoint's generation and of later ones, which may have started from it. Removes every store
 /// found, because the task creates a new one.
-pub(crate) fn take_snapshot(task: TaskId, completed: &CompletedCheckpoint, env: &mut Env) -> Option<Snapshot> {
+pub(crate) fn take_snapshot(
+    task: TaskId,
+    completed: &CompletedCheckpoint,
+    env: &mut Env,
+) -> Option<Snapshot> {
     if !env.cluster.state.backend.is_local() {
         return None;
     }
@@ -146,7 +152,8 @@ fn read_file(file: &str, lane: Lane, env: &mut Env) -> Result<Vec<u8>, StorageEr
     };
     let disk = env.cx.blocking_disk(lane);
     let len = disk.len(file).map_err(to_storage_error)?;
-    let mut bytes = alloc::vec![0; usize::try_from(len).map_err(|_| to_storage_error(DiskError::Io))?];
+    let mut bytes =
+        alloc::vec![0; usize::try_from(len).map_err(|_| to_storage_error(DiskError::Io))?];
     disk.read_at(file, 0, &mut bytes).map_err(to_storage_error)?;
     Ok(bytes)
 }
@@ -171,7 +178,12 @@ impl LocalStore {
     }
 
     /// Writes the full state, replacing any store with the same name.
-    fn rewrite(&mut self, state: &KeyedState, checkpoint: Option<(CheckpointMarker, &Snapshot)>, env: &mut Env) {
+    fn rewrite(
+        &mut self,
+        state: &KeyedState,
+        checkpoint: Option<(CheckpointMarker, &Snapshot)>,
+        env: &mut Env,
+    ) {
         let (mut entries, weight) = state.entries();
         let lane = env.lane(self.task);
         match env.cluster.state.backend.clone() {
@@ -237,7 +249,9 @@ impl LocalStore {
     ) -> bool {
         let head = without_groups(snapshot);
         match &mut self.kind {
-            Kind::Log(log) if log.needs_compaction() => self.rewrite(state, Some((mark, &head)), env),
+            Kind::Log(log) if log.needs_compaction() => {
+                self.rewrite(state, Some((mark, &head)), env)
+            }
             Kind::Log(log) => {
                 let (lane, file) = (env.lane(self.task), self.file.clone());
                 let data = log.marker_frame((mark, head.encode().bytes().to_vec()));
@@ -277,7 +291,8 @@ impl LocalStore {
         groups.dedup();
         let ranges: Vec<KeyRange> = groups.iter().map(|group| range_of(*group)).collect();
         let disk = env.cx.blocking_disk(env.lane(self.task));
-        let stored: Vec<StoredEntry> = engine.commit(disk, &self.file, &expected, &changes, &ranges)?;
+        let stored: Vec<StoredEntry> =
+            engine.commit(disk, &self.file, &expected, &changes, &ranges)?;
         let mut merger = GroupMerger::default();
         merger.apply_entries(&stored).ok_or(StorageError::Corrupt)?;
         let stored = merger.finish();

@@ -31,7 +31,7 @@ use crate::state::rows::GroupedKey;
 use crate::state::snapshot::{Increment, Snapshot};
 use crate::task::links::Env;
 use crate::task::snapshot_upload::SnapshotUploads;
-use crate::task::states::saving::MAX_CHAIN_FILES;
+use crate::task::states::backing::MAX_CHAIN_FILES;
 
 mod lookups;
 pub(crate) mod merges;

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use super::{
     Binary, Bool, Double, I8, I16, I32, I64, List, Map, Set, Struct, ThriftField, ThriftMessage,
-    ThriftMessageKind, ThriftProtocol, ThriftType, Uuid, take_array, take,
+    ThriftMessageKind, ThriftProtocol, ThriftType, Uuid, take, take_array,
 };
 
 /// The binary protocol in strict mode, in which message headers carry a version.

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use super::{
     Binary, Bool, Double, I8, I16, I32, I64, List, Map, Set, Struct, ThriftField, ThriftMessage,
-    ThriftMessageKind, ThriftProtocol, ThriftType, Uuid, take_array, integer_type, take,
+    ThriftMessageKind, ThriftProtocol, ThriftType, Uuid, integer_type, take, take_array,
 };
 
 /// The compact protocol.
@@ -177,7 +177,11 @@ impl ThriftProtocol for CompactProtocol {
         }
         let number = u32::try_from(read_varint(from)?).ok()? as i32;
         let name = core::str::from_utf8(Self::read_bytes(from)?).ok()?;
-        Some(ThriftMessage { kind: ThriftMessageKind::from_code(kind >> 5)?, name, sequence_id: number })
+        Some(ThriftMessage {
+            kind: ThriftMessageKind::from_code(kind >> 5)?,
+            name,
+            sequence_id: number,
+        })
     }
 
     #[inline]

@@ -2,14 +2,16 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::checkpoint_store::pipeline::{CopyRequest, PutPacket, slice_packet, join_packets, packet_count};
+use stormglass_engine::checkpoint_store::pipeline::{
+    CopyRequest, PutPacket, join_packets, packet_count, slice_packet,
+};
 use stormglass_engine::message::{Get, GetDone, Message};
-use stormglass_engine::model::files::{FileId, FileRef, FileReadError, Replicas, checksum};
+use stormglass_engine::model::files::{FileId, FileReadError, FileRef, Replicas, checksum};
 use stormglass_engine::model::ids::{Partition, Root};
 use stormglass_engine::state::snapshot::Snapshot;
 use stormglass_sim::payload::Payload;
 
-use super::speech::{LineTokens, snapshot};
+use super::message_text::{LineTokens, snapshot};
 
 /// Default pipeline, which dialogues do not name.
 const DEFAULT_PIPELINE: u32 = 1;
@@ -48,7 +50,11 @@ pub(crate) fn format_message(message: &Message) -> Option<String> {
         }
         Message::PutDone { id, pipeline: number, durable, stores } => {
             let negation = if *durable { "" } else { " not" };
-            format!("PutDone {id}{}:{negation} in {}", format_pipeline(*number), format_stores(*stores))
+            format!(
+                "PutDone {id}{}:{negation} in {}",
+                format_pipeline(*number),
+                format_stores(*stores)
+            )
         }
         Message::GetDone(got) => {
             let GetDone { task, generation, packet: (at, packets), data, .. } = &**got;
@@ -131,7 +137,7 @@ pub(crate) fn parse(verb: &str, words: &mut LineTokens<'_>, saved: &[Arc<PutPack
         }
         "get" => {
             let generation = words.generation();
-            let print = checksum(&file(words.0.next().map_or(0, super::speech::number)));
+            let print = checksum(&file(words.0.next().map_or(0, super::message_text::number)));
             Message::Get(Arc::new(Get { id, checksum: print, task: id.task, generation }))
         }
         "flawed" => Message::ReplicaDamaged { id, store: words.number() as u16 },
@@ -156,7 +162,11 @@ pub(crate) fn parse(verb: &str, words: &mut LineTokens<'_>, saved: &[Arc<PutPack
 /// under that name, or the given error.
 fn parse_get_done(words: &mut LineTokens<'_>, saved: &[Arc<PutPacket>]) -> Message {
     let (generation, id) = (words.generation(), words.file());
-    let flaws = [("nothing", FileReadError::Missing), ("rotten", FileReadError::Rotten), ("unknown", FileReadError::Unknown)];
+    let flaws = [
+        ("nothing", FileReadError::Missing),
+        ("rotten", FileReadError::Rotten),
+        ("unknown", FileReadError::Unknown),
+    ];
     let flaw = flaws.iter().find(|(word, _)| words.accept(word)).map(|(_, flaw)| *flaw);
     let mut packets: Vec<Payload> = Vec::new();
     for put in saved.iter().filter(|put| put.id == id) {

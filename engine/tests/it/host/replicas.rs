@@ -16,14 +16,16 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::message::{ClientRequest, ClientOperation, Message};
+use stormglass_engine::message::{ClientOperation, ClientRequest, Message};
 use stormglass_engine::model::checkpoint::CheckpointKind;
 use stormglass_engine::model::command::Command;
 use stormglass_engine::observation::RegisterOp;
-use stormglass_engine::raft::{self, EntryBody, Entry, Index, MessageKind, RaftPoint, ReplicaId, Term};
+use stormglass_engine::raft::{
+    self, Entry, EntryBody, Index, MessageKind, RaftPoint, ReplicaId, Term,
+};
 
 use super::cluster::address;
-use super::speech::{LineTokens, node, number};
+use super::message_text::{LineTokens, node, number};
 
 /// Formats an operation number as `incarnation.sequence`.
 fn operation(number: u32) -> String {

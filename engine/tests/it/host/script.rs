@@ -60,8 +60,8 @@ use stormglass_sim::units::Size;
 
 use super::Host;
 use super::cluster::{self, Variant};
+use super::message_text::{LineTokens, number, parse};
 use super::replicas::parse_asked;
-use super::speech::{LineTokens, number, parse};
 
 /// State of a running dialogue.
 #[derive(Default)]
@@ -209,7 +209,9 @@ fn variant(mut words: LineTokens<'_>) -> Variant {
                 variant.scheduler = Scheduler::Load;
             }
             "at-least-once" => variant.barriers = BarrierMode::Tracked,
-            "overtaking" => variant.barriers = BarrierMode::Unaligned { timeout: span(words.word()) },
+            "overtaking" => {
+                variant.barriers = BarrierMode::Unaligned { timeout: span(words.word()) }
+            }
             "stores" => {
                 let stores = number(words.word()) as usize;
                 assert!(words.accept("replicas"), "stores N replicas N");

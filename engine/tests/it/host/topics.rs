@@ -3,18 +3,30 @@
 use std::sync::Arc;
 
 use stormglass_engine::connectors::receiver::log::{SinkOutput, TransactionRecords};
-use stormglass_engine::message::topics::{InboxOffset, RetainedTaskState, TaskIncarnation, TaskTransaction, TopicRead};
+use stormglass_engine::message::topics::{
+    InboxOffset, RetainedTaskState, TaskIncarnation, TaskTransaction, TopicRead,
+};
 use stormglass_engine::message::{Message, ReceiverRequest};
 use stormglass_engine::model::ids::ComponentId;
 use stormglass_engine::state::snapshot::{Increment, Snapshot};
 use stormglass_sim::node::Lane;
 
 use super::cluster::address;
-use super::speech::{LineTokens, parse_data, rest, tuples};
+use super::message_text::{LineTokens, parse_data, rest, tuples};
 
 /// Formats a topic read, e.g. `Topic g1 t2: 3 durable, begins after 2 batches; from 2: ant=1`.
 pub(crate) fn read(read: &TopicRead) -> String {
-    let TopicRead { task, generation, durable, chunk_size: piece, state, missed, first_batch: first, batches, .. } = read;
+    let TopicRead {
+        task,
+        generation,
+        durable,
+        chunk_size: piece,
+        state,
+        missed,
+        first_batch: first,
+        batches,
+        ..
+    } = read;
     let state = match state {
         Some(state) => format!(", begins after {} batches", state.inbox_offset.batches),
         None if *piece > 0 => format!(", {piece} bytes of its state"),
@@ -32,7 +44,8 @@ pub(crate) fn read(read: &TopicRead) -> String {
 pub(crate) fn transaction(transaction: &ReceiverRequest) -> String {
     match transaction {
         ReceiverRequest::CommitTask { generation, transaction } => {
-            let TaskTransaction { task, number, inbox_offset: come, emitted, records, .. } = &**transaction;
+            let TaskTransaction { task, number, inbox_offset: come, emitted, records, .. } =
+                &**transaction;
             let emitted: Vec<String> = emitted
                 .iter()
                 .map(|data| format!("; for {}: {}", data.to, tuples(&data.batch)))

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stormglass_engine::model::frame::FrameEncoder;
-use stormglass_engine::planted::{PlantedBug, BugSwitches};
+use stormglass_engine::planted::{BugSwitches, PlantedBug};
 use stormglass_engine::raft::storage::{recover, rewrite};
 use stormglass_engine::raft::{
-    EntryBody, RaftDurableState, Entry, Index, Membership, PersistId, Raft, RaftMessage, RaftOutput, RaftPoint,
-    ReplicaId, ReplicaSettings, RaftWrite,
+    Entry, EntryBody, Index, Membership, PersistId, Raft, RaftDurableState, RaftMessage,
+    RaftOutput, RaftPoint, RaftWrite, ReplicaId, ReplicaSettings,
 };
 use stormglass_sim::time::{Instant, Span};
 
@@ -146,7 +146,9 @@ impl Lab {
         for output in out {
             let replica = self.replicas.get_mut(&id).expect("it has a seat");
             match &output {
-                RaftOutput::Persist(number, write) => replica.pending.push((*number, write.clone())),
+                RaftOutput::Persist(number, write) => {
+                    replica.pending.push((*number, write.clone()))
+                }
                 RaftOutput::Send(to, message) => self.net.push((id, to.0, message.clone())),
                 RaftOutput::Apply(Entry { body: EntryBody::Command(bytes), .. }) => {
                     replica.state_machine.extend_from_slice(bytes);
@@ -167,7 +169,8 @@ impl Lab {
         let count = count.min(replica.pending.len());
         let Some((through, _)) = replica.pending[..count].last() else { return };
         let through = *through;
-        let writes: Vec<RaftWrite> = replica.pending.drain(..count).map(|(_, write)| write).collect();
+        let writes: Vec<RaftWrite> =
+            replica.pending.drain(..count).map(|(_, write)| write).collect();
         let frame = replica.frames.encode(&writes);
         replica.file.extend(frame);
         self.call(id, |raft, now, out| raft.on_persisted(through, now, out));
@@ -249,5 +252,9 @@ pub(crate) fn disk(term: u32, terms: &[u32]) -> RaftDurableState {
         Entry { index: Index(index), term: stormglass_engine::raft::Term(*term), body }
     };
     let entries = (1..).zip(terms).map(entry).collect();
-    RaftDurableState { term: stormglass_engine::raft::Term(term), entries, ..RaftDurableState::default() }
+    RaftDurableState {
+        term: stormglass_engine::raft::Term(term),
+        entries,
+        ..RaftDurableState::default()
+    }
 }

@@ -2,12 +2,12 @@
 //! cover longer sequences.
 
 use stormglass_engine::raft::{
-    EntryBody, RaftDurableState, Entry, Index, Membership, MessageKind, PersistId, Raft, RaftMessage, RaftOutput,
-    RaftPoint, RaftRole, RaftRefusal, ReplicaId, Term, RaftWrite,
+    Entry, EntryBody, Index, Membership, MessageKind, PersistId, Raft, RaftDurableState,
+    RaftMessage, RaftOutput, RaftPoint, RaftRefusal, RaftRole, RaftWrite, ReplicaId, Term,
 };
 use stormglass_sim::time::Span;
 
-use super::lab::{Lab, SETTINGS, LabEvent, disk};
+use super::lab::{Lab, LabEvent, SETTINGS, disk};
 
 fn message(term: u32, kind: MessageKind) -> RaftMessage {
     RaftMessage { term: Term(term), kind }
@@ -278,7 +278,11 @@ fn a_write_that_was_overtaken_makes_nothing_durable() {
 fn older_terms_are_committed_with_an_entry_of_the_own() {
     let mut lab = single_replica(&disk(2, &[1, 2, 2]));
     lab.time_out(0);
-    replies(&mut lab, 1, message(2, MessageKind::PreVoteReply { next_term: Term(3), granted: true }));
+    replies(
+        &mut lab,
+        1,
+        message(2, MessageKind::PreVoteReply { next_term: Term(3), granted: true }),
+    );
     replies(&mut lab, 1, message(3, MessageKind::VoteReply { granted: true }));
     assert_eq!(lab.terms(0), [1, 2, 2, 3]);
     replies(&mut lab, 1, message(3, MessageKind::AppendReply { matched: Index(3) }));

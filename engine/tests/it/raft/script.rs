@@ -33,8 +33,8 @@ use std::sync::Arc;
 
 use stormglass_engine::planted::PlantedBug;
 use stormglass_engine::raft::{
-    EntryBody, ClockBound, Entry, MessageKind, Raft, RaftMessage, RaftOutput, RaftPoint, RaftRefusal,
-    ReplicaId, RaftWrite,
+    ClockBound, Entry, EntryBody, MessageKind, Raft, RaftMessage, RaftOutput, RaftPoint,
+    RaftRefusal, RaftWrite, ReplicaId,
 };
 use stormglass_sim::time::{Instant, Span};
 
@@ -297,7 +297,9 @@ fn format_event(lab: &Lab, event: &LabEvent) -> Option<String> {
 
 fn format_write(write: &RaftWrite) -> String {
     match write {
-        RaftWrite::HardState { term, vote: Some(vote) } => format!("writes t{}, vote {vote}", term.0),
+        RaftWrite::HardState { term, vote: Some(vote) } => {
+            format!("writes t{}, vote {vote}", term.0)
+        }
         RaftWrite::HardState { term, vote: None } => format!("writes t{}, no vote", term.0),
         RaftWrite::Entries(entries) => format!("writes {}", format_entries(entries)),
         RaftWrite::Snapshot(snapshot) => format!("writes the snapshot at {}", snapshot.index.0),

@@ -6,16 +6,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use stormglass_engine::planted::{PlantedBug, BugSwitches};
+use stormglass_engine::planted::{BugSwitches, PlantedBug};
 use stormglass_engine::raft::{
-    Entry, Index, PersistId, Raft, RaftMessage, RaftOutput, RaftRole, RaftSnapshot, ReplicaId,
-    Term, RaftWrite, fingerprint,
+    Entry, Index, PersistId, Raft, RaftMessage, RaftOutput, RaftRole, RaftSnapshot, RaftWrite,
+    ReplicaId, Term, fingerprint,
 };
 use stormglass_sim::time::{Instant, Span};
 
 use super::chance::TestRng;
 use super::disk::{Change, Disk};
-use super::laws::{CheckScope, StepResult, RaftInvariant, RaftChecker, Violation, violated, next_state};
+use super::laws::{
+    CheckScope, RaftChecker, RaftInvariant, StepResult, Violation, next_state, violated,
+};
 use super::plan::{Action, FaultPoint, Plan, ReplicaTarget};
 
 mod actions;
@@ -286,7 +288,11 @@ impl Cluster {
                 self.on_durable(who, changes)?;
                 self.drive(who, |raft, now, out| raft.on_persisted(through, now, out))
             }
-            Event::Restart { replica: who, incarnation: life } if self.machine(who).incarnation == life => self.start(who),
+            Event::Restart { replica: who, incarnation: life }
+                if self.machine(who).incarnation == life =>
+            {
+                self.start(who)
+            }
             Event::Restart { .. } => Ok(()),
             Event::Act(action) => self.execute(action),
         }
@@ -295,7 +301,9 @@ impl Cluster {
     fn on_durable(&mut self, replica: ReplicaId, changes: Vec<Change>) -> StepResult {
         for change in changes {
             match change {
-                Change::HardState(term, vote) => self.checker.on_durable_hard_state(replica, term, vote)?,
+                Change::HardState(term, vote) => {
+                    self.checker.on_durable_hard_state(replica, term, vote)?
+                }
                 Change::Entries(entries) => self.checker.on_durable_entries(replica, &entries)?,
                 Change::File(held) => self.checker.on_durable_file(replica, &held)?,
             }
@@ -306,7 +314,9 @@ impl Cluster {
     fn start(&mut self, replica: ReplicaId) -> StepResult {
         let durable = match self.machine(replica).disk.recover() {
             Ok(durable) => durable,
-            Err(rotten) => return violated(RaftInvariant::Recovery, format!("{replica}: {rotten}")),
+            Err(rotten) => {
+                return violated(RaftInvariant::Recovery, format!("{replica}: {rotten}"));
+            }
         };
         self.log(|| format!("{replica} starts with {durable:?}"));
         self.checker.on_start(replica, &durable)?;
@@ -317,7 +327,8 @@ impl Cluster {
         machine.incarnation += 1;
         let now = machine.to_local(now);
         let mut out = Vec::new();
-        let raft = Raft::new(replica, bootstrap, settings, durable, switches, random, now, &mut out);
+        let raft =
+            Raft::new(replica, bootstrap, settings, durable, switches, random, now, &mut out);
         machine.raft = Some(raft);
         self.handle_outputs(replica, out)
     }
@@ -464,9 +475,15 @@ impl Cluster {
 
     /// Counts a protocol point against the first matching armed fault, and injects the fault if it
     /// is due.
-    fn maybe_inject(&mut self, replica: ReplicaId, matches: impl Fn(FaultPoint) -> bool) -> StepResult {
+    fn maybe_inject(
+        &mut self,
+        replica: ReplicaId,
+        matches: impl Fn(FaultPoint) -> bool,
+    ) -> StepResult {
         let machine = self.machine(replica);
-        let Some(at) = machine.armed.iter().position(|armed| matches(armed.at)) else { return Ok(()) };
+        let Some(at) = machine.armed.iter().position(|armed| matches(armed.at)) else {
+            return Ok(());
+        };
         machine.armed[at].nth -= 1;
         if machine.armed[at].nth > 0 {
             return Ok(());
@@ -488,7 +505,8 @@ impl RunStats {
     /// Returns whether each count, summed over `plans` plans, reaches its minimum per 100 plans.
     pub(crate) fn reaches(&self, hundredths: &RunStats, plans: u64) -> bool {
         let all = |tally: &RunStats| {
-            let RunStats { events, elections, committed, reads, crashes, targeted: aimed, .. } = *tally;
+            let RunStats { events, elections, committed, reads, crashes, targeted: aimed, .. } =
+                *tally;
             [
                 events,
                 elections,

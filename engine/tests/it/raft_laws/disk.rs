@@ -4,9 +4,11 @@
 //! into the next frame.
 
 use stormglass_engine::model::frame::FrameEncoder;
-use stormglass_engine::planted::{PlantedBug, BugSwitches};
+use stormglass_engine::planted::{BugSwitches, PlantedBug};
 use stormglass_engine::raft::storage::{recover, rewrite};
-use stormglass_engine::raft::{RaftDurableState, Entry, PersistId, Raft, ReplicaId, Term, RaftWrite};
+use stormglass_engine::raft::{
+    Entry, PersistId, Raft, RaftDurableState, RaftWrite, ReplicaId, Term,
+};
 
 use super::chance::TestRng;
 
@@ -70,7 +72,8 @@ impl Disk {
 
     /// Makes the frame in flight durable, and returns its last write id and its changes.
     pub(crate) fn complete(&mut self) -> Option<(PersistId, Vec<Change>)> {
-        let PendingFrame { through, bytes, replaces_file: anew, changes } = self.in_flight.take()?;
+        let PendingFrame { through, bytes, replaces_file: anew, changes } =
+            self.in_flight.take()?;
         if anew {
             self.file.clear();
         }

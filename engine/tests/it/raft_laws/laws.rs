@@ -12,7 +12,8 @@ use std::fmt;
 use std::sync::Arc;
 
 use stormglass_engine::raft::{
-    EntryBody, RaftDurableState, Entry, Index, Membership, RaftPoint, RaftSnapshot, ReplicaId, Term, fingerprint,
+    Entry, EntryBody, Index, Membership, RaftDurableState, RaftPoint, RaftSnapshot, ReplicaId,
+    Term, fingerprint,
 };
 use stormglass_sim::hash::Mixer;
 
@@ -195,7 +196,11 @@ impl RaftChecker {
 
     /// Returns a violation, unless the invariant is outside the scope.
     fn violated(&self, invariant: RaftInvariant, text: String) -> StepResult {
-        if self.scope == CheckScope::Harm && invariant.is_internal() { Ok(()) } else { violated(invariant, text) }
+        if self.scope == CheckScope::Harm && invariant.is_internal() {
+            Ok(())
+        } else {
+            violated(invariant, text)
+        }
     }
 
     fn replica(&mut self, id: ReplicaId) -> &mut Replica {
@@ -232,7 +237,11 @@ impl RaftChecker {
 
     /// Returns the whole log that a durable state represents, including the prefix under its
     /// snapshot.
-    fn full_log(&self, id: ReplicaId, durable: &RaftDurableState) -> Result<Vec<EntryMark>, Violation> {
+    fn full_log(
+        &self,
+        id: ReplicaId,
+        durable: &RaftDurableState,
+    ) -> Result<Vec<EntryMark>, Violation> {
         let mut log = Vec::new();
         if let Some(snapshot) = &durable.snapshot {
             self.check_snapshot(id, snapshot.index, snapshot.term)?;
@@ -267,7 +276,9 @@ impl RaftChecker {
                 self.replica(id).leader_term = None;
                 Ok(())
             }
-            RaftPoint::Appended { index, term, print } => self.on_appended(id, index, (term, print)),
+            RaftPoint::Appended { index, term, print } => {
+                self.on_appended(id, index, (term, print))
+            }
             RaftPoint::Truncated { from } => self.on_truncated(id, from),
             RaftPoint::Persisted { last } => {
                 let replica = self.replica(id);
@@ -275,14 +286,19 @@ impl RaftChecker {
                 if replica.disk.get(..at) == replica.log.get(..at) {
                     return Ok(());
                 }
-                self.violated(RaftInvariant::Recovery, format!("{id} takes its log to be durable up to {at}"))
+                self.violated(
+                    RaftInvariant::Recovery,
+                    format!("{id} takes its log to be durable up to {at}"),
+                )
             }
             RaftPoint::Committed { index, term } => self.on_committed(id, index, term),
             RaftPoint::Compacted { index } if index.0 > self.replica(id).applied => violated(
                 RaftInvariant::StateMachineSafety,
                 format!("{id} compacts up to {}, which it has not applied", index.0),
             ),
-            RaftPoint::SnapshotInstalled { index, term } => self.on_snapshot_installed(id, index, term),
+            RaftPoint::SnapshotInstalled { index, term } => {
+                self.on_snapshot_installed(id, index, term)
+            }
             _ => Ok(()),
         }
     }
@@ -354,7 +370,10 @@ impl RaftChecker {
         let covered = self.committed[..index.0 as usize].iter().map(|entry| entry.mark).collect();
         let replica = self.replica(id);
         if replica.leader_term.is_some() {
-            return violated(RaftInvariant::LeaderAppendOnly, format!("{id} leads and installs a snapshot"));
+            return violated(
+                RaftInvariant::LeaderAppendOnly,
+                format!("{id} leads and installs a snapshot"),
+            );
         }
         replica.log = covered;
         replica.commit = replica.commit.max(index.0 as usize);
@@ -362,7 +381,12 @@ impl RaftChecker {
     }
 
     /// Checks a vote that a replica sends. A vote request counts as a vote for the sender.
-    pub(crate) fn on_vote_sent(&mut self, voter: ReplicaId, term: Term, to: ReplicaId) -> StepResult {
+    pub(crate) fn on_vote_sent(
+        &mut self,
+        voter: ReplicaId,
+        term: Term,
+        to: ReplicaId,
+    ) -> StepResult {
         let first_vote = *self.votes.entry((voter, term)).or_insert(to);
         if first_vote != to {
             let text = format!("{voter} votes for {first_vote} and for {to} in term {}", term.0);

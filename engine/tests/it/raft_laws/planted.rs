@@ -16,12 +16,16 @@ struct Planted {
     profiles: &'static [Profile],
 }
 
-const fn row(bug: PlantedBug, invariants: &'static [RaftInvariant], profiles: &'static [Profile]) -> Planted {
+const fn row(
+    bug: PlantedBug,
+    invariants: &'static [RaftInvariant],
+    profiles: &'static [Profile],
+) -> Planted {
     Planted { bug, invariants, profiles }
 }
 
-use RaftInvariant::*;
 use Profile::{Flow, Isolation, Lease, Membership, Points, Reads, Snapshots, Swarm, Votes};
+use RaftInvariant::*;
 
 const PLANTED: &[Planted] = &[
     row(PlantedBug::RaftVoteUnchecked, &[LeaderCompleteness], &[Points, Isolation]),
@@ -59,7 +63,11 @@ fn find_violation(
         let profile = profiles[tried as usize % profiles.len()];
         let seed = tried / profiles.len() as u64;
         let violation = run(&profile.plan(seed), planted.bug).err()?;
-        planted.invariants.contains(&violation.invariant).then_some((violation.invariant, profile, tried + 1))
+        planted.invariants.contains(&violation.invariant).then_some((
+            violation.invariant,
+            profile,
+            tried + 1,
+        ))
     })
 }
 
@@ -112,7 +120,8 @@ fn bugs_that_are_caught_where_they_begin_do_harm_in_the_end() {
     let max_plans = env_number("RAFT_LAWS_HARM", 3000);
     for planted in HARM {
         let name = planted.bug.name();
-        let Some((invariant, profile, tried)) = find_violation(planted, max_plans, run_harm_only) else {
+        let Some((invariant, profile, tried)) = find_violation(planted, max_plans, run_harm_only)
+        else {
             panic!("{name} breaks none of {:?} in {max_plans} plans", planted.invariants);
         };
         println!("{name:<30} {invariant:?} in plan {tried} ({profile:?})");

@@ -8,7 +8,7 @@ use stormglass_engine::raft::{ClockBound, Membership, ReplicaSettings};
 use stormglass_sim::time::{Instant, Span};
 
 use super::chance::TestRng;
-use super::plan::{Action, FaultPoint, Plan, ReplicaSet, NetworkModel, ReplicaTarget};
+use super::plan::{Action, FaultPoint, NetworkModel, Plan, ReplicaSet, ReplicaTarget};
 
 mod scenes;
 

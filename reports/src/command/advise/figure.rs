@@ -4,7 +4,7 @@ use stormglass_scenarios::studies::sweep::grid::Unit;
 
 use super::Advice;
 use super::page::{describe_cluster, format_duration};
-use crate::plot::{Axis, Colour, Dash, Layer, SeriesStyle, Panel, Plot};
+use crate::plot::{Axis, Colour, Dash, Layer, Panel, Plot, SeriesStyle};
 
 /// Number of segments per curve.
 const CURVE_SEGMENTS: u32 = 60;
@@ -19,9 +19,11 @@ pub(super) fn plot(advice: &Advice) -> Plot {
     for (number, (name, answer)) in advice.answers.iter().enumerate() {
         let (look, standstill) = (SeriesStyle::nth(number), answer.standstill);
         let from = from.max(3.0 * standstill);
-        let x = |step: u32| from * libm::pow(to / from, f64::from(step) / f64::from(CURVE_SEGMENTS));
+        let x =
+            |step: u32| from * libm::pow(to / from, f64::from(step) / f64::from(CURVE_SEGMENTS));
         let lost = |interval: f64| advice.cluster.lost_per_day(simulated, standstill, interval);
-        let points = (0..=CURVE_SEGMENTS).map(|step| (x(step) / 60.0, lost(x(step)) / 60.0)).collect();
+        let points =
+            (0..=CURVE_SEGMENTS).map(|step| (x(step) / 60.0, lost(x(step)) / 60.0)).collect();
         let label = name.to_string();
         layers.push(Layer::Line { points, look: SeriesStyle::line(look.colour, look.dash), label });
         let failures = simulated.failures.iter().filter(|failure| failure.interval >= from);

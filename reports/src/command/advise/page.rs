@@ -4,7 +4,7 @@
 use stormglass_format::scenario::{Guarantee, RecoveryMechanism};
 use stormglass_format::units::Text;
 use stormglass_scenarios::studies::advise::{
-    BestInterval, COPY_BANDWIDTH, ClusterProfile, Sensitivity, HEARTBEAT_SECS, PAUSES, RUNS,
+    BestInterval, COPY_BANDWIDTH, ClusterProfile, HEARTBEAT_SECS, PAUSES, RUNS, Sensitivity,
 };
 use stormglass_scenarios::studies::sweep::grid::Unit;
 
@@ -18,7 +18,8 @@ const LABEL_WIDTH: usize = 19;
 
 pub(super) fn page(advice: &Advice, terminal: Terminal) -> String {
     let (cluster, simulated) = (&advice.cluster, &advice.simulated);
-    let (timeout, heartbeat) = (format_duration(cluster.heartbeat_timeout()), format_duration(HEARTBEAT_SECS));
+    let (timeout, heartbeat) =
+        (format_duration(cluster.heartbeat_timeout()), format_duration(HEARTBEAT_SECS));
     let title = [
         figure::title(advice),
         format!(
@@ -78,7 +79,10 @@ pub(super) fn page(advice: &Advice, terminal: Terminal) -> String {
     add_entry("other mechanisms", faster_mechanisms(advice));
     add_entry("simulation", scaling_note(advice));
     let conclusion = format!("The time lost depends most on {}.", dominant_arguments(advice));
-    out + "\n" + &wrap(&conclusion, terminal.width()).join("\n") + "\n" + &sensitivity_table(advice, terminal)
+    out + "\n"
+        + &wrap(&conclusion, terminal.width()).join("\n")
+        + "\n"
+        + &sensitivity_table(advice, terminal)
 }
 
 /// Explains how the standstill times were estimated; empty if `--standstill` was given.
@@ -208,7 +212,8 @@ fn sensitivity_table(advice: &Advice, terminal: Terminal) -> String {
         columns.extend([(*name, Align::Right), ("lost per day", Align::Right)]);
     }
     let mut table = Table::new(&columns);
-    let cells = |answer: &BestInterval| [format_duration(answer.interval), format_duration(answer.lost)];
+    let cells =
+        |answer: &BestInterval| [format_duration(answer.interval), format_duration(answer.lost)];
     let given: Vec<BestInterval> = advice.answers.iter().map(|(_, answer)| *answer).collect();
     let mut row = |label: &str, answers: &[BestInterval]| {
         let mut row = vec![label.to_string()];

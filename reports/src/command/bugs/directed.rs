@@ -24,7 +24,8 @@ pub(super) fn directed(args: &BugsArgs) -> Result<CommandResult, Diagnostic> {
     let (mut hunts, mut clean) = (Vec::new(), CleanRuns::default());
     for bug in select_bugs(&args.bugs)? {
         status.show(&format!("searching for {}", bug.name));
-        let hunt = bug.hunt(args.seeds.clone(), jobs, loader, &text::describe_detection, &mut clean)?;
+        let hunt =
+            bug.hunt(args.seeds.clone(), jobs, loader, &text::describe_detection, &mut clean)?;
         hunts.push((bug, hunt));
     }
     drop(status);
@@ -122,11 +123,15 @@ fn detail(bug: &Bug, hunt: &Hunt, terminal: Terminal) -> String {
         }
         HuntResult::CaughtByAnother { by, seed, sentence } => {
             let expected_names = expected_invariants(bug);
-            (by.as_str(), format!("(not {expected_names}) in seed {seed} of {scenario}: {sentence}"))
+            (
+                by.as_str(),
+                format!("(not {expected_names}) in seed {seed} of {scenario}: {sentence}"),
+            )
         }
         HuntResult::Missed => {
             let why = bug.harmless.map_or(String::new(), |why| format!(": {why}"));
-            let outcome = format!("{} holds in {} seeds of {scenario}", expected_invariants(bug), hunt.seeds);
+            let outcome =
+                format!("{} holds in {} seeds of {scenario}", expected_invariants(bug), hunt.seeds);
             ("not caught", format!("{outcome}{why}"))
         }
         HuntResult::NotReached => ("not reached", format!("in {} seeds of {scenario}", hunt.seeds)),
@@ -137,7 +142,9 @@ fn detail(bug: &Bug, hunt: &Hunt, terminal: Terminal) -> String {
 /// Returns the names of the invariants that the bug is expected to break.
 pub(super) fn expected_invariants(bug: &Bug) -> String {
     match bug.checker {
-        ExpectedCheck::Invariants(invariants) => invariants.iter().map(|l| l.name()).collect::<Vec<_>>().join(" or "),
+        ExpectedCheck::Invariants(invariants) => {
+            invariants.iter().map(|l| l.name()).collect::<Vec<_>>().join(" or ")
+        }
         ExpectedCheck::CheckFork => "check-fork".to_string(),
     }
 }

@@ -55,8 +55,10 @@ impl Manifest {
         if stored.as_ref() == Some(self) {
             return Ok(());
         }
-        let problem =
-            Diagnostic::new(&manifest_path.display().to_string(), "this folder has other bugs or seeds");
+        let problem = Diagnostic::new(
+            &manifest_path.display().to_string(),
+            "this folder has other bugs or seeds",
+        );
         Err(problem.help("repeat the same request, or name another folder").into())
     }
 }
@@ -95,7 +97,8 @@ impl<R: Serialize + DeserializeOwned, T: Serialize + DeserializeOwned> ResultLog
         rows.set_len(end(stored_rows[..complete].last().map(|(_, end)| *end)))
             .and_then(|()| times.set_len(end(stored_times[..complete].last().map(|(_, end)| *end))))
             .map_err(|error| unwritable(folder, &error))?;
-        let all = stored_rows.into_iter().zip(stored_times).map(|((row, _), (times, _))| (row, times));
+        let all =
+            stored_rows.into_iter().zip(stored_times).map(|((row, _), (times, _))| (row, times));
         let files = Some((folder.to_path_buf(), rows, times));
         Ok((ResultLog { files, marker: PhantomData }, all.collect()))
     }
@@ -107,7 +110,8 @@ impl<R: Serialize + DeserializeOwned, T: Serialize + DeserializeOwned> ResultLog
     pub(super) fn append(&mut self, row: &R, cpu_times: &T) -> Result<(), Error> {
         let Some((folder, rows, times)) = &mut self.files else { return Ok(()) };
         let line = |json: Result<String, serde_json::Error>| json.expect("plain data") + "\n";
-        let (row, times_line) = (line(serde_json::to_string(row)), line(serde_json::to_string(cpu_times)));
+        let (row, times_line) =
+            (line(serde_json::to_string(row)), line(serde_json::to_string(cpu_times)));
         rows.write_all(row.as_bytes())
             .and_then(|()| times.write_all(times_line.as_bytes()))
             .map_err(|error| unwritable(folder, &error))

@@ -5,13 +5,15 @@ use std::time::{Duration, Instant};
 
 use stormglass_scenarios::campaign::Next;
 use stormglass_scenarios::failure::shrink::ShrinkBudget;
-use stormglass_scenarios::studies::planted_bugs::search::{SearchHooks, BugProgress, CpuTimes, SeedRow};
+use stormglass_scenarios::studies::planted_bugs::search::{
+    BugProgress, CpuTimes, SearchHooks, SeedRow,
+};
 use stormglass_scenarios::studies::planted_bugs::worlds::{CorpusKind, SearchCorpus};
 use stormglass_scenarios::studies::planted_bugs::{canaries, search};
 
-use super::folder::{ResultLog, Manifest};
+use super::folder::{Manifest, ResultLog};
 use super::page::{self, SearchResults};
-use super::{BugsArgs, select_bugs, prove};
+use super::{BugsArgs, prove, select_bugs};
 use crate::cli::{CommandResult, Error, ExitStatus};
 use crate::command::progress::is_quiet;
 use crate::page::Terminal;
@@ -49,7 +51,8 @@ impl Block {
 /// If a bug does not exist, or the folder belongs to a different search or cannot be written.
 pub(super) fn general(args: &BugsArgs) -> Result<CommandResult, Error> {
     let bugs = select_bugs(&args.bugs)?;
-    let (random, aimed) = (SearchCorpus::load(CorpusKind::Random)?, SearchCorpus::load(CorpusKind::Aimed)?);
+    let (random, aimed) =
+        (SearchCorpus::load(CorpusKind::Random)?, SearchCorpus::load(CorpusKind::Aimed)?);
     let names = bugs.iter().map(|bug| bug.name.to_string()).collect();
     let scenarios = random.names().map(str::to_string).collect();
     let out = args.resume.as_deref();
@@ -84,7 +87,8 @@ pub(super) fn general(args: &BugsArgs) -> Result<CommandResult, Error> {
     if args.prove {
         /// Maximum number of runs to shrink one case.
         const MAX_SHRINK_RUNS: u64 = 2_000;
-        let budget = ShrinkBudget { runs: MAX_SHRINK_RUNS, jobs: super::super::job_count(args.jobs) };
+        let budget =
+            ShrinkBudget { runs: MAX_SHRINK_RUNS, jobs: super::super::job_count(args.jobs) };
         results.proofs = Some(prove::prove(&results, [&random, &aimed], budget, out)?);
     }
     let _ = crate::cli::take_last_panic();
@@ -97,7 +101,13 @@ pub(super) fn general(args: &BugsArgs) -> Result<CommandResult, Error> {
 }
 
 impl Block {
-    fn new(source: CorpusKind, number: u64, first_run: u64, run_count: u64, standings: Vec<BugProgress>) -> Block {
+    fn new(
+        source: CorpusKind,
+        number: u64,
+        first_run: u64,
+        run_count: u64,
+        standings: Vec<BugProgress>,
+    ) -> Block {
         Block { source, number, first_run, run_count, standings, broken: Vec::new(), completed: 0 }
     }
 }

@@ -52,7 +52,8 @@ struct SourceResult {
 
 impl SearchResults {
     fn source_result(&self, source: CorpusKind, bug: &Bug) -> Option<SourceResult> {
-        let blocks = self.blocks.iter().filter(|block| block.source == source && block.run_count > 0);
+        let blocks =
+            self.blocks.iter().filter(|block| block.source == source && block.run_count > 0);
         let standing_of = |block: &'_ Block| {
             let found = block.standings.iter().find(|standing| standing.bug.name == bug.name);
             found.cloned()
@@ -61,7 +62,8 @@ impl SearchResults {
         let worlds: Vec<Option<u64>> =
             all.iter().map(|s| s.caught.as_ref().map(|catch| catch.seeds_tried)).collect();
         let caught: Vec<&BugCatch> = all.iter().filter_map(|s| s.caught.as_ref()).collect();
-        let others: Vec<&BugCatch> = all.iter().filter_map(|s| s.caught_by_other.as_ref()).collect();
+        let others: Vec<&BugCatch> =
+            all.iter().filter_map(|s| s.caught_by_other.as_ref()).collect();
         let ends = all.iter().map(BugProgress::verdict);
         let shown = caught.first().or(others.first());
         // Sort `None` after all numbers.
@@ -95,7 +97,9 @@ impl SearchResults {
                 .filter_map(|source| Some(self.source_result(*source, bug)?.end))
                 .collect();
             match bug.harmless {
-                Some(_) => ends.iter().all(|end| matches!(end, SearchVerdict::Missed | SearchVerdict::NotReached)),
+                Some(_) => ends
+                    .iter()
+                    .all(|end| matches!(end, SearchVerdict::Missed | SearchVerdict::NotReached)),
                 None => ends.contains(&SearchVerdict::Caught),
             }
         };
@@ -107,7 +111,8 @@ impl SearchResults {
 
     /// Whether the canary had its expected result. A canary that was not run counts as failed.
     fn canary_passed(&self, canary: &Canary) -> bool {
-        self.source_result(CorpusKind::Random, &canary.bug).is_some_and(|cell| cell.end == canary.expected)
+        self.source_result(CorpusKind::Random, &canary.bug)
+            .is_some_and(|cell| cell.end == canary.expected)
     }
 }
 
@@ -217,12 +222,18 @@ pub(super) fn page(results: &SearchResults, terminal: Terminal) -> String {
 
 /// Returns the table cell that names the checker that caught the bug, in red if it is not the
 /// expected one.
-fn caught_by_cell(bug: &Bug, random: Option<&SourceResult>, aimed: Option<&SourceResult>) -> (String, Style) {
+fn caught_by_cell(
+    bug: &Bug,
+    random: Option<&SourceResult>,
+    aimed: Option<&SourceResult>,
+) -> (String, Style) {
     let cells = [random, aimed].into_iter().flatten();
     let best = cells.min_by_key(|cell| cell.end as u8);
     match best.map(|cell| (cell.end, cell)) {
         Some((SearchVerdict::Caught, cell)) => (cell.by.clone().unwrap_or_default(), Style::Green),
-        Some((SearchVerdict::Missed, _)) if bug.harmless.is_some() => ("harmless".into(), Style::Yellow),
+        Some((SearchVerdict::Missed, _)) if bug.harmless.is_some() => {
+            ("harmless".into(), Style::Yellow)
+        }
         Some((SearchVerdict::CaughtByAnother, cell)) => {
             (format!("another: {}", cell.other.clone().unwrap_or_default()), Style::Red)
         }
@@ -275,7 +286,8 @@ fn summary(results: &SearchResults, terminal: Terminal) -> String {
     let clean = match broken.first() {
         None => "all invariants hold without a planted bug".to_string(),
         Some((seed, scenario, invariant)) => {
-            let text = format!("broken in {}: {invariant} in {scenario}, seed {seed}", broken.len());
+            let text =
+                format!("broken in {}: {invariant} in {scenario}, seed {seed}", broken.len());
             terminal.styled(Style::Red, &text)
         }
     };

@@ -70,7 +70,11 @@ pub(super) fn prove(
 }
 
 /// Returns the source and number of the first run that caught the bug.
-fn first_catch<'w>(results: &SearchResults, bug: &Bug, sources: [&'w SearchCorpus; 2]) -> Option<(&'w SearchCorpus, u64)> {
+fn first_catch<'w>(
+    results: &SearchResults,
+    bug: &Bug,
+    sources: [&'w SearchCorpus; 2],
+) -> Option<(&'w SearchCorpus, u64)> {
     let catch = |source: CorpusKind| {
         let blocks = results.blocks.iter().filter(move |block| block.source == source);
         let mut all = blocks.flat_map(|block| &block.standings);

@@ -14,7 +14,7 @@ use stormglass_topologies::Registry;
 
 use super::row::RunRow;
 use super::tally::FailureGroup;
-use super::{ScenarioResults, RunContext};
+use super::{RunContext, ScenarioResults};
 use crate::files::{self, Files};
 use crate::shell;
 use crate::stderr::note;
@@ -27,7 +27,10 @@ const MAX_TOTAL_RUNS: u64 = 1_000;
 
 /// Returns the budget for shrinking all failures of a campaign.
 pub(super) fn budget(no_shrink: bool, jobs: Option<usize>) -> ShrinkBudget {
-    ShrinkBudget { runs: if no_shrink { 0 } else { MAX_TOTAL_RUNS }, jobs: crate::command::job_count(jobs) }
+    ShrinkBudget {
+        runs: if no_shrink { 0 } else { MAX_TOTAL_RUNS },
+        jobs: crate::command::job_count(jobs),
+    }
 }
 
 /// Repeats, shrinks and saves runs of a campaign.
@@ -41,7 +44,11 @@ pub(super) struct Explainer<'a> {
 
 impl Explainer<'_> {
     /// Runs a seed again. Also returns the scenario and topology of that run.
-    fn rerun(&self, results: &ScenarioResults, seed: u64) -> Result<(RunContext, RunOutcome), Diagnostic> {
+    fn rerun(
+        &self,
+        results: &ScenarioResults,
+        seed: u64,
+    ) -> Result<(RunContext, RunOutcome), Diagnostic> {
         let load = |name: &str| results.files.load(name);
         let mut setup = Setup::new(&results.scenario, self.registry, &load, seed)?;
         setup.bugs = self.bugs.to_vec();
@@ -55,7 +62,9 @@ impl Explainer<'_> {
     /// # Errors
     /// If the result has changed.
     pub(super) fn verify_last_row(&self, results: &ScenarioResults) -> Result<(), Diagnostic> {
-        let (Some(last), Some(topology)) = (&results.last_row, &results.topology) else { return Ok(()) };
+        let (Some(last), Some(topology)) = (&results.last_row, &results.topology) else {
+            return Ok(());
+        };
         let (_, outcome) = self.rerun(results, last.seed)?;
         if RunRow::from_outcome(&outcome, &results.scenario, topology) == *last {
             return Ok(());
@@ -100,7 +109,13 @@ impl Explainer<'_> {
     }
 
     /// Shrinks a failure, and writes the shrunk case next to the original at `path`.
-    fn shrink(&mut self, results: &ScenarioResults, failure: &mut FailureGroup, outcome: &RunOutcome, path: &Path) {
+    fn shrink(
+        &mut self,
+        results: &ScenarioResults,
+        failure: &mut FailureGroup,
+        outcome: &RunOutcome,
+        path: &Path,
+    ) {
         let ShrinkBudget { runs, jobs } = self.budget;
         let runs = runs.min(MAX_RUNS_PER_FAILURE);
         if runs == 0 {
@@ -109,7 +124,11 @@ impl Explainer<'_> {
         let shrunk_path = files::shrunk_case_path(path);
         let shrunk = Case::new(&results.scenario, outcome)
             .and_then(|case| {
-                crate::command::shrink::shrink_with_progress(&case, self.registry, ShrinkBudget { runs, jobs })
+                crate::command::shrink::shrink_with_progress(
+                    &case,
+                    self.registry,
+                    ShrinkBudget { runs, jobs },
+                )
             })
             .and_then(|shrunk| files::write_case(&shrunk.case, &shrunk_path).map(|()| shrunk));
         match shrunk {
@@ -148,7 +167,8 @@ impl Explainer<'_> {
             Files::Folder(_) | Files::Confined(_) => source,
         };
         let mut words = ["run", name, "--seed", &seed.to_string()].map(str::to_string).to_vec();
-        let settings = results.scenario.origin.text_and_settings().map_or(&[][..], |(_, settings)| settings);
+        let settings =
+            results.scenario.origin.text_and_settings().map_or(&[][..], |(_, settings)| settings);
         words.extend(settings.iter().flat_map(|s| ["--set".to_string(), s.clone()]));
         words.extend(self.bugs.iter().flat_map(|b| ["--bug".to_string(), b.name().to_string()]));
         shell::command(&words)

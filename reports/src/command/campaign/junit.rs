@@ -21,7 +21,8 @@ fn suite(tally: &Tally) -> String {
     let name = escape_attribute(&tally.scenario);
     let time = format!("{:.3}", tally.time.as_secs_f64());
     let case = |case: &str, time: &str, inside: &str| {
-        let attributes = format!("classname=\"{name}\" name=\"{}\" time=\"{time}\"", escape_attribute(case));
+        let attributes =
+            format!("classname=\"{name}\" name=\"{}\" time=\"{time}\"", escape_attribute(case));
         format!("    <testcase {attributes}>{inside}</testcase>\n")
     };
     let (runs, failed) = (plural(tally.runs, "run"), tally.failures.len());

@@ -43,7 +43,9 @@ pub(in crate::command) struct SavedScenario {
 impl SavedScenario {
     /// # Errors
     /// If the scenario was built in Rust.
-    pub(in crate::command) fn from_scenario(scenario: &Scenario) -> Result<SavedScenario, Diagnostic> {
+    pub(in crate::command) fn from_scenario(
+        scenario: &Scenario,
+    ) -> Result<SavedScenario, Diagnostic> {
         let Some((text, settings)) = scenario.origin.text_and_settings() else {
             return Err(Diagnostic::new("", "a scenario built in Rust cannot be saved"));
         };

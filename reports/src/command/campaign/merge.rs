@@ -12,7 +12,7 @@ use stormglass_topologies::Registry;
 use super::failures::{self, Explainer};
 use super::manifest::{Manifest, SavedScenario};
 use super::row::RunRow;
-use super::{ScenarioResults, ReportOptions};
+use super::{ReportOptions, ScenarioResults};
 use crate::cli::values::{seeds, shard};
 use crate::cli::{CommandResult, Error, MergeArgs};
 use crate::command::folder::{self, CommandEnd, Folder, Manifest as _};
@@ -61,7 +61,8 @@ pub fn merge(args: &MergeArgs, registry: &Registry) -> Result<CommandResult, Err
     }
     for SourcedRow { row, line, .. } in rows.into_values() {
         merged.append_lines(&line)?;
-        if let Some(results) = scenarios.iter_mut().find(|done| done.scenario.name == row.scenario) {
+        if let Some(results) = scenarios.iter_mut().find(|done| done.scenario.name == row.scenario)
+        {
             results.add(row);
         }
     }
@@ -127,8 +128,9 @@ impl MergedCampaign {
     /// Returns the seeds that were requested for a scenario but have no row.
     fn missing_seeds(&self, results: &ScenarioResults) -> Vec<Range<u64>> {
         let mut gaps: Vec<Range<u64>> = Vec::new();
-        let is_ended =
-            |seed: u64| self.ended.iter().any(|(of, shard)| of.contains(&seed) && shard.contains(seed));
+        let is_ended = |seed: u64| {
+            self.ended.iter().any(|(of, shard)| of.contains(&seed) && shard.contains(seed))
+        };
         for seed in self.ranges.iter().cloned().flatten() {
             if results.seeds.contains(&seed) || is_ended(seed) {
                 continue;
@@ -180,12 +182,17 @@ fn add_row<'a>(
     Ok(())
 }
 
-fn load_scenario(saved: &SavedScenario, campaign: &MergedCampaign, registry: &Registry) -> Result<ScenarioResults, Diagnostic> {
+fn load_scenario(
+    saved: &SavedScenario,
+    campaign: &MergedCampaign,
+    registry: &Registry,
+) -> Result<ScenarioResults, Diagnostic> {
     let scenario = Scenario::parse_with(&saved.text, &saved.source, &saved.settings)?;
     let files = Files::of_scenario(&saved.source, &saved.text);
     // The stock binary does not know a user's topology, and then describes failures in less detail.
     let topology = scenario.topology(registry).ok();
-    let mut results = ScenarioResults::new(scenario, topology, files, campaign.manifest.seeds.join(", "));
+    let mut results =
+        ScenarioResults::new(scenario, topology, files, campaign.manifest.seeds.join(", "));
     results.tally.wanted = campaign.ranges.iter().map(|range| range.end - range.start).sum();
     Ok(results)
 }

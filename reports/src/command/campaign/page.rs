@@ -330,7 +330,11 @@ fn heading(results: &ScenarioResults, failure: &tally::FailureGroup) -> String {
 }
 
 /// Renders the report of the smallest run of a kind of failure.
-fn failure_section(results: &ScenarioResults, failure: &tally::FailureGroup, terminal: Terminal) -> String {
+fn failure_section(
+    results: &ScenarioResults,
+    failure: &tally::FailureGroup,
+    terminal: Terminal,
+) -> String {
     let tally::FailureGroup { signature, seed, sentence, replay, .. } = failure;
     let title = format!("{}, e.g. seed {seed}", heading(results, failure));
     let (heading, label) =
@@ -338,7 +342,15 @@ fn failure_section(results: &ScenarioResults, failure: &tally::FailureGroup, ter
     let body = match (&failure.outcome, &failure.context) {
         (Some(outcome), Some((scenario, topology))) => {
             let (repeat, shrunk, timeline) = (replay, failure.shrunk, false);
-            let report = Report { scenario, topology, outcome, rerun_command: repeat, show_timeline: timeline, terminal, shrunk };
+            let report = Report {
+                scenario,
+                topology,
+                outcome,
+                rerun_command: repeat,
+                show_timeline: timeline,
+                terminal,
+                shrunk,
+            };
             failure::page(&report)
         }
         _ => {

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use stormglass_engine::api::topology::Topology;
-use stormglass_format::scenario::{ProtocolPhases, Phase, ProtocolRole, Scenario};
+use stormglass_format::scenario::{Phase, ProtocolPhases, ProtocolRole, Scenario};
 use stormglass_scenarios::failure::signature::Signature;
 use stormglass_scenarios::outcome::{Cause, Quantiles, RunOutcome, Verdict};
 use stormglass_scenarios::run::placement::ClusterLayout;
@@ -77,7 +77,11 @@ pub(super) struct RunRow {
 /// A fault that took effect: its action, the role of its target if it has one, and the phases that
 /// the protocols were in.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct EffectiveFault(pub(super) String, pub(super) Option<ProtocolRole>, pub(super) Vec<Phase>);
+pub(super) struct EffectiveFault(
+    pub(super) String,
+    pub(super) Option<ProtocolRole>,
+    pub(super) Vec<Phase>,
+);
 
 /// Verdict of a run, as stored in its row.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -108,7 +112,11 @@ pub(super) enum RowVerdict {
 }
 
 impl RunRow {
-    pub(super) fn from_outcome(outcome: &RunOutcome, scenario: &Scenario, topology: &Topology) -> RunRow {
+    pub(super) fn from_outcome(
+        outcome: &RunOutcome,
+        scenario: &Scenario,
+        topology: &Topology,
+    ) -> RunRow {
         let scenario = scenario.drawn(outcome.seed);
         let names = Names { places: ClusterLayout::new(&scenario), topology };
         let mut faults: BTreeMap<String, bool> = BTreeMap::new();
@@ -117,7 +125,11 @@ impl RunRow {
         }
         let effective = outcome.faults.iter().filter(|fault| fault.took_effect).map(|fault| {
             let action = fault.planned.action.name().to_string();
-            EffectiveFault(action, fault.part, fault.phases.into_iter().flat_map(ProtocolPhases::all).collect())
+            EffectiveFault(
+                action,
+                fault.part,
+                fault.phases.into_iter().flat_map(ProtocolPhases::all).collect(),
+            )
         });
         let verdict = match &outcome.verdict {
             Verdict::Holds => RowVerdict::Holds,
@@ -133,7 +145,8 @@ impl RunRow {
             },
         };
         let RunOutcome { leaders, detection, duplicates, .. } = outcome;
-        let median = |quantiles: &Quantiles| (quantiles.count > 0).then(|| quantiles.p50.as_nanos());
+        let median =
+            |quantiles: &Quantiles| (quantiles.count > 0).then(|| quantiles.p50.as_nanos());
         let seen = outcome.probes.iter().filter(|(_, times)| *times > 0);
         RunRow {
             scenario: outcome.scenario.clone(),

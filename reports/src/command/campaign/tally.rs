@@ -12,17 +12,17 @@ use stormglass_scenarios::outcome::{Cause, RunOutcome};
 use stormglass_scenarios::run::placement::ClusterLayout;
 
 use super::RunContext;
-use super::row::{RunRow, RowVerdict};
+use super::row::{RowVerdict, RunRow};
 use crate::text::json::OutcomeJson;
 use crate::words::{Names, count, plural};
 
 mod coverage;
-mod spread;
+mod distribution;
 #[cfg(test)]
 mod tests;
 
 pub(super) use coverage::Coverage;
-pub(super) use spread::RunDistribution;
+pub(super) use distribution::RunDistribution;
 
 /// Aggregated results of one scenario.
 #[derive(Clone, Debug, Serialize)]
@@ -268,7 +268,8 @@ impl Tally {
             planted.caught += u64::from(*times > 0 && row.failure().is_some());
         }
         for (name, sentence) in &row.warnings {
-            let first = || WarningCount { seeds: 0, first_seed: row.seed, sentence: sentence.clone() };
+            let first =
+                || WarningCount { seeds: 0, first_seed: row.seed, sentence: sentence.clone() };
             self.warnings.entry(name.clone()).or_insert_with(first).seeds += 1;
         }
         self.coverage.add(&row.struck);

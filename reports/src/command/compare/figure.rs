@@ -6,7 +6,7 @@ use stormglass_scenarios::studies::sweep::grid::Unit;
 use super::page::describe_scope;
 use super::results::Results;
 use crate::figure::titles::capitalize;
-use crate::plot::{Axis, Layer, SeriesStyle, Panel, Plot, quantity};
+use crate::plot::{Axis, Layer, Panel, Plot, SeriesStyle, quantity};
 use crate::words::{count, plural};
 
 /// Metrics that the title can mention, each with the phrase for the best variant.
@@ -34,7 +34,9 @@ pub(super) fn plot(results: &Results) -> Plot {
             results.runs.grid.axes[0].name
         ),
         legend: legend
-            .map(|(at, (label, guarantee))| (SeriesStyle::nth(at), format!("{label} ({guarantee})")))
+            .map(|(at, (label, guarantee))| {
+                (SeriesStyle::nth(at), format!("{label} ({guarantee})"))
+            })
             .collect(),
         panels: COMPARISON_METRICS.iter().map(|aspect| panel(results, aspect)).collect(),
         columns: 3,
@@ -74,7 +76,11 @@ pub(super) fn title(results: &Results) -> String {
     let broken: Vec<String> = broken
         .map(|(variant, verdicts)| {
             let (label, runs) = (results.label(variant), plural(verdicts.runs, "run"));
-            format!("{} is broken in {} of {runs} with {label}", verdicts.guarantee, count(verdicts.broken))
+            format!(
+                "{} is broken in {} of {runs} with {label}",
+                verdicts.guarantee,
+                count(verdicts.broken)
+            )
         })
         .collect();
     if !broken.is_empty() {
@@ -82,7 +88,8 @@ pub(super) fn title(results: &Results) -> String {
     }
     // Show the guarantees if they differ, because a variant may be faster only by guaranteeing
     // less.
-    let same_guarantee = results.verdicts.iter().all(|of| of.guarantee == results.verdicts[0].guarantee);
+    let same_guarantee =
+        results.verdicts.iter().all(|of| of.guarantee == results.verdicts[0].guarantee);
     let display_name =
         |variant: usize| match (results.label(variant), results.verdicts[variant].guarantee) {
             (label, _) if same_guarantee => label.to_string(),

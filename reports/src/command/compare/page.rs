@@ -64,7 +64,8 @@ fn column_headings(results: &Results) -> Option<Vec<String>> {
     let value = |label: &str| label.strip_prefix(varied_key)?.strip_prefix('=').map(str::to_string);
     let head = |variant| {
         let label = results.label(variant);
-        Some(value(label).unwrap_or_else(|| label.to_string())).filter(|head| columns(head) <= MAX_HEADING_WIDTH)
+        Some(value(label).unwrap_or_else(|| label.to_string()))
+            .filter(|head| columns(head) <= MAX_HEADING_WIDTH)
     };
     (0..results.verdicts.len()).map(head).collect()
 }
@@ -76,7 +77,8 @@ fn table(results: &Results, headings: &[String], terminal: Terminal) -> String {
     let varied_key = results.runs.grid.axes[0].name.as_str();
     let numbers = headings.iter().map(String::as_str).chain(extra_columns.iter().copied());
     let numbers = numbers.map(|head| (head, Align::Right));
-    let mut table = Table::new(&[(varied_key, Align::Left)].into_iter().chain(numbers).collect::<Vec<_>>());
+    let mut table =
+        Table::new(&[(varied_key, Align::Left)].into_iter().chain(numbers).collect::<Vec<_>>());
     let mut row = |label: &str, cells: &dyn Fn(&VariantVerdicts) -> (String, Style)| {
         let label = (label.to_string(), Style::Plain);
         let rest = extra_columns.iter().map(|_| (String::new(), Style::Plain));
@@ -90,7 +92,9 @@ fn table(results: &Results, headings: &[String], terminal: Terminal) -> String {
     if results.verdicts.iter().any(|of| of.not_judged > 0) {
         row("not judged", &|of| (format_fraction(of.not_judged, of.runs), Style::Yellow));
     }
-    row("faults with effect", &|of| (format_fraction(of.effective_faults, of.faults), Style::Plain));
+    row("faults with effect", &|of| {
+        (format_fraction(of.effective_faults, of.faults), Style::Plain)
+    });
     for aspect in &COMPARISON_METRICS {
         let unit = aspect.measure.unit();
         let values = (0..results.verdicts.len()).map(|variant| {
@@ -109,7 +113,9 @@ fn table(results: &Results, headings: &[String], terminal: Terminal) -> String {
             cells.push(if pairs > 0 { format_signed(aspect, median) } else { "-".to_string() });
             cells.push(match interval {
                 Some((low, high)) if low == high => format_signed(aspect, low),
-                Some((low, high)) => format!("{} to {}", format_signed(aspect, low), format_signed(aspect, high)),
+                Some((low, high)) => {
+                    format!("{} to {}", format_signed(aspect, low), format_signed(aspect, high))
+                }
                 None => "-".to_string(),
             });
         }
@@ -145,9 +151,13 @@ fn notes(results: &Results) -> Vec<(&'static str, String)> {
         if let Some(ExampleRun { seed, why, .. }) = &verdicts.first_not_judged {
             notes.push(("not judged", format!("{label}, first with seed {seed}: {why}")));
         }
-        notes.extend(verdicts.warnings.values().map(|text| ("warning", format!("{label}, {text}"))));
+        notes
+            .extend(verdicts.warnings.values().map(|text| ("warning", format!("{label}, {text}"))));
         if let Some(unknown) = results.runs.points[variant].unknown_recoveries() {
-            notes.push(("unknown", format!("{label}: {}", unknown_runs_note(unknown, verdicts.runs))));
+            notes.push((
+                "unknown",
+                format!("{label}: {}", unknown_runs_note(unknown, verdicts.runs)),
+            ));
         }
         if !verdicts.same_faults {
             let text = format!(
@@ -163,7 +173,8 @@ fn notes(results: &Results) -> Vec<(&'static str, String)> {
 
 /// Describes the statistically significant differences of the second variant from the first.
 fn significant_differences(results: &Results) -> String {
-    let differences = || COMPARISON_METRICS.iter().map(|aspect| (aspect, results.difference(aspect, 1, 0)));
+    let differences =
+        || COMPARISON_METRICS.iter().map(|aspect| (aspect, results.difference(aspect, 1, 0)));
     if differences().all(|(_, difference)| difference.interval.is_none()) {
         return format!("unknown: that takes at least {} seeds", figure::MIN_PAIRS);
     }
@@ -172,7 +183,8 @@ fn significant_differences(results: &Results) -> String {
         let labels: Vec<&str> = found.map(|(aspect, _)| aspect.label).collect();
         Some(labels.join(", ")).filter(|labels| !labels.is_empty())
     };
-    let (lower, higher) = (significant_aspects(&|median| median < 0.0), significant_aspects(&|median| median > 0.0));
+    let (lower, higher) =
+        (significant_aspects(&|median| median < 0.0), significant_aspects(&|median| median > 0.0));
     let (label, first) = (results.label(1), results.label(0));
     let direction = match (lower, higher) {
         (None, None) => return format!("{label} and {first} do not differ"),

@@ -11,11 +11,11 @@ use stormglass_format::units::Share;
 use stormglass_scenarios::failure::case::Case;
 use stormglass_scenarios::outcome::Verdict;
 use stormglass_scenarios::run::placement::ClusterLayout;
-use stormglass_scenarios::studies::compare::{COMPARISON_METRICS, ComparisonMetric, ComparedRun};
+use stormglass_scenarios::studies::compare::{COMPARISON_METRICS, ComparedRun, ComparisonMetric};
 use stormglass_scenarios::studies::sweep::facts::SweepFacts;
 use stormglass_scenarios::studies::sweep::grid::{Grid, GridAxis, GridPoint, Unit};
 use stormglass_scenarios::studies::sweep::statistics::{PairedDifference, Summary};
-use stormglass_scenarios::studies::sweep::{SweepRow, SweepResults};
+use stormglass_scenarios::studies::sweep::{SweepResults, SweepRow};
 
 use super::variants::Variants;
 use crate::cli::ExitStatus;
@@ -106,7 +106,10 @@ impl Results {
         let first = &compared[0].scenario;
         Results {
             name: first.name.clone(),
-            settings: first.origin.text_and_settings().map_or(Vec::new(), |(_, settings)| settings.to_vec()),
+            settings: first
+                .origin
+                .text_and_settings()
+                .map_or(Vec::new(), |(_, settings)| settings.to_vec()),
             calibration: calibration_note(first),
             seeds,
             stop_reason: None,
@@ -140,11 +143,13 @@ impl Results {
         }
         let names = Names { places: ClusterLayout::new(scenario), topology };
         for (name, sentence) in names.warnings(outcome) {
-            verdicts.warnings
+            verdicts
+                .warnings
                 .entry(name)
                 .or_insert(format!("first with seed {}: {sentence}", outcome.seed));
         }
-        let example = |why, replay| Some(ExampleRun { seed: outcome.seed.to_string(), why, replay });
+        let example =
+            |why, replay| Some(ExampleRun { seed: outcome.seed.to_string(), why, replay });
         match &outcome.verdict {
             Verdict::Holds => verdicts.holds += 1,
             Verdict::Broken { violations } => {
@@ -160,7 +165,8 @@ impl Results {
             Verdict::CouldNotJudge(unjudged) => {
                 verdicts.not_judged += 1;
                 if verdicts.first_not_judged.is_none() {
-                    verdicts.first_not_judged = example(names.unjudged_reason(&unjudged.why), String::new());
+                    verdicts.first_not_judged =
+                        example(names.unjudged_reason(&unjudged.why), String::new());
                 }
             }
         }
@@ -174,7 +180,8 @@ impl Results {
     /// or if its share of unjudged runs exceeds `max_unjudged`.
     pub(super) fn exit_status(&self, max_unjudged: Share) -> ExitStatus {
         let is_unjudged = |verdicts: &VariantVerdicts| {
-            verdicts.runs == 0 || verdicts.not_judged * 1_000_000 > verdicts.runs * u64::from(max_unjudged.0)
+            verdicts.runs == 0
+                || verdicts.not_judged * 1_000_000 > verdicts.runs * u64::from(max_unjudged.0)
         };
         if self.verdicts.iter().any(|of| of.broken > 0) {
             ExitStatus::Broken
@@ -191,7 +198,12 @@ impl Results {
     }
 
     /// Returns the difference `variant - baseline` in one aspect.
-    pub(super) fn difference(&self, aspect: &ComparisonMetric, variant: usize, baseline: usize) -> PairedDifference {
+    pub(super) fn difference(
+        &self,
+        aspect: &ComparisonMetric,
+        variant: usize,
+        baseline: usize,
+    ) -> PairedDifference {
         aspect.difference(&self.runs.points[variant], &self.runs.points[baseline])
     }
 
@@ -200,11 +212,13 @@ impl Results {
     pub(super) fn csv(&self) -> String {
         let columns = "measure,unit,runs,p5,p50,p95,difference,difference_low,difference_high";
         let varied_key = &self.runs.grid.axes[0].name;
-        let mut out = csv_line([varied_key.clone()].into_iter().chain(columns.split(',').map(String::from)));
+        let mut out =
+            csv_line([varied_key.clone()].into_iter().chain(columns.split(',').map(String::from)));
         for variant in 0..self.verdicts.len() {
             for aspect in &COMPARISON_METRICS {
                 let Summary { samples, p5, p50, p95, .. } = self.summary(aspect, variant);
-                let PairedDifference { pairs, median, interval } = self.difference(aspect, variant, 0);
+                let PairedDifference { pairs, median, interval } =
+                    self.difference(aspect, variant, 0);
                 let labels = [self.label(variant), aspect.name, aspect.measure.unit().name()];
                 let numbers = [p5, p50, p95].map(|value| Some(value).filter(|_| samples > 0));
                 let has_pairs = pairs > 0 && variant > 0;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use stormglass_format::problem::{SourceLocation, Diagnostic};
+use stormglass_format::problem::{Diagnostic, SourceLocation};
 use stormglass_format::scenario::{RecoveryMechanism, Scenario};
 use stormglass_format::units::Text;
 use stormglass_scenarios::studies::compare::{ScenarioComparison, Variant};
@@ -56,7 +56,12 @@ pub(super) fn read(args: &CompareArgs, registry: &Registry) -> Result<Variants, 
         }
     };
     let files = vec![files; variants.len()];
-    Ok(Variants { dimension, comparison: ScenarioComparison::new(scenario, variants), files, skipped })
+    Ok(Variants {
+        dimension,
+        comparison: ScenarioComparison::new(scenario, variants),
+        files,
+        skipped,
+    })
 }
 
 /// Builds one variant per scenario, labelled by scenario name, or by file if two names are equal.

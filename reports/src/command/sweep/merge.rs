@@ -26,7 +26,9 @@ pub(in crate::command) fn merge(args: &MergeArgs) -> Result<CommandResult, Error
         let problem = |message: String| Diagnostic::new(&path.display().to_string(), message);
         let mut shard_manifest = Manifest::read(path)?;
         shard_manifest.shard = "1/1".to_string();
-        if let Some(difference) = manifest.as_ref().and_then(|first| shard_manifest.differs_from(first)) {
+        if let Some(difference) =
+            manifest.as_ref().and_then(|first| shard_manifest.differs_from(first))
+        {
             return Err(problem(format!("not of the same sweep as the first: {difference}")).into());
         }
         folder::read_rows(path, |row: SweepRow, line| {

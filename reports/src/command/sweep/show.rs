@@ -7,7 +7,7 @@ use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::studies::sweep::facts::Measure;
 use stormglass_scenarios::studies::sweep::grid::Grid;
 use stormglass_scenarios::studies::sweep::statistics::Summary;
-use stormglass_scenarios::studies::sweep::{SweepRow, SweepResults};
+use stormglass_scenarios::studies::sweep::{SweepResults, SweepRow};
 
 use super::{Manifest, group_rows};
 use crate::cli::{CommandResult, Error, ExitStatus};
@@ -77,7 +77,11 @@ fn exit_status(swept: &SweepResults) -> ExitStatus {
 }
 
 /// Renders the figure and all its output files.
-pub(super) fn render_files(manifest: &Manifest, scenario: &Scenario, swept: &SweepResults) -> FigureFiles {
+pub(super) fn render_files(
+    manifest: &Manifest,
+    scenario: &Scenario,
+    swept: &SweepResults,
+) -> FigureFiles {
     let notes = footnotes(manifest, scenario, swept);
     let input = FigureInput { swept, scenario, notes: &notes };
     let plot = manifest.drawing.plot(&input);
@@ -145,7 +149,11 @@ fn footnotes(manifest: &Manifest, scenario: &Scenario, swept: &SweepResults) -> 
             words::count(swept.runs()),
             manifest.program
         ),
-        format!("{}. {}", varied.collect::<Vec<_>>().join("; "), figure::calibration_note(scenario)),
+        format!(
+            "{}. {}",
+            varied.collect::<Vec<_>>().join("; "),
+            figure::calibration_note(scenario)
+        ),
     ];
     notes.extend(unknown_recovery_note(swept));
     notes

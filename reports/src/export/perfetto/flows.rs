@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use stormglass_engine::model::ids::{CheckpointId, TaskId};
 use stormglass_engine::observation::{CheckpointStep, Observation, Resource};
-use stormglass_sim::past::CausalLog;
+use stormglass_sim::causality::CausalLog;
 use stormglass_sim::watch::Stamp;
 
 /// Maximum number of causes followed between the ends of an arrow. Timers and busy lanes add events
@@ -41,7 +41,9 @@ impl Flows {
         let mut pairs: BTreeSet<(FlowEndpoint, FlowEndpoint)> = BTreeSet::new();
         for (stamp, observation) in observations {
             if let Some(end) = end_point(stamp.event, observation) {
-                pairs.extend(find_start(past, stamp.event, observation, &starts).map(|begin| (begin, end)));
+                pairs.extend(
+                    find_start(past, stamp.event, observation, &starts).map(|begin| (begin, end)),
+                );
             }
         }
         let mut flows = Flows::default();
@@ -54,7 +56,8 @@ impl Flows {
 
     /// Returns the arrows that start or end at an observation.
     pub(super) fn arrows_at(&self, event: u64, observation: &Observation) -> Arrows {
-        let endpoints = BTreeSet::from([start_point(event, observation), end_point(event, observation)]);
+        let endpoints =
+            BTreeSet::from([start_point(event, observation), end_point(event, observation)]);
         let mut all = Arrows::default();
         for endpoint in endpoints.into_iter().flatten() {
             if let Some(arrows) = self.arrows.get(&endpoint) {
@@ -93,15 +96,21 @@ fn end_point(event: u64, observation: &Observation) -> Option<FlowEndpoint> {
 }
 
 /// Finds the start of the arrow that ends at an observation.
-fn find_start(past: &CausalLog, event: u64, observation: &Observation, starts: &BTreeSet<FlowEndpoint>) -> Option<FlowEndpoint> {
+fn find_start(
+    past: &CausalLog,
+    event: u64,
+    observation: &Observation,
+    starts: &BTreeSet<FlowEndpoint>,
+) -> Option<FlowEndpoint> {
     let mut event = event;
     for _ in 0..MAX_CAUSE_DEPTH {
         event = past.get(event)?.cause?;
         let found = match *observation {
             Observation::Executed { from, .. } => starts.get(&FlowEndpoint::Batch(event, from)),
             Observation::Cut { checkpoint, .. } | Observation::Stepped { checkpoint, .. } => {
-                let sent =
-                    |task, checkpoint| FlowEndpoint::BarrierSent(event, TaskId(task), CheckpointId(checkpoint));
+                let sent = |task, checkpoint| {
+                    FlowEndpoint::BarrierSent(event, TaskId(task), CheckpointId(checkpoint))
+                };
                 let mut barriers = starts.range(sent(0, 0)..=sent(u16::MAX, u32::MAX));
                 barriers.find(|place| matches!(place, FlowEndpoint::BarrierSent(_, _, of) if *of == checkpoint))
             }

@@ -111,7 +111,8 @@ impl Tracks {
             file.extend(Message::default().message(trace::PACKET, &packet).into_bytes());
         };
         for (number, (name, uuid)) in (1..).zip(&self.processes) {
-            let process_descriptor = Message::default().number(process::PID, number).text(process::NAME, name);
+            let process_descriptor =
+                Message::default().number(process::PID, number).text(process::NAME, name);
             write_packet(descriptor_packet(
                 Message::default()
                     .number(track::UUID, *uuid)
@@ -133,7 +134,8 @@ impl Tracks {
             write_packet(descriptor_packet(message));
             contents.slices.iter().for_each(|slice| slice.push_events(contents.uuid, &mut events));
             for (at, value) in &contents.values {
-                let value = track_event(contents.uuid, event::COUNTER).number(event::COUNTER_VALUE, *value);
+                let value =
+                    track_event(contents.uuid, event::COUNTER).number(event::COUNTER_VALUE, *value);
                 events.push((*at, 1, value));
             }
         }

@@ -3,7 +3,7 @@
 use stormglass_scenarios::outcome::{ComponentFacts, LoadFacts, Quantiles};
 use stormglass_sim::time::Span;
 
-use super::{MetricsWriter, nanos_as_seconds, format_labels};
+use super::{MetricsWriter, format_labels, nanos_as_seconds};
 
 #[test]
 fn seconds_are_exact() {
@@ -19,7 +19,8 @@ fn labels_are_escaped() {
 #[test]
 fn a_summary_without_samples_has_no_quantiles() {
     let page = |quantiles| {
-        let mut page = MetricsWriter { text: String::new(), common_labels: "seed=\"7\"".to_string() };
+        let mut page =
+            MetricsWriter { text: String::new(), common_labels: "seed=\"7\"".to_string() };
         page.summary("latency_seconds", "How long.", &quantiles);
         page.text
     };

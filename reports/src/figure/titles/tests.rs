@@ -96,8 +96,9 @@ fn state_size_title_names_the_slowest_restore() {
         let series = lines.map(|(label, y)| series(label, &[(1e8, 1.0), (3e9, y)])).to_vec();
         PanelData { facet: "log".to_string(), ..panel_data(Measure::Down, series) }
     };
-    let title_with =
-        |full, increments| title_for(TitleSubject::StateSize, "s=100MB,3GB", &[panel(full, increments)]);
+    let title_with = |full, increments| {
+        title_for(TitleSubject::StateSize, "s=100MB,3GB", &[panel(full, increments)])
+    };
     assert_eq!(
         title_with(20.0, 50.0),
         "Restoring 3 GB of state takes 2.5 times as long from incremental checkpoints as from full \
@@ -121,7 +122,8 @@ fn the_best_timeout_avoids_false_suspicions() {
         let points = |y: [f64; 3]| [(2.0, y[0]), (5.0, y[1]), (20.0, y[2])];
         let noticed = vec![series("every second", &points([1.8, 4.6, 19.5]))];
         let wrong = vec![series("every second", &points(wrong))];
-        let shown = [panel_data(Measure::Noticed, noticed), panel_data(Measure::FalseSuspicions, wrong)];
+        let shown =
+            [panel_data(Measure::Noticed, noticed), panel_data(Measure::FalseSuspicions, wrong)];
         title_for(TitleSubject::Heartbeat, "timeout=2s,5s,20s", &shown)
     };
     assert_eq!(
@@ -142,7 +144,11 @@ fn latency_title_uses_the_longest_interval() {
     let title_with = |transactional: f64| {
         let lines = [("idempotent", 0.1), ("transactional", transactional)];
         let lines = lines.map(|(label, y)| series(label, &[(1.0, 0.1), (32.0, y)])).to_vec();
-        title_for(TitleSubject::Latency, "interval=1s,32s", &[panel_data(Measure::LatencyMedian, lines)])
+        title_for(
+            TitleSubject::Latency,
+            "interval=1s,32s",
+            &[panel_data(Measure::LatencyMedian, lines)],
+        )
     };
     assert_eq!(
         title_with(16.4),
@@ -215,8 +221,10 @@ fn headroom_title_names_the_sufficient_capacity() {
 #[test]
 fn remote_state_title_names_the_break_even_latency() {
     let panel = |disk: &str, stores: [f64; 3]| {
-        let series_of = |label, y: [f64; 3]| series(label, &[(0.001, y[0]), (0.01, y[1]), (0.1, y[2])]);
-        let lines = vec![series_of("in the stores", stores), series_of("on the local disk", [10.0; 3])];
+        let series_of =
+            |label, y: [f64; 3]| series(label, &[(0.001, y[0]), (0.01, y[1]), (0.1, y[2])]);
+        let lines =
+            vec![series_of("in the stores", stores), series_of("on the local disk", [10.0; 3])];
         PanelData { facet: disk.to_string(), ..panel_data(Measure::Throughput, lines) }
     };
     let title_with = |fast: [f64; 3]| {

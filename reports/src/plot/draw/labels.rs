@@ -3,9 +3,9 @@
 use plotters::style::Color;
 use plotters::style::text_anchor::{HPos, VPos};
 
-use super::{AXIS_COLOUR, PixelPos, LABEL_SIZE, LINE_HEIGHT, Pen, PanelProjection, text_width};
+use super::{AXIS_COLOUR, LABEL_SIZE, LINE_HEIGHT, PanelProjection, Pen, PixelPos, text_width};
 use crate::plot::font::Weight;
-use crate::plot::{Layer, SeriesStyle, Panel};
+use crate::plot::{Layer, Panel, SeriesStyle};
 
 /// Gap between the end of a line and its label, in pixels.
 const LABEL_GAP: f64 = 12.0;
@@ -16,7 +16,11 @@ pub(super) const LEGEND_ROW_HEIGHT: f64 = 20.0;
 const SAMPLE_LENGTH: f64 = 30.0;
 
 /// Returns the row and the x position of each legend entry.
-pub(super) fn layout_legend(entries: &[(SeriesStyle, String)], left: f64, right: f64) -> Vec<(usize, f64)> {
+pub(super) fn layout_legend(
+    entries: &[(SeriesStyle, String)],
+    left: f64,
+    right: f64,
+) -> Vec<(usize, f64)> {
     let (mut row, mut x) = (0, left);
     let mut positions = Vec::new();
     for (_, label) in entries {
@@ -109,7 +113,11 @@ impl Pen<'_> {
         self.text(label, at, LABEL_SIZE, Weight::Bold, colour, (HPos::Left, VPos::Center));
     }
 
-    pub(super) fn vertical_lines(&self, uprights: &VerticalLabels, projection: &PanelProjection<'_>) {
+    pub(super) fn vertical_lines(
+        &self,
+        uprights: &VerticalLabels,
+        projection: &PanelProjection<'_>,
+    ) {
         for (x, label, row, look) in &uprights.labels {
             let x = projection.x(*x);
             let y = projection.inner.top - 4.0 - (*row as f64 + 0.5) * LINE_HEIGHT;
@@ -121,15 +129,20 @@ impl Pen<'_> {
 
     /// Draws the labels at the right ends of the layers, moved apart where they would overlap.
     pub(super) fn draw_end_labels(&self, panel: &Panel, projection: &PanelProjection<'_>) {
-        let mut labels: Vec<(PixelPos, &str, SeriesStyle)> =
-            end_labels(panel).map(|(end, label, look)| (projection.project(end), label, look)).collect();
+        let mut labels: Vec<(PixelPos, &str, SeriesStyle)> = end_labels(panel)
+            .map(|(end, label, look)| (projection.project(end), label, look))
+            .collect();
         labels.sort_by(|a, b| a.0.1.total_cmp(&b.0.1));
         let wanted: Vec<f64> = labels.iter().map(|(end, ..)| end.1).collect();
         let positions = spread_out(&wanted, projection.inner.top, projection.inner.bottom);
         for ((end, label, look), y) in labels.into_iter().zip(positions) {
             let x = projection.inner.right + LABEL_GAP;
             if (y - end.1).abs() > 3.0 {
-                self.line(&[(projection.inner.right + 1.0, end.1), (x - 3.0, y)], 0.8, AXIS_COLOUR.mix(0.8));
+                self.line(
+                    &[(projection.inner.right + 1.0, end.1), (x - 3.0, y)],
+                    0.8,
+                    AXIS_COLOUR.mix(0.8),
+                );
             }
             let colour = look.colour.dark();
             self.text(label, (x, y), LABEL_SIZE, Weight::Bold, colour, (HPos::Left, VPos::Center));

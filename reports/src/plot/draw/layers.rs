@@ -2,8 +2,8 @@
 
 use plotters::style::{Color, RGBAColor, WHITE};
 
-use super::{PixelPos, Frame, Pen, PanelProjection};
-use crate::plot::{Dash, Hatch, Layer, SeriesStyle, Mark};
+use super::{Frame, PanelProjection, Pen, PixelPos};
+use crate::plot::{Dash, Hatch, Layer, Mark, SeriesStyle};
 
 /// Line width, in pixels.
 const STROKE_WIDTH: f64 = 2.2;
@@ -15,7 +15,8 @@ impl Pen<'_> {
     pub(super) fn layer(&self, layer: &Layer, projection: &PanelProjection<'_>, layers: &[Layer]) {
         match layer {
             Layer::Line { points, look, .. } => {
-                let path: Vec<PixelPos> = points.iter().map(|point| projection.project(*point)).collect();
+                let path: Vec<PixelPos> =
+                    points.iter().map(|point| projection.project(*point)).collect();
                 self.dashed(&path, STROKE_WIDTH, *look);
                 path.iter().for_each(|at| self.mark(*at, *look));
             }
@@ -27,14 +28,19 @@ impl Pen<'_> {
             }
             Layer::Marks { points, look, .. } => {
                 for (x, y, low, high) in points {
-                    self.error_bar(projection.project((*x, *low)), projection.project((*x, *high)), *look);
+                    self.error_bar(
+                        projection.project((*x, *low)),
+                        projection.project((*x, *high)),
+                        *look,
+                    );
                     self.mark(projection.project((*x, *y)), *look);
                 }
             }
             Layer::Bars { points, look, .. } => {
                 let half = bar_width(layers, projection) / 2.0;
                 for (x, low, high) in points.iter().filter(|(_, low, high)| high > low) {
-                    let ((x, bottom), (_, top)) = (projection.project((*x, *low)), projection.project((*x, *high)));
+                    let ((x, bottom), (_, top)) =
+                        (projection.project((*x, *low)), projection.project((*x, *high)));
                     let bar = Frame { left: x - half, top, right: x + half, bottom };
                     self.rectangle(bar, look.colour.rgb().to_rgba());
                     self.hatch(bar, look.hatch);

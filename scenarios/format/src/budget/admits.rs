@@ -38,15 +38,25 @@ impl fmt::Display for BudgetExceeded {
 ///
 /// # Errors
 /// If the fault would exceed the budget.
-pub fn check_budget(scenario: &Scenario, plan: &Plan, candidate: &PlannedFault) -> Result<(), BudgetExceeded> {
+pub fn check_budget(
+    scenario: &Scenario,
+    plan: &Plan,
+    candidate: &PlannedFault,
+) -> Result<(), BudgetExceeded> {
     let harm = candidate.action.kind().harm();
     for &role in target_roles(candidate) {
         if scenario.input.medium.is_lost_by(candidate.action.kind(), role) {
             let why = "the input lies on that disk".to_string();
-            return Err(BudgetExceeded { harm, role, guarantee: BudgetGuarantee::MayStop, reason: why });
+            return Err(BudgetExceeded {
+                harm,
+                role,
+                guarantee: BudgetGuarantee::MayStop,
+                reason: why,
+            });
         }
         let has_replicas = has_enough_replicas(scenario, plan, candidate, role);
-        let BudgetCell { guarantee: promise, reason: why } = cell(harm, Service::for_role(role, scenario), has_replicas);
+        let BudgetCell { guarantee: promise, reason: why } =
+            cell(harm, Service::for_role(role, scenario), has_replicas);
         if promise != BudgetGuarantee::Survives {
             return Err(BudgetExceeded { harm, role, guarantee: promise, reason: why.to_string() });
         }
@@ -73,7 +83,12 @@ fn target_roles(fault: &PlannedFault) -> &'static [Role] {
 
 /// Returns whether enough members of `role` stay intact: a quorum of coordinators at all times, one
 /// store per file until the file is re-replicated, and one table node per write.
-fn has_enough_replicas(scenario: &Scenario, plan: &Plan, candidate: &PlannedFault, role: Role) -> bool {
+fn has_enough_replicas(
+    scenario: &Scenario,
+    plan: &Plan,
+    candidate: &PlannedFault,
+    role: Role,
+) -> bool {
     let tolerated = match role {
         Role::Coordinator => min_voters(scenario).saturating_sub(1) / 2,
         Role::Store => u32::from(scenario.store.replication.saturating_sub(1)),
@@ -137,7 +152,11 @@ fn repair_time(scenario: &Scenario) -> Span {
 }
 
 /// Checks that the coordinators' clocks stay within the drift bound that a Raft lease assumes.
-fn check_lease_drift(scenario: &Scenario, plan: &Plan, candidate: &PlannedFault) -> Result<(), BudgetExceeded> {
+fn check_lease_drift(
+    scenario: &Scenario,
+    plan: &Plan,
+    candidate: &PlannedFault,
+) -> Result<(), BudgetExceeded> {
     let drift = |fault: &PlannedFault| match fault.action {
         PlannedAction::DriftClock { by: Drift(ppm), .. } => Some(i64::from(ppm)),
         _ => None,

@@ -46,7 +46,11 @@ fn every_cell_has_its_reason() {
             let (replicated, alone) = (cell(harm, service, true), cell(harm, service, false));
             assert!(replicated.guarantee <= alone.guarantee, "{harm} of {service}");
             for cell in [replicated, alone] {
-                assert_eq!(cell.reason.is_empty(), cell.guarantee == BudgetGuarantee::Survives, "{cell:?}");
+                assert_eq!(
+                    cell.reason.is_empty(),
+                    cell.guarantee == BudgetGuarantee::Survives,
+                    "{cell:?}"
+                );
             }
         }
     }
@@ -70,7 +74,8 @@ fn the_only_copy_is_not_to_be_destroyed() {
         Ok(())
     );
     assert!(
-        check_budget(&three, &plan(std::slice::from_ref(&first)), &fault(11, store(2), ROT)).is_err()
+        check_budget(&three, &plan(std::slice::from_ref(&first)), &fault(11, store(2), ROT))
+            .is_err()
     );
     // An unspecified store counts as a different one.
     let any = fault(11, Target::Any(Role::Store), WIPE);
@@ -124,9 +129,13 @@ fn a_lease_trusts_clocks() {
         Ok(())
     );
     assert!(
-        check_budget(&lease, &plan(std::slice::from_ref(&first)), &drift(coordinator(2), -6)).is_err()
+        check_budget(&lease, &plan(std::slice::from_ref(&first)), &drift(coordinator(2), -6))
+            .is_err()
     );
-    assert_eq!(check_budget(&lease, &plan(&[first]), &drift(Target::Any(Role::Worker), -40)), Ok(()));
+    assert_eq!(
+        check_budget(&lease, &plan(&[first]), &drift(Target::Any(Role::Worker), -40)),
+        Ok(())
+    );
     let without_lease = scenario("cluster.coordinators = 3");
     assert_eq!(check_budget(&without_lease, &plan(&[]), &drift(coordinator(1), 40)), Ok(()));
 }

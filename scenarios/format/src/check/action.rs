@@ -4,7 +4,8 @@ use stormglass_sim::time::Span;
 
 use crate::problem::{InvalidValue, invalid};
 use crate::scenario::{
-    Action, ActionKind, ActionSpec, Among, ClusterSettings, Role, Scope, Shape, Target, allocating_role,
+    Action, ActionKind, ActionSpec, Among, ClusterSettings, Role, Scope, Shape, Target,
+    allocating_role,
 };
 use crate::units::{Between, Drift, Pick, Quantum, SignedSpan, Stated};
 
@@ -22,7 +23,9 @@ pub(super) fn check(
     check_downtime(action, role)?;
     check_quantities(action)?;
     match action {
-        Action::Partition { shape, among, .. } => check_partition(cluster, *shape, *among, target, role),
+        Action::Partition { shape, among, .. } => {
+            check_partition(cluster, *shape, *among, target, role)
+        }
         Action::RefuseMemory { at, .. } if allocating_role(*at) != role => {
             let help = format!("aim at a `{}`", allocating_role(*at));
             invalid("at", format!("a {role} does not allocate memory for {at}"), help)
@@ -38,7 +41,11 @@ fn check_role(kind: ActionKind, target: &Target, role: Role) -> Result<(), Inval
     let kills = kind.kills() || matches!(kind, ActionKind::CrashLoop | ActionKind::LimitMemory);
     if kills && is_external {
         let help = "use `isolate` or `pause`: a crash would lose what it has requested";
-        return invalid(key, format!("`{target}` cannot be crashed: it only uses the cluster"), help);
+        return invalid(
+            key,
+            format!("`{target}` cannot be crashed: it only uses the cluster"),
+            help,
+        );
     }
     if matches!(kind, ActionKind::Rewind | ActionKind::Trim) && role != Role::Broker {
         return invalid(key, format!("a {role} stores no input records"), "aim at the `broker`");
@@ -128,9 +135,11 @@ fn check_quantities(action: &ActionSpec) -> Result<(), InvalidValue> {
             let help = format!("write more than \"{}\"", down.max);
             invalid("every", "`every` must be longer than `down`", help)
         }
-        Action::DriftClock { by, .. } if by.min.0 < -MAX_SLOWDOWN_PPM => {
-            invalid("by", "a clock may run at no less than half its rate", "write at least \"-50%\"")
-        }
+        Action::DriftClock { by, .. } if by.min.0 < -MAX_SLOWDOWN_PPM => invalid(
+            "by",
+            "a clock may run at no less than half its rate",
+            "write at least \"-50%\"",
+        ),
         Action::DriftClock { by, .. } if *by == Between::just(Drift(0)) => {
             invalid("by", "`by` must not be 0%", "write such as \"10%\"")
         }

@@ -19,7 +19,11 @@ pub(super) fn check(scenario: &Scenario, topology: &Topology) -> Result<(), Inva
         }
         let message =
             format!("`{}` has no aggregating sink that would have a state", topology.name());
-        return invalid("micro-batches.state", message, "remove it, or name one in `topology.sinks`");
+        return invalid(
+            "micro-batches.state",
+            message,
+            "remove it, or name one in `topology.sinks`",
+        );
     };
     if scenario.recovery != RecoveryMechanism::MicroBatches {
         let (sink, mechanism) = (&sink.name, scenario.recovery.name());
@@ -54,7 +58,11 @@ pub(super) fn check(scenario: &Scenario, topology: &Topology) -> Result<(), Inva
 fn check_whole_batches(scenario: &Scenario) -> Result<(), InvalidValue> {
     let sinks = "aggregating sinks add up whole batches";
     if scenario.checkpoint.max_concurrent > 1 {
-        return invalid("checkpoint.max-concurrent", format!("{sinks}, one at a time"), "remove it");
+        return invalid(
+            "checkpoint.max-concurrent",
+            format!("{sinks}, one at a time"),
+            "remove it",
+        );
     }
     if scenario.barriers.mode != Guarantee::ExactlyOnce {
         return invalid("checkpoint.mode", sinks, "remove it");

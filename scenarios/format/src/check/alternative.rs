@@ -61,9 +61,11 @@ impl Scenario {
     }
 
     fn combine(&self, chosen: &[&Alternative]) -> Result<Scenario, Diagnostic> {
-        let overrides: Vec<&TreeNode> = chosen.iter().map(|alternative| &alternative.overrides).collect();
+        let overrides: Vec<&TreeNode> =
+            chosen.iter().map(|alternative| &alternative.overrides).collect();
         let settings = chosen.iter().flat_map(|alternative| alternative.settings.iter().cloned());
-        let mut scenario = Scenario::from_source(self.origin.with_drawn(&overrides, settings.collect())?)?;
+        let mut scenario =
+            Scenario::from_source(self.origin.with_drawn(&overrides, settings.collect())?)?;
         scenario.draws.clear();
         scenario.check_values()?;
         Ok(scenario)
@@ -98,14 +100,16 @@ impl Scenario {
     /// Validates every combination of alternatives.
     pub(super) fn check_draws(&self) -> Result<(), Diagnostic> {
         if let Some(at) = self.draws.iter().position(|draw| draw.one_of.is_empty()) {
-            let problem = self.origin.error_at_value(&format!("draw.{}", at + 1), "`one-of` is empty");
+            let problem =
+                self.origin.error_at_value(&format!("draw.{}", at + 1), "`one-of` is empty");
             return Err(problem.help("add at least one table of keys"));
         }
         let combinations = self.draws.iter().try_fold(1usize, |all, draw| {
             all.checked_mul(draw.one_of.len()).filter(|all| *all <= MAX_COMBINATIONS)
         });
         let Some(combinations) = combinations else {
-            let problem = self.origin.error_at_value("draw", "too many combinations of alternatives");
+            let problem =
+                self.origin.error_at_value("draw", "too many combinations of alternatives");
             let help = format!("at most {MAX_COMBINATIONS} are supported: remove some");
             return Err(problem.help(help));
         };
@@ -120,7 +124,10 @@ impl Scenario {
                 let message = format!("drawing {}: {}", labels.join(", "), problem.message);
                 match problem.location {
                     Some(_) => Diagnostic { message, ..problem },
-                    None => Diagnostic { help: problem.help, ..self.origin.error_at_value("draw", message) },
+                    None => Diagnostic {
+                        help: problem.help,
+                        ..self.origin.error_at_value("draw", message)
+                    },
                 }
             })?;
         }

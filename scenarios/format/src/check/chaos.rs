@@ -17,7 +17,11 @@ fn check_generator(cluster: &ClusterSettings, generator: &Generator) -> Result<(
     let (means, spans) = durations(generator);
     let min_gap = ChaosSpec::MIN_MEAN_GAP;
     if let Some((key, _)) = means.iter().find(|(_, mean)| *mean < min_gap) {
-        return invalid(*key, format!("the time between two faults must be at least {min_gap}"), "");
+        return invalid(
+            *key,
+            format!("the time between two faults must be at least {min_gap}"),
+            "",
+        );
     }
     if let Some((key, _)) = spans.filter(|(_, span)| span.is_zero()) {
         return invalid(key, format!("`{key}` must be greater than 0"), "");

@@ -7,7 +7,9 @@ use crate::scenario::{FaultSpec, Role, Scenario, Time, TriggerSpec};
 
 pub(super) fn check(scenario: &Scenario, fault: &FaultSpec) -> Result<(), InvalidValue> {
     match &fault.when {
-        TriggerSpec::At(at) => check_time(&scenario.phases, at).map_err(|wrong| wrong.under("at"))?,
+        TriggerSpec::At(at) => {
+            check_time(&scenario.phases, at).map_err(|wrong| wrong.under("at"))?
+        }
         TriggerSpec::On(on) => trigger::check(scenario, fault, on)?,
     }
     check_repetition(fault)?;
@@ -31,7 +33,11 @@ fn check_repetition(fault: &FaultSpec) -> Result<(), InvalidValue> {
         return invalid("poisson", "`poisson` needs `at = \"storm\"`", "");
     }
     if fault.poisson.is_some() && fault.every.is_some() {
-        return invalid("poisson", "use either `poisson` or `every`, not both", "remove one of them");
+        return invalid(
+            "poisson",
+            "use either `poisson` or `every`, not both",
+            "remove one of them",
+        );
     }
     match gap {
         None if fault.times.max > max_times => {
@@ -65,9 +71,11 @@ pub(super) fn check_action(scenario: &Scenario, fault: &FaultSpec) -> Result<(),
         return invalid("who", "the input lies in files on that disk, and would be lost", help);
     }
     match action.to() {
-        Some(to) if scenario.cluster.share_machine(target, to) => {
-            invalid("to", format!("`{target}` and `{to}` run on one machine: they have no link"), "")
-        }
+        Some(to) if scenario.cluster.share_machine(target, to) => invalid(
+            "to",
+            format!("`{target}` and `{to}` run on one machine: they have no link"),
+            "",
+        ),
         _ => Ok(()),
     }
 }

@@ -3,7 +3,7 @@
 use stormglass_engine::connectors::hdfs::name_node::GrowingFileSettings;
 
 use super::queue::reject_offset_faults;
-use crate::problem::{InvalidValue, require_positive, invalid};
+use crate::problem::{InvalidValue, invalid, require_positive};
 use crate::scenario::{Medium, Scenario};
 
 pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {

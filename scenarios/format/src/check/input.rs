@@ -3,7 +3,7 @@
 use stormglass_sim::time::Span;
 
 use crate::input::MAX_RECORDS;
-use crate::problem::{InvalidValue, require_positive, invalid};
+use crate::problem::{InvalidValue, invalid, require_positive};
 use crate::scenario::{InputSettings, InputSource, Medium};
 use crate::units::Between;
 
@@ -77,7 +77,11 @@ pub(super) fn check(input: &InputSettings) -> Result<(), InvalidValue> {
     if min == 0 || max > MAX_BURST_FACTOR {
         let times = if min == 0 { min } else { max };
         let message = format!("{times} times the rate is out of range");
-        return invalid("burst.times", message, format!("write a number from 1 to {MAX_BURST_FACTOR}"));
+        return invalid(
+            "burst.times",
+            message,
+            format!("write a number from 1 to {MAX_BURST_FACTOR}"),
+        );
     }
     Ok(())
 }

@@ -110,7 +110,11 @@ fn is_ended_later(scenario: &Scenario, first: &OperationSpec) -> bool {
     })
 }
 
-fn check_members(scenario: &Scenario, voters: &[u16], learners: &[u16]) -> Result<(), InvalidValue> {
+fn check_members(
+    scenario: &Scenario,
+    voters: &[u16],
+    learners: &[u16],
+) -> Result<(), InvalidValue> {
     if voters.is_empty() {
         return invalid("voters", "`voters` must not be empty", "");
     }

@@ -23,8 +23,11 @@ impl Plan {
         };
         for (number, spec) in (1..).zip(&scenario.operations) {
             let name = spec.operation.name();
-            let locate = |wrong: InvalidValue| wrong.under(name).under(&format!("operations.{number}"));
-            super::operation::check_request(&scenario, spec).map_err(locate).map_err(to_diagnostic)?;
+            let locate =
+                |wrong: InvalidValue| wrong.under(name).under(&format!("operations.{number}"));
+            super::operation::check_request(&scenario, spec)
+                .map_err(locate)
+                .map_err(to_diagnostic)?;
         }
         for (number, fault) in (1..).zip(&self.faults) {
             let path = format!("faults.{number}");

@@ -18,7 +18,9 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
         };
     }
     let acking_mechanisms = [RecoveryMechanism::Acking, RecoveryMechanism::StatefulBolts];
-    if !acking_mechanisms.contains(&scenario.recovery) || scenario.guarantee != Guarantee::AtLeastOnce {
+    if !acking_mechanisms.contains(&scenario.recovery)
+        || scenario.guarantee != Guarantee::AtLeastOnce
+    {
         let message = "a queue waits for the acknowledgement of each record, and delivers it again \
             after a failure";
         let help =
@@ -39,7 +41,10 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
 
 /// Checks that `sink.queue` is only used with acking, which waits for the queue's confirmations,
 /// and without keyed sinks.
-pub(super) fn check_publishers(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidValue> {
+pub(super) fn check_publishers(
+    scenario: &Scenario,
+    topology: &Topology,
+) -> Result<(), InvalidValue> {
     let keyed = |of: &&Component| matches!(of.kind, ComponentKind::Sink(how) if how.is_keyed());
     if scenario.sink.queue.is_none() {
         Ok(())

@@ -5,7 +5,7 @@ use stormglass_engine::cluster::{
 };
 use stormglass_sim::time::Span;
 
-use crate::problem::{InvalidValue, require_positive, invalid};
+use crate::problem::{InvalidValue, invalid, require_positive};
 use crate::scenario::{
     Alignment, BarrierSettings, Guarantee, Operation, RecoveryMechanism, Scenario, StateBackend,
 };
@@ -118,8 +118,13 @@ fn check_without_checkpoints(scenario: &Scenario) -> Result<(), InvalidValue> {
         return invalid("state.backend", message, help);
     }
     if scenario.state.incremental {
-        let message = format!("only checkpoints are incremental; recovery = \"{name}\" {actual_behavior}");
-        return invalid("state.incremental", message, "remove it, or set recovery = \"checkpoints\"");
+        let message =
+            format!("only checkpoints are incremental; recovery = \"{name}\" {actual_behavior}");
+        return invalid(
+            "state.incremental",
+            message,
+            "remove it, or set recovery = \"checkpoints\"",
+        );
     }
     Ok(())
 }
@@ -153,7 +158,8 @@ fn check_acking(scenario: &Scenario) -> Result<(), InvalidValue> {
         return invalid("flow.flush", message, "write at most a tenth of the timeout");
     }
     if commits_state && interval < MIN_SPOUT_INTERVAL {
-        let message = format!("with stateful bolts the interval must be at least {MIN_SPOUT_INTERVAL}");
+        let message =
+            format!("with stateful bolts the interval must be at least {MIN_SPOUT_INTERVAL}");
         return invalid("checkpoint.interval", message, "");
     }
     Ok(())

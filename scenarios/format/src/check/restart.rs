@@ -3,7 +3,7 @@
 use stormglass_engine::coordinator::restart::RestartStrategy;
 use stormglass_sim::time::Span;
 
-use crate::problem::{InvalidValue, require_positive, invalid};
+use crate::problem::{InvalidValue, invalid, require_positive};
 
 /// Maximum restart delay. A run only covers minutes of simulated time.
 const MAX_DELAY: Span = Span::secs(3_600);

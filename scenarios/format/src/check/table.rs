@@ -5,7 +5,7 @@ use stormglass_engine::api::topology::{Component, ComponentKind, Delivery, Topol
 use stormglass_engine::connectors::cassandra::model::settings::{TableSettings, TimestampSource};
 use stormglass_sim::time::Span;
 
-use crate::problem::{InvalidValue, require_positive, invalid};
+use crate::problem::{InvalidValue, invalid, require_positive};
 use crate::scenario::{RecoveryMechanism, Scenario};
 
 /// Maximum number of table nodes. Every node stores all rows and receives every request.
@@ -42,7 +42,10 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), InvalidValue> {
 }
 
 /// Checks that the scenario provides the table access that each bolt needs.
-pub(super) fn check_bolt_access(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidValue> {
+pub(super) fn check_bolt_access(
+    scenario: &Scenario,
+    topology: &Topology,
+) -> Result<(), InvalidValue> {
     let offered = match (scenario.cluster.table_nodes, scenario.sink.database) {
         (0, false) => TableAccess::None,
         (0, true) => TableAccess::LookUps,

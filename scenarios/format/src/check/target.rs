@@ -21,7 +21,11 @@ pub(super) fn check_time(phases: &Phases, time: &Time) -> Result<(), InvalidValu
 }
 
 /// Checks that the target exists in every seed.
-pub(super) fn check_target(scenario: &Scenario, when: &TriggerSpec, target: &Target) -> Result<(), InvalidValue> {
+pub(super) fn check_target(
+    scenario: &Scenario,
+    when: &TriggerSpec,
+    target: &Target,
+) -> Result<(), InvalidValue> {
     let cluster = &scenario.cluster;
     let (role, number) = match target {
         target if target.needs_reporter() => {

@@ -9,7 +9,7 @@ use stormglass_sql::SqlPlan;
 use stormglass_topologies::Registry;
 
 use super::{aggregates, database, queue, table, trigger};
-use crate::problem::{Diagnostic, InvalidValue, suggest, invalid};
+use crate::problem::{Diagnostic, InvalidValue, invalid, suggest};
 use crate::scenario::{Guarantee, Medium, Operation, RecoveryMechanism, Scenario, TriggerSpec};
 
 impl Scenario {
@@ -122,8 +122,8 @@ impl Scenario {
     fn registered_topology(&self, registry: &Registry) -> Result<TopologyBuilder, Diagnostic> {
         let (choice, origin) = (&self.topology, &self.origin);
         let Some(builder) = registry.make(&choice.name, &choice.settings.0) else {
-            let problem =
-                origin.error_at_value("topology.name", format!("unknown topology `{}`", choice.name));
+            let problem = origin
+                .error_at_value("topology.name", format!("unknown topology `{}`", choice.name));
             return Err(problem.help(suggest(&choice.name, registry.names(), "topologies")));
         };
         builder.map_err(|mistake| match choice.settings.is_absent() {
@@ -153,12 +153,20 @@ impl Scenario {
             match mistake.span.start.checked_sub(query_offset).filter(|_| !query.is_empty()) {
                 Some(start) => {
                     let place = start..mistake.span.end - query_offset;
-                    origin.locate_in_string("topology.query", query, SettingsError { span: place, ..mistake })
+                    origin.locate_in_string(
+                        "topology.query",
+                        query,
+                        SettingsError { span: place, ..mistake },
+                    )
                 }
                 None => {
                     let end = mistake.span.end.min(script.len());
                     let place = mistake.span.start.min(end)..end;
-                    origin.locate_in_string("topology.sql", script, SettingsError { span: place, ..mistake })
+                    origin.locate_in_string(
+                        "topology.sql",
+                        script,
+                        SettingsError { span: place, ..mistake },
+                    )
                 }
             }
         })
@@ -219,7 +227,9 @@ fn check_sink_guarantee(scenario: &Scenario, topology: &Topology) -> Result<(), 
         ComponentKind::Sink(how) if how.may_duplicate() => Some((component, how)),
         _ => None,
     });
-    let Some((sink, delivery)) = duplicating.filter(|_| scenario.guarantee == Guarantee::ExactlyOnce) else {
+    let Some((sink, delivery)) =
+        duplicating.filter(|_| scenario.guarantee == Guarantee::ExactlyOnce)
+    else {
         return Ok(());
     };
     let path = match scenario.topology.sinks.contains_key(sink.name.as_str()) {
@@ -255,7 +265,8 @@ fn check_queries(scenario: &Scenario, topology: &Topology) -> Result<(), Invalid
 /// Rejects processing-time timers under active replication. Replicas must behave identically, but
 /// their clocks differ.
 fn check_replica_timers(scenario: &Scenario, topology: &Topology) -> Result<(), InvalidValue> {
-    let timed = topology.components().iter().find(|component| component.timing.has_processing_timers);
+    let timed =
+        topology.components().iter().find(|component| component.timing.has_processing_timers);
     match timed.filter(|_| scenario.recovery == RecoveryMechanism::ActiveReplication) {
         None => Ok(()),
         Some(component) => {

@@ -2,10 +2,14 @@
 
 use super::target::{check_target, check_time};
 use crate::problem::{InvalidValue, invalid};
-use crate::scenario::{FaultSpec, EventTriggerSpec, Scenario};
+use crate::scenario::{EventTriggerSpec, FaultSpec, Scenario};
 use crate::units::Between;
 
-pub(super) fn check(scenario: &Scenario, fault: &FaultSpec, on: &EventTriggerSpec) -> Result<(), InvalidValue> {
+pub(super) fn check(
+    scenario: &Scenario,
+    fault: &FaultSpec,
+    on: &EventTriggerSpec,
+) -> Result<(), InvalidValue> {
     for (depth, on) in on.chain().enumerate() {
         let check_one = || {
             check_counts(on)?;
@@ -13,7 +17,8 @@ pub(super) fn check(scenario: &Scenario, fault: &FaultSpec, on: &EventTriggerSpe
             if let Some(by) = &on.reporter {
                 check_target(scenario, &fault.when, by).map_err(|wrong| wrong.under("by"))?;
             }
-            let since = on.since.as_ref().map_or(Ok(()), |since| check_time(&scenario.phases, since));
+            let since =
+                on.since.as_ref().map_or(Ok(()), |since| check_time(&scenario.phases, since));
             since.map_err(|wrong| wrong.under("since"))
         };
         check_one().map_err(|wrong| wrong.under(&trigger_path(depth)))?;

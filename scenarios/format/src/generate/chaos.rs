@@ -12,25 +12,25 @@
 
 use stormglass_sim::time::{Instant, Span};
 
-use super::draws::KeyedRng;
+use super::keyed_rng::KeyedRng;
 use crate::budget;
 use crate::plan::Plan;
 use crate::scenario::{ChaosSpec, Generator, Scenario};
 
 mod aimed;
 mod correlated;
+mod fault_window;
 mod handover;
-mod moments;
 mod repertoire;
 mod steady;
-mod storm;
 mod swarm;
 mod template;
 #[cfg(test)]
 mod tests;
+mod trigger_points;
 
-pub use moments::{Precondition, phase_trigger};
-use storm::FaultWindow;
+use fault_window::FaultWindow;
+pub use trigger_points::{Precondition, phase_trigger};
 
 /// Adds the faults of a generator to a plan. `rng` is keyed by that generator.
 pub(super) fn add(
@@ -56,11 +56,15 @@ pub(super) fn add(
         Generator::Cascade { mean, spread, within } => {
             correlated::cascades(&fault_window, rng, *mean, *spread, *within)
         }
-        Generator::Swizzle { share, window } => correlated::swizzle(&fault_window, rng, *share, window),
+        Generator::Swizzle { share, window } => {
+            correlated::swizzle(&fault_window, rng, *share, window)
+        }
         Generator::Rolling { who, down, every } => {
             correlated::rolling(&fault_window, rng, *who, down, every)
         }
-        Generator::Handover { times } => handover::faults(&fault_window, rng, times, &plan.operations),
+        Generator::Handover { times } => {
+            handover::faults(&fault_window, rng, times, &plan.operations)
+        }
         Generator::Swarm { kinds, each, triggered } => {
             swarm::faults(&fault_window, rng, kinds, each, *triggered)
         }

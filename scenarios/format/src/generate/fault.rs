@@ -2,9 +2,11 @@
 
 use stormglass_sim::time::{Instant, Span};
 
-use super::draws::KeyedRng;
+use super::keyed_rng::KeyedRng;
 use crate::plan::{PlannedFault, Trigger};
-use crate::scenario::{PlannedEventTrigger, FaultSpec, EventTriggerSpec, Scenario, Target, Time, TriggerSpec};
+use crate::scenario::{
+    EventTriggerSpec, FaultSpec, PlannedEventTrigger, Scenario, Target, Time, TriggerSpec,
+};
 use crate::units::Between;
 
 pub(super) fn draw_fault(
@@ -56,7 +58,8 @@ pub(super) fn draw_trigger(
         draw_instant(time, &format!("{prefix}since"), scenario, rng, duration).since(Instant::ZERO)
     };
     let nested_prefix = format!("{prefix}after.");
-    let after = |on: &EventTriggerSpec| Box::new(draw_trigger(on, &nested_prefix, scenario, rng, duration));
+    let after =
+        |on: &EventTriggerSpec| Box::new(draw_trigger(on, &nested_prefix, scenario, rng, duration));
     PlannedEventTrigger {
         event: on.event,
         nth: draw("nth", &on.nth),

@@ -270,7 +270,10 @@ fn poisson_faults_have_exponential_gaps() {
     let deviation = (square - mean * mean).sqrt();
     assert!((1.8..2.0).contains(&mean) && (1.75..2.0).contains(&deviation), "{mean} {deviation}");
     let short_share = gaps.iter().filter(|gap| **gap < 0.2).count() as f64 / gaps.len() as f64;
-    assert!((0.085..0.11).contains(&short_share), "{short_share} are less than a tenth of the mean");
+    assert!(
+        (0.085..0.11).contains(&short_share),
+        "{short_share} are less than a tenth of the mean"
+    );
 }
 const PAUSED: &str = "{ who = 'worker', for = '1s' }";
 

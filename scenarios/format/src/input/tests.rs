@@ -47,7 +47,8 @@ fn generated_inputs_never_change() {
 #[test]
 fn a_file_is_the_same_for_every_seed() {
     let scenario = catalog::load("flight-delays", &[] as &[&str]).unwrap();
-    let [one, two] = [1, 2].map(|seed| log_fingerprint(&scenario.input(seed, &catalog::file).unwrap()));
+    let [one, two] =
+        [1, 2].map(|seed| log_fingerprint(&scenario.input(seed, &catalog::file).unwrap()));
     assert_eq!(one, two);
     insta::assert_snapshot!(one, @"467f8c6f42d5a98a");
 }
@@ -207,7 +208,9 @@ fn bursts_multiply_the_rate() {
         let span = Instant::ZERO + Span::secs(n)..Instant::ZERO + Span::secs(n + 1);
         arrivals.iter().filter(|at| span.contains(at)).count() as i64
     };
-    for (second, expected) in [(0, 1_000), (1, 1_000), (2, 3_000), (3, 1_000), (4, 1_000), (5, 3_000)] {
+    for (second, expected) in
+        [(0, 1_000), (1, 1_000), (2, 3_000), (3, 1_000), (4, 1_000), (5, 3_000)]
+    {
         let actual = in_second(second);
         assert!((actual - expected).abs() <= 2, "{actual} records in second {second}");
     }

@@ -35,7 +35,9 @@ impl Zipf {
             .collect();
         let guide = (0..=1u64 << GUIDE_BITS).scan(0, |rank, slice| {
             let slice_start = (u128::from(slice) * u128::from(sum)) >> GUIDE_BITS;
-            while (*rank as usize) < cumulative.len() - 1 && u128::from(cumulative[*rank as usize]) <= slice_start {
+            while (*rank as usize) < cumulative.len() - 1
+                && u128::from(cumulative[*rank as usize]) <= slice_start
+            {
                 *rank += 1;
             }
             Some(*rank)

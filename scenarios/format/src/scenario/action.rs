@@ -5,13 +5,13 @@
 //! generated from that entry. A new action also needs an arm in two exhaustive matches: the faults
 //! of `sim` that it injects, and the ranges that random generators use.
 
-use stormglass_sim::settings::{self, SettingsError, Schema, SettingsValue, Slot, TreeNode};
+use stormglass_sim::settings::{self, Schema, SettingsError, SettingsValue, Slot, TreeNode};
 use stormglass_sim::time::Span;
 
 use self::field::{ActionField, Each, Lasting, LinkEnd, Maybe, Plain, Symmetric};
 use super::Target;
 use crate::units::{
-    Bandwidth, Between, Drawn, Drift, Form, PickMin, Pick, Share, SignedSpan, Size, Stated, Text,
+    Bandwidth, Between, Drawn, Drift, Form, Pick, PickMin, Share, SignedSpan, Size, Stated, Text,
     names,
 };
 
@@ -338,7 +338,9 @@ pub type ActionSpec = Action<Stated>;
 
 impl ActionSpec {
     /// Reads an action and its target from a scenario.
-    pub(super) fn read_with_target(entry: &settings::TreeEntry) -> Result<(ActionSpec, Target), SettingsError> {
+    pub(super) fn read_with_target(
+        entry: &settings::TreeEntry,
+    ) -> Result<(ActionSpec, Target), SettingsError> {
         let kind = ActionKind::parse(&entry.key).map_err(|_| entry.unknown(ActionKind::NAMES))?;
         let mut action = ActionSpec::blank_of(kind);
         let mut target: Option<Target> = None;

@@ -7,10 +7,10 @@
 use stormglass_sim::draw::{Draw, RandomStream};
 use stormglass_sim::hash::fingerprint;
 use stormglass_sim::settings::{
-    SettingsError, Schema, SettingsTree, SettingsValue, TreeEntry, TreeKey, TreeNode,
+    Schema, SettingsError, SettingsTree, SettingsValue, TreeEntry, TreeKey, TreeNode,
 };
 
-use super::document::{parse_shipped, migrate_keys};
+use super::document::{migrate_keys, parse_shipped};
 use crate::units::Share;
 
 /// A choice that each seed makes.
@@ -51,7 +51,8 @@ impl SettingsValue for DrawSpec {
     fn read(&mut self, from: &TreeNode) -> Result<(), SettingsError> {
         let mut written = Written::blank();
         written.read(from)?;
-        let one_of = written.one_of.iter().map(Alternative::from_table).collect::<Result<_, _>>()?;
+        let one_of =
+            written.one_of.iter().map(Alternative::from_table).collect::<Result<_, _>>()?;
         *self = DrawSpec { name: written.name, one_of };
         Ok(())
     }
@@ -88,7 +89,11 @@ impl Alternative {
         flatten(&overrides, "", &mut settings, &mut values);
         let mut over = TreeNode { tree: SettingsTree::Table(overrides), span: table.span.clone() };
         migrate_keys(&mut over);
-        Ok(Alternative { label: label.unwrap_or_else(|| values.join(", ")), settings, overrides: over })
+        Ok(Alternative {
+            label: label.unwrap_or_else(|| values.join(", ")),
+            settings,
+            overrides: over,
+        })
     }
 }
 
@@ -118,8 +123,9 @@ impl DrawSpec {
     pub(crate) fn unusual() -> Vec<DrawSpec> {
         let choice = |TreeEntry { key, value, .. }: &TreeEntry| {
             let mut tables = Vec::<TreeNode>::new();
-            let one_of =
-                tables.read(value).and_then(|()| tables.iter().map(Alternative::from_table).collect());
+            let one_of = tables
+                .read(value)
+                .and_then(|()| tables.iter().map(Alternative::from_table).collect());
             DrawSpec { name: key.clone(), one_of: one_of.expect("a test reads all of them") }
         };
         parse_shipped(include_str!("unusual.toml")).entries().iter().map(choice).collect()

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_sim::settings::{self, Field, SettingsError, Schema, SettingsValue, TreeNode};
+use stormglass_sim::settings::{self, Field, Schema, SettingsError, SettingsValue, TreeNode};
 use stormglass_sim::time::Span;
 
 use super::document::exactly_one;
@@ -119,7 +119,8 @@ impl SettingsValue for ChaosSpec {
         let found = settings::read_others(&mut fields(&mut chance), Generator::NAMES, from)?;
         let help = format!("generators are {}", Generator::NAMES.join(", "));
         let ambiguous = ["generators", "write one `[[chaos]]` for each generator"];
-        let entry = exactly_one(&found, from, ["this `[[chaos]]` has no generator", &help], ambiguous)?;
+        let entry =
+            exactly_one(&found, from, ["this `[[chaos]]` has no generator", &help], ambiguous)?;
         let generator = Generator::under(entry)?;
         *self = ChaosSpec { generator, chance };
         Ok(())

@@ -13,7 +13,7 @@ use stormglass_sim::settings::{SettingsError, SettingsTree, TreeEntry, TreeNode}
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use crate::problem::{SourceLocation, Diagnostic, InvalidValue};
+use crate::problem::{Diagnostic, InvalidValue, SourceLocation};
 
 /// Source text of a scenario, kept to show errors at their location. All values compare equal, so
 /// scenarios are compared by content only.
@@ -109,7 +109,10 @@ impl SourceText {
         self.error_at(path, |found| found.key, message.into())
     }
     /// Converts a validation error to a diagnostic at its key path.
-    pub(crate) fn locate_invalid(&self, InvalidValue { path, message, help }: InvalidValue) -> Diagnostic {
+    pub(crate) fn locate_invalid(
+        &self,
+        InvalidValue { path, message, help }: InvalidValue,
+    ) -> Diagnostic {
         self.error_at_value(&path, message).help(help)
     }
     /// Converts an error with a byte range to a diagnostic with line and column.
@@ -120,7 +123,12 @@ impl SourceText {
         }
     }
     /// Locates an error inside `text`, the string value at `path`, such as an SQL query.
-    pub(crate) fn locate_in_string(&self, path: &str, text: &str, mistake: SettingsError) -> Diagnostic {
+    pub(crate) fn locate_in_string(
+        &self,
+        path: &str,
+        text: &str,
+        mistake: SettingsError,
+    ) -> Diagnostic {
         let origin = self.0.as_ref().and_then(|written| {
             let value = find(&written.tree, path)?.value.clone();
             let start = value.start + written.file.text.get(value)?.find(text)?;
@@ -128,13 +136,14 @@ impl SourceText {
         });
         let place = mistake.span.clone();
         match origin {
-            Some((file, start)) => {
-                file.diagnostic(SettingsError { span: start + place.start..start + place.end, ..mistake })
-            }
+            Some((file, start)) => file.diagnostic(SettingsError {
+                span: start + place.start..start + place.end,
+                ..mistake
+            }),
             // The string contains escapes, or does not come from the file.
-            None => {
-                Diagnostic::new(path, mistake.message).help(mistake.help).at(SourceLocation::from_range(text, place))
-            }
+            None => Diagnostic::new(path, mistake.message)
+                .help(mistake.help)
+                .at(SourceLocation::from_range(text, place)),
         }
     }
 
@@ -148,7 +157,11 @@ impl SourceText {
             return Diagnostic::new("", format!("{path}: {message}"));
         };
         match find(&document.tree, path) {
-            Some(found) => document.file.diagnostic(SettingsError::new(select_range(found).clone(), message, "")),
+            Some(found) => document.file.diagnostic(SettingsError::new(
+                select_range(found).clone(),
+                message,
+                "",
+            )),
             None => Diagnostic::new(&document.file.source, message),
         }
     }
@@ -162,9 +175,13 @@ impl ParsedFile {
         }
         let (source, text) = (source.to_string(), text.to_string());
         let (tree, lines, over) = (TreeNode::table(Vec::new()), String::new(), Vec::new());
-        let mut file = ParsedFile { source, text, tree, settings, override_lines: lines, overrides: over };
-        let lines: Vec<String> =
-            file.settings.iter().map(|setting| normalize_setting(setting)).collect::<Result<_, _>>()?;
+        let mut file =
+            ParsedFile { source, text, tree, settings, override_lines: lines, overrides: over };
+        let lines: Vec<String> = file
+            .settings
+            .iter()
+            .map(|setting| normalize_setting(setting))
+            .collect::<Result<_, _>>()?;
         file.tree = parse(&file.text, 0).map_err(|mistake| file.diagnostic(mistake))?;
         for line in &lines {
             file.override_lines.push('\n');
@@ -200,7 +217,8 @@ impl ParsedFile {
         if range.start <= self.text.len() {
             return problem(&self.source).at(SourceLocation::from_range(&self.text, range));
         }
-        let place = SourceLocation::from_range(&format!("{}{}", self.text, self.override_lines), range);
+        let place =
+            SourceLocation::from_range(&format!("{}{}", self.text, self.override_lines), range);
         let text_lines = self.text.matches('\n').count() + 1;
         problem("--set").at(SourceLocation { line: place.line - text_lines, ..place })
     }
@@ -210,7 +228,9 @@ impl ParsedFile {
 fn normalize_setting(setting: &str) -> Result<String, Diagnostic> {
     let Some((key, value)) = setting.split_once('=') else {
         let message = format!("`{setting}` has no value");
-        return Err(Diagnostic::new("--set", message).help("write key=value, such as input.rate=5k/s"));
+        return Err(
+            Diagnostic::new("--set", message).help("write key=value, such as input.rate=5k/s")
+        );
     };
     let (key, value) = (key.trim(), value.trim());
     let is_toml = DeTable::parse(&format!("value={value}")).is_ok_and(|t| t.get_ref().len() == 1);
@@ -275,7 +295,11 @@ fn parse(text: &str, start: usize) -> Result<TreeNode, SettingsError> {
 fn convert_table(table: DeTable<'_>, start: usize) -> SettingsTree {
     let entry = |(key, value): (Spanned<_>, _)| {
         let at = start + key.span().start..start + key.span().end;
-        TreeEntry { key: String::from(key.into_inner()), key_span: at, value: convert_value(value, start) }
+        TreeEntry {
+            key: String::from(key.into_inner()),
+            key_span: at,
+            value: convert_value(value, start),
+        }
     };
     SettingsTree::Table(table.into_iter().map(entry).collect())
 }
@@ -314,8 +338,11 @@ fn merge(base: &mut TreeNode, overrides: &TreeNode, path: &str) -> Result<(), Se
     match (&mut base.tree, &overrides.tree) {
         (SettingsTree::Table(base_entries), SettingsTree::Table(entries)) => {
             for entry in entries {
-                let exclusive = EXCLUSIVE_KEYS.iter().find(|pair| pair.contains(&entry.key.as_str()));
-                if let Some(group) = exclusive.filter(|_| !base_entries.iter().any(|e| e.key == entry.key)) {
+                let exclusive =
+                    EXCLUSIVE_KEYS.iter().find(|pair| pair.contains(&entry.key.as_str()));
+                if let Some(group) =
+                    exclusive.filter(|_| !base_entries.iter().any(|e| e.key == entry.key))
+                {
                     base_entries.retain(|entry| !group.contains(&entry.key.as_str()));
                 }
                 match base_entries.iter_mut().find(|below| below.key == entry.key) {

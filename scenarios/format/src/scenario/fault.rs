@@ -1,6 +1,8 @@
 //! Faults as written in a scenario: action, target, trigger and repetitions.
 
-use stormglass_sim::settings::{self, KeySchema, SettingsError, Schema, SettingsValue, TreeEntry, TreeNode};
+use stormglass_sim::settings::{
+    self, KeySchema, Schema, SettingsError, SettingsValue, TreeEntry, TreeNode,
+};
 use stormglass_sim::time::Span;
 
 use super::document::exactly_one;

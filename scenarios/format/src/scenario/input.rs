@@ -1,7 +1,7 @@
 //! Settings of the input: a log of records that arrive at a rate.
 
 use stormglass_engine::connectors::kafka::model::log::Isolation;
-use stormglass_sim::settings::{self, Field, SettingsError, Schema, SettingsValue, TreeNode};
+use stormglass_sim::settings::{self, Field, Schema, SettingsError, SettingsValue, TreeNode};
 use stormglass_sim::time::Span;
 
 use super::{ActionKind, Harm, Role};
@@ -248,7 +248,11 @@ impl SettingsValue for InputSettings {
             [first, second, ..] => {
                 let message =
                     format!("the input has two sources: `{}` and `{}`", first.key, second.key);
-                return Err(SettingsError::new(second.key_span.clone(), message, "remove one of them"));
+                return Err(SettingsError::new(
+                    second.key_span.clone(),
+                    message,
+                    "remove one of them",
+                ));
             }
         };
         Ok(())

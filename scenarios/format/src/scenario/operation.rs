@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_sim::settings::{self, SettingsError, Schema, SettingsValue, TreeEntry, TreeNode};
+use stormglass_sim::settings::{self, Schema, SettingsError, SettingsValue, TreeEntry, TreeNode};
 use stormglass_sim::time::Span;
 
 use super::document::exactly_one;
@@ -87,7 +87,8 @@ impl SettingsValue for OperationSpec {
             "the operation has no request",
             "add a request, such as `rebalance = { workers = 8 }`",
         ];
-        let request = exactly_one(&found, from, none, ["requests", "write one `[[operation]]` for each"])?;
+        let request =
+            exactly_one(&found, from, none, ["requests", "write one `[[operation]]` for each"])?;
         let Written { at, patience } = written;
         *self = OperationSpec { at, operation: Operation::under(request)?, patience };
         Ok(())
@@ -152,7 +153,10 @@ impl Operation {
 
 /// Returns the supervisors whose first operation is a join. Validation ensures that the order is
 /// the same in every seed.
-pub(super) fn joining_supervisors(operations: &[OperationSpec], window: Between<Share>) -> Vec<u32> {
+pub(super) fn joining_supervisors(
+    operations: &[OperationSpec],
+    window: Between<Share>,
+) -> Vec<u32> {
     let mut first: BTreeMap<u32, (Span, bool)> = BTreeMap::new();
     for spec in operations {
         let Some(number) = spec.operation.supervisor() else { continue };

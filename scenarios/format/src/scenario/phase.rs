@@ -107,8 +107,12 @@ pub struct ProtocolPhases([Phase; ProtocolKind::ALL.len()]);
 
 impl ProtocolPhases {
     /// Phases at the start of a run.
-    pub const INITIAL: ProtocolPhases =
-        ProtocolPhases([Phase::BetweenCheckpoints, Phase::SinksOpen, Phase::Deployment, Phase::Election]);
+    pub const INITIAL: ProtocolPhases = ProtocolPhases([
+        Phase::BetweenCheckpoints,
+        Phase::SinksOpen,
+        Phase::Deployment,
+        Phase::Election,
+    ]);
 
     pub const fn phase_of(self, protocol: ProtocolKind) -> Phase {
         self.0[protocol as usize]

@@ -107,7 +107,9 @@ impl Metric {
         match self {
             Metric::LagMax => u64::parse(text).map(MetricValue::Records),
             Metric::Throughput => match Rate::parse(text)? {
-                Rate { records, per } if per == Span::secs(1) => Ok(MetricValue::Rate(records * 1_000)),
+                Rate { records, per } if per == Span::secs(1) => {
+                    Ok(MetricValue::Rate(records * 1_000))
+                }
                 _ => Err(UnitError::new(
                     format!("`{text}` is not a whole number of records per second"),
                     "write a rate such as \"200/s\"",

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use stormglass_engine::api::topology::Delivery;
-use stormglass_sim::settings::{SettingsError, Schema, SettingsTree, SettingsValue, TreeEntry, TreeNode};
+use stormglass_sim::settings::{
+    Schema, SettingsError, SettingsTree, SettingsValue, TreeEntry, TreeNode,
+};
 use stormglass_sim::time::Span;
 
 stormglass_sim::settings! {

@@ -13,7 +13,7 @@ use stormglass_format::scenario::Role;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedSet;
 
-use crate::checkers::checker::{Checker, RunDescription, Findings, FaultEffects, CheckedEvent};
+use crate::checkers::checker::{CheckedEvent, Checker, FaultEffects, Findings, RunDescription};
 use crate::checkers::finding::{Finding, Invariant, Subject, Violation, Witness};
 use crate::checkers::pending::UnfinishedRun;
 
@@ -117,7 +117,8 @@ impl LossProofs {
     /// Returns the proof that a run cannot finish: a quorum or the receiver's only log was
     /// destroyed.
     pub(crate) fn for_unfinished_run(&self, unfinished: &UnfinishedRun) -> Option<&LossProof> {
-        let receiver_fails = unfinished.crash_loop.is_some_and(|failing| failing.role == Role::Receiver);
+        let receiver_fails =
+            unfinished.crash_loop.is_some_and(|failing| failing.role == Role::Receiver);
         self.proofs.iter().find(|proof| match proof {
             LossProof::Quorum { .. } => true,
             // The receiver's log has no other copy.
@@ -128,7 +129,8 @@ impl LossProofs {
 
     /// Returns the proofs for the checkpoints that were declared unreadable.
     pub(crate) fn for_checkpoints(&self) -> Vec<LossProof> {
-        let proofs = self.unreadable.iter().filter_map(|(id, seen)| self.for_checkpoint(*id, *seen));
+        let proofs =
+            self.unreadable.iter().filter_map(|(id, seen)| self.for_checkpoint(*id, *seen));
         proofs.cloned().collect()
     }
 }

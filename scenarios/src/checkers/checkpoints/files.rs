@@ -16,7 +16,7 @@ use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::units::Bandwidth;
 
-use crate::checkers::checker::{Checker, RunDescription, Findings, ClusterSnapshot, CheckedEvent};
+use crate::checkers::checker::{CheckedEvent, Checker, ClusterSnapshot, Findings, RunDescription};
 use crate::checkers::finding::{ClusterFinding, Invariant, Subject, Witness};
 
 /// Time for the coordinator to order a copy, and for stores to read, send and sync it.
@@ -128,11 +128,13 @@ impl Checker for DurableFilesChecker {
         // must then be reported again. A coordinator affected by a fault may have lost the report,
         // and its successor may not be elected yet.
         self.reported_damage.retain(|(_, checkpoint, task, seen)| {
-            let healthy_since = snapshot.stores_healthy_since.max(snapshot.healthy_since(seen.node));
+            let healthy_since =
+                snapshot.stores_healthy_since.max(snapshot.healthy_since(seen.node));
             is_under_replicated(*checkpoint, *task) && seen.at >= healthy_since
         });
         for &(store, checkpoint, task, seen) in &self.reported_damage {
-            let waited = snapshot.now.since(seen.at.max(self.granted_at).max(snapshot.quorum_since));
+            let waited =
+                snapshot.now.since(seen.at.max(self.granted_at).max(snapshot.quorum_since));
             let max_wait = self.repair_delay + self.max_copy_time();
             if waited > max_wait {
                 let waited = max_wait;
@@ -166,7 +168,11 @@ impl DurableFilesChecker {
             + self.repair_delay
             + verify_time * (self.retained + 1)
             + self.max_copy_time();
-        let healthy_since = leader.at.max(self.granted_at).max(snapshot.quorum_since).max(snapshot.stores_healthy_since);
+        let healthy_since = leader
+            .at
+            .max(self.granted_at)
+            .max(snapshot.quorum_since)
+            .max(snapshot.stores_healthy_since);
         for (&(checkpoint, task), &since) in self.under_replicated.iter() {
             let waited = snapshot.now.since(since.max(healthy_since));
             if waited > max_wait {

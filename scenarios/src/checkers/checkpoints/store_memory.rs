@@ -12,7 +12,8 @@ use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
 use crate::checkers::checker::{
-    Checker, RunDescription, Findings, FaultEffects, ClusterSnapshot, CheckedEvent, AckerStatus, UploadStatus,
+    AckerStatus, CheckedEvent, Checker, ClusterSnapshot, FaultEffects, Findings, RunDescription,
+    UploadStatus,
 };
 use crate::checkers::finding::{ClusterFinding, Invariant, Subject};
 
@@ -98,7 +99,12 @@ impl MemoryChecker {
     }
 
     /// Checks that an acker tracks no more trees than its task has recently read records.
-    fn check_acker(&mut self, acker: &AckerStatus, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
+    fn check_acker(
+        &mut self,
+        acker: &AckerStatus,
+        snapshot: &ClusterSnapshot<'_>,
+        findings: &mut Findings,
+    ) {
         let AckerStatus { task, node, trees, records_read: read } = *acker;
         let (now, lifetime) = (snapshot.now, self.upper_bound(self.tree_lifetime));
         let samples = self.read_samples.entry(task).or_default();

@@ -11,7 +11,7 @@ use stormglass_engine::model::ids::CheckpointId;
 use stormglass_engine::observation::{AbortReason, Observation};
 use stormglass_sim::sorted::{SortedMap, SortedSet};
 
-use crate::checkers::checker::{Checker, RunDescription, CheckedEvent};
+use crate::checkers::checker::{CheckedEvent, Checker, RunDescription};
 use crate::checkers::finding::{Finding, Invariant, Subject};
 
 /// Checker of `tolerance`: counts checkpoint failures since the last success.
@@ -48,7 +48,8 @@ impl Checker for ToleranceChecker {
                         | AbortReason::Io
                         | AbortReason::Async
                 );
-                let is_checkpoint = self.kinds.get(&checkpoint).is_none_or(|kind| !kind.is_savepoint());
+                let is_checkpoint =
+                    self.kinds.get(&checkpoint).is_none_or(|kind| !kind.is_savepoint());
                 if is_counted && is_checkpoint {
                     self.failed.insert(checkpoint);
                 }

@@ -23,7 +23,7 @@ use stormglass_format::scenario::Role;
 use stormglass_sim::node::NodeId;
 
 use super::lookups::quorums_overlap;
-use crate::checkers::checker::{Checker, RunDescription, Findings, ClusterSnapshot, CheckedEvent};
+use crate::checkers::checker::{CheckedEvent, Checker, ClusterSnapshot, Findings, RunDescription};
 use crate::checkers::finding::{ClusterFinding, Invariant, Subject};
 
 const TABLE: Subject = Subject::Role(Role::Table);
@@ -158,7 +158,8 @@ impl Checker for TableUpdateChecker {
             }
             TableEvent::ConditionalWrite { request, table, key, from, to } => {
                 let row = self.registers.entry(RowKey { table, key }).or_default();
-                row.is_ambiguous |= row.predecessors.insert(to, from).is_some_and(|other| other != from);
+                row.is_ambiguous |=
+                    row.predecessors.insert(to, from).is_some_and(|other| other != from);
                 self.pending.insert((seen.node, request), row.latest_version);
             }
             TableEvent::ConditionalAnswer { request, table, key, value } => {
@@ -180,7 +181,11 @@ impl Checker for TableUpdateChecker {
 
     fn on_detail(&mut self, node: NodeId, detail: &Detail) {
         let &Detail::Increment { request, incarnation, counter, number } = detail else { return };
-        if self.applied_increments.insert((node, request), incarnation).is_some_and(|last| last != incarnation) {
+        if self
+            .applied_increments
+            .insert((node, request), incarnation)
+            .is_some_and(|last| last != incarnation)
+        {
             add(&mut self.counters.entry(counter).or_default().sent, number);
         }
     }
@@ -192,7 +197,8 @@ impl Checker for TableUpdateChecker {
             let mut complete_replicas = 0;
             for (node, rows) in &look.tables {
                 let timestamp_of = |row: &RowKey| rows.get(row).map(|cell| cell.written.timestamp);
-                let up_to_date = batch.iter().filter(|row| timestamp_of(row) >= Some(*timestamp)).count();
+                let up_to_date =
+                    batch.iter().filter(|row| timestamp_of(row) >= Some(*timestamp)).count();
                 complete_replicas += usize::from(up_to_date == batch.len());
                 let is_applied = batch.iter().any(|row| timestamp_of(row) == Some(*timestamp));
                 if is_applied && up_to_date < batch.len() && batch.is_disjoint(looked_up) {

@@ -14,10 +14,10 @@ use std::collections::BTreeMap;
 
 use stormglass_engine::model::ids::Partition;
 use stormglass_engine::observation::Observation;
-use stormglass_engine::observation::growing::GrowingFileEvent;
+use stormglass_engine::observation::hdfs::GrowingFileEvent;
 use stormglass_format::scenario::Role;
 
-use crate::checkers::checker::{Checker, RunDescription, CheckedEvent};
+use crate::checkers::checker::{CheckedEvent, Checker, RunDescription};
 use crate::checkers::finding::{ClusterFinding, Invariant, Subject};
 
 /// Tracks the lease and length of each partition's folder.

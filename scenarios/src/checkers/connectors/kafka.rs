@@ -10,7 +10,9 @@ use stormglass_format::scenario::Role;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 
-use crate::checkers::checker::{Checker, RunDescription, Findings, ClusterSnapshot, ReplicaStatus, CheckedEvent};
+use crate::checkers::checker::{
+    CheckedEvent, Checker, ClusterSnapshot, Findings, ReplicaStatus, RunDescription,
+};
 use crate::checkers::finding::{ClusterFinding, Invariant, Subject, Witness};
 
 /// Checker of partition leadership and replication among the brokers.
@@ -47,7 +49,11 @@ impl Checker for BrokerChecker {
                     && end < committed
                 {
                     let finding = ClusterFinding::CommittedMissing { partition, end, committed };
-                    seen.report(Subject::Role(Role::Broker), finding.for_process(broker), [witness]);
+                    seen.report(
+                        Subject::Role(Role::Broker),
+                        finding.for_process(broker),
+                        [witness],
+                    );
                 }
                 (partition, epoch)
             }
@@ -72,7 +78,11 @@ impl Checker for BrokerChecker {
                 && kept < committed
             {
                 let finding = ClusterFinding::ReplicaBehind { partition, kept, committed };
-                findings.report(Subject::Role(Role::Broker), finding.for_process(broker), [witness]);
+                findings.report(
+                    Subject::Role(Role::Broker),
+                    finding.for_process(broker),
+                    [witness],
+                );
             }
         }
     }

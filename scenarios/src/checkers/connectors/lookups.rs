@@ -26,7 +26,7 @@ use stormglass_sim::hash::fingerprint;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
-use crate::checkers::checker::{Checker, RunDescription, Findings, ClusterSnapshot, CheckedEvent};
+use crate::checkers::checker::{CheckedEvent, Checker, ClusterSnapshot, Findings, RunDescription};
 use crate::checkers::finding::{ClusterFinding, Invariant, Subject};
 use crate::oracle::dataflow::Dataflow;
 
@@ -145,14 +145,19 @@ impl Checker for TableChecker {
                 let stored = rows.get(row).map(|cell| cell.written.timestamp);
                 if waited >= self.max_replica_lag && stored < Some(*timestamp) {
                     let RowKey { table, key } = *row;
-                    let what = ClusterFinding::RowNotReplicated { table, key, waited }.for_process(*node);
+                    let what =
+                        ClusterFinding::RowNotReplicated { table, key, waited }.for_process(*node);
                     findings.report(Subject::Role(Role::Table), what, []);
                 }
             }
             let is_unknown = |(row, cell): &(&RowKey, &StoredCell)| {
                 !row.is_internal()
                     && !self.conditional.contains(row)
-                    && !self.written.contains(&(**row, cell.written.timestamp, value_fingerprint(cell)))
+                    && !self.written.contains(&(
+                        **row,
+                        cell.written.timestamp,
+                        value_fingerprint(cell),
+                    ))
             };
             if let Some((&RowKey { table, key }, _)) = rows.iter().find(is_unknown) {
                 let what = ClusterFinding::RowInvented { table, key }.for_process(*node);

@@ -15,7 +15,7 @@ use stormglass_engine::observation::Observation;
 use stormglass_format::scenario::{Medium, Role};
 use stormglass_sim::node::NodeId;
 
-use crate::checkers::checker::{Checker, RunDescription, Findings, CheckedEvent};
+use crate::checkers::checker::{CheckedEvent, Checker, Findings, RunDescription};
 use crate::checkers::finding::{ClusterFinding, Invariant, Subject};
 use crate::outcome::{CheckKind, Skipped};
 
@@ -89,7 +89,8 @@ impl DatabaseViewChecker {
         if self.writers.is_empty() {
             return;
         }
-        findings.record_check(CheckKind::View, is_complete.then_some(()).ok_or(Skipped::Unfinished));
+        findings
+            .record_check(CheckKind::View, is_complete.then_some(()).ok_or(Skipped::Unfinished));
         let keys: BTreeSet<&u64> = self.tables.keys().chain(self.copy.keys()).collect();
         let differs = |key: &&&u64| self.tables.get(**key) != self.copy.get(**key);
         let rows = keys.iter().filter(differs).count() as u64;

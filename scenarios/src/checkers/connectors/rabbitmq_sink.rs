@@ -14,7 +14,7 @@ use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::queue::QueueBrokerEvent;
 use stormglass_format::scenario::Role;
 
-use crate::checkers::checker::{Checker, RunDescription, CheckedEvent};
+use crate::checkers::checker::{CheckedEvent, Checker, RunDescription};
 use crate::checkers::finding::{ClusterFinding, Invariant, Subject};
 use crate::oracle::dataflow::Dataflow;
 
@@ -66,7 +66,9 @@ impl Checker for OutputQueueChecker {
             Observation::Queue(QueueBrokerEvent::Found { task, root, child }) => {
                 (task, root, child, &mut self.recovered)
             }
-            Observation::Queue(QueueBrokerEvent::Recovered { .. }) => return self.on_recovered(event),
+            Observation::Queue(QueueBrokerEvent::Recovered { .. }) => {
+                return self.on_recovered(event);
+            }
             _ => return,
         };
         let Some(component) = self.dataflow.component(task) else { return };
@@ -147,7 +149,8 @@ mod tests {
             let root = root(offset);
             Observation::Appended { task: SINK, generation, root, child, print }
         };
-        let survived = Observation::Queue(QueueBrokerEvent::Found { task: SINK, root: root(0), child });
+        let survived =
+            Observation::Queue(QueueBrokerEvent::Found { task: SINK, root: root(0), child });
         let recovered = |messages| Observation::Queue(QueueBrokerEvent::Recovered { messages });
         let assert_finding = |found: Option<Finding>, name| {
             let name_of = |finding: Finding| match finding {
@@ -156,12 +159,18 @@ mod tests {
             };
             assert_eq!(found.map(name_of), name);
         };
-        assert_finding(first_finding(false, &[appended(0), appended(0), survived, survived, recovered(2)]), None);
+        assert_finding(
+            first_finding(false, &[appended(0), appended(0), survived, survived, recovered(2)]),
+            None,
+        );
         assert_finding(first_finding(true, &[appended(0), survived, recovered(1)]), None);
         assert_finding(first_finding(false, &[appended(1)]), Some("message-invented"));
         assert_finding(first_finding(true, &[appended(0), appended(0)]), Some("message-repeated"));
         assert_finding(first_finding(true, &[survived, survived]), Some("message-repeated"));
-        assert_finding(first_finding(false, &[appended(0), appended(0), survived, recovered(1)]), Some("message-lost"));
+        assert_finding(
+            first_finding(false, &[appended(0), appended(0), survived, recovered(1)]),
+            Some("message-lost"),
+        );
         assert_finding(first_finding(false, &[appended(0), recovered(0)]), Some("message-lost"));
     }
 }

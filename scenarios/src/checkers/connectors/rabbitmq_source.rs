@@ -20,7 +20,7 @@ use stormglass_engine::observation::{Observation, Resource};
 use stormglass_format::scenario::{Medium, Role};
 use stormglass_sim::time::Instant;
 
-use crate::checkers::checker::{Checker, RunDescription, CheckedEvent};
+use crate::checkers::checker::{CheckedEvent, Checker, RunDescription};
 use crate::checkers::finding::{ClusterFinding, Invariant, Subject};
 
 /// Models the input queue of each spout.
@@ -54,14 +54,18 @@ impl Checker for InputQueueChecker {
             let components = run.dataflow.topology.components().iter();
             for spout in components.filter(|of| matches!(of.kind, ComponentKind::Spout(_))) {
                 let partitions = (0..log.partitions.len() as u16).map(Partition);
-                let assigned = partitions.filter(|partition| spout.partitions.contains(&partition.0));
+                let assigned =
+                    partitions.filter(|partition| spout.partitions.contains(&partition.0));
                 let waiting = assigned.flat_map(|partition| {
                     let records = log.partitions[usize::from(partition.0)].records();
                     let root_at = move |offset| Root::new(partition, offset);
                     (0..).map(root_at).zip(records).map(|(root, record)| (record.arrival, root))
                 });
                 let (unacked, settled, done) = (BTreeMap::new(), BTreeSet::new(), BTreeSet::new());
-                queues.insert(spout.id, QueueState { waiting: waiting.collect(), unacked, settled, done });
+                queues.insert(
+                    spout.id,
+                    QueueState { waiting: waiting.collect(), unacked, settled, done },
+                );
             }
         }
         InputQueueChecker { settings, log, queues, component_of: run.dataflow.component_of.clone() }
@@ -76,7 +80,8 @@ impl Checker for InputQueueChecker {
                 self.requeue(component, root);
             }
             Observation::Queue(
-                QueueBrokerEvent::Acknowledged { component, root } | QueueBrokerEvent::Died { component, root, .. },
+                QueueBrokerEvent::Acknowledged { component, root }
+                | QueueBrokerEvent::Died { component, root, .. },
             ) => {
                 let arrival_key = self.arrival_key(root);
                 if let Some(queue) = self.queues.get_mut(&component) {
@@ -126,7 +131,13 @@ impl InputQueueChecker {
         }
     }
 
-    fn on_delivered(&mut self, task: TaskId, root: Root, returns: u32, event: &mut CheckedEvent<'_>) {
+    fn on_delivered(
+        &mut self,
+        task: TaskId,
+        root: Root,
+        returns: u32,
+        event: &mut CheckedEvent<'_>,
+    ) {
         let (arrival_key, broker) = (self.arrival_key(root), Subject::Role(Role::Broker));
         let component = ComponentId(self.component_of[usize::from(task.0)]);
         let Some(queue) = self.queues.get_mut(&component) else { return };
@@ -135,7 +146,8 @@ impl InputQueueChecker {
             return event.report(broker, finding, []);
         }
         let must_be_oldest = self.settings.kind == QueueKind::Classic || returns == 0;
-        let next = queue.waiting.first().filter(|next| must_be_oldest && **next != arrival_key).copied();
+        let next =
+            queue.waiting.first().filter(|next| must_be_oldest && **next != arrival_key).copied();
         if let Some((_, next)) = next {
             let finding = ClusterFinding::OutOfTurn { task, root, next }.for_process(event.node);
             event.report(broker.clone(), finding, []);
@@ -143,7 +155,8 @@ impl InputQueueChecker {
         queue.waiting.remove(&arrival_key);
         let other = queue.unacked.values().find(|other| **other != task).copied();
         if let Some(other) = other.filter(|_| self.settings.single_active_consumer) {
-            let finding = ClusterFinding::TwoActiveReaders { task, other, root }.for_process(event.node);
+            let finding =
+                ClusterFinding::TwoActiveReaders { task, other, root }.for_process(event.node);
             event.report(broker, finding, []);
         }
         queue.unacked.insert(root, task);

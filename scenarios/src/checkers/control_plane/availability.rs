@@ -11,7 +11,7 @@ use stormglass_engine::raft::{Index, RaftPoint};
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
-use crate::checkers::checker::{Checker, RunDescription, Findings, ClusterSnapshot, CheckedEvent};
+use crate::checkers::checker::{CheckedEvent, Checker, ClusterSnapshot, Findings, RunDescription};
 use crate::checkers::finding::{ClusterFinding, Invariant, Subject, Witness};
 
 /// Time allowed for a client to try the coordinators in turn until it finds the leader.
@@ -34,7 +34,12 @@ impl Checker for AvailabilityChecker {
     fn new(run: &RunDescription) -> Self {
         let timeout = run.scenario.raft.election_timeout.max;
         let (committed, campaigned) = (Default::default(), Instant::ZERO);
-        AvailabilityChecker { timeout, last_commit: committed, last_campaign: campaigned, pending: SortedMap::new() }
+        AvailabilityChecker {
+            timeout,
+            last_commit: committed,
+            last_campaign: campaigned,
+            pending: SortedMap::new(),
+        }
     }
 
     fn on_observation(&mut self, seen: &mut CheckedEvent<'_>) {
@@ -56,13 +61,16 @@ impl Checker for AvailabilityChecker {
     fn on_cluster_snapshot(&mut self, look: &ClusterSnapshot<'_>, findings: &mut Findings) {
         // A client that was hit by a fault may have lost its request.
         let is_waiting = |asked: &&Witness| look.healthy_since(asked.node) < asked.at;
-        let Some(oldest) = self.pending.values().filter(is_waiting).min_by_key(|asked| asked.at) else {
+        let Some(oldest) = self.pending.values().filter(is_waiting).min_by_key(|asked| asked.at)
+        else {
             return;
         };
         let since = oldest.at.max(self.last_commit.1).max(look.quorum_since);
         let waited = look.now.since(since);
         let since_campaign = look.now.since(since.max(self.last_campaign));
-        if since_campaign > self.timeout * 3 + LEADER_SEARCH || waited > self.timeout * 10 + LEADER_SEARCH {
+        if since_campaign > self.timeout * 3 + LEADER_SEARCH
+            || waited > self.timeout * 10 + LEADER_SEARCH
+        {
             let finding = ClusterFinding::NothingCommitted { waited }.for_process(oldest.node);
             findings.report(Subject::COORDINATOR, finding, [*oldest]);
         }

@@ -9,7 +9,7 @@ use stormglass_engine::model::ids::{Generation, TaskId};
 use stormglass_engine::observation::Observation;
 use stormglass_sim::time::{Instant, Span};
 
-use crate::checkers::checker::{Checker, RunDescription, Findings, ClusterSnapshot, CheckedEvent};
+use crate::checkers::checker::{CheckedEvent, Checker, ClusterSnapshot, Findings, RunDescription};
 use crate::checkers::finding::{ClusterFinding, Invariant, Subject, Witness};
 
 /// Fault-free time that workers get to finish the work that they have requested or begun.
@@ -30,7 +30,12 @@ impl Checker for ActivityChecker {
     const INVARIANTS: &[Invariant] = &[Invariant::Inactive];
 
     fn new(_: &RunDescription) -> Self {
-        ActivityChecker { inactive: None, killed_at: None, forbidden_execution: None, last_checked: Instant::ZERO }
+        ActivityChecker {
+            inactive: None,
+            killed_at: None,
+            forbidden_execution: None,
+            last_checked: Instant::ZERO,
+        }
     }
 
     fn on_observation(&mut self, seen: &mut CheckedEvent<'_>) {

@@ -13,7 +13,7 @@ use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
 
-use crate::checkers::checker::{Checker, RunDescription, FaultEffects, CheckedEvent};
+use crate::checkers::checker::{CheckedEvent, Checker, FaultEffects, RunDescription};
 use crate::checkers::finding::{ClusterFinding, Finding, Invariant, Subject, Witness};
 
 /// Checker of `fair-suspicion`.

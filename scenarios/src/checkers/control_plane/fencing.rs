@@ -22,7 +22,7 @@ use stormglass_format::scenario::{Medium, Scenario};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 
-use crate::checkers::checker::{Checker, RunDescription, CheckedEvent};
+use crate::checkers::checker::{CheckedEvent, Checker, RunDescription};
 use crate::checkers::finding::{Finding, Invariant, Subject, Witness};
 use crate::oracle::dataflow::Dataflow;
 
@@ -145,8 +145,8 @@ impl FencingChecker {
         };
         let is_replicated =
             resource == Resource::Store || resource == Resource::Broker && self.brokers > 1;
-        let is_unfenced =
-            is_replicated && self.fences.iter().find(is_own_fence).is_none_or(|fence| fence.2 <= generation);
+        let is_unfenced = is_replicated
+            && self.fences.iter().find(is_own_fence).is_none_or(|fence| fence.2 <= generation);
         // A deposed leader is harmless too, because it cannot complete a checkpoint.
         let deposed = resource == Resource::Checkpoints
             && self.leader.is_some_and(|leader| leader != event.node);

@@ -8,7 +8,7 @@ use stormglass_format::scenario::Role;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 
-use crate::checkers::checker::{Checker, RunDescription, CheckedEvent};
+use crate::checkers::checker::{CheckedEvent, Checker, RunDescription};
 use crate::checkers::finding::{ClusterFinding, Invariant, Subject, Witness};
 
 /// Tracks the newest leader that each worker has followed in its current incarnation.
@@ -29,7 +29,8 @@ impl Checker for LeaderTermChecker {
             Observation::WorkerStarted { node, .. } => drop(self.newest.remove(&node)),
             Observation::Follows { term } => match self.newest.get(&event.node).copied() {
                 Some((newer, before)) if term < newer => {
-                    let finding = ClusterFinding::FollowsOldLeader { term, newer }.for_process(event.node);
+                    let finding =
+                        ClusterFinding::FollowsOldLeader { term, newer }.for_process(event.node);
                     event.report(Subject::Role(Role::Worker), finding, [before]);
                 }
                 _ => drop(self.newest.insert(event.node, (term, **event))),

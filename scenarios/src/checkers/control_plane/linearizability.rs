@@ -9,11 +9,11 @@
 
 use std::collections::BTreeMap;
 
-use stormglass_engine::observation::{RegisterOp, Observation, OperationId};
+use stormglass_engine::observation::{Observation, OperationId, RegisterOp};
 use stormglass_format::scenario::Role;
 use stormglass_sim::time::Instant;
 
-use crate::checkers::checker::{Checker, RunDescription, Findings, CheckedEvent};
+use crate::checkers::checker::{CheckedEvent, Checker, Findings, RunDescription};
 use crate::checkers::finding;
 use crate::checkers::finding::{Finding, Invariant, Subject, Violation, Witness};
 use crate::outcome::Why;
@@ -22,7 +22,7 @@ mod search;
 #[cfg(test)]
 mod tests;
 
-use search::{SearchResult, Op, search};
+use search::{Op, SearchResult, search};
 
 /// Subject of all violations: the clients, whose observations contradict each other.
 const CLIENT: Subject = Subject::Role(Role::Client);
@@ -208,7 +208,11 @@ fn minimize(calls: &[RecordedCall], at: usize) -> Contradiction {
     Contradiction { ops: replied.map(|(at, _)| at).collect(), start, culprit: at }
 }
 
-fn describe(register: u16, calls: &[RecordedCall], contradiction: &Contradiction) -> (Finding, Vec<Witness>) {
+fn describe(
+    register: u16,
+    calls: &[RecordedCall],
+    contradiction: &Contradiction,
+) -> (Finding, Vec<Witness>) {
     let mut listed: Vec<&RecordedCall> = contradiction.ops.iter().map(|at| &calls[*at]).collect();
     listed.sort_by_key(|asked| asked.op.invoked);
     let surplus = listed.len().saturating_sub(MAX_LISTED);

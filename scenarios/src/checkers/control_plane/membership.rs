@@ -5,7 +5,7 @@
 
 use stormglass_format::scenario::Role;
 
-use crate::checkers::checker::{Checker, RunDescription, Findings, ClusterSnapshot, CheckedEvent};
+use crate::checkers::checker::{CheckedEvent, Checker, ClusterSnapshot, Findings, RunDescription};
 use crate::checkers::finding::{ClusterFinding, Invariant, Subject};
 
 #[derive(Clone, Debug)]

@@ -11,7 +11,9 @@ use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
 
-use crate::checkers::checker::{Checker, RunDescription, Findings, FaultEffects, ClusterSnapshot, CheckedEvent};
+use crate::checkers::checker::{
+    CheckedEvent, Checker, ClusterSnapshot, FaultEffects, Findings, RunDescription,
+};
 use crate::checkers::finding::{ClusterFinding, Invariant, Subject, Witness};
 
 /// Allowance for in-flight messages and a busy coordinator.

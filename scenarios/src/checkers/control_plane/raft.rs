@@ -16,19 +16,19 @@ use stormglass_sim::hash::Mixer;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 
-use crate::checkers::checker::{Checker, RunDescription, Findings, ClusterSnapshot, CheckedEvent};
+use crate::checkers::checker::{CheckedEvent, Checker, ClusterSnapshot, Findings, RunDescription};
 use crate::checkers::finding::{Invariant, LogEntry, RaftFinding, Subject, Witness};
 
 mod durable;
 mod log;
-mod machine;
+mod state_machine;
 #[cfg(test)]
 mod tests;
 mod votes;
 
 use durable::LeaderCommit;
-use log::{TermLog, PossibleLogs};
-use machine::{AppliedEntries, ApplyProgress};
+use log::{PossibleLogs, TermLog};
+use state_machine::{AppliedEntries, ApplyProgress};
 use votes::Votes;
 
 /// Models the logs, votes and commits of all replicas.
@@ -115,7 +115,8 @@ impl Checker for RaftChecker {
         for &(node, used) in &snapshot.memberships {
             if let Some(newest) = self.membership(node).filter(|newest| *newest != used) {
                 let ((voters, joint), (expected, expected_joint)) = (used, newest);
-                let finding = RaftFinding::OtherMembership { voters, joint, expected, expected_joint };
+                let finding =
+                    RaftFinding::OtherMembership { voters, joint, expected, expected_joint };
                 findings.report(Subject::COORDINATOR, finding.for_replica(node), []);
             }
         }
@@ -171,7 +172,12 @@ impl RaftChecker {
         }
     }
 
-    fn on_membership_changed(&mut self, index: Index, membership: (u16, bool), event: &mut CheckedEvent<'_>) {
+    fn on_membership_changed(
+        &mut self,
+        index: Index,
+        membership: (u16, bool),
+        event: &mut CheckedEvent<'_>,
+    ) {
         let replica = self.replicas.entry(event.node).or_default();
         let term = match index {
             Index(0) => Some(Term(0)),
@@ -207,7 +213,8 @@ impl RaftChecker {
         let previous_last = replica.logs.last_index();
         if !replica.logs.on_recovered(last) && !replica.is_untracked {
             replica.is_untracked = true;
-            let finding = RaftFinding::LogTruncated { found: last, expected: previous_last }.for_replica(event.node);
+            let finding = RaftFinding::LogTruncated { found: last, expected: previous_last }
+                .for_replica(event.node);
             event.report(Subject::COORDINATOR, finding, []);
         }
     }
@@ -220,16 +227,25 @@ impl RaftChecker {
 
     fn on_elected(&mut self, term: Term, event: &mut CheckedEvent<'_>) {
         if let Some(other) = self.elections.get(&term).map(|election| election.witness) {
-            let finding = RaftFinding::TwoLeaders { term, rival: other.node }.for_replica(event.node);
+            let finding =
+                RaftFinding::TwoLeaders { term, rival: other.node }.for_replica(event.node);
             event.report(Subject::COORDINATOR, finding, [other]);
         }
         self.check_election_quorum(term, event);
         let replica = self.replicas.entry(event.node).or_default();
         replica.leader_term = Some(term);
         let Replica { logs, is_untracked: lost, .. } = replica.clone();
-        self.elections.entry(term).or_insert(Election { witness: **event, logs, is_untracked: lost });
-        let earlier =
-            self.commit_by_term.iter().filter(|(told, _)| **told < term).map(|(_, index)| *index).max();
+        self.elections.entry(term).or_insert(Election {
+            witness: **event,
+            logs,
+            is_untracked: lost,
+        });
+        let earlier = self
+            .commit_by_term
+            .iter()
+            .filter(|(told, _)| **told < term)
+            .map(|(_, index)| *index)
+            .max();
         if let Some(upto) = earlier {
             self.check_leader_completeness(term, upto, event);
         }
@@ -245,8 +261,8 @@ impl RaftChecker {
             let quorum = usize::from(members / 2 + 1);
             if voters.len() < quorum {
                 let (replica, votes) = (event.node, voters.len() as u64);
-                let finding =
-                    RaftFinding::ElectedWithoutQuorum { term, votes, voters: members }.for_replica(replica);
+                let finding = RaftFinding::ElectedWithoutQuorum { term, votes, voters: members }
+                    .for_replica(replica);
                 event.report(Subject::COORDINATOR, finding, []);
             } else if voters.len() == quorum && !joint {
                 needed_voters = voters;
@@ -273,7 +289,9 @@ impl RaftChecker {
 
     /// Checks that the leader of `term` was elected with all committed entries up to `upto`.
     fn check_leader_completeness(&mut self, term: Term, upto: Index, event: &mut CheckedEvent<'_>) {
-        let Some(election) = self.elections.get_mut(&term).filter(|e| !e.is_untracked) else { return };
+        let Some(election) = self.elections.get_mut(&term).filter(|e| !e.is_untracked) else {
+            return;
+        };
         let has_all = |log: &TermLog| log.first_mismatch(&self.committed, upto).is_none();
         if election.logs.retain(has_all) {
             return;
@@ -286,7 +304,8 @@ impl RaftChecker {
         let mut committers = self.commit_by_term.iter().filter(|(t, i)| **t < term && **i >= index);
         let commit_term = committers.next().map_or(entry_term, |(teller, _)| *teller);
         let entry = LogEntry { index, term: entry_term };
-        let finding = RaftFinding::LeaderLacksEntry { term, entry, committed_in: commit_term }.for_replica(leader);
+        let finding = RaftFinding::LeaderLacksEntry { term, entry, committed_in: commit_term }
+            .for_replica(leader);
         let mut events: Vec<Witness> =
             self.entries.get(&(index, entry_term)).map(|known| known.witness).into_iter().collect();
         events.push(elected);
@@ -341,7 +360,11 @@ impl RaftChecker {
         }
     }
 
-    fn on_appended(&mut self, (index, term, fingerprint): (Index, Term, u64), event: &mut CheckedEvent<'_>) {
+    fn on_appended(
+        &mut self,
+        (index, term, fingerprint): (Index, Term, u64),
+        event: &mut CheckedEvent<'_>,
+    ) {
         let node = event.node;
         let replica = self.replicas.entry(node).or_default();
         if replica.is_untracked {
@@ -425,7 +448,11 @@ impl RaftChecker {
         }
     }
 
-    fn on_applied(&mut self, (index, term, fingerprint): (Index, Term, u64), event: &mut CheckedEvent<'_>) {
+    fn on_applied(
+        &mut self,
+        (index, term, fingerprint): (Index, Term, u64),
+        event: &mut CheckedEvent<'_>,
+    ) {
         let (replica, entry) = (event.node, LogEntry { index, term });
         let known = self.entries.get(&(index, term));
         let violation = match self.committed.term_at(index) {

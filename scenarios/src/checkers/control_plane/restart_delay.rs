@@ -13,7 +13,7 @@ use stormglass_engine::observation::Observation;
 use stormglass_sim::time::{Instant, Span};
 
 use super::false_suspicion::is_early;
-use crate::checkers::checker::{Checker, RunDescription, FaultEffects, CheckedEvent};
+use crate::checkers::checker::{CheckedEvent, Checker, FaultEffects, RunDescription};
 use crate::checkers::finding::{ClusterFinding, Invariant, Name, Subject, Witness};
 use crate::outcome::Why;
 
@@ -152,7 +152,11 @@ impl RestartStrategyChecker {
     }
 
     /// Returns the decisions that the strategy allows for a failure between `from` and `to`.
-    fn allowed_decisions(&self, strategy: &RestartStrategy, (from, to): (Instant, Instant)) -> Vec<AllowedDecision> {
+    fn allowed_decisions(
+        &self,
+        strategy: &RestartStrategy,
+        (from, to): (Instant, Instant),
+    ) -> Vec<AllowedDecision> {
         let slack = SLACK + self.clock_offset;
         let slack = slack + to.since(Instant::ZERO).scale(self.clock_ppm.into(), 1_000_000);
         // Minimum and maximum time since an event that happened between two instants.
@@ -162,10 +166,12 @@ impl RestartStrategyChecker {
         };
         let numbers = self.possible_counts.iter().map(|number| number + 1);
         match *strategy {
-            RestartStrategy::NoRestart {} => vec![AllowedDecision { failure_count: 1, delay: None }],
-            RestartStrategy::FixedDelay { attempts, delay } => {
-                numbers.map(|n| AllowedDecision::limited(n, Some(attempts), (delay, delay))).collect()
+            RestartStrategy::NoRestart {} => {
+                vec![AllowedDecision { failure_count: 1, delay: None }]
             }
+            RestartStrategy::FixedDelay { attempts, delay } => numbers
+                .map(|n| AllowedDecision::limited(n, Some(attempts), (delay, delay)))
+                .collect(),
             RestartStrategy::FailureRate {
                 max_failures_per_interval: most,
                 failure_rate_interval: interval,

@@ -9,7 +9,7 @@ use stormglass_engine::coordinator::schedule::Scheduler;
 use stormglass_engine::observation::Observation;
 use stormglass_sim::time::Instant;
 
-use crate::checkers::checker::{Checker, RunDescription, CheckedEvent};
+use crate::checkers::checker::{CheckedEvent, Checker, RunDescription};
 use crate::checkers::finding::{ClusterFinding, Invariant, Subject};
 
 /// Tracks the reasons for a restart since the last generation was granted.
@@ -45,8 +45,13 @@ impl Checker for RestartReasonChecker {
             | Observation::Leads { .. } => self.has_reason = true,
             Observation::Granted { generation, workers, .. } => {
                 let spreads = self.may_spread && workers > self.workers;
-                if !self.has_reason && !spreads && !self.is_load_based && !self.take_request(event.at) {
-                    let finding = ClusterFinding::RestartedInVain { generation }.for_process(event.node);
+                if !self.has_reason
+                    && !spreads
+                    && !self.is_load_based
+                    && !self.take_request(event.at)
+                {
+                    let finding =
+                        ClusterFinding::RestartedInVain { generation }.for_process(event.node);
                     event.report(Subject::COORDINATOR, finding, []);
                 }
                 (self.has_reason, self.workers) = (false, workers);

@@ -10,7 +10,7 @@ use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
 
-use crate::checkers::checker::{Checker, RunDescription, CheckedEvent};
+use crate::checkers::checker::{CheckedEvent, Checker, RunDescription};
 use crate::checkers::finding::{Finding, Invariant, Subject, Witness};
 
 /// Maximum time for which a connected worker may claim old tasks.
@@ -64,8 +64,10 @@ impl SingleOwnerChecker {
         else {
             return;
         };
-        let claim =
-            self.claims.entry((node, generation)).or_insert(Claim { first: **event, last: **event });
+        let claim = self
+            .claims
+            .entry((node, generation))
+            .or_insert(Claim { first: **event, last: **event });
         // After a gap in the heartbeats, this may be a new incarnation of the worker.
         if event.at.since(claim.last.at) > self.heartbeat_timeout {
             claim.first = **event;

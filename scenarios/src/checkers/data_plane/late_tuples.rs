@@ -28,7 +28,10 @@ impl LateReports {
 }
 
 /// Returns the records with late tuples, once per bolt, and the number of distinct records.
-pub(crate) fn late_records(entries: &[LateEntry], name: impl Fn(Root) -> String) -> (Vec<LateRecord>, u64) {
+pub(crate) fn late_records(
+    entries: &[LateEntry],
+    name: impl Fn(Root) -> String,
+) -> (Vec<LateRecord>, u64) {
     let (mut listed, mut roots, mut records) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
     for (root, tuple) in entries.iter().map(|late| &**late) {
         if tuple.kind != LateKind::Note && listed.insert((&tuple.bolt, *root)) {

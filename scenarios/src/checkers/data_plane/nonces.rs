@@ -11,7 +11,7 @@ use stormglass_engine::observation::wire::WireEvent;
 use stormglass_format::scenario::Role;
 use stormglass_sim::node::NodeId;
 
-use crate::checkers::checker::{Checker, RunDescription, CheckedEvent};
+use crate::checkers::checker::{CheckedEvent, Checker, RunDescription};
 use crate::checkers::finding::{ClusterFinding, Invariant, Subject, Witness};
 
 /// Checker of `unique-nonces`.
@@ -29,7 +29,8 @@ impl Checker for NonceChecker {
     }
 
     fn on_observation(&mut self, seen: &mut CheckedEvent<'_>) {
-        let Observation::Wire(WireEvent::Sealed { nonce_life: life, count }) = seen.observation else {
+        let Observation::Wire(WireEvent::Sealed { nonce_life: life, count }) = seen.observation
+        else {
             return;
         };
         match self.last.get(&(seen.node, life)).copied() {

@@ -16,7 +16,7 @@ use stormglass_format::scenario::Role;
 use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 
-use crate::checkers::checker::{Checker, RunDescription, CheckedEvent};
+use crate::checkers::checker::{CheckedEvent, Checker, RunDescription};
 use crate::checkers::finding::{Finding, Invariant, Subject, Witness};
 use crate::oracle::dataflow::Dataflow;
 
@@ -61,7 +61,8 @@ impl Checker for QueryChecker {
             }
             Observation::QueryAnswered { operation, question, generation, row } => {
                 let replies = self.replies.get(&(operation.client, question)).into_iter().flatten();
-                let is_match = |reply: &&OwnerReply| (reply.generation, reply.row) == (generation, row);
+                let is_match =
+                    |reply: &&OwnerReply| (reply.generation, reply.row) == (generation, row);
                 check_result(replies.into_iter().find(is_match).copied(), generation, event);
                 self.drop_replies(operation.client);
             }

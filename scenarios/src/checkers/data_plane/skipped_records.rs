@@ -21,7 +21,7 @@ use stormglass_sim::node::NodeId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
-use crate::checkers::checker::{Checker, RunDescription, FaultEffects, CheckedEvent};
+use crate::checkers::checker::{CheckedEvent, Checker, FaultEffects, RunDescription};
 use crate::checkers::finding::{Finding, Invariant, Name, Subject, UserText};
 use crate::checkers::pending::Pending;
 use crate::oracle::dataflow::Dataflow;
@@ -146,27 +146,33 @@ impl PoisonInputChecker {
     fn is_permanent(&self, component: &Component, failure: &RepeatedError) -> bool {
         let (dataflow, log) = (&self.dataflow, &self.log);
         let same_error = Some((usize::from(component.id.0), failure.error.clone()));
-        let fails_in_isolation = || failure.root.is_some_and(|root| fails_alone(dataflow, log, root) == same_error);
+        let fails_in_isolation =
+            || failure.root.is_some_and(|root| fails_alone(dataflow, log, root) == same_error);
         if !dataflow.upstream(component).chain([component]).any(Component::has_state) {
             return fails_in_isolation();
         }
         let stuck = failure.root.is_none_or(|root| {
-            self.failures.get(&(component.id, root)).is_some_and(|(times, _)| *times >= PERMANENT_AFTER)
+            self.failures
+                .get(&(component.id, root))
+                .is_some_and(|(times, _)| *times >= PERMANENT_AFTER)
         });
         // Evaluate the whole input at most once per doubling of the failure count.
         let fails_on_whole_input = || {
             let is_due = failure.times == PERMANENT_AFTER || failure.times.is_power_of_two();
-            let is_same_component = |(at, _): (usize, ComponentError)| at == usize::from(component.id.0);
+            let is_same_component =
+                |(at, _): (usize, ComponentError)| at == usize::from(component.id.0);
             is_due && fails_on_input(dataflow, log).is_some_and(is_same_component)
         };
-        failure.times >= PERMANENT_AFTER && (fails_in_isolation() || stuck && fails_on_whole_input())
+        failure.times >= PERMANENT_AFTER
+            && (fails_in_isolation() || stuck && fails_on_whole_input())
     }
 
     fn failure_reason(&self, component: ComponentId, failure: &RepeatedError) -> Why {
         let error = UserText::from(&failure.error);
         let Some(root) = failure.root else { return Why::BoltFails { component, error } };
         let (topic, partition) = self.dataflow.topology.topic_of(root.partition());
-        let (topic, offset, text) = (Name(topic.to_string()), root.offset(), self.text_prefix(root));
+        let (topic, offset, text) =
+            (Name(topic.to_string()), root.offset(), self.text_prefix(root));
         Why::RecordFails { root, component, topic, partition, offset, text: UserText(text), error }
     }
 
@@ -197,7 +203,8 @@ impl PoisonInputChecker {
                 *known = start.max(*known);
                 let first_retained = self.first_retained(partition, event.at);
                 if start > first_retained {
-                    let finding = Finding::DroppedEarly { root: Root::new(partition, first_retained) };
+                    let finding =
+                        Finding::DroppedEarly { root: Root::new(partition, first_retained) };
                     event.report(BROKER, finding, []);
                 }
             }
@@ -239,7 +246,9 @@ impl PoisonInputChecker {
     /// Returns the input problem that keeps the run from finishing, if there is one. `committed`
     /// returns the offset that completed checkpoints have reached in a partition.
     pub(crate) fn pending(&self, committed: impl Fn(Partition) -> u64) -> Option<Pending> {
-        if let Some(&(next, start)) = self.lost.values().find(|(next, _)| is_uncommitted(*next, &committed)) {
+        if let Some(&(next, start)) =
+            self.lost.values().find(|(next, _)| is_uncommitted(*next, &committed))
+        {
             return Some(Pending::RecordsGone { next, records: start - next.offset() });
         }
         let ((component, root), times) = self.poison_record()?;
@@ -270,7 +279,9 @@ impl PoisonInputChecker {
 
     /// Returns the reason why the run cannot finish, if it is proved.
     pub(crate) fn proof(&self, committed: impl Fn(Partition) -> u64) -> Option<Unjudged> {
-        if let Some(&(next, start)) = self.lost.values().find(|(next, _)| is_uncommitted(*next, &committed)) {
+        if let Some(&(next, start)) =
+            self.lost.values().find(|(next, _)| is_uncommitted(*next, &committed))
+        {
             let last = Root::new(next.partition(), start - 1);
             let on_request = self.truncated.get(&next.partition()) >= Some(&start);
             let retention = self.retention.filter(|_| !on_request);

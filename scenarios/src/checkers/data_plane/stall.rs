@@ -12,7 +12,7 @@ use stormglass_engine::observation::{CheckpointStep, Observation};
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
-use crate::checkers::checker::{Checker, RunDescription, Findings, ClusterSnapshot, CheckedEvent};
+use crate::checkers::checker::{CheckedEvent, Checker, ClusterSnapshot, Findings, RunDescription};
 use crate::checkers::finding::{ClusterFinding, Invariant, Subject, Witness};
 
 /// Maximum time without any execution after broken connections have timed out, not counting the
@@ -99,10 +99,18 @@ impl Checker for StallChecker {
 
 impl StallChecker {
     /// Reports runnable tasks that have executed nothing for too long.
-    fn check_tasks(&mut self, running: Witness, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
+    fn check_tasks(
+        &mut self,
+        running: Witness,
+        snapshot: &ClusterSnapshot<'_>,
+        findings: &mut Findings,
+    ) {
         let before = std::mem::take(&mut self.runnable);
-        for runnable in snapshot.runnable.iter().filter(|free| !self.aligning.contains_key(&free.task)) {
-            let unchanged = before.get(&runnable.task).filter(|(executed, _)| *executed == runnable.executed);
+        for runnable in
+            snapshot.runnable.iter().filter(|free| !self.aligning.contains_key(&free.task))
+        {
+            let unchanged =
+                before.get(&runnable.task).filter(|(executed, _)| *executed == runnable.executed);
             let since = unchanged.map_or(snapshot.now, |(_, since)| *since);
             self.runnable.insert(runnable.task, (runnable.executed, since));
             let waited = snapshot.now.since(since.max(running.at).max(runnable.healthy_since));

@@ -5,7 +5,7 @@ use std::fmt;
 use stormglass_engine::api::value::Value;
 use stormglass_engine::model::ids::{Child, Root};
 use stormglass_engine::observation::fact::{Fact, IsFact};
-use stormglass_engine::observation::{RegisterOp, OperationId};
+use stormglass_engine::observation::{OperationId, RegisterOp};
 use stormglass_engine::raft::{Index, Term};
 use stormglass_sim::time::Instant;
 

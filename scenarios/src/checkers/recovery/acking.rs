@@ -41,7 +41,7 @@ use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
 use super::mechanism::RecoveryChecker;
-use crate::checkers::checker::{RunDescription, Findings, FaultEffects, CheckedEvent};
+use crate::checkers::checker::{CheckedEvent, FaultEffects, Findings, RunDescription};
 use crate::checkers::finding::{ClusterFinding, Finding, Invariant};
 use crate::checkers::pending::Pending;
 pub(crate) use crate::checkers::recovery::barriers::lineage::TupleSet;
@@ -49,13 +49,13 @@ use crate::checkers::recovery::record_sets::{RecordSet, count_duplicates};
 use crate::oracle::dataflow::Dataflow;
 use crate::outcome::{CheckKind, DuplicateFacts, Skipped};
 
-mod owed;
 mod replayed;
+mod required_tuples;
 #[cfg(test)]
 mod tests;
 
-use owed::RequiredTuples;
 use replayed::ReplayTracker;
+use required_tuples::RequiredTuples;
 
 /// Checker for the recovery mechanisms that are based on acking.
 #[derive(Clone, Debug)]
@@ -179,8 +179,10 @@ impl AckingChecker {
         let ends: Vec<u64> = run.log.partitions.iter().map(|partition| partition.len()).collect();
         let replays = run.scenario.recovery == RecoveryMechanism::Replay;
         let new_effects = |component: &Component| {
-            let (applied, exempt) = (TupleSet::for_component(component, &dataflow), RecordSet::empty(ends.len()));
-            let rebuilt = if replays && component.is_keyed() { applied.clone() } else { Vec::new() };
+            let (applied, exempt) =
+                (TupleSet::for_component(component, &dataflow), RecordSet::empty(ends.len()));
+            let rebuilt =
+                if replays && component.is_keyed() { applied.clone() } else { Vec::new() };
             ComponentEffects { applied, rebuilt, exempt, ..ComponentEffects::default() }
         };
         let timeout = run.scenario.acking.message_timeout;
@@ -203,7 +205,7 @@ impl AckingChecker {
             pending: vec![0; tasks],
             max_pending: run.scenario.acking.max_pending,
             required: RequiredTuples::default(),
-            is_deterministic: owed::deterministic_components(&dataflow.topology),
+            is_deterministic: required_tuples::deterministic_components(&dataflow.topology),
             ends,
             dataflow,
         }
@@ -214,7 +216,9 @@ impl AckingChecker {
             AckingEvent::Stepped { phase: TransactionPhase::Committing, version, .. } => {
                 self.on_commit(version, event);
             }
-            AckingEvent::Stepped { .. } | AckingEvent::Committed { .. } | AckingEvent::Began { .. } => {}
+            AckingEvent::Stepped { .. }
+            | AckingEvent::Committed { .. }
+            | AckingEvent::Began { .. } => {}
             AckingEvent::Versioned { task, generation, version, how, print } => {
                 if generation == self.generation {
                     self.on_state_version(task, (version, print), how, event);
@@ -225,7 +229,11 @@ impl AckingChecker {
                     self.read_times.remove(&(task, root));
                     self.release_pending(task);
                 }
-                self.required.on_acked(self.component_of(task), root, generation == self.generation);
+                self.required.on_acked(
+                    self.component_of(task),
+                    root,
+                    generation == self.generation,
+                );
             }
             AckingEvent::Failed { task, generation, root, timed_out } => {
                 self.required.on_failed(root);
@@ -246,7 +254,9 @@ impl AckingChecker {
                     self.read_times.remove(&(task, root));
                 }
             }
-            AckingEvent::Kept { component, next } => self.on_offset_committed(component, next, event),
+            AckingEvent::Kept { component, next } => {
+                self.on_offset_committed(component, next, event)
+            }
             AckingEvent::Continued { task, generation } => {
                 self.tasks[usize::from(task.0)].keeps_state = generation == self.generation;
             }
@@ -336,7 +346,8 @@ impl AckingChecker {
     /// Checks, if state is rebuilt from the input, that a source has started early enough.
     fn check_replay_start(&mut self, task: TaskId, root: Root, findings: &mut Findings) {
         let spout = ComponentId(self.component_of(task));
-        let committed = self.committed_offsets.get(&(spout, root.partition())).copied().unwrap_or(0);
+        let committed =
+            self.committed_offsets.get(&(spout, root.partition())).copied().unwrap_or(0);
         let Some(replayed) = &mut self.replay else { return };
         if let Some(expected) = replayed.on_read(spout, root, committed) {
             let finding = Finding::BegunTooLate { task, root, expected, window: replayed.window };
@@ -408,7 +419,8 @@ impl AckingChecker {
         *task_updates = TaskUpdates::default();
         let subject = self.dataflow.subject(task);
         if version != self.committed_version {
-            let finding = Finding::VersionDiffers { task, found: version, expected: self.committed_version };
+            let finding =
+                Finding::VersionDiffers { task, found: version, expected: self.committed_version };
             event.report(subject, finding, []);
             return;
         }
@@ -449,8 +461,9 @@ impl AckingChecker {
                 let end = self.min_committed_offset(component, partition);
                 let effects = &mut self.effects[usize::from(component.0)];
                 let all = (0..end).map(|offset| Root::new(partition, offset));
-                let lost: Vec<Root> =
-                    all.filter(|root| !effects.applied.is_empty() && !effects.accounts_for(*root)).collect();
+                let lost: Vec<Root> = all
+                    .filter(|root| !effects.applied.is_empty() && !effects.accounts_for(*root))
+                    .collect();
                 effects.lost += lost.len() as u64;
                 let Some(replayed) = self.replay.as_ref().filter(|_| finished) else { continue };
                 let was_replayed = |root: &Root| {
@@ -470,16 +483,23 @@ impl AckingChecker {
     /// Returns the minimum committed offset of a partition over all spouts that feed it to a
     /// component.
     fn min_committed_offset(&self, component: ComponentId, partition: Partition) -> u64 {
-        let committed = |reader| self.committed_offsets.get(&(reader, partition)).copied().unwrap_or(0);
+        let committed =
+            |reader| self.committed_offsets.get(&(reader, partition)).copied().unwrap_or(0);
         self.dataflow.readers(component, partition).map(committed).min().unwrap_or(0)
     }
 
     /// Checks that the records before a newly committed offset have taken effect.
-    fn on_offset_committed(&mut self, reader: ComponentId, next: Root, event: &mut CheckedEvent<'_>) {
+    fn on_offset_committed(
+        &mut self,
+        reader: ComponentId,
+        next: Root,
+        event: &mut CheckedEvent<'_>,
+    ) {
         let (dataflow, partition) = (Arc::clone(&self.dataflow), next.partition());
         let all = dataflow.topology.in_order().map(|component| component.id);
         let tracked = all.filter(|id| !self.effects[usize::from(id.0)].applied.is_empty());
-        let before: Vec<_> = tracked.map(|id| (id, self.min_committed_offset(id, partition))).collect();
+        let before: Vec<_> =
+            tracked.map(|id| (id, self.min_committed_offset(id, partition))).collect();
         let committed = self.committed_offsets.entry((reader, partition)).or_default();
         *committed = next.offset().max(*committed);
         if self.at_most_once {
@@ -488,12 +508,16 @@ impl AckingChecker {
         for (component, from) in before {
             let effects = &self.effects[usize::from(component.0)];
             let newly_committed = from..self.min_committed_offset(component, partition);
-            let missing = newly_committed.map(|offset| Root::new(partition, offset)).find(|&root| {
-                let has_no_effect = !effects.applied.iter().any(|done| done.children(root).next().is_some());
-                let is_missing = |child| !effects.applied.iter().any(|done| done.contains(root, child));
-                has_no_effect && !effects.exempt.0[usize::from(partition.0)].contains(root.offset())
-                    || self.required.at_component(component, root).any(is_missing)
-            });
+            let missing =
+                newly_committed.map(|offset| Root::new(partition, offset)).find(|&root| {
+                    let has_no_effect =
+                        !effects.applied.iter().any(|done| done.children(root).next().is_some());
+                    let is_missing =
+                        |child| !effects.applied.iter().any(|done| done.contains(root, child));
+                    has_no_effect
+                        && !effects.exempt.0[usize::from(partition.0)].contains(root.offset())
+                        || self.required.at_component(component, root).any(is_missing)
+                });
             if let Some(root) = missing {
                 let subject = dataflow.subject_of(component);
                 event.report(subject, Finding::PassedEarly { root, component }, []);
@@ -501,7 +525,8 @@ impl AckingChecker {
         }
         let spouts = dataflow.topology.components().iter();
         let readers = spouts.filter(|spout| spout.partitions.contains(&partition.0));
-        let offsets = readers.map(|spout| self.committed_offsets.get(&(spout.id, partition)).copied().unwrap_or(0));
+        let offsets = readers
+            .map(|spout| self.committed_offsets.get(&(spout.id, partition)).copied().unwrap_or(0));
         self.required.drop_before(Root::new(partition, offsets.min().unwrap_or(0)));
     }
 }
@@ -514,7 +539,8 @@ impl RecoveryChecker for AckingChecker {
         findings: &mut Findings,
     ) {
         for observation in batch {
-            let Observation::Executed { task, from, generation, root, child, group } = *observation else {
+            let Observation::Executed { task, from, generation, root, child, group } = *observation
+            else {
                 continue;
             };
             let is_read = from == TaskId::BROKER;
@@ -538,7 +564,8 @@ impl RecoveryChecker for AckingChecker {
                     findings.report(self.dataflow.subject(task), finding, []);
                 }
                 if !self.try_read(task, root) {
-                    let finding = ClusterFinding::ReadAgain { task, root, generation }.for_process(node);
+                    let finding =
+                        ClusterFinding::ReadAgain { task, root, generation }.for_process(node);
                     findings.report(self.dataflow.subject(task), finding, []);
                 }
             } else if group.is_some() || self.is_sink(task) {
@@ -577,7 +604,9 @@ impl RecoveryChecker for AckingChecker {
             }
             // An output counts regardless of the generation that wrote it.
             Observation::Appended { task, root, child, .. }
-            | Observation::Upserted { task, root, child, .. } => self.on_published(task, root, child),
+            | Observation::Upserted { task, root, child, .. } => {
+                self.on_published(task, root, child)
+            }
             Observation::Acking(acking) => self.on_acking(acking, event),
             Observation::Queue(queueing) => self.on_queue_event(queueing),
             _ => {}
@@ -627,7 +656,8 @@ impl RecoveryChecker for AckingChecker {
 
     fn duplicates(&self) -> DuplicateFacts {
         let lost = self.effects.iter().map(|book| book.lost).sum();
-        let repeated = count_duplicates(&self.dataflow, |component| self.effects[component].duplicates);
+        let repeated =
+            count_duplicates(&self.dataflow, |component| self.effects[component].duplicates);
         DuplicateFacts { lost, ..repeated }
     }
 }

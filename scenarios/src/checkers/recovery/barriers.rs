@@ -25,7 +25,7 @@ use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 
 use super::mechanism::{OracleResults, RecoveryChecker};
-use crate::checkers::checker::{RunDescription, Findings, FaultEffects, CheckedEvent};
+use crate::checkers::checker::{CheckedEvent, FaultEffects, Findings, RunDescription};
 use crate::checkers::finding::{Finding, Invariant, Subject, Witness};
 use crate::checkers::pending::Pending;
 use crate::oracle::dataflow::Dataflow;
@@ -50,13 +50,13 @@ mod tests;
 
 use committed::CommittedRows;
 use direct::DirectSinkChecker;
-use expiry::{ExpiryChecker, ExpiryCause};
+use expiry::{ExpiryCause, ExpiryChecker};
 use history::History;
 use lineage::Lineage;
 use outputs::TransactionKey;
 use restore::RestoreChecker;
 use retained::RetainedStates;
-use snapshot::{CheckerSnapshot, Snapshots, SnapshotUnavailable};
+use snapshot::{CheckerSnapshot, SnapshotUnavailable, Snapshots};
 use staging::{PublishResult, Staging};
 
 #[derive(Clone, Debug)]
@@ -172,7 +172,8 @@ impl BarrierChecker {
         let visible =
             self.direct.take_covered(&self.dataflow, checkpoint, &self.history, event.findings);
         for direct::EpochWrites { task, outputs, .. } in &visible {
-            let outputs: Vec<outputs::SinkOutput> = outputs.iter().map(|(_, output)| *output).collect();
+            let outputs: Vec<outputs::SinkOutput> =
+                outputs.iter().map(|(_, output)| *output).collect();
             let generation = self.history.generation();
             self.count_outputs((*task, generation, checkpoint), &outputs, event);
         }
@@ -237,7 +238,12 @@ impl BarrierChecker {
     }
 
     /// Checks a transaction that has become visible atomically.
-    fn on_published(&mut self, transaction: TransactionKey, records: u32, event: &mut CheckedEvent<'_>) {
+    fn on_published(
+        &mut self,
+        transaction: TransactionKey,
+        records: u32,
+        event: &mut CheckedEvent<'_>,
+    ) {
         let (task, generation, checkpoint) = transaction;
         let subject = || self.dataflow.subject(task);
         self.expiry.on_finished(transaction);
@@ -286,7 +292,9 @@ impl BarrierChecker {
     /// generations may not know yet that the job has ended.
     #[cold]
     fn report_untimely_execution(&self, restored: bool, event: &mut CheckedEvent<'_>) {
-        let Observation::Executed { task, generation, root, .. } = event.observation else { return };
+        let Observation::Executed { task, generation, root, .. } = event.observation else {
+            return;
+        };
         if !restored {
             let finding = Finding::ExecutedBeforeRestore { task, root, generation };
             event.report(self.dataflow.subject(task), finding, []);
@@ -299,7 +307,8 @@ impl BarrierChecker {
     /// Whether a task belongs to a sink whose delivery mode satisfies `accepts`.
     fn is_sink(&self, task: TaskId, accepts: impl Fn(Delivery) -> bool) -> bool {
         let component = self.dataflow.component(task);
-        component.is_some_and(|of| matches!(of.kind, ComponentKind::Sink(delivery) if accepts(delivery)))
+        component
+            .is_some_and(|of| matches!(of.kind, ComponentKind::Sink(delivery) if accepts(delivery)))
     }
 
     /// Returns a transaction that a completed checkpoint covers but that is not visible. Always
@@ -324,7 +333,9 @@ impl BarrierChecker {
             let (at, (&covered, records)) = both.find(|(_, (next, end))| **next < *end)?;
             Some(Pending::Records { partition: Partition(at as u16), covered, records })
         });
-        behind.or_else(|| self.oracle.pending_in_flight()).or_else(|| self.oracle.pending_final_watermark())
+        behind
+            .or_else(|| self.oracle.pending_in_flight())
+            .or_else(|| self.oracle.pending_final_watermark())
     }
 }
 
@@ -339,7 +350,8 @@ impl RecoveryChecker for BarrierChecker {
         let restored = self.history.on_executed(at, batch);
         if !restored || self.is_stopped {
             for observation in batch {
-                let mut event = findings.begin_event(Witness { at, node, observation: *observation });
+                let mut event =
+                    findings.begin_event(Witness { at, node, observation: *observation });
                 self.report_untimely_execution(restored, &mut event);
             }
         }
@@ -378,7 +390,9 @@ impl RecoveryChecker for BarrierChecker {
             Observation::CheckpointUnreadable { checkpoint } => {
                 self.on_checkpoint_unreadable(checkpoint, event);
             }
-            Observation::StateLost { .. } if self.restores.is_unrecoverable => self.retained.on_state_lost(),
+            Observation::StateLost { .. } if self.restores.is_unrecoverable => {
+                self.retained.on_state_lost()
+            }
             Observation::StateLost { generation } => {
                 event.report(Subject::COORDINATOR, Finding::StateDeclaredLost { generation }, []);
             }
@@ -429,7 +443,11 @@ impl RecoveryChecker for BarrierChecker {
                 _ => true,
             };
             if is_keyed {
-                direct.on_observation(dataflow, history.generation(), &mut findings.begin_event(*row));
+                direct.on_observation(
+                    dataflow,
+                    history.generation(),
+                    &mut findings.begin_event(*row),
+                );
             }
         }
     }
@@ -481,13 +499,17 @@ impl RecoveryChecker for BarrierChecker {
             Some(Pending::Outputs { task, outputs: Some(outputs), checkpoint })
         };
         self.uncovered().filter(|_| !self.is_stopped).or_else(outputs).or_else(|| {
-            let (task, _, checkpoint) = self.unpublished().or_else(|| self.expiry.awaiting_commit())?;
+            let (task, _, checkpoint) =
+                self.unpublished().or_else(|| self.expiry.awaiting_commit())?;
             Some(Pending::Outputs { task, outputs: None, checkpoint })
         })
     }
 
     fn committed_offset(&self, partition: Partition) -> u64 {
-        self.spout_offsets().filter_map(|at| at.get(usize::from(partition.0)).copied()).min().unwrap_or(0)
+        self.spout_offsets()
+            .filter_map(|at| at.get(usize::from(partition.0)).copied())
+            .min()
+            .unwrap_or(0)
     }
 
     fn in_flight(&self) -> u64 {
@@ -513,7 +535,10 @@ impl RecoveryChecker for BarrierChecker {
             true => 0,
             false => self.direct.sums.duplicates() + self.direct.stale_rows().count() as u64,
         };
-        DuplicateFacts { outputs: counted.outputs + self.direct.duplicates + extra_writes, ..counted }
+        DuplicateFacts {
+            outputs: counted.outputs + self.direct.duplicates + extra_writes,
+            ..counted
+        }
     }
 
     fn reopened_windows(&self) -> Vec<ReopenedWindow> {
@@ -556,7 +581,8 @@ impl RecoveryChecker for BarrierChecker {
     fn lost_outputs(&self) -> Option<(Why, LossProof)> {
         let outputs = self.expiry.destroyed_outputs() + self.direct.sums.destroyed_records;
         let log = self.destroyed_log.clone().filter(|_| outputs > 0);
-        let destroyed = log.map(|log| (Why::OutputsDestroyed { outputs }, LossProof::Outputs { log }));
+        let destroyed =
+            log.map(|log| (Why::OutputsDestroyed { outputs }, LossProof::Outputs { log }));
         destroyed.or_else(|| self.expiry.undecided.clone())
     }
 
@@ -564,7 +590,10 @@ impl RecoveryChecker for BarrierChecker {
         self.is_stopped.then(|| CheckerSnapshot::new(&self.lineage, &self.oracle))
     }
 
-    fn snapshot_at(&self, checkpoint: CheckpointId) -> Result<CheckerSnapshot, SnapshotUnavailable> {
+    fn snapshot_at(
+        &self,
+        checkpoint: CheckpointId,
+    ) -> Result<CheckerSnapshot, SnapshotUnavailable> {
         self.snapshots.get(checkpoint, self.unpublished())
     }
 

@@ -22,8 +22,8 @@ use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 
 use super::mechanism::RecoveryChecker;
-use crate::checkers::checker::{RunDescription, Findings, CheckedEvent};
-use crate::checkers::finding::{Finding, Invariant, TupleId, SinkWrite};
+use crate::checkers::checker::{CheckedEvent, Findings, RunDescription};
+use crate::checkers::finding::{Finding, Invariant, SinkWrite, TupleId};
 use crate::checkers::pending::Pending;
 use crate::checkers::recovery::record_sets::{RecordSet, TupleSet, count_duplicates};
 use crate::oracle::changelog::ChangelogOracle;
@@ -117,7 +117,13 @@ impl ChangelogChecker {
     }
 
     /// Checks that an incarnation consumes the same tuple as others did at this position.
-    fn on_consumed(&mut self, task: TaskId, node: NodeId, input: ConsumedTuple, findings: &mut Findings) {
+    fn on_consumed(
+        &mut self,
+        task: TaskId,
+        node: NodeId,
+        input: ConsumedTuple,
+        findings: &mut Findings,
+    ) {
         let inbox = &mut self.inboxes[usize::from(task.0)];
         let position = inbox.positions.entry(node).or_insert(inbox.committed);
         *position += 1;
@@ -127,14 +133,20 @@ impl ChangelogChecker {
             None => inbox.consumed.push_back(input),
             Some(before) if *before == input => {}
             Some(before) => {
-                let finding = Finding::OrderChanged { task, tuple: input.tuple, expected: before.tuple };
+                let finding =
+                    Finding::OrderChanged { task, tuple: input.tuple, expected: before.tuple };
                 findings.report(self.dataflow.subject(task), finding, []);
             }
         }
     }
 
     /// Applies the tuples that a durable transaction covers.
-    fn on_committed(&mut self, task: TaskId, (number, tuples): (u64, u64), event: &mut CheckedEvent<'_>) {
+    fn on_committed(
+        &mut self,
+        task: TaskId,
+        (number, tuples): (u64, u64),
+        event: &mut CheckedEvent<'_>,
+    ) {
         let component = self.component_of(task);
         let inbox = &mut self.inboxes[usize::from(task.0)];
         self.is_repeated_commit = number < inbox.transactions;
@@ -169,7 +181,13 @@ impl ChangelogChecker {
         }
     }
 
-    fn on_published(&mut self, task: TaskId, tuple: TupleId, actual: u64, event: &mut CheckedEvent<'_>) {
+    fn on_published(
+        &mut self,
+        task: TaskId,
+        tuple: TupleId,
+        actual: u64,
+        event: &mut CheckedEvent<'_>,
+    ) {
         if self.is_repeated_commit {
             return;
         }
@@ -273,8 +291,11 @@ impl RecoveryChecker for ChangelogChecker {
                 && from != task
             {
                 let from = self.component_of(from) as u16;
-                let consumed =
-                    ConsumedTuple { tuple: TupleId { root, child }, from, is_keyed: group.is_some() };
+                let consumed = ConsumedTuple {
+                    tuple: TupleId { root, child },
+                    from,
+                    is_keyed: group.is_some(),
+                };
                 self.on_consumed(task, node, consumed, findings);
             }
         }
@@ -282,7 +303,9 @@ impl RecoveryChecker for ChangelogChecker {
 
     fn on_observation(&mut self, event: &mut CheckedEvent<'_>) {
         match event.observation {
-            Observation::Ended { task, root, unused, .. } => self.exempt_filtered(task, root, unused),
+            Observation::Ended { task, root, unused, .. } => {
+                self.exempt_filtered(task, root, unused)
+            }
             Observation::Acking(AckingEvent::Began { task, tuples, .. }) => {
                 self.inboxes[usize::from(task.0)].positions.insert(event.node, tuples);
             }
@@ -290,7 +313,9 @@ impl RecoveryChecker for ChangelogChecker {
                 self.waiting_batches = waiting;
                 self.on_committed(task, (number, tuples), event);
             }
-            Observation::Acking(AckingEvent::Kept { component, next }) => self.on_offset_committed(component, next),
+            Observation::Acking(AckingEvent::Kept { component, next }) => {
+                self.on_offset_committed(component, next)
+            }
             Observation::Appended { task, root, child, print, .. } => {
                 self.on_published(task, TupleId { root, child }, print, event);
             }
@@ -314,7 +339,9 @@ impl RecoveryChecker for ChangelogChecker {
     }
 
     fn pending(&self) -> Option<Pending> {
-        let waiting = || (self.waiting_batches > 0).then_some(Pending::Waiting { batches: self.waiting_batches });
+        let waiting = || {
+            (self.waiting_batches > 0).then_some(Pending::Waiting { batches: self.waiting_batches })
+        };
         self.uncommitted_input().or_else(waiting)
     }
 

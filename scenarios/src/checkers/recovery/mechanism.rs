@@ -7,7 +7,7 @@ use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 
 use super::barriers::snapshot::{CheckerSnapshot, SnapshotUnavailable};
-use crate::checkers::checker::{Findings, FaultEffects, CheckedEvent};
+use crate::checkers::checker::{CheckedEvent, FaultEffects, Findings};
 use crate::checkers::data_plane::late_tuples::LateEntry;
 use crate::checkers::finding::Witness;
 use crate::checkers::pending::Pending;
@@ -30,8 +30,12 @@ pub(crate) struct OracleResults<'a> {
 pub(crate) trait RecoveryChecker {
     /// Handles a batch of [`Observation::Executed`], all from one task and generation. This is the
     /// most frequent observation.
-    fn on_executed(&mut self, at: (Instant, NodeId), batch: &[Observation], findings: &mut Findings)
-    where
+    fn on_executed(
+        &mut self,
+        at: (Instant, NodeId),
+        batch: &[Observation],
+        findings: &mut Findings,
+    ) where
         Self: Sized;
     /// Handles a batch of [`Observation::Staged`], all from one transaction.
     #[inline]
@@ -107,7 +111,10 @@ pub(crate) trait RecoveryChecker {
         None
     }
     /// Returns the checker snapshot at a retained checkpoint.
-    fn snapshot_at(&self, _checkpoint: CheckpointId) -> Result<CheckerSnapshot, SnapshotUnavailable> {
+    fn snapshot_at(
+        &self,
+        _checkpoint: CheckpointId,
+    ) -> Result<CheckerSnapshot, SnapshotUnavailable> {
         Err(SnapshotUnavailable::Unknown)
     }
     /// Starts keeping a checker snapshot for each retained checkpoint, up to the given number.

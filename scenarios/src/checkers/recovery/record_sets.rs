@@ -29,7 +29,8 @@ impl Chunk {
     /// Frees the bitmap if all bits are set.
     #[inline(never)]
     fn shrink(&mut self) {
-        if matches!(self, Chunk::Partial(words) if words.iter().rev().all(|word| *word == u64::MAX)) {
+        if matches!(self, Chunk::Partial(words) if words.iter().rev().all(|word| *word == u64::MAX))
+        {
             *self = Chunk::Full;
         }
     }
@@ -59,7 +60,8 @@ impl OffsetSet {
             && let Some(chunk) = chunks.get_mut((offset / CHUNK_OFFSETS) as usize)
             && let Chunk::Partial(words) = chunk
         {
-            let (word, bit) = (&mut words[(offset % CHUNK_OFFSETS / 64) as usize], 1 << (offset % 64));
+            let (word, bit) =
+                (&mut words[(offset % CHUNK_OFFSETS / 64) as usize], 1 << (offset % 64));
             let new = *word & bit == 0;
             *word |= bit;
             if *word == u64::MAX {
@@ -187,7 +189,9 @@ impl TupleSet {
         vec![TupleSet::default(); count]
     }
     pub(crate) fn contains(&self, root: Root, child: Child) -> bool {
-        let Some(marks) = self.partitions.get(usize::from(root.partition().0)) else { return false };
+        let Some(marks) = self.partitions.get(usize::from(root.partition().0)) else {
+            return false;
+        };
         let offsets = match &marks.first {
             Some((first, offsets)) if *first == child => Some(offsets),
             _ => marks.others.get(&(child, 0)),
@@ -246,7 +250,10 @@ impl TupleSet {
 }
 
 /// Sums up the duplicate state updates and outputs. `repeated` returns the count for a component.
-pub(crate) fn count_duplicates(dataflow: &Dataflow, repeated: impl Fn(usize) -> u64) -> DuplicateFacts {
+pub(crate) fn count_duplicates(
+    dataflow: &Dataflow,
+    repeated: impl Fn(usize) -> u64,
+) -> DuplicateFacts {
     let mut total = DuplicateFacts::default();
     for (at, component) in dataflow.topology.components().iter().enumerate() {
         match component.kind {

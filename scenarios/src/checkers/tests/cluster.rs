@@ -8,7 +8,7 @@ use stormglass_engine::model::ids::{CheckpointId, Generation, Partition, TaskId}
 use stormglass_engine::observation::files::FileEvent;
 use stormglass_engine::observation::input::InputEvent;
 use stormglass_engine::observation::{
-    AbortReason, RegisterOp, CheckpointStep, Observation as O, OperationId, Suspicion,
+    AbortReason, CheckpointStep, Observation as O, OperationId, RegisterOp, Suspicion,
 };
 use stormglass_engine::raft::{Index, RaftPoint, Term};
 use stormglass_sim::node::NodeId;
@@ -16,9 +16,9 @@ use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
 use super::mini::MiniEngine;
-use super::{conditions, checkpoint_loss_proof, topologies};
+use super::{checkpoint_loss_proof, conditions, topologies};
 use crate::checkers::Checkers;
-use crate::checkers::checker::{RunDescription, RunnableTask, ClusterSnapshot, ReplicaStatus};
+use crate::checkers::checker::{ClusterSnapshot, ReplicaStatus, RunDescription, RunnableTask};
 use crate::checkers::checkpoints::files::FileDefect;
 use crate::checkers::finding::{ClusterFinding, Finding, Invariant};
 
@@ -58,7 +58,11 @@ impl History {
     }
 
     /// Advances time, and passes a snapshot modified by `change` to the checkers every 100 ms.
-    fn inspect_for(&mut self, seconds: u64, change: impl Fn(&mut ClusterSnapshot<'_>)) -> &mut Self {
+    fn inspect_for(
+        &mut self,
+        seconds: u64,
+        change: impl Fn(&mut ClusterSnapshot<'_>),
+    ) -> &mut Self {
         for _ in 0..seconds * 10 {
             self.now += Span::millis(100);
             let calm = self.disturbed.values().copied().max().unwrap_or(Instant::ZERO);
@@ -109,7 +113,10 @@ fn read_request(number: u32) -> O {
 #[test]
 fn a_majority_that_can_commit_does() {
     let committed = |index| O::Raft(RaftPoint::Committed { index: Index(index), term: Term(1) });
-    assert_eq!(start().wait(1).observe(CLIENT, read_request(1)).wait(9).violated(), [Invariant::Available]);
+    assert_eq!(
+        start().wait(1).observe(CLIENT, read_request(1)).wait(9).violated(),
+        [Invariant::Available]
+    );
     // No violation if there is no request, or if entries are committed continuously.
     assert_eq!(start().wait(9).violated(), []);
     let mut busy = start();
@@ -126,7 +133,11 @@ fn a_majority_that_can_commit_does() {
     no_quorum.quorum_since = Instant::FAR;
     assert_eq!(no_quorum.wait(1).observe(CLIENT, read_request(1)).wait(9).violated(), []);
     let mut faulty = start();
-    faulty.wait(1).observe(CLIENT, read_request(1)).disturbed.insert(CLIENT, Instant(2_000_000_000));
+    faulty
+        .wait(1)
+        .observe(CLIENT, read_request(1))
+        .disturbed
+        .insert(CLIENT, Instant(2_000_000_000));
     assert_eq!(faulty.wait(9).violated(), []);
 }
 
@@ -138,7 +149,11 @@ fn a_coordinator_uses_the_newest_membership_in_its_log() {
         history.observe(LEADER, O::Raft(RaftPoint::Appended { index, term, print: 0 }));
         let changed = RaftPoint::MembershipChanged { index, voters: 2, joint: false };
         history.observe(LEADER, O::Raft(changed));
-        history.inspect_for(1, |look| look.memberships.push((LEADER, used))).violated().first().copied()
+        history
+            .inspect_for(1, |look| look.memberships.push((LEADER, used)))
+            .violated()
+            .first()
+            .copied()
     };
     assert_eq!(found((2, false)), None);
     assert_eq!(found((1, false)), Some(Invariant::OneChange));
@@ -168,7 +183,10 @@ fn a_restart_has_a_reason() {
     assert_eq!(start().grant(1, 2).observe(LEADER, suspected).grant(2, 2).violated(), []);
     // A reason justifies one restart. A request justifies one restart after the time of the
     // request.
-    assert_eq!(start().grant(1, 2).observe(LEADER, suspected).grant(2, 2).grant(3, 2).violated(), needless);
+    assert_eq!(
+        start().grant(1, 2).observe(LEADER, suspected).grant(2, 2).grant(3, 2).violated(),
+        needless
+    );
     let asked = |run| RunDescription { rebalance_times: vec![Instant(1_500_000_000)], ..run };
     assert_eq!(start_with(asked).grant(1, 2).wait(1).grant(2, 2).violated(), needless);
     assert_eq!(start_with(asked).grant(1, 2).wait(2).grant(2, 2).violated(), []);
@@ -177,8 +195,9 @@ fn a_restart_has_a_reason() {
 
 /// Returns the invariants violated by a job with a restart strategy. Times are in seconds.
 fn restarts(strategy: RestartStrategy, events: &[(u64, O)]) -> Vec<Invariant> {
-    let mut history =
-        start_with(|run| super::with_scenario(run, |scenario| scenario.restart_strategy = Some(strategy)));
+    let mut history = start_with(|run| {
+        super::with_scenario(run, |scenario| scenario.restart_strategy = Some(strategy))
+    });
     history.grant(1, 2);
     let mut generation = 1;
     for (second, what) in events {
@@ -267,7 +286,10 @@ fn a_silent_worker_is_suspected() {
     assert_eq!(inherited.violated(), []);
     assert_eq!(inherited.wait(1).violated(), [Invariant::Detection]);
     let suspected = O::Suspected { node: WORKER, reason: Suspicion::HeartbeatTimeout };
-    assert_eq!(start().observe(LEADER, leads).grant(1, 1).observe(LEADER, suspected).wait(20).violated(), []);
+    assert_eq!(
+        start().observe(LEADER, leads).grant(1, 1).observe(LEADER, suspected).wait(20).violated(),
+        []
+    );
     // A coordinator hit by a fault gets time to recover.
     let mut faulty = start();
     faulty.disturbed.insert(LEADER, Instant(10_000_000_000));
@@ -292,7 +314,8 @@ fn a_worker_never_goes_back_to_an_old_leader() {
 fn a_restoring_worker_is_not_suspected() {
     let restoring = O::Restoring { node: WORKER };
     let late = O::Suspected { node: WORKER, reason: Suspicion::DeployTimeout };
-    let after = |seconds| start().observe(LEADER, restoring).wait(seconds).observe(LEADER, late).violated();
+    let after =
+        |seconds| start().observe(LEADER, restoring).wait(seconds).observe(LEADER, late).violated();
     assert_eq!(after(9), [Invariant::FairSuspicion]);
     assert_eq!(after(10), []);
     assert_eq!(start().wait(1).observe(LEADER, late).violated(), []);
@@ -302,8 +325,13 @@ fn a_restoring_worker_is_not_suspected() {
 fn tasks_work_while_others_wait() {
     let running = O::Running { generation: Generation(1) };
     let waits = |look: &mut ClusterSnapshot<'_>| look.stalled_tasks = 7;
-    let works = |look: &mut ClusterSnapshot<'_>| (look.stalled_tasks, look.executed) = (7, look.now.nanos());
-    assert_eq!(start().observe(LEADER, running).inspect_for(20, waits).violated(), [Invariant::NoStall]);
+    let works = |look: &mut ClusterSnapshot<'_>| {
+        (look.stalled_tasks, look.executed) = (7, look.now.nanos())
+    };
+    assert_eq!(
+        start().observe(LEADER, running).inspect_for(20, waits).violated(),
+        [Invariant::NoStall]
+    );
     assert_eq!(start().observe(LEADER, running).inspect_for(20, works).violated(), []);
     assert_eq!(start().observe(LEADER, running).wait(20).violated(), []);
     assert_eq!(start().inspect_for(20, waits).violated(), []);
@@ -320,7 +348,8 @@ fn a_runnable_task_makes_progress() {
         move |look: &mut ClusterSnapshot<'_>| {
             let calm_since = look.healthy_since(WORKER);
             let executed = executed(look.now);
-            look.runnable = vec![RunnableTask { task, node: WORKER, executed, healthy_since: calm_since }];
+            look.runnable =
+                vec![RunnableTask { task, node: WORKER, executed, healthy_since: calm_since }];
         }
     };
     let idle = free(|_| 7);
@@ -332,8 +361,19 @@ fn a_runnable_task_makes_progress() {
     };
     assert!(matches!(what, ClusterFinding::TaskIdle { task: TaskId(2), .. }), "{what:?}");
     // No violation if the task executes tuples, briefly has no input, or was not started.
-    assert_eq!(start().observe(WORKER, running).inspect_for(9, free(Instant::nanos)).violated(), []);
-    assert_eq!(start().observe(WORKER, running).inspect_for(1, idle).wait(1).inspect_for(1, idle).violated(), []);
+    assert_eq!(
+        start().observe(WORKER, running).inspect_for(9, free(Instant::nanos)).violated(),
+        []
+    );
+    assert_eq!(
+        start()
+            .observe(WORKER, running)
+            .inspect_for(1, idle)
+            .wait(1)
+            .inspect_for(1, idle)
+            .violated(),
+        []
+    );
     assert_eq!(start().inspect_for(9, idle).violated(), []);
     // A fault blocks the task's worker.
     let mut faulty = start();
@@ -343,10 +383,16 @@ fn a_runnable_task_makes_progress() {
     let (generation, checkpoint) = (Generation(1), CheckpointId(1));
     let aligning = O::Stepped { step: CheckpointStep::Aligning, task, generation, checkpoint };
     let mut waits = start();
-    assert_eq!(waits.observe(WORKER, running).observe(WORKER, aligning).inspect_for(9, idle).violated(), []);
+    assert_eq!(
+        waits.observe(WORKER, running).observe(WORKER, aligning).inspect_for(9, idle).violated(),
+        []
+    );
     let reason = AbortReason::Expired;
     let aborted = O::CheckpointAborted { checkpoint, generation, reason };
-    assert_eq!(waits.observe(LEADER, aborted).inspect_for(3, idle).violated(), [Invariant::NoStall]);
+    assert_eq!(
+        waits.observe(LEADER, aborted).inspect_for(3, idle).violated(),
+        [Invariant::NoStall]
+    );
 }
 
 #[test]
@@ -359,7 +405,8 @@ fn only_workers_of_members_have_tasks() {
 
 #[test]
 fn an_idle_store_holds_no_memory() {
-    let holds = |bytes| move |look: &mut ClusterSnapshot<'_>| look.idle_stores = vec![(STORE, bytes)];
+    let holds =
+        |bytes| move |look: &mut ClusterSnapshot<'_>| look.idle_stores = vec![(STORE, bytes)];
     assert_eq!(start().inspect_for(1, holds(0)).violated(), []);
     assert_eq!(start().inspect_for(1, holds(1)).violated(), [Invariant::MemoryReleased]);
 }
@@ -408,12 +455,25 @@ fn a_loss_that_nobody_reports_is_noticed() {
     let leads = O::Leads { term: Term(1) };
     // Replicas are verified after 10 s, one every 500 ms, and again if that fails.
     assert_eq!(start().observe(LEADER, leads).inspect_for(21, short).violated(), []);
-    assert_eq!(start().observe(LEADER, leads).inspect_for(22, short).violated(), [Invariant::DurableFiles]);
-    let replaced = start().observe(LEADER, leads).inspect_for(21, short).wait(1).inspect_for(21, short).violated();
+    assert_eq!(
+        start().observe(LEADER, leads).inspect_for(22, short).violated(),
+        [Invariant::DurableFiles]
+    );
+    let replaced = start()
+        .observe(LEADER, leads)
+        .inspect_for(21, short)
+        .wait(1)
+        .inspect_for(21, short)
+        .violated();
     assert_eq!(replaced, []);
     // A new leader restarts the verification. No repair is possible while a store is faulty.
     assert_eq!(
-        start().observe(LEADER, leads).inspect_for(9, short).observe(LEADER, leads).inspect_for(21, short).violated(),
+        start()
+            .observe(LEADER, leads)
+            .inspect_for(9, short)
+            .observe(LEADER, leads)
+            .inspect_for(21, short)
+            .violated(),
         []
     );
     let mut faulty = start();

@@ -2,15 +2,15 @@
 
 use stormglass_engine::model::ids::{ComponentId, Generation, TaskId};
 use stormglass_engine::observation::table::TableEvent;
-use stormglass_engine::observation::{RegisterOp, Observation as O, OperationId, Suspicion};
+use stormglass_engine::observation::{Observation as O, OperationId, RegisterOp, Suspicion};
 use stormglass_engine::raft::{Index, RaftPoint, Term};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
 use super::mini::{Event, MiniEngine};
-use super::{expect_violation, conditions, new_checkers, check_history, topologies};
+use super::{check_history, conditions, expect_violation, new_checkers, topologies};
 use crate::checkers::Common;
-use crate::checkers::checker::{RunDescription, Findings};
+use crate::checkers::checker::{Findings, RunDescription};
 use crate::checkers::finding::{ClusterFinding, Finding, Invariant, Witness};
 
 const LEADER: NodeId = NodeId::new(0, 1);
@@ -95,7 +95,8 @@ fn an_old_claim_is_given_up_soon() {
     let (generation, lasted, newest) = (Generation(1), Span::secs(11), Generation(2));
     let what = Finding::ClaimsOldTasks { worker: WORKER, generation, lasted, newest };
     assert_eq!(violations(0, &stubborn), [(Invariant::SingleOwner, what)]);
-    let soon = [&start[..], &heartbeats(1, 1, 11), &heartbeats(0, 12, 20), &heartbeats(2, 21, 50)].concat();
+    let soon = [&start[..], &heartbeats(1, 1, 11), &heartbeats(0, 12, 20), &heartbeats(2, 21, 50)]
+        .concat();
     assert_eq!(violations(0, &soon), []);
 }
 
@@ -121,7 +122,8 @@ fn an_unreachable_worker_is_not_blamed() {
 
 #[test]
 fn claims_of_what_runs_or_is_to_run_are_right() {
-    let history = [&[(500, LEADER, running(2))][..], &heartbeats(2, 1, 30), &heartbeats(3, 31, 60)].concat();
+    let history =
+        [&[(500, LEADER, running(2))][..], &heartbeats(2, 1, 30), &heartbeats(3, 31, 60)].concat();
     assert_eq!(violations(0, &history), []);
     // Further new generations do not reset the age of the old claim.
     let mut history = heartbeats(1, 1, 20);

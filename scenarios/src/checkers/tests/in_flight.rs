@@ -4,8 +4,8 @@ use stormglass_engine::model::ids::TaskId;
 use stormglass_engine::observation::Observation as O;
 
 use super::mini::{Event, MiniEngine};
-use super::{Invariant, expect_violation, check_history, last, position, topologies};
-use crate::checkers::finding::{OrderViolation, Finding};
+use super::{Invariant, check_history, expect_violation, last, position, topologies};
+use crate::checkers::finding::{Finding, OrderViolation};
 use crate::checkers::pending::Pending;
 
 /// Runs word count with unaligned checkpoints and random restarts.

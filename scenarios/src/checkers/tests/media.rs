@@ -6,7 +6,7 @@ use stormglass_engine::message::table::TableRequestId;
 use stormglass_engine::model::ids::{ComponentId, Generation, Partition, Root, TaskId};
 use stormglass_engine::observation::Resource;
 use stormglass_engine::observation::detail::Detail;
-use stormglass_engine::observation::growing::GrowingFileEvent;
+use stormglass_engine::observation::hdfs::GrowingFileEvent;
 use stormglass_engine::observation::queue::QueueBrokerEvent;
 use stormglass_engine::observation::table::TableEvent;
 use stormglass_engine::observation::wire::WireEvent;
@@ -36,7 +36,11 @@ fn first_finding(
 ) -> Option<&'static str> {
     let mut findings = Findings::default();
     for what in history {
-        checker.on_observation(&mut findings.begin_event(Witness { at: Instant::ZERO, node: NODE, observation: what }));
+        checker.on_observation(&mut findings.begin_event(Witness {
+            at: Instant::ZERO,
+            node: NODE,
+            observation: what,
+        }));
     }
     findings.violations().first().map(|violation| match &violation.finding {
         Finding::Cluster { what, .. } => what.name(),
@@ -58,25 +62,49 @@ fn a_queue_delivers_in_order_and_never_what_is_done() {
     let (component, root) = (spout.id, |offset| Root::new(Partition(0), offset));
     let delivered = |reader: u16, offset, returns| {
         let (task, generation) = (TaskId(spout.first_task.0 + reader), Generation(1));
-        Observation::Queue(QueueBrokerEvent::Delivered { task, generation, root: root(offset), returns })
+        Observation::Queue(QueueBrokerEvent::Delivered {
+            task,
+            generation,
+            root: root(offset),
+            returns,
+        })
     };
     let returned = Observation::Queue(QueueBrokerEvent::Returned { component, root: root(0) });
     let settled = Observation::Queue(QueueBrokerEvent::Settled { component, root: root(0) });
     let done = Observation::Queue(QueueBrokerEvent::Acknowledged { component, root: root(0) });
     let restart = Observation::ServiceReturned { resource: Resource::Broker, incarnation: 2 };
     let table: [(&RunDescription, &[Observation], Option<&str>); 9] = [
-        (&classic, &[delivered(0, 0, 0), delivered(1, 1, 0), returned, delivered(1, 0, 1), done, delivered(0, 2, 0)], None),
+        (
+            &classic,
+            &[
+                delivered(0, 0, 0),
+                delivered(1, 1, 0),
+                returned,
+                delivered(1, 0, 1),
+                done,
+                delivered(0, 2, 0),
+            ],
+            None,
+        ),
         (&classic, &[delivered(0, 1, 0)], Some("out-of-turn")),
         (&classic, &[delivered(0, 0, 0), returned, delivered(0, 1, 0)], Some("out-of-turn")),
         (&quorum, &[delivered(0, 0, 0), returned, delivered(0, 1, 0), delivered(0, 0, 1)], None),
         (&quorum, &[delivered(0, 0, 0), delivered(0, 2, 0)], Some("out-of-turn")),
         (&classic, &[delivered(0, 0, 0), settled, restart, delivered(0, 0, 1)], None),
-        (&classic, &[delivered(0, 0, 0), settled, done, restart, delivered(0, 0, 1)], Some("delivered-again")),
+        (
+            &classic,
+            &[delivered(0, 0, 0), settled, done, restart, delivered(0, 0, 1)],
+            Some("delivered-again"),
+        ),
         (&single, &[delivered(0, 0, 0), delivered(1, 1, 0)], Some("two-active-readers")),
         (&single, &[delivered(0, 0, 0), returned, delivered(1, 0, 1)], None),
     ];
     for (run, history, expected) in table {
-        assert_eq!(first_finding(InputQueueChecker::new(run), history.iter().copied()), expected, "{history:?}");
+        assert_eq!(
+            first_finding(InputQueueChecker::new(run), history.iter().copied()),
+            expected,
+            "{history:?}"
+        );
     }
 }
 
@@ -105,7 +133,8 @@ fn a_growing_file_has_one_writer_and_keeps_its_records() {
         (true, &[completed(1, 5), E::FoundComplete { folder, end: 0 }], Some("rename-lost")),
     ];
     for (renames, history, expected) in table {
-        let checker = GrowingFilesChecker::new(&conditions_with(|scenario| scenario.files.rename = renames));
+        let checker =
+            GrowingFilesChecker::new(&conditions_with(|scenario| scenario.files.rename = renames));
         let observations = history.iter().copied().map(Observation::GrowingFile);
         assert_eq!(first_finding(checker, observations), expected, "{history:?}");
     }

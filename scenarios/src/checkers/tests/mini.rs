@@ -12,7 +12,7 @@ use stormglass_engine::api::topology::{
 };
 use stormglass_engine::api::tuple::{MessageId, Tuple};
 use stormglass_engine::api::value::{Value, fingerprint};
-use stormglass_engine::grouping::{RouterContext, Locality, Router};
+use stormglass_engine::grouping::{Locality, Router, RouterContext};
 use stormglass_engine::model::checkpoint::CheckpointKind;
 use stormglass_engine::model::ids::{
     Attempt, CheckpointId, Child, Generation, Partition, Root, TaskId,
@@ -24,11 +24,11 @@ use stormglass_engine::state::operator::OperatorState;
 use stormglass_sim::hash;
 use stormglass_sim::node::NodeId;
 
-mod out;
-use out::MiniContext;
+mod context;
+use context::MiniContext;
 
 mod direct;
-mod frozen;
+mod unaligned;
 
 /// An observation and the process that reported it.
 #[derive(Clone, Debug)]
@@ -167,7 +167,10 @@ impl MiniEngine {
         let (previous, coordinator) = (Generation(self.generation), NodeId::new(0, 9));
         if let Some(checkpoint) = self.triggered.take() {
             let reason = stormglass_engine::observation::AbortReason::Superseded;
-            self.report(coordinator, O::CheckpointAborted { checkpoint, generation: previous, reason });
+            self.report(
+                coordinator,
+                O::CheckpointAborted { checkpoint, generation: previous, reason },
+            );
         }
         self.generation += 1;
         let generation = Generation(self.generation);
@@ -330,7 +333,8 @@ impl Cluster {
                 (usize::from(to.id.0), at, router)
             };
             let subscriptions = topology.components().iter().flat_map(|to| {
-                let subscribed = (0..to.inputs.len()).filter(|at| to.inputs[*at].from == component.id);
+                let subscribed =
+                    (0..to.inputs.len()).filter(|at| to.inputs[*at].from == component.id);
                 subscribed.map(move |at| (to, at))
             });
             Task {
@@ -356,7 +360,8 @@ impl Cluster {
         };
         let tasks = (1..=topology.tasks()).map(TaskId).map(task).collect();
         let empty = || vec![vec![VecDeque::new(); count]; count];
-        let channels = if mini.saved_in_flight.is_empty() { empty() } else { mini.saved_in_flight.clone() };
+        let channels =
+            if mini.saved_in_flight.is_empty() { empty() } else { mini.saved_in_flight.clone() };
         Cluster { generation, tasks, channels, pending: Vec::new() }
     }
 

@@ -4,8 +4,8 @@ use stormglass_engine::model::ids::{Child, Generation, KeyGroup, Root, TaskId};
 use stormglass_engine::observation::Observation as O;
 
 use super::mini::{Event, MiniEngine};
-use super::{Invariant, expect_violation, check_history, last, position, topologies};
-use crate::checkers::finding::{OrderViolation, Finding, Name, Subject};
+use super::{Invariant, check_history, expect_violation, last, position, topologies};
+use crate::checkers::finding::{Finding, Name, OrderViolation, Subject};
 
 /// Runs word count without a failure.
 pub(crate) fn fault_free_history() -> (MiniEngine, Vec<Event>) {

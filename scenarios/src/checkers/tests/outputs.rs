@@ -6,7 +6,7 @@ use stormglass_sim::time::{Instant, Span};
 
 use super::mini::Event as Told;
 use super::orders::fault_free_history;
-use super::{Invariant, expect_violation, check_history, last, position};
+use super::{Invariant, check_history, expect_violation, last, position};
 use crate::checkers::finding::{Finding, Name, Subject};
 use crate::checkers::pending::{Pending, UnfinishedRun};
 

@@ -4,7 +4,7 @@ use proptest::prelude::*;
 use stormglass_engine::model::ids::Child;
 use stormglass_engine::observation::Observation as O;
 
-use super::mini::{SplitMix64, Event, MiniEngine};
+use super::mini::{Event, MiniEngine, SplitMix64};
 use super::{check_history, topologies};
 
 fn run_topology(which: usize, seed: u64, restarts: usize) -> MiniEngine {

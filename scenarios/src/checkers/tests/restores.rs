@@ -6,8 +6,11 @@ use stormglass_engine::observation::{Observation as O, Resource};
 use stormglass_sim::node::NodeId;
 
 use super::mini::{Event, MiniEngine};
-use super::{Invariant, expect_violation, run_with_stale_restore, insert, check_history, position, topologies};
-use crate::checkers::finding::{OrderViolation, Finding};
+use super::{
+    Invariant, check_history, expect_violation, insert, position, run_with_stale_restore,
+    topologies,
+};
+use crate::checkers::finding::{Finding, OrderViolation};
 
 /// Runs word count with a restart after the second checkpoint.
 fn history_with_restart() -> (MiniEngine, Vec<Event>) {

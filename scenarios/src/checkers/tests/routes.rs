@@ -7,14 +7,16 @@ use stormglass_engine::observation::Observation as O;
 
 use super::mini::{Event, MiniEngine};
 use super::topologies::{RoundRobinGrouping, log, words_by};
-use super::{Invariant, Violation, expect_violation, check_history, position};
-use crate::checkers::finding::{OrderViolation, Finding, Name, Subject};
+use super::{Invariant, Violation, check_history, expect_violation, position};
+use crate::checkers::finding::{Finding, Name, OrderViolation, Subject};
 use crate::oracle::dataflow::Dataflow;
 use crate::oracle::grouping::{ExpectedTargets, GroupingRouter};
 
 /// Returns a correct history in which words go to the 4 tasks of the bolt `to` within one
 /// checkpoint interval, and the indices of the bolt's executions.
-fn correct_history(subscribe: impl FnOnce(&mut ComponentBuilder)) -> (MiniEngine, Vec<Event>, Vec<usize>) {
+fn correct_history(
+    subscribe: impl FnOnce(&mut ComponentBuilder),
+) -> (MiniEngine, Vec<Event>, Vec<usize>) {
     let mut mini = MiniEngine::new(words_by(subscribe), log(3, 90), 5);
     mini.drain();
     let events = mini.events.clone();
@@ -214,8 +216,13 @@ fn expected_targets(subscribe: Subscribe, words: &[&str]) -> Vec<u16> {
     let dataflow = Dataflow::new(words_by(subscribe));
     let spout = dataflow.topology.find("words").expect("a spout");
     let (from, outlet) = (spout.first_task, &dataflow.routing[usize::from(spout.id.0)].outlets[0]);
-    let mut way =
-        GroupingRouter::new(&dataflow, outlet, from, stormglass_engine::model::ids::Generation(1), &|_| None);
+    let mut way = GroupingRouter::new(
+        &dataflow,
+        outlet,
+        from,
+        stormglass_engine::model::ids::Generation(1),
+        &|_| None,
+    );
     let due = words.iter().map(|word| way.route(outlet, from, &[Value::from(*word)]));
     due.map(|due| match due {
         ExpectedTargets::One(index) => index,
@@ -230,9 +237,15 @@ fn the_checkers_route_partial_keys_and_ranges() {
     let partial: Subscribe = |to| {
         to.partial_key_grouping("words", "default", &["word"]);
     };
-    assert_eq!(expected_targets(partial, &["a", "a", "a", "hello", "hello", "hello"]), [1, 0, 1, 3, 3, 0]);
+    assert_eq!(
+        expected_targets(partial, &["a", "a", "a", "hello", "hello", "hello"]),
+        [1, 0, 1, 3, 3, 0]
+    );
     let range: Subscribe = |to| {
         to.range_partition("words", "default", "word", ["b", "d", "f"].map(Value::from));
     };
-    assert_eq!(expected_targets(range, &["a", "b", "bb", "d", "e", "f", "g"]), [0, 0, 1, 1, 2, 2, 3]);
+    assert_eq!(
+        expected_targets(range, &["a", "b", "bb", "d", "e", "f", "g"]),
+        [0, 0, 1, 1, 2, 2, 3]
+    );
 }

@@ -7,7 +7,10 @@ use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 
 use super::mini::{Event, MiniEngine};
-use super::{Invariant, expect_violation, conditions, check_history, last, position, topologies, with_scenario};
+use super::{
+    Invariant, check_history, conditions, expect_violation, last, position, topologies,
+    with_scenario,
+};
 use crate::checkers::checker::{Checker, Findings};
 use crate::checkers::checkpoints::tolerated_failures::ToleranceChecker;
 use crate::checkers::finding::{Finding, Violation, Witness};
@@ -165,7 +168,9 @@ fn early_failovers(history: &[O]) -> Vec<u64> {
         let seen = Witness { at: Instant(1), node: NodeId::new(0, 9), observation: *what };
         tolerance.on_observation(&mut findings.begin_event(seen));
     }
-    assert!(findings.violations().iter().all(|violation| violation.invariant() == Invariant::Tolerance));
+    assert!(
+        findings.violations().iter().all(|violation| violation.invariant() == Invariant::Tolerance)
+    );
     let failed = |violation: &Violation| match violation.finding {
         Finding::FailedOverEarly { failed, tolerated: Some(2) } => failed,
         _ => panic!("{violation:?}"),
@@ -201,12 +206,17 @@ fn a_job_is_given_up_for_more_failures_in_a_row_than_it_tolerates() {
     assert_eq!(early_failovers(&in_a_row([Expired, Declined, Io])), [0; 0]);
     assert_eq!(early_failovers(&in_a_row([Async, Async, Async])), [0; 0]);
     for other in [Subsumed, Superseded, Finalize] {
-        assert_eq!(early_failovers(&in_a_row([Expired, other, Io])), [2], "{other:?} does not count");
+        assert_eq!(
+            early_failovers(&in_a_row([Expired, other, Io])),
+            [2],
+            "{other:?} does not count"
+        );
     }
     // Each checkpoint counts once, and a success resets the count.
     let twice = [aborted(1, Expired), aborted(2, Io), aborted(2, Declined), job_failed(2)];
     assert_eq!(early_failovers(&twice), [2]);
-    let success = [aborted(1, Expired), completed(2), aborted(3, Io), aborted(4, Io), job_failed(4)];
+    let success =
+        [aborted(1, Expired), completed(2), aborted(3, Io), aborted(4, Io), job_failed(4)];
     assert_eq!(early_failovers(&success), [2]);
 }
 

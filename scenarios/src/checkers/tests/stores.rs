@@ -9,7 +9,8 @@ use stormglass_sim::time::Instant;
 
 use super::mini::{Event, MiniEngine};
 use super::{
-    Invariant, conditions, checkpoint_loss_proof, run_with_stale_restore, insert, check_with_proofs, position, topologies, with_scenario,
+    Invariant, check_with_proofs, checkpoint_loss_proof, conditions, insert, position,
+    run_with_stale_restore, topologies, with_scenario,
 };
 use crate::checkers::Checkers;
 use crate::checkers::checker::RunDescription;
@@ -18,13 +19,26 @@ use crate::outcome::{Cause, Why};
 
 /// Checks a history of a cluster in which `fenced_stores` stores must be fenced. With `destroys`,
 /// checkpoints 1 and 2 are proven lost.
-fn check_stores(mini: &MiniEngine, events: &[Event], fenced_stores: usize, destroys: bool) -> Checkers {
-    let proofs =
-        if destroys { vec![checkpoint_loss_proof(2, &[0, 1], &[0, 1]), checkpoint_loss_proof(1, &[2], &[2])] } else { vec![] };
+fn check_stores(
+    mini: &MiniEngine,
+    events: &[Event],
+    fenced_stores: usize,
+    destroys: bool,
+) -> Checkers {
+    let proofs = if destroys {
+        vec![checkpoint_loss_proof(2, &[0, 1], &[0, 1]), checkpoint_loss_proof(1, &[2], &[2])]
+    } else {
+        vec![]
+    };
     check_stores_with(mini, events, fenced_stores, proofs)
 }
 
-fn check_stores_with(mini: &MiniEngine, events: &[Event], fenced_stores: usize, proofs: Vec<LossProof>) -> Checkers {
+fn check_stores_with(
+    mini: &MiniEngine,
+    events: &[Event],
+    fenced_stores: usize,
+    proofs: Vec<LossProof>,
+) -> Checkers {
     let destroys = !proofs.is_empty();
     let run = with_scenario(conditions(mini), |scenario| {
         (scenario.cluster.stores, scenario.store.replication) = (fenced_stores as u16, 1);
@@ -89,7 +103,11 @@ fn a_fenced_store_refuses_older_generations() {
         violations(&check_stores(&mini, &events, 2, false))
     };
     for fenced in [0, 1] {
-        assert!(matches!(accepted_by(fenced)[..], [(Invariant::Fencing, _)]), "{:?}", accepted_by(fenced));
+        assert!(
+            matches!(accepted_by(fenced)[..], [(Invariant::Fencing, _)]),
+            "{:?}",
+            accepted_by(fenced)
+        );
     }
     assert_eq!(accepted_by(2), [], "nobody could tell it: it has no whole pipeline");
 }

@@ -262,7 +262,11 @@ pub(crate) fn spread() -> Arc<Topology> {
     builder.spout("words", Words, 2);
     builder.bolt("halves", Relay(0), 4).partial_key_grouping("words", "default", &["word"]);
     builder.bolt("ranges", Relay(0), 3).range_partition("words", "default", "word", boundaries);
-    builder.bolt("rounds", Relay(0), 3).custom_grouping("words", "default", RoundRobinGrouping::default());
+    builder.bolt("rounds", Relay(0), 3).custom_grouping(
+        "words",
+        "default",
+        RoundRobinGrouping::default(),
+    );
     builder
         .bolt("near", Relay(0), 4)
         .local_or_shuffle_grouping("halves", "default")

@@ -49,7 +49,8 @@ fn a_changed_input_file_is_named() {
     // Lines beyond the record limit may change.
     let later = case.setup(&registry, &replacing_loader(line(21), "another"));
     assert!(later.is_ok(), "{later:?}");
-    let problem = case.setup(&registry, &replacing_loader(line(20), "another")).expect_err("it has changed");
+    let problem =
+        case.setup(&registry, &replacing_loader(line(20), "another")).expect_err("it has changed");
     let expected = case.input.as_deref().expect("it reads a file");
     for part in ["`flights.csv` has changed", expected, "restore the file"] {
         assert!(problem.to_string().contains(part), "{problem}");

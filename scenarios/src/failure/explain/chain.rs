@@ -11,8 +11,8 @@ use stormglass_engine::observation::Observation;
 use stormglass_engine::observation::files::FileEvent;
 use stormglass_engine::raft::RaftPoint;
 use stormglass_format::scenario::Role;
+use stormglass_sim::causality::{CausalKind, CausalLog};
 use stormglass_sim::node::NodeId;
-use stormglass_sim::past::{CausalLog, CausalKind};
 use stormglass_sim::time::Instant;
 
 use crate::checkers::finding::Violation;
@@ -102,7 +102,8 @@ pub fn chain(setup: &Setup, all: bool) -> (RunOutcome, CausalChain) {
     let (Some(violation), Some(past)) = (outcome.violations().first(), &outcome.past) else {
         return (outcome, CausalChain::default());
     };
-    let graph = CausalGraph { past, places: &ClusterLayout::new(&setup.scenario), outcome: &outcome };
+    let graph =
+        CausalGraph { past, places: &ClusterLayout::new(&setup.scenario), outcome: &outcome };
     let (rows, left_out) = graph.select_rows(violation, all);
     let before = graph.happened_before(&rows);
     let links = rows.iter().enumerate().map(|(number, row)| ChainLink {
@@ -130,8 +131,12 @@ struct CausalGraph<'a> {
 impl CausalGraph<'_> {
     /// Returns the last kernel event at time `at` on `node`, or on any process if `node` is `None`.
     fn event_at(&self, at: Instant, node: Option<NodeId>) -> Option<u64> {
-        let simultaneous = self.past.all().filter(|(_, event)| event.time == at && event.node.is_some());
-        simultaneous.filter(|(_, event)| node.is_none() || event.node == node).map(|(at, _)| at).last()
+        let simultaneous =
+            self.past.all().filter(|(_, event)| event.time == at && event.node.is_some());
+        simultaneous
+            .filter(|(_, event)| node.is_none() || event.node == node)
+            .map(|(at, _)| at)
+            .last()
     }
 
     /// Returns the last witness events of the violation as rows. Empty if the violation has no
@@ -255,7 +260,9 @@ impl CausalGraph<'_> {
         let mut sets = vec![0; rows.len()];
         let mut rows_by_event: BTreeMap<u64, Vec<usize>> = BTreeMap::new();
         for (at, row) in rows.iter().enumerate() {
-            row.event.into_iter().for_each(|event| rows_by_event.entry(event).or_default().push(at));
+            row.event
+                .into_iter()
+                .for_each(|event| rows_by_event.entry(event).or_default().push(at));
         }
         // Indexed by event number; numbers are consecutive from 1.
         let mut event_sets: Vec<RowSet> = vec![0];
@@ -271,7 +278,8 @@ impl CausalGraph<'_> {
                 }
             }
             for at in rows_by_event.get(&number).into_iter().flatten() {
-                if let ChainEvent::Observed(Observation::Suspected { node, .. }) = rows[*at].content {
+                if let ChainEvent::Observed(Observation::Suspected { node, .. }) = rows[*at].content
+                {
                     set |= faults(event.time, Some(node));
                 }
                 sets[*at] = set;
@@ -289,7 +297,9 @@ impl CausalGraph<'_> {
             let current = self.past.get(event)?;
             let cause = current.cause?;
             match current.kind {
-                CausalKind::Message if self.past.get(cause)?.node != current.node => return Some(event),
+                CausalKind::Message if self.past.get(cause)?.node != current.node => {
+                    return Some(event);
+                }
                 CausalKind::Message | CausalKind::Posted | CausalKind::Disk => event = cause,
                 _ => return None,
             }

@@ -61,7 +61,8 @@ pub fn test_faults(
 ) -> Vec<FaultSensitivity> {
     let mut rerun = |plan: Plan| {
         on_run();
-        let setup = Setup { plan, record_control_events: false, record_causes: false, ..setup.clone() };
+        let setup =
+            Setup { plan, record_control_events: false, record_causes: false, ..setup.clone() };
         RerunResult::from_run(Run::new(setup), invariant)
     };
     let effective = outcome.faults.iter().filter(|fault| fault.took_effect);

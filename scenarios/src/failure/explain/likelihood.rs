@@ -61,7 +61,8 @@ pub fn failure_curve(
     forks: u64,
     on_run: impl FnMut(),
 ) -> Vec<ForkResults> {
-    let run = Run::new(Setup { record_control_events: false, record_causes: false, ..setup.clone() });
+    let run =
+        Run::new(Setup { record_control_events: false, record_causes: false, ..setup.clone() });
     curve(run, &broken, points, forks, on_run)
 }
 

@@ -25,7 +25,8 @@ const SHORT_VALUE_LEN: usize = 40;
 /// # Errors
 /// If there is no process of that name.
 pub fn state(setup: &Setup, until: Instant, name: &str) -> Result<Option<String>, Diagnostic> {
-    let mut run = Run::new(Setup { record_control_events: false, record_causes: false, ..setup.clone() });
+    let mut run =
+        Run::new(Setup { record_control_events: false, record_causes: false, ..setup.clone() });
     let node = find_process(&run, name)?;
     let text = |run: &Run| run.world().process(node).map(|process| format!("{process:?}"));
     let mut first = None;
@@ -110,7 +111,8 @@ impl DebugTree {
         for (index, (key, value)) in self.children[..shown].iter().enumerate() {
             let label = key.as_ref().map_or(String::new(), |key| format!("{}: ", key.to_line()));
             let old = was.and_then(|was| was.child(key.as_ref(), index));
-            let text = match old == Some(value) && value.to_line().chars().count() > SHORT_VALUE_LEN {
+            let text = match old == Some(value) && value.to_line().chars().count() > SHORT_VALUE_LEN
+            {
                 true => "(as at first)\n".to_string(),
                 false => value.render(old, indent + 2),
             };

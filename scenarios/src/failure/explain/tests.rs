@@ -9,7 +9,7 @@ use stormglass_sim::time::{Instant, Span};
 use stormglass_topologies::Registry;
 
 use super::chain::{ChainEvent, chain};
-use super::critical::{FaultSensitivity, test_faults, run_without_faults};
+use super::critical::{FaultSensitivity, run_without_faults, test_faults};
 use super::likelihood::{ForkResults, failure_curve, inevitable_from, points};
 use super::state::{DebugTree, state};
 use super::*;
@@ -47,7 +47,8 @@ fn the_chain_leads_from_the_fault_to_the_violation() {
     let index_of = |is: &dyn Fn(&ChainEvent) -> bool| links.iter().position(|link| is(&link.event));
     let crash = index_of(&|what| *what == ChainEvent::Fault(1)).expect("the crash is in it");
     let observed = |is: fn(&Observation) -> bool| {
-        index_of(&|what| matches!(what, ChainEvent::Observed(seen) if is(seen))).expect("it is in it")
+        index_of(&|what| matches!(what, ChainEvent::Observed(seen) if is(seen)))
+            .expect("it is in it")
     };
     let granted = observed(|seen| matches!(seen, Observation::Granted { .. }));
     let restored = observed(|seen| matches!(seen, Observation::Restored { .. }));
@@ -82,7 +83,9 @@ fn the_critical_fault_is_the_one_without_which_it_holds() {
 #[test]
 fn timing_matters_only_if_the_failure_is_gone_on_both_sides() {
     use RerunResult::{Passes, Same};
-    let is_exact = |sooner, later| FaultSensitivity { fault: 1, without: Passes, sooner, later }.is_timing_critical();
+    let is_exact = |sooner, later| {
+        FaultSensitivity { fault: 1, without: Passes, sooner, later }.is_timing_critical()
+    };
     assert!(is_exact(Some(Passes), Some(Passes)) && is_exact(None, Some(Passes)));
     assert!(!is_exact(Some(Passes), Some(Same)) && !is_exact(None, None));
 }

@@ -42,12 +42,15 @@ impl Shrinker<'_> {
     /// Tries quick guesses before delta debugging: no faults, the last few that took effect before
     /// the failure, and all that did.
     pub(super) fn guess_faults(&mut self, outcome: &RunOutcome) {
-        let Some(violation_time) = outcome.violations().first().map(|violation| violation.at) else {
+        let Some(violation_time) = outcome.violations().first().map(|violation| violation.at)
+        else {
             return;
         };
         let effective = outcome.faults.iter().filter(|fault| fault.took_effect);
         let mut before: Vec<_> = effective
-            .filter_map(|fault| Some((fault.at.filter(|at| *at <= violation_time)?, fault.number - 1)))
+            .filter_map(|fault| {
+                Some((fault.at.filter(|at| *at <= violation_time)?, fault.number - 1))
+            })
             .collect();
         before.sort_unstable();
         let guess = |last: usize| {
@@ -56,7 +59,9 @@ impl Shrinker<'_> {
             self.best.with_faults(&numbers)
         };
         let mut guesses = vec![guess(0)];
-        guesses.extend(LAST_FAULT_COUNTS.iter().filter(|last| **last < before.len()).map(|last| guess(*last)));
+        guesses.extend(
+            LAST_FAULT_COUNTS.iter().filter(|last| **last < before.len()).map(|last| guess(*last)),
+        );
         guesses.push(guess(before.len()));
         self.accept_first(guesses);
     }
@@ -128,12 +133,15 @@ impl Shrinker<'_> {
         let topics = self.topics();
         let is_protected = |path: &str| {
             let is_topic_key = |topic: &Topic| {
-                PROTECTED_TOPIC_KEYS.iter().any(|key| is_within(path, &format!("{}.{key}", topic.key)))
+                PROTECTED_TOPIC_KEYS
+                    .iter()
+                    .any(|key| is_within(path, &format!("{}.{key}", topic.key)))
             };
             // `phases.lull` is the recovery deadline that the progress invariant checks.
             let protected = PROTECTED_KEYS.iter().chain(progress.then_some(&"phases.lull"));
             let stores = ["cluster.stores", "store.replication", "operation"];
-            protected.chain(&stores).any(|kept| is_within(path, kept)) || topics.iter().any(is_topic_key)
+            protected.chain(&stores).any(|kept| is_within(path, kept))
+                || topics.iter().any(is_topic_key)
         };
         let removal_unit = |path: String| {
             let table = ATOMIC_TABLES.iter().find(|table| is_within(&path, table));

@@ -89,13 +89,21 @@ impl Shrinker<'_> {
 
     /// Searches for a small number below `from` that still reproduces the failure. Each round
     /// continues between the largest rejected number and the accepted one.
-    fn minimize(&mut self, from: u64, make_candidate: impl Fn(&Candidate, u64) -> Option<Candidate>) {
+    fn minimize(
+        &mut self,
+        from: u64,
+        make_candidate: impl Fn(&Candidate, u64) -> Option<Candidate>,
+    ) {
         let (mut floor, mut current) = (0, from);
         loop {
             let numbers = round_numbers_between(floor, current);
-            let candidates: Vec<(u64, Candidate)> =
-                numbers.into_iter().filter_map(|n| Some((n, make_candidate(&self.best, n)?))).collect();
-            let Some(at) = self.accept_first(candidates.iter().map(|(_, next)| next.clone()).collect()) else {
+            let candidates: Vec<(u64, Candidate)> = numbers
+                .into_iter()
+                .filter_map(|n| Some((n, make_candidate(&self.best, n)?)))
+                .collect();
+            let Some(at) =
+                self.accept_first(candidates.iter().map(|(_, next)| next.clone()).collect())
+            else {
                 return;
             };
             floor = at.checked_sub(1).map_or(floor, |before| candidates[before].0);
@@ -151,7 +159,11 @@ impl Shrinker<'_> {
     /// Tries a few values in `min..current` for the key at `path`, smallest first.
     fn lower_setting(&mut self, path: &str, min: u16, current: u16) {
         let mut numbers: Vec<u16> = (min..current).take(3).collect();
-        numbers.extend([current / 2, current - current.min(1)].into_iter().filter(|n| *n >= min && *n < current));
+        numbers.extend(
+            [current / 2, current - current.min(1)]
+                .into_iter()
+                .filter(|n| *n >= min && *n < current),
+        );
         numbers.sort_unstable();
         numbers.dedup();
         let candidates = numbers.into_iter().map(|number| {

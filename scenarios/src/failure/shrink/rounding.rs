@@ -2,7 +2,7 @@
 //! the first occurrence of an event instead of the seventeenth.
 
 use stormglass_format::plan::{PlannedFault, Trigger};
-use stormglass_format::scenario::{PlannedEventTrigger, EventTrigger};
+use stormglass_format::scenario::{EventTrigger, PlannedEventTrigger};
 use stormglass_format::units::{Drawn, Pick, Quantum};
 use stormglass_sim::time::{Instant, Span};
 
@@ -56,10 +56,13 @@ impl Shrinker<'_> {
             }
             next
         };
-        let candidates: Vec<Candidate> = (DURATION_LIMITS.iter())
-            .map(|most| rounded_with(Rounding { digits: 1, max_duration: *most }))
-            .chain(DIGITS.iter().map(|digits| rounded_with(Rounding { digits: *digits, max_duration: NO_LIMIT })))
-            .collect();
+        let candidates: Vec<Candidate> =
+            (DURATION_LIMITS.iter())
+                .map(|most| rounded_with(Rounding { digits: 1, max_duration: *most }))
+                .chain(DIGITS.iter().map(|digits| {
+                    rounded_with(Rounding { digits: *digits, max_duration: NO_LIMIT })
+                }))
+                .collect();
         self.accept_first(candidates);
     }
 
@@ -91,8 +94,10 @@ impl Shrinker<'_> {
     fn simplify_trigger(&mut self, fault: usize) {
         loop {
             let Trigger::On(on) = &self.best.plan.faults[fault].trigger else { return };
-            let simpler: Vec<Candidate> =
-                simpler_triggers(on).into_iter().map(|on| self.with_trigger(fault, Trigger::On(on))).collect();
+            let simpler: Vec<Candidate> = simpler_triggers(on)
+                .into_iter()
+                .map(|on| self.with_trigger(fault, Trigger::On(on)))
+                .collect();
             if self.accept_first(simpler).is_none() {
                 break;
             }

@@ -63,7 +63,8 @@ impl<'a, F: Failure> Search<'a, F> {
         while !rest.is_empty() && !self.is_exhausted() {
             let left = usize::try_from(self.budget.runs - self.runs).unwrap_or(usize::MAX);
             let (batch, later) = rest.split_at(jobs.min(rest.len()).min(left));
-            let found = find_first(batch.len(), jobs, &|at| self.failure.is_reproduced(&batch[at].2));
+            let found =
+                find_first(batch.len(), jobs, &|at| self.failure.is_reproduced(&batch[at].2));
             let rejected = found.unwrap_or(batch.len());
             self.runs += (rejected + usize::from(found.is_some())) as u64;
             self.rejected.extend(batch[..rejected].iter().map(|(_, key, _)| key.clone()));

@@ -7,7 +7,8 @@ use stormglass_sim::settings::{SettingsTree, TreeEntry, TreeKey, TreeNode};
 const LEADING_KEYS: [&str; 5] = ["name", "guarantee", "topology", "input", "cluster"];
 /// Keys that are dropped: the summary, and those whose random draws are already fixed in the plan
 /// and the settings.
-const DROPPED_KEYS: [&str; 6] = ["summary", "fault", "chaos", "draw", "rare-events", "unusual-settings"];
+const DROPPED_KEYS: [&str; 6] =
+    ["summary", "fault", "chaos", "draw", "rare-events", "unusual-settings"];
 
 /// The keys of a scenario, with their values.
 #[derive(Clone, Debug, PartialEq)]

@@ -11,7 +11,9 @@ use stormglass_engine::model::ids::{Child, Root, TaskId};
 use super::repeatability::add_to_digest;
 use crate::checkers::data_plane::late_tuples::LateEntry;
 use crate::checkers::finding::TupleId;
-use crate::oracle::dataflow::{KeyGroupAssigner, Outlet, ComponentRouting, FastPath, hash_fields, owner};
+use crate::oracle::dataflow::{
+    ComponentRouting, FastPath, KeyGroupAssigner, Outlet, hash_fields, owner,
+};
 use crate::oracle::grouping::{ExpectedTargets, GroupingRouter};
 use crate::oracle::order_free::QueuedTuple;
 use crate::oracle::user_code::ExecutionHost;
@@ -238,7 +240,8 @@ impl<'a> OracleCollector<'a> {
         (self.streams_used, self.nondet_calls) = (0, 0);
         self.nondet_values = &[];
         if nondet_count > 0 {
-            self.nondet_values = self.later_values.split_off(..usize::from(nondet_count)).unwrap_or_default();
+            self.nondet_values =
+                self.later_values.split_off(..usize::from(nondet_count)).unwrap_or_default();
         }
     }
 
@@ -253,14 +256,17 @@ impl<'a> OracleCollector<'a> {
     /// Sends a tuple over the only outlet, which has a shuffle grouping.
     #[inline(never)]
     fn send_shuffled(&mut self, values: &[Value]) {
-        let [GroupingRouter::Shuffle(shuffle)] = self.emitter.routers else { unreachable!("it shuffles") };
+        let [GroupingRouter::Shuffle(shuffle)] = self.emitter.routers else {
+            unreachable!("it shuffles")
+        };
         let index = shuffle.next_target();
         self.send_to(index, 0, values);
     }
 
     #[inline(always)]
     fn send_to(&mut self, index: u16, hash: i32, values: &[Value]) {
-        let (outlet, fingerprint_only) = (&self.emitter.routing.outlets[0], self.emitter.routing.fingerprint_only[0]);
+        let (outlet, fingerprint_only) =
+            (&self.emitter.routing.outlets[0], self.emitter.routing.fingerprint_only[0]);
         let contents = store_values(values, fingerprint_only, self.emitter.arena).with_hash(hash);
         let child = outlet.child_at(self.next_child(), index);
         let (root, arity) = (self.root, values.len() as u16);
@@ -293,7 +299,8 @@ impl<'a> OracleCollector<'a> {
             self.max_event_time = self.max_event_time.max(values[usize::from(field)].as_int());
         }
         let routing = self.emitter.routing;
-        let contents = store_values(values, routing.fingerprint_only[usize::from(stream)], self.emitter.arena);
+        let contents =
+            store_values(values, routing.fingerprint_only[usize::from(stream)], self.emitter.arena);
         let (root, arity) = (self.root, values.len() as u16);
         let mut reached = false;
         for (nth, outlet) in routing.outlets.iter().enumerate().filter(|of| of.1.stream == stream) {
@@ -332,10 +339,13 @@ impl<'a> OracleCollector<'a> {
             (Grouping::Fields(fields), None) => {
                 let hash = hash_fields(values, fields);
                 tuple.contents = tuple.contents.with_hash(hash);
-                let index = owner(emitter.assigner.group(hash), outlet.tasks, emitter.assigner.groups);
+                let index =
+                    owner(emitter.assigner.group(hash), outlet.tasks, emitter.assigner.groups);
                 index..index + 1
             }
-            (Grouping::Shuffle, None) if let GroupingRouter::Shuffle(shuffle) = &mut emitter.routers[nth] => {
+            (Grouping::Shuffle, None)
+                if let GroupingRouter::Shuffle(shuffle) = &mut emitter.routers[nth] =>
+            {
                 let index = shuffle.next_target();
                 index..index + 1
             }
@@ -353,14 +363,17 @@ impl<'a> OracleCollector<'a> {
                     value
                 };
                 let error = emitter.route(nth, outlet, tuple, values, &mut reported_target);
-                let misrouted = |how| MisroutedTuple { outlet: nth as u16, child: tuple.child, error: how };
+                let misrouted =
+                    |how| MisroutedTuple { outlet: nth as u16, child: tuple.child, error: how };
                 self.misrouted = self.misrouted.or(error.map(misrouted));
                 return true;
             }
         };
         let reached = !to.is_empty();
         to.for_each(|index| {
-            emitter.channels[channel_index(outlet, emitter.index, index)].sent.push(tuple.for_target(outlet, index));
+            emitter.channels[channel_index(outlet, emitter.index, index)]
+                .sent
+                .push(tuple.for_target(outlet, index));
         });
         reached
     }
@@ -387,16 +400,21 @@ impl Emitter<'_> {
         };
         let channels = &mut *self.channels;
         let channel_to = |index: u16| channel_index(outlet, self.index, index);
-        let was_consumed = |index: &u16| channels[channel_to(*index)].was_consumed(tuple.for_target(outlet, *index).tuple());
+        let was_consumed = |index: &u16| {
+            channels[channel_to(*index)].was_consumed(tuple.for_target(outlet, *index).tuple())
+        };
         let missed = expected.iter().copied().find(|index| !was_consumed(index));
         // A tuple that no task consumed is reported later, when its channel is checked.
         let error = missed.and_then(|lost| {
             let mut others = (0..outlet.tasks).filter(|index| !expected.contains(index));
             let id = tuple.for_target(outlet, lost).tuple();
-            let actual = others.find(|other| was_consumed(other) || channels[channel_to(*other)].was_consumed(id));
+            let actual = others
+                .find(|other| was_consumed(other) || channels[channel_to(*other)].was_consumed(id));
             actual.map(|got| RoutingError::WrongTarget(got, lost))
         });
-        expected.iter().for_each(|index| channels[channel_to(*index)].sent.push(tuple.for_target(outlet, *index)));
+        expected.iter().for_each(|index| {
+            channels[channel_to(*index)].sent.push(tuple.for_target(outlet, *index))
+        });
         error
     }
 }

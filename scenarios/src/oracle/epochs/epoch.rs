@@ -12,21 +12,23 @@ use stormglass_engine::model::ids::{CheckpointId, Child, Partition, Root, TaskId
 use stormglass_engine::model::log::InputLog;
 use stormglass_sim::time::Instant;
 
-use super::collector::{TupleContents, Emitter, OracleChannel, OracleCollector, SentTuple};
+use super::collector::{Emitter, OracleChannel, OracleCollector, SentTuple, TupleContents};
 use super::in_flight::senders;
 use super::repeatability::ShadowBolt;
 use super::{Oracle, TaskInstance, reader_task};
 use crate::checkers::finding::{OrderViolation, Violation};
 use crate::checkers::recovery::barriers::direct::EpochWrites;
-use crate::checkers::recovery::barriers::history::{ExecutionEntry, History, StateRead, CutPosition, TaskHistory};
+use crate::checkers::recovery::barriers::history::{
+    CutPosition, ExecutionEntry, History, StateRead, TaskHistory,
+};
 use crate::checkers::recovery::barriers::outputs::SinkOutput;
 use crate::oracle::dataflow::{Dataflow, KeyGroupAssigner, NO_CHANNEL, Outlet, owned_groups};
-use crate::oracle::event_time::{WatermarkMerger, SpoutWatermarks, set_timer};
+use crate::oracle::event_time::{SpoutWatermarks, WatermarkMerger, set_timer};
 use crate::oracle::grouping::GroupingRouter;
 use crate::oracle::keyed_state::OracleTable;
-use crate::oracle::order_free::{TupleWatermark, QueuedTuple};
+use crate::oracle::order_free::{QueuedTuple, TupleWatermark};
 use crate::oracle::results::SinkResults;
-use crate::oracle::user_code::{UserCode, Execution, TaskInput, ExecutionHost as _, key_of};
+use crate::oracle::user_code::{Execution, ExecutionHost as _, TaskInput, UserCode, key_of};
 
 /// Buffers for in-flight tuples while an epoch is evaluated. They are empty between epochs, so a
 /// clone does not copy them.
@@ -61,7 +63,8 @@ impl Scratch {
         dataflow: &Dataflow,
         to: &Component,
     ) -> impl Iterator<Item = (TaskId, &OracleChannel)> + Clone {
-        let channels_from = (0..).map(TaskId).zip(&dataflow.routing[usize::from(to.id.0)].channels_from);
+        let channels_from =
+            (0..).map(TaskId).zip(&dataflow.routing[usize::from(to.id.0)].channels_from);
         channels_from.filter(|(_, first)| **first != NO_CHANNEL).flat_map(move |(from, first)| {
             let channels = &self.channels[*first as usize..][..usize::from(to.parallelism)];
             channels.iter().map(move |channel| (from, channel))
@@ -73,13 +76,23 @@ impl Scratch {
     fn add_from_spouts(&self, dataflow: &Dataflow, to: &Component, out: &mut Vec<QueuedTuple>) {
         for (from, channel) in self.channels_to(dataflow, to) {
             if dataflow.topology.component_of(from).inputs.is_empty() {
-                out.extend(channel.sent[channel.carried_over..].iter().rev().filter_map(SentTuple::to_queued));
+                out.extend(
+                    channel.sent[channel.carried_over..]
+                        .iter()
+                        .rev()
+                        .filter_map(SentTuple::to_queued),
+                );
             }
         }
     }
 
     /// Records the tuples consumed from each channel, for components whose groupings need a router.
-    fn record_consumed(&mut self, dataflow: &Dataflow, history: &History, checkpoint: CheckpointId) {
+    fn record_consumed(
+        &mut self,
+        dataflow: &Dataflow,
+        history: &History,
+        checkpoint: CheckpointId,
+    ) {
         let components = dataflow.topology.components().iter();
         for component in components.filter(|c| dataflow.routing[usize::from(c.id.0)].needs_router) {
             for (index, task) in (0..).zip(component.tasks()) {
@@ -146,8 +159,12 @@ impl Oracle {
         let is_bolt = |component: &Component| matches!(component.kind, ComponentKind::Bolt(_));
         for component in dataflow.topology.in_order().filter(|of| !is_idle_epoch || !is_bolt(of)) {
             if let Some(table) = &self.tables[usize::from(component.id.0)] {
-                let channels = scratch.channels_to(&dataflow, component).map(|(_, channel)| &channel.sent);
-                table.prefetch(channels.clone().map(Vec::len).sum(), channels.flatten().map(SentTuple::hash));
+                let channels =
+                    scratch.channels_to(&dataflow, component).map(|(_, channel)| &channel.sent);
+                table.prefetch(
+                    channels.clone().map(Vec::len).sum(),
+                    channels.flatten().map(SentTuple::hash),
+                );
             }
             for (index, task) in (0..).zip(component.tasks()) {
                 let Some(task_history) = history.task(task) else { continue };
@@ -221,12 +238,21 @@ impl Oracle {
                         topology.has_commutative_outputs() || topology.whole_input().is_some();
                     compares && replay.component.timing.watermark_slot.is_some()
                 });
-                replay.replay_bolt((&scratch.arenas, watermarks), table, operator_state, &mut out, code)?;
+                replay.replay_bolt(
+                    (&scratch.arenas, watermarks),
+                    table,
+                    operator_state,
+                    &mut out,
+                    code,
+                )?;
             }
             Some(UserCode::Sink) | None => match replay.component.kind {
                 ComponentKind::Sink(delivery) if !delivery.is_transactional() => {
-                    let (outputs, sums) =
-                        replay.replay_direct_sink(&scratch.arenas, out.emitter.channels, &mut self.results[id])?;
+                    let (outputs, sums) = replay.replay_direct_sink(
+                        &scratch.arenas,
+                        out.emitter.channels,
+                        &mut self.results[id],
+                    )?;
                     if replay.dataflow.topology.has_commutative_outputs() {
                         let (results, sink) = (&mut self.results[id], replay.component);
                         outputs
@@ -236,8 +262,11 @@ impl Oracle {
                     self.direct_writes.push(EpochWrites { task: replay.task, outputs, sums });
                 }
                 _ => {
-                    let outputs =
-                        replay.replay_sink(&scratch.arenas, out.emitter.channels, &mut self.results[id])?;
+                    let outputs = replay.replay_sink(
+                        &scratch.arenas,
+                        out.emitter.channels,
+                        &mut self.results[id],
+                    )?;
                     if replay.dataflow.topology.has_commutative_outputs() {
                         let (results, sink) = (&mut self.results[id], replay.component);
                         outputs.iter().for_each(|output| _ = results.add(sink, 0, output.2));
@@ -263,9 +292,11 @@ impl TaskInstance {
         }
         let outlets = &replay.dataflow.routing[usize::from(replay.component.id.0)].outlets;
         let generation = replay.history.generation();
-        let node_of = |task: TaskId| replay.history.task(task).map(|task_history| task_history.node);
-        let router =
-            |outlet: &Outlet| GroupingRouter::new(replay.dataflow, outlet, replay.task, generation, &node_of);
+        let node_of =
+            |task: TaskId| replay.history.task(task).map(|task_history| task_history.node);
+        let router = |outlet: &Outlet| {
+            GroupingRouter::new(replay.dataflow, outlet, replay.task, generation, &node_of)
+        };
         self.routers = outlets.iter().map(router).collect();
     }
 }
@@ -310,7 +341,10 @@ impl EpochReplay<'_> {
                 }
                 let is_assigned = last.1;
                 let is_tick = entry.child.is_tick() && time.is_some();
-                if !is_assigned || entry.from != TaskId::BROKER || entry.child != Child::ROOT && !is_tick {
+                if !is_assigned
+                    || entry.from != TaskId::BROKER
+                    || entry.child != Child::ROOT && !is_tick
+                {
                     return Err(self.order_violation(entry, OrderViolation::ForeignPartition));
                 }
                 if let (Some(time), Some(strategy), true) = (&mut time, &strategy, is_tick) {
@@ -342,7 +376,9 @@ impl EpochReplay<'_> {
                     let may_advance = time.on_record(task, at, execution.out.max_event_time.take());
                     if may_advance || is_end(at, positions[at]) {
                         let signals = time.poll(task, strategy, |at| is_end(at, positions[at]));
-                        signals.into_iter().for_each(|signal| execution.out.emit_time_signal(signal));
+                        signals
+                            .into_iter()
+                            .for_each(|signal| execution.out.emit_time_signal(signal));
                     }
                 }
                 self.check_execution(entry, outcome, execution.out, execution.undeclared)?;
@@ -384,23 +420,39 @@ impl EpochReplay<'_> {
                     out.watermark = watermark(self.component, operator_state);
                     if first.root.is_timer() && first.from == self.task {
                         rest = &rest[1..];
-                        self.on_processing_timer(first, table.as_deref_mut(), operator_state, out, bolt)?;
+                        self.on_processing_timer(
+                            first,
+                            table.as_deref_mut(),
+                            operator_state,
+                            out,
+                            bolt,
+                        )?;
                         continue;
                     }
                     let (entries, channel, at) = self.receive(out.emitter.channels, &mut rest)?;
                     // The channel can be borrowed, because the bolt emits only to other channels.
                     let queued = std::mem::take(&mut out.emitter.channels[channel].sent);
                     let feed = &feeds[usize::from(queued[at].input)];
-                    let (inputs, arena) = (entries.iter().zip(&queued[at..]), &arenas[feed.from][..]);
+                    let (inputs, arena) =
+                        (entries.iter().zip(&queued[at..]), &arenas[feed.from][..]);
                     if feed.carries_watermarks {
                         for (entry, sent) in inputs {
                             let table = table.as_deref_mut();
-                            self.on_time_signal(entry, sent.values(arena), table, operator_state, out, bolt)?;
+                            self.on_time_signal(
+                                entry,
+                                sent.values(arena),
+                                table,
+                                operator_state,
+                                out,
+                                bolt,
+                            )?;
                         }
                     } else {
-                        let lost_watermark = table.as_ref().map_or(BEGINNING, |table| table.lost_watermark);
-                        if let Some(met) =
-                            watermarks.as_mut().filter(|_| out.watermark.max(lost_watermark) > BEGINNING)
+                        let lost_watermark =
+                            table.as_ref().map_or(BEGINNING, |table| table.lost_watermark);
+                        if let Some(met) = watermarks
+                            .as_mut()
+                            .filter(|_| out.watermark.max(lost_watermark) > BEGINNING)
                         {
                             met.extend(inputs.clone().map(|(entry, sent)| {
                                 TupleWatermark::new(
@@ -414,7 +466,14 @@ impl EpochReplay<'_> {
                         shadow.take_if(|twin| twin.is_done());
                         let table = table.as_deref_mut().filter(|_| feed.is_keyed);
                         let twin = shadow.as_deref_mut();
-                        self.execute_tuples(inputs, (feed, arena), (table, operator_state), out, bolt, twin)?;
+                        self.execute_tuples(
+                            inputs,
+                            (feed, arena),
+                            (table, operator_state),
+                            out,
+                            bolt,
+                            twin,
+                        )?;
                     }
                     out.emitter.channels[channel].sent = queued;
                 }
@@ -448,7 +507,8 @@ impl EpochReplay<'_> {
         };
         for (entry, sent) in inputs {
             (tuple.root, tuple.values) = (entry.root, sent.values(arena));
-            let found = table.find(sent.hash(), key_of(tuple.values, feed.key_fields, &mut key_buffer));
+            let found =
+                table.find(sent.hash(), key_of(tuple.values, feed.key_fields, &mut key_buffer));
             self.check_group(entry, Some(found.group))?;
             table.change(found, |row| {
                 let execution = Execution::new(&mut *out, Some(row), operator_state);
@@ -527,7 +587,10 @@ impl EpochReplay<'_> {
         out.begin_input(entry.tuple(), entry.nondet_count);
         let signal = values.first().unwrap_or(&Value::Null);
         out.next_emission = (self.index.into(), component.parallelism.into());
-        let Some(cell) = component.timing.watermark_slot.and_then(|slot| operator_state.get_mut(usize::from(slot)))
+        let Some(cell) = component
+            .timing
+            .watermark_slot
+            .and_then(|slot| operator_state.get_mut(usize::from(slot)))
         else {
             return Ok(());
         };
@@ -539,8 +602,10 @@ impl EpochReplay<'_> {
         if let Some(table) = &mut table
             && component.inputs.iter().any(|input| has_timers(input.from))
         {
-            let groups = owned_groups(self.index, component.parallelism, out.emitter.assigner.groups);
-            table.has_late_timer_input |= table.next_timer(TimeDomain::Event, before, groups).is_some();
+            let groups =
+                owned_groups(self.index, component.parallelism, out.emitter.assigner.groups);
+            table.has_late_timer_input |=
+                table.next_timer(TimeDomain::Event, before, groups).is_some();
         }
         let until = now.map(|now| (TimeDomain::Event, now));
         let (outcome, undeclared) = self.fire_timers(until, None, table, operator_state, out, bolt);
@@ -562,7 +627,8 @@ impl EpochReplay<'_> {
         out.begin_input(entry.tuple(), entry.nondet_count);
         let wall_clock = out.next_nondet();
         let until = Some((TimeDomain::Processing, (wall_clock / 1_000_000) as i64));
-        let (outcome, undeclared) = self.fire_timers(until, Some(wall_clock), table, operator_state, out, bolt);
+        let (outcome, undeclared) =
+            self.fire_timers(until, Some(wall_clock), table, operator_state, out, bolt);
         self.check_execution(entry, outcome, out, undeclared)
     }
 
@@ -622,7 +688,8 @@ impl EpochReplay<'_> {
         channels: &mut [OracleChannel],
         results: &mut SinkResults,
     ) -> CheckResult<Vec<SinkOutput>> {
-        let mut outputs = Vec::with_capacity(self.entry_chunks().map(<[ExecutionEntry]>::len).sum());
+        let mut outputs =
+            Vec::with_capacity(self.entry_chunks().map(<[ExecutionEntry]>::len).sum());
         let feeds = TaskInput::all(&self.dataflow.topology, self.component);
         let reference = self.whole_input();
         for mut rest in self.entry_chunks() {
@@ -637,7 +704,8 @@ impl EpochReplay<'_> {
                     }
                 }));
                 if let Some(whole) = reference {
-                    run.iter().for_each(|sent| results.apply_change(whole.change(sent.values(arena))));
+                    run.iter()
+                        .for_each(|sent| results.apply_change(whole.change(sent.values(arena))));
                 }
             }
         }
@@ -653,7 +721,8 @@ impl EpochReplay<'_> {
     ) -> CheckResult<DirectWrites> {
         let has_delivery =
             |delivery| matches!(self.component.kind, ComponentKind::Sink(of) if of == delivery);
-        let (keyed, aggregates) = (has_delivery(Delivery::Idempotent), has_delivery(Delivery::Aggregating));
+        let (keyed, aggregates) =
+            (has_delivery(Delivery::Idempotent), has_delivery(Delivery::Aggregating));
         let (mut outputs, mut sums, mut key_buffer) = (Vec::new(), Vec::new(), Vec::new());
         let feeds = TaskInput::all(&self.dataflow.topology, self.component);
         let reference = self.whole_input();
@@ -693,7 +762,9 @@ impl EpochReplay<'_> {
         let OracleChannel { sent, next, .. } = &mut channels[channel];
         let (at, expected) = (*next, &sent[*next..]);
         let is_match = |(entry, sent): &(&ExecutionEntry, &SentTuple)| {
-            entry.from == first.from && sent.input == expected[0].input && entry.tuple() == sent.tuple()
+            entry.from == first.from
+                && sent.input == expected[0].input
+                && entry.tuple() == sent.tuple()
         };
         let run;
         (run, *rest) = rest.split_at(rest.iter().zip(expected).take_while(is_match).count());
@@ -708,7 +779,9 @@ impl EpochReplay<'_> {
 /// Returns the watermark stored in a task's operator state.
 #[inline]
 pub(super) fn watermark(component: &Component, operator_state: &[Value]) -> i64 {
-    cell_watermark(component.timing.watermark_slot.and_then(|slot| operator_state.get(usize::from(slot))))
+    cell_watermark(
+        component.timing.watermark_slot.and_then(|slot| operator_state.get(usize::from(slot))),
+    )
 }
 
 /// Returns the watermark stored in a state cell.

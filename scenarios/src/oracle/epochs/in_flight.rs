@@ -6,8 +6,8 @@ use stormglass_engine::model::ids::{Child, Root, TaskId};
 use stormglass_sim::hash::Mixer;
 
 use super::Oracle;
-use super::collector::{TupleContents, OracleChannel, SentTuple};
-use super::epoch::{EpochReplay, CheckResult, Scratch};
+use super::collector::{OracleChannel, SentTuple, TupleContents};
+use super::epoch::{CheckResult, EpochReplay, Scratch};
 use crate::checkers::finding::{Finding, TupleId, Violation, Witness};
 use crate::checkers::pending::Pending;
 use crate::checkers::recovery::barriers::history::ChannelState;
@@ -67,7 +67,12 @@ impl Oracle {
                         let input = &component.inputs[usize::from(sent.input)];
                         let emitter = usize::from(input.from.0);
                         let values = sent.values(&scratch.arenas[emitter]).to_vec();
-                        carried.push(InFlightTuple { channel: at, component: emitter, sent, values });
+                        carried.push(InFlightTuple {
+                            channel: at,
+                            component: emitter,
+                            sent,
+                            values,
+                        });
                     }
                 }
             }
@@ -102,7 +107,9 @@ impl EpochReplay<'_> {
             let saved: Vec<(TaskId, ChannelState)> = [self.task, from]
                 .into_iter()
                 .filter_map(|saver| Some((saver, self.history.task(saver)?)))
-                .flat_map(|(saver, task_history)| task_history.in_flight(self.checkpoint).map(move |m| (saver, m)))
+                .flat_map(|(saver, task_history)| {
+                    task_history.in_flight(self.checkpoint).map(move |m| (saver, m))
+                })
                 .filter(|(_, state)| (state.from, state.to) == (from, self.task))
                 .collect();
             self.check_channel_state(from, unconsumed, &saved)?;
@@ -124,11 +131,18 @@ impl EpochReplay<'_> {
         }
     }
 
-    fn check_channel_state(&self, from: TaskId, unconsumed: &[SentTuple], saved: &[(TaskId, ChannelState)]) -> CheckResult<()> {
+    fn check_channel_state(
+        &self,
+        from: TaskId,
+        unconsumed: &[SentTuple],
+        saved: &[(TaskId, ChannelState)],
+    ) -> CheckResult<()> {
         let saved_count: u64 = saved.iter().map(|(_, state)| u64::from(state.tuples)).sum();
         if saved_count != unconsumed.len() as u64 {
             return Err(match unconsumed.first() {
-                Some(first) if saved_count == 0 => self.left_out_violation(from, first, unconsumed.len() as u64),
+                Some(first) if saved_count == 0 => {
+                    self.left_out_violation(from, first, unconsumed.len() as u64)
+                }
                 _ => self.count_violation(from, unconsumed.len() as u64, saved_count, saved),
             });
         }

@@ -17,7 +17,7 @@ use stormglass_engine::model::ids::TaskId;
 use super::epoch::OracleExecution;
 use crate::oracle::dataflow::ComponentRouting;
 use crate::oracle::keyed_state::KeyRow;
-use crate::oracle::user_code::{UserCode, Execution, ExecutionHost};
+use crate::oracle::user_code::{Execution, ExecutionHost, UserCode};
 
 /// Number of inputs per generation that both copies execute.
 const COMPARED_INPUTS: u32 = 200;
@@ -58,7 +58,11 @@ impl OracleExecution<'_, '_> {
     pub(crate) fn result(&self) -> ExecutionResult {
         let (row, operator_state) = self.rows();
         let row = row.and_then(KeyRow::existing);
-        ExecutionResult { digest: self.out.digest.unwrap_or(0), row: row.map(copy), operator_state: copy(operator_state) }
+        ExecutionResult {
+            digest: self.out.digest.unwrap_or(0),
+            row: row.map(copy),
+            operator_state: copy(operator_state),
+        }
     }
 }
 
@@ -90,9 +94,16 @@ impl ShadowBolt {
         operator_state: &[Value],
     ) -> Option<(ExecutionResult, bool)> {
         self.remaining = self.remaining.checked_sub(1)?;
-        let (mut row, mut own) = (row.map(|row| (copy(row.cells), *row.exists)), copy(operator_state));
-        let mut collector =
-            DigestCollector { component, routing, task, nondet_values: nondet_values.iter(), watermark, digest: 0 };
+        let (mut row, mut own) =
+            (row.map(|row| (copy(row.cells), *row.exists)), copy(operator_state));
+        let mut collector = DigestCollector {
+            component,
+            routing,
+            task,
+            nondet_values: nondet_values.iter(),
+            watermark,
+            digest: 0,
+        };
         let row = row.as_mut().map(|(cells, exists)| KeyRow { cells, exists });
         let mut execution = Execution::new(&mut collector, row, &mut own);
         if self.bolt.execute(tuple, &mut execution).is_err() {
@@ -101,12 +112,20 @@ impl ShadowBolt {
             return None;
         }
         let row = execution.rows().0.and_then(KeyRow::existing).map(copy);
-        Some((ExecutionResult { digest: collector.digest, row, operator_state: own }, self.is_survivor))
+        Some((
+            ExecutionResult { digest: collector.digest, row, operator_state: own },
+            self.is_survivor,
+        ))
     }
 }
 
 /// Adds an emission to a digest.
-pub(crate) fn add_to_digest(digest: u64, stream: Option<u16>, direct: Option<TaskId>, values: &[Value]) -> u64 {
+pub(crate) fn add_to_digest(
+    digest: u64,
+    stream: Option<u16>,
+    direct: Option<TaskId>,
+    values: &[Value],
+) -> u64 {
     let target = u64::from(stream.unwrap_or(u16::MAX)) << 16 | direct.map_or(0, |to| to.0.into());
     digest.rotate_left(7).wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ target ^ fingerprint(values)
 }

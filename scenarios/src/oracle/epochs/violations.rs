@@ -4,10 +4,10 @@ use stormglass_engine::api::component::Outcome;
 use stormglass_engine::model::ids::{ComponentId, Partition, TaskId};
 use stormglass_engine::observation::Observation;
 
-use super::collector::{MisroutedTuple, OracleCollector, SentTuple, RoutingError};
-use super::epoch::{EpochReplay, CheckResult};
+use super::collector::{MisroutedTuple, OracleCollector, RoutingError, SentTuple};
+use super::epoch::{CheckResult, EpochReplay};
 use super::repeatability::ExecutionResult;
-use crate::checkers::finding::{OrderViolation, Finding, Name, UserText, Violation, Witness};
+use crate::checkers::finding::{Finding, Name, OrderViolation, UserText, Violation, Witness};
 use crate::checkers::recovery::barriers::history::{ExecutionEntry, StateRead};
 
 impl EpochReplay<'_> {
@@ -18,7 +18,11 @@ impl EpochReplay<'_> {
 
     /// Builds the violation for an execution that is out of order.
     #[cold]
-    pub(crate) fn order_violation(&self, entry: &ExecutionEntry, why: OrderViolation) -> Box<Violation> {
+    pub(crate) fn order_violation(
+        &self,
+        entry: &ExecutionEntry,
+        why: OrderViolation,
+    ) -> Box<Violation> {
         let finding = Finding::OutOfOrder {
             task: self.task,
             tuple: entry.tuple(),
@@ -44,7 +48,11 @@ impl EpochReplay<'_> {
 
     /// Builds the violation for an input that is not the next tuple on its channel.
     #[cold]
-    pub(crate) fn channel_violation(&self, expected: Option<&SentTuple>, entry: &ExecutionEntry) -> Box<Violation> {
+    pub(crate) fn channel_violation(
+        &self,
+        expected: Option<&SentTuple>,
+        entry: &ExecutionEntry,
+    ) -> Box<Violation> {
         if let Some(due) = expected {
             return self.order_violation(entry, OrderViolation::NextTuple(due.tuple()));
         }
@@ -87,7 +95,11 @@ impl EpochReplay<'_> {
 
     /// Builds the violation for an update of the wrong key group.
     #[cold]
-    pub(crate) fn key_group_violation(&self, entry: &ExecutionEntry, expected: Option<u16>) -> Box<Violation> {
+    pub(crate) fn key_group_violation(
+        &self,
+        entry: &ExecutionEntry,
+        expected: Option<u16>,
+    ) -> Box<Violation> {
         let (task, tuple) = (self.task, entry.tuple());
         let found = entry.group().map(|group| group.0);
         let finding = Finding::WrongKeyGroup { task, tuple, found, expected };
@@ -107,11 +119,15 @@ impl EpochReplay<'_> {
         let high = || u16::from(collector.streams_used >> 15 != 0) << 15;
         let used = || collector.streams_used as u16 & 0x7fff | high();
         let emitted_on_unused = entry.unused_streams != 0 && entry.unused_streams & used() != 0;
-        let is_consistent = outcome.is_ok() && collector.nondet_calls == collector.nondet_values.len() && undeclared.is_none();
+        let is_consistent = outcome.is_ok()
+            && collector.nondet_calls == collector.nondet_values.len()
+            && undeclared.is_none();
         if is_consistent && !emitted_on_unused && collector.misrouted.is_none() {
             return Ok(());
         }
-        if let Some(misrouted) = collector.misrouted.filter(|_| collector.nondet_calls == collector.nondet_values.len()) {
+        if let Some(misrouted) =
+            collector.misrouted.filter(|_| collector.nondet_calls == collector.nondet_values.len())
+        {
             return Err(self.routing_violation(entry, misrouted));
         }
         Err(self.execution_violation(entry, outcome, collector, undeclared))
@@ -129,7 +145,8 @@ impl EpochReplay<'_> {
         let finding = if let Err(error) = outcome {
             Finding::FailsInOracle { task, tuple, error: UserText::from(&error) }
         } else if collector.nondet_calls != collector.nondet_values.len() {
-            let (found, expected) = (collector.nondet_values.len() as u64, collector.nondet_calls as u64);
+            let (found, expected) =
+                (collector.nondet_values.len() as u64, collector.nondet_calls as u64);
             Finding::CallsDiffer { task, tuple, found, expected }
         } else if let Some(cell) = undeclared {
             Finding::UndeclaredState { task, tuple, cell }
@@ -153,7 +170,8 @@ impl EpochReplay<'_> {
             RoutingError::WrongTarget(actual, expected) => (target(actual), target(expected)),
             RoutingError::InvalidIndex(index) => {
                 let (to, tasks) = (ComponentId(outlet.to), outlet.tasks);
-                let finding = Finding::NoSuchTask { task, tuple, child, grouping, to, index, tasks };
+                let finding =
+                    Finding::NoSuchTask { task, tuple, child, grouping, to, index, tasks };
                 return self.violation(finding, events);
             }
         };
@@ -190,7 +208,12 @@ impl EpochReplay<'_> {
     }
 
     #[cold]
-    pub(crate) fn left_out_violation(&self, from: TaskId, first: &SentTuple, tuples: u64) -> Box<Violation> {
+    pub(crate) fn left_out_violation(
+        &self,
+        from: TaskId,
+        first: &SentTuple,
+        tuples: u64,
+    ) -> Box<Violation> {
         let finding = Finding::TuplesLeftOut {
             from,
             to: self.task,

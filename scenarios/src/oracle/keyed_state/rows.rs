@@ -77,7 +77,8 @@ impl Rows {
                 let at = (entry & mask).wrapping_sub(1);
                 let is_match = match key {
                     [one] => {
-                        self.values[at.wrapping_mul(self.width)] == *one && self.headers[at].key_len == 1
+                        self.values[at.wrapping_mul(self.width)] == *one
+                            && self.headers[at].key_len == 1
                     }
                     all => self.row(at).0 == all,
                 };

@@ -231,7 +231,8 @@ impl RowRecorder {
                 }
             }
             Observation::Upserted { task, root, child, print, .. } => {
-                if let Some(sink) = self.sink(task).filter(|sink| sink.target != SinkTarget::Table) {
+                if let Some(sink) = self.sink(task).filter(|sink| sink.target != SinkTarget::Table)
+                {
                     sink.write(at, (print, root, child));
                 }
             }
@@ -380,7 +381,9 @@ impl SinkRecorder {
 
     /// Makes an output visible. It replaces the row with the same key, if it has a key.
     fn write(&mut self, at: Instant, id: OutputId) {
-        let Some(ExecutedTuple { kind, key, row }) = self.executed.get(&id).cloned() else { return };
+        let Some(ExecutedTuple { kind, key, row }) = self.executed.get(&id).cloned() else {
+            return;
+        };
         let kind = kind.unwrap_or_else(|| self.kind_of_write(key));
         self.push(VisibleChange { at, kind, key, row });
     }
@@ -472,7 +475,9 @@ fn key_and_last<T: Clone>(all: &[T], key: &[u16]) -> Vec<T> {
 }
 
 fn sum_fields(all: &[RowField], key: &[u16]) -> Vec<RowField> {
-    RowField::from_columns(key_and_last(all, key).into_iter().map(|field| (field.name, field.sql_type)))
+    RowField::from_columns(
+        key_and_last(all, key).into_iter().map(|field| (field.name, field.sql_type)),
+    )
 }
 
 fn project<T: Clone>(all: &[T], positions: &[u16]) -> Vec<T> {

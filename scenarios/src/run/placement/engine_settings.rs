@@ -80,7 +80,11 @@ fn table(layout: &ClusterLayout, scenario: &Scenario) -> Option<TableCluster> {
     let nodes: Vec<_> = layout.iter_nodes(Role::Table).map(|of| (of, zone(of.machine))).collect();
     let workers = layout.machines_of(Role::Supervisor).into_iter().map(|of| (of, zone(of)));
     let workers = workers.collect();
-    (!nodes.is_empty()).then_some(TableCluster { nodes, worker_zones: workers, settings: scenario.table })
+    (!nodes.is_empty()).then_some(TableCluster {
+        nodes,
+        worker_zones: workers,
+        settings: scenario.table,
+    })
 }
 
 fn medium(scenario: &Scenario, log: &InputLog) -> InputMedium {
@@ -194,7 +198,11 @@ pub(super) fn queries(scenario: &Scenario, topology: &Topology, log: &InputLog) 
 }
 
 /// Builds the operator's requests, in order.
-pub(super) fn script(layout: &ClusterLayout, topology: &Topology, plan: &Plan) -> Arc<[ClientStep]> {
+pub(super) fn script(
+    layout: &ClusterLayout,
+    topology: &Topology,
+    plan: &Plan,
+) -> Arc<[ClientStep]> {
     let steps = plan.operations.iter().map(|planned| {
         let supervisor = || -> NodeId {
             let number = planned.operation.supervisor().expect("a scenario names it by number");
@@ -208,14 +216,22 @@ pub(super) fn script(layout: &ClusterLayout, topology: &Topology, plan: &Plan) -
                 let executors = executors.collect();
                 ClientOperation::Command(Command::Rebalance { workers: *workers, executors })
             }
-            Operation::Leave { .. } => ClientOperation::Command(Command::Leave { supervisor: supervisor() }),
-            Operation::Join { .. } => ClientOperation::Command(Command::Join { supervisor: supervisor() }),
+            Operation::Leave { .. } => {
+                ClientOperation::Command(Command::Leave { supervisor: supervisor() })
+            }
+            Operation::Join { .. } => {
+                ClientOperation::Command(Command::Join { supervisor: supervisor() })
+            }
             Operation::Transfer {} => ClientOperation::Transfer,
-            Operation::Deactivate {} => ClientOperation::Command(Command::Activate { active: false }),
+            Operation::Deactivate {} => {
+                ClientOperation::Command(Command::Activate { active: false })
+            }
             Operation::Activate {} => ClientOperation::Command(Command::Activate { active: true }),
             Operation::Kill {} => ClientOperation::Command(Command::Kill),
             Operation::Savepoint {} => ClientOperation::Savepoint(CheckpointKind::Savepoint),
-            Operation::StopWithSavepoint {} => ClientOperation::Savepoint(CheckpointKind::StopWithSavepoint),
+            Operation::StopWithSavepoint {} => {
+                ClientOperation::Savepoint(CheckpointKind::StopWithSavepoint)
+            }
             Operation::Coordinators { voters, learners } => {
                 let id = |number: &u16| ReplicaId(number - 1);
                 let voters = voters.iter().map(id).collect();

@@ -19,7 +19,7 @@ use stormglass_engine::planted::BugSwitches;
 use stormglass_sim::time::Instant;
 use stormglass_topologies::topic;
 
-use super::{FETCH_BYTES, TOPIC_NAME, topic_partition, to_millis};
+use super::{FETCH_BYTES, TOPIC_NAME, to_millis, topic_partition};
 
 /// Milliseconds between two runs of the log cleaner. Kafka's `log.cleaner.backoff.ms` is 15,000 by
 /// default; it is lower here because simulations last seconds, not days.
@@ -59,7 +59,8 @@ pub(crate) fn compact_partition(
     }
     let (mut next, mut remaining) = (0, Vec::new());
     loop {
-        let (records, after) = topics.log(&topic_partition(0))?.fetch(next, Isolation::ReadCommitted, FETCH_BYTES)?;
+        let (records, after) =
+            topics.log(&topic_partition(0))?.fetch(next, Isolation::ReadCommitted, FETCH_BYTES)?;
         let texts = records.iter().map(|stored| old[stored.offset as usize].text.clone());
         remaining.extend(texts.map(|text| Record { arrival: start, text }));
         if after == next {

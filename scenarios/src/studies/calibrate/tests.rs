@@ -73,7 +73,8 @@ fn costs_of_a_cluster_are_found_by_its_failures() {
     };
     let placeholders: Vec<_> = [200, 900, 1_600].map(|age| failure(age, Span::secs(5))).to_vec();
     // A cluster that needs 2 s to deploy.
-    let truth = calibration.recovery_times(&placeholders, (Span::secs(2), Span::ZERO), &mut || ()).unwrap();
+    let truth =
+        calibration.recovery_times(&placeholders, (Span::secs(2), Span::ZERO), &mut || ()).unwrap();
     let known = placeholders.iter().zip(&truth);
     let known = known.map(|(of, time)| MeasuredFailure { recovery: *time, ..of.clone() });
     let measured = MeasuredFailures { failures: known.collect(), unused_columns: Vec::new() };

@@ -47,7 +47,11 @@ fn the_same_faults_strike_all_variants() {
         let faults = run.outcome.faults.iter().filter(|fault| fault.at.is_some());
         faults.map(|fault| (fault.at, fault.target.clone(), fault.planned.action.words())).collect()
     };
-    assert!(runs.len() > 1 && injected_faults(&runs[0]).len() > 2, "{:?}", injected_faults(&runs[0]));
+    assert!(
+        runs.len() > 1 && injected_faults(&runs[0]).len() > 2,
+        "{:?}",
+        injected_faults(&runs[0])
+    );
     assert!(runs.iter().all(|run| injected_faults(run) == injected_faults(&runs[0])));
 }
 

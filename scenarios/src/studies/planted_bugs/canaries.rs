@@ -4,7 +4,7 @@
 use stormglass_engine::planted::PlantedBug;
 
 use super::search::BugProgress;
-use super::{Bug, ExpectedCheck, BugSite};
+use super::{Bug, BugSite, ExpectedCheck};
 use crate::checkers::finding::Invariant;
 
 /// A search with a known result.
@@ -40,7 +40,12 @@ impl BugProgress {
     }
 }
 
-const fn canary(name: &'static str, description: &'static str, site: BugSite, expected: SearchVerdict) -> Canary {
+const fn canary(
+    name: &'static str,
+    description: &'static str,
+    site: BugSite,
+    expected: SearchVerdict,
+) -> Canary {
     // Most scenarios do not use acking, so this invariant is not expected to break.
     let checker = ExpectedCheck::Invariants(&[Invariant::PatientSpout]);
     let (scenario, source) = ("storm", "a canary");
@@ -51,7 +56,12 @@ const fn canary(name: &'static str, description: &'static str, site: BugSite, ex
 
 /// All canaries.
 pub static ALL: &[Canary] = &[
-    canary("nothing-planted", "the clean engine, taken for a bug", BugSite::Nothing, SearchVerdict::Missed),
+    canary(
+        "nothing-planted",
+        "the clean engine, taken for a bug",
+        BugSite::Nothing,
+        SearchVerdict::Missed,
+    ),
     canary(
         "wrong-judge",
         "a bug that every world shows, and a judge that has nothing to do with it",

@@ -11,7 +11,7 @@ use stormglass_format::scenario::Scenario;
 use stormglass_topologies::{Registry, shared};
 
 use super::fork::check_fork;
-use super::{Bug, ExpectedCheck, BugEvidence, BugSite, DescribeEvidence};
+use super::{Bug, BugEvidence, BugSite, DescribeEvidence, ExpectedCheck};
 use crate::campaign::{self, Campaign, Next, SharedLoader};
 use crate::checkers::finding::{Invariant, Violation};
 use crate::outcome::RunOutcome;
@@ -126,11 +126,14 @@ impl Bug {
                     }
                     HuntResult::Missed | HuntResult::NotReached => seeds,
                 };
-                hunt.clean_passes = self.passes_clean(scenario, clean_seeds, jobs, loader, clean)?;
+                hunt.clean_passes =
+                    self.passes_clean(scenario, clean_seeds, jobs, loader, clean)?;
                 Ok(hunt)
             }
             (BugSite::Topology(topology), _) => self.hunt_fork(topology, seeds, loader, describe),
-            (BugSite::Bug(_) | BugSite::Nothing, _) => unreachable!("it has no scenario of its own"),
+            (BugSite::Bug(_) | BugSite::Nothing, _) => {
+                unreachable!("it has no scenario of its own")
+            }
         }
     }
 
@@ -158,7 +161,9 @@ impl Bug {
         let mut hunt = Hunt::new(self);
         campaign::run(&run_with_bug, jobs, seeds.clone(), &|_| true, |outcome| {
             if !hunt.result.is_final() {
-                hunt.record(invariants, &outcome, |violation| describe_violation(outcome.seed, violation));
+                hunt.record(invariants, &outcome, |violation| {
+                    describe_violation(outcome.seed, violation)
+                });
             }
             if hunt.result.is_final() { Next::Stop } else { Next::Continue }
         })?;

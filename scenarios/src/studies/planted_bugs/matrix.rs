@@ -5,7 +5,7 @@
 
 use stormglass_engine::planted::PlantedBug;
 
-use super::{Bug, ExpectedCheck, BugSite};
+use super::{Bug, BugSite, ExpectedCheck};
 use crate::checkers::finding::Invariant;
 
 /// Declares an engine bug: name, variant and source; description; the scenario and settings that

@@ -18,7 +18,7 @@ use stormglass_topologies::{Registry, shared};
 
 use super::fork::check_fork;
 use super::worlds::{CorpusKind, SearchCorpus};
-use super::{Bug, ExpectedCheck, BugEvidence, BugSite, DescribeEvidence};
+use super::{Bug, BugEvidence, BugSite, DescribeEvidence, ExpectedCheck};
 use crate::campaign::{self, Next};
 use crate::checkers::finding::Invariant;
 use crate::outcome::RunOutcome;
@@ -118,7 +118,15 @@ pub struct BugCatch {
 
 impl BugProgress {
     pub fn new(bug: &'static Bug) -> BugProgress {
-        BugProgress { bug, seeds: 0, reached: 0, caught: None, caught_by_other: None, events: 0, cpu: 0 }
+        BugProgress {
+            bug,
+            seeds: 0,
+            reached: 0,
+            caught: None,
+            caught_by_other: None,
+            events: 0,
+            cpu: 0,
+        }
     }
 
     /// Whether the search for the bug continues. A harmless bug gets only a few seeds.
@@ -247,7 +255,9 @@ fn run_seed(
     for bug in bugs {
         let mut cpu_time = 0;
         let trial = timed(hooks, &mut cpu_time, || match bug.site {
-            BugSite::Bug(planted) => is_reached(&clean, planted).then(|| try_engine_bug(bug, &setup, planted, hooks)),
+            BugSite::Bug(planted) => {
+                is_reached(&clean, planted).then(|| try_engine_bug(bug, &setup, planted, hooks))
+            }
             BugSite::Nothing => Some(to_trial(bug, &setup, &setup.clone().run(), hooks)),
             BugSite::Topology(topology) => {
                 let buggy = corpus.setup_with_topology(seed, topology, &registry)?;
@@ -279,8 +289,14 @@ fn first_broken(outcome: &RunOutcome) -> Option<Invariant> {
 
 /// Runs a seed with a bug. Events are counted up to the first violation, but the reported invariant
 /// comes from a full run, because a user who replays the seed sees that one.
-fn try_engine_bug(bug: &Bug, setup: &Setup, planted: PlantedBug, hooks: SearchHooks<'_>) -> BugTrial {
-    let setup = Setup { bugs: vec![planted], count_disabled_bugs: false, fail_fast: true, ..setup.clone() };
+fn try_engine_bug(
+    bug: &Bug,
+    setup: &Setup,
+    planted: PlantedBug,
+    hooks: SearchHooks<'_>,
+) -> BugTrial {
+    let setup =
+        Setup { bugs: vec![planted], count_disabled_bugs: false, fail_fast: true, ..setup.clone() };
     let short_run = setup.clone().run();
     match first_broken(&short_run) {
         None | Some(Invariant::Progress) => to_trial(bug, &setup, &short_run, hooks),

@@ -2,7 +2,7 @@ use stormglass_engine::planted::PlantedBug;
 use stormglass_format::{catalog, generate, input};
 use stormglass_topologies::Registry;
 
-use super::{ALL, Bug, ExpectedCheck, BugSite};
+use super::{ALL, Bug, BugSite, ExpectedCheck};
 
 #[test]
 fn every_engine_bug_is_in_the_matrix_once() {

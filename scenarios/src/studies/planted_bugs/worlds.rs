@@ -103,7 +103,12 @@ impl SearchCorpus {
 
     /// Returns the setup of a seed with `topology` in place of `word-count`. Returns `None` if the
     /// scenario has another topology or does not accept the replacement.
-    pub(super) fn setup_with_topology(&self, seed: u64, topology: &str, registry: &Registry) -> Option<Setup> {
+    pub(super) fn setup_with_topology(
+        &self,
+        seed: u64,
+        topology: &str,
+        registry: &Registry,
+    ) -> Option<Setup> {
         let scenario = self.scenario(seed);
         if scenario.topology.name != "word-count" {
             return None;

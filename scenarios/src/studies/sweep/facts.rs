@@ -11,7 +11,7 @@ use stormglass_format::units::{Text, UnitError, names};
 use stormglass_sim::time::{Instant, Span};
 
 use super::grid::Unit;
-use super::work;
+use super::useful_work;
 use crate::outcome::{Quantiles, RunOutcome, UnknownRecovery};
 
 #[cfg(test)]
@@ -200,7 +200,9 @@ impl SweepFacts {
     /// Extracts the metrics of a run.
     pub fn of(outcome: &RunOutcome, scenario: &Scenario) -> SweepFacts {
         let RunOutcome { checkpoints, detection, flow, resources, .. } = outcome;
-        let to_array = |quantiles: &Quantiles| [quantiles.count, nanos(quantiles.p50), nanos(quantiles.p95), nanos(quantiles.max)];
+        let to_array = |quantiles: &Quantiles| {
+            [quantiles.count, nanos(quantiles.p50), nanos(quantiles.p95), nanos(quantiles.max)]
+        };
         let latency = &flow.latency;
         let failures = outcome.failovers().into_iter();
         let downtimes: Vec<u64> = failures.map(|restart| nanos(restart.downtime())).collect();
@@ -211,7 +213,7 @@ impl SweepFacts {
             ended_ns: outcome.ended.nanos(),
             faults: outcome.effective_faults() as u64,
             useful_ppm: outcome.useful_work.ppm,
-            model_ppm: work::model_ppm(outcome, scenario),
+            model_ppm: useful_work::model_ppm(outcome, scenario),
             restarts: outcome.restarts.len() as u64,
             downtime: (downtimes.len() as u64, downtimes.iter().sum()),
             recovery: outcome.recovery_time.known().map(|_| phases),

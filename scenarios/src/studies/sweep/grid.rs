@@ -187,7 +187,9 @@ fn parse_values(text: &str) -> Result<Vec<String>, (String, String)> {
     let Some(count) = count.filter(|count| (2..=MAX_RANGE_VALUES).contains(count)) else {
         return Err((
             format!("`{spacing}` says not how values are spaced"),
-            format!("write log or lin and a number from 2 to {MAX_RANGE_VALUES}, such as {ends}:log12"),
+            format!(
+                "write log or lin and a number from 2 to {MAX_RANGE_VALUES}, such as {ends}:log12"
+            ),
         ));
     };
     let Some((from, to)) = parse_range(ends) else {
@@ -320,13 +322,16 @@ impl Dimension {
 impl Quantity {
     fn parse(text: &str) -> Option<Quantity> {
         let text = text.trim();
-        let quantity = |kind: Dimension, base: Option<u64>| base.map(|base| Quantity { kind, base });
+        let quantity =
+            |kind: Dimension, base: Option<u64>| base.map(|base| Quantity { kind, base });
         let rate = |rate: Rate| rate.records * (60_000_000_000 / rate.per.as_nanos());
         quantity(Dimension::Time, Span::parse(text).ok().map(Span::as_nanos))
             .or_else(|| quantity(Dimension::Bandwidth, Bandwidth::parse(text).ok().map(|b| b.0)))
             .or_else(|| quantity(Dimension::Size, Size::parse(text).ok().map(|size| size.0)))
             .or_else(|| quantity(Dimension::Rate, Rate::parse(text).ok().map(rate)))
-            .or_else(|| quantity(Dimension::Share, Share::parse(text).ok().map(|share| share.0.into())))
+            .or_else(|| {
+                quantity(Dimension::Share, Share::parse(text).ok().map(|share| share.0.into()))
+            })
             .or_else(|| quantity(Dimension::Unitless, parse_thousandths(text)))
     }
 
@@ -339,7 +344,9 @@ impl Quantity {
             Dimension::Time => Span::nanos(self.base).print(),
             Dimension::Bandwidth => Bandwidth(self.base).print(),
             Dimension::Size => Size(self.base).print(),
-            Dimension::Rate if self.base.is_multiple_of(60) => Rate::per_second(self.base / 60).print(),
+            Dimension::Rate if self.base.is_multiple_of(60) => {
+                Rate::per_second(self.base / 60).print()
+            }
             Dimension::Rate => Rate { records: self.base, per: Span::secs(60) }.print(),
             Dimension::Share => Share(self.base as u32).print(),
             Dimension::Unitless => match (self.base / 1_000, self.base % 1_000) {

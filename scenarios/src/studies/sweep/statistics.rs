@@ -185,7 +185,9 @@ impl Cubic {
         let (low, high) = self.x_range;
         let x = |step: usize| low * libm::pow(high / low, step as f64 / Self::STEPS as f64);
         let steps = (0..=Self::STEPS).map(x);
-        steps.max_by(|a, b| self.value_at(*a).total_cmp(&self.value_at(*b))).expect("there are steps")
+        steps
+            .max_by(|a, b| self.value_at(*a).total_cmp(&self.value_at(*b)))
+            .expect("there are steps")
     }
 }
 

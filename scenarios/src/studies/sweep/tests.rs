@@ -39,8 +39,9 @@ fn threads_and_parts_change_nothing() {
     assert_eq!(rows(&sweep, 3, &|_| true), all);
     let mut parts = rows(&sweep, 2, &|number| number % 2 == 1);
     parts.extend(rows(&sweep, 1, &|number| number % 2 == 0));
-    let lines =
-        |swept: SweepResults| -> Vec<SweepRow> { swept.points.into_iter().flat_map(|p| p.runs).collect() };
+    let lines = |swept: SweepResults| -> Vec<SweepRow> {
+        swept.points.into_iter().flat_map(|p| p.runs).collect()
+    };
     assert_eq!(lines(SweepResults::new(&sweep.grid, parts)), all);
 }
 

@@ -67,7 +67,11 @@ fn links_are_the_same_listed_and_asked_for() {
             for to in machines(4) {
                 assert_eq!(links.covers(from, to), pairs.contains(&(from, to)), "{links:?}");
             }
-            assert_eq!(links.has_outgoing(from), pairs.iter().any(|p| p.0 == from), "{links:?} {from}");
+            assert_eq!(
+                links.has_outgoing(from),
+                pairs.iter().any(|p| p.0 == from),
+                "{links:?} {from}"
+            );
         }
         pairs.len()
     });

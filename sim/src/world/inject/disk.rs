@@ -1,7 +1,7 @@
 //! Disk faults.
 
 use super::effect_if;
-use crate::disk::strike::ArmedFailure;
+use crate::disk::failure::ArmedFailure;
 use crate::fault::{Effect, Fault, FaultError};
 use crate::node::{Exit, MachineId, Process};
 use crate::time::{Instant, Span};

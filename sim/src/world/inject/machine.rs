@@ -67,7 +67,13 @@ impl<P: Process> Kernel<P> {
     ) -> Result<Effect, FaultError> {
         let slot = self.check_node(node)?;
         let id = self.arm(u64::from(times))?;
-        self.crash_loops.push(CrashLoop { slot, remaining: times, lifetime: after, restart_delay: restart, id });
+        self.crash_loops.push(CrashLoop {
+            slot,
+            remaining: times,
+            lifetime: after,
+            restart_delay: restart,
+            id,
+        });
         if self.nodes[slot as usize].alive {
             self.schedule_loop_crash(slot, id);
         }
@@ -140,9 +146,12 @@ impl<P: Process> Kernel<P> {
         let now = self.now;
         self.nodes[owner.slot as usize].last_departure += duration;
         let unsent = |e: &Envelope<P>| match e {
-            Envelope::Datagram { event: Event::Datagram { from, .. }, delayed_sender: born, departs, .. } => {
-                *from == node && *born == owner.incarnation && *departs > now
-            }
+            Envelope::Datagram {
+                event: Event::Datagram { from, .. },
+                delayed_sender: born,
+                departs,
+                ..
+            } => *from == node && *born == owner.incarnation && *departs > now,
             Envelope::Launch { parent: by, .. }
             | Envelope::Kill { by, .. }
             | Envelope::Exit { owner: by } => *by == owner,
@@ -193,7 +202,8 @@ impl<P: Process> Kernel<P> {
         let machine = self.machine(id);
         machine.power_off(now);
         let losses = machine.disk.on_power_loss(now);
-        effect.messages_lost = self.datagrams_in_flight(|_, to| to == id) + self.on_machine_down(id);
+        effect.messages_lost =
+            self.datagrams_in_flight(|_, to| to == id) + self.on_machine_down(id);
         Ok(Effect { bytes_lost: losses.bytes, names_lost: losses.names, ..effect })
     }
 

@@ -3,9 +3,9 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::fault::{Effect, Fault, FaultError, Links, Party, Impairment};
+use crate::fault::{Effect, Fault, FaultError, Impairment, Links, Party};
 use crate::net::card::Throttle;
-use crate::net::storm::ActiveImpairment;
+use crate::net::impairment::ActiveImpairment;
 use crate::node::Process;
 use crate::time::{Instant, Span};
 use crate::world::datagrams::MessageFault;

@@ -107,7 +107,10 @@ fn a_half_open_connection_is_found_out_by_writing() {
 fn a_silent_connection_ends_by_patience_at_the_writer_and_never_at_the_reader() {
     let (lab, effect) = run_with_break(Party::Node(A), Party::Node(B), Break::Silent);
     assert_eq!((effect.took_effect, effect.messages_lost), (true, 1));
-    assert_eq!((close_reasons(&lab, A), close_reasons(&lab, B).len()), (Vec::from(["TimedOut }"]), 0));
+    assert_eq!(
+        (close_reasons(&lab, A), close_reasons(&lab, B).len()),
+        (Vec::from(["TimedOut }"]), 0)
+    );
     // The oldest unacknowledged message departed at 9 ms; its acknowledgement was lost.
     let gone = lab.time_of(A, "Closed");
     assert!((ms(15_008)..=ms(15_010)).contains(&gone), "{gone}");
@@ -159,7 +162,10 @@ fn arrival(lab: &TestWorld, nth: usize) -> Instant {
 #[test]
 fn one_bit_of_one_message_flips() {
     for (checksums, expected) in [(true, Vec::from([0, 2, 3])), (false, Vec::from([0, 9, 2, 3]))] {
-        let mut lab = with_message_fault(NetworkSpec { checksums, ..reliable_network() }, MessageAction::Corrupt(3));
+        let mut lab = with_message_fault(
+            NetworkSpec { checksums, ..reliable_network() },
+            MessageAction::Corrupt(3),
+        );
         lab.run_until(ms(100));
         assert_eq!(lab.received(B), expected);
         assert_eq!(lab.armed_hits(ArmedId(0)), 1);
@@ -184,7 +190,10 @@ fn tampering_changes_a_message_of_a_connection() {
 
 /// Injects a fault at 20 ms, and returns the time and text of the close event at an end that only
 /// reads.
-fn reader_close_event(keepalive: Option<Span>, inject: impl Fn(&mut TestWorld)) -> Option<(Instant, String)> {
+fn reader_close_event(
+    keepalive: Option<Span>,
+    inject: impl Fn(&mut TestWorld),
+) -> Option<(Instant, String)> {
     fn opens(_: &mut Actor, _: Lane, event: Event<Numbered>, cx: Cx<'_>) {
         if let Event::Start = event {
             cx.connect(B);

@@ -1,7 +1,7 @@
 //! Tests of faults on datagrams, single messages and links, and of invalid injections.
 
 use super::*;
-use crate::fault::{ArmedId, FaultError, Links, MessageAction, Impairment};
+use crate::fault::{ArmedId, FaultError, Impairment, Links, MessageAction};
 use crate::node::ConnId;
 use crate::world::Ended;
 

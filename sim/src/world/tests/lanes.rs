@@ -198,7 +198,9 @@ fn a_paused_process_resumes_with_its_timers() {
     lab.run_until(ms(1));
     // Of overlapping pauses, the longest wins.
     for millis in [15, 20, 10] {
-        assert!(lab.apply_fault(Fault::Pause { node: A, duration: Span::millis(millis) }).took_effect);
+        assert!(
+            lab.apply_fault(Fault::Pause { node: A, duration: Span::millis(millis) }).took_effect
+        );
     }
     lab.run_until(ms(60));
     assert_eq!(lab.time_of(A, "Timer"), ms(21));

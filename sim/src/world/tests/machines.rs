@@ -219,7 +219,10 @@ fn impossible_clock_faults_are_refused() {
     let strobe = Fault::StrobeClock { machine, delta: duration, period: Span::ZERO, duration };
     assert_eq!(lab.inject(&strobe), Err(FaultError::Zero));
     let offset = ClockStep::Forward(Span::ZERO);
-    assert!(!lab.apply_fault(Fault::SetClock { machine, offset }).took_effect, "it is right already");
+    assert!(
+        !lab.apply_fault(Fault::SetClock { machine, offset }).took_effect,
+        "it is right already"
+    );
 }
 
 /// Reserves `number % 1000` bytes for part `number / 1000` on each datagram, and records refusals.
@@ -235,7 +238,12 @@ fn allocator(_: &mut Actor, _: Lane, event: Event<Numbered>, cx: Cx<'_>) {
 }
 
 /// Launches an `allocator`, relaunches it on exit, and sends it one request per millisecond.
-fn drive_allocator<const N: usize>(me: &mut Actor, requests: [u64; N], event: &Event<Numbered>, cx: Cx<'_>) {
+fn drive_allocator<const N: usize>(
+    me: &mut Actor,
+    requests: [u64; N],
+    event: &Event<Numbered>,
+    cx: Cx<'_>,
+) {
     match event {
         Event::Start | Event::Exited { .. } => drop(cx.launch(CHILD.port, actor(allocator))),
         _ => {}
@@ -251,8 +259,10 @@ fn drive_allocator<const N: usize>(me: &mut Actor, requests: [u64; N], event: &E
 
 #[test]
 fn a_process_over_its_memory_limit_is_killed_at_once() {
-    let mut lab =
-        lab(|me, _, event, cx| drive_allocator(me, [400, 1_300, 400, 1_300, 2_300], &event, cx), quiet);
+    let mut lab = lab(
+        |me, _, event, cx| drive_allocator(me, [400, 1_300, 400, 1_300, 2_300], &event, cx),
+        quiet,
+    );
     lab.run_until(Instant(500_000));
     let (bytes, duration) = (700, Span::millis(4));
     let effect = lab.apply_fault(Fault::LimitMemory { node: CHILD, bytes, duration });
@@ -285,7 +295,8 @@ fn nothing_follows_the_request_that_kills() {
 
 #[test]
 fn requests_for_memory_are_refused_at_their_site_as_often_as_asked() {
-    let mut lab = lab(|me, _, event, cx| drive_allocator(me, [100, 50, 200, 300], &event, cx), quiet);
+    let mut lab =
+        lab(|me, _, event, cx| drive_allocator(me, [100, 50, 200, 300], &event, cx), quiet);
     lab.run_until(Instant(1_500_000));
     let refuse = |site| Fault::RefuseMemory { node: CHILD, site, count: 1 };
     assert_eq!(lab.inject(&refuse(2)), Err(FaultError::UnknownSite(2)));

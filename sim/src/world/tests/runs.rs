@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::divergence::first_divergence_before;
-use crate::fault::{Links, Impairment};
+use crate::fault::{Impairment, Links};
 use crate::world::{Ended, WorldStep};
 
 /// Sends random numbers to random processes, forever.
@@ -204,7 +204,8 @@ fn planted_bugs_act_only_where_they_are_enabled_and_probes_count() {
             if let Event::Start = event {
                 cx.probe(TestName::Odd);
                 cx.probe(TestName::Odd);
-                let answers = (cx.bug(TestName::Odd), cx.bug(TestName::Even), cx.bug(TestName::Even));
+                let answers =
+                    (cx.bug(TestName::Odd), cx.bug(TestName::Even), cx.bug(TestName::Even));
                 note(cx, answers);
             }
         },
@@ -232,12 +233,16 @@ fn rare_events_are_drawn_by_name_process_and_number() {
         lab.enable_rare_event(TestName::Odd, ppm);
         nodes.iter().for_each(|node| lab.boot(*node, actor(script)));
         lab.run_until(ms(1));
-        let results: Vec<String> = nodes.iter().map(|node| lab.seen(*node)[1].to_string()).collect();
+        let results: Vec<String> =
+            nodes.iter().map(|node| lab.seen(*node)[1].to_string()).collect();
         (results, lab.rare_event_fired(TestName::Odd))
     };
     let (results, times) = fired(1, 250_000, &[A, B]);
     assert!((10..=60).contains(&times), "{times} of 128");
-    assert_eq!(results.iter().map(|told| told.matches("true").count()).sum::<usize>() as u64, times);
+    assert_eq!(
+        results.iter().map(|told| told.matches("true").count()).sum::<usize>() as u64,
+        times
+    );
     assert_ne!(results[0], results[1], "each process has draws of its own");
     assert_eq!(fired(1, 250_000, &[B]).0[0], results[1], "whoever else asks changes nothing");
     assert_ne!(fired(2, 250_000, &[A]).0[0], results[0], "another seed");

@@ -331,7 +331,8 @@ impl Server {
 
     fn deposit(&mut self, client: NodeId, account: u64, number: u64, cx: Cx<'_>) {
         let old = self.accounts[account as usize];
-        let state = Account { count: old.count + 1, balance: old.balance + amount(account, number) };
+        let state =
+            Account { count: old.count + 1, balance: old.balance + amount(account, number) };
         if !self.guards.has(Guards::AWAIT_DISK) {
             cx.send(client, BankMessage::Answer { account, state });
         }
@@ -353,7 +354,12 @@ impl Server {
     }
 
     /// Makes a deposit durable.
-    fn put(&mut self, account: u64, number: u64, disk: &mut dyn BlockingDisk) -> Result<(), StorageFailure> {
+    fn put(
+        &mut self,
+        account: u64,
+        number: u64,
+        disk: &mut dyn BlockingDisk,
+    ) -> Result<(), StorageFailure> {
         let at = self.logged(account as usize) * RECORD_BYTES as u64;
         let file = self.log_name(account);
         let number_here = self.accounts[account as usize].count + 1;
@@ -377,11 +383,19 @@ impl Server {
         }
         let old = &mut self.accounts[account as usize];
         *old = Account { count: old.count + 1, balance: old.balance + amount };
-        if self.logged(account as usize) >= SNAPSHOT_EVERY { self.snapshot(account, disk) } else { Ok(()) }
+        if self.logged(account as usize) >= SNAPSHOT_EVERY {
+            self.snapshot(account, disk)
+        } else {
+            Ok(())
+        }
     }
 
     /// Writes an account's snapshot, and begins a new log.
-    fn snapshot(&mut self, account: u64, disk: &mut dyn BlockingDisk) -> Result<(), StorageFailure> {
+    fn snapshot(
+        &mut self,
+        account: u64,
+        disk: &mut dyn BlockingDisk,
+    ) -> Result<(), StorageFailure> {
         let Account { count, balance } = self.accounts[account as usize];
         let (new, file) = (format!("bank/{account}.new"), format!("bank/{account}.snapshot"));
         let old_log = self.log_name(account);
@@ -433,7 +447,11 @@ impl Server {
     }
 
     /// Reads an account from disk. Also returns the number of deposits in its snapshot.
-    fn read(&mut self, account: u64, disk: &mut dyn BlockingDisk) -> Result<(Account, u64), StorageFailure> {
+    fn read(
+        &mut self,
+        account: u64,
+        disk: &mut dyn BlockingDisk,
+    ) -> Result<(Account, u64), StorageFailure> {
         let mut found = Account::default();
         let file = format!("bank/{account}.snapshot");
         let records = self.records(&file, disk)?;
@@ -460,7 +478,11 @@ impl Server {
 
     /// Reads the records of a file, padding a partial last record with zeros. A record that fails
     /// to read or decode is read once more.
-    fn records(&self, file: &str, disk: &mut dyn BlockingDisk) -> Result<Vec<Vec<u8>>, StorageFailure> {
+    fn records(
+        &self,
+        file: &str,
+        disk: &mut dyn BlockingDisk,
+    ) -> Result<Vec<Vec<u8>>, StorageFailure> {
         let len = match disk.len(file) {
             Ok(len) => len as usize,
             Err(DiskError::NotFound) => 0,
@@ -499,7 +521,12 @@ impl Server {
     }
 
     /// Returns the number and the amount of a record.
-    fn decode(&self, file: &str, number: Option<u64>, record: &[u8]) -> Result<(u64, u64), StorageFailure> {
+    fn decode(
+        &self,
+        file: &str,
+        number: Option<u64>,
+        record: &[u8],
+    ) -> Result<(u64, u64), StorageFailure> {
         let word = |at: usize| u64::from_le_bytes(record[at..at + 8].try_into().expect("a word"));
         if self.guards.has(Guards::CHECKSUM) && fingerprint(&record[8..]) != word(0) {
             return Err(BAD_SUM);

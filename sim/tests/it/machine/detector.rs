@@ -9,7 +9,8 @@ use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::world::World;
 
 use super::{
-    Cx, Log, MAIN, Plan, Row, TestMessage, NamedValue, Verdict, jitter, machine, machines, no_faults, node_on, default_spec,
+    Cx, Log, MAIN, NamedValue, Plan, Row, TestMessage, Verdict, default_spec, jitter, machine,
+    machines, no_faults, node_on,
 };
 
 const WATCHER: NodeId = node_on(0);
@@ -49,7 +50,8 @@ impl Actor {
 
 fn pair(seed: u64, protected: bool) -> World<super::Actor, Log> {
     let mut world = machines(seed, 2, default_spec);
-    let watcher = Actor::Watcher { uses_wall_clock: !protected, last_heartbeat: Instant::ZERO, dead: false };
+    let watcher =
+        Actor::Watcher { uses_wall_clock: !protected, last_heartbeat: Instant::ZERO, dead: false };
     for (node, actor) in [(WATCHER, watcher), (PEER, Actor::Peer)] {
         world.boot(node, super::Actor::Detector(actor));
     }

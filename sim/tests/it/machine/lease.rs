@@ -11,8 +11,8 @@ use stormglass_sim::time::{Instant, Span};
 use stormglass_sim::world::World;
 
 use super::{
-    Cx, EPOCH, Log, MAIN, Plan, Row, TestMessage, NamedValue, Verdict, jitter, machine, machines, no_faults, node_on,
-    default_spec,
+    Cx, EPOCH, Log, MAIN, NamedValue, Plan, Row, TestMessage, Verdict, default_spec, jitter,
+    machine, machines, no_faults, node_on,
 };
 
 const SERVER: NodeId = node_on(0);
@@ -69,7 +69,10 @@ impl Actor {
             ) => {
                 (*right, *until) = (lent, Instant(asked) + way.term());
             }
-            (Actor::Client { config: way, token: right, until, expired: over, .. }, Event::Timer { .. }) => {
+            (
+                Actor::Client { config: way, token: right, until, expired: over, .. },
+                Event::Timer { .. },
+            ) => {
                 let now = way.now(cx);
                 if *right == 0 {
                     cx.send(SERVER, TestMessage::Ask(now.nanos()));

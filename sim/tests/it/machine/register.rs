@@ -13,7 +13,10 @@ use stormglass_sim::payload::Payload;
 use stormglass_sim::time::Span;
 use stormglass_sim::world::World;
 
-use super::{Cx, Log, MAIN, Plan, Row, TestMessage, NamedValue, Verdict, jitter, machine, machines, no_faults, node_on};
+use super::{
+    Cx, Log, MAIN, NamedValue, Plan, Row, TestMessage, Verdict, jitter, machine, machines,
+    no_faults, node_on,
+};
 
 const REPLICAS: [NodeId; 3] = [node_on(0), node_on(1), node_on(2)];
 const CLIENT: NodeId = node_on(3);
@@ -117,7 +120,9 @@ fn file() -> FileName {
 impl Replica {
     fn on_event(&mut self, event: Event<TestMessage>, cx: &mut Cx<'_>) {
         match event {
-            Event::Start if self.config.durability == Durability::InMemory => self.on_loaded(true, cx),
+            Event::Start if self.config.durability == Durability::InMemory => {
+                self.on_loaded(true, cx)
+            }
             Event::Start => drop(cx.disk(MAIN, DiskOp::Read { file: file() })),
             Event::Disk { result: Ok(DiskReply::Data(data)), .. } => {
                 self.value = u64::from_le_bytes(data.bytes().try_into().unwrap_or_default());
@@ -277,7 +282,13 @@ pub(super) fn rows() -> Vec<Row> {
         row(
             "every process crashes",
             |seed, protected| {
-                cluster(seed, with_durability([Durability::InMemory, Durability::Written][usize::from(protected)]), true)
+                cluster(
+                    seed,
+                    with_durability(
+                        [Durability::InMemory, Durability::Written][usize::from(protected)],
+                    ),
+                    true,
+                )
             },
             |seed| fail_all(seed, |node| Fault::Crash { node }, |node| Fault::Start { node }),
         ),
@@ -287,7 +298,13 @@ pub(super) fn rows() -> Vec<Row> {
             ..row(
                 "every machine loses power",
                 |seed, protected| {
-                    cluster(seed, with_durability([Durability::Written, Durability::Synced][usize::from(protected)]), true)
+                    cluster(
+                        seed,
+                        with_durability(
+                            [Durability::Written, Durability::Synced][usize::from(protected)],
+                        ),
+                        true,
+                    )
                 },
                 |seed| {
                     let crash = |node: NodeId| Fault::CrashMachine { machine: node.machine };

@@ -10,7 +10,10 @@ use stormglass_sim::node::{Event, NodeId};
 use stormglass_sim::time::Span;
 use stormglass_sim::world::World;
 
-use super::{Cx, Log, MAIN, Row, TestMessage, Site, NamedValue, Verdict, jitter, machines, no_faults, node_on, default_spec};
+use super::{
+    Cx, Log, MAIN, NamedValue, Row, Site, TestMessage, Verdict, default_spec, jitter, machines,
+    no_faults, node_on,
+};
 
 const PRODUCER: NodeId = node_on(0);
 const RELAY: NodeId = node_on(1);
@@ -45,11 +48,17 @@ impl Actor {
                 left.iter().for_each(|item| cx.send(RELAY, TestMessage::Do(*item, 0)));
                 cx.set_timer(MAIN, Span::millis(20), 0);
             }
-            (Actor::Producer { unacked: left }, Event::Datagram { message: TestMessage::Done(item), .. }) => {
+            (
+                Actor::Producer { unacked: left },
+                Event::Datagram { message: TestMessage::Done(item), .. },
+            ) => {
                 left.remove(&item);
                 cx.observe(NamedValue("taken", item));
             }
-            (relay @ Actor::Relay { .. }, Event::Datagram { message: TestMessage::Do(item, _), .. }) => {
+            (
+                relay @ Actor::Relay { .. },
+                Event::Datagram { message: TestMessage::Do(item, _), .. },
+            ) => {
                 relay.on_item(item, cx);
             }
             (
@@ -66,7 +75,10 @@ impl Actor {
                 }
                 cx.set_timer(MAIN, Span::millis(5), 0);
             }
-            (Actor::Consumer { received: got }, Event::Datagram { from, message: TestMessage::Do(item, _) }) => {
+            (
+                Actor::Consumer { received: got },
+                Event::Datagram { from, message: TestMessage::Do(item, _) },
+            ) => {
                 if got.insert(item) {
                     cx.observe(NamedValue("got", item));
                 }
@@ -77,7 +89,10 @@ impl Actor {
     }
 
     fn on_item(&mut self, item: u64, cx: &mut Cx<'_>) {
-        let Actor::Relay { bounded, checks_allocation: asks, buffer, forwarded: gone } = self else { return };
+        let Actor::Relay { bounded, checks_allocation: asks, buffer, forwarded: gone } = self
+        else {
+            return;
+        };
         if !buffer.contains(&item) && !gone.contains(&item) {
             if *bounded && buffer.len() == CAPACITY {
                 return;
@@ -97,7 +112,12 @@ fn pipeline(seed: u64, bounded: bool, checks_allocation: bool) -> World<super::A
     let mut world = machines(seed, 3, default_spec);
     let actors = [
         Actor::Producer { unacked: (0..ITEMS).collect() },
-        Actor::Relay { bounded, checks_allocation, buffer: BTreeSet::new(), forwarded: BTreeSet::new() },
+        Actor::Relay {
+            bounded,
+            checks_allocation,
+            buffer: BTreeSet::new(),
+            forwarded: BTreeSet::new(),
+        },
         Actor::Consumer { received: BTreeSet::new() },
     ];
     for (number, actor) in (0..).zip(actors) {

@@ -9,7 +9,10 @@ use stormglass_sim::node::{Event, NodeId};
 use stormglass_sim::time::Span;
 use stormglass_sim::world::World;
 
-use super::{Cx, Log, MAIN, Row, TestMessage, NamedValue, Verdict, jitter, machines, no_faults, node_on, default_spec};
+use super::{
+    Cx, Log, MAIN, NamedValue, Row, TestMessage, Verdict, default_spec, jitter, machines,
+    no_faults, node_on,
+};
 
 const WORKER: NodeId = node_on(0);
 const COLLECTOR: NodeId = node_on(1);

@@ -160,9 +160,13 @@ impl Courier {
     }
 
     fn on_server_event(&mut self, event: Event<Parcel>, cx: &mut dyn Context<Self>) {
-        let Courier::Server { lacks, load, out_of_order: early, accepted: taken } = self else { unreachable!() };
-        let Event::Datagram { from, message: Parcel::Item { load: item_load, number, value, check } } =
-            event
+        let Courier::Server { lacks, load, out_of_order: early, accepted: taken } = self else {
+            unreachable!()
+        };
+        let Event::Datagram {
+            from,
+            message: Parcel::Item { load: item_load, number, value, check },
+        } = event
         else {
             return;
         };
@@ -206,7 +210,9 @@ pub(crate) fn run_over(
     world.boot(CLIENT, Courier::Client { lacks, load: 0, next: 0, unacknowledged: vec![] });
     world.boot(SERVER, Courier::Server { lacks, load: 0, out_of_order: vec![], accepted: vec![] });
     let hit = run_with_faults(&mut world, faults, ms(3_000));
-    let Some(Courier::Server { accepted: taken, .. }) = world.process(SERVER) else { unreachable!() };
+    let Some(Courier::Server { accepted: taken, .. }) = world.process(SERVER) else {
+        unreachable!()
+    };
     let expected: Vec<u64> =
         (0..LOADS).flat_map(|load| (0..ITEMS).map(move |n| value(load, n))).collect();
     let outcome = if *taken == expected { Ok(()) } else { Err(format!("it took {taken:?}")) };

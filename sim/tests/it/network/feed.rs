@@ -89,16 +89,26 @@ impl Process for Feed {
 }
 
 impl Feed {
-    fn on_source_event(open: &mut Vec<(ConnId, u64)>, event: Event<FeedMessage>, cx: &mut dyn Context<Self>) {
+    fn on_source_event(
+        open: &mut Vec<(ConnId, u64)>,
+        event: Event<FeedMessage>,
+        cx: &mut dyn Context<Self>,
+    ) {
         match event {
             Event::Start => {
                 cx.set_timer(Lane(0), SEND_INTERVAL, 0);
             }
-            Event::Received { conn, message: FeedMessage::Subscribe(number), .. } => open.push((conn, number)),
+            Event::Received { conn, message: FeedMessage::Subscribe(number), .. } => {
+                open.push((conn, number))
+            }
             Event::Closed { conn, .. } => open.retain(|(other, _)| *other != conn),
             Event::Timer { .. } => {
                 for (conn, next) in open.iter_mut() {
-                    let line = if *next < ITEMS { FeedMessage::Item(*next) } else { FeedMessage::Heartbeat };
+                    let line = if *next < ITEMS {
+                        FeedMessage::Item(*next)
+                    } else {
+                        FeedMessage::Heartbeat
+                    };
                     match cx.write(*conn, line) {
                         Ok(()) => *next += 1,
                         Err(WriteError::Full(_) | WriteError::Gone(_)) => {}
@@ -111,7 +121,9 @@ impl Feed {
     }
 
     fn on_reader_event(&mut self, event: Event<FeedMessage>, cx: &mut dyn Context<Self>) {
-        let Feed::Reader { lacks, conn: current, last_received: heard, seen } = self else { unreachable!() };
+        let Feed::Reader { lacks, conn: current, last_received: heard, seen } = self else {
+            unreachable!()
+        };
         match event {
             Event::Start => {
                 *current = Some(cx.connect(SOURCE));
@@ -130,7 +142,8 @@ impl Feed {
             Event::Closed { conn, .. } if *current == Some(conn) => *current = None,
             Event::Timer { .. } => {
                 let has_keepalive = *lacks != Some(Lacks::KeepAlive);
-                if let Some(conn) = current.filter(|_| has_keepalive && cx.now().since(*heard) > IDLE_TIMEOUT)
+                if let Some(conn) =
+                    current.filter(|_| has_keepalive && cx.now().since(*heard) > IDLE_TIMEOUT)
                     && *lacks != Some(Lacks::Reconnection)
                 {
                     cx.close(conn);
@@ -155,5 +168,8 @@ pub(crate) fn run(seed: u64, lacks: Option<Lacks>, faults: &[TimedFault]) -> Ver
     let hit = run_with_faults(&mut world, faults, ms(5_000));
     let Some(Feed::Reader { seen, .. }) = world.process(READER) else { unreachable!() };
     let complete = seen.iter().copied().eq(0..ITEMS);
-    Verdict { outcome: if complete { Ok(()) } else { Err(format!("it saw {seen:?}")) }, all_hit: hit }
+    Verdict {
+        outcome: if complete { Ok(()) } else { Err(format!("it saw {seen:?}")) },
+        all_hit: hit,
+    }
 }

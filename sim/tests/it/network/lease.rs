@@ -97,17 +97,25 @@ impl Process for Member {
             Event::Timer { .. } if self.lacks == Some(Lacks::Majority) => {
                 if now.since(self.last_lower_claim) > LEASE_TERM || me.machine == MachineId(0) {
                     cx.observe(HeldUntil(now + RENEW_INTERVAL));
-                    members().filter(|to| *to != me).for_each(|to| cx.send(to, LeaseMessage::Ask(now)));
+                    members()
+                        .filter(|to| *to != me)
+                        .for_each(|to| cx.send(to, LeaseMessage::Ask(now)));
                 }
                 cx.set_timer(Lane(0), RENEW_INTERVAL, 0);
             }
             Event::Timer { .. } => {
                 if self.try_grant(me, now) {
                     (self.requested_at, self.granted) = (now, BTreeSet::from([me]));
-                    members().filter(|to| *to != me).for_each(|to| cx.send(to, LeaseMessage::Ask(now)));
+                    members()
+                        .filter(|to| *to != me)
+                        .for_each(|to| cx.send(to, LeaseMessage::Ask(now)));
                 }
                 let holds = self.held_until > now;
-                let wait = if holds { RENEW_INTERVAL } else { RENEW_INTERVAL + Span(cx.below(4 * GRANT_TERM.0)) };
+                let wait = if holds {
+                    RENEW_INTERVAL
+                } else {
+                    RENEW_INTERVAL + Span(cx.below(4 * GRANT_TERM.0))
+                };
                 cx.set_timer(Lane(0), wait, 0);
             }
             Event::Datagram { from, message: LeaseMessage::Ask(at) } => {
@@ -118,10 +126,13 @@ impl Process for Member {
                     cx.send(from, LeaseMessage::Grant(at));
                 }
             }
-            Event::Datagram { from, message: LeaseMessage::Grant(at) } if at == self.requested_at => {
+            Event::Datagram { from, message: LeaseMessage::Grant(at) }
+                if at == self.requested_at =>
+            {
                 self.granted.insert(from);
                 let until = self.requested_at + LEASE_TERM;
-                if self.granted.len() * 2 > usize::from(MEMBERS) && until > now.max(self.held_until) {
+                if self.granted.len() * 2 > usize::from(MEMBERS) && until > now.max(self.held_until)
+                {
                     self.held_until = until;
                     cx.observe(HeldUntil(until));
                 }
@@ -160,7 +171,14 @@ pub(crate) fn run(seed: u64, lacks: Option<Lacks>, faults: &[TimedFault]) -> Ver
         let never = Instant::ZERO;
         let bound = (node, never);
         let granted = BTreeSet::new();
-        let member = Member { lacks, last_grant: bound, requested_at: never, granted, held_until: never, last_lower_claim: never };
+        let member = Member {
+            lacks,
+            last_grant: bound,
+            requested_at: never,
+            granted,
+            held_until: never,
+            last_lower_claim: never,
+        };
         world.boot(node, member);
     }
     let hit = run_with_faults(&mut world, faults, ms(4_000));

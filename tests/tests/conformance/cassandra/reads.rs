@@ -135,7 +135,11 @@ impl Schema {
             let wanted: Option<Vec<Datum>> = wanted.collect::<Result<_, _>>()?;
             let Some(wanted) = wanted else { return refuse("a relation with null") };
             let satisfies = |values: &Vec<Datum>| {
-                compare(relation.comparison, &Datum::Collection(values.clone()), &Datum::Collection(wanted))
+                compare(
+                    relation.comparison,
+                    &Datum::Collection(values.clone()),
+                    &Datum::Collection(wanted),
+                )
             };
             if values.as_ref().is_some_and(satisfies) {
                 return Ok(true);
@@ -213,8 +217,12 @@ impl Node {
         for partition in partitions {
             let live = self.table.read(&partition, self.second());
             let fixed = live.static_row.clone().unwrap_or_default();
-            let with =
-                |key, row| SelectedRow { partition: partition.clone(), key, row, static_row: fixed.clone() };
+            let with = |key, row| SelectedRow {
+                partition: partition.clone(),
+                key,
+                row,
+                static_row: fixed.clone(),
+            };
             let mut rows: Vec<SelectedRow> =
                 live.rows.into_iter().map(|(key, row)| with(Some(key), row)).collect();
             rows.sort_by(|a, b| match (&a.key, &b.key) {

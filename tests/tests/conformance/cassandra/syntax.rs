@@ -414,7 +414,8 @@ impl Parser {
             (">", Comparison::Greater),
             (">=", Comparison::GreaterOrEqual),
         ];
-        let Some((_, comparison)) = operators.into_iter().find(|(symbol, _)| self.eat(symbol)) else {
+        let Some((_, comparison)) = operators.into_iter().find(|(symbol, _)| self.eat(symbol))
+        else {
             return refuse(format!("{:?} is no comparison", self.peek()));
         };
         Ok((comparison, vec![self.literal()?]))

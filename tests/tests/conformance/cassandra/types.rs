@@ -136,7 +136,9 @@ impl Type {
             (Type::Boolean, Literal::Boolean(value)) => Datum::Boolean(*value),
             (Type::Text, Literal::Text(text)) => Datum::Text(text.clone()),
             (Type::Frozen(of), literal) => return of.value(literal),
-            (Type::List(of), Literal::List(elements)) => Datum::Collection(convert_all(of, elements)?),
+            (Type::List(of), Literal::List(elements)) => {
+                Datum::Collection(convert_all(of, elements)?)
+            }
             (Type::Set(of), Literal::Set(elements)) => {
                 let mut elements = convert_all(of, elements)?;
                 elements.sort();
@@ -207,13 +209,14 @@ impl Type {
             Type::Boolean => Datum::Boolean(bytes == [1]),
             Type::Text => Datum::Text(String::from_utf8_lossy(bytes).into_owned()),
             Type::Frozen(of) => of.decode(bytes),
-            Type::List(of) | Type::Set(of) => {
-                Datum::Collection(split_elements(bytes).iter().map(|part| of.decode(part)).collect())
-            }
+            Type::List(of) | Type::Set(of) => Datum::Collection(
+                split_elements(bytes).iter().map(|part| of.decode(part)).collect(),
+            ),
             Type::Map(key, of) => {
                 let parts = split_elements(bytes);
-                let entry =
-                    |entry: &[&[u8]]| Datum::Collection(vec![key.decode(entry[0]), of.decode(entry[1])]);
+                let entry = |entry: &[&[u8]]| {
+                    Datum::Collection(vec![key.decode(entry[0]), of.decode(entry[1])])
+                };
                 Datum::Collection(parts.chunks_exact(2).map(entry).collect())
             }
         }
@@ -226,7 +229,9 @@ impl Type {
             (Type::Map(key, of), value) => {
                 let Some(Datum::Collection(entries)) = value else { return json!({}) };
                 let entry = |entry: &Datum| {
-                    let Datum::Collection(entry) = entry else { return (String::new(), Value::Null) };
+                    let Datum::Collection(entry) = entry else {
+                        return (String::new(), Value::Null);
+                    };
                     let key = key.json(Some(&entry[0]));
                     let key = key.as_str().map_or_else(|| key.to_string(), str::to_string);
                     (key, of.json(Some(&entry[1])))

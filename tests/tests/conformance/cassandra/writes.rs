@@ -1,4 +1,4 @@
-//! Execution of `INSERT`, `UPDATE`, `DELETE` and `BATCH` statements.
+//! Execution of `INSERT`, `UPDATE`, `DELETE` and `BATCH_SIZE` statements.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -51,7 +51,8 @@ impl Node {
         }
         let batch_timestamp = batch.and_then(|batch| batch.timestamp);
         let is_conditional = writes.iter().any(|write| write.condition != Condition::None);
-        let has_timestamp = batch_timestamp.is_some() || writes.iter().any(|write| write.timestamp.is_some());
+        let has_timestamp =
+            batch_timestamp.is_some() || writes.iter().any(|write| write.timestamp.is_some());
         if has_timestamp && (is_conditional || has_counters) {
             return refuse("the timestamp is the node's");
         }
@@ -79,15 +80,18 @@ impl Node {
         self.write_if(&checked, batch.is_some(), partition, changes).map(Some)
     }
 
-    fn validate_write<'a>(&self, write: &'a Write, batch_timestamp: Option<i64>) -> Result<ValidatedWrite<'a>, Refused> {
+    fn validate_write<'a>(
+        &self,
+        write: &'a Write,
+        batch_timestamp: Option<i64>,
+    ) -> Result<ValidatedWrite<'a>, Refused> {
         let (mut relations, mut changes) = (write.relations.clone(), Vec::new());
         let mut assignments = write.changes.clone();
         if let Some((row, default_unset)) = &write.json {
             for column in &self.schema.columns {
                 match row.get(&column.name) {
-                    Some(value) => {
-                        assignments.push((column.name.clone(), Change::Set(literal(value, &column.kind))))
-                    }
+                    Some(value) => assignments
+                        .push((column.name.clone(), Change::Set(literal(value, &column.kind)))),
                     None if *default_unset => {}
                     None => assignments.push((column.name.clone(), Change::Set(Literal::Null))),
                 }
@@ -169,7 +173,8 @@ impl Node {
         };
         let restrictions: Vec<&Relation> = relations.iter().filter(is_clustering).collect();
         let max_relations = self.schema.partition().len() + restrictions.len();
-        if relations.iter().any(|of| of.is_token || of.columns.len() > 1) || relations.len() > max_relations
+        if relations.iter().any(|of| of.is_token || of.columns.len() > 1)
+            || relations.len() > max_relations
         {
             return refuse("a relation is of no use here");
         }
@@ -181,12 +186,15 @@ impl Node {
         }
         // Range of rows: a prefix of the clustering key is fixed, and the next column is bounded.
         let is_equal = |column: &&Column| {
-            restrictions.iter().any(|of| of.columns[0] == column.name && of.comparison == Comparison::Equal)
+            restrictions
+                .iter()
+                .any(|of| of.columns[0] == column.name && of.comparison == Comparison::Equal)
         };
         let fixed = key.iter().take_while(|column| is_equal(column)).count();
         let prefix = allowed_keys(&key[..fixed], relations)?.unwrap_or_default().remove(0);
         let with_prefix = |more: &[Datum]| [prefix.as_slice(), more].concat();
-        let mut range = (Bound::Included(with_prefix(&[])), Bound::Included(with_prefix(&[Datum::Max])));
+        let mut range =
+            (Bound::Included(with_prefix(&[])), Bound::Included(with_prefix(&[Datum::Max])));
         for relation in
             restrictions.iter().filter(|of| key[..fixed].iter().all(|c| c.name != of.columns[0]))
         {
@@ -196,7 +204,8 @@ impl Node {
             if relation.columns[0] != key[fixed].name {
                 return refuse("a column before is not known");
             }
-            let (first, last) = (with_prefix(std::slice::from_ref(&value)), with_prefix(&[value, Datum::Max]));
+            let (first, last) =
+                (with_prefix(std::slice::from_ref(&value)), with_prefix(&[value, Datum::Max]));
             match relation.comparison {
                 Comparison::Greater => range.0 = Bound::Excluded(last),
                 Comparison::GreaterOrEqual => range.0 = Bound::Included(first),
@@ -215,7 +224,8 @@ impl Node {
         partition: &PartitionKey,
     ) -> Result<Vec<TableChange<RowKey>>, Refused> {
         let (mut changes, timestamp) = (Vec::new(), statement.write_time.timestamp);
-        let deletes_rows = statement.write.kind == WriteKind::Delete && statement.changes.is_empty();
+        let deletes_rows =
+            statement.write.kind == WriteKind::Delete && statement.changes.is_empty();
         let keys = match &statement.rows {
             Rows::Range(from, to) => {
                 let (from, to) = (from.clone(), to.clone());
@@ -230,17 +240,30 @@ impl Node {
                 let (from, to) = (Bound::Included(row.clone()), Bound::Included(row.clone()));
                 changes.push(TableChange::DeleteRows { from, to, timestamp });
             } else if statement.write.kind == WriteKind::Insert {
-                changes.push(TableChange::Insert { row: row.clone(), written: statement.write_time });
+                changes
+                    .push(TableChange::Insert { row: row.clone(), written: statement.write_time });
             }
         }
         for (column, change) in &statement.changes {
             if column.role == Role::Static {
-                changes.extend(self.column_changes(column, change, None, partition, statement.write_time)?);
+                changes.extend(self.column_changes(
+                    column,
+                    change,
+                    None,
+                    partition,
+                    statement.write_time,
+                )?);
                 continue;
             }
             for row in keys {
                 let row = Some(row.clone());
-                changes.extend(self.column_changes(column, change, row, partition, statement.write_time)?);
+                changes.extend(self.column_changes(
+                    column,
+                    change,
+                    row,
+                    partition,
+                    statement.write_time,
+                )?);
             }
         }
         Ok(changes)
@@ -312,10 +335,16 @@ impl Node {
                         old.into_iter().filter(is_removed).map(|(path, _)| path).collect()
                     }
                     Type::Map(key, _) => match Type::Set(key.clone()).value(value)? {
-                        Some(Datum::Collection(keys)) => keys.iter().map(|of| key.encode(of)).collect(),
+                        Some(Datum::Collection(keys)) => {
+                            keys.iter().map(|of| key.encode(of)).collect()
+                        }
                         _ => Vec::new(),
                     },
-                    _ => self.encode_elements(column, value, false)?.into_iter().map(|of| of.0).collect(),
+                    _ => self
+                        .encode_elements(column, value, false)?
+                        .into_iter()
+                        .map(|of| of.0)
+                        .collect(),
                 };
                 changes.extend(paths.into_iter().map(|path| set(path, None)));
             }
@@ -335,7 +364,9 @@ impl Node {
                 };
                 let Some(path) = path else { return refuse("there is no such element") };
                 let value = match change {
-                    Change::SetAt(_, value) => value_type.value(value)?.map(|value| value_type.encode(&value)),
+                    Change::SetAt(_, value) => {
+                        value_type.value(value)?.map(|value| value_type.encode(&value))
+                    }
                     _ => None,
                 };
                 changes.push(set(path, value));
@@ -492,8 +523,8 @@ impl Node {
             let mut any = false;
             for wanted in wanted {
                 let wanted = kind.value(wanted)?;
-                let wanted =
-                    wanted.filter(|of| !kind.is_collection() || *of != Datum::Collection(Vec::new()));
+                let wanted = wanted
+                    .filter(|of| !kind.is_collection() || *of != Datum::Collection(Vec::new()));
                 any |= match (&value, &wanted) {
                     (Some(value), Some(wanted)) => compare(*comparison, value, wanted),
                     (value, wanted) => match comparison {
@@ -511,7 +542,11 @@ impl Node {
 }
 
 /// Looks up a row. If the row does not exist, the result has only the partition's static columns.
-fn find_row(partition: &PartitionKey, row: Option<&RowKey>, live: &LivePartition<RowKey>) -> SelectedRow {
+fn find_row(
+    partition: &PartitionKey,
+    row: Option<&RowKey>,
+    live: &LivePartition<RowKey>,
+) -> SelectedRow {
     let key = row.filter(|row| live.rows.contains_key(*row)).cloned();
     SelectedRow {
         partition: partition.clone(),

@@ -136,7 +136,9 @@ pub(super) fn bolt(text: &str, skip: Option<&str>) -> Option<PatternBolt> {
         None | Some("noSkip") => Skip::None,
         Some("skipToNext") => Skip::ToNext,
         Some("skipPastLastEvent") => Skip::PastLast,
-        _ => skip_target("skipToFirst").map(Skip::ToFirst).or(skip_target("skipToLast").map(Skip::ToLast))?,
+        _ => skip_target("skipToFirst")
+            .map(Skip::ToFirst)
+            .or(skip_target("skipToLast").map(Skip::ToLast))?,
     };
     Some(pattern?.skip(skip).detect(&["key"], "time", &["value"]))
 }
@@ -144,7 +146,8 @@ pub(super) fn bolt(text: &str, skip: Option<&str>) -> Option<PatternBolt> {
 /// Converts a match to the format of the recording.
 pub(super) fn row(after: usize, emitted: &Emitted, fields: &Fields) -> Json {
     let stages = fields.0.iter().zip(&emitted.values).skip(2);
-    let non_empty = stages.filter(|(_, events)| !matches!(events, Value::List(all) if all.is_empty()));
+    let non_empty =
+        stages.filter(|(_, events)| !matches!(events, Value::List(all) if all.is_empty()));
     let stages: Map<String, Json> =
         non_empty.map(|(name, events)| (name.to_string(), to_json(events))).collect();
     let kind = if emitted.stream == TIMED_OUT { "timed_out" } else { "match" };

@@ -226,7 +226,10 @@ fn run_query(case: &Json) -> Result<(Vec<String>, Vec<Change>), String> {
     let batch_result = topology.whole_input().and_then(|whole| whole.table(&run).ok());
     if let Some(rows) = batch_result {
         let insert = |row: Vec<Value>| (0, change(&"+I".into(), &row));
-        let (batch, streamed) = (materialize(&rows.into_iter().map(insert).collect::<Vec<_>>()), materialize(&changelog));
+        let (batch, streamed) = (
+            materialize(&rows.into_iter().map(insert).collect::<Vec<_>>()),
+            materialize(&changelog),
+        );
         if batch != streamed {
             return Err(format!("all at once\n    got      {}", json!(batch)));
         }

@@ -13,8 +13,8 @@ use stormglass_engine::connectors::kafka::model::record::{
     StoredRecord, TopicPartition, TopicRecord,
 };
 
-use super::play::{Failure, Replayer, isolation};
-use super::step::{Step, CaseError, duration};
+use super::replay::{Failure, Replayer, isolation};
+use super::step::{CaseError, Step, duration};
 
 impl<'a> Replayer<'a> {
     pub(crate) fn produce(&mut self, step: Step<'a>, at: &TopicPartition) -> Result<(), Failure> {
@@ -117,7 +117,8 @@ impl<'a> Replayer<'a> {
         step.check_fields("producer topic partition group member remembered offset")?;
         let offset = step.number("offset")?.cast_unsigned();
         let remembered = step.optional_text("remembered").map(|name| self.saved_members.get(name));
-        let member = step.optional_text("member").map(|name| self.members.get(name)?.member.as_ref());
+        let member =
+            step.optional_text("member").map(|name| self.members.get(name)?.member.as_ref());
         let group = step.optional_text("group").unwrap_or("g").into();
         let anonymous = GroupMember { group, name: SmolStr::default(), generation: 0 };
         let member = remembered.or(member).unwrap_or(Some(&anonymous));
@@ -174,7 +175,8 @@ impl<'a> Replayer<'a> {
         step.check_fields("member group protocol isolation reset max auto_commit")?;
         let name = step.text("member")?;
         let group = step.optional_text("group").unwrap_or("g").into();
-        let subscribed: Vec<SmolStr> = self.topic_names.iter().map(|name| self.full_name(name).into()).collect();
+        let subscribed: Vec<SmolStr> =
+            self.topic_names.iter().map(|name| self.full_name(name).into()).collect();
         let (settings, now) = (settings(step)?, self.now);
         let names = (&group, &name.into());
         let member = TopicConsumer::join(settings, &mut self.topics, names, &subscribed, now);
@@ -201,7 +203,8 @@ impl<'a> Replayer<'a> {
             self.advance(100);
         }
         let assignments = self.members.iter().map(|(name, member)| {
-            let owns = member.assignment().iter().map(|one| self.short_name(one)).collect::<Vec<_>>();
+            let owns =
+                member.assignment().iter().map(|one| self.short_name(one)).collect::<Vec<_>>();
             json!({"member": name, "owns": owns})
         });
         for row in assignments.collect::<Vec<_>>() {
@@ -288,7 +291,11 @@ impl<'a> Replayer<'a> {
         Ok(())
     }
 
-    fn output_consumed(&mut self, (partition, stored): &(TopicPartition, StoredRecord), member: Option<&str>) {
+    fn output_consumed(
+        &mut self,
+        (partition, stored): &(TopicPartition, StoredRecord),
+        member: Option<&str>,
+    ) {
         let mut row = json!({"offset": stored.offset});
         if let Some(member) = member {
             row["member"] = member.into();

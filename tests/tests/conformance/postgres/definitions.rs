@@ -76,7 +76,12 @@ impl TableMetadata {
     }
 }
 
-fn add_key(table: &mut TableSchema, details: &mut TableMetadata, name: Option<String>, key: Vec<usize>) {
+fn add_key(
+    table: &mut TableSchema,
+    details: &mut TableMetadata,
+    name: Option<String>,
+    key: Vec<usize>,
+) {
     let columns: Vec<&str> = key.iter().map(|at| details.columns[*at].as_str()).collect();
     let name = name.unwrap_or_else(|| format!("{}_{}_key", table.name, columns.join("_")));
     details.key_names.push(name);
@@ -267,7 +272,8 @@ impl Server {
             details.checks.push(parser.expression()?);
         } else if parser.eat("like") {
             let other = self.table(parser)?;
-            let TableMetadata { columns, types, defaults, generated, .. } = self.details[&other].clone();
+            let TableMetadata { columns, types, defaults, generated, .. } =
+                self.details[&other].clone();
             table.columns.extend(self.database.schema().tables[&other].columns.iter().cloned());
             details.columns.extend(columns);
             details.types.extend(types);
@@ -296,7 +302,8 @@ impl Server {
         details: &mut TableMetadata,
     ) -> Result<(), Failure> {
         let name = parser.name()?;
-        let is_serial = ["serial", "bigserial", "smallserial"].iter().any(|kind| parser.is_next(kind));
+        let is_serial =
+            ["serial", "bigserial", "smallserial"].iter().any(|kind| parser.is_next(kind));
         let kind = parser.sql_type()?;
         let at = table.columns.len();
         table.columns.push(ColumnSchema::new(&name));
@@ -365,7 +372,11 @@ impl Server {
             _ => (&*table, details),
         };
         let primary = || other.primary_key.map(|key| other.unique_keys[key].clone());
-        let key = if parser.is_next("(") { Some(other_details.parse_columns(parser)?) } else { primary() };
+        let key = if parser.is_next("(") {
+            Some(other_details.parse_columns(parser)?)
+        } else {
+            primary()
+        };
         let key = key.map_or(refused("there is no primary key to refer to"), Ok)?;
         let (mut on_delete, mut on_update) = Default::default();
         while let Some(when) = parser.eat_any(&["on delete", "on update", "match"]) {
@@ -382,7 +393,13 @@ impl Server {
             };
             *(if when == "on delete" { &mut on_delete } else { &mut on_update }) = action;
         }
-        table.foreign_keys.push(ForeignKey { columns, table: target, referenced_columns: key, on_delete, on_update });
+        table.foreign_keys.push(ForeignKey {
+            columns,
+            table: target,
+            referenced_columns: key,
+            on_delete,
+            on_update,
+        });
         Ok(())
     }
 
@@ -403,7 +420,8 @@ impl Server {
         // and name.
         let schema = Arc::clone(self.database.schema());
         let partitions = schema.tables.iter().filter(|(_, table)| table.partition_of == Some(id));
-        let is_table_only = ["replica", "rename to", "attach", "detach"].iter().any(|what| parser.is_next(what));
+        let is_table_only =
+            ["replica", "rename to", "attach", "detach"].iter().any(|what| parser.is_next(what));
         let partitions = partitions.map(|(id, _)| *id).filter(|_| !is_table_only);
         for id in [id].into_iter().chain(partitions) {
             let mut parser = parser.clone();
@@ -521,7 +539,8 @@ impl Server {
                 let dropped = parser.list(|parser| self.table(parser))?;
                 Ok(self.database.change_schema(Some(txn), |schema| {
                     let is_dropped = |id: &TableId, table: &TableSchema| {
-                        dropped.contains(id) || table.partition_of.is_some_and(|of| dropped.contains(&of))
+                        dropped.contains(id)
+                            || table.partition_of.is_some_and(|of| dropped.contains(&of))
                     };
                     schema.tables.retain(|id, table| !is_dropped(id, table));
                     for table in schema.tables.values_mut() {
@@ -537,8 +556,11 @@ impl Server {
             }
             "index" => {
                 let (_, name) = parser.table()?;
-                let has_index = |(_, details): &(&TableId, &TableMetadata)| details.key_names.contains(&name);
-                let Some((id, details)) = self.details.iter().find(has_index) else { return Ok(()) };
+                let has_index =
+                    |(_, details): &(&TableId, &TableMetadata)| details.key_names.contains(&name);
+                let Some((id, details)) = self.details.iter().find(has_index) else {
+                    return Ok(());
+                };
                 let (id, mut details) = (*id, details.clone());
                 let mut table = self.database.schema().tables[&id].clone();
                 drop_key(&mut table, &mut details, &name);
@@ -582,7 +604,8 @@ impl Server {
             }
             let table = self.table(parser)?;
             let details = &self.details[&table];
-            let columns = if parser.is_next("(") { Some(details.parse_columns(parser)?) } else { None };
+            let columns =
+                if parser.is_next("(") { Some(details.parse_columns(parser)?) } else { None };
             let mut filter = None;
             if parser.eat("where") {
                 let condition = parser.expression()?;
@@ -619,7 +642,8 @@ impl Server {
             Some("drop") => {
                 let mut dropped = Publication::default();
                 self.add_published(&mut dropped, parser)?;
-                let stays = |of: &PublishedTable| dropped.tables.iter().all(|g| g.table != of.table);
+                let stays =
+                    |of: &PublishedTable| dropped.tables.iter().all(|g| g.table != of.table);
                 publication.tables.retain(stays);
                 publication.namespaces.retain(|name| !dropped.namespaces.contains(name));
             }

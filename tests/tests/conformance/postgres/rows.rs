@@ -290,7 +290,8 @@ impl Server {
         let name = if parser.eat("as") { parser.name()? } else { schema.name.to_string() };
         let details = &self.details[&table];
         let column = |parser: &mut Parser| details.column(&parser.name()?);
-        let is_listed = parser.is_next("(") && !parser.is_next("( select") && !parser.is_next("( values");
+        let is_listed =
+            parser.is_next("(") && !parser.is_next("( select") && !parser.is_next("( values");
         let columns = if is_listed {
             parser.paren_list(column)?
         } else {
@@ -373,8 +374,10 @@ impl Server {
             for row in &rows {
                 let mut matches: Vec<Option<&(TableId, RowId, Vec<Value>)>> = Vec::new();
                 for target in &targets {
-                    let scope =
-                        [(&name[..], &target_columns[..], &target.2[..]), (&source.name, &columns, row)];
+                    let scope = [
+                        (&name[..], &target_columns[..], &target.2[..]),
+                        (&source.name, &columns, row),
+                    ];
                     if holds(Some(&on), &scope)? {
                         matches.push(Some(target));
                     }
@@ -384,7 +387,8 @@ impl Server {
                 }
                 for target in matches {
                     let old = target.map_or(&[][..], |(_, _, old)| old);
-                    let scope = [(&name[..], &target_columns[..], old), (&source.name, &columns, row)];
+                    let scope =
+                        [(&name[..], &target_columns[..], old), (&source.name, &columns, row)];
                     let mut action = None;
                     for (is_matched, condition, case_action) in &cases {
                         if *is_matched == target.is_some() && holds(condition.as_ref(), &scope)? {
@@ -495,7 +499,11 @@ impl Writer<'_, '_> {
     }
 
     /// Calls `on_row` for each row of a source before reading the next row.
-    fn for_each_row(&mut self, source: &Source, on_row: &mut RowCallback<'_, Self>) -> Result<(), Failure> {
+    fn for_each_row(
+        &mut self,
+        source: &Source,
+        on_row: &mut RowCallback<'_, Self>,
+    ) -> Result<(), Failure> {
         match &source.kind {
             SourceKind::Table(table) => {
                 self.rows(*table)?.into_iter().try_for_each(|(_, _, row)| on_row(self, row))
@@ -678,8 +686,9 @@ impl Writer<'_, '_> {
         for (at, expression) in set {
             // A column that is assigned to itself does not count as changed.
             let column_name = &self.details[&table].columns[*at];
-            let is_same_column =
-                |of: &Option<String>, name| name == column_name && of.as_deref() != Some("excluded");
+            let is_same_column = |of: &Option<String>, name| {
+                name == column_name && of.as_deref() != Some("excluded")
+            };
             if let Expression::Column(of, name) = expression
                 && is_same_column(of, name)
                 && expression.evaluate(scope)? == old[*at]

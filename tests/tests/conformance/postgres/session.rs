@@ -68,7 +68,9 @@ impl Server {
             return Ok(());
         }
         if let Some(decision) = parser.eat_any(&["commit prepared", "rollback prepared"]) {
-            return Ok(self.database.finish_prepared(&parser.text()?, decision == "commit prepared")?);
+            return Ok(self
+                .database
+                .finish_prepared(&parser.text()?, decision == "commit prepared")?);
         }
         let open = self.transactions.get(connection).copied();
         if parser.eat_any(&["begin", "start transaction"]).is_some() {

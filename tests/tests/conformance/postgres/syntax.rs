@@ -96,10 +96,12 @@ impl Parser {
 
     /// Whether the next tokens are the given space-separated words or symbols.
     pub(super) fn is_next(&self, expected: &str) -> bool {
-        expected.split(' ').enumerate().all(|(at, part)| match self.tokens.get(self.position + at) {
-            Some(Token::Word(word)) => word == part,
-            Some(Token::Symbol(symbol)) => *symbol == part,
-            _ => false,
+        expected.split(' ').enumerate().all(|(at, part)| {
+            match self.tokens.get(self.position + at) {
+                Some(Token::Word(word)) => word == part,
+                Some(Token::Symbol(symbol)) => *symbol == part,
+                _ => false,
+            }
         })
     }
 

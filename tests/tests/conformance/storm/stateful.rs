@@ -252,7 +252,9 @@ impl<'a> Replayer<'a> {
                 if !self.versions.is_initialised() {
                     self.versions.initialise();
                     self.call(json!({"call": "initState"}));
-                    std::mem::take(&mut self.early_tuples).into_iter().for_each(|v| self.execute(v));
+                    std::mem::take(&mut self.early_tuples)
+                        .into_iter()
+                        .for_each(|v| self.execute(v));
                 }
                 true
             }

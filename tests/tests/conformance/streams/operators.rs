@@ -177,7 +177,15 @@ pub(crate) fn operators(parameters: &Json, retention: Span) -> Option<VecDeque<O
         }
         ["", "", "", "", "", "", "stream_time"] => {
             let punctuation = Operator::new(Punctuation { interval: interval? });
-            Some([Operator { keeps_time: true, watermark_first: true, is_global: true, ..punctuation }].into())
+            Some(
+                [Operator {
+                    keeps_time: true,
+                    watermark_first: true,
+                    is_global: true,
+                    ..punctuation
+                }]
+                .into(),
+            )
         }
         _ => None,
     }

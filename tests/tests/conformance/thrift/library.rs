@@ -125,7 +125,11 @@ fn write(tree: &Tree, protocol: &mut dyn TOutputProtocol) -> thrift::Result<()> 
         Tree::Struct(fields) => {
             protocol.write_struct_begin(&TStructIdentifier::new(""))?;
             for (number, value) in fields {
-                protocol.write_field_begin(&TFieldIdentifier::new("", to_ttype(value.kind()), *number))?;
+                protocol.write_field_begin(&TFieldIdentifier::new(
+                    "",
+                    to_ttype(value.kind()),
+                    *number,
+                ))?;
                 write(value, protocol)?;
                 protocol.write_field_end()?;
             }

@@ -53,7 +53,9 @@ impl<'a> ValueParser<'a> {
             let number = self.number()?;
             self.expect(":")?;
             let field_type = self.kind()?;
-            if field_type.kind != ThriftType::Struct && !self.0.trim_start().starts_with("of no bytes") {
+            if field_type.kind != ThriftType::Struct
+                && !self.0.trim_start().starts_with("of no bytes")
+            {
                 self.expect("=")?;
             } else {
                 self.eat("=");
@@ -107,8 +109,12 @@ impl<'a> ValueParser<'a> {
                 let uuid = self.bytes()?.try_into();
                 Tree::Uuid(uuid.map_err(|_| "a UUID has 16 bytes".to_string())?)
             }
-            ThriftType::List => Tree::List(value_type.inner[0].kind, self.items(&value_type.inner[0])?),
-            ThriftType::Set => Tree::set(value_type.inner[0].kind, self.items(&value_type.inner[0])?),
+            ThriftType::List => {
+                Tree::List(value_type.inner[0].kind, self.items(&value_type.inner[0])?)
+            }
+            ThriftType::Set => {
+                Tree::set(value_type.inner[0].kind, self.items(&value_type.inner[0])?)
+            }
             ThriftType::Map => {
                 self.expect("{")?;
                 let mut entries = Vec::new();

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use serde_json::{Value as Json, json};
 use stormglass_engine::micro_batches::batch_table::{BatchTable, TableKind};
-use stormglass_engine::micro_batches::batches::{BatchAttempt, BatchStep, BatchCoordinator};
+use stormglass_engine::micro_batches::batches::{BatchAttempt, BatchCoordinator, BatchStep};
 use stormglass_engine::micro_batches::spouts::PartitionBatches;
 use stormglass_engine::model::ids::{Partition, Txid};
 
@@ -44,7 +44,8 @@ struct Replayer<'a> {
 fn new(case: &Json, undoes_attempts: bool) -> Replayer<'_> {
     let parameters = &case["parameters"];
     let opaque = parameters["spout"] == "opaque";
-    let is_partitioned = parameters.get("partitions").is_some() || parameters.get("spouts").is_some();
+    let is_partitioned =
+        parameters.get("partitions").is_some() || parameters.get("spouts").is_some();
     let mut log: Vec<Vec<Vec<Row>>> = Vec::new();
     for step in case["input"].as_array().into_iter().flatten() {
         let rows = |of: &Json| of.as_array().into_iter().flatten().map(columns::row).collect();
@@ -107,7 +108,8 @@ pub(crate) fn replay(case: &Json, undoes_attempts: bool) -> Result<Vec<Json>, St
 /// receives the commits.
 pub(crate) fn replay_pipelined(case: &Json) -> Result<Vec<Json>, String> {
     let mut play = new(case, true);
-    let max_pending = case["parameters"]["maxSpoutPending"].as_u64().ok_or("no number of batches")?;
+    let max_pending =
+        case["parameters"]["maxSpoutPending"].as_u64().ok_or("no number of batches")?;
     let (mut batches, last) = (BatchCoordinator::new(max_pending as u32), play.steps());
     let (mut emitted, mut processed, mut committed) = (Vec::new(), Vec::new(), Vec::new());
     let (mut queue, mut counts) = (VecDeque::new(), BTreeMap::new());
@@ -181,7 +183,8 @@ impl<'a> Replayer<'a> {
     fn read(&mut self, attempt: BatchAttempt) {
         self.current = attempt;
         let outage_key = |at: usize| format!("{}/{}#{at}", attempt.txid.0, attempt.attempt);
-        let available = (0..self.log.len()).filter(|at| !self.failure_points.contains(outage_key(*at).as_str()));
+        let available = (0..self.log.len())
+            .filter(|at| !self.failure_points.contains(outage_key(*at).as_str()));
         let there: Vec<Partition> = available.map(|at| Partition(at as u16)).collect();
         let count = if self.has_single_rows { 2 + u64::from(attempt.attempt) } else { 1 };
         let log = &self.log;
@@ -260,7 +263,8 @@ impl<'a> Replayer<'a> {
             return Ok(());
         }
         let recorded = self.case["output"].as_array().into_iter().flatten();
-        let global_key = recorded.filter_map(|row| row["stores"].get(GLOBAL_KEY)).next().map(|_| GLOBAL_KEY);
+        let global_key =
+            recorded.filter_map(|row| row["stores"].get(GLOBAL_KEY)).next().map(|_| GLOBAL_KEY);
         let sums = columns::sums(&self.batch_rows.concat(), global_key);
         self.table.begin(self.current.txid);
         let (mut changed, mut new) = (serde_json::Map::new(), Vec::new());
@@ -270,7 +274,11 @@ impl<'a> Replayer<'a> {
             if written.map_err(|refused| Stop::Unknown(refused.to_string()))? {
                 changed.insert(key.clone(), stored(self.kind, row));
             }
-            new.push(if global_key.is_some() { json!([row.value]) } else { json!([key, row.value]) });
+            new.push(if global_key.is_some() {
+                json!([row.value])
+            } else {
+                json!([key, row.value])
+            });
         }
         if !changed.is_empty() {
             self.output(json!({"stores": changed}));

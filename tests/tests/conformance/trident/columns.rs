@@ -36,7 +36,9 @@ pub(crate) fn sums(rows: &[Row], key: Option<&str>) -> BTreeMap<String, i64> {
 pub(crate) fn aggregate(name: &str, width: usize, parts: &[Vec<Row>]) -> Option<Vec<Json>> {
     let rows: Vec<Row> = parts.concat();
     let global = match (name, width) {
-        ("count", 1) => return Some(parts.iter().map(|part| json!([fold_rows(COUNT, part)])).collect()),
+        ("count", 1) => {
+            return Some(parts.iter().map(|part| json!([fold_rows(COUNT, part)])).collect());
+        }
         ("sum", 1) => json!([fold_rows(SUM, &rows)]),
         ("aggregates", 2) => json!([fold_rows(COUNT, &rows), fold_rows(SUM, &rows)]),
         ("sum", 2) => return Some(sums(&rows, None).iter().map(|group| json!(group)).collect()),

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value as Json, json};
 use stormglass_engine::acker::pending::PendingRecords;
 use stormglass_engine::micro_batches::batch_table::BatchTable;
-use stormglass_engine::micro_batches::batches::{BatchStep, BatchCoordinator};
+use stormglass_engine::micro_batches::batches::{BatchCoordinator, BatchStep};
 use stormglass_engine::micro_batches::spouts::RecordBatches;
 use stormglass_engine::model::ids::{Partition, Root};
 

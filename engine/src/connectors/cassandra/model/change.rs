@@ -15,10 +15,7 @@ pub struct TableColumn(pub u16);
 pub enum TableChange<R> {
     /// Creates a row that exists even without values. Setting a value also creates a row, but such
     /// a row disappears with its last value.
-    Insert {
-        row: R,
-        written: WriteTime,
-    },
+    Insert { row: R, written: WriteTime },
     /// Writes or deletes an element of a column.
     Set {
         /// The row; none for a static column.

@@ -46,7 +46,11 @@ impl<P: Ord + Clone, R: Ord + Clone> TableReplica<P, R> {
     /// Creates an empty table. With a counter cache, an increment after the deletion of the
     /// counter's row continues from the old value.
     pub fn new(has_counter_cache: bool) -> Self {
-        TableReplica { partitions: BTreeMap::new(), dropped_columns: BTreeMap::new(), has_counter_cache }
+        TableReplica {
+            partitions: BTreeMap::new(),
+            dropped_columns: BTreeMap::new(),
+            has_counter_cache,
+        }
     }
 
     /// Changes a partition. The order of changes does not matter, except for counters.
@@ -134,8 +138,10 @@ impl<P: Ord + Clone, R: Ord + Clone> TableReplica<P, R> {
 impl<R: Ord + Clone> StoredPartition<R> {
     /// Returns the latest timestamp of the partition and range tombstones that cover a row.
     fn covering_deletion(&self, row: &R) -> i64 {
-        let ranges =
-            self.range_tombstones.iter().filter(|(from, to, _)| (from.as_ref(), to.as_ref()).contains(row));
+        let ranges = self
+            .range_tombstones
+            .iter()
+            .filter(|(from, to, _)| (from.as_ref(), to.as_ref()).contains(row));
         ranges.map(|(_, _, timestamp)| *timestamp).fold(self.deleted_until, i64::max)
     }
 
@@ -154,7 +160,8 @@ impl<R: Ord + Clone> StoredPartition<R> {
                 self.row(row).set(column, &path, StoredCell { written, value });
             }
             TableChange::Add { row, column, number, timestamp } => {
-                let deleted = row.as_ref().map_or(self.deleted_until, |row| self.covering_deletion(row));
+                let deleted =
+                    row.as_ref().map_or(self.deleted_until, |row| self.covering_deletion(row));
                 self.row(row).add(column, number, timestamp, deleted, has_cache);
             }
             TableChange::DeleteColumn { row, column, timestamp } => {

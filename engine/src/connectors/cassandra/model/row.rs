@@ -53,7 +53,8 @@ impl StoredRow {
             self.delete_column(*id, remote.deleted_until);
             remote.cells.iter().for_each(|(path, cell)| self.set(*id, path, cell.clone()));
             let counter = &mut self.column(*id).counter;
-            *counter = [*counter, remote.counter].into_iter().flatten().max_by_key(|of| of.timestamp);
+            *counter =
+                [*counter, remote.counter].into_iter().flatten().max_by_key(|of| of.timestamp);
         }
     }
 
@@ -105,7 +106,8 @@ impl StoredRow {
         for (id, column) in &self.columns {
             let deleted = deleted.max(dropped.get(id).copied().unwrap_or(NEVER));
             let counter = column.counter.filter(|_| column.deleted_until == NEVER);
-            if let Some(Counter { value: number, timestamp }) = counter.filter(|of| of.timestamp > deleted)
+            if let Some(Counter { value: number, timestamp }) =
+                counter.filter(|of| of.timestamp > deleted)
             {
                 let value = Some(Arc::from(number.to_be_bytes()));
                 let written = WriteTime { timestamp, expires: None };

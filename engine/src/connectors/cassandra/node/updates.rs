@@ -108,13 +108,18 @@ impl TableNode {
             true => self.rows().get(&shard),
             false => self.latest(&shard),
         };
-        let (count, sum) = last.map_or((0, 0), |cell| (cell.written.timestamp, cell.counter_value()));
+        let (count, sum) =
+            last.map_or((0, 0), |cell| (cell.written.timestamp, cell.counter_value()));
         let sum = (sum + amount).to_le_bytes();
         let mut rows = LatestRows::default();
         rows.write(shard, cell(count + 1, Some(Arc::from(&sum[..]))));
         self.queued.0.merge(&rows);
         let local = ReplicaRequest::new(Some(client), rows, table.settings.write);
-        self.send_to_replicas(ReplicaRequest { targets: Replicas::one(me), is_local_first: true, ..local }, table, cx);
+        self.send_to_replicas(
+            ReplicaRequest { targets: Replicas::one(me), is_local_first: true, ..local },
+            table,
+            cx,
+        );
     }
 
     /// Starts a conditional write, which changes a row only if it has the expected value.
@@ -144,7 +149,8 @@ impl TableNode {
     /// Starts the prepare phase with a ballot higher than `above`.
     fn prepare(&mut self, write: ConditionalWrite, above: i64, table: &TableCluster, cx: &mut Cx) {
         let now = (cx.wall_clock().nanos() / 1_000) as i64;
-        let ballot = now.max(above / BALLOTS_PER_MICRO + 1) * BALLOTS_PER_MICRO + i64::from(own_index(table, cx));
+        let ballot = now.max(above / BALLOTS_PER_MICRO + 1) * BALLOTS_PER_MICRO
+            + i64::from(own_index(table, cx));
         let body = TableRequest::Prepare(write.row, ballot);
         let of = ConditionalWrite { ballot, proposed: None, newest: None, ..write };
         self.ask_for_votes(of, body, table, cx);
@@ -226,7 +232,11 @@ impl TableNode {
             let mut rows = LatestRows::default();
             rows.write(write.row, chosen);
             let write = ReplicaRequest::new(Some(write.client), rows, table.settings.write);
-            return self.send_to_replicas(ReplicaRequest { returns_rows: true, ..write }, table, cx);
+            return self.send_to_replicas(
+                ReplicaRequest { returns_rows: true, ..write },
+                table,
+                cx,
+            );
         }
         let (from, to) = &write.change;
         let value = write.newest.take().and_then(|newest| newest.value);
@@ -247,7 +257,12 @@ impl TableNode {
         });
         for (number, promised) in refused.collect::<Vec<_>>() {
             if let Some(write) = self.conditional.remove(&number) {
-                self.prepare(ConditionalWrite { refusals: write.refusals + 1, ..write }, promised, table, cx);
+                self.prepare(
+                    ConditionalWrite { refusals: write.refusals + 1, ..write },
+                    promised,
+                    table,
+                    cx,
+                );
             }
         }
     }

@@ -87,11 +87,13 @@ impl OffsetStore {
     ) {
         let acking::Offsets { task, generation, component, request, lane, .. } = **query;
         let is_commit = request == OffsetsRequest::Commit;
-        let of_component = self.committed.get().iter().filter(|((reader, _), _)| *reader == component);
+        let of_component =
+            self.committed.get().iter().filter(|((reader, _), _)| *reader == component);
         // The reply to a commit lists only the partitions of that commit.
-        let relevant = of_component.map(|((_, partition), offset)| (*partition, *offset)).filter(|(p, _)| {
-            !is_commit || query.positions.iter().any(|(partition, _)| partition == p)
-        });
+        let relevant =
+            of_component.map(|((_, partition), offset)| (*partition, *offset)).filter(|(p, _)| {
+                !is_commit || query.positions.iter().any(|(partition, _)| partition == p)
+            });
         let positions = relevant.map(adjust).collect();
         let answer = acking::Offsets { task, generation, component, positions, request, lane };
         replies.write(conn, Message::Offsets(Arc::new(answer)), cx);

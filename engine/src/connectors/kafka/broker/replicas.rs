@@ -21,13 +21,13 @@ use stormglass_sim::time::{Instant, Span};
 
 use crate::clients::pending_request::{PendingRequest, TimerOutcome};
 use crate::cluster::Cluster;
-use crate::message::fetch::{ReplicationBatch, ReplicatedRange};
-use crate::message::{ClientRequest, ClientOperation, Message};
+use crate::message::fetch::{ReplicatedRange, ReplicationBatch};
+use crate::message::{ClientOperation, ClientRequest, Message};
 use crate::model::ids::Partition;
 use crate::model::log::{InputLog, PartitionLog};
 use crate::names::Probe;
 use crate::observation::input::InputEvent;
-use crate::observation::{RegisterOp, Observation};
+use crate::observation::{Observation, RegisterOp};
 use crate::planted::PlantedBug;
 use crate::protocol::Cx;
 use crate::services::durable_value::{DurableValue, UnknownDiskState};
@@ -226,7 +226,9 @@ impl ReplicaManager {
         for broker in (0..self.cluster.brokers.len()).filter(|of| *of != self.broker_index) {
             let mut parts = Vec::new();
             for at in self.led_partitions() {
-                let PartitionReplica { register, log_end: has, committed, followers: others, .. } = &mut self.partitions[at];
+                let PartitionReplica {
+                    register, log_end: has, committed, followers: others, ..
+                } = &mut self.partitions[at];
                 let follower = &mut others[broker];
                 if cx.now().since(follower.caught_up_at) > HEARTBEAT * 2 {
                     // Resend the records that did not arrive.
@@ -237,7 +239,13 @@ impl ReplicaManager {
                 let (from, to) = (sent.min(*has), *has);
                 follower.sent = to;
                 let (partition, word) = (Partition(at as u16), register.unwrap_or(0));
-                parts.push(ReplicatedRange { partition, leader_and_isr: word, from, to, committed: *committed });
+                parts.push(ReplicatedRange {
+                    partition,
+                    leader_and_isr: word,
+                    from,
+                    to,
+                    committed: *committed,
+                });
             }
             self.send_ranges(broker, parts, log, cx);
         }
@@ -247,7 +255,8 @@ impl ReplicaManager {
     fn report_to_leader(&self, leader: usize, log: &InputLog, cx: &mut Cx) {
         let is_led = |at: &usize| self.leadership(*at).is_some_and(|of| of.leader == leader as u16);
         let parts = (0..self.partitions.len()).filter(is_led).map(|at| {
-            let PartitionReplica { register, durable_end: kept, committed, .. } = self.partitions[at];
+            let PartitionReplica { register, durable_end: kept, committed, .. } =
+                self.partitions[at];
             let (partition, word) = (Partition(at as u16), register.unwrap_or(0));
             ReplicatedRange { partition, leader_and_isr: word, from: kept, to: kept, committed }
         });
@@ -260,13 +269,19 @@ impl ReplicaManager {
                 log.partitions[usize::from(of.partition.0)].size(of.from, of.to)
             };
             let (from, size) = (self.broker_index as u16, parts.iter().map(size).sum());
-            let message = Message::Replicated(Arc::new(ReplicationBatch { from, size, ranges: parts }));
+            let message =
+                Message::Replicated(Arc::new(ReplicationBatch { from, size, ranges: parts }));
             cx.send(self.cluster.brokers[broker], message);
         }
     }
 
     /// Handles records from a leader or end offsets from a follower.
-    pub(super) fn on_replicated(&mut self, replicated: &ReplicationBatch, log: &InputLog, cx: &mut Cx) {
+    pub(super) fn on_replicated(
+        &mut self,
+        replicated: &ReplicationBatch,
+        log: &InputLog,
+        cx: &mut Cx,
+    ) {
         // The end offsets are unknown until the file is loaded. The sender will repeat its message.
         if !self.file.is_ready() {
             return;
@@ -324,9 +339,16 @@ impl ReplicaManager {
         let replica = &mut self.partitions[at];
         if is_leader && !was_leader {
             replica.receive(&log.partitions[at], cx);
-            let follower = Follower { durable_end: None, sent: replica.log_end, last_contact: now, caught_up_at: now };
-            (replica.followers, replica.epoch_start) = (alloc::vec![follower; brokers], replica.durable_end);
-            let (partition, epoch, end) = (Partition(at as u16), (word >> 32) as u32, replica.durable_end);
+            let follower = Follower {
+                durable_end: None,
+                sent: replica.log_end,
+                last_contact: now,
+                caught_up_at: now,
+            };
+            (replica.followers, replica.epoch_start) =
+                (alloc::vec![follower; brokers], replica.durable_end);
+            let (partition, epoch, end) =
+                (Partition(at as u16), (word >> 32) as u32, replica.durable_end);
             if epoch > 0 {
                 cx.probe(Probe::PartitionTakenOver);
                 let event = InputEvent::TakenOver { partition, epoch, end };
@@ -346,8 +368,10 @@ impl ReplicaManager {
             let leadership = self.leadership(at).expect("it leads");
             let replica = &self.partitions[at];
             let followers = replica.followers.iter().enumerate();
-            let maximal_isr = LeaderAndIsr { in_sync: leadership.in_sync | replica.proposed_isr, ..leadership };
-            let waits_for = followers.filter(|(n, _)| *n != self.broker_index && maximal_isr.is_in_sync(*n));
+            let maximal_isr =
+                LeaderAndIsr { in_sync: leadership.in_sync | replica.proposed_isr, ..leadership };
+            let waits_for =
+                followers.filter(|(n, _)| *n != self.broker_index && maximal_isr.is_in_sync(*n));
             let min_end = waits_for.map(|(_, follower)| follower.durable_end.unwrap_or(0)).min();
             let mut end = replica.durable_end.min(min_end.unwrap_or(u64::MAX));
             if end < replica.durable_end && cx.bug(PlantedBug::CommittedByLeaderAlone) {
@@ -376,11 +400,15 @@ impl ReplicaManager {
             let replica = &self.partitions[at];
             let mut next = leadership;
             if usize::from(leadership.leader) == self.broker_index {
-                for (n, follower) in replica.followers.iter().enumerate().filter(|(n, _)| *n != self.broker_index) {
+                for (n, follower) in
+                    replica.followers.iter().enumerate().filter(|(n, _)| *n != self.broker_index)
+                {
                     let behind = now.since(follower.caught_up_at);
-                    let caught_up =
-                        follower.durable_end.is_some_and(|kept| kept >= replica.committed.max(replica.epoch_start));
-                    let lost = now.since(follower.last_contact) > SESSION_TIMEOUT || behind > MAX_LAG;
+                    let caught_up = follower
+                        .durable_end
+                        .is_some_and(|kept| kept >= replica.committed.max(replica.epoch_start));
+                    let lost =
+                        now.since(follower.last_contact) > SESSION_TIMEOUT || behind > MAX_LAG;
                     if leadership.is_in_sync(n) && lost {
                         cx.probe(Probe::ReplicaOutOfSync);
                         next.in_sync &= !(1 << n);

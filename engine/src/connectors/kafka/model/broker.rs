@@ -11,7 +11,7 @@ use crate::connectors::kafka::model::log::{BatchError, ProducerBatch, TopicLog};
 use crate::connectors::kafka::model::record::{Marker, ProducerIdentity, TopicPartition};
 use crate::connectors::kafka::model::settings::{BrokerSettings, TimestampType, TopicSettings};
 use crate::connectors::kafka::model::transactions::{Participant, TransactionState, Transactions};
-use crate::planted::{PlantedBug, BugSwitches};
+use crate::planted::{BugSwitches, PlantedBug};
 
 /// All topics of a broker, with its producers, transactions and consumer groups.
 ///
@@ -100,7 +100,10 @@ impl Topics {
         log.ok_or(TopicError::UnknownTopicOrPartition)
     }
 
-    fn log_mut(&mut self, partition: &TopicPartition) -> TopicResult<(&mut TopicLog, &TopicSettings)> {
+    fn log_mut(
+        &mut self,
+        partition: &TopicPartition,
+    ) -> TopicResult<(&mut TopicLog, &TopicSettings)> {
         let Topic { partitions, settings, .. } = self.topic_mut(&partition.topic)?;
         let log = partitions.get_mut(partition.partition as usize);
         Ok((log.ok_or(TopicError::UnknownTopicOrPartition)?, settings))
@@ -294,7 +297,8 @@ impl Topics {
     pub fn forget_expired(&mut self, now: i64) {
         let cutoff = now.saturating_sub(self.settings.producer_expiration);
         for log in self.topics.values_mut().flat_map(|topic| &mut topic.partitions) {
-            log.producers.retain(|_, one| one.transaction_start.is_some() || one.timestamp > cutoff);
+            log.producers
+                .retain(|_, one| one.transaction_start.is_some() || one.timestamp > cutoff);
         }
         let retention = self.settings.offsets_retention.saturating_mul(60_000);
         self.groups.values_mut().for_each(|group| group.expire(retention, now));

@@ -37,12 +37,14 @@ impl TopicLog {
         let ratio = size(&dirty) as f64 / (size(&dirty) + size(&clean)) as f64;
         let cutoff = now.saturating_sub(settings.max_compaction_lag);
         let overdue = dirty.iter().filter_map(|(segment, _)| segment.batches.first());
-        let overdue = overdue.map(|first| first.max_timestamp).any(|first| first > 0 && first < cutoff);
+        let overdue =
+            overdue.map(|first| first.max_timestamp).any(|first| first > 0 && first < cutoff);
         if from >= until || !(overdue || ratio > settings.min_dirty_ratio) {
             return;
         }
         let (last, open) = (self.last_offsets(from, until), SortedSet::new());
-        let mut cleaner = Cleaner { offset_map: last, open_transactions: open, settings, keeps_newest, now };
+        let mut cleaner =
+            Cleaner { offset_map: last, open_transactions: open, settings, keeps_newest, now };
         let mut cleaned: Vec<LogSegment> = Vec::new();
         // Merge small segments. The result has the base offset of the first.
         let mut merged_size = 0;
@@ -57,7 +59,10 @@ impl TopicLog {
             for batch in &segment.batches {
                 let retained = cleaner.clean(batch, self.is_aborted(batch));
                 // Keep the last batch, even if empty, to preserve the log end offset.
-                if !retained.is_empty() || self.is_needed(batch) || batch.last_offset + 1 == self.end {
+                if !retained.is_empty()
+                    || self.is_needed(batch)
+                    || batch.last_offset + 1 == self.end
+                {
                     cleaned[at].push(retained);
                 }
             }
@@ -94,7 +99,9 @@ impl TopicLog {
         let is_control = matches!(batch.content, BatchContent::Control(_));
         batch.producer.is_some_and(|producer| {
             let state = self.producers.get(&producer.id);
-            state.is_some_and(|state| state.needs_batch(producer.epoch, batch.last_offset, is_control))
+            state.is_some_and(|state| {
+                state.needs_batch(producer.epoch, batch.last_offset, is_control)
+            })
         })
     }
 }

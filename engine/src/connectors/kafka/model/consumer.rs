@@ -91,7 +91,14 @@ pub struct TopicConsumer {
 impl Position {
     const fn new(partition: TopicPartition, offset: Option<u64>) -> Self {
         let (topic_id, is_lost, search_at, fetched) = (None, false, i64::MIN, None);
-        Position { partition, topic_id, offset, is_out_of_range: is_lost, next_lookup_at: search_at, fetched }
+        Position {
+            partition,
+            topic_id,
+            offset,
+            is_out_of_range: is_lost,
+            next_lookup_at: search_at,
+            fetched,
+        }
     }
 }
 
@@ -120,7 +127,12 @@ impl TopicConsumer {
         let commit_at =
             settings.auto_commit.map_or(i64::MAX, |interval| now.saturating_add(interval));
         let member = GroupMember { group: group.clone(), name: name.clone(), generation: 0 };
-        TopicConsumer { settings, member: Some(member), positions: Vec::new(), next_commit_at: commit_at }
+        TopicConsumer {
+            settings,
+            member: Some(member),
+            positions: Vec::new(),
+            next_commit_at: commit_at,
+        }
     }
 
     /// Leaves the group. With automatic commits, first commits all records returned so far.
@@ -176,7 +188,8 @@ impl TopicConsumer {
         let group = self.member.as_ref().and_then(|member| topics.group(&member.group));
         for position in self.positions.iter_mut().filter(|one| one.offset.is_none()) {
             let group = group.filter(|_| !position.is_out_of_range);
-            let committed = group.map_or(Ok(None), |group| group.committed_offset(&position.partition));
+            let committed =
+                group.map_or(Ok(None), |group| group.committed_offset(&position.partition));
             // The position stays unset while an open transaction holds an offset of the partition.
             let (Ok(committed), Ok(log)) = (committed, topics.log(&position.partition)) else {
                 continue;
@@ -191,7 +204,8 @@ impl TopicConsumer {
                 ResetPolicy::ByDuration(_) if now < position.next_lookup_at => None,
                 ResetPolicy::ByDuration(duration) => {
                     position.next_lookup_at = now + LOOKUP_RETRY_MS;
-                    log.offset_for_time(now.saturating_sub(duration), isolation).map(|(offset, _)| offset)
+                    log.offset_for_time(now.saturating_sub(duration), isolation)
+                        .map(|(offset, _)| offset)
                 }
             };
             position.topic_id = topics.topic(&position.partition.topic).ok().map(|topic| topic.id);
@@ -206,7 +220,8 @@ impl TopicConsumer {
         let Some(member) = &mut self.member else { return Ok(()) };
         let group = topics.group(&member.group).ok_or(TopicError::UnknownMemberId)?;
         let (generation, partitions) = group.assignment(&member.name)?;
-        let is_new_generation = core::mem::replace(&mut member.generation, generation) != generation;
+        let is_new_generation =
+            core::mem::replace(&mut member.generation, generation) != generation;
         if is_new_generation && self.settings.auto_commit.is_some() {
             self.commit(topics, now)?;
         }
@@ -214,7 +229,8 @@ impl TopicConsumer {
             GroupProtocol::Classic => !is_new_generation,
             GroupProtocol::Consumer => {
                 let id = topics.topic(&position.partition.topic).ok().map(|topic| topic.id);
-                partitions.contains(&position.partition) && (position.offset.is_none() || position.topic_id == id)
+                partitions.contains(&position.partition)
+                    && (position.offset.is_none() || position.topic_id == id)
             }
         };
         self.positions.retain(is_retained);

@@ -122,7 +122,8 @@ impl ConsumerGroup {
         if committer.name.is_empty() && (in_transaction || self.members.is_empty()) {
             return Ok(());
         }
-        let (_, partitions) = self.members.get(&committer.name).ok_or(TopicError::UnknownMemberId)?;
+        let (_, partitions) =
+            self.members.get(&committer.name).ok_or(TopicError::UnknownMemberId)?;
         let since = partitions.get(partition);
         let is_still_owned = self.protocol == GroupProtocol::Consumer
             && since.is_some_and(|since| *since <= committer.generation);
@@ -185,7 +186,8 @@ impl ConsumerGroup {
     pub(super) fn expire(&mut self, retention: i64, now: i64) {
         if self.members.is_empty() {
             let cutoff = now.saturating_sub(retention);
-            self.offsets.retain(|_, committed| committed.committed_at.max(self.last_left_at) > cutoff);
+            self.offsets
+                .retain(|_, committed| committed.committed_at.max(self.last_left_at) > cutoff);
         }
     }
 }

@@ -248,7 +248,9 @@ impl TopicLog {
     }
 
     pub(super) fn is_aborted(&self, batch: &StoredBatch) -> bool {
-        let Some(producer) = batch.producer.filter(|_| batch.is_transactional) else { return false };
+        let Some(producer) = batch.producer.filter(|_| batch.is_transactional) else {
+            return false;
+        };
         // The batch is aborted if the producer's next aborted transaction began at or before it.
         let before = self.aborted.partition_point(|(_, [_, marker])| *marker <= batch.last_offset);
         let next = self.aborted[before..].iter().find(|(id, _)| *id == producer.id);
@@ -258,8 +260,10 @@ impl TopicLog {
     /// Returns the offset and timestamp of the first record or marker at or after `timestamp`. As
     /// in Kafka, only the first segment that has such a timestamp is searched.
     pub fn offset_for_time(&self, timestamp: i64, isolation: Isolation) -> Option<(u64, i64)> {
-        let segment = self.segments.iter().find(|segment| segment.largest_timestamp() >= timestamp)?;
-        let found = segment.batches.iter().find_map(|one| one.offset_for_time(timestamp, self.start));
+        let segment =
+            self.segments.iter().find(|segment| segment.largest_timestamp() >= timestamp)?;
+        let found =
+            segment.batches.iter().find_map(|one| one.offset_for_time(timestamp, self.start));
         found.filter(|(offset, _)| *offset < self.range(isolation).end)
     }
 

@@ -249,7 +249,8 @@ impl TopicProducer {
         }
         target.partition = chosen.unwrap_or(*sticky);
         let last = batches.iter_mut().rfind(|draft| draft.partition == target);
-        let size = |last: &PendingBatch| record.size(last.records[0].1.timestamp, last.records.len());
+        let size =
+            |last: &PendingBatch| record.size(last.records[0].1.timestamp, last.records.len());
         let added_bytes = match last.filter(|last| last.size + size(last) <= last.limit) {
             Some(last) => {
                 let size = size(last);

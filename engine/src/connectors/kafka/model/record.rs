@@ -42,7 +42,9 @@ impl TopicRecord {
             bytes.as_ref().map_or(1, |bytes| varint_len(bytes.len() as i64) + bytes.len() as u64)
         };
         // Attributes and the number of headers take a byte each.
-        let header = 2 + varint_len(self.timestamp.wrapping_sub(base_timestamp)) + varint_len(position as i64);
+        let header = 2
+            + varint_len(self.timestamp.wrapping_sub(base_timestamp))
+            + varint_len(position as i64);
         let size = header + field(&self.key) + field(&self.value);
         varint_len(size as i64) + size
     }

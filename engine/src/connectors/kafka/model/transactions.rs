@@ -99,7 +99,11 @@ impl Transactions {
         next
     }
 
-    fn get(&mut self, id: &SmolStr, producer: ProducerIdentity) -> TopicResult<&mut TransactionMetadata> {
+    fn get(
+        &mut self,
+        id: &SmolStr,
+        producer: ProducerIdentity,
+    ) -> TopicResult<&mut TransactionMetadata> {
         let metadata = self.ids.get_mut(id).filter(|known| known.producer.id == producer.id);
         metadata.ok_or(TopicError::InvalidPidMapping)
     }
@@ -135,8 +139,14 @@ impl Transactions {
         let metadata = self.get(id, producer)?;
         let (state, current) = (metadata.state, metadata.producer);
         match state {
-            TransactionState::Complete(outcome) if current.epoch == producer.epoch.saturating_add(1) => {
-                if outcome == marker { Ok(current) } else { Err(TopicError::InvalidTxnState) }
+            TransactionState::Complete(outcome)
+                if current.epoch == producer.epoch.saturating_add(1) =>
+            {
+                if outcome == marker {
+                    Ok(current)
+                } else {
+                    Err(TopicError::InvalidTxnState)
+                }
             }
             _ if current != producer => Err(TopicError::ProducerFenced),
             // A transaction of which nothing has arrived can be aborted, but not committed.

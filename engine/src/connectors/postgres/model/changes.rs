@@ -119,7 +119,8 @@ impl ChangeReader {
                 // Skip the changes if the transaction has been rolled back since.
                 let later = &log.entries[self.position..];
                 let is_undone = |other: &LoggedTransaction| {
-                    other.id == entry.id && matches!(other.step, TransactionStep::RolledBackPrepared(_))
+                    other.id == entry.id
+                        && matches!(other.step, TransactionStep::RolledBackPrepared(_))
                 };
                 if !later.iter().any(is_undone) {
                     events.extend(changes());
@@ -152,9 +153,14 @@ impl ChangeReader {
                     })
                 };
                 let published = tables.iter().filter(is_published);
-                let tables: Vec<SmolStr> = published.map(|id| schema.tables[id].name.clone()).collect();
+                let tables: Vec<SmolStr> =
+                    published.map(|id| schema.tables[id].name.clone()).collect();
                 let (cascade, restart) = (*cascade, *restart);
-                (!tables.is_empty()).then_some(ChangeEvent::Truncate { tables, cascade, restart_identity: restart })
+                (!tables.is_empty()).then_some(ChangeEvent::Truncate {
+                    tables,
+                    cascade,
+                    restart_identity: restart,
+                })
             }
         }
     }
@@ -181,7 +187,8 @@ impl ChangeReader {
             return None;
         }
         let old = old.map(|(is_whole, values)| (is_whole, map_columns(table, target, values, &[])));
-        let new = new.map(|(_, row)| map_columns(table, target, row.values.clone(), unchanged_toast));
+        let new =
+            new.map(|(_, row)| map_columns(table, target, row.values.clone(), unchanged_toast));
         let accepts = |row: &MappedRow| {
             let filters = published.filters(kind);
             filters.is_none_or(|all| all.iter().any(|filter| (filter.accepts)(&row.values)))
@@ -244,9 +251,13 @@ fn map_columns(
         table.columns.iter().position(|own| own.name == column.name && !own.is_dropped)
     };
     let source_indexes: Vec<Option<usize>> = target.columns.iter().map(source_index).collect();
-    let is_untouched = |at: &usize| source_indexes[*at].is_some_and(|own| unchanged_toast.contains(&own));
+    let is_untouched =
+        |at: &usize| source_indexes[*at].is_some_and(|own| unchanged_toast.contains(&own));
     MappedRow {
-        values: source_indexes.iter().map(|at| at.map_or(Value::Null, |at| values[at].clone())).collect(),
+        values: source_indexes
+            .iter()
+            .map(|at| at.map_or(Value::Null, |at| values[at].clone()))
+            .collect(),
         unchanged_toast: (0..source_indexes.len()).filter(is_untouched).collect(),
     }
 }

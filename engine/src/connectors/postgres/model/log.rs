@@ -59,5 +59,9 @@ pub(super) enum LoggedWrite {
         /// Columns with out-of-line values that the update did not change.
         unchanged_toast: Vec<usize>,
     },
-    Truncated { tables: Vec<TableId>, cascade: bool, restart_identity: bool },
+    Truncated {
+        tables: Vec<TableId>,
+        cascade: bool,
+        restart_identity: bool,
+    },
 }

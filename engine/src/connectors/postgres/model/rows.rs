@@ -34,12 +34,15 @@ impl DatabaseRow {
     /// Creates a row whose `toasted` columns are already out of line. Compresses the largest other
     /// values or moves them out of line until the row is small enough.
     pub(super) fn new(table: &TableSchema, values: Vec<Value>, mut toasted: Vec<usize>) -> Self {
-        let size = |(at, value)| if toasted.contains(&at) { TOAST_POINTER_SIZE } else { Value::size(value) };
+        let size = |(at, value)| {
+            if toasted.contains(&at) { TOAST_POINTER_SIZE } else { Value::size(value) }
+        };
         let mut sizes: Vec<u64> = values.iter().enumerate().map(size).collect();
         let mut compressed = Vec::new();
         while ROW_HEADER_SIZE + sizes.iter().sum::<u64>() > TOAST_THRESHOLD {
             let can_shrink = |at: &usize| {
-                table.columns[*at].storage != ColumnStorage::Inline && sizes[*at] > TOAST_POINTER_SIZE
+                table.columns[*at].storage != ColumnStorage::Inline
+                    && sizes[*at] > TOAST_POINTER_SIZE
             };
             let Some(at) = (0..sizes.len()).filter(can_shrink).max_by_key(|at| sizes[*at]) else {
                 break;

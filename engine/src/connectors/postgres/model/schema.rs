@@ -33,7 +33,8 @@ impl PublishedRelation<'_> {
     /// Returns the row filters for this kind of change; a row must pass at least one. Returns
     /// `None` if all rows are published.
     pub(super) fn filters(&self, kind: ChangeKind) -> Option<Vec<&RowFilter>> {
-        let matching = self.publications.iter().filter(|publication| publication.kinds.contains(&kind));
+        let matching =
+            self.publications.iter().filter(|publication| publication.kinds.contains(&kind));
         matching.map(|publication| publication.entry(self.as_table)?.filter.as_ref()).collect()
     }
 }
@@ -54,7 +55,8 @@ impl DatabaseSchema {
     /// above `table`.
     fn published_as(&self, publication: &Publication, table: TableId) -> Option<(usize, TableId)> {
         let ancestry = self.ancestry(table);
-        let is_included = |id: &TableId| self.tables.get(id).is_some_and(|of| publication.includes(*id, of));
+        let is_included =
+            |id: &TableId| self.tables.get(id).is_some_and(|of| publication.includes(*id, of));
         let highest = ancestry.iter().rposition(is_included)?;
         match publication.via_root {
             true => Some((highest, ancestry[highest])),
@@ -64,9 +66,14 @@ impl DatabaseSchema {
 
     /// Returns how the named publications publish a table, if any does. The publications that
     /// publish it as the highest ancestor win.
-    pub(super) fn published(&self, names: &[SmolStr], table: TableId) -> Option<PublishedRelation<'_>> {
+    pub(super) fn published(
+        &self,
+        names: &[SmolStr],
+        table: TableId,
+    ) -> Option<PublishedRelation<'_>> {
         let publications = names.iter().filter_map(|name| self.publications.get(name));
-        let targets: Vec<_> = publications.filter_map(|of| Some((self.published_as(of, table)?, of))).collect();
+        let targets: Vec<_> =
+            publications.filter_map(|of| Some((self.published_as(of, table)?, of))).collect();
         let (highest, as_table) = targets.iter().map(|(shown, _)| *shown).max()?;
         let winners = targets.iter().filter(|((level, _), _)| *level == highest).map(|(_, of)| *of);
         Some(PublishedRelation { as_table, publications: winners.collect() })
@@ -87,10 +94,11 @@ impl DatabaseSchema {
             let entry = publication.entry(target);
             let filter = entry.and_then(|entry| entry.filter.as_ref());
             let listed = entry.and_then(|entry| entry.columns.as_ref());
-            let has_filter_columns =
-                is_full_identity || filter.is_none_or(|filter| filter.columns.iter().all(is_key_column));
+            let has_filter_columns = is_full_identity
+                || filter.is_none_or(|filter| filter.columns.iter().all(is_key_column));
             let publishes_key = listed.is_none_or(|listed| {
-                !is_full_identity && key.unwrap_or_default().iter().all(|column| listed.contains(column))
+                !is_full_identity
+                    && key.unwrap_or_default().iter().all(|column| listed.contains(column))
             });
             (is_full_identity || key.is_some()) && has_filter_columns && publishes_key
         };

@@ -44,8 +44,10 @@ impl Database {
     ) -> Result<T, DatabaseError> {
         let mark = self.undo_mark(transaction)?;
         let schema = Arc::clone(self.schema());
-        let mut statement = Statement { database: self, transaction, schema, unchecked_rows: VecDeque::new() };
-        let result = run(&mut statement).and_then(|result| statement.enforce_foreign_keys().map(|()| result));
+        let mut statement =
+            Statement { database: self, transaction, schema, unchecked_rows: VecDeque::new() };
+        let result = run(&mut statement)
+            .and_then(|result| statement.enforce_foreign_keys().map(|()| result));
         if let Err(error) = result {
             self.undo(transaction, mark);
             if !matches!(error, DatabaseError::Locked(_)) {
@@ -133,8 +135,11 @@ impl Statement<'_> {
         }
         let row = Arc::new(DatabaseRow::new(schema, values, toasted));
         let id = self.database.next_row();
-        let version =
-            StoredVersion { row: Arc::clone(&row), written_by: Some(self.transaction), deleted_by: None };
+        let version = StoredVersion {
+            row: Arc::clone(&row),
+            written_by: Some(self.transaction),
+            deleted_by: None,
+        };
         self.database.write_version(self.transaction, table, id, version);
         Ok((id, row))
     }
@@ -150,7 +155,10 @@ impl Statement<'_> {
         let row = |of: &Option<(RowId, Arc<DatabaseRow>)>| of.as_ref().map(|(_, row)| row.clone());
         self.unchecked_rows.push_back(ChangedRow { table, old: row(&old), new: row(&new) });
         if !self.schema.tables[&table].is_unlogged {
-            self.database.log_change(self.transaction, LoggedWrite::Row { table, old, new, unchanged_toast });
+            self.database.log_change(
+                self.transaction,
+                LoggedWrite::Row { table, old, new, unchanged_toast },
+            );
         }
     }
 
@@ -204,7 +212,8 @@ impl Statement<'_> {
             *values.get_mut(*at).ok_or(DatabaseError::Unknown)? = value.clone();
         }
         let is_set = |column: &usize| set.iter().any(|(at, _)| at == column);
-        let unchanged_toast: Vec<usize> = old.toasted.iter().copied().filter(|at| !is_set(at)).collect();
+        let unchanged_toast: Vec<usize> =
+            old.toasted.iter().copied().filter(|at| !is_set(at)).collect();
         let new = self.write(table, values, unchanged_toast.clone())?;
         let new_id = new.0;
         self.record_change(table, Some((id, old)), Some(new), unchanged_toast);
@@ -256,7 +265,8 @@ impl Statement<'_> {
         }
         loop {
             let refers = |(id, table): &(&TableId, &TableSchema)| {
-                !truncated.contains(id) && table.foreign_keys.iter().any(|key| truncated.contains(&key.table))
+                !truncated.contains(id)
+                    && table.foreign_keys.iter().any(|key| truncated.contains(&key.table))
             };
             referencing.extend(self.schema.tables.iter().filter(refers).map(|(id, _)| *id));
             if referencing.is_empty() {
@@ -291,7 +301,8 @@ impl Statement<'_> {
                 self.check_reference(key, &changed)?;
             }
             for (table, table_schema) in &schema.tables {
-                for key in table_schema.foreign_keys.iter().filter(|key| key.table == changed.table) {
+                for key in table_schema.foreign_keys.iter().filter(|key| key.table == changed.table)
+                {
                     self.apply_action(*table, key, &changed)?;
                 }
             }
@@ -307,7 +318,8 @@ impl Statement<'_> {
             return Ok(());
         }
         let rows = self.rows(key.table)?;
-        let exists = rows.iter().any(|(_, values)| key_of(&key.referenced_columns, values) == refers_to);
+        let exists =
+            rows.iter().any(|(_, values)| key_of(&key.referenced_columns, values) == refers_to);
         if exists { Ok(()) } else { Err(DatabaseError::ForeignKeyViolation) }
     }
 
@@ -318,7 +330,8 @@ impl Statement<'_> {
         key: &ForeignKey,
         changed: &ChangedRow,
     ) -> Result<(), DatabaseError> {
-        let values = |row: &Option<Arc<DatabaseRow>>| key_of(&key.referenced_columns, &row.as_ref()?.values);
+        let values =
+            |row: &Option<Arc<DatabaseRow>>| key_of(&key.referenced_columns, &row.as_ref()?.values);
         let (before, after) = (values(&changed.old), values(&changed.new));
         if before.is_none() || before == after {
             return Ok(());
@@ -330,7 +343,10 @@ impl Statement<'_> {
                 (ReferentialAction::Refuse, _) => {
                     // Another row may have taken the key over.
                     let others = self.rows(key.table)?;
-                    if others.iter().any(|(_, values)| key_of(&key.referenced_columns, values) == before) {
+                    if others
+                        .iter()
+                        .any(|(_, values)| key_of(&key.referenced_columns, values) == before)
+                    {
                         return Ok(());
                     }
                     return Err(DatabaseError::ForeignKeyViolation);

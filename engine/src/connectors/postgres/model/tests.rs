@@ -38,7 +38,11 @@ fn row(id: i64, value: &str) -> Vec<Value> {
     vec![id.into(), value.into()]
 }
 
-fn insert(database: &mut Database, transaction: DatabaseTransaction, id: i64) -> Result<(), DatabaseError> {
+fn insert(
+    database: &mut Database,
+    transaction: DatabaseTransaction,
+    id: i64,
+) -> Result<(), DatabaseError> {
     database.execute(transaction, |statement| statement.insert(A, row(id, "x")).map(|_| ()))
 }
 

@@ -121,8 +121,11 @@ impl Database {
                 }
                 if let Some((id, row)) = new {
                     self.next_row = self.next_row.max(id.0 + 1);
-                    let version =
-                        StoredVersion { row: row.clone(), written_by: Some(transaction), deleted_by: None };
+                    let version = StoredVersion {
+                        row: row.clone(),
+                        written_by: Some(transaction),
+                        deleted_by: None,
+                    };
                     self.write_version(transaction, *table, *id, version);
                 }
             }
@@ -144,7 +147,10 @@ impl Database {
     }
 
     /// Returns every row version that an open or prepared transaction has written.
-    pub fn written_rows(&self, transaction: DatabaseTransaction) -> impl Iterator<Item = (TableId, &[Value])> {
+    pub fn written_rows(
+        &self,
+        transaction: DatabaseTransaction,
+    ) -> impl Iterator<Item = (TableId, &[Value])> {
         let changes = self.open.get(&transaction).into_iter().flat_map(|open| &open.changes);
         changes.filter_map(|change| match &change.write {
             LoggedWrite::Row { table, new: Some((_, row)), .. } => Some((*table, &row.values[..])),
@@ -213,7 +219,11 @@ impl Database {
     ///
     /// # Errors
     /// If there is no such transaction, or it has failed.
-    pub fn savepoint(&mut self, transaction: DatabaseTransaction, name: &str) -> Result<(), DatabaseError> {
+    pub fn savepoint(
+        &mut self,
+        transaction: DatabaseTransaction,
+        name: &str,
+    ) -> Result<(), DatabaseError> {
         let open = self.writable(transaction)?;
         let mark = (open.undo.len(), open.changes.len());
         open.savepoints.push((SmolStr::new(name), mark));
@@ -224,7 +234,11 @@ impl Database {
     ///
     /// # Errors
     /// If there is no such savepoint.
-    pub fn roll_back_to(&mut self, transaction: DatabaseTransaction, name: &str) -> Result<(), DatabaseError> {
+    pub fn roll_back_to(
+        &mut self,
+        transaction: DatabaseTransaction,
+        name: &str,
+    ) -> Result<(), DatabaseError> {
         let open = self.open.get_mut(&transaction).ok_or(DatabaseError::Unknown)?;
         let index = open.savepoints.iter().rposition(|(of, _)| of == name);
         let at = index.ok_or(DatabaseError::Unknown)?;
@@ -239,7 +253,11 @@ impl Database {
     ///
     /// # Errors
     /// If there is no such savepoint.
-    pub fn release(&mut self, transaction: DatabaseTransaction, name: &str) -> Result<(), DatabaseError> {
+    pub fn release(
+        &mut self,
+        transaction: DatabaseTransaction,
+        name: &str,
+    ) -> Result<(), DatabaseError> {
         let open = self.writable(transaction)?;
         let at = open.savepoints.iter().rposition(|(of, _)| of == name);
         open.savepoints.truncate(at.ok_or(DatabaseError::Unknown)?);
@@ -315,7 +333,12 @@ impl Database {
     }
 
     /// Makes a transaction's changes visible and logs them.
-    fn commit_and_log(&mut self, id: DatabaseTransaction, open: OpenTransaction, step: TransactionStep) {
+    fn commit_and_log(
+        &mut self,
+        id: DatabaseTransaction,
+        open: OpenTransaction,
+        step: TransactionStep,
+    ) {
         let has_effect = !open.changes.is_empty()
             || open.undo.iter().any(|undo| matches!(undo, Undo::Schema(_)));
         let changes = open.changes.as_slice().into();
@@ -408,7 +431,12 @@ impl Database {
         self.open.entry(transaction).or_default().undo.push(Undo::Written(table, id));
     }
 
-    pub(super) fn delete_version(&mut self, transaction: DatabaseTransaction, table: TableId, id: RowId) {
+    pub(super) fn delete_version(
+        &mut self,
+        transaction: DatabaseTransaction,
+        table: TableId,
+        id: RowId,
+    ) {
         let version = self.heaps.get_mut(&table).and_then(|heap| heap.get_mut(id));
         let Some(version) = version else { return };
         version.deleted_by = Some(transaction);

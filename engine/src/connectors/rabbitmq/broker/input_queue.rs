@@ -10,7 +10,7 @@ use stormglass_sim::node::ConnId;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Instant;
 
-use super::done::DoneRecords;
+use super::done_records::DoneRecords;
 use crate::connectors::rabbitmq::model::messages::{
     ConsumerId, DeliveryTag, MessageProperties, Queue, QueueEvent,
 };
@@ -91,7 +91,15 @@ impl InputQueue {
         }
         self.joined += 1;
         let (id, unacked, unsent) = (ConsumerId(self.joined), SortedMap::new(), VecDeque::new());
-        self.consumers.push(TaskConsumer { conn, generation, id, task, unacked, unsent, pending_fetch });
+        self.consumers.push(TaskConsumer {
+            conn,
+            generation,
+            id,
+            task,
+            unacked,
+            unsent,
+            pending_fetch,
+        });
         self.queue.consume(id, Some(self.prefetch), 0, cx.elapsed());
         self.drain_events(cx);
     }
@@ -110,7 +118,9 @@ impl InputQueue {
             && reader.unacked.values().any(|tag| *tag < last)
             && cx.bug(PlantedBug::AcknowledgedUpTo)
         {
-            done.extend(reader.unacked.iter().filter(|(_, tag)| **tag < last).map(|(r, t)| (*r, *t)));
+            done.extend(
+                reader.unacked.iter().filter(|(_, tag)| **tag < last).map(|(r, t)| (*r, *t)),
+            );
             reader.unacked.retain(|_, tag| *tag > last);
         }
         let tags = |all: &[(Root, DeliveryTag)]| -> Vec<DeliveryTag> {
@@ -129,13 +139,19 @@ impl InputQueue {
     }
 
     /// Removes the matching consumers and requeues their unacknowledged records.
-    pub(super) fn remove_consumers(&mut self, is_gone: impl Fn(&TaskConsumer) -> bool, cx: &mut Cx) {
+    pub(super) fn remove_consumers(
+        &mut self,
+        is_gone: impl Fn(&TaskConsumer) -> bool,
+        cx: &mut Cx,
+    ) {
         let now = cx.elapsed();
         let (gone, stay) = core::mem::take(&mut self.consumers).into_iter().partition(is_gone);
         self.consumers = stay;
         let gone: Vec<TaskConsumer> = gone;
         let mut to_republish = Vec::new();
-        for TaskConsumer { id, unacked: held, .. } in gone.iter().filter(|reader| !reader.unacked.is_empty()) {
+        for TaskConsumer { id, unacked: held, .. } in
+            gone.iter().filter(|reader| !reader.unacked.is_empty())
+        {
             let tags: Vec<DeliveryTag> = held.values().copied().collect();
             if cx.bug(PlantedBug::HeldRecordsDropped) {
                 self.queue.acknowledge(*id, &tags, now);

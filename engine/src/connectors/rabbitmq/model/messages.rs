@@ -229,7 +229,8 @@ impl<M: Clone> Queue<M> {
         let QueueSettings { kind, delivery_limit, .. } = self.settings;
         if kind == QueueKind::Quorum && delivery_limit.is_none() {
             for message in returned {
-                let (position, requeues) = (self.next_position(PUBLISHED_LANE), message.requeues + 1);
+                let (position, requeues) =
+                    (self.next_position(PUBLISHED_LANE), message.requeues + 1);
                 self.enqueue(Message { position, requeues, ..message });
                 self.on_settled(id, 1, now);
             }
@@ -290,7 +291,8 @@ impl<M: Clone> Queue<M> {
         let position = match kind {
             QueueKind::Classic => message.position,
             QueueKind::Quorum if delivery_limit.is_some_and(|limit| requeues > limit) => {
-                self.events.push(QueueEvent::DeadLettered(message.content, DeathReason::DeliveryLimit));
+                self.events
+                    .push(QueueEvent::DeadLettered(message.content, DeathReason::DeliveryLimit));
                 return false;
             }
             QueueKind::Quorum => self.next_position(REQUEUED_LANE),

@@ -4,7 +4,9 @@ use alloc::vec::Vec;
 use proptest::prelude::*;
 use stormglass_sim::time::Instant;
 
-use super::{TransactionExpiry, Frame, SinkOutput, CorruptFrame, SinkRow, TableRow, TransactionRecords, seal};
+use super::{
+    CorruptFrame, Frame, SinkOutput, SinkRow, TableRow, TransactionExpiry, TransactionRecords, seal,
+};
 use crate::api::value::Value;
 use crate::micro_batches::batch_table::TableKind;
 use crate::model::files::TransactionId;

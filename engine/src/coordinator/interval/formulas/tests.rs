@@ -5,7 +5,10 @@ use std::vec::Vec;
 use super::*;
 
 fn assert_close(actual: f64, expected: f64, tolerance: f64) {
-    assert!((actual - expected).abs() <= tolerance, "{actual} is not {expected} within {tolerance}");
+    assert!(
+        (actual - expected).abs() <= tolerance,
+        "{actual} is not {expected} within {tolerance}"
+    );
 }
 
 /// Daly (2006), captions of the figures: a cost of 5 minutes and a restart of 10 minutes have their
@@ -79,7 +82,8 @@ fn a_failure_free_restart_costs_its_own_time() {
 
 #[test]
 fn w_is_the_inverse() {
-    let near: Vec<f64> = (1..=48).map(|n| BRANCH_POINT * (1.0 - libm::exp2(-f64::from(n)))).collect();
+    let near: Vec<f64> =
+        (1..=48).map(|n| BRANCH_POINT * (1.0 - libm::exp2(-f64::from(n)))).collect();
     let across = (-36..=1_000).map(|n| f64::from(n) / 100.0);
     let far = (1..=300).map(|n| libm::exp10(f64::from(n)));
     for x in near.into_iter().chain(across).chain(far) {

@@ -5,11 +5,14 @@ use stormglass_sim::node::NodeId;
 use stormglass_sim::time::{Instant, Span};
 
 use super::failures::{self, CheckpointFailureManager};
-use super::{AcknowledgeResult, ClientRequestId, CheckpointRequest, CheckpointRegistry, AbortedCheckpoint, CheckpointAck};
+use super::{
+    AbortedCheckpoint, AcknowledgeResult, CheckpointAck, CheckpointRegistry, CheckpointRequest,
+    ClientRequestId,
+};
 use crate::cluster::CheckpointSettings;
 use crate::model::assignment::Assignment;
 use crate::model::checkpoint::{CheckpointKind, CompletedCheckpoint};
-use crate::model::files::{FileId, FileRef, SnapshotHandle, Replicas};
+use crate::model::files::{FileId, FileRef, Replicas, SnapshotHandle};
 use crate::model::ids::{Attempt, CheckpointId, Generation, TaskId};
 use crate::observation::AbortReason;
 
@@ -87,7 +90,13 @@ fn three_pending() -> CheckpointRegistry {
 
 fn part(task: u16) -> Arc<SnapshotHandle> {
     let (state, stopped) = (10, Span::millis(task.into()));
-    Arc::new(SnapshotHandle { task: TaskId(task), state_size: state, pause: stopped, inline: None, files: Vec::new() })
+    Arc::new(SnapshotHandle {
+        task: TaskId(task),
+        state_size: state,
+        pause: stopped,
+        inline: None,
+        files: Vec::new(),
+    })
 }
 
 fn ack_of(checkpoint: CheckpointId, task: u16) -> CheckpointAck {
@@ -101,14 +110,20 @@ fn ack(registry: &mut CheckpointRegistry, task: u16) -> AcknowledgeResult {
 fn complete(registry: &mut CheckpointRegistry, checkpoint: u32) -> CompletedCheckpoint {
     let mut one = |task| registry.acknowledge(ack_of(CheckpointId(checkpoint), task), &[], false);
     match [one(1), one(2), one(3)] {
-        [AcknowledgeResult::Accepted, AcknowledgeResult::Accepted, AcknowledgeResult::Last(completed, _)] => {
-            completed
-        }
+        [
+            AcknowledgeResult::Accepted,
+            AcknowledgeResult::Accepted,
+            AcknowledgeResult::Last(completed, _),
+        ] => completed,
         answers => panic!("three parts: {answers:?}"),
     }
 }
 
-fn abort(registry: &mut CheckpointRegistry, checkpoint: u32, reason: AbortReason) -> Option<AbortedCheckpoint> {
+fn abort(
+    registry: &mut CheckpointRegistry,
+    checkpoint: u32,
+    reason: AbortReason,
+) -> Option<AbortedCheckpoint> {
     registry.abort(CheckpointId(checkpoint), reason, None, false)
 }
 
@@ -123,7 +138,14 @@ fn the_last_part_completes_it() {
     let (kind, ran) = (CheckpointKind::Checkpoint, Span::ZERO);
     let parts = [1, 2, 3].map(part).into();
     assert_eq!((completed.bytes(), completed.max_pause()), (30, Span::millis(3)));
-    let expected = CompletedCheckpoint { checkpoint: ONE, kind, generation, attempt, parts, running_time: ran };
+    let expected = CompletedCheckpoint {
+        checkpoint: ONE,
+        kind,
+        generation,
+        attempt,
+        parts,
+        running_time: ran,
+    };
     assert_eq!(completed, expected);
 }
 
@@ -165,7 +187,11 @@ fn after_an_abort_acknowledgements_come_too_late() {
     assert!(abort(&mut registry, 1, AbortReason::Expired).is_some());
     assert_eq!(abort(&mut registry, 1, AbortReason::Expired), None, "it is not pending any more");
     assert_eq!(ack(&mut registry, 2), AcknowledgeResult::Discarded);
-    assert_eq!(registry.next_trigger_time(&SETTINGS), Some(at(4)), "an abort does not count for the pause");
+    assert_eq!(
+        registry.next_trigger_time(&SETTINGS),
+        Some(at(4)),
+        "an abort does not count for the pause"
+    );
 }
 
 #[test]
@@ -185,7 +211,11 @@ fn the_pause_counts_from_completion() {
     let mut registry = one_pending();
     complete(&mut registry, 1);
     registry.complete(ONE, at(9));
-    assert_eq!(registry.next_trigger_time(&SETTINGS), Some(at(10)), "the interval is over, the pause is not");
+    assert_eq!(
+        registry.next_trigger_time(&SETTINGS),
+        Some(at(10)),
+        "the interval is over, the pause is not"
+    );
     assert_eq!(registry.reserve(&SETTINGS, at(9)), None);
 }
 
@@ -277,7 +307,9 @@ fn a_savepoint_begins_however_many_are_under_way_and_nothing_beside_it() {
 #[test]
 fn the_request_queue_is_bounded() {
     let mut registry = CheckpointRegistry::default();
-    let ask = |books: &mut CheckpointRegistry, n| books.request_savepoint(CheckpointKind::Savepoint, asker(n));
+    let ask = |books: &mut CheckpointRegistry, n| {
+        books.request_savepoint(CheckpointKind::Savepoint, asker(n))
+    };
     assert!((0..1_000).all(|n| ask(&mut registry, n)));
     assert!(!ask(&mut registry, 1_000));
     assert!(ask(&mut registry, 999), "it waits already");
@@ -290,7 +322,9 @@ fn the_outcome_of_a_savepoint_names_its_requester() {
     begin(&mut registry, &SETTINGS, 1, 0);
     (1..=2).for_each(|task| drop(ack(&mut registry, task)));
     let mut failed = registry.clone();
-    assert!(matches!(ack(&mut registry, 3), AcknowledgeResult::Last(_, Some(who)) if who == asker(1)));
+    assert!(
+        matches!(ack(&mut registry, 3), AcknowledgeResult::Last(_, Some(who)) if who == asker(1))
+    );
     let aborted = abort(&mut failed, 1, AbortReason::Io).unwrap();
     assert_eq!(aborted.requester, Some(asker(1)));
     assert!(!aborted.fails_job, "the job does not need it");
@@ -306,7 +340,13 @@ fn file(checkpoint: u32) -> FileRef {
 fn part_with(task: u16, files: &[u32]) -> Arc<SnapshotHandle> {
     let files = files.iter().map(|checkpoint| file(*checkpoint)).collect();
     let stopped = Span::ZERO;
-    Arc::new(SnapshotHandle { task: TaskId(task), state_size: 10, pause: stopped, inline: None, files })
+    Arc::new(SnapshotHandle {
+        task: TaskId(task),
+        state_size: 10,
+        pause: stopped,
+        inline: None,
+        files,
+    })
 }
 
 fn completed(checkpoint: u32, files: &[u32]) -> Arc<CompletedCheckpoint> {
@@ -337,7 +377,11 @@ fn a_part_may_share_files_that_are_needed_anyway() {
         begin(&mut registry, &THREE, 6, 4);
         let of = |checkpoint, part| CheckpointAck { part, ..ack_of(CheckpointId(checkpoint), 1) };
         registry.acknowledge(of(5, part_with(1, &[5])), &retained, false);
-        assert_eq!(registry.acknowledge(of(6, part_with(1, files)), &retained, false), expected, "{why}");
+        assert_eq!(
+            registry.acknowledge(of(6, part_with(1, files)), &retained, false),
+            expected,
+            "{why}"
+        );
     }
 }
 
@@ -346,10 +390,15 @@ fn what_tasks_may_build_on_is_needed_while_they_are_at_work() {
     let mut registry = CheckpointRegistry::default();
     registry.restart(at(0));
     assert!(registry.reserve(&THREE, at(2)).is_some());
-    let barrier = registry.begin(CheckpointId(5), &assignment(), Some(completed(4, &[3, 4])), at(2));
+    let barrier =
+        registry.begin(CheckpointId(5), &assignment(), Some(completed(4, &[3, 4])), at(2));
     assert_eq!(barrier.base, Some(CheckpointId(4)));
     let needed = |books: &CheckpointRegistry| {
-        books.referenced_files(&[completed(6, &[6])]).iter().map(|id| id.checkpoint.0).collect::<Vec<_>>()
+        books
+            .referenced_files(&[completed(6, &[6])])
+            .iter()
+            .map(|id| id.checkpoint.0)
+            .collect::<Vec<_>>()
     };
     assert_eq!(needed(&registry), [3, 4, 6]);
     assert!(abort(&mut registry, 5, AbortReason::Expired).is_some());

@@ -29,7 +29,8 @@ impl Txids {
     /// one is prepared.
     #[must_use]
     pub(crate) fn prepare(&mut self, txid: Txid) -> bool {
-        let is_valid = txid > self.committed && self.prepared.is_none_or(|prepared| txid <= prepared);
+        let is_valid =
+            txid > self.committed && self.prepared.is_none_or(|prepared| txid <= prepared);
         if is_valid {
             self.prepared = Some(txid);
         }

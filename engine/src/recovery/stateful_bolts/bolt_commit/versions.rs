@@ -86,7 +86,11 @@ impl<S: Clone, A> StateVersions<S, A> {
     /// Resets `state` to the committed version. Returns that version's id and the uncommitted
     /// inputs, which must be failed. `keeps_prepared` is a planted bug that restores the prepared
     /// state instead.
-    pub fn roll_back(&mut self, state: &mut S, keeps_prepared: bool) -> (Option<CheckpointId>, Vec<A>) {
+    pub fn roll_back(
+        &mut self,
+        state: &mut S,
+        keeps_prepared: bool,
+    ) -> (Option<CheckpointId>, Vec<A>) {
         let mut lost = self.take_prepared();
         lost.append(&mut self.executed);
         self.txids.roll_back();

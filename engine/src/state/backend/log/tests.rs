@@ -12,7 +12,11 @@ use crate::model::ids::{Attempt, CheckpointId, Generation};
 type State = BTreeMap<Vec<u8>, Vec<u8>>;
 
 fn mark(checkpoint: u32) -> CheckpointMarker {
-    CheckpointMarker { checkpoint: CheckpointId(checkpoint), generation: Generation(2), attempt: Attempt(7) }
+    CheckpointMarker {
+        checkpoint: CheckpointId(checkpoint),
+        generation: Generation(2),
+        attempt: Attempt(7),
+    }
 }
 
 fn entries(state: &State) -> Vec<StoredEntry> {

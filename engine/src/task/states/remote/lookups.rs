@@ -12,8 +12,8 @@ use stormglass_sim::time::Span;
 
 use crate::api::value::Value;
 use crate::message::Message;
-use crate::message::lookup::{LookupOutcome, LookupResponse, Lookup};
-use crate::model::files::{FileRef, FileReadError, Replicas};
+use crate::message::lookup::{Lookup, LookupOutcome, LookupResponse};
+use crate::model::files::{FileReadError, FileRef, Replicas};
 use crate::model::ids::TaskId;
 use crate::planted::PlantedBug;
 use crate::state::rows::{GroupedKey, decode_row};
@@ -112,7 +112,9 @@ impl RowLookups {
     /// Retries lookups at stores that had disk errors.
     pub(super) fn retry(&mut self, env: &mut Env) {
         self.is_retry_scheduled = false;
-        self.active.values_mut().for_each(|question| question.failed_replicas = Replicas::default());
+        self.active
+            .values_mut()
+            .for_each(|question| question.failed_replicas = Replicas::default());
         self.send(env);
     }
 
@@ -124,12 +126,19 @@ impl RowLookups {
 
     /// Handles a store's reply. Returns `None` while the lookup is incomplete, and `Some(None)` if
     /// the key has no row.
-    pub(super) fn on_reply(&mut self, looked: &LookupResponse, env: &mut Env) -> Option<Option<Vec<Value>>> {
+    pub(super) fn on_reply(
+        &mut self,
+        looked: &LookupResponse,
+        env: &mut Env,
+    ) -> Option<Option<Vec<Value>>> {
         let lookup = self.active.get_mut(&looked.key)?;
-        let awaited = lookup.files.get(lookup.next_file).map(|file| file.id) == Some(looked.first_file);
+        let awaited =
+            lookup.files.get(lookup.next_file).map(|file| file.id) == Some(looked.first_file);
         let store = lookup.store.filter(|_| awaited)?;
         let row = match &looked.result {
-            LookupOutcome::Row(row) => Some(decode_row(row.bytes()).expect("the file was verified")),
+            LookupOutcome::Row(row) => {
+                Some(decode_row(row.bytes()).expect("the file was verified"))
+            }
             LookupOutcome::Deleted => None,
             LookupOutcome::NotFound => {
                 lookup.skip_files(lookup.run_length(store));
@@ -198,7 +207,8 @@ impl RowLookup {
         let Some(file) = self.files.get(self.next_file) else { return };
         let readers = env.links.stores.read_order(file);
         let intact = readers.into_iter().filter(|store| !self.bad_replicas.contains(*store));
-        let usable: Vec<u16> = intact.filter(|store| env.links.stores.is_reachable(*store)).collect();
+        let usable: Vec<u16> =
+            intact.filter(|store| env.links.stores.is_reachable(*store)).collect();
         let untried = usable.into_iter().filter(|store| !self.failed_replicas.contains(*store));
         let best = untried.rev().max_by_key(|store| self.run_length(*store));
         let Some(store) = best else { return };

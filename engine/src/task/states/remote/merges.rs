@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use stormglass_sim::payload::Payload;
 
 use crate::model::checkpoint::Barrier;
-use crate::model::files::{FileId, FileRef, FileReadError};
+use crate::model::files::{FileId, FileReadError, FileRef};
 use crate::model::ids::{CheckpointId, TaskId};
 use crate::state::snapshot::Snapshot;
 use crate::task::links::Env;

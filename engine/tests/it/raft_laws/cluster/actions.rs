@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use stormglass_engine::raft::{
-    Index, Membership, MessageKind, Raft, RaftMessage, RaftOutput, RaftPoint, RaftRefusal, ReplicaId,
-    Term,
+    Index, Membership, MessageKind, Raft, RaftMessage, RaftOutput, RaftPoint, RaftRefusal,
+    ReplicaId, Term,
 };
 use stormglass_sim::time::{Instant, Span};
 
 use super::super::plan::ReplicaSet;
-use super::{Action, Armed, FaultPoint, Cluster, Event, Fault, StepResult, ReplicaTarget};
+use super::{Action, Armed, Cluster, Event, Fault, FaultPoint, ReplicaTarget, StepResult};
 
 /// Returns the replicas in a bit mask.
 pub(crate) fn members(mask: u8) -> Vec<ReplicaId> {
@@ -18,7 +18,8 @@ pub(crate) fn members(mask: u8) -> Vec<ReplicaId> {
 
 impl Cluster {
     fn leaders(&self) -> Vec<(Term, ReplicaId)> {
-        let leads = |(id, machine): (u16, &super::Machine)| Some((machine.leader_term()?, ReplicaId(id)));
+        let leads =
+            |(id, machine): (u16, &super::Machine)| Some((machine.leader_term()?, ReplicaId(id)));
         (0..).zip(&self.machines).filter_map(leads).collect()
     }
     /// Returns the leader with the highest term.
@@ -77,7 +78,9 @@ impl Cluster {
                     self.request(at, move |raft, now, out| raft.transfer(to, now, out).is_ok()),
                 );
             }
-            Action::Compact { target: who, bytes } => return Some(self.compact(self.resolve(who)?, bytes)),
+            Action::Compact { target: who, bytes } => {
+                return Some(self.compact(self.resolve(who)?, bytes));
+            }
             Action::Crash { target: who, keep, down } => {
                 return Some(self.crash(self.resolve(who)?, keep, down));
             }
@@ -128,7 +131,9 @@ impl Cluster {
             Action::Propose { commands, bytes, .. } => {
                 Action::Propose { to: ReplicaTarget::Replica(replica.0), commands, bytes }
             }
-            Action::Read { again, .. } => Action::Read { from: ReplicaTarget::Replica(replica.0), again },
+            Action::Read { again, .. } => {
+                Action::Read { from: ReplicaTarget::Replica(replica.0), again }
+            }
             Action::Change { voters, learners, .. } => {
                 Action::Change { at: ReplicaTarget::Replica(replica.0), voters, learners }
             }
@@ -196,7 +201,8 @@ impl Cluster {
         let machine = self.machine(replica);
         let (applied, state) = (machine.applied, machine.state);
         let Some(raft) = &mut machine.raft else { return Ok(()) };
-        let fresh = raft.state_to_persist().snapshot.is_none_or(|snapshot| snapshot.index.0 < applied);
+        let fresh =
+            raft.state_to_persist().snapshot.is_none_or(|snapshot| snapshot.index.0 < applied);
         if applied == 0 || !fresh {
             return Ok(());
         }
@@ -209,7 +215,12 @@ impl Cluster {
 
     /// Sends a message through the lossy network. A fault armed for this message fires after it is
     /// sent.
-    pub(super) fn send(&mut self, from: ReplicaId, to: ReplicaId, message: RaftMessage) -> StepResult {
+    pub(super) fn send(
+        &mut self,
+        from: ReplicaId,
+        to: ReplicaId,
+        message: RaftMessage,
+    ) -> StepResult {
         let point = self.inspect_message(from, to, &message)?;
         let arrivals = self.network.arrivals(from, to, self.now);
         for at in arrivals {

@@ -3,7 +3,7 @@
 
 use stormglass_sim::time::{Instant, Span};
 
-use super::{Action, Cluster, StepResult, RaftInvariant, ReplicaId, violated};
+use super::{Action, Cluster, RaftInvariant, ReplicaId, StepResult, violated};
 
 /// Time allowed from the end of the faults until all members have applied a new entry. It covers
 /// many elections on the slowest clock.
@@ -37,7 +37,8 @@ impl Cluster {
         let old = self.checker.last_committed();
         let mut wanted = None;
         let timeout = |wanted: Option<u64>| {
-            PROGRESS_TIMEOUT + TIME_PER_ENTRY * wanted.map_or(0, |wanted| wanted.saturating_sub(lowest))
+            PROGRESS_TIMEOUT
+                + TIME_PER_ENTRY * wanted.map_or(0, |wanted| wanted.saturating_sub(lowest))
         };
         while self.now.since(began) < timeout(wanted) {
             self.run_until(self.now + RETRY_INTERVAL)?;

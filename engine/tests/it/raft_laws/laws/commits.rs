@@ -2,13 +2,22 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::raft::{RaftDurableState, Entry, Index, Membership, ReplicaId, Term, fingerprint};
+use stormglass_engine::raft::{
+    Entry, Index, Membership, RaftDurableState, ReplicaId, Term, fingerprint,
+};
 
-use super::{Committed, StepResult, RaftInvariant, RaftChecker, EntryMark, violated, next_state, is_quorum};
+use super::{
+    Committed, EntryMark, RaftChecker, RaftInvariant, StepResult, is_quorum, next_state, violated,
+};
 
 impl RaftChecker {
     /// Checks a replica's report that the log is committed up to `index`.
-    pub(super) fn on_committed(&mut self, id: ReplicaId, index: Index, commit_term: Term) -> StepResult {
+    pub(super) fn on_committed(
+        &mut self,
+        id: ReplicaId,
+        index: Index,
+        commit_term: Term,
+    ) -> StepResult {
         let last = index.0 as usize;
         let replica = self.replica(id);
         let from = replica.commit;
@@ -38,7 +47,13 @@ impl RaftChecker {
         if fresh { self.check_durable(last - 1) } else { Ok(()) }
     }
 
-    fn commit(&mut self, id: ReplicaId, commit_term: Term, mark: EntryMark, membership: Arc<Membership>) -> StepResult {
+    fn commit(
+        &mut self,
+        id: ReplicaId,
+        commit_term: Term,
+        mark: EntryMark,
+        membership: Arc<Membership>,
+    ) -> StepResult {
         let at = self.committed.len();
         let before = self.committed.last().map_or(0, |entry| entry.state);
         let state = next_state(before, mark.0, mark.1);
@@ -139,7 +154,11 @@ impl RaftChecker {
     }
 
     /// Records a rewrite of the whole file from the state `durable`.
-    pub(crate) fn on_durable_file(&mut self, id: ReplicaId, durable: &RaftDurableState) -> StepResult {
+    pub(crate) fn on_durable_file(
+        &mut self,
+        id: ReplicaId,
+        durable: &RaftDurableState,
+    ) -> StepResult {
         self.record_memberships(&durable.entries);
         let log = self.full_log(id, durable)?;
         self.on_durable_hard_state(id, durable.term, durable.vote)?;

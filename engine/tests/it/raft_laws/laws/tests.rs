@@ -1,7 +1,9 @@
 //! Tests of the checker with hand-written histories. Each history violates one invariant in its
 //! last step, and none before.
 
-use stormglass_engine::raft::{EntryBody, RaftDurableState, Entry, Index, Membership, RaftPoint, RaftSnapshot};
+use stormglass_engine::raft::{
+    Entry, EntryBody, Index, Membership, RaftDurableState, RaftPoint, RaftSnapshot,
+};
 
 use super::*;
 
@@ -10,7 +12,8 @@ fn id(number: u16) -> ReplicaId {
 }
 
 fn entry(index: u64, term: u32, word: &str) -> Entry {
-    let body = if word.is_empty() { EntryBody::Blank } else { EntryBody::Command(word.as_bytes().into()) };
+    let body =
+        if word.is_empty() { EntryBody::Blank } else { EntryBody::Command(word.as_bytes().into()) };
     Entry { index: Index(index), term: Term(term), body }
 }
 
@@ -64,7 +67,8 @@ impl TestHistory {
     }
     /// Replica 0 leads term 1, and entry 1 is committed on it and replica 1.
     fn begin() -> Self {
-        let mut history = TestHistory(RaftChecker::new(3, membership_of(&[0, 1, 2], &[]), CheckScope::All));
+        let mut history =
+            TestHistory(RaftChecker::new(3, membership_of(&[0, 1, 2], &[]), CheckScope::All));
         let begin = |story: &mut TestHistory| {
             story.elect(0, 1, &[0, 1])?;
             story.store(&[0, 1], &entry(1, 1, ""))?;
@@ -120,18 +124,30 @@ fn a_leader_whose_own_vote_is_not_durable() {
 #[test]
 fn a_leader_of_one_half_of_a_joint_membership() {
     let joint = change(2, 1, membership_of(&[1, 2], &[0]));
-    assert_violates(RaftInvariant::ElectionQuorum, |s| s.store(&[1, 2][..1], &joint), |s| s.elect(1, 2, &[1, 2]));
+    assert_violates(
+        RaftInvariant::ElectionQuorum,
+        |s| s.store(&[1, 2][..1], &joint),
+        |s| s.elect(1, 2, &[1, 2]),
+    );
 }
 
 #[test]
 fn two_votes_in_a_term() {
-    assert_violates(RaftInvariant::OneVote, |s| s.vote(2, 5, 0), |s| s.0.on_vote_sent(id(2), Term(5), id(1)));
+    assert_violates(
+        RaftInvariant::OneVote,
+        |s| s.vote(2, 5, 0),
+        |s| s.0.on_vote_sent(id(2), Term(5), id(1)),
+    );
 }
 
 #[test]
 fn two_votes_in_a_term_on_a_disk() {
     let again = |s: &mut TestHistory| s.0.on_durable_hard_state(id(2), Term(5), Some(id(1)));
-    assert_violates(RaftInvariant::OneVote, |s| s.0.on_durable_hard_state(id(2), Term(5), Some(id(0))), again);
+    assert_violates(
+        RaftInvariant::OneVote,
+        |s| s.0.on_durable_hard_state(id(2), Term(5), Some(id(0))),
+        again,
+    );
 }
 
 #[test]
@@ -142,7 +158,11 @@ fn a_disk_that_goes_back_in_terms() {
 
 #[test]
 fn a_leader_that_cuts_its_log() {
-    assert_violates(RaftInvariant::LeaderAppendOnly, |s| s.append(0, &entry(2, 1, "a")), |s| s.truncate(0, 2));
+    assert_violates(
+        RaftInvariant::LeaderAppendOnly,
+        |s| s.append(0, &entry(2, 1, "a")),
+        |s| s.truncate(0, 2),
+    );
 }
 
 #[test]
@@ -230,7 +250,11 @@ fn a_commit_of_what_is_not_there() {
 
 #[test]
 fn an_entry_applied_twice_left_out_or_not_committed() {
-    assert_violates(RaftInvariant::StateMachineSafety, |_| Ok(()), |s| s.apply(0, &entry(1, 1, "")));
+    assert_violates(
+        RaftInvariant::StateMachineSafety,
+        |_| Ok(()),
+        |s| s.apply(0, &entry(1, 1, "")),
+    );
     let second = |s: &mut TestHistory| {
         s.store(&[0, 1], &entry(2, 1, "a"))?;
         s.commit(0, 2, 1)?;
@@ -244,7 +268,8 @@ fn an_entry_applied_twice_left_out_or_not_committed() {
 
 #[test]
 fn an_applied_entry_cut_off() {
-    let before = |s: &mut TestHistory| s.0.on_point(id(0), RaftPoint::SteppedDown { term: Term(1) });
+    let before =
+        |s: &mut TestHistory| s.0.on_point(id(0), RaftPoint::SteppedDown { term: Term(1) });
     assert_violates(RaftInvariant::StateMachineSafety, before, |s| s.truncate(0, 1));
 }
 
@@ -253,7 +278,11 @@ fn snapshots_that_are_not_what_was_applied() {
     let ahead = |s: &mut TestHistory| s.0.on_point(id(0), RaftPoint::Compacted { index: Index(2) });
     assert_violates(RaftInvariant::StateMachineSafety, |_| Ok(()), ahead);
     let unknown = RaftPoint::SnapshotInstalled { index: Index(2), term: Term(1) };
-    assert_violates(RaftInvariant::StateMachineSafety, |_| Ok(()), |s| s.0.on_point(id(2), unknown));
+    assert_violates(
+        RaftInvariant::StateMachineSafety,
+        |_| Ok(()),
+        |s| s.0.on_point(id(2), unknown),
+    );
     let state = |s: &mut TestHistory| s.0.on_restore(id(2), &s.snapshot(1, 1), 17);
     assert_violates(RaftInvariant::StateMachineSafety, |_| Ok(()), state);
     let right = next_state(0, Term(1), fingerprint(&EntryBody::Blank));
@@ -279,21 +308,30 @@ fn a_commit_without_a_durable_quorum() {
 
 #[test]
 fn a_commit_without_one_half_of_a_joint_membership() {
-    let before = |s: &mut TestHistory| s.store(&[0, 1], &change(2, 1, membership_of(&[0, 1], &[2])));
+    let before =
+        |s: &mut TestHistory| s.store(&[0, 1], &change(2, 1, membership_of(&[0, 1], &[2])));
     assert_violates(RaftInvariant::DurableQuorum, before, |s| s.commit(0, 2, 1));
 }
 
 #[test]
 fn a_committed_entry_overwritten_on_a_disk() {
     assert_violates(RaftInvariant::DurableQuorum, |_| Ok(()), |s| s.sync(1, &entry(1, 2, "b")));
-    let emptied = RaftDurableState { term: Term(1), vote: Some(id(0)), ..RaftDurableState::default() };
-    assert_violates(RaftInvariant::DurableQuorum, |_| Ok(()), |s| s.0.on_durable_file(id(1), &emptied));
+    let emptied =
+        RaftDurableState { term: Term(1), vote: Some(id(0)), ..RaftDurableState::default() };
+    assert_violates(
+        RaftInvariant::DurableQuorum,
+        |_| Ok(()),
+        |s| s.0.on_durable_file(id(1), &emptied),
+    );
 }
 
 #[test]
 fn a_second_change_during_the_first() {
-    let before = |s: &mut TestHistory| s.store(&[0], &change(2, 1, membership_of(&[0, 1], &[0, 1, 2])));
-    assert_violates(RaftInvariant::OneChange, before, |s| s.append(0, &change(3, 1, membership_of(&[2], &[0, 1]))));
+    let before =
+        |s: &mut TestHistory| s.store(&[0], &change(2, 1, membership_of(&[0, 1], &[0, 1, 2])));
+    assert_violates(RaftInvariant::OneChange, before, |s| {
+        s.append(0, &change(3, 1, membership_of(&[2], &[0, 1])))
+    });
 }
 
 #[test]
@@ -303,20 +341,32 @@ fn a_change_before_an_entry_of_the_own_term_is_committed() {
         s.elect(1, 2, &[1, 2])?;
         s.store(&[1], &entry(2, 2, ""))
     };
-    assert_violates(RaftInvariant::OneChange, before, |s| s.append(1, &change(3, 2, membership_of(&[1], &[0, 1, 2]))));
+    assert_violates(RaftInvariant::OneChange, before, |s| {
+        s.append(1, &change(3, 2, membership_of(&[1], &[0, 1, 2])))
+    });
 }
 
 #[test]
 fn disks_that_give_back_something_else() {
-    let right = RaftDurableState { term: Term(1), vote: Some(id(0)), ..RaftDurableState::default() };
+    let right =
+        RaftDurableState { term: Term(1), vote: Some(id(0)), ..RaftDurableState::default() };
     let with = |entries: Vec<Entry>| RaftDurableState { entries, ..right.clone() };
-    let found = |durable: RaftDurableState| move |s: &mut TestHistory| s.0.on_start(id(1), &durable);
+    let found =
+        |durable: RaftDurableState| move |s: &mut TestHistory| s.0.on_start(id(1), &durable);
     assert_violates(RaftInvariant::Recovery, |_| Ok(()), found(with(vec![])));
     assert_violates(RaftInvariant::Recovery, |_| Ok(()), found(with(vec![entry(1, 1, "b")])));
     assert_violates(RaftInvariant::Recovery, |_| Ok(()), found(with(vec![entry(2, 1, "")])));
     let whole = with(vec![entry(1, 1, "")]);
-    assert_violates(RaftInvariant::Recovery, |_| Ok(()), found(RaftDurableState { vote: None, ..whole.clone() }));
-    assert_violates(RaftInvariant::Recovery, |_| Ok(()), found(RaftDurableState { term: Term(0), ..whole.clone() }));
+    assert_violates(
+        RaftInvariant::Recovery,
+        |_| Ok(()),
+        found(RaftDurableState { vote: None, ..whole.clone() }),
+    );
+    assert_violates(
+        RaftInvariant::Recovery,
+        |_| Ok(()),
+        found(RaftDurableState { term: Term(0), ..whole.clone() }),
+    );
     assert_eq!(TestHistory::begin().0.on_start(id(1), &whole), Ok(()));
 }
 

@@ -2,7 +2,7 @@
 
 use stormglass_sim::time::Span;
 
-use super::{Action, FaultPoint, TestRng, Draft, Profile, Scene, ReplicaSet, ReplicaTarget};
+use super::{Action, Draft, FaultPoint, Profile, ReplicaSet, ReplicaTarget, Scene, TestRng};
 
 impl Profile {
     /// Returns the scenes with their weights. A swarm plan includes each scene with probability
@@ -153,7 +153,11 @@ fn crash_at(draft: &mut Draft) {
     let down = draft.rng.pick(&[Span::ZERO, Span::millis(30), Span::millis(350)]);
     draft.crash_at(target, at, nth, down);
     match at {
-        FaultPoint::Campaigned | FaultPoint::VoteGranted | FaultPoint::VoteRequested | FaultPoint::VoteSent | FaultPoint::Elected => {
+        FaultPoint::Campaigned
+        | FaultPoint::VoteGranted
+        | FaultPoint::VoteRequested
+        | FaultPoint::VoteSent
+        | FaultPoint::Elected => {
             let leader = draft.rng.millis(0, 500);
             draft.crash(ReplicaTarget::Leader, leader);
         }
@@ -170,7 +174,12 @@ fn one_by_one(draft: &mut Draft) {
         let during = draft.rng.millis(20, 250);
         draft.act(Action::Cut { from: group, both: true, during });
         draft.act(Action::Propose { to: ReplicaTarget::Leader, commands: 1, bytes: 8 });
-        let at = draft.rng.pick(&[FaultPoint::Appended, FaultPoint::Persisted, FaultPoint::Committed, FaultPoint::Elected]);
+        let at = draft.rng.pick(&[
+            FaultPoint::Appended,
+            FaultPoint::Persisted,
+            FaultPoint::Committed,
+            FaultPoint::Elected,
+        ]);
         let nth = draft.rng.within(1, 3) as u8;
         let down = draft.rng.millis(0, 600);
         draft.crash_at(ReplicaTarget::Leader, at, nth, down);
@@ -212,7 +221,12 @@ fn figure_eight(draft: &mut Draft) {
 
 /// Crashes replicas as they vote, and restarts them at once so that they may be asked again.
 fn crash_voter(draft: &mut Draft) {
-    let at = draft.rng.pick(&[FaultPoint::VoteSent, FaultPoint::VoteSent, FaultPoint::VoteRequested, FaultPoint::VoteGranted]);
+    let at = draft.rng.pick(&[
+        FaultPoint::VoteSent,
+        FaultPoint::VoteSent,
+        FaultPoint::VoteRequested,
+        FaultPoint::VoteGranted,
+    ]);
     for id in 0..draft.replicas {
         if draft.rng.percent(70) {
             let who = ReplicaTarget::Replica(id);
@@ -221,7 +235,8 @@ fn crash_voter(draft: &mut Draft) {
     }
     if draft.rng.percent(60) {
         let during = draft.rng.millis(100, 400);
-        let (from, to) = (ReplicaTarget::Replica(draft.replica()), ReplicaTarget::Replica(draft.replica()));
+        let (from, to) =
+            (ReplicaTarget::Replica(draft.replica()), ReplicaTarget::Replica(draft.replica()));
         draft.act(Action::CutLink { from, to, during });
     }
     let down = draft.rng.millis(0, 400);
@@ -283,7 +298,11 @@ fn lose_acked_entry(draft: &mut Draft) {
         if crash {
             draft.crash_at(ReplicaTarget::Replica(id), FaultPoint::Acknowledged, 1, Span::ZERO);
         } else {
-            draft.isolate_at(ReplicaTarget::Replica(id), FaultPoint::Acknowledged, Span::millis(800));
+            draft.isolate_at(
+                ReplicaTarget::Replica(id),
+                FaultPoint::Acknowledged,
+                Span::millis(800),
+            );
         }
     }
     let down = draft.rng.pick(&[Span::ZERO, Span::millis(700)]);
@@ -491,7 +510,8 @@ fn change_at_once(draft: &mut Draft) {
     let from = draft.leader_with(1);
     draft.act(Action::Cut { from, both: true, during });
     for _ in 0..draft.rng.within(5, 20) {
-        let at = if draft.rng.percent(50) { ReplicaTarget::Leader } else { ReplicaTarget::OldLeader };
+        let at =
+            if draft.rng.percent(50) { ReplicaTarget::Leader } else { ReplicaTarget::OldLeader };
         let change = some_membership(draft, at);
         draft.act(change);
         draft.wait(2, 40);

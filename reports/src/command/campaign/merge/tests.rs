@@ -1,4 +1,4 @@
-use super::{format_seed_ranges, coalesce};
+use super::{coalesce, format_seed_ranges};
 
 #[test]
 fn missing_seeds_are_listed_as_ranges() {

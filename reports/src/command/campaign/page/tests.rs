@@ -5,7 +5,7 @@ use stormglass_scenarios::outcome::Cause;
 use super::*;
 use crate::command::campaign::exit_status;
 use crate::command::campaign::row::EffectiveFault;
-use crate::command::campaign::tally::{UnjudgedGroup, FaultCounts};
+use crate::command::campaign::tally::{FaultCounts, UnjudgedGroup};
 
 /// Returns a scenario of which only the name matters.
 fn named_scenario(name: &str) -> Scenario {
@@ -68,8 +68,10 @@ fn a_campaign_on_a_page() {
     (0..3).for_each(|_| calm.effective_faults.add(0));
     let tallies = [&tally(), &calm];
     let parts = tallies.map(|tally| coverage_section(tally, Terminal::NONE)).join("\n");
-    let page =
-        format!("{}\n{parts}", summary(&tallies, None, exit_status(&tallies, Share(0)), Terminal::NONE));
+    let page = format!(
+        "{}\n{parts}",
+        summary(&tallies, None, exit_status(&tallies, Share(0)), Terminal::NONE)
+    );
     for line in page.lines() {
         assert!(line.chars().count() <= crate::page::WIDTH, "{line}");
         assert_eq!(line, line.trim_end(), "blanks at the end");
@@ -90,7 +92,8 @@ fn a_campaign_that_holds_is_short() {
     (holds.runs, holds.holds, holds.disturbed, holds.wanted) = (60, 60, 58, 100_000);
     holds.planted.insert("shared-counter".to_string(), PlantedBugCounts { reached: 10, caught: 0 });
     let many = [&holds; 22];
-    let page = |of: &[&Tally], stopped| summary(of, stopped, exit_status(of, Share(0)), Terminal::NONE);
+    let page =
+        |of: &[&Tally], stopped| summary(of, stopped, exit_status(of, Share(0)), Terminal::NONE);
     insta::assert_snapshot!(page(&many, Some("stopped by the time limit")), @"
     holds: 1,320 runs of 22 scenarios, 96.7% of them with faults
     1,320 of 2,200,000 seeds, stopped by the time limit

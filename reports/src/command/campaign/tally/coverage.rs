@@ -59,8 +59,9 @@ impl Coverage {
         let heading = format!("{head:<width$}  {heading}  faults");
         let mut out = format!("  {}\n", terminal.styled(Style::Dim, &heading));
         for (name, row) in rows() {
-            let cells =
-                matrix_line(|phase| count_symbol(row.phases.get(&phase).copied().unwrap_or(0)).to_string());
+            let cells = matrix_line(|phase| {
+                count_symbol(row.phases.get(&phase).copied().unwrap_or(0)).to_string()
+            });
             out.push_str(&format!("  {name:<width$}  {cells}  {:>6}\n", count(row.faults)));
         }
         for &protocol in ProtocolKind::ALL {

@@ -4,13 +4,16 @@
 use stormglass_sim::draw::Draw;
 use stormglass_sim::time::{Instant, Span};
 
-use super::moments::{self, phase_trigger, random_trigger};
+use super::fault_window::FaultWindow;
 use super::repertoire::templates;
-use super::storm::FaultWindow;
 use super::template::FaultTemplate;
-use crate::generate::draws::KeyedRng;
+use super::trigger_points;
+use super::trigger_points::{phase_trigger, random_trigger};
+use crate::generate::keyed_rng::KeyedRng;
 use crate::plan::PlannedFault;
-use crate::scenario::{ActionKind, EventTriggerSpec, ProtocolRole, Role, Target, Time, TriggerEvent};
+use crate::scenario::{
+    ActionKind, EventTriggerSpec, ProtocolRole, Role, Target, Time, TriggerEvent,
+};
 use crate::units::Between;
 
 /// Mean time until the first failure, for phases that need one.
@@ -39,7 +42,8 @@ pub(super) fn faults(window: &FaultWindow<'_>, rng: &KeyedRng, seed: u64) -> Vec
     let keyed = rng.named(&combination.name()).child(round);
     let failure_rng = keyed.named("opening");
     let at = window.start + failure_rng.stream("after").exponential(FIRST_FAILURE_MEAN);
-    let first_failure = moments::prerequisite_crash(window, combination.on.event, at, &failure_rng);
+    let first_failure =
+        trigger_points::prerequisite_crash(window, combination.on.event, at, &failure_rng);
     let mut on = combination.on.clone();
     if let Some(at) = first_failure.as_ref().and_then(PlannedFault::at) {
         // The trigger waits for the consequences of this failure.
@@ -70,7 +74,10 @@ pub(super) fn combinations(window: &FaultWindow<'_>) -> Vec<Combination> {
     let mut add = |on: EventTriggerSpec, target: &Target, role: Role| {
         let trigger = window.placeholder_trigger(&on);
         // Two protocol roles may resolve to the same process.
-        let trigger_start = all.iter().rposition(|aim| aim.on.event_name() != on.event_name()).map_or(0, |at| at + 1);
+        let trigger_start = all
+            .iter()
+            .rposition(|aim| aim.on.event_name() != on.event_name())
+            .map_or(0, |at| at + 1);
         for template in templates.iter().filter(|template| template.applies_to(role, target)) {
             let template = FaultTemplate { target: target.clone(), ..template.clone() };
             let is_duplicate = all[trigger_start..].iter().any(|aim| aim.template == template);
@@ -79,7 +86,7 @@ pub(super) fn combinations(window: &FaultWindow<'_>) -> Vec<Combination> {
             }
         }
     };
-    for phase in moments::phases(window.scenario) {
+    for phase in trigger_points::phases(window.scenario) {
         for protocol_role in ProtocolRole::ALL {
             let Some((on, target)) = phase_trigger(phase, *protocol_role) else { continue };
             let Some(role) = target.role() else { continue };
@@ -90,7 +97,7 @@ pub(super) fn combinations(window: &FaultWindow<'_>) -> Vec<Combination> {
             }
         }
     }
-    for event in moments::events(window.scenario) {
+    for event in trigger_points::events(window.scenario) {
         let on = random_trigger(TriggerEvent::Observed(event), window.scenario);
         let role = on.role();
         add(on, &Target::Reporter, role);

@@ -3,10 +3,10 @@
 use stormglass_sim::draw::{Draw, Rng};
 use stormglass_sim::time::{Instant, Span};
 
+use super::fault_window::FaultWindow;
 use super::repertoire::templates;
-use super::storm::FaultWindow;
 use super::template::FaultTemplate;
-use crate::generate::draws::KeyedRng;
+use crate::generate::keyed_rng::KeyedRng;
 use crate::plan::{PlannedFault, Trigger};
 use crate::scenario::{Action, ActionKind, Role, Target, Ways};
 use crate::units::{Between, Share};
@@ -41,12 +41,15 @@ pub(super) fn attrition(
         mean_gap += mean_gap.scale(backoff.0.into(), 1_000_000);
         let Some(target) = keyed.choose("victim", &members).cloned() else { break };
         let action = Action::CrashMachine { down: limits.down, leaves: None };
-        let Some(fault) = window.fault_at(&FaultTemplate { action, target }, at, &keyed) else { continue };
+        let Some(fault) = window.fault_at(&FaultTemplate { action, target }, at, &keyed) else {
+            continue;
+        };
         let Trigger::At(when) = fault.trigger else { continue };
         // Keep only the machines that are still down at that time.
         down_machines.retain(|(until, _)| *until > when);
         let victim_machine = machine(&fault.target);
-        let others = down_machines.iter().filter(|(_, machine)| *machine != victim_machine).count() as u32;
+        let others =
+            down_machines.iter().filter(|(_, machine)| *machine != victim_machine).count() as u32;
         if others + 1 + limits.min_up > machines || when < at && number > 0 {
             continue;
         }
@@ -67,7 +70,9 @@ pub(super) fn bursts(
 ) -> Vec<PlannedFault> {
     let processes = window.all_processes();
     let burst = |(at, keyed): (Instant, KeyedRng)| {
-        let candidates = keyed.choose("place", &processes).map_or(Vec::new(), |place| templates_for(window, place));
+        let candidates = keyed
+            .choose("place", &processes)
+            .map_or(Vec::new(), |place| templates_for(window, place));
         let nth_fault = |number: u32| {
             let keyed = keyed.child(number.into());
             let after = Span::nanos(keyed.stream("after").between(0, within.as_nanos()));

@@ -8,13 +8,16 @@
 use stormglass_sim::draw::Draw;
 use stormglass_sim::time::{Instant, Span};
 
-use super::moments::{self, Precondition};
+use super::fault_window::FaultWindow;
 use super::repertoire::templates;
-use super::storm::FaultWindow;
 use super::template::FaultTemplate;
-use crate::generate::draws::KeyedRng;
+use super::trigger_points;
+use super::trigger_points::Precondition;
+use crate::generate::keyed_rng::KeyedRng;
 use crate::plan::{PlannedFault, PlannedOperation};
-use crate::scenario::{Action, ActionKind, EventKind, EventTriggerSpec, Role, Target, Time, TriggerEvent};
+use crate::scenario::{
+    Action, ActionKind, EventKind, EventTriggerSpec, Role, Target, Time, TriggerEvent,
+};
 use crate::units::Between;
 
 /// Actions that make a process or its disk temporarily unavailable.
@@ -32,7 +35,12 @@ const OUTAGE_KINDS: [ActionKind; 9] = [
 
 /// Preconditions to draw from. `WorkerLost` has double weight because recovery has the most at
 /// stake.
-const PRECONDITIONS: [Precondition; 4] = [Precondition::Nothing, Precondition::WorkerLost, Precondition::WorkerLost, Precondition::LeaderLost];
+const PRECONDITIONS: [Precondition; 4] = [
+    Precondition::Nothing,
+    Precondition::WorkerLost,
+    Precondition::WorkerLost,
+    Precondition::LeaderLost,
+];
 
 /// Maximum number of tuples executed before the second fault, about one second of work.
 const MAX_TUPLES_BETWEEN: u32 = 400;
@@ -51,7 +59,8 @@ pub(super) fn faults(
     let handover = Handover { window, outages };
     let nth_chain = |number: u32| {
         let keyed = rng.child(number.into());
-        match keyed.choose("operation", operations).filter(|_| keyed.random_bool("asked", QUARTER)) {
+        match keyed.choose("operation", operations).filter(|_| keyed.random_bool("asked", QUARTER))
+        {
             Some(operation) => handover.at_operation(operation.at, &keyed),
             None => handover.at_trigger_point(&keyed),
         }
@@ -71,8 +80,11 @@ type FaultChain = [Option<PlannedFault>; 3];
 impl Handover<'_> {
     fn at_operation(&self, requested: Instant, rng: &KeyedRng) -> Option<FaultChain> {
         let jitter = OPERATION_JITTER.as_nanos();
-        let at = rng.stream("at").between(requested.nanos().saturating_sub(jitter), requested.nanos() + jitter);
-        let first = self.window.fault_at(&self.any_outage(rng)?, Instant(at), &rng.named("first"))?;
+        let at = rng
+            .stream("at")
+            .between(requested.nanos().saturating_sub(jitter), requested.nanos() + jitter);
+        let first =
+            self.window.fault_at(&self.any_outage(rng)?, Instant(at), &rng.named("first"))?;
         let next = EventTriggerSpec { since: since(first.at()?), ..after_few_tuples() };
         let second = self.follow_up(&first, next, rng);
         Some([None, Some(first), second])
@@ -81,21 +93,23 @@ impl Handover<'_> {
     fn at_trigger_point(&self, rng: &KeyedRng) -> Option<FaultChain> {
         let FaultWindow { scenario, start: begins, end: ends, .. } = *self.window;
         let cause = *rng.choose("cause", &PRECONDITIONS)?;
-        let events = moments::events(scenario).into_iter().map(TriggerEvent::Observed);
+        let events = trigger_points::events(scenario).into_iter().map(TriggerEvent::Observed);
         let mut candidates: Vec<TriggerEvent> = events
-            .chain(moments::phases(scenario).into_iter().map(TriggerEvent::Entered))
+            .chain(trigger_points::phases(scenario).into_iter().map(TriggerEvent::Entered))
             .collect();
-        candidates.retain(|event| match moments::precondition(*event, scenario) {
+        candidates.retain(|event| match trigger_points::precondition(*event, scenario) {
             Precondition::Transactions => cause == Precondition::Nothing,
             Precondition::CoordinatorLags => cause == Precondition::LeaderLost,
             need => need == cause,
         });
         let event = *rng.choose("event", &candidates)?;
         let at = Instant(rng.stream("since").between(begins.nanos(), ends.nanos()));
-        let prerequisite = moments::prerequisite_crash(self.window, event, at, &rng.named("opening"));
+        let prerequisite =
+            trigger_points::prerequisite_crash(self.window, event, at, &rng.named("opening"));
         let at = prerequisite.as_ref().and_then(PlannedFault::at).unwrap_or(at);
-        let on = EventTriggerSpec { since: since(at), ..EventTriggerSpec::new(event, Between::just(1)) };
-        let involved = moments::participants(&on);
+        let on =
+            EventTriggerSpec { since: since(at), ..EventTriggerSpec::new(event, Between::just(1)) };
+        let involved = trigger_points::participants(&on);
         let template = rng
             .choose("involved", &involved)
             .filter(|_| rng.random_bool("aimed", HALF))
@@ -110,7 +124,12 @@ impl Handover<'_> {
     /// Draws a fault that exposes damage left by the first: a worker crash that forces a restore, a
     /// power loss of the same machine, or any other outage. Often returns `None`, because a restart
     /// would free a stuck job.
-    fn follow_up(&self, first: &PlannedFault, on: EventTriggerSpec, rng: &KeyedRng) -> Option<PlannedFault> {
+    fn follow_up(
+        &self,
+        first: &PlannedFault,
+        on: EventTriggerSpec,
+        rng: &KeyedRng,
+    ) -> Option<PlannedFault> {
         let keyed = rng.named("second");
         let template = match (keyed.stream("what").below(5), &first.target) {
             (0 | 1, _) => return None,
@@ -152,5 +171,8 @@ fn since(at: Instant) -> Option<Time> {
 
 /// Returns a trigger that fires after the job has executed a few tuples.
 fn after_few_tuples() -> EventTriggerSpec {
-    EventTriggerSpec::new(TriggerEvent::Observed(EventKind::Executed), Between { min: 1, max: MAX_TUPLES_BETWEEN })
+    EventTriggerSpec::new(
+        TriggerEvent::Observed(EventKind::Executed),
+        Between { min: 1, max: MAX_TUPLES_BETWEEN },
+    )
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use stormglass_sim::time::Span;
 
-use super::storm::FaultWindow;
+use super::fault_window::FaultWindow;
 use super::template::FaultTemplate;
 use crate::plan::Trigger;
 use crate::scenario::{
@@ -27,18 +27,16 @@ fn all_templates(kind: ActionKind, scenario: &Scenario) -> Vec<FaultTemplate> {
     let nth = Between { min: 1, max: 200 };
     let for_each = TemplateBuilder(scenario);
     match kind {
-        ActionKind::Crash => {
-            for_each.processes(|target| Action::Crash { down: downtime(target, millis(100, 3_000)) })
-        }
+        ActionKind::Crash => for_each
+            .processes(|target| Action::Crash { down: downtime(target, millis(100, 3_000)) }),
         ActionKind::CrashLoop => for_each.processes(|target| Action::CrashLoop {
             times: (2..=4).into(),
             after: millis(20, 800),
             down: downtime(target, millis(50, 500)),
         }),
         ActionKind::Pause => for_each.processes(|_| Action::Pause { lasting: millis(50, 8_000) }),
-        ActionKind::SlowCpu => {
-            for_each.machines(Action::SlowCpu { factor: (2..=30).into(), lasting: millis(300, 6_000) })
-        }
+        ActionKind::SlowCpu => for_each
+            .machines(Action::SlowCpu { factor: (2..=30).into(), lasting: millis(300, 6_000) }),
         ActionKind::CrashMachine => {
             let leaves =
                 [None, Some(PowerLoss::Torn), Some(PowerLoss::Garbage), Some(PowerLoss::Nothing)];
@@ -143,14 +141,15 @@ fn all_templates(kind: ActionKind, scenario: &Scenario) -> Vec<FaultTemplate> {
             };
             Tampering::ALL.iter().map(one).collect()
         }
-        ActionKind::SlowDisk => {
-            for_each.machines(Action::SlowDisk { factor: (5..=300).into(), lasting: millis(300, 6_000) })
-        }
+        ActionKind::SlowDisk => for_each
+            .machines(Action::SlowDisk { factor: (5..=300).into(), lasting: millis(300, 6_000) }),
         ActionKind::ThrottleDisk => for_each.machines(Action::ThrottleDisk {
             speed: (Bandwidth(20_000)..=Bandwidth(5_000_000)).into(),
             lasting: millis(300, 6_000),
         }),
-        ActionKind::StallDisk => for_each.machines(Action::StallDisk { lasting: millis(50, 5_000) }),
+        ActionKind::StallDisk => {
+            for_each.machines(Action::StallDisk { lasting: millis(50, 5_000) })
+        }
         ActionKind::Rot => for_each.machines(Action::Rot { file: Between::ANY, bit: Between::ANY }),
         ActionKind::Wipe => for_each.machines(Action::Wipe {}),
         ActionKind::LoseDisk => for_each.machines(Action::LoseDisk { lasting: millis(300, 4_000) }),
@@ -162,9 +161,13 @@ fn all_templates(kind: ActionKind, scenario: &Scenario) -> Vec<FaultTemplate> {
         ActionKind::FullDisk => for_each.machines(Action::FullDisk { count, within }),
         ActionKind::CorruptReads => for_each.machines(Action::CorruptReads { count, within }),
         ActionKind::RottenReads => for_each.machines(Action::RottenReads { count, within }),
-        ActionKind::MisdirectedReads => for_each.machines(Action::MisdirectedReads { count, within }),
+        ActionKind::MisdirectedReads => {
+            for_each.machines(Action::MisdirectedReads { count, within })
+        }
         ActionKind::PhantomWrites => for_each.machines(Action::PhantomWrites { count, within }),
-        ActionKind::MisdirectedWrites => for_each.machines(Action::MisdirectedWrites { count, within }),
+        ActionKind::MisdirectedWrites => {
+            for_each.machines(Action::MisdirectedWrites { count, within })
+        }
         ActionKind::DriftClock => for_each.machines(Action::DriftClock {
             by: (Drift(-50_000)..=Drift(50_000)).into(),
             lasting: millis(1_000, 10_000),
@@ -177,9 +180,8 @@ fn all_templates(kind: ActionKind, scenario: &Scenario) -> Vec<FaultTemplate> {
             Thaw::ALL.iter().flat_map(|then| one(*then)).collect()
         }
         // A clock must not run backwards.
-        ActionKind::SmearClock => {
-            for_each.machines(Action::SmearClock { by: step_range(2), lasting: millis(3_000, 10_000) })
-        }
+        ActionKind::SmearClock => for_each
+            .machines(Action::SmearClock { by: step_range(2), lasting: millis(3_000, 10_000) }),
         // `period` never exceeds `lasting`, so the clock jumps at least once.
         ActionKind::StrobeClock => for_each.machines(Action::StrobeClock {
             by: millis(4, 10_000),
@@ -189,7 +191,8 @@ fn all_templates(kind: ActionKind, scenario: &Scenario) -> Vec<FaultTemplate> {
         ActionKind::Rewind => {
             let (records, lasting) = ((1..=1_000).into(), millis(100, 4_000));
             let action = Action::Rewind { records, lasting };
-            let has_offsets = !matches!(for_each.0.input.medium, Medium::Queue | Medium::GrowingFiles);
+            let has_offsets =
+                !matches!(for_each.0.input.medium, Medium::Queue | Medium::GrowingFiles);
             let is_supported = for_each.0.cluster.brokers == 1 && has_offsets;
             is_supported
                 .then_some(FaultTemplate { action, target: Target::Any(Role::Broker) })

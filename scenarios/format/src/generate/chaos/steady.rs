@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use stormglass_sim::time::Span;
 
+use super::fault_window::FaultWindow;
 use super::repertoire::templates;
-use super::storm::FaultWindow;
-use crate::generate::draws::KeyedRng;
+use crate::generate::keyed_rng::KeyedRng;
 use crate::plan::PlannedFault;
 use crate::scenario::ActionKind;
 

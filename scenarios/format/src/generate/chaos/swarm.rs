@@ -3,11 +3,12 @@
 
 use stormglass_sim::draw::Draw;
 
-use super::moments::{self, random_trigger};
+use super::fault_window::FaultWindow;
 use super::repertoire::templates;
-use super::storm::FaultWindow;
 use super::template::FaultTemplate;
-use crate::generate::draws::KeyedRng;
+use super::trigger_points;
+use super::trigger_points::random_trigger;
+use crate::generate::keyed_rng::KeyedRng;
 use crate::plan::PlannedFault;
 use crate::scenario::{ActionKind, EventTriggerSpec, TriggerEvent};
 use crate::units::{Between, Pick, Quantum, Share, Stated};
@@ -67,10 +68,10 @@ fn faults_of_kind(
 /// Draws the event or phase that triggers the faults of a kind.
 fn trigger_event(window: &FaultWindow<'_>, rng: &KeyedRng) -> Option<TriggerEvent> {
     if rng.random_bool("phase", HALF) {
-        let phases = moments::phases(window.scenario);
+        let phases = trigger_points::phases(window.scenario);
         return rng.choose("event", &phases).copied().map(TriggerEvent::Entered);
     }
-    let events = moments::events(window.scenario);
+    let events = trigger_points::events(window.scenario);
     rng.choose("event", &events).copied().map(TriggerEvent::Observed)
 }
 
@@ -80,7 +81,8 @@ fn retarget(template: &FaultTemplate, on: &EventTriggerSpec, rng: &KeyedRng) -> 
     let Some(role) = template.target.role().filter(|_| rng.random_bool("it", HALF)) else {
         return template.clone();
     };
-    let target = moments::participants(on).into_iter().find(|(of, _)| *of == role).map(|(_, it)| it);
+    let target =
+        trigger_points::participants(on).into_iter().find(|(of, _)| *of == role).map(|(_, it)| it);
     match target.filter(|target| template.applies_to(role, target)) {
         Some(target) => FaultTemplate { target, ..template.clone() },
         None => template.clone(),

@@ -4,7 +4,7 @@ use stormglass_sim::time::Span;
 
 use crate::plan::{Plan, PlannedFault, Trigger};
 use crate::scenario::{Action, ActionSpec, Role, Scenario, Target};
-use crate::units::{Drawn, PickMin, Pick, Quantum};
+use crate::units::{Drawn, Pick, PickMin, Quantum};
 use crate::{budget, json};
 
 /// A fault without a trigger: an action whose quantities are ranges, and a target that may stand

@@ -93,7 +93,9 @@ fn handovers_strike_operations_and_cause_the_recoveries_that_they_wait_for() {
         alone += u32::from(faults.len() == 1);
         for fault in &faults {
             let Trigger::On(on) = &fault.trigger else { continue };
-            if on.after.is_none() && moments::precondition(on.event, &scenario) == Precondition::WorkerLost {
+            if on.after.is_none()
+                && trigger_points::precondition(on.event, &scenario) == Precondition::WorkerLost
+            {
                 recoveries += 1;
                 let cause = (faults[0].action.kind(), faults[0].target.role());
                 assert_eq!(cause, (ActionKind::Crash, Some(Role::Worker)), "{faults:?}");
@@ -107,7 +109,8 @@ fn handovers_strike_operations_and_cause_the_recoveries_that_they_wait_for() {
 /// Adding or removing a generator or a kind of fault changes no other fault.
 #[test]
 fn a_generator_more_disturbs_no_other() {
-    let (one, two) = (with_chaos(GENERATORS[0]), with_chaos(&(GENERATORS[3].to_string() + GENERATORS[0])));
+    let (one, two) =
+        (with_chaos(GENERATORS[0]), with_chaos(&(GENERATORS[3].to_string() + GENERATORS[0])));
     let fewer = with_chaos("[[chaos]]\nsteady = { crash = '3s', cut = '4s', wipe = '5s' }\n");
     for seed in 0..50 {
         let harmless = |fault: &PlannedFault| !fault.action.destroys();
@@ -117,7 +120,10 @@ fn a_generator_more_disturbs_no_other() {
         };
         assert!(harmless_faults(&two).ends_with(&harmless_faults(&one)));
         let is_not_pause = |fault: &PlannedFault| fault.action.name() != "pause";
-        assert_eq!(harmless_faults(&fewer), harmless_faults(&one).into_iter().filter(is_not_pause).collect::<Vec<_>>());
+        assert_eq!(
+            harmless_faults(&fewer),
+            harmless_faults(&one).into_iter().filter(is_not_pause).collect::<Vec<_>>()
+        );
     }
 }
 

@@ -142,7 +142,8 @@ fn joins_and_leaves_must_alternate() {
       |      ^^^^^
     help: let it join and leave in turn
     "#);
-    let joining = |operations: &[(&str, &str)]| with(&text(operations)).unwrap().joining_supervisors();
+    let joining =
+        |operations: &[(&str, &str)]| with(&text(operations)).unwrap().joining_supervisors();
     assert_eq!(joining(&[("20%", leave), ("50%", join)]), [0; 0]);
     assert_eq!(joining(&[("50%", leave), ("20%..30%", join)]), [2]);
     assert_eq!(

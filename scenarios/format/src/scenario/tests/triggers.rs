@@ -1,7 +1,9 @@
 use super::mistakes::{aimed, in_fault};
 use super::*;
 use crate::plan::{Plan, Trigger};
-use crate::scenario::{PlannedEventTrigger, EventTrigger, Phase, TaskThreshold, Time, TriggerEvent, TriggerSpec};
+use crate::scenario::{
+    EventTrigger, Phase, PlannedEventTrigger, TaskThreshold, Time, TriggerEvent, TriggerSpec,
+};
 use crate::units::Share;
 
 const CRASH: &str = "crash = { who = \"worker\" }";
@@ -26,7 +28,10 @@ fn trigger(text: &str) -> Result<Trigger, Diagnostic> {
 #[test]
 fn a_trigger_is_a_conjunction() {
     let plain = on("event = \"cut\", nth = \"3..9\"");
-    assert_eq!(plain, EventTrigger::new(TriggerEvent::Observed(EventKind::Cut), Between { min: 3, max: 9 }));
+    assert_eq!(
+        plain,
+        EventTrigger::new(TriggerEvent::Observed(EventKind::Cut), Between { min: 3, max: 9 })
+    );
     let whole = on("event = \"checkpoint-acked\", checkpoint = \"7..9\", share = \"50%\", \
                     of = \"count\", by = \"leader\", while = [\"serving\", \"restore\"], nth = 2, \
                     since = \"storm\", after = { phase = \"aligning\", while = \"serving\" }");
@@ -79,7 +84,10 @@ fn a_plain_trigger_is_written_as_it_always_was() {
     assert_eq!(json, r#"{"on":{"event":"cut","nth":3}}"#);
     assert_eq!(trigger(&json), Ok(Trigger::On(plain)));
     // Random streams are keyed by the text of a fault.
-    let stated = TriggerSpec::On(EventTrigger::new(TriggerEvent::Observed(EventKind::Cut), Between { min: 3, max: 9 }));
+    let stated = TriggerSpec::On(EventTrigger::new(
+        TriggerEvent::Observed(EventKind::Cut),
+        Between { min: 3, max: 9 },
+    ));
     assert_eq!(json::to_line(&stated.rng_key()), r#"{"on":{"event":"cut","nth":"3..9"}}"#);
     let odd = r#"{"on":{"event":"cut","nht":3}}"#;
     assert!(trigger(odd).unwrap_err().to_string().contains("nht"));

@@ -85,7 +85,8 @@ pub(crate) fn search(ops: &[Op], start: Option<u64>, budget: &mut u64) -> Search
             unanswered.push((op.call, 0));
         }
     }
-    let orders = vec![Linearization { value: start, linearized: 0, used: vec![0; unanswered.len()] }];
+    let orders =
+        vec![Linearization { value: start, linearized: 0, used: vec![0; unanswered.len()] }];
     let mut search = Search { ops, open: Vec::new(), unanswered, orders };
     let mut events: Vec<(u64, bool, usize)> = Vec::with_capacity(2 * ops.len());
     for (at, op) in ops.iter().enumerate() {
@@ -130,7 +131,8 @@ impl Search<'_> {
     fn on_reply(&mut self, at: usize, budget: &mut u64) -> Option<bool> {
         let slot = self.open.iter().position(|open| *open == Some(at))?;
         let bit = 1_u64 << slot;
-        let (mut visited, mut explained) = (LinearizationSet::default(), LinearizationSet::default());
+        let (mut visited, mut explained) =
+            (LinearizationSet::default(), LinearizationSet::default());
         let mut todo = std::mem::take(&mut self.orders);
         while let Some(order) = todo.pop() {
             *budget = budget.checked_sub(1)?;
@@ -170,7 +172,8 @@ impl Search<'_> {
                     ways
                 }
             };
-            let order = |spent| Linearization { value: Some(answer), linearized: done, used: spent };
+            let order =
+                |spent| Linearization { value: Some(answer), linearized: done, used: spent };
             extensions.extend(paths.into_iter().map(order));
         }
         Some(extensions)
@@ -178,7 +181,12 @@ impl Search<'_> {
 
     /// Returns the ways to get from the value of `order` to `goal` with calls that have no reply:
     /// additions, or one set followed by additions. Each result is an updated `used` vector.
-    fn paths_to(&self, order: &Linearization, goal: u64, budget: &mut u64) -> Option<Vec<Vec<u16>>> {
+    fn paths_to(
+        &self,
+        order: &Linearization,
+        goal: u64,
+        budget: &mut u64,
+    ) -> Option<Vec<Vec<u16>>> {
         let Some(value) = order.value.filter(|value| *value != goal) else {
             return Some(vec![order.used.clone()]);
         };

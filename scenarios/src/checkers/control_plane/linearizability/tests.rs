@@ -4,12 +4,12 @@
 use RegisterOp::{Add, Read, Set, Swap};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
-use stormglass_engine::observation::{RegisterOp, Observation as O, OperationId};
+use stormglass_engine::observation::{Observation as O, OperationId, RegisterOp};
 use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 
-use super::search::{SearchResult, Op, search};
-use super::{SEARCH_BUDGET, LinearizabilityChecker, MAX_LISTED};
+use super::search::{Op, SearchResult, search};
+use super::{LinearizabilityChecker, MAX_LISTED, SEARCH_BUDGET};
 use crate::checkers::checker::{Checker, Findings};
 use crate::checkers::finding;
 use crate::checkers::finding::{Finding, Violation, Witness};
@@ -52,7 +52,10 @@ fn breaks(lines: &[HistoryEntry], start: Option<u64>, operations: &[(u16, u32)])
     };
     let client_and_number =
         |asked: &finding::RegisterCall| (asked.operation.client.machine.0, asked.operation.number);
-    assert_eq!((*from, named.iter().map(client_and_number).collect::<Vec<_>>()), (start, operations.to_vec()));
+    assert_eq!(
+        (*from, named.iter().map(client_and_number).collect::<Vec<_>>()),
+        (start, operations.to_vec())
+    );
 }
 
 #[test]
@@ -156,7 +159,11 @@ fn answers_to_nobody_and_second_answers() {
     let findings_for = |history: &[O]| {
         let (mut linear, mut findings) = (LinearizabilityChecker::default(), Findings::default());
         for (at, what) in (1..).zip(history) {
-            linear.on_observation(&mut findings.begin_event(Witness { at: Instant(at), node, observation: *what }));
+            linear.on_observation(&mut findings.begin_event(Witness {
+                at: Instant(at),
+                node,
+                observation: *what,
+            }));
         }
         linear.finish(&mut findings);
         findings.violations().iter().map(|v| v.finding.clone()).collect::<Vec<_>>()

@@ -44,7 +44,8 @@ impl Replica {
 impl RaftChecker {
     /// Checks that the entry at a leader's new commit index is durable on a quorum.
     pub(crate) fn check_durable_quorum(&mut self, index: Index, event: &mut CheckedEvent<'_>) {
-        let Some(leader) = self.replicas.get(&event.node).filter(|leader| !leader.is_untracked) else {
+        let Some(leader) = self.replicas.get(&event.node).filter(|leader| !leader.is_untracked)
+        else {
             return;
         };
         let Some(term) = leader.logs.certain().and_then(|log| log.term_at(index)) else { return };
@@ -77,12 +78,20 @@ impl RaftChecker {
         }
     }
 
-    fn check_majority(&self, commit: &LeaderCommit, entry: (Index, Term), voters: u16, event: &mut CheckedEvent<'_>) {
+    fn check_majority(
+        &self,
+        commit: &LeaderCommit,
+        entry: (Index, Term),
+        voters: u16,
+        event: &mut CheckedEvent<'_>,
+    ) {
         if commit.durable_on.len() > usize::from(voters / 2) {
             return;
         }
-        let (replica, index, having) = (commit.witness.node, commit.index, commit.durable_on.clone());
-        let finding = RaftFinding::CommittedWithoutQuorum { index, having, voters }.for_replica(replica);
+        let (replica, index, having) =
+            (commit.witness.node, commit.index, commit.durable_on.clone());
+        let finding =
+            RaftFinding::CommittedWithoutQuorum { index, having, voters }.for_replica(replica);
         let appended = self.entries.get(&entry).map(|known| known.witness);
         event.report(Subject::COORDINATOR, finding, appended.into_iter().chain([commit.witness]));
     }
@@ -91,7 +100,8 @@ impl RaftChecker {
     /// allowed.
     pub(crate) fn check_membership_change(&mut self, index: Index, event: &mut CheckedEvent<'_>) {
         let Some(replica) = self.replicas.get_mut(&event.node) else { return };
-        let before = replica.last_change.replace((index, **event)).filter(|(before, _)| *before < index);
+        let before =
+            replica.last_change.replace((index, **event)).filter(|(before, _)| *before < index);
         let Some(term) = replica.leader_term.filter(|_| index > replica.commit) else { return };
         let commit = replica.commit;
         let pending = before.filter(|(before, _)| *before > commit);

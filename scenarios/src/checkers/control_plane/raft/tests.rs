@@ -56,7 +56,10 @@ impl RaftHistory {
         self.appends_other(r, index, term, index * 10 + u64::from(term));
     }
     fn appends_other(&mut self, r: u16, index: u64, term: u32, fingerprint: u64) {
-        self.point(r, RaftPoint::Appended { index: Index(index), term: Term(term), print: fingerprint });
+        self.point(
+            r,
+            RaftPoint::Appended { index: Index(index), term: Term(term), print: fingerprint },
+        );
     }
     fn syncs(&mut self, r: u16, last: u64) {
         self.point(r, RaftPoint::Persisted { last: Index(last) });

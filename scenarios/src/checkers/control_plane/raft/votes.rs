@@ -41,7 +41,8 @@ impl Votes {
         let forgotten = |vote: &&Vote| vote.was_sent && vote.term > term;
         if let Some(vote) = self.cast.iter().rev().find(forgotten) {
             let (replica, found, term) = (event.node, term, vote.term);
-            let finding = RaftFinding::VoteForgotten { found, vote: vote.to, term }.for_replica(replica);
+            let finding =
+                RaftFinding::VoteForgotten { found, vote: vote.to, term }.for_replica(replica);
             event.report(Subject::COORDINATOR, finding, [vote.witness]);
         }
         self.incarnation += 1;
@@ -57,13 +58,23 @@ impl Votes {
     pub(crate) fn on_vote(&mut self, (term, to): (Term, ReplicaId), event: &mut CheckedEvent<'_>) {
         if term < self.term {
             let (replica, newest) = (event.node, self.term);
-            let finding = RaftFinding::VotedInOldTerm { vote: to, term, newest }.for_replica(replica);
+            let finding =
+                RaftFinding::VotedInOldTerm { vote: to, term, newest }.for_replica(replica);
             event.report(Subject::COORDINATOR, finding, []);
         }
         self.term = self.term.max(term);
-        let vote = Vote { term, to, incarnation: self.incarnation, was_sent: false, next_entry: None, witness: **event };
+        let vote = Vote {
+            term,
+            to,
+            incarnation: self.incarnation,
+            was_sent: false,
+            next_entry: None,
+            witness: **event,
+        };
         let conflicts = |known: &&Vote| {
-            known.term == term && known.to != to && (known.was_sent || known.incarnation == self.incarnation)
+            known.term == term
+                && known.to != to
+                && (known.was_sent || known.incarnation == self.incarnation)
         };
         if let Some(known) = self.cast.iter().find(conflicts) {
             report_double_vote(event.node, known, &vote, event);
@@ -81,13 +92,17 @@ impl Votes {
 
     /// Detaches votes from truncated entries, whose indexes may be reused.
     pub(crate) fn on_truncated(&mut self, from: Index) {
-        let current = self.cast.iter_mut().rev().take_while(|vote| vote.incarnation == self.incarnation);
-        current.filter(|vote| vote.next_entry >= Some(from)).for_each(|vote| vote.next_entry = None);
+        let current =
+            self.cast.iter_mut().rev().take_while(|vote| vote.incarnation == self.incarnation);
+        current
+            .filter(|vote| vote.next_entry >= Some(from))
+            .for_each(|vote| vote.next_entry = None);
     }
 
     /// Marks the votes that precede a durable entry as sent.
     pub(crate) fn on_persisted(&mut self, last: Index) {
-        let current = self.cast.iter_mut().rev().take_while(|vote| vote.incarnation == self.incarnation);
+        let current =
+            self.cast.iter_mut().rev().take_while(|vote| vote.incarnation == self.incarnation);
         for vote in current {
             vote.was_sent |= vote.next_entry.is_some_and(|index| index <= last);
         }

@@ -27,7 +27,12 @@ impl ReplayTracker {
 
     /// Records a read. If it is the first in its partition and starts after the replay window
     /// before `committed`, returns the record with which the source should have started.
-    pub(super) fn on_read(&mut self, spout: ComponentId, root: Root, committed: u64) -> Option<Root> {
+    pub(super) fn on_read(
+        &mut self,
+        spout: ComponentId,
+        root: Root,
+        committed: u64,
+    ) -> Option<Root> {
         let (partition, offset) = (root.partition(), root.offset());
         if let Some((_, next)) = self.ranges.get_mut(&(spout, partition)) {
             *next = (*next).max(offset + 1);

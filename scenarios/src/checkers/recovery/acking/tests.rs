@@ -61,7 +61,11 @@ impl History {
             Observation::Executed { .. } => {
                 self.checker.on_executed((at, node), &[observation], &mut self.findings);
             }
-            _ => self.checker.on_observation(&mut self.findings.begin_event(Witness { at, node, observation })),
+            _ => self.checker.on_observation(&mut self.findings.begin_event(Witness {
+                at,
+                node,
+                observation,
+            })),
         }
     }
     fn acking(&mut self, acking: AckingEvent) {
@@ -74,7 +78,13 @@ impl History {
     }
     fn versioned(&mut self, version: Option<u32>, how: StateVersionChange, fingerprint: u64) {
         let (task, version) = (COUNT, version.map(CheckpointId));
-        self.acking(AckingEvent::Versioned { task, generation: G, version, how, print: fingerprint });
+        self.acking(AckingEvent::Versioned {
+            task,
+            generation: G,
+            version,
+            how,
+            print: fingerprint,
+        });
     }
     fn commit(&mut self, version: u32) {
         let (txid, phase, version) = (Txid(1), TransactionPhase::Committing, CheckpointId(version));
@@ -144,7 +154,10 @@ fn a_record_that_no_sink_has_shown_is_lost_if_it_is_passed() {
     history.versioned(Some(1), StateVersionChange::Prepared, 7);
     history.commit(1);
     history.commit_offset(1);
-    assert_eq!(history.first_violation(), Some((Invariant::NoLoss, history.passed_early("publish"))));
+    assert_eq!(
+        history.first_violation(),
+        Some((Invariant::NoLoss, history.passed_early("publish")))
+    );
 }
 
 #[test]
@@ -199,7 +212,11 @@ fn a_rollback_leads_to_the_committed_state() {
         history.commit(1);
         history.versioned(Some(2), StateVersionChange::Prepared, 8);
         history.versioned(version, StateVersionChange::RolledBack, fingerprint);
-        assert_eq!(history.first_violation().unwrap().0, Invariant::RestoreLatest, "{version:?}, {fingerprint}");
+        assert_eq!(
+            history.first_violation().unwrap().0,
+            Invariant::RestoreLatest,
+            "{version:?}, {fingerprint}"
+        );
     }
 }
 
@@ -236,5 +253,8 @@ fn a_record_is_read_again_only_after_a_failure() {
     history.execute(WORDS, TaskId::BROKER, 0, Child::ROOT);
     assert_eq!(history.first_violation(), None);
     history.execute(WORDS, TaskId::BROKER, 0, Child::ROOT);
-    assert_eq!(history.first_violation().map(|(invariant, _)| invariant), Some(Invariant::ReadOnce));
+    assert_eq!(
+        history.first_violation().map(|(invariant, _)| invariant),
+        Some(Invariant::ReadOnce)
+    );
 }

@@ -33,7 +33,12 @@ fn is_transactional_sink(component: &&Component) -> bool {
 
 impl CommittedRows {
     /// Adds the outputs of a committed transaction.
-    pub(super) fn on_published(&mut self, dataflow: &Dataflow, task: TaskId, outputs: &[SinkOutput]) {
+    pub(super) fn on_published(
+        &mut self,
+        dataflow: &Dataflow,
+        task: TaskId,
+        outputs: &[SinkOutput],
+    ) {
         if let Some(component) = dataflow.component(task) {
             let rows = self.0.entry(component.id).or_default();
             outputs.iter().for_each(|(.., print)| add_row(rows, *print));
@@ -51,7 +56,8 @@ impl CommittedRows {
         }
         for sink in dataflow.topology.components().iter().filter(is_transactional_sink) {
             let digest_in = |all: &BTreeMap<ComponentId, RowDigest>| all.get(&sink.id).copied();
-            let (found, expected) = (digest_in(&tables).unwrap_or_default(), digest_in(&self.0).unwrap_or_default());
+            let (found, expected) =
+                (digest_in(&tables).unwrap_or_default(), digest_in(&self.0).unwrap_or_default());
             if found != expected {
                 let (component, rows, committed) = (sink.id, found.0, expected.0);
                 let finding = Finding::CommittedRowsDiffer { component, rows, committed };

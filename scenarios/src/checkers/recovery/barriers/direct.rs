@@ -23,7 +23,7 @@ use stormglass_format::scenario::{Guarantee, Scenario};
 use super::history::History;
 use super::outputs::{SinkOutput, tuple_id};
 use super::sums::{Sum, SumChecker};
-use crate::checkers::checker::{Findings, CheckedEvent};
+use crate::checkers::checker::{CheckedEvent, Findings};
 use crate::checkers::finding::{Finding, SinkWrite};
 use crate::oracle::dataflow::Dataflow;
 
@@ -74,7 +74,9 @@ pub(crate) struct DirectSinkChecker {
 fn direct_sink(dataflow: &Dataflow, task: TaskId) -> Option<(u16, Delivery)> {
     let component = dataflow.component(task)?;
     match component.kind {
-        ComponentKind::Sink(delivery) if !delivery.is_transactional() => Some((component.id.0, delivery)),
+        ComponentKind::Sink(delivery) if !delivery.is_transactional() => {
+            Some((component.id.0, delivery))
+        }
         _ => None,
     }
 }
@@ -83,8 +85,15 @@ impl DirectSinkChecker {
     pub(crate) fn new(dataflow: &Dataflow, scenario: &Scenario) -> Self {
         let written = vec![VecDeque::new(); dataflow.component_of.len()];
         let exactly_once = scenario.guarantee == Guarantee::ExactlyOnce;
-        let (sums, last_write_wins) = (SumChecker::new(exactly_once), scenario.cluster.table_nodes > 0);
-        DirectSinkChecker { written, sums, last_write_wins, exactly_once, ..DirectSinkChecker::default() }
+        let (sums, last_write_wins) =
+            (SumChecker::new(exactly_once), scenario.cluster.table_nodes > 0);
+        DirectSinkChecker {
+            written,
+            sums,
+            last_write_wins,
+            exactly_once,
+            ..DirectSinkChecker::default()
+        }
     }
 
     /// Rolls back the writes that the previous generation made since the last completed checkpoint.
@@ -97,7 +106,12 @@ impl DirectSinkChecker {
     }
 
     /// Records a visible write that no checkpoint will ever cover.
-    fn roll_back(&mut self, task: TaskId, (key, (.., fingerprint)): (Key, SinkOutput), dataflow: &Dataflow) {
+    fn roll_back(
+        &mut self,
+        task: TaskId,
+        (key, (.., fingerprint)): (Key, SinkOutput),
+        dataflow: &Dataflow,
+    ) {
         match direct_sink(dataflow, task) {
             Some((_, delivery)) if delivery.may_duplicate() => self.duplicates += 1,
             Some((component, Delivery::Idempotent)) => {
@@ -119,7 +133,12 @@ impl DirectSinkChecker {
                 self.record_write(task, generation == newest, (0, (root, child, print)), dataflow);
             }
             Observation::Upserted { task, generation, sequence, key, root, child, print } => {
-                self.record_write(task, generation == newest, (key, (root, child, print)), dataflow);
+                self.record_write(
+                    task,
+                    generation == newest,
+                    (key, (root, child, print)),
+                    dataflow,
+                );
                 let row = Row { generation, sequence, fingerprint: print };
                 self.upsert_row(dataflow, task, key, row, event);
             }
@@ -141,7 +160,9 @@ impl DirectSinkChecker {
             }
             Observation::RowsKept { .. } => {
                 let recovered = std::mem::take(&mut self.recovered);
-                if let Some(&(component, key)) = self.rows.keys().find(|row| !recovered.contains(row)) {
+                if let Some(&(component, key)) =
+                    self.rows.keys().find(|row| !recovered.contains(row))
+                {
                     let component = ComponentId(component);
                     let (subject, finding) =
                         (dataflow.subject_of(component), Finding::RowForgotten { component, key });
@@ -152,7 +173,13 @@ impl DirectSinkChecker {
         }
     }
 
-    fn record_write(&mut self, task: TaskId, is_current: bool, write: (Key, SinkOutput), dataflow: &Dataflow) {
+    fn record_write(
+        &mut self,
+        task: TaskId,
+        is_current: bool,
+        write: (Key, SinkOutput),
+        dataflow: &Dataflow,
+    ) {
         match self.written.get_mut(usize::from(task.0)) {
             Some(written) if is_current => written.push_back(write),
             // The new generation will repeat this write of an older generation.
@@ -160,11 +187,19 @@ impl DirectSinkChecker {
         }
     }
 
-    fn upsert_row(&mut self, dataflow: &Dataflow, task: TaskId, key: Key, row: Row, event: &mut CheckedEvent<'_>) {
+    fn upsert_row(
+        &mut self,
+        dataflow: &Dataflow,
+        task: TaskId,
+        key: Key,
+        row: Row,
+        event: &mut CheckedEvent<'_>,
+    ) {
         let Some((component, _)) = direct_sink(dataflow, task) else { return };
         let known = self.rows.get(&(component, key)).copied();
         let is_superseded = |known: Row| {
-            (known.generation, known.sequence) > (row.generation, row.sequence) && self.last_write_wins
+            (known.generation, known.sequence) > (row.generation, row.sequence)
+                && self.last_write_wins
         };
         if known.is_some_and(is_superseded) {
             return;
@@ -263,14 +298,16 @@ impl DirectSinkChecker {
         self.sums.finish(dataflow, findings);
         // Processing-time timers keep writing after the last checkpoint, where the oracle stops.
         let mut uncovered = BTreeSet::new();
-        let has_timers = dataflow.topology.components().iter().any(|of| of.timing.has_processing_timers);
+        let has_timers =
+            dataflow.topology.components().iter().any(|of| of.timing.has_processing_timers);
         for (task, written) in (0..=u16::MAX).map(TaskId).zip(&self.written).filter(|_| has_timers)
         {
             let Some((component, _)) = direct_sink(dataflow, task) else { continue };
             uncovered.extend(written.iter().map(|(key, (.., print))| ((component, *key), *print)));
         }
-        let is_explained =
-            |key, row: &Row| self.is_rolled_back(key, row) || uncovered.contains(&(key, row.fingerprint));
+        let is_explained = |key, row: &Row| {
+            self.is_rolled_back(key, row) || uncovered.contains(&(key, row.fingerprint))
+        };
         let stale = self
             .stale_rows()
             .find(|(key, row)| self.exactly_once && !uncovered.contains(&(**key, row.fingerprint)));

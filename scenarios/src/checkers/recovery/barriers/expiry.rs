@@ -20,7 +20,7 @@ use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
 use super::lineage::Lineage;
-use super::outputs::{TransactionKey, SinkOutput, ExpectedOutputs};
+use super::outputs::{ExpectedOutputs, SinkOutput, TransactionKey};
 use super::restore::RestoreChecker;
 use super::staging::Staging;
 use crate::checkers::checker::Findings;
@@ -153,13 +153,22 @@ impl ExpiryChecker {
                 if !self.expired.iter().any(|known| known.key == key) {
                     let (commit_requested, is_lost) = (self.rejected_commits.remove(&key), false);
                     let cause = ExpiryCause::TimedOut(event);
-                    self.expired.push(ExpiredTransaction { key, outputs, open, commit_requested, is_lost, cause });
+                    self.expired.push(ExpiredTransaction {
+                        key,
+                        outputs,
+                        open,
+                        commit_requested,
+                        is_lost,
+                        cause,
+                    });
                 }
             }
             Observation::TransactionLost { task, generation, checkpoint, .. } => {
                 let key = (task, generation, checkpoint);
                 match self.expired.iter_mut().find(|known| known.key == key) {
-                    Some(known) => known.commit_requested = known.commit_requested.or(Some(event.at)),
+                    Some(known) => {
+                        known.commit_requested = known.commit_requested.or(Some(event.at))
+                    }
                     None => drop(self.rejected_commits.entry(key).or_insert(event.at)),
                 }
             }
@@ -169,13 +178,21 @@ impl ExpiryChecker {
 
     /// Expires all uncommitted transactions that were pre-committed up to `up_to`.
     pub(crate) fn expire_all(&mut self, up_to: Instant, cause: ExpiryCause, staging: &mut Staging) {
-        let (expiring, later) =
-            std::mem::take(&mut self.pre_committed).into_iter().partition(|(_, (_, held))| *held <= up_to);
+        let (expiring, later) = std::mem::take(&mut self.pre_committed)
+            .into_iter()
+            .partition(|(_, (_, held))| *held <= up_to);
         self.pre_committed = later;
         let now: SortedMap<TransactionKey, (OpenPeriod, Instant)> = expiring;
         for (key, (open, _)) in now {
             let (outputs, commit_requested, is_lost) = (staging.take(key), None, false);
-            self.expired.push(ExpiredTransaction { key, outputs, open, commit_requested, is_lost, cause });
+            self.expired.push(ExpiredTransaction {
+                key,
+                outputs,
+                open,
+                commit_requested,
+                is_lost,
+                cause,
+            });
         }
     }
 
@@ -191,13 +208,19 @@ impl ExpiryChecker {
     /// Returns the number of outputs of completed checkpoints that were destroyed with the
     /// receiver's log.
     pub(crate) fn destroyed_outputs(&self) -> u64 {
-        let destroyed = self.expired.iter().filter(|of| of.is_lost && of.cause == ExpiryCause::Destroyed);
+        let destroyed =
+            self.expired.iter().filter(|of| of.is_lost && of.cause == ExpiryCause::Destroyed);
         destroyed.map(|of| of.outputs.len() as u64).sum()
     }
 
     /// Marks expired transactions that a completed checkpoint covers as lost, so that other checks
     /// do not report their outputs as missing too.
-    pub(crate) fn mark_lost(&mut self, restores: &RestoreChecker, expected: &mut ExpectedOutputs, lineage: &mut Lineage) {
+    pub(crate) fn mark_lost(
+        &mut self,
+        restores: &RestoreChecker,
+        expected: &mut ExpectedOutputs,
+        lineage: &mut Lineage,
+    ) {
         for expired in self.expired.iter_mut().filter(|expired| !expired.is_lost) {
             let (task, generation, checkpoint) = expired.key;
             let Some(covering) = restores.covering(checkpoint, generation) else { continue };
@@ -213,7 +236,9 @@ impl ExpiryChecker {
     /// Returns a lost transaction without a commit request, if the scenario assumes short outages.
     /// The run must continue until the length of its outage is known.
     pub(crate) fn awaiting_commit(&self) -> Option<TransactionKey> {
-        let is_awaiting = |of: &&ExpiredTransaction| self.assumes_short_outages && of.is_timeout_loss() && of.commit_requested.is_none();
+        let is_awaiting = |of: &&ExpiredTransaction| {
+            self.assumes_short_outages && of.is_timeout_loss() && of.commit_requested.is_none()
+        };
         self.expired.iter().find(is_awaiting).map(|of| of.key)
     }
 
@@ -221,19 +246,27 @@ impl ExpiryChecker {
     /// them.
     pub(crate) fn finish(&mut self, dataflow: &Dataflow, at: Instant, findings: &mut Findings) {
         let ExpiryChecker { timeout, assumes_short_outages: assumed, .. } = *self;
-        let outage = |expired: &ExpiredTransaction| expired.open.outage(expired.commit_requested.unwrap_or(at), timeout);
+        let outage = |expired: &ExpiredTransaction| {
+            expired.open.outage(expired.commit_requested.unwrap_or(at), timeout)
+        };
         let is_lost = |expired: &&ExpiredTransaction| expired.is_timeout_loss();
-        let outputs: u64 = self.expired.iter().filter(is_lost).map(|of| of.outputs.len() as u64).sum();
+        let outputs: u64 =
+            self.expired.iter().filter(is_lost).map(|of| of.outputs.len() as u64).sum();
         // Without a commit request, an outage is no excuse.
-        let is_excused = |expired: &&ExpiredTransaction| assumed && expired.commit_requested.is_some() && outage(expired) >= timeout;
+        let is_excused = |expired: &&ExpiredTransaction| {
+            assumed && expired.commit_requested.is_some() && outage(expired) >= timeout
+        };
         let Some(longest) = self.expired.iter().filter(is_lost).max_by_key(|of| outage(of)) else {
             return;
         };
         let round_to_millis = |span: Span| Span::millis(span.as_nanos() / 1_000_000);
         // A sufficient timeout in whole seconds, from the earliest start to the commit request.
         // Unknown if a request never came.
-        let open_time = |expired: &ExpiredTransaction| Some(expired.commit_requested?.since(expired.open.began));
-        let open_times: Option<Vec<Span>> = self.expired.iter().filter(is_lost).map(open_time).collect();
+        let open_time = |expired: &ExpiredTransaction| {
+            Some(expired.commit_requested?.since(expired.open.began))
+        };
+        let open_times: Option<Vec<Span>> =
+            self.expired.iter().filter(is_lost).map(open_time).collect();
         let longest_open = open_times.and_then(|all| all.into_iter().max());
         let enough = longest_open.map(|open| Span::secs(open.as_nanos() / 1_000_000_000 + 1));
         match self.expired.iter().filter(is_lost).find(|of| !is_excused(of)) {
@@ -251,7 +284,12 @@ impl ExpiryChecker {
             }
             None => {
                 let outage = outage(longest);
-                let why = Why::OutputsExpired { outputs, outage: round_to_millis(outage), timeout, enough };
+                let why = Why::OutputsExpired {
+                    outputs,
+                    outage: round_to_millis(outage),
+                    timeout,
+                    enough,
+                };
                 self.undecided = Some((why, LossProof::Assumption { outage, timeout }));
             }
         }

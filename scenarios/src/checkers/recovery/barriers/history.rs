@@ -119,7 +119,10 @@ impl TaskHistory {
         self.cuts.iter().find(|mark| mark.checkpoint == checkpoint).copied()
     }
     /// Returns the observations about the task's snapshot for a checkpoint.
-    pub(crate) fn snapshot_events(&self, checkpoint: CheckpointId) -> impl Iterator<Item = &Witness> {
+    pub(crate) fn snapshot_events(
+        &self,
+        checkpoint: CheckpointId,
+    ) -> impl Iterator<Item = &Witness> {
         self.snapshot_events.iter().filter(move |(_, id)| *id == checkpoint).map(|(seen, _)| seen)
     }
     /// Returns the next record of each partition, as stored in the task's snapshot.
@@ -221,14 +224,20 @@ impl History {
     }
 
     /// Records the keyed or operator state in one task's snapshot.
-    pub(crate) fn on_snapshot_state(&mut self, (at, node): (Instant, NodeId), batch: &[Observation]) {
+    pub(crate) fn on_snapshot_state(
+        &mut self,
+        (at, node): (Instant, NodeId),
+        batch: &[Observation],
+    ) {
         if let Some(
             &Observation::GroupCut { task, generation, checkpoint, .. }
             | &Observation::OperatorCut { task, generation, checkpoint, .. },
         ) = batch.first()
             && let Some(history) = self.current_mut(task, generation)
         {
-            history.snapshot_events.extend(batch.iter().map(|&what| (Witness { at, node, observation: what }, checkpoint)));
+            history.snapshot_events.extend(
+                batch.iter().map(|&what| (Witness { at, node, observation: what }, checkpoint)),
+            );
         }
     }
 
@@ -252,7 +261,12 @@ impl History {
             Observation::Cut { task, generation, checkpoint } => {
                 let Some(history) = self.current_mut(task, generation) else { return };
                 let (entries, nondet_values) = (history.entries.end(), history.nondet_values.end());
-                history.cuts.push(CutPosition { checkpoint, entries, nondet_values, witness: *event });
+                history.cuts.push(CutPosition {
+                    checkpoint,
+                    entries,
+                    nondet_values,
+                    witness: *event,
+                });
             }
             Observation::Position { task, generation, checkpoint, .. }
             | Observation::InFlight { task, generation, checkpoint, .. } => {

@@ -79,7 +79,8 @@ impl Lineage {
         let components = dataflow.topology.components();
         let new_effects = |component: &Component| {
             let timed = |input: &Input| dataflow.topology.is_watermark_input(input);
-            let is_broadcast = |input: &Input| matches!(input.grouping, Grouping::All) && !timed(input);
+            let is_broadcast =
+                |input: &Input| matches!(input.grouping, Grouping::All) && !timed(input);
             let has_broadcasts = component.is_keyed() && component.inputs.iter().any(is_broadcast);
             let exempt = RecordSet::empty(partitions);
             let applied = TupleSet::for_component(component, &dataflow);
@@ -107,7 +108,10 @@ impl Lineage {
 
     /// Returns the number of checkpointed updates or published outputs of a component.
     #[cfg(test)]
-    pub(crate) fn effect_count(&self, component: stormglass_engine::model::ids::ComponentId) -> u64 {
+    pub(crate) fn effect_count(
+        &self,
+        component: stormglass_engine::model::ids::ComponentId,
+    ) -> u64 {
         self.effects.get(usize::from(component.0)).map_or(0, |book| book.total)
     }
 
@@ -132,11 +136,16 @@ impl Lineage {
                 let Some(cut) = task_history.cut(checkpoint) else { continue };
                 let chunks = || task_history.entries.until(cut.entries);
                 for chunk in chunks().filter(|_| component.is_keyed()) {
-                    let repeated = effects.count_updates(&dataflow, chunk, tracks_children, was_covered);
+                    let repeated =
+                        effects.count_updates(&dataflow, chunk, tracks_children, was_covered);
                     duplicate = duplicate.or(repeated.map(|entry| (task, *entry)));
                 }
                 let ended = chunks().filter(|_| task_history.has_unused_streams).flatten();
-                ends.extend(ended.filter(|of| of.unused_streams != 0).map(|of| (of.root, of.unused_streams)));
+                ends.extend(
+                    ended
+                        .filter(|of| of.unused_streams != 0)
+                        .map(|of| (of.root, of.unused_streams)),
+                );
             }
             if !tracks_children {
                 effects.mark_records(&dataflow, component, checkpoint, history);
@@ -312,7 +321,12 @@ impl ComponentEffects {
 
 /// Exempts records from the components that are reachable only over streams on which `component`
 /// emitted nothing for them.
-fn exempt_filtered(dataflow: &Dataflow, component: &Component, ends: &[(Root, u16)], effects: &mut [ComponentEffects]) {
+fn exempt_filtered(
+    dataflow: &Dataflow,
+    component: &Component,
+    ends: &[(Root, u16)],
+    effects: &mut [ComponentEffects],
+) {
     // A component has few distinct sets of unused streams, so cache the result for each.
     let mut by_streams: Vec<(u16, Vec<usize>)> = Vec::new();
     for (root, unused) in ends {

@@ -75,7 +75,11 @@ impl ExpectedOutputs {
     /// Records a published output. Returns a finding if it is unexpected, or if it completes a
     /// transaction whose outputs differ from the expected ones.
     #[inline]
-    pub(crate) fn check_output(&mut self, key: TransactionKey, output: SinkOutput) -> Option<Finding> {
+    pub(crate) fn check_output(
+        &mut self,
+        key: TransactionKey,
+        output: SinkOutput,
+    ) -> Option<Finding> {
         let Some(at) = self.position(key) else {
             let (task, _, checkpoint) = key;
             let tuple = tuple_id(output);
@@ -129,7 +133,8 @@ impl Transaction {
     #[cold]
     fn difference(&self) -> Option<Finding> {
         let (expected, actual) = self.sorted_remainder();
-        let (oracle_output, engine_output) = expected.iter().zip(&actual).find(|(mine, theirs)| mine != theirs)?;
+        let (oracle_output, engine_output) =
+            expected.iter().zip(&actual).find(|(mine, theirs)| mine != theirs)?;
         let (task, _, checkpoint) = self.key;
         let (expected, tuple) = (tuple_id(*oracle_output), tuple_id(*engine_output));
         Some(match tuple == expected {

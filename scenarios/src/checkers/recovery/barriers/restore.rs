@@ -69,8 +69,14 @@ impl RestoreChecker {
 
     /// Handles a checkpoint that was declared unreadable. Returns false if it was not the newest,
     /// or if no durable data can have been destroyed.
-    pub(crate) fn on_unreadable(&mut self, data_destroyed: bool, event: &mut CheckedEvent<'_>) -> bool {
-        let Observation::CheckpointUnreadable { checkpoint } = event.observation else { return true };
+    pub(crate) fn on_unreadable(
+        &mut self,
+        data_destroyed: bool,
+        event: &mut CheckedEvent<'_>,
+    ) -> bool {
+        let Observation::CheckpointUnreadable { checkpoint } = event.observation else {
+            return true;
+        };
         let is_newest = self.last_completed() == Some(checkpoint);
         if !data_destroyed || !is_newest {
             let finding = match is_newest {
@@ -113,7 +119,8 @@ impl RestoreChecker {
         (_, generation, checkpoint): TransactionKey,
     ) -> Result<CheckpointId, Option<CheckpointId>> {
         let covering = self.covering(checkpoint, generation);
-        let may_publish = self.completed_since(checkpoint, generation).any(|completed| completed.may_publish);
+        let may_publish =
+            self.completed_since(checkpoint, generation).any(|completed| completed.may_publish);
         covering.filter(|_| may_publish).ok_or(covering)
     }
     /// Returns the completed checkpoints of a generation with ids from `from` on, newest first.
@@ -130,7 +137,9 @@ impl RestoreChecker {
     /// Handles the grant of a newer generation. Returns false if it does not restore the newest
     /// checkpoint.
     pub(crate) fn on_granted(&mut self, dataflow: &Dataflow, event: &mut CheckedEvent<'_>) -> bool {
-        let Observation::Granted { generation, restore, .. } = event.observation else { return true };
+        let Observation::Granted { generation, restore, .. } = event.observation else {
+            return true;
+        };
         let restored = vec![0; usize::from(dataflow.topology.tasks()) / 64 + 1];
         if let Some(start) = self.completed.iter_mut().find(|c| Some(c.checkpoint) == restore) {
             start.may_publish = true;
@@ -149,7 +158,9 @@ impl RestoreChecker {
 
     /// Checks that a task restores its generation's checkpoint, and only once.
     pub(crate) fn on_restored(&mut self, dataflow: &Dataflow, event: &mut CheckedEvent<'_>) {
-        let Observation::Restored { task, generation, checkpoint, .. } = event.observation else { return };
+        let Observation::Restored { task, generation, checkpoint, .. } = event.observation else {
+            return;
+        };
         let mut report = |finding: Finding, grant: Option<Witness>| {
             event.report(dataflow.subject(task), finding, grant);
         };
@@ -187,7 +198,8 @@ impl RestoreChecker {
         history: &History,
         event: &mut CheckedEvent<'_>,
     ) -> bool {
-        let Observation::CheckpointCompleted { checkpoint, kind, generation, .. } = event.observation
+        let Observation::CheckpointCompleted { checkpoint, kind, generation, .. } =
+            event.observation
         else {
             return false;
         };
@@ -205,7 +217,8 @@ impl RestoreChecker {
             let newest = history.generation();
             let what = Finding::CompletedTooLate { checkpoint, generation, newest };
             (Subject::COORDINATOR, what)
-        } else if let Some((task, omission)) = first_incomplete_task(dataflow, history, checkpoint) {
+        } else if let Some((task, omission)) = first_incomplete_task(dataflow, history, checkpoint)
+        {
             let what = Finding::CompletedWithout { checkpoint, generation, task, omission };
             (dataflow.subject(task), what)
         } else {

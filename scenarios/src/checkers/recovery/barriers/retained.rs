@@ -49,7 +49,8 @@ impl RetainedStates {
             may_destroy: run.may_destroy,
             data_destroyed: false,
             may_duplicate,
-            retains_several: max_retained > 1 || operations.any(|spec| spec.operation == Operation::Savepoint {}),
+            retains_several: max_retained > 1
+                || operations.any(|spec| spec.operation == Operation::Savepoint {}),
             states: Retention::new(max_retained),
             all_lost: false,
             undecided: None,

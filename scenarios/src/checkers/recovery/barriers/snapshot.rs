@@ -8,8 +8,8 @@ use stormglass_engine::model::checkpoint::CheckpointKind;
 use stormglass_engine::model::ids::{CheckpointId, TaskId};
 
 use super::lineage::Lineage;
-use super::outputs::{TransactionKey, SinkOutput, ExpectedOutputs};
-use crate::oracle::epochs::{OracleSnapshot, Oracle};
+use super::outputs::{ExpectedOutputs, SinkOutput, TransactionKey};
+use crate::oracle::epochs::{Oracle, OracleSnapshot};
 use crate::protocol_state::retention::Retention;
 
 /// The checkers' state as of a savepoint or checkpoint.
@@ -68,7 +68,8 @@ impl Snapshots {
         oracle: &Oracle,
     ) {
         if let Some(retained) = &mut self.retained {
-            let (snapshot, unpublished) = (CheckerSnapshot::new(lineage, oracle), oracle.outputs.clone());
+            let (snapshot, unpublished) =
+                (CheckerSnapshot::new(lineage, oracle), oracle.outputs.clone());
             retained.push(checkpoint, kind, RetainedSnapshot { snapshot, unpublished });
         }
     }

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use super::outputs::{TransactionKey, SinkOutput};
+use super::outputs::{SinkOutput, TransactionKey};
 
 /// Outputs that the receiver holds in uncommitted transactions.
 #[derive(Clone, Debug, Default)]
@@ -70,6 +70,8 @@ impl Staging {
             return PublishResult::CountMismatch(staged);
         }
         self.visible.insert(key);
-        PublishResult::Committed(at.map(|at| self.uncommitted.swap_remove(at).1).unwrap_or_default())
+        PublishResult::Committed(
+            at.map(|at| self.uncommitted.swap_remove(at).1).unwrap_or_default(),
+        )
     }
 }

@@ -65,7 +65,8 @@ impl SumChecker {
     /// Adds a record that a completed checkpoint covers to the expected sum.
     pub(crate) fn add_expected(&mut self, key: SumKey, value: i64) {
         let expected = self.expected.entry(key).or_default();
-        (expected.value, expected.records) = (expected.value.wrapping_add(value), expected.records + 1);
+        (expected.value, expected.records) =
+            (expected.value.wrapping_add(value), expected.records + 1);
     }
 
     /// Returns the visible and the expected sum of each row that exists or should exist.

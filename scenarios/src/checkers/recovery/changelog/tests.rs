@@ -52,7 +52,11 @@ impl History {
             Observation::Executed { .. } => {
                 self.checker.on_executed((at, node), &[observation], &mut self.findings);
             }
-            _ => self.checker.on_observation(&mut self.findings.begin_event(Witness { at, node, observation })),
+            _ => self.checker.on_observation(&mut self.findings.begin_event(Witness {
+                at,
+                node,
+                observation,
+            })),
         }
     }
     fn acking(&mut self, acking: AckingEvent) {
@@ -147,7 +151,10 @@ fn records_that_reached_nobody_are_found_at_the_end() {
     let mut history = History::new();
     history.read(1);
     let (partition, committed, records) = (Partition(0), 1, 2);
-    assert_eq!(history.checker.pending(), Some(Pending::Committed { partition, committed, records }));
+    assert_eq!(
+        history.checker.pending(),
+        Some(Pending::Committed { partition, committed, records })
+    );
     history.read(2);
     assert_eq!(history.checker.pending(), None);
     history.count(A, 1);

@@ -6,7 +6,7 @@ use stormglass_engine::model::ids::Generation;
 use stormglass_engine::observation::Observation as O;
 use stormglass_sim::node::NodeId;
 
-use super::{TaskLogic, MiniEngine, Task};
+use super::{MiniEngine, Task, TaskLogic};
 
 impl Task {
     /// Makes the sink's latest output visible at once, unless a newer generation runs.

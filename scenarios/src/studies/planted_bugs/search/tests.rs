@@ -2,7 +2,7 @@ use stormglass_engine::planted::PlantedBug;
 use stormglass_format::catalog;
 use stormglass_sim::time::Span;
 
-use super::{SearchHooks, BugProgress, CpuTimes, BugTrial, SeedRow, search};
+use super::{BugProgress, BugTrial, CpuTimes, SearchHooks, SeedRow, search};
 use crate::campaign::Next;
 use crate::outcome::RunOutcome;
 use crate::run::{Run, Setup};

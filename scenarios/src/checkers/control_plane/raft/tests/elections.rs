@@ -3,7 +3,7 @@
 use stormglass_engine::raft::{Index, RaftPoint, ReplicaId, Term};
 use stormglass_sim::node::NodeId;
 
-use super::{Invariant, RaftHistory, two_committed, entry};
+use super::{Invariant, RaftHistory, entry, two_committed};
 use crate::checkers::finding::RaftFinding as F;
 
 /// Returns the finding for two votes in one term.

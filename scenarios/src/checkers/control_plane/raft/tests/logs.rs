@@ -3,8 +3,8 @@
 use proptest::prelude::*;
 use stormglass_engine::raft::{Index, Term};
 
-use super::{Invariant, RaftHistory, two_committed, entry};
-use crate::checkers::control_plane::raft::log::{TermLog, PossibleLogs};
+use super::{Invariant, RaftHistory, entry, two_committed};
+use crate::checkers::control_plane::raft::log::{PossibleLogs, TermLog};
 use crate::checkers::finding::RaftFinding as F;
 
 #[test]
@@ -69,7 +69,11 @@ fn gaps_repetitions_and_older_terms() {
 fn a_log_that_grew_while_it_was_down() {
     let mut history = two_committed();
     history.restarts(2, 1, 2);
-    history.breaks(Invariant::LogMatching, 2, F::LogTruncated { found: Index(2), expected: Index(1) });
+    history.breaks(
+        Invariant::LogMatching,
+        2,
+        F::LogTruncated { found: Index(2), expected: Index(1) },
+    );
     let mut history = two_committed();
     history.appends(2, 2, 1);
     history.restarts(2, 1, 2);
@@ -136,7 +140,11 @@ fn once_durable_the_old_log_is_gone() {
     history.appends(0, 3, 2);
     history.syncs(0, 3);
     history.restarts(0, 2, 4);
-    history.breaks(Invariant::LogMatching, 0, F::LogTruncated { found: Index(4), expected: Index(3) });
+    history.breaks(
+        Invariant::LogMatching,
+        0,
+        F::LogTruncated { found: Index(4), expected: Index(3) },
+    );
 }
 
 /// Builds a log from the term at each index.

@@ -3,7 +3,7 @@
 use stormglass_engine::observation::Observation as O;
 use stormglass_engine::raft::{Index, RaftPoint, Term};
 
-use super::{Invariant, two_committed, entry};
+use super::{Invariant, entry, two_committed};
 use crate::checkers::finding::RaftFinding as F;
 
 const INVARIANT: Invariant = Invariant::StateMachineSafety;

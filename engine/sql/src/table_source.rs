@@ -1,0 +1,146 @@
+//! Tables as spouts: records are lines of comma-separated values.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use stormglass_engine::api::component::{ComponentError, Outcome, Record, Spout, SpoutContext};
+use stormglass_engine::api::stream::Declarer;
+use stormglass_engine::api::value::Value;
+use stormglass_engine::operators::changes::RowKind;
+
+use crate::cast;
+use crate::catalog::{ChangelogMode, Table};
+use crate::operators::{apply_steps, decode_kind, encode_kind};
+use crate::relation::Step;
+
+/// Spout that parses the records of a table and applies `steps` to each row.
+#[derive(Clone, Debug)]
+pub(crate) struct TableSpout {
+    pub(crate) table: Arc<Table>,
+    pub(crate) steps: Arc<[Step]>,
+    pub(crate) fields: Arc<[String]>,
+}
+
+/// Iterator over the fields of a CSV line; an empty unquoted field is `None`. In a quoted field,
+/// `""` is an escaped quote.
+struct CsvFields<'a>(Option<&'a str>);
+
+impl<'a> Iterator for CsvFields<'a> {
+    type Item = Option<Cow<'a, str>>;
+    fn next(&mut self) -> Option<Self::Item> {
+        let line = self.0?;
+        let Some(quoted) = line.strip_prefix('"') else {
+            let (field, rest) = match line.split_once(',') {
+                Some((field, rest)) => (field, Some(rest)),
+                None => (line, None),
+            };
+            self.0 = rest;
+            return Some(Some(Cow::Borrowed(field)).filter(|field| !field.is_empty()));
+        };
+        let (mut field, mut remaining) = (String::new(), quoted);
+        while let Some(at) = remaining.find('"') {
+            field += &remaining[..at];
+            remaining = &remaining[at + 1..];
+            match remaining.strip_prefix('"') {
+                Some(more) => {
+                    field.push('"');
+                    remaining = more;
+                }
+                None => break,
+            }
+        }
+        self.0 = remaining.strip_prefix(',');
+        Some(Some(Cow::Owned(field)))
+    }
+}
+
+impl Table {
+    /// Parses a record into its row kind followed by its columns. Returns `None` if the record
+    /// belongs to another table.
+    pub(crate) fn parse_record(&self, text: &str) -> Result<Option<Vec<Value>>, String> {
+        let table = self;
+        let mut fields = CsvFields(Some(text));
+        if table.shares_topic && fields.next().flatten().as_deref() != Some(table.name.as_str()) {
+            return Ok(None);
+        }
+        let change = match table.mode {
+            ChangelogMode::Insert => RowKind::Insert,
+            _ => {
+                let kind = fields.next().flatten().unwrap_or_default();
+                RowKind::named(&kind)
+                    .ok_or_else(|| format!("`{kind}` is none of +I, -U, +U, -D"))?
+            }
+        };
+        let mut row = Vec::with_capacity(table.columns.len() + 1);
+        let mut missing = 0;
+        for (at, (column, computed)) in table.columns.iter().zip(&table.computed).enumerate() {
+            row.push(match computed {
+                Some(_) if !table.used[at] => Value::Null,
+                Some(computed) => computed.eval(&row).map_err(|error| error.0)?,
+                None => match fields.next() {
+                    None => {
+                        missing += 1;
+                        Value::Null
+                    }
+                    Some(_) if !table.used[at] => Value::Null,
+                    // String columns are not padded.
+                    Some(Some(text)) if column.ty.is_text() => Value::from(&*text),
+                    Some(Some(text)) => cast::parse(&text, column.ty).ok_or_else(|| {
+                        format!("`{}` is {}, not `{text}`", column.name, column.ty)
+                    })?,
+                    Some(None) => Value::Null,
+                },
+            });
+        }
+        let extra = fields.count();
+        if missing + extra > 0 {
+            let stored = table.computed.iter().filter(|computed| computed.is_none()).count();
+            return Err(format!(
+                "it has {} values, but {stored} columns",
+                stored + extra - missing
+            ));
+        }
+        // A delete in an upsert table needs only the key.
+        let is_full_row = table.mode != ChangelogMode::Upsert || change.adds();
+        let declared = table.not_null.iter().filter(|_| is_full_row).map(|at| (at, "NOT NULL"));
+        let mut required = table.key.iter().map(|at| (at, "in the PRIMARY KEY")).chain(declared);
+        if let Some((at, rule)) = required.find(|(at, _)| row[**at] == Value::Null) {
+            return Err(format!("`{}` is {rule}, but has no value", table.columns[*at].name));
+        }
+        row.insert(0, encode_kind(change));
+        Ok(Some(row))
+    }
+}
+
+impl Spout for TableSpout {
+    fn declare(&self, declarer: &mut Declarer) {
+        declarer.stream(&self.fields.iter().map(String::as_str).collect::<Vec<_>>());
+    }
+    fn record_key(&self, text: &str) -> Option<Vec<Value>> {
+        let table = &self.table;
+        if table.key.is_empty() && table.mode == ChangelogMode::Insert {
+            return None;
+        }
+        let row = table.parse_record(text).ok()??.split_off(1);
+        // Without a primary key, all values together identify the row.
+        Some(match table.key.is_empty() {
+            true => row,
+            false => table.key.iter().map(|at| row[*at].clone()).collect(),
+        })
+    }
+    fn next(&mut self, record: &Record, out: &mut dyn SpoutContext) -> Outcome {
+        let parsed = self.table.parse_record(&record.text).map_err(|why| {
+            ComponentError(format!("a record does not fit table `{}`: {why}", self.table.name))
+        })?;
+        let Some(mut row) = parsed else { return Ok(()) };
+        if self.steps.is_empty() {
+            out.emit(&row);
+            return Ok(());
+        }
+        let change = decode_kind(&row.remove(0));
+        apply_steps(&self.steps, change, row, &mut |row| {
+            out.emit(row);
+            Ok(())
+        })
+    }
+}

@@ -1,0 +1,378 @@
+//! The leading coordinator's view of workers and supervisors: liveness, suspicions, load, and the
+//! assignment of tasks to workers.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use stormglass_sim::node::NodeId;
+use stormglass_sim::sorted::{SortedMap, ascending};
+use stormglass_sim::time::{Instant, Span};
+
+use super::decide::{Rebalance, SlotFacts, Stage};
+use super::detector::Heartbeats;
+use super::env::{Env, MetadataLog};
+use super::rebalance::{self, LoadMeter};
+use super::schedule::{self, Scheduler};
+use crate::model::assignment::Assignment;
+use crate::model::command::GenerationEnd;
+use crate::model::ids::{Generation, TaskId};
+use crate::names::Probe;
+use crate::observation::{Observation, Suspicion};
+use crate::planted::PlantedBug;
+use crate::supervisor;
+
+/// State of all slots and supervisors, and of a pending rebalance.
+#[derive(Clone, Debug)]
+pub(super) struct WorkerPool {
+    pub(super) slots: SortedMap<NodeId, Slot>,
+    supervisors: SortedMap<NodeId, Heartbeats>,
+    pub(super) meter: LoadMeter,
+    /// Progress of replacing the running generation by one that follows the goal.
+    pub(super) rebalancing: Option<Rebalance>,
+    /// Whether uneven load caused the pending rebalance.
+    is_load_rebalance: bool,
+    /// Whether workers without tasks caused the pending rebalance.
+    is_scale_out: bool,
+    /// Whether a worker has registered, or a generation has started, since the last check for a
+    /// scale-out.
+    pub(super) needs_scale_check: bool,
+    /// Time at which this leader saw the current generation start to run.
+    running_since: Option<Instant>,
+}
+
+/// State of the worker in one slot.
+#[derive(Clone, Debug)]
+pub(super) struct Slot {
+    pub(super) incarnation: u32,
+    /// Generation that the worker reports to be running; 0 for none.
+    pub(super) running: Generation,
+    pub(super) heartbeats: Heartbeats,
+    pub(super) suspected: Option<(Instant, Suspicion)>,
+    /// Whether a peer lost its connection to this worker in the current generation.
+    pub(super) is_reported_lost: bool,
+    /// Time until which the slot still counts as available after its connection was lost.
+    held_until: Instant,
+}
+
+impl WorkerPool {
+    pub(super) fn new(window: Span) -> Self {
+        WorkerPool {
+            slots: SortedMap::new(),
+            supervisors: SortedMap::new(),
+            meter: LoadMeter::new(window),
+            rebalancing: None,
+            is_load_rebalance: false,
+            is_scale_out: false,
+            needs_scale_check: false,
+            running_since: None,
+        }
+    }
+
+    /// Adds missing entries for the slots of all members and of the current assignment.
+    pub(super) fn discover_slots(&mut self, env: &Env) {
+        let (now, current) = (env.cx.now(), env.metadata().assignment());
+        let used = current.iter().flat_map(|a| a.workers.iter().map(|(node, _)| *node));
+        for node in usable_slots(env.log).into_iter().chain(used) {
+            self.slots.entry(node).or_insert_with(|| Slot {
+                incarnation: 0,
+                running: Generation(0),
+                heartbeats: Heartbeats::new(now),
+                suspected: None,
+                is_reported_lost: false,
+                held_until: Instant::ZERO,
+            });
+        }
+    }
+
+    /// Records a supervisor's heartbeat. `sent` is by the supervisor's wall clock.
+    pub(super) fn on_supervisor_heartbeat(&mut self, from: NodeId, sent: Instant, env: &mut Env) {
+        let now = env.cx.now();
+        let heartbeats = self.supervisors.entry(from).or_insert_with(|| Heartbeats::new(now));
+        record_heartbeat(heartbeats, sent, env);
+    }
+
+    /// Clears all suspicions for a newly granted generation. Returns the assigned workers that were
+    /// lost while the grant was being replicated.
+    pub(super) fn on_granted(&mut self, assignment: &Assignment, env: &Env) -> Vec<NodeId> {
+        (self.rebalancing, self.running_since) = (None, None);
+        (self.is_load_rebalance, self.is_scale_out) = (false, false);
+        self.meter.reset(assignment.generation);
+        let mut lost = Vec::new();
+        for (node, slot) in self.slots.iter_mut() {
+            slot.is_reported_lost = false;
+            slot.suspected = None;
+            let granted = assignment.workers.iter().find(|(worker, _)| worker == node);
+            let connected = env.job.workers.contains_key(node);
+            if granted.is_some_and(|(_, i)| *i != slot.incarnation || !connected) {
+                lost.push(*node);
+            }
+        }
+        lost
+    }
+
+    /// Records that `generation` has started to run.
+    pub(super) fn on_running(&mut self, generation: Generation, now: Instant) {
+        self.slots.values_mut().for_each(|slot| slot.running = generation);
+        self.running_since = Some(now);
+        self.needs_scale_check = true;
+        self.meter.reset(generation);
+    }
+
+    /// Suspects a worker and drops its connection.
+    pub(super) fn suspect(&mut self, node: NodeId, reason: Suspicion, env: &mut Env) {
+        if let Some(slot) = self.slots.get_mut(&node) {
+            if let Some(conn) = env.job.workers.remove(&node) {
+                env.job.unsent.forget(conn);
+                env.cx.close(conn);
+            }
+            slot.running = Generation(0);
+            if reason == Suspicion::ConnectionLost {
+                let control = env.cluster().control;
+                let hold_time =
+                    control.heartbeat_interval * u64::from(control.replacement.heartbeat_failures);
+                slot.held_until = slot.heartbeats.last_heartbeat() + hold_time;
+            }
+        }
+        self.suspect_registered(node, reason, env);
+    }
+
+    /// Suspects a worker that remains reachable. Only workers of the current generation matter.
+    pub(super) fn suspect_registered(&mut self, node: NodeId, reason: Suspicion, env: &mut Env) {
+        let assigned = granted_incarnation(env.log, node).is_some();
+        let Some(slot) = self.slots.get_mut(&node) else { return };
+        slot.is_reported_lost &= assigned;
+        let stage = env.job.stage;
+        if !assigned || slot.suspected.is_some() || stage == Stage::Stopped {
+            return;
+        }
+        slot.suspected = Some((env.cx.now(), reason));
+        if core::mem::take(&mut self.is_load_rebalance) | core::mem::take(&mut self.is_scale_out) {
+            // A generation that is broken is replaced, whether or not there is a better one.
+            self.rebalancing = None;
+        }
+        env.cx.observe(Observation::Suspected { node, reason });
+        if matches!(stage, Stage::Fencing | Stage::Deploying) {
+            env.cx.probe(Probe::FailedWhileDeploying);
+        }
+    }
+
+    /// Whether no worker is suspected and no rebalance is pending.
+    pub(super) fn is_stable(&self) -> bool {
+        self.rebalancing.is_none() && self.slots.values().all(|slot| slot.suspected.is_none())
+    }
+
+    /// The facts about all slots, in scheduling order.
+    pub(super) fn slot_facts(&self, env: &Env) -> Vec<SlotFacts> {
+        let (now, detector) = (env.cx.now(), env.cluster().control.detector);
+        let current = env.generation();
+        // Build lookup tables first: there may be thousands of slots.
+        let supervisor_detector =
+            detector.for_interval(supervisor::heartbeat_interval(env.cluster()));
+        let alive = self.supervisors.iter();
+        let heard = alive.filter(|(_, beats)| !beats.is_suspect(&supervisor_detector, now));
+        let live_machines = ascending(heard.map(|(supervisor, _)| supervisor.machine));
+        let usable = usable_slots(env.log);
+        let sorted = ascending(usable.iter().copied());
+        let assignment = env.metadata().assignment();
+        let granted: SortedMap<NodeId, u32> =
+            assignment.map_or_else(SortedMap::new, |of| of.workers.iter().copied().collect());
+        let facts = |node: &NodeId, usable: bool| {
+            let slot = &self.slots[node];
+            let granted = granted.get(node).copied();
+            let same = granted == Some(slot.incarnation) && env.job.workers.contains_key(node);
+            SlotFacts {
+                node: *node,
+                usable,
+                ready: env.job.workers.contains_key(node) || now < slot.held_until,
+                assigned: granted.is_some(),
+                same_incarnation: same,
+                runs_generation: granted == Some(slot.incarnation) && slot.running == current,
+                suspected: slot.suspected,
+                supervised: live_machines.binary_search(&node.machine).is_ok(),
+            }
+        };
+        let unusable = granted.keys().filter(|node| sorted.binary_search(node).is_err());
+        let gone = unusable.filter(|node| self.slots.contains_key(node));
+        let all = usable.iter().map(|node| facts(node, true));
+        all.chain(gone.map(|node| facts(node, false))).collect()
+    }
+
+    /// Starts a rebalance if the load is uneven and the scheduler finds a different assignment.
+    pub(super) fn check_load(&mut self, env: &mut Env) {
+        let control = env.cluster().control;
+        let Some(assignment) = env.metadata().assignment().cloned() else { return };
+        if control.scheduler != Scheduler::Load || self.rebalancing.is_some() {
+            return;
+        }
+        let used = |node: &NodeId| assignment.workers.iter().any(|(worker, _)| worker == node);
+        let mut ready = usable_slots(env.log);
+        ready.retain(|node| env.job.workers.contains_key(node));
+        let load = |node: &NodeId| match used(node) {
+            true => self.meter.worker_load(*node),
+            false => Some(0),
+        };
+        let loads: Vec<Option<u32>> = ready.iter().map(load).collect();
+        let (now, running_since) = (env.cx.now(), self.running_since);
+        let settings = &control.load.rebalance;
+        let facts = rebalance::RebalanceFacts { now, running_since, loads: &loads, settings };
+        if let rebalance::RebalanceDecision::Reassign { .. } = rebalance::decide(&facts) {
+            self.is_load_rebalance = true;
+            if self.plan(&ready, env.log).0 == assignment.tasks {
+                // No better assignment exists, so skip the checkpoint that precedes a rebalance.
+                self.is_load_rebalance = false;
+                return;
+            }
+            env.cx.probe(Probe::LoadMoved);
+            self.rebalancing = Some(Rebalance::AwaitingWorkers { since: now });
+        }
+    }
+
+    /// Starts a rebalance if tasks that were packed together after a worker loss can use more
+    /// workers again. Storm does this when slots become free, Flink's adaptive scheduler when task
+    /// managers return.
+    pub(super) fn check_scale_out(&mut self, env: &mut Env) {
+        let Some(assignment) = env.metadata().assignment().cloned() else { return };
+        let may_move = env.is_running() && !env.cluster().control.replacement.tasks_stay;
+        if !may_move || self.rebalancing.is_some() || !core::mem::take(&mut self.needs_scale_check)
+        {
+            return;
+        }
+        let mut ready = usable_slots(env.log);
+        ready.retain(|node| env.job.workers.contains_key(node));
+        if ready.len() <= assignment.workers.len() {
+            return;
+        }
+        self.is_scale_out = true;
+        let (tasks, _) = self.plan(&ready, env.log);
+        let is_useless = ascending(tasks).len() <= assignment.workers.len();
+        if is_useless && !env.cx.bug(PlantedBug::SpreadInVain) {
+            self.is_scale_out = false;
+            return;
+        }
+        env.cx.probe(Probe::Spread);
+        self.rebalancing = Some(Rebalance::AwaitingWorkers { since: env.cx.now() });
+    }
+
+    /// Returns the worker and the executor of each task for a new generation. Returns `None` if a
+    /// load rebalance or scale-out would no longer improve the assignment.
+    pub(super) fn assign(
+        &mut self,
+        workers: &[NodeId],
+        env: &mut Env,
+    ) -> Option<(Vec<NodeId>, Vec<TaskId>)> {
+        let plan = self.plan(workers, env.log);
+        let current = env.metadata().assignment();
+        let is_unchanged =
+            self.is_load_rebalance && current.is_some_and(|current| current.tasks == plan.0);
+        // A worker that had joined may be gone again.
+        let adds_no_worker = |current: &Arc<Assignment>| {
+            ascending(plan.0.iter().copied()).len() <= current.workers.len()
+        };
+        let is_not_wider = self.is_scale_out && current.is_some_and(adds_no_worker);
+        let is_useless = is_unchanged || is_not_wider && !env.cx.bug(PlantedBug::SpreadInVain);
+        self.rebalancing = None;
+        self.is_load_rebalance &= !is_useless;
+        self.is_scale_out &= !is_useless;
+        (!is_useless).then_some(plan)
+    }
+
+    fn plan(&self, workers: &[NodeId], ledger: &MetadataLog) -> (Vec<NodeId>, Vec<TaskId>) {
+        let (topology, goal) = (&ledger.cluster.topology, ledger.metadata.goal());
+        let components = topology.components().iter().map(|component| {
+            let executors = goal.executors.get(&component.id).copied();
+            (component.parallelism, executors.unwrap_or(component.parallelism))
+        });
+        let executors = schedule::executors(&components.collect::<Vec<_>>());
+        // Storm's rebalance schedules from scratch.
+        let matches_goal = |current: &&Arc<Assignment>| current.goal_version == goal.version;
+        let current = ledger.metadata.assignment().filter(matches_goal);
+        let used = current.into_iter().flat_map(|a| a.workers.iter().map(|(node, _)| *node));
+        let loads = match self.is_load_rebalance {
+            true => self.meter.executor_loads(&executors, &used.collect::<Vec<_>>()),
+            false => None,
+        };
+        let request = schedule::ScheduleRequest {
+            slots: workers,
+            workers: goal.workers.unwrap_or_else(|| default_worker_count(ledger)),
+            executors: &executors,
+            current: current.map(|current| current.tasks.as_slice()),
+            edges: &schedule::edges(topology),
+            loads: loads.as_deref().unwrap_or(&[]),
+        };
+        let scheduler = match ledger.cluster.control.scheduler {
+            // The even scheduler would not move running executors.
+            Scheduler::Even if self.is_scale_out => Scheduler::Default,
+            scheduler => scheduler,
+        };
+        let mut tasks = schedule::schedule(scheduler, &request);
+        if let Some(current) = current {
+            prefer_copy_holders(&mut tasks, current, workers, ledger.cluster.recovery.copies());
+        }
+        let first = |executor: schedule::Executor| executor.tasks().map(move |_| executor.first);
+        (tasks, executors.into_iter().flat_map(first).collect())
+    }
+
+    /// Returns how the current generation ended. Call when it is about to be replaced.
+    pub(super) fn generation_end(&self, env: &mut Env) -> GenerationEnd {
+        match env.job.stage {
+            Stage::Running => {
+                // Time after the first suspicion counts as restart time, not running time.
+                let suspected = self.slots.values().filter_map(|slot| slot.suspected);
+                let failed_at = suspected.map(|(at, _)| at).min();
+                let ran = env.take_running_time(failed_at.unwrap_or(env.cx.now()));
+                GenerationEnd { failed: failed_at.is_some(), running_time: ran }
+            }
+            // The generation ran under an earlier leader and could not be adopted.
+            Stage::Inherited(_) => GenerationEnd { failed: true, running_time: Span::ZERO },
+            // There is no generation, or it never ran.
+            _ => GenerationEnd::default(),
+        }
+    }
+}
+
+/// Moves each task that lost its worker to a ready worker that holds a copy of the task.
+fn prefer_copy_holders(tasks: &mut [NodeId], current: &Assignment, ready: &[NodeId], copies: u16) {
+    for (task, node) in (1..).map(TaskId).zip(tasks) {
+        if copies > 1 && !ready.contains(&current.worker_of(task)) {
+            let holder = current.holders(task, copies).find(|holder| ready.contains(holder));
+            *node = holder.unwrap_or(*node);
+        }
+    }
+}
+
+/// Records a heartbeat. `sent` is by the sender's wall clock.
+pub(super) fn record_heartbeat(heartbeats: &mut Heartbeats, sent: Instant, env: &mut Env) {
+    let detector = &env.log.cluster.control.detector;
+    let second = sent.nanos() / 1_000_000_000;
+    let switches = env.log.replica.switches();
+    if let Some(bug) = heartbeats.on_heartbeat(detector, env.cx.now(), second, switches) {
+        env.cx.bug(bug);
+    }
+}
+
+/// Returns the number of workers that get tasks unless an operator sets it: all slots but the
+/// spares.
+fn default_worker_count(ledger: &MetadataLog) -> u16 {
+    let spares = ledger.cluster.control.replacement.spares;
+    (slot_count(ledger) as u16).saturating_sub(spares).max(1)
+}
+
+/// Returns the number of slots of all current members.
+pub(super) fn slot_count(ledger: &MetadataLog) -> usize {
+    ledger.metadata.supervisors().count() * usize::from(ledger.cluster.slots)
+}
+
+/// Returns the slots of all current members, in fill order.
+fn usable_slots(ledger: &MetadataLog) -> Vec<NodeId> {
+    let slots = 1..=ledger.cluster.slots;
+    let slots_of =
+        |node: NodeId| slots.clone().map(move |slot| NodeId { port: node.port + slot, ..node });
+    let all: Vec<NodeId> = ledger.metadata.supervisors().flat_map(slots_of).collect();
+    schedule::interleaved(&all)
+}
+
+/// The incarnation of a worker that the current generation was granted to.
+pub(super) fn granted_incarnation(ledger: &MetadataLog, node: NodeId) -> Option<u32> {
+    let workers = &ledger.metadata.assignment()?.workers;
+    workers.iter().find(|(worker, _)| *worker == node).map(|(_, incarnation)| *incarnation)
+}

@@ -1,0 +1,122 @@
+//! Tuples that must have taken effect before a source commits an offset past their record.
+//!
+//! Only the last delivery of a record counts. A bolt with state, timers or randomness emits
+//! different tuples when the record is read again, so the tuples of an earlier delivery need not
+//! recur.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use smallvec::SmallVec;
+use stormglass_engine::api::topology::Topology;
+use stormglass_engine::model::ids::{Child, ComponentId, Root};
+
+/// The executed tuples of the records whose offsets are not committed yet.
+#[derive(Clone, Debug, Default)]
+pub(super) struct RequiredTuples(BTreeMap<Root, LastDelivery>);
+
+/// The last delivery of a record.
+#[derive(Clone, Debug, Default)]
+struct LastDelivery {
+    /// Tuples that keyed components and sinks have executed.
+    executed: SmallVec<[(ComponentId, Child); 2]>,
+    /// Unanchored tuples, which may be lost.
+    unanchored: BTreeSet<(ComponentId, Child)>,
+    /// Each spout that has read the record, and whether its tree was acked.
+    readers: SmallVec<[(u16, bool); 1]>,
+    /// Whether further tuples are ignored, because they may belong to a tree other than the one
+    /// whose ack allows the commit. Observations do not identify the tree of a tuple.
+    is_closed: bool,
+    /// Whether a tree has failed. Its tuples may still be executed, even after those of the next
+    /// tree. Only tuples that every delivery repeats are required then.
+    has_failed: bool,
+}
+
+impl RequiredTuples {
+    /// Handles a spout's first or repeated read of a record.
+    pub(super) fn on_read(&mut self, spout: u16, root: Root) {
+        let delivery = self.0.entry(root).or_default();
+        match delivery.readers.iter().find(|(reader, _)| *reader == spout) {
+            None => delivery.readers.push((spout, false)),
+            // The earlier tree was acked, so the offset may be committed at any time.
+            Some((_, true)) => delivery.is_closed = true,
+            Some((_, false)) => delivery.executed.clear(),
+        }
+    }
+
+    /// Handles an acked tree, at a source of the current or an older generation.
+    pub(super) fn on_acked(&mut self, spout: u16, root: Root, is_current: bool) {
+        let Some(delivery) = self.0.get_mut(&root) else { return };
+        let matching = delivery.readers.iter_mut().filter(|(reader, _)| *reader == spout);
+        matching.for_each(|(_, acked)| *acked = true);
+        if !is_current {
+            delivery.close();
+        }
+    }
+
+    pub(super) fn on_failed(&mut self, root: Root) {
+        if let Some(delivery) = self.0.get_mut(&root) {
+            delivery.executed.clear();
+            delivery.has_failed = true;
+        }
+    }
+
+    pub(super) fn on_unanchored(&mut self, to: ComponentId, root: Root, child: Child) {
+        self.0.entry(root).or_default().unanchored.insert((to, child));
+    }
+
+    /// Records an executed tuple. `is_deterministic` means that every delivery of the record
+    /// produces it.
+    pub(super) fn on_executed(
+        &mut self,
+        component: ComponentId,
+        root: Root,
+        child: Child,
+        is_deterministic: bool,
+    ) {
+        let is_required = |delivery: &&mut LastDelivery| {
+            !delivery.is_closed && (is_deterministic || !delivery.has_failed)
+        };
+        if let Some(delivery) = self.0.get_mut(&root).filter(is_required) {
+            delivery.executed.push((component, child));
+        }
+    }
+
+    /// Returns the tuples of a record that must have taken effect at a component.
+    pub(super) fn at_component(
+        &self,
+        component: ComponentId,
+        root: Root,
+    ) -> impl Iterator<Item = Child> {
+        self.0.get(&root).into_iter().flat_map(move |delivery| {
+            let here = delivery.executed.iter().filter(move |(by, _)| *by == component);
+            here.filter(|tuple| !delivery.unanchored.contains(tuple)).map(|(_, child)| *child)
+        })
+    }
+
+    /// Drops the records before `next` in its partition, which all spouts have committed.
+    pub(super) fn drop_before(&mut self, next: Root) {
+        let passed = Root::new(next.partition(), 0)..next;
+        self.0.extract_if(passed, |_, _| true).for_each(drop);
+    }
+}
+
+/// Returns, by component, whether it emits the same tuples on every delivery of a record. This
+/// holds if neither it nor an upstream component has state, reads other state, or acks manually.
+pub(super) fn deterministic_components(topology: &Topology) -> Vec<bool> {
+    let mut is_deterministic = vec![false; topology.components().len()];
+    for component in topology.in_order() {
+        let inputs =
+            component.inputs.iter().all(|input| is_deterministic[usize::from(input.from.0)]);
+        let has_side_inputs = !component.reads.is_empty() || component.manual_ack;
+        is_deterministic[usize::from(component.id.0)] =
+            inputs && !component.has_state() && !has_side_inputs;
+    }
+    is_deterministic
+}
+
+impl LastDelivery {
+    fn close(&mut self) {
+        self.executed.clear();
+        self.is_closed = true;
+    }
+}

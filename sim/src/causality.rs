@@ -1,0 +1,171 @@
+//! Causality of kernel events: the time, process and cause of each. Recording is optional and does
+//! not change the run.
+//!
+//! An event happens after its cause, and after all earlier events of its process. These two
+//! relations form Lamport's *happened before* (Time, Clocks, and the Ordering of Events, 1978).
+
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::fmt::{Debug, Error, Write};
+
+use crate::node::{Event, NodeId};
+use crate::time::Instant;
+
+/// One kernel event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CausalEvent {
+    /// True time.
+    pub time: Instant,
+    /// Process that handled the event; `None` if only the kernel did.
+    pub node: Option<NodeId>,
+    pub kind: CausalKind,
+    /// Number of the event whose handler sent the message, set the timer or submitted the disk
+    /// operation. `None` for an external cause: a boot, a fault or console input.
+    pub cause: Option<u64>,
+    /// One-based index of the message's name in [`CausalLog`]; 0 if the event is not a message.
+    name: u16,
+}
+
+/// Kind of input that an event delivers to a process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CausalKind {
+    /// No process handled the event.
+    Kernel,
+    /// The process started.
+    Start,
+    /// A message from another process.
+    Message,
+    /// A connection opened, closed or became writable.
+    Connection,
+    /// A message that the process posted to itself.
+    Posted,
+    Timer,
+    /// A disk operation completed.
+    Disk,
+    /// A child process ended.
+    Exit,
+}
+
+/// All kernel events since recording began, with their causes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct CausalLog {
+    /// Number of events handled before recording began.
+    skipped: u64,
+    events: Vec<CausalEvent>,
+    /// Interned message names.
+    names: Vec<String>,
+}
+
+impl CausalLog {
+    pub(crate) fn since(skipped: u64) -> Self {
+        CausalLog { skipped, ..CausalLog::default() }
+    }
+
+    /// Returns an event by its number, as in [`Stamp::event`](crate::watch::Stamp::event).
+    pub fn get(&self, event: u64) -> Option<&CausalEvent> {
+        let at = event.checked_sub(self.skipped + 1)?;
+        self.events.get(usize::try_from(at).ok()?)
+    }
+
+    /// Iterates over all events in order, with their numbers.
+    pub fn all(&self) -> impl Iterator<Item = (u64, &CausalEvent)> {
+        (self.skipped + 1..).zip(&self.events)
+    }
+
+    /// Returns the name of the message that an event delivered: its variant, followed by the inner
+    /// variant if it only wraps one, as in `Fence` or `Raft Append`.
+    pub fn message(&self, event: u64) -> Option<&str> {
+        let index = usize::from(self.get(event)?.name).checked_sub(1)?;
+        self.names.get(index).map(String::as_str)
+    }
+
+    /// Appends the next event.
+    pub(crate) fn record(&mut self, time: Instant, cause: u64) {
+        let cause = self.resolve_cause(cause);
+        self.events.push(CausalEvent {
+            time,
+            node: None,
+            kind: CausalKind::Kernel,
+            cause,
+            name: 0,
+        });
+    }
+
+    /// Corrects the cause of the last event, which waited for a busy lane and was not caused by the
+    /// wake-up.
+    pub(crate) fn set_last_cause(&mut self, cause: u64) {
+        let cause = self.resolve_cause(cause);
+        if let Some(last) = self.events.last_mut() {
+            last.cause = cause;
+        }
+    }
+
+    /// Returns `event` if a process handled it, and otherwise its cause. This skips kernel-only
+    /// events, such as an arrival at a busy lane.
+    fn resolve_cause(&self, event: u64) -> Option<u64> {
+        match self.get(event) {
+            Some(CausalEvent { node: None, cause, .. }) => *cause,
+            Some(_) => Some(event),
+            None => None,
+        }
+    }
+
+    /// Records that the last event was delivered to `node`.
+    pub(crate) fn record_delivery<M: Debug>(&mut self, node: NodeId, event: &Event<M>) {
+        let name = match event {
+            Event::Datagram { message, .. } | Event::Received { message, .. } => {
+                self.intern_name(message)
+            }
+            _ => 0,
+        };
+        let Some(last) = self.events.last_mut() else { return };
+        (last.node, last.name) = (Some(node), name);
+        last.kind = match event {
+            Event::Start => CausalKind::Start,
+            Event::Datagram { .. } | Event::Received { .. } => CausalKind::Message,
+            Event::Opened { .. }
+            | Event::Accepted { .. }
+            | Event::Writable { .. }
+            | Event::Closed { .. } => CausalKind::Connection,
+            Event::Posted { .. } => CausalKind::Posted,
+            Event::Timer { .. } => CausalKind::Timer,
+            Event::Disk { .. } => CausalKind::Disk,
+            Event::Exited { .. } => CausalKind::Exit,
+        };
+    }
+
+    fn intern_name(&mut self, message: &impl Debug) -> u16 {
+        let mut prefix = PrefixWriter(String::new());
+        // The writer returns an error to stop formatting once it has enough text.
+        let _ = write!(prefix, "{message:?}");
+        let name = variant_name(&prefix.0);
+        let index = self.names.iter().position(|known| *known == name).unwrap_or_else(|| {
+            self.names.push(name);
+            self.names.len() - 1
+        });
+        u16::try_from(index + 1).unwrap_or(0)
+    }
+}
+
+/// Collects the start of a message's debug text. Messages may be large, and the name comes first.
+struct PrefixWriter(String);
+
+impl Write for PrefixWriter {
+    fn write_str(&mut self, text: &str) -> Result<(), Error> {
+        self.0.push_str(text);
+        if self.0.len() < 64 { Ok(()) } else { Err(Error) }
+    }
+}
+
+fn variant_name(text: &str) -> String {
+    let word = |text: &str| -> String {
+        text.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect()
+    };
+    let outer = word(text);
+    match text[outer.len()..].strip_prefix('(').map(word) {
+        Some(inner) if inner.starts_with(char::is_uppercase) && !inner.starts_with(&outer) => {
+            outer + " " + &inner
+        }
+        _ => outer,
+    }
+}

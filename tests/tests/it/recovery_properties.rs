@@ -1,0 +1,323 @@
+//! Properties of recovery times and restarts, checked on generated jobs. Each property is measured
+//! from observations or command output, independently of the code that computes the numbers.
+//!
+//! `RECOVERY_JOBS=200 INTERVAL_JOBS=20 cargo test -p stormglass-tests --test it recovery_properties
+//! -- --nocapture` tries more jobs; `1000..1200` tries other ones.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use clap::Parser;
+use serde_json::Value;
+use stormglass::cli::{self, Cli};
+use stormglass_engine::observation::Observation;
+use stormglass_scenarios::outcome::{
+    RecoveryTime, RestartFacts, RestartReason, RunOutcome, UnknownRecovery,
+};
+use stormglass_scenarios::run::{Run, Setup};
+use stormglass_sim::time::{Instant, Span};
+use stormglass_tests::generated::{Feature, GeneratedJob, registry};
+use stormglass_tests::runs::{draw, range_from_env};
+
+/// Delays shorter than this do not count, as documented in the guide.
+const RESOLUTION: Span = Span::millis(100);
+/// Checkpoint intervals in seconds.
+const INTERVALS: [u64; 8] = [1, 2, 5, 20, 60, 300, 1_200, 3_600];
+/// Faults with and without a restart. `FOR` is replaced by a duration.
+const FAULTS: [&str; 10] = [
+    "crash = { who = 'worker-1' }",
+    "crash = { who = 'worker-2' }",
+    "crash-machine = { who = 'worker-1', down = 'FOR' }",
+    "isolate = { who = 'worker-1', for = 'FOR' }",
+    "pause = { who = 'worker-1', for = '2s' }",
+    "pause = { who = 'worker-1', for = 'FOR' }",
+    "pause = { who = 'receiver', for = 'FOR' }",
+    "crash = { who = 'receiver', down = 'FOR' }",
+    "crash = { who = 'leader', down = 'FOR' }",
+    "pause = { who = 'store', for = 'FOR' }",
+];
+
+/// Times of a run's outputs and restores, taken from its observations.
+#[derive(Default)]
+struct Timeline {
+    outputs: Vec<Instant>,
+    /// Time of the first task restore in each generation.
+    restores: BTreeMap<u32, Instant>,
+    granted: BTreeSet<u32>,
+}
+
+impl Timeline {
+    fn record(setup: Setup) -> (Timeline, RunOutcome) {
+        let (mut seen, mut transactions) = (Timeline::default(), BTreeSet::new());
+        let outcome = Run::new(setup).finish_with_listener(true, |_, all| {
+            for (at, observation) in all {
+                match *observation {
+                    Observation::Appended { .. } | Observation::Upserted { .. } => {
+                        seen.outputs.push(at.time);
+                    }
+                    // A restarted receiver reports its transactions again.
+                    Observation::Published { task, generation, checkpoint, records: 1.. }
+                        if transactions.insert((task, generation, checkpoint)) =>
+                    {
+                        seen.outputs.push(at.time);
+                    }
+                    Observation::Restored { generation, .. } => {
+                        seen.restores.entry(generation.0).or_insert(at.time);
+                    }
+                    Observation::Granted { generation, .. } => {
+                        seen.granted.insert(generation.0);
+                    }
+                    _ => {}
+                }
+            }
+        });
+        (seen, outcome)
+    }
+
+    fn longest_gap(&self) -> Span {
+        self.outputs.windows(2).map(|two| two[1].since(two[0])).max().unwrap_or_default()
+    }
+}
+
+/// Returns settings that stretch a job's input from six seconds to `seconds`.
+fn stretched(job: &GeneratedJob, seconds: u64) -> Vec<String> {
+    let rate = |line: &str| {
+        let (key, rate) = line.split_once(".rate = '")?;
+        let rate: u64 = rate.strip_suffix("/s'")?.parse().ok()?;
+        Some(format!("{key}.rate={}/h", rate * 6 * 3_600 / seconds))
+    };
+    job.text().lines().filter_map(rate).collect()
+}
+
+/// Returns settings for a checkpoint interval, with a transaction timeout long enough for it.
+fn with_interval(seconds: u64) -> Vec<String> {
+    let timeout = 4 * seconds + 600;
+    vec![format!("checkpoint.interval={seconds}s"), format!("sink.transaction-timeout={timeout}s")]
+}
+
+fn setup(job: &GeneratedJob, settings: &[String]) -> Option<Setup> {
+    job.setup(&settings.iter().map(String::as_str).collect::<Vec<_>>()).ok()
+}
+
+/// Whether a feature adds no faults and does not alter timing, both of which this test controls.
+fn is_undisturbed(feature: Feature) -> bool {
+    !matches!(feature, ("flow", "rare events") | ("recovery", "concurrent"))
+        && (feature.0 != "fault" || feature.1 == "none")
+}
+
+/// Generates a job with one fault and a checkpoint interval between 1 s and 1 h. Returns the job,
+/// its settings and the interval in seconds.
+fn with_one_fault(number: u64) -> (GeneratedJob, Vec<String>, u64) {
+    let attempts = (0..).map(|attempt| number * 100 + attempt).find_map(|seed| {
+        let interval = INTERVALS[(number % INTERVALS.len() as u64) as usize];
+        // With long intervals, heartbeats among coordinators would dominate the running time.
+        let is_idle =
+            |feature: Feature| interval > 60 && matches!(feature, ("coordinators", "three"));
+        let job = GeneratedJob::draw_among(seed, &|of| is_undisturbed(of) && !is_idle(of));
+        let seconds = [6, 3 * interval + 20, 2 * interval + 40][draw("input", seed, 3) as usize];
+        let fault = FAULTS[draw("fault", seed, FAULTS.len() as u64) as usize];
+        let fault = fault.replace("FOR", &format!("{}s", 1 + draw("lasts", seed, 25)));
+        let mut settings = [stretched(&job, seconds), with_interval(interval)].concat();
+        if job.features.contains(&("recovery", "stateful bolts")) {
+            settings.push(format!("acking.message-timeout={}s", 3 * interval));
+        }
+        settings.push("phases.storm='0%..100%'".to_string());
+        settings.push(format!("fault=[{{ at = '2%..98%', {fault} }}]"));
+        // The settings must also be valid with a longer interval.
+        setup(&job, &[settings.clone(), with_interval(interval + 1)].concat())?;
+        setup(&job, &settings).map(|_| (job, settings, interval))
+    });
+    attempts.expect("the attempts have no end")
+}
+
+/// Runs a command on a scenario file and returns its JSON output.
+fn command_json(command: &str, file: &Path, settings: &[String], extra_args: &[String]) -> Value {
+    let first =
+        ["stormglass", command, file.to_str().unwrap(), "--json", "--quiet"].map(String::from);
+    let settings = settings.iter().map(|setting| format!("--set={setting}"));
+    let cli = Cli::parse_from(first.into_iter().chain(settings).chain(extra_args.iter().cloned()));
+    let answer = cli::execute(&cli.command, &registry());
+    let answer = answer.unwrap_or_else(|error| panic!("{command}: {}", error.problem));
+    serde_json::from_str(&answer.text).unwrap()
+}
+
+/// Returns the recovery times in seconds that `run`, `compare` and `sweep` print for a job's seed.
+fn printed_recovery_times(
+    job: &GeneratedJob,
+    settings: &[String],
+    interval: u64,
+) -> [Option<f64>; 3] {
+    let folder = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("laws-{}", job.seed));
+    let _ = std::fs::remove_dir_all(&folder);
+    std::fs::create_dir_all(&folder).unwrap();
+    let file = folder.join("generated.toml");
+    std::fs::write(&file, job.text()).unwrap();
+    let seeds = format!("--seeds={0}..={0}", job.seed);
+    let run = command_json("run", &file, settings, &[format!("--seed={}", job.seed)]);
+    let against = ["--against=fault=[]".to_string(), seeds.clone()];
+    let compare = command_json("compare", &file, settings, &against);
+    let out = format!("--out={}", folder.join("sweep").display());
+    let shorter = 1_000 * interval - 1;
+    let vary = [format!("--vary=checkpoint.interval={interval}s,{shorter}ms"), seeds, out];
+    let sweep = command_json("sweep", &file, settings, &vary);
+    std::fs::remove_dir_all(&folder).unwrap();
+    let median = |of: &Value| {
+        let summary = &of["measures"]["recovery-time"];
+        summary["p50"].as_f64().filter(|_| summary["samples"] == 1)
+    };
+    let run = run["recovery_time_ns"].as_u64().map(|ns| ns as f64 / 1e9);
+    [run, median(&compare["variants"][0]), median(&sweep["points"][0])]
+}
+
+/// Returns the properties that job `number` violates, and adds its coverage statistics to `counts`.
+fn violated_properties(number: u64, counts: &mut BTreeMap<String, u64>) -> Vec<String> {
+    let (job, settings, interval) = with_one_fault(number);
+    let mut faulty = setup(&job, &settings).unwrap();
+    let mut calm = faulty.clone();
+    calm.plan.faults.clear();
+    faulty.recovery_time = true;
+    let ((seen, outcome), (baseline, baseline_outcome)) =
+        (Timeline::record(faulty), Timeline::record(calm));
+    let mut count = |what: &str, by: usize| *counts.entry(what.into()).or_default() += by as u64;
+    let mut broken = Vec::new();
+    job.features.iter().filter(|of| of.0 == "recovery").for_each(|of| count(of.1, 1));
+
+    let added = seen.longest_gap().as_nanos().saturating_sub(baseline.longest_gap().as_nanos());
+    let added = Span::nanos(added);
+    match outcome.recovery_time {
+        RecoveryTime::Known(time) => {
+            count("known", 1);
+            count("with a longer gap", usize::from(added > RESOLUTION));
+            count(
+                "delayed without a restart",
+                usize::from(seen.granted.len() == 1 && !time.is_zero()),
+            );
+            if added > time.max(RESOLUTION) {
+                broken.push(format!("recovery time {time}, but the longest gap grew by {added}"));
+            }
+        }
+        RecoveryTime::Unknown(why) => {
+            count(&format!("unknown ({why})"), 1);
+            let both_hold =
+                [&outcome, &baseline_outcome].iter().all(|of| of.verdict.name() == "holds");
+            let is_true = match why {
+                UnknownRecovery::BaselineSilent => baseline.outputs.is_empty(),
+                UnknownRecovery::BaselineRestarts => baseline.granted.len() > 1,
+                UnknownRecovery::JobEnded => !outcome.plan.operations.is_empty(),
+                _ => !both_hold,
+            };
+            broken.extend((!is_true).then(|| format!("unknown for a wrong reason: {why}")));
+        }
+        RecoveryTime::NoFaults if outcome.effective_faults() == 0 => count("without effect", 1),
+        other => broken.push(format!("recovery time {other:?}")),
+    }
+
+    count("restarts", outcome.restarts.len());
+    let reported: Vec<u32> = outcome.restarts.iter().map(|restart| restart.generation).collect();
+    if !seen.granted.iter().skip(1).eq(&reported) {
+        broken.push(format!("generations {:?}, but restarts {reported:?}", seen.granted));
+    }
+    for (generation, at) in seen.restores.iter().filter(|(of, _)| Some(*of) != seen.granted.first())
+    {
+        let restart = outcome.restarts.iter().find(|restart| restart.generation == *generation);
+        let restart = restart.filter(|restart| restart.reason != RestartReason::Unexplained);
+        let during = |of: &&RestartFacts| {
+            of.decided() <= *at && (of.interrupted || *at <= of.began + of.downtime())
+        };
+        if restart.filter(during).is_none() {
+            broken.push(format!("a restore at {at} in generation {generation} has no restart"));
+        }
+    }
+
+    // `compare` omits runs that are not judged, and a broken run would write a case file.
+    if outcome.verdict.name() == "holds" && baseline_outcome.verdict.name() == "holds" {
+        count("compared among commands", 1);
+        let expected = outcome.recovery_time.known().map(|time| time.as_nanos() as f64 / 1e9);
+        let printed = printed_recovery_times(&job, &settings, interval);
+        let micros = |seconds: Option<f64>| seconds.map(|seconds| (seconds * 1e6).round() as u64);
+        if printed.map(micros) != [micros(expected); 3] {
+            broken.push(format!("{expected:?}, but run, compare and sweep print {printed:?}"));
+        }
+    } else {
+        let [with, without] = [&outcome, &baseline_outcome].map(|of| of.verdict.summary());
+        println!(
+            "job {number}, seed {}: {with}; without faults: {without}; {settings:?}",
+            job.seed
+        );
+    }
+    let scenario = format!("seed {}, --set {settings:?}\n{}", job.seed, job.text());
+    broken.into_iter().map(|law| format!("job {number}: {law}\n{scenario}")).collect()
+}
+
+#[test]
+fn recovery_times_cover_gaps_agree_among_commands_and_restores_have_restarts() {
+    let (jobs, mut counts) = (range_from_env("RECOVERY_JOBS", 0..6), BTreeMap::new());
+    let broken: Vec<String> =
+        jobs.clone().flat_map(|job| violated_properties(job, &mut counts)).collect();
+    println!("jobs {jobs:?}: {counts:?}; {} laws broken", broken.len());
+    assert!(broken.is_empty(), "{}", broken.join("\n"));
+    let all = jobs.end - jobs.start;
+    let often = |what: &str, share: u64| counts.get(what).copied().unwrap_or(0) >= all / share;
+    assert!(often("known", 2) && often("restarts", 4), "{counts:?}");
+    assert!(all < 40 || often("with a longer gap", 8), "{counts:?}");
+}
+
+/// Number of points within an interval at which the fault is injected.
+const MOMENTS: u64 = 6;
+
+/// Returns a job's recovery times in seconds, for three doubling intervals and each injection
+/// point. Returns `None` if checkpoints take 5% of the interval or more, or if a recovery time is
+/// unknown.
+fn by_interval(seed: u64) -> Option<Vec<Vec<f64>>> {
+    let allowed = |feature: Feature| match feature {
+        ("recovery", name) => ["aligned", "unaligned", "micro-batches"].contains(&name),
+        ("operation", name) => name == "none",
+        ("coordinators", name) => name == "one",
+        _ => is_undisturbed(feature),
+    };
+    let job = GeneratedJob::draw_among(seed, &allowed);
+    let shortest = [2, 5, 15][draw("shortest", seed, 3) as usize];
+    let down = format!("{}s", 14 * shortest);
+    let fault = [FAULTS[0], FAULTS[2]][draw("fault", seed, 2) as usize].replace("FOR", &down);
+    let mut common = stretched(&job, 20 * shortest);
+    common.push("phases.storm='0%..100%'".to_string());
+    // Busy sources make a replay take time.
+    let topology = setup(&job, &[])?.topology;
+    let source = &topology.components().iter().find(|of| of.inputs.is_empty())?.name;
+    common.push(format!("topology.cpu.{source}={}ms", 20 * shortest));
+    let time = |interval: u64, moment: u64| {
+        let at = 4_000 * shortest + 1_000 * interval * (2 * moment + 1) / (2 * MOMENTS);
+        let fault = format!("fault=[{{ at = '{at}ms', {fault} }}]");
+        let settings = [common.clone(), with_interval(interval), vec![fault]].concat();
+        let outcome = Setup { recovery_time: true, ..setup(&job, &settings)? }.run();
+        let is_quick = outcome.checkpoints.duration.p50 * 20 < Span::secs(interval);
+        outcome.recovery_time.known().filter(|_| is_quick).map(Span::as_secs_f64)
+    };
+    let times = |factor: u64| -> Option<Vec<f64>> {
+        (0..MOMENTS).map(|moment| time(factor * shortest, moment)).collect()
+    };
+    [1, 2, 4].into_iter().map(times).collect()
+}
+
+#[test]
+fn the_mean_recovery_time_does_not_fall_when_the_interval_grows() {
+    let mean = |all: &[f64]| all.iter().sum::<f64>() / all.len() as f64;
+    let mut fallen = Vec::new();
+    for number in range_from_env("INTERVAL_JOBS", 0..2) {
+        let mut seeds = (0..100).map(|attempt| number * 100 + attempt);
+        let (seed, times) = seeds.find_map(|seed| Some((seed, by_interval(seed)?))).unwrap();
+        let means: Vec<f64> = times.iter().map(|times| mean(times)).collect();
+        println!("job {number}, seed {seed}: mean recovery times {means:.2?} s");
+        for pair in times.windows(2) {
+            let falls: Vec<f64> = pair[0].iter().zip(&pair[1]).map(|(a, b)| a - b).collect();
+            let fall = mean(&falls);
+            let squares: Vec<f64> = falls.iter().map(|one| (one - fall) * (one - fall)).collect();
+            let error = (mean(&squares) / (MOMENTS - 1) as f64).sqrt();
+            // Student's t for five degrees of freedom, at 97.5%.
+            if fall > 2.57 * error + RESOLUTION.as_secs_f64() {
+                fallen.push(format!("job {number}, seed {seed}: {times:.2?}"));
+            }
+        }
+    }
+    assert!(fallen.is_empty(), "{}", fallen.join("\n"));
+}
