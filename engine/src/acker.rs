@@ -19,6 +19,8 @@ use stormglass_sim::sorted::SortedMap;
 use crate::message::acking::Ack;
 use crate::model::ids::{Child, Root, TaskId, Tree};
 
+#[doc(hidden)]
+pub mod bugs;
 pub mod pending;
 #[cfg(test)]
 mod tests;

@@ -37,6 +37,8 @@ use crate::services::fence::Fence;
 use crate::services::read_retry::{RereadResult, SuspectRead};
 use crate::services::replies::Replies;
 
+#[doc(hidden)]
+pub mod bugs;
 mod lookups;
 pub mod pipeline;
 pub(crate) mod pipeline_stage;

@@ -13,4 +13,5 @@ pub mod kafka;
 pub mod postgres;
 pub mod rabbitmq;
 pub mod receiver;
-pub(crate) mod s3;
+#[doc(hidden)] // Only its `bugs` are public.
+pub mod s3;

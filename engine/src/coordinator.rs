@@ -32,11 +32,13 @@ use crate::model::state_transaction::{TransactionPhase, TxState};
 use crate::names::Probe;
 use crate::observation::acking::AckingEvent;
 use crate::observation::{Observation, RegisterOp};
-use crate::planted::{BugSwitches, PlantedBug, RareEvent};
+use crate::planted::{BugSwitches, RareEvent};
 use crate::protocol::Cx;
 use crate::raft::types::RaftRefusal;
 use crate::raft::{self, Entry, EntryBody, RaftSnapshot};
 
+#[doc(hidden)]
+pub mod bugs;
 mod checkpoint_files;
 pub mod decide;
 pub mod detector;
@@ -230,7 +232,7 @@ impl Coordinator {
         let EntryBody::Command(bytes) = &entry.body else { return };
         let request = Request::decode(bytes).expect("a checked entry holds a request");
         let metadata = &mut self.log.metadata;
-        if metadata.is_retry(&request) && cx.bug(PlantedBug::RetryAppliedTwice) {
+        if metadata.is_retry(&request) && cx.bug(bugs::RETRY_APPLIED_TWICE) {
             metadata.drop_session(request.client);
         }
         if metadata.is_retry(&request) {
@@ -238,7 +240,7 @@ impl Coordinator {
         }
         let retained = self.log.cluster.checkpoint.retained;
         let switches = switches_for(&request.command, cx);
-        let applied = metadata.apply(request.clone(), retained, switches);
+        let applied = metadata.apply(request.clone(), retained, &switches);
         self.observe_applied(&applied, cx);
         if let Some((job, leader)) = self.leading.as_deref_mut() {
             leader.on_applied(&request, &applied, &mut Env { cx, log: &mut self.log, job });
@@ -314,7 +316,7 @@ impl Coordinator {
 fn switches_for(command: &Command, cx: &mut Cx) -> BugSwitches {
     match command {
         Command::Complete(completed) if completed.kind.is_savepoint() => {
-            BugSwitches::from_fn(|bug| bug == PlantedBug::SavepointNotRestored && cx.bug(bug))
+            BugSwitches::new(Some(bugs::SAVEPOINT_NOT_RESTORED).filter(|bug| cx.bug(*bug)))
         }
         _ => BugSwitches::NONE,
     }

@@ -55,6 +55,7 @@ pub mod recovery;
 pub mod services;
 pub mod state;
 pub mod supervisor;
-pub(crate) mod task;
+#[doc(hidden)] // Only its `bugs` are public.
+pub mod task;
 pub mod wire;
 pub mod worker;

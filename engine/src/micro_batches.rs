@@ -24,5 +24,7 @@ pub(crate) mod aggregating_sink;
 pub(crate) mod batch_ends;
 pub mod batch_table;
 pub mod batches;
+#[doc(hidden)]
+pub mod bugs;
 pub mod spouts;
 pub(crate) mod sum_tables;

@@ -8,6 +8,8 @@
 //! The operators of SQL are in the crate `stormglass-sql`.
 
 pub mod basic;
+#[doc(hidden)]
+pub mod bugs;
 pub mod changes;
 pub mod event_sourcing;
 pub mod join;

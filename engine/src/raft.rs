@@ -33,6 +33,8 @@ use crate::raft::membership::MembershipHistory;
 use crate::raft::output::bug;
 use crate::raft::replica::{AppendRequest, DiskState, SnapshotChunk};
 
+#[doc(hidden)]
+pub mod bugs;
 mod election;
 mod entry;
 mod log;
@@ -292,7 +294,7 @@ impl Raft {
 
     /// See [`bug`].
     fn bug(&self, planted_bug: PlantedBug, differs: bool, out: &mut Vec<RaftOutput>) -> bool {
-        bug(self.switches, planted_bug, differs, out)
+        bug(&self.switches, planted_bug, differs, out)
     }
     /// Whether any bug is planted, in which case the invariants may not hold.
     fn has_planted_bug(&self) -> bool {

@@ -21,9 +21,11 @@ use stormglass_sim::time::Instant;
 use crate::cluster::{Cluster, Recovery};
 use crate::task::runtime::TaskRuntime;
 
-pub(crate) mod acking;
+#[doc(hidden)] // Only its `bugs` are public.
+pub mod acking;
 pub mod barriers;
-pub(crate) mod changelog;
+#[doc(hidden)] // Only its `bugs` are public.
+pub mod changelog;
 pub(crate) mod interface;
 mod no_commits;
 pub mod stateful_bolts;

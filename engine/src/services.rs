@@ -5,6 +5,8 @@
 //! [`read_retry`] repeats a read that returned damaged bytes.
 
 pub mod atomic_replace;
+#[doc(hidden)]
+pub mod bugs;
 pub(crate) mod durable_value;
 pub mod fence;
 pub mod read_retry;

@@ -8,8 +8,10 @@ use stormglass_sim::time::{Instant, Span};
 use crate::cluster::Cluster;
 use crate::message::Message;
 use crate::names::Probe;
-use crate::planted::PlantedBug;
 use crate::protocol::{Cx, WorkerImage};
+
+#[doc(hidden)]
+pub mod bugs;
 
 const MAIN: Lane = Lane(0);
 /// Timer tokens; every other token is the port of a worker to start.
@@ -79,7 +81,7 @@ impl Supervisor {
     fn on_topology_killed(&mut self, cx: &mut Cx) {
         self.is_killed = true;
         let (own_port, slots) = (cx.me().port, self.cluster.slots);
-        let kills_all = cx.bug(PlantedBug::OtherWorkersKilled);
+        let kills_all = cx.bug(bugs::OTHER_WORKERS_KILLED);
         let ports =
             if kills_all { 1..=own_port + BUG_PORT_RANGE } else { own_port + 1..=own_port + slots };
         ports.filter(|port| *port != own_port).for_each(|port| cx.kill(port));
@@ -92,7 +94,7 @@ impl Supervisor {
             return;
         }
         let is_occupied = !cx.launch(port, WorkerImage(self.cluster.clone()));
-        if is_occupied && !cx.bug(PlantedBug::SlotLeftEmpty) {
+        if is_occupied && !cx.bug(bugs::SLOT_LEFT_EMPTY) {
             self.launch_later(port, cx);
         }
     }

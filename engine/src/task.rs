@@ -13,6 +13,8 @@
 //! * `timer_tokens` encodes the purpose of each timer.
 
 pub(crate) mod bolt;
+#[doc(hidden)]
+pub mod bugs;
 pub(crate) mod emitter;
 pub(crate) mod foreign_state;
 pub(crate) mod inputs;

@@ -22,7 +22,6 @@ use crate::message::{Credit, Deployment, Message, not_to, to};
 use crate::model::ids::{Attempt, Generation, TaskId};
 use crate::names::{Probe, Site};
 use crate::observation::Observation;
-use crate::planted::PlantedBug;
 use crate::protocol::Cx;
 use crate::raft::Term;
 use crate::recovery::acking;
@@ -33,6 +32,8 @@ use crate::task::store_client::Stores;
 use crate::task::timer_tokens::{Service, Token};
 use crate::task::{foreign_state, meter, timer_tokens};
 
+#[doc(hidden)]
+pub mod bugs;
 mod coordinator_link;
 mod frames;
 mod queries;
@@ -409,7 +410,7 @@ impl Worker {
                 }
                 if is_unassigned
                     && self.generation() > Generation(0)
-                    && !cx.bug(PlantedBug::StaleTasksKept)
+                    && !cx.bug(bugs::STALE_TASKS_KEPT)
                 {
                     self.exit_as_zombie(cx);
                 }

@@ -14,6 +14,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 
 use stormglass_engine::api::topology::Topology;
+use stormglass_engine::connectors::kafka::bugs::NEWEST_RECORD_COMPACTED;
 use stormglass_engine::model::checkpoint::CompletedCheckpoint;
 use stormglass_engine::model::files::FileId;
 use stormglass_engine::model::ids::CheckpointId;
@@ -384,7 +385,7 @@ impl Run {
         }
         bugs.iter().for_each(|bug| world.enable_bug(*bug));
         if setup.published.is_some() {
-            world.count_bug_occasion(PlantedBug::NewestRecordCompacted);
+            world.count_bug_occasion(NEWEST_RECORD_COMPACTED);
         }
         if setup.count_disabled_bugs {
             world.watch_bugs();
@@ -881,9 +882,9 @@ impl Run {
     /// Returns how often each disabled planted bug was reached, if that was counted.
     fn disabled_bug_counts(&self) -> Vec<(&'static str, u64)> {
         let off =
-            |bug: &&PlantedBug| self.setup.count_disabled_bugs && !self.setup.bugs.contains(bug);
-        let count = |bug: &PlantedBug| (bug.name(), self.world.bug_occasions(*bug));
-        PlantedBug::ALL.iter().filter(off).map(count).filter(|(_, times)| *times > 0).collect()
+            |bug: &PlantedBug| self.setup.count_disabled_bugs && !self.setup.bugs.contains(bug);
+        let counts = self.world.reached_bugs().filter(|(bug, _)| off(bug));
+        counts.map(|(bug, times)| (bug.name(), times)).collect()
     }
 
     fn fault_outcomes(&self, plan: &Plan) -> Vec<FaultOutcome> {

@@ -88,7 +88,7 @@ pub trait Observation: Clone + fmt::Debug + Send + Sync + 'static {
     }
 }
 
-/// A closed set of names (probes, planted bugs, sites): an enum that can list itself.
+/// A closed set of names (probes, rare events, sites): an enum that can list itself.
 pub trait Name: Copy + fmt::Debug + Eq + Send + Sync + 'static {
     /// Every variant, each at its own index.
     const ALL: &'static [Self];
@@ -111,6 +111,19 @@ impl Name for NoName {
     }
 }
 
+/// Identity of a planted bug. The set of bugs is open: any crate can add to those of a protocol.
+pub trait BugId: Copy + fmt::Debug + Send + Sync + 'static {
+    /// Returns a number that no other bug of the protocol has. Look-ups are fastest if the low bits
+    /// differ.
+    fn id(self) -> u64;
+}
+
+impl<T: Name> BugId for T {
+    fn id(self) -> u64 {
+        self.index() as u64
+    }
+}
+
 /// The types that the processes of a cluster share.
 pub trait Protocol: 'static {
     type Message: Message;
@@ -118,7 +131,7 @@ pub trait Protocol: 'static {
     /// Rare situations that a process can report having reached.
     type Probe: Name;
     /// Defects that a test world may switch on.
-    type PlantedBug: Name;
+    type PlantedBug: BugId;
     /// Legal but rare paths that a test world may make likely.
     type RareEvent: Name;
     /// Allocation sites at which processes reserve memory.

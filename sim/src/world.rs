@@ -101,7 +101,7 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
             message_faults: vec![],
             crash_loops: vec![],
             armed_hits: vec![],
-            bugs: PlantedBugs::new::<BugOf<P>>(),
+            bugs: PlantedBugs::new(),
             rare: RareEvents::new::<RareEventOf<P>>(&RngRoot::new(seed)),
             memory: 0,
             probes: vec![0; ProbeOf::<P>::ALL.len()],
@@ -604,6 +604,12 @@ impl<P: Process, W> World<P, W> {
     /// time, a run is the same with and without the bug.
     pub fn bug_occasions(&self, bug: BugOf<P>) -> u64 {
         self.kernel.bugs.get(bug).occasions
+    }
+    /// Returns the planted bugs that were reached, each with its [`World::bug_occasions`]. The
+    /// order is deterministic, but has no meaning.
+    pub fn reached_bugs(&self) -> impl Iterator<Item = (BugOf<P>, u64)> {
+        let counts = self.kernel.bugs.iter().map(|(bug, state)| (bug, state.occasions));
+        counts.filter(|(_, occasions)| *occasions > 0)
     }
     /// Number of times that a rare event happened.
     pub fn rare_event_fired(&self, event: RareEventOf<P>) -> u64 {

@@ -21,7 +21,7 @@
 //! (`table_source`) and bolts (`operators`). `oracle` evaluates it from all rows at once but for
 //! `late` ones, and `select` over tables that do not change. Values have `types`; `expression`,
 //! `functions`, `regex` and `aggregate` calculate with them, `cast`, `decimal` and `datetime`
-//! convert them.
+//! convert them. `bugs` declares the planted bugs of the operators.
 
 use std::collections::BTreeMap;
 
@@ -36,6 +36,8 @@ use crate::syntax::{Ident, Statement};
 
 mod aggregate;
 mod binder;
+#[doc(hidden)]
+pub mod bugs;
 mod cast;
 mod catalog;
 mod datetime;

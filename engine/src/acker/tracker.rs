@@ -4,10 +4,10 @@ use alloc::vec::Vec;
 
 use super::Acker;
 use super::pending::PendingRecords;
+use crate::acker::bugs;
 use crate::model::ids::{Partition, Root, TaskId};
 use crate::observation::Observation;
 use crate::observation::acking::AckingEvent;
-use crate::planted::PlantedBug;
 use crate::task::links::Env;
 
 /// Acking state of a source task.
@@ -48,7 +48,7 @@ impl SourceTracker {
     /// Called when a record has failed. A planted bug treats an already committed record as done.
     pub(crate) fn on_record_failed(&mut self, task: TaskId, root: Root, env: &mut Env) {
         let next = [(root.partition(), root.offset() + 1)];
-        if self.is_committed(&next) && env.cx.bug(PlantedBug::CommittedNotRetried) {
+        if self.is_committed(&next) && env.cx.bug(bugs::COMMITTED_NOT_RETRIED) {
             self.pending.finish(root);
             let event = AckingEvent::Acked { task, generation: env.generation, root };
             env.cx.observe(Observation::Acking(event));
@@ -73,17 +73,14 @@ impl SourceTracker {
         let (in_flight, waiting) =
             (self.pending.in_flight_count(), self.pending.replay_queue().len());
         let mut room = cap.saturating_sub(in_flight).min(limit);
-        if room < limit && env.cx.bug(PlantedBug::PendingUnlimited) {
+        if room < limit && env.cx.bug(bugs::PENDING_UNLIMITED) {
             room = limit;
         }
         if env.cluster.medium.is_queue() {
             return (room > 0).then_some((Vec::new(), room as u32));
         }
         self.is_replaying = waiting > 0;
-        if self.is_replaying
-            && in_flight + waiting >= cap
-            && env.cx.bug(PlantedBug::CapBlocksRetries)
-        {
+        if self.is_replaying && in_flight + waiting >= cap && env.cx.bug(bugs::CAP_BLOCKS_RETRIES) {
             return None;
         }
         if self.is_replaying {

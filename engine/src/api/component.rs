@@ -225,7 +225,8 @@ pub trait BoltContext: Collector {
             key.iter().cloned().chain([Value::Int(state.slot.into()), value]).collect();
         self.emit_to(&write_stream_name(component), &values);
     }
-    /// Whether a planted bug triggers here. Only the engine's built-in bolts call this.
+    // Only for the built-in operators and SQL, see `crate::planted`.
+    #[doc(hidden)]
     fn bug(&mut self, _bug: PlantedBug) -> bool {
         false
     }

@@ -10,12 +10,12 @@ use stormglass_sim::node::{ConnId, DiskOp, DiskTicket, FileName};
 use stormglass_sim::sorted::SortedMap;
 
 use super::{MAIN, PARTIAL_DIR, Store, path_of};
+use crate::checkpoint_store::bugs;
 use crate::checkpoint_store::pipeline::PutPacket;
 use crate::message::Message;
 use crate::model::files::{FileId, Replicas};
 use crate::model::ids::Generation;
 use crate::names::Site;
-use crate::planted::PlantedBug;
 use crate::protocol::Cx;
 
 /// A file and a pipeline number, which together identify one attempt to write the file.
@@ -189,7 +189,7 @@ impl Store {
     pub(crate) fn on_write_step(&mut self, ticket: DiskTicket, succeeded: bool, cx: &mut Cx) {
         let Some((name, step)) = self.writes.tickets.remove(&ticket) else { return };
         if let DiskStep::Append(bytes) | DiskStep::AbortedAppend(bytes) = step
-            && !(step == DiskStep::AbortedAppend(bytes) && cx.bug(PlantedBug::StoreMemoryLeak))
+            && !(step == DiskStep::AbortedAppend(bytes) && cx.bug(bugs::STORE_MEMORY_LEAK))
         {
             self.writes.release(bytes, cx);
         }
@@ -208,7 +208,7 @@ impl Store {
                 self.writes.tickets.insert(rename, (name, DiskStep::Rename));
                 self.writes.tickets.insert(sync, (name, DiskStep::SyncDir));
             }
-            DiskStep::Rename => write.durable |= cx.bug(PlantedBug::FileNameNotSynced),
+            DiskStep::Rename => write.durable |= cx.bug(bugs::FILE_NAME_NOT_SYNCED),
             DiskStep::SyncDir => write.durable = true,
         }
         self.ack_upstream(name, cx);
@@ -273,7 +273,7 @@ impl Store {
         for name in self.matching_writes(|f| {
             f.downstream == Some((index, conn)) && f.downstream_replicas.is_none()
         }) {
-            match cx.bug(PlantedBug::PipelineFailureHidden) {
+            match cx.bug(bugs::PIPELINE_FAILURE_HIDDEN) {
                 true => self.on_downstream_done(name, true, Replicas::one(index), cx),
                 false => self.fail_write(name, Replicas::one(index), cx),
             }

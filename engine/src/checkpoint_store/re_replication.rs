@@ -9,11 +9,11 @@ use stormglass_sim::sorted::SortedMap;
 
 use super::Store;
 use super::pipeline_stage::WriteId;
+use crate::checkpoint_store::bugs;
 use crate::checkpoint_store::pipeline::{CopyRequest, Upload};
 use crate::message::Message;
 use crate::model::files::FileReadError;
 use crate::model::ids::Generation;
-use crate::planted::PlantedBug;
 use crate::protocol::Cx;
 
 /// Copies in progress.
@@ -42,8 +42,7 @@ impl Store {
     ) {
         let CopyRequest { file, to, generation, pipeline } = *copy;
         let is_corrupt = matches!(data, Err(FileReadError::Rotten));
-        if to == self.own_index(cx)
-            && (data.is_ok() || is_corrupt && cx.bug(PlantedBug::RotOverlooked))
+        if to == self.own_index(cx) && (data.is_ok() || is_corrupt && cx.bug(bugs::ROT_OVERLOOKED))
         {
             let done = Message::Copied { id: file.id, to, durable: true };
             return self.replies.write(requester, done, cx);

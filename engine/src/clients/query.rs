@@ -15,6 +15,7 @@ use stormglass_sim::time::{Instant, Span};
 
 use crate::api::topology::Topology;
 use crate::api::value::{self, Value};
+use crate::clients::bugs;
 use crate::cluster::Cluster;
 use crate::grouping;
 use crate::grouping::java;
@@ -24,7 +25,6 @@ use crate::model::codec::Encode;
 use crate::model::ids::{ComponentId, Generation, TaskId};
 use crate::names::Probe;
 use crate::observation::{Observation, OperationId};
-use crate::planted::PlantedBug;
 use crate::protocol::Cx;
 use crate::state::Key;
 
@@ -266,7 +266,7 @@ impl QueryClient {
                 let same_generation = |now: &Arc<Assignment>| now.generation == answer.generation;
                 let is_current = placed.as_ref().is_some_and(same_generation);
                 self.assignment = placed;
-                if is_current || cx.bug(PlantedBug::QueryUnconfirmed) {
+                if is_current || cx.bug(bugs::QUERY_UNCONFIRMED) {
                     return self.complete_query(answer, cx);
                 }
                 cx.probe(Probe::QueryOvertaken);
@@ -304,7 +304,7 @@ impl QueryClient {
         let phase = self.query.as_ref().map(|pending| &pending.phase);
         let Some(QueryPhase::Owner(question)) = phase else { return };
         let question = *question;
-        if question != number && !cx.bug(PlantedBug::LateAnswerTaken) {
+        if question != number && !cx.bug(bugs::LATE_ANSWER_TAKEN) {
             return;
         }
         let Some(row) = row else {

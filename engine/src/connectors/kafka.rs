@@ -3,6 +3,8 @@
 //! Kafka Streams does.
 
 pub mod broker;
+#[doc(hidden)]
+pub mod bugs;
 pub(crate) mod changelog_topics;
 pub mod model;
 pub(crate) mod sink_transactions;

@@ -2,6 +2,8 @@
 //! and for sinks the `publisher` and its [`sink_queue`].
 
 pub mod broker;
+#[doc(hidden)]
+pub mod bugs;
 pub mod model;
 pub(crate) mod publisher;
 pub mod sink_queue;

@@ -34,11 +34,13 @@ use crate::model::files::TransactionId;
 use crate::model::ids::{CheckpointId, Generation, TaskId};
 use crate::names::Probe;
 use crate::observation::{Observation, Resource};
-use crate::planted::{PlantedBug, RareEvent};
+use crate::planted::RareEvent;
 use crate::protocol::Cx;
 use crate::services::fence::Fence;
 use crate::services::replies::Replies;
 
+#[doc(hidden)]
+pub mod bugs;
 mod direct_writes;
 pub mod log;
 mod log_writer;
@@ -261,7 +263,7 @@ impl Receiver {
                 self.table.aggregate(writer.generation, batch, records);
             }
             &ReceiverRequest::Flush { writer: id, checkpoint } => {
-                if self.messages.is_some() && cx.bug(PlantedBug::ConfirmedBeforeDurable) {
+                if self.messages.is_some() && cx.bug(bugs::CONFIRMED_BEFORE_DURABLE) {
                     self.replies.write(conn, Message::PreCommitted { id, checkpoint }, cx);
                 } else {
                     self.table.flush(conn, id, checkpoint);
@@ -496,7 +498,7 @@ impl Receiver {
         }
         if let Some(open) = self.transactions.get_mut(id) {
             report_staged(id, checkpoint, open, cx);
-            if cx.bug(PlantedBug::VisibleBeforeComplete) {
+            if cx.bug(bugs::VISIBLE_BEFORE_COMPLETE) {
                 open.is_visible = true;
                 report_published(id, open, cx);
             }
@@ -512,7 +514,7 @@ impl Receiver {
             return;
         }
         let TransactionExpiry { checkpoint, records, started_at: began } = expired;
-        if checkpoint.is_some() || !cx.bug(PlantedBug::ExpiredUnfenced) {
+        if checkpoint.is_some() || !cx.bug(bugs::EXPIRED_UNFENCED) {
             self.transactions.fence(id, expired);
         }
         let (task, generation, age) = (id.task, id.generation, cx.wall_clock().since(began));
@@ -537,7 +539,7 @@ impl Receiver {
     fn rewrite(&mut self, cx: &mut Cx) {
         let mut frames = self.transactions.frames();
         let is_pre_commit = |frame: &Frame| matches!(frame, Frame::PreCommit { .. });
-        if frames.iter().any(is_pre_commit) && cx.bug(PlantedBug::PreCommitsCompacted) {
+        if frames.iter().any(is_pre_commit) && cx.bug(bugs::PRE_COMMITS_COMPACTED) {
             frames.retain(|frame| !is_pre_commit(frame));
         }
         frames.extend(self.table.frames());
@@ -626,10 +628,10 @@ impl Receiver {
                 self.transactions.iter_open().map(|(id, _)| id).collect();
             database.keep_only(&known);
             for id in known {
-                if cx.bug(PlantedBug::PreparedForgotten) {
+                if cx.bug(bugs::PREPARED_FORGOTTEN) {
                     database.end(id, false);
                 }
-                if cx.bug(PlantedBug::PreparedCommittedAtStart) {
+                if cx.bug(bugs::PREPARED_COMMITTED_AT_START) {
                     database.end(id, true);
                 }
             }

@@ -23,8 +23,10 @@ use crate::model::files::Replicas;
 use crate::model::ids::{Generation, TaskId};
 use crate::observation::Observation;
 use crate::observation::files::FileEvent;
-use crate::planted::PlantedBug;
 use crate::protocol::Cx;
+
+#[doc(hidden)]
+pub mod bugs;
 
 /// Token of the timer that ends a request's latency.
 const LATENCY_TIMER: u64 = 0;
@@ -238,7 +240,7 @@ impl Store {
         };
         let abandoned = objects.uploads.iter().filter(|(_, upload)| is_abandoned(upload));
         for name in abandoned.map(|(name, _)| *name).collect::<Vec<_>>() {
-            if !cx.bug(PlantedBug::AbandonedUploadKept) {
+            if !cx.bug(bugs::ABANDONED_UPLOAD_KEPT) {
                 objects.uploads.remove(&name);
                 cx.disk(MAIN, DiskOp::Remove { file: partial_path(name) });
             }

@@ -10,6 +10,7 @@ use stormglass_sim::time::Instant;
 use super::env::Env;
 use super::metadata::Metadata;
 use crate::checkpoint_store::pipeline::CopyRequest;
+use crate::coordinator::bugs;
 use crate::coordinator::file_copies::{RepairAction, ReplicationMonitor};
 use crate::message::{Message, not_to};
 use crate::model::checkpoint::CompletedCheckpoint;
@@ -18,7 +19,6 @@ use crate::model::files::{Discard, FileId, FileRef};
 use crate::names::Probe;
 use crate::observation::Observation;
 use crate::observation::files::FileEvent;
-use crate::planted::PlantedBug;
 use crate::recovery::CoordinatorRecovery;
 
 /// Bit that distinguishes the pipeline numbers of copies from those of writers.
@@ -54,7 +54,7 @@ impl Files {
                 let flawed = FileEvent::Flawed { store: store_node, checkpoint, task };
                 env.cx.observe(Observation::Files(flawed));
                 let is_replicated = env.cluster().stores.len() > 1;
-                if !is_replicated || !env.cx.bug(PlantedBug::DamagedReplicaCounts) {
+                if !is_replicated || !env.cx.bug(bugs::DAMAGED_REPLICA_COUNTS) {
                     self.replication.mark_bad_replica(*id, *store);
                 }
             }
@@ -86,7 +86,7 @@ impl Files {
         let (settings, now) = (env.cluster().store, env.cx.now());
         let mut files: Vec<FileRef> = retained_files(env.metadata()).copied().collect();
         let has_savepoints = !env.metadata().savepoints().is_empty();
-        if has_savepoints && env.cx.bug(PlantedBug::SavepointsNotMended) {
+        if has_savepoints && env.cx.bug(bugs::SAVEPOINTS_NOT_MENDED) {
             files = files_of(env.metadata().retained()).copied().collect();
         }
         for (file, action) in self.replication.schedule_repairs(

@@ -19,7 +19,8 @@ use alloc::collections::VecDeque;
 
 use stormglass_sim::time::{Instant, Span};
 
-use crate::planted::{BugSwitches, PlantedBug};
+use crate::coordinator::bugs;
+use crate::planted::PlantedBug;
 
 #[cfg(test)]
 mod tests;
@@ -120,22 +121,17 @@ impl Heartbeats {
     }
 
     /// Records a heartbeat. `second` is the sender's clock at sending, in seconds, or that of `now`
-    /// if heartbeats carry no time. It matters only to [`PlantedBug::HeartbeatBySecond`], which
-    /// drops a heartbeat with the same second as the previous one. Returns that bug if it was
-    /// reached.
-    #[must_use = "a planted bug that was reached must be counted"]
+    /// if heartbeats carry no time. It matters only to the planted bug `heartbeat-by-second`.
     pub fn on_heartbeat(
         &mut self,
         detector: &Detector,
         now: Instant,
         second: u64,
-        switches: BugSwitches,
-    ) -> Option<PlantedBug> {
+        mut bug: impl FnMut(PlantedBug) -> bool,
+    ) {
         let same_second = self.last_second.replace(second) == Some(second);
-        let bug = PlantedBug::HeartbeatBySecond;
-        let reached = (same_second && switches.reports(bug)).then_some(bug);
-        if same_second && switches.has(bug) {
-            return reached;
+        if same_second && bug(bugs::HEARTBEAT_BY_SECOND) {
+            return;
         }
         if let Detector::Phi { window, .. } = *detector {
             // A silence that caused a suspicion was an outage, not a regular interval.
@@ -145,7 +141,6 @@ impl Heartbeats {
         }
         self.last_arrival = self.last_arrival.max(now);
         self.has_heartbeat = true;
-        reached
     }
 
     fn record_interval(&mut self, interval: Span, window: usize) {

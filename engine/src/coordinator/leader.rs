@@ -20,6 +20,7 @@ use super::env::{Env, Job, MetadataLog, ResourceLink, TimerKind};
 use super::metadata::ApplyResult;
 use super::restart::{self, FailureFacts, JobFailures, RestartStrategy};
 use super::worker_pool::{WorkerPool, granted_incarnation, record_heartbeat, slot_count};
+use crate::coordinator::bugs;
 use crate::event_time::alignment::WatermarkAlignment;
 use crate::message::{Deployment, Message, not_to, to};
 use crate::model::assignment::Assignment;
@@ -29,7 +30,6 @@ use crate::model::ids::{Generation, TaskId};
 use crate::model::permit::CommitPermit;
 use crate::names::Probe;
 use crate::observation::{Observation, Suspicion};
-use crate::planted::PlantedBug;
 use crate::protocol::Cx;
 use crate::recovery;
 use crate::recovery::interface::{CoordinatorAction, CoordinatorRecovery};
@@ -97,7 +97,7 @@ impl Leader {
             // This machine's clock cannot tell how much of the delay has passed, so wait all of it.
             restart_after(delay, env);
         }
-        let forgets_failures = failures.count > 0 && env.cx.bug(PlantedBug::FailuresForgotten);
+        let forgets_failures = failures.count > 0 && env.cx.bug(bugs::FAILURES_FORGOTTEN);
         let alignment = WatermarkAlignment::default();
         (
             job,
@@ -114,7 +114,7 @@ impl Leader {
 
     /// Steps down and closes all connections, so that peers look for the next leader.
     pub(super) fn resign(mut self, env: &mut Env) {
-        if env.cx.bug(PlantedBug::DeposedCleansUp)
+        if env.cx.bug(bugs::DEPOSED_CLEANS_UP)
             && let Some(latest) = env.metadata().latest().cloned()
         {
             env.discard_files_except(Vec::new(), latest.checkpoint);
@@ -397,7 +397,7 @@ impl Leader {
                 continue;
             }
             let never_heard = silent && !slot.heartbeats.has_heartbeat();
-            if silent && !(never_heard && env.cx.bug(PlantedBug::SilentFromStart)) {
+            if silent && !(never_heard && env.cx.bug(bugs::SILENT_FROM_START)) {
                 suspects.push((*node, Suspicion::HeartbeatTimeout));
             } else if slot.is_reported_lost && slot.suspected.is_none() {
                 // A live worker registers again immediately; until then it gets no tasks.
@@ -435,7 +435,7 @@ impl Leader {
             return;
         }
         let mut slots = self.staffing.slot_facts(env);
-        if slots.iter().any(|slot| !slot.usable) && env.cx.bug(PlantedBug::DepartedStillUsed) {
+        if slots.iter().any(|slot| !slot.usable) && env.cx.bug(bugs::DEPARTED_STILL_USED) {
             slots.iter_mut().for_each(|slot| slot.usable = true);
         }
         let facts = JobFacts {
@@ -473,7 +473,7 @@ impl Leader {
         let known = env.log.metadata.failures();
         let mut now = env.cx.wall_clock();
         if let (RestartStrategy::FailureRate { .. }, Some(last)) = (strategy, known.times.last())
-            && env.cx.bug(PlantedBug::FailuresNeverExpire)
+            && env.cx.bug(bugs::FAILURES_NEVER_EXPIRE)
         {
             now = *last;
         }
@@ -560,7 +560,7 @@ impl Leader {
             resource.fenced_generation = resource.fenced_generation.max(generation);
         }
         if env.job.stage == Stage::Fencing
-            && (is_fencing_complete(env) || env.cx.bug(PlantedBug::RestoreBeforeFence))
+            && (is_fencing_complete(env) || env.cx.bug(bugs::RESTORE_BEFORE_FENCE))
         {
             self.deploy(env);
         }
@@ -607,7 +607,7 @@ impl Leader {
             return env.propose(Command::Stop { generation, checkpoint });
         }
         let is_inactive = env.metadata().active() == Some(false);
-        if !(is_inactive && env.cx.bug(PlantedBug::DeactivationForgotten)) {
+        if !(is_inactive && env.cx.bug(bugs::DEACTIVATION_FORGOTTEN)) {
             send_activation(env);
         }
         env.send_to_workers(&Message::StartSources { generation });
@@ -635,7 +635,7 @@ impl Leader {
         let (now, control) = (env.cx.now(), env.cluster().control);
         let since = env.job.deploying.values().copied().min().unwrap_or(now);
         let early = now.since(since) < control.deploy_timeout;
-        let ignores_progress = early && env.cx.bug(PlantedBug::RestoreTimesOut);
+        let ignores_progress = early && env.cx.bug(bugs::RESTORE_TIMES_OUT);
         if early && !ignores_progress {
             let remaining = control.deploy_timeout - now.since(since);
             env.set_timer(remaining, DEPLOY_TIMEOUT | u64::from(generation.0));
@@ -686,7 +686,7 @@ fn send_activation(env: &mut Env) {
 
 /// Marks the job as failed, and sets the timer for its restart.
 fn restart_after(delay: Span, env: &mut Env) {
-    let at_once = !delay.is_zero() && env.cx.bug(PlantedBug::RestartedAtOnce);
+    let at_once = !delay.is_zero() && env.cx.bug(bugs::RESTARTED_AT_ONCE);
     let delay = if at_once { Span::ZERO } else { delay };
     env.job.stage = Stage::Failed(env.cx.now() + delay);
     env.set_timer(delay, RESTART);
@@ -699,7 +699,7 @@ fn checkpoint_to_restore(env: &mut Env) -> Option<Arc<CompletedCheckpoint>> {
     let retained = env.metadata().retained().iter();
     let by_name = retained.max_by_key(|completed| completed.checkpoint.to_string()).cloned();
     let differs = by_name != latest;
-    if differs && env.cx.bug(PlantedBug::RestoredByName) { by_name } else { latest }
+    if differs && env.cx.bug(bugs::RESTORED_BY_NAME) { by_name } else { latest }
 }
 
 /// Whether older generations can no longer have an effect. Enough stores must be fenced that every

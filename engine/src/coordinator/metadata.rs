@@ -15,6 +15,7 @@ use stormglass_sim::time::Span;
 
 use super::interval::FailureHistory;
 use super::restart::JobFailures;
+use crate::coordinator::bugs;
 use crate::model::assignment::Assignment;
 use crate::model::checkpoint::{CheckpointKind, CompletedCheckpoint, InitialSavepoint};
 use crate::model::codec::{Decode, Encode};
@@ -25,7 +26,7 @@ use crate::model::files::{FileId, FileRef, Replicas, SnapshotHandle};
 use crate::model::ids::{Attempt, CheckpointId, Generation};
 use crate::model::state_transaction::{TransactionPhase, TxState};
 use crate::observation::RegisterOp;
-use crate::planted::{BugSwitches, PlantedBug};
+use crate::planted::BugSwitches;
 
 /// Result of applying a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -208,7 +209,12 @@ impl Metadata {
     }
 
     /// Applies a request, keeping at most `retained` completed checkpoints.
-    pub fn apply(&mut self, request: Request, retained: u16, switches: BugSwitches) -> ApplyResult {
+    pub fn apply(
+        &mut self,
+        request: Request,
+        retained: u16,
+        switches: &BugSwitches,
+    ) -> ApplyResult {
         let Request { client, sequence, command } = request;
         if let Some((newest, answer)) = self.sessions.get(&client).filter(|(n, _)| sequence <= *n) {
             // An older request's answer is not cached: its client no longer waits for it.
@@ -223,7 +229,7 @@ impl Metadata {
         &mut self,
         command: Command,
         retained: u16,
-        switches: BugSwitches,
+        switches: &BugSwitches,
     ) -> ApplyResult {
         match command {
             Command::Grant {
@@ -325,7 +331,7 @@ impl Metadata {
         &mut self,
         completed: CompletedCheckpoint,
         retained: u16,
-        switches: BugSwitches,
+        switches: &BugSwitches,
     ) -> ApplyResult {
         let newest = self.latest().map_or(CheckpointId(0), |latest| latest.checkpoint);
         let newest = self.savepoints.last().map_or(newest, |last| last.checkpoint.max(newest));
@@ -339,7 +345,7 @@ impl Metadata {
         if completed.kind.is_savepoint() {
             self.savepoints.push(completed.clone());
         }
-        if !completed.kind.is_savepoint() || !switches.has(PlantedBug::SavepointNotRestored) {
+        if !completed.kind.is_savepoint() || !switches.has(bugs::SAVEPOINT_NOT_RESTORED) {
             self.completed.push(completed.clone());
         }
         self.subsume(retained);
@@ -380,7 +386,7 @@ impl Metadata {
         to: TxState,
         parts: Vec<Arc<SnapshotHandle>>,
         retained: u16,
-        switches: BugSwitches,
+        switches: &BugSwitches,
     ) -> ApplyResult {
         let Some(assignment) = self.assignment.clone().filter(|_| self.is_current(generation))
         else {

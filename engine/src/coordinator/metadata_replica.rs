@@ -113,13 +113,9 @@ impl Replica {
     /// Starts reading the log.
     pub fn start(&mut self, cx: &mut Cx) {
         let watched = cx.bugs_are_watched();
-        self.switches = BugSwitches::from_fn(|bug| cx.bug_is_on(bug)).with_reports_all(watched);
+        let enabled = crate::raft::bugs::ALL.iter().copied().filter(|bug| cx.bug_is_on(*bug));
+        self.switches = BugSwitches::new(enabled).with_reports_all(watched);
         self.recovery_ticket = Some(cx.disk(MAIN, DiskOp::Read { file: self.file.clone() }));
-    }
-
-    /// Returns the planted bugs that are switched on, for code without a context.
-    pub fn switches(&self) -> BugSwitches {
-        self.switches
     }
 
     /// Returns the membership according to the local log; `None` while the log is being read.
@@ -331,7 +327,7 @@ impl Replica {
         let voters = (0..self.cluster.coordinators.len() as u16).map(ReplicaId).collect();
         let bootstrap = Membership::new(voters, Vec::new());
         let (settings, random, now) = (self.cluster.raft.protocol, cx.random(), cx.now());
-        let (switches, mut out) = (self.switches, Vec::new());
+        let (switches, mut out) = (self.switches.clone(), Vec::new());
         let raft = Raft::new(id, bootstrap, settings, durable, switches, random, now, &mut out);
         self.raft = Some(raft);
         self.outputs.extend(out);
@@ -396,7 +392,7 @@ impl Replica {
             let reached = |bug| {
                 cx.bug(bug);
             };
-            let bytes = storage::rewrite(&durable, self.switches, reached);
+            let bytes = storage::rewrite(&durable, &self.switches, reached);
             return self.rewrite_log(bytes, through, cx);
         }
         let is_first_frame = self.frames == FrameEncoder::default();

@@ -13,12 +13,12 @@ use super::detector::Heartbeats;
 use super::env::{Env, MetadataLog};
 use super::rebalance::{self, LoadMeter};
 use super::schedule::{self, Scheduler};
+use crate::coordinator::bugs;
 use crate::model::assignment::Assignment;
 use crate::model::command::GenerationEnd;
 use crate::model::ids::{Generation, TaskId};
 use crate::names::Probe;
 use crate::observation::{Observation, Suspicion};
-use crate::planted::PlantedBug;
 use crate::supervisor;
 
 /// State of all slots and supervisors, and of a pending rebalance.
@@ -245,7 +245,7 @@ impl WorkerPool {
         self.is_scale_out = true;
         let (tasks, _) = self.plan(&ready, env.log);
         let is_useless = ascending(tasks).len() <= assignment.workers.len();
-        if is_useless && !env.cx.bug(PlantedBug::SpreadInVain) {
+        if is_useless && !env.cx.bug(bugs::SPREAD_IN_VAIN) {
             self.is_scale_out = false;
             return;
         }
@@ -269,7 +269,7 @@ impl WorkerPool {
             ascending(plan.0.iter().copied()).len() <= current.workers.len()
         };
         let is_not_wider = self.is_scale_out && current.is_some_and(adds_no_worker);
-        let is_useless = is_unchanged || is_not_wider && !env.cx.bug(PlantedBug::SpreadInVain);
+        let is_useless = is_unchanged || is_not_wider && !env.cx.bug(bugs::SPREAD_IN_VAIN);
         self.rebalancing = None;
         self.is_load_rebalance &= !is_useless;
         self.is_scale_out &= !is_useless;
@@ -344,10 +344,7 @@ fn prefer_copy_holders(tasks: &mut [NodeId], current: &Assignment, ready: &[Node
 pub(super) fn record_heartbeat(heartbeats: &mut Heartbeats, sent: Instant, env: &mut Env) {
     let detector = &env.log.cluster.control.detector;
     let second = sent.nanos() / 1_000_000_000;
-    let switches = env.log.replica.switches();
-    if let Some(bug) = heartbeats.on_heartbeat(detector, env.cx.now(), second, switches) {
-        env.cx.bug(bug);
-    }
+    heartbeats.on_heartbeat(detector, env.cx.now(), second, |bug| env.cx.bug(bug));
 }
 
 /// Returns the number of workers that get tasks unless an operator sets it: all slots but the

@@ -16,6 +16,7 @@ use alloc::vec::Vec;
 use crate::api::time::{BEGINNING, END};
 use crate::api::topology::{Component, ComponentKind, Topology};
 use crate::api::value::Value;
+use crate::event_time::bugs;
 use crate::model::ids::TaskId;
 use crate::planted::PlantedBug;
 
@@ -185,12 +186,12 @@ impl WatermarkValve {
             (input.first_task.0..).take(input.channels.len()).any(|task| task == from.0)
         };
         let Some(input) = self.inputs.iter_mut().find(has_sender) else { return (None, None) };
-        if event != WatermarkEvent::Idle || !bug(PlantedBug::IdleHoldsBack) {
+        if event != WatermarkEvent::Idle || !bug(bugs::IDLE_HOLDS_BACK) {
             input.on_event(usize::from(from.0 - input.first_task.0), event);
         }
         let mut next = combined_watermark(self.statuses());
         let fastest = self.inputs.iter().map(|of| of.watermark).max().unwrap_or(next);
-        if fastest > next && bug(PlantedBug::WatermarkOfFastest) {
+        if fastest > next && bug(bugs::WATERMARK_OF_FASTEST) {
             next = fastest;
         }
         self.watermark = self.watermark.max(next);

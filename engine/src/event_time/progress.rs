@@ -11,6 +11,7 @@ use alloc::vec::Vec;
 use stormglass_sim::time::Span;
 
 use crate::api::time::{BEGINNING, END, WatermarkStrategy};
+use crate::event_time::bugs;
 use crate::event_time::clock::{WatermarkEvent, all_idle, combined_watermark};
 use crate::model::codec::{Decode, Encode};
 use crate::model::ids::{Partition, Root};
@@ -142,7 +143,7 @@ impl SourceProgress {
         mut bug: impl FnMut(PlantedBug) -> bool,
     ) -> [Option<WatermarkEvent>; 2] {
         let mut disorder = strategy.disorder.as_millis();
-        if disorder > 0 && bug(PlantedBug::DisorderIgnored) {
+        if disorder > 0 && bug(bugs::DISORDER_IGNORED) {
             disorder = 0;
         }
         let all = self.partitions.iter().map(|of| (of.watermark(disorder), of.is_idle));

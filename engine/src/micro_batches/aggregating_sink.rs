@@ -11,12 +11,12 @@ use alloc::vec::Vec;
 use crate::api::value::Value;
 use crate::connectors::receiver::log::SinkOutput;
 use crate::message::{Data, ReceiverRequest};
+use crate::micro_batches::bugs;
 use crate::micro_batches::spouts::SpoutKind;
 use crate::model::checkpoint::Barrier;
 use crate::model::files::TransactionId;
 use crate::model::ids::{CheckpointId, Txid};
 use crate::model::sums::{BatchUpdate, Sum};
-use crate::planted::PlantedBug;
 use crate::task::links::Env;
 
 /// The sums of a batch, by the fingerprint of a key.
@@ -56,8 +56,7 @@ impl Sums {
             add(&mut self.written, key, sum);
         }
         let settings = env.cluster.recovery.micro_batches().copied().unwrap_or_default();
-        let renumbered =
-            settings.spout == SpoutKind::Plain || env.cx.bug(PlantedBug::BatchRenumbered);
+        let renumbered = settings.spout == SpoutKind::Plain || env.cx.bug(bugs::BATCH_RENUMBERED);
         let batch = match renumbered {
             true => barrier.checkpoint.0,
             false => barrier.base.map_or(0, |before| before.0) + 1,

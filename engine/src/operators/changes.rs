@@ -42,7 +42,7 @@ use crate::api::stream::Declarer;
 use crate::api::tuple::Tuple;
 use crate::api::value::Value;
 use crate::operators::basic::{declare_stream, owned_names, project};
-use crate::planted::PlantedBug;
+use crate::operators::bugs;
 
 #[cfg(test)]
 mod tests;
@@ -107,7 +107,7 @@ impl Bolt for ToRetract {
     fn execute(&mut self, tuple: &Tuple<'_>, cx: &mut dyn BoltContext) -> Outcome {
         let (key, row) = (project(tuple, &self.keys)?, project(tuple, &self.fields)?);
         let is_tombstone = row.iter().all(|value| *value == Value::Null);
-        if is_tombstone && cx.bug(PlantedBug::TombstoneIgnored) {
+        if is_tombstone && cx.bug(bugs::TOMBSTONE_IGNORED) {
             return Ok(());
         }
         let new = if is_tombstone { Value::Null } else { Value::List(Arc::new(row)) };

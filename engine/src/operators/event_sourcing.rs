@@ -40,7 +40,7 @@ use crate::api::stream::Declarer;
 use crate::api::tuple::Tuple;
 use crate::api::value::Value;
 use crate::operators::basic::{declare_stream, owned_names, project};
-use crate::planted::PlantedBug;
+use crate::operators::bugs;
 
 #[cfg(test)]
 mod tests;
@@ -115,7 +115,7 @@ impl Bolt for EventSourced {
         cx.emit(&[&key[..], core::slice::from_ref(&state)].concat());
         if JOURNAL.get(cx).len() >= self.snapshot_every {
             cx.put(SNAPSHOT, Value::List(Arc::new(Vec::from([sequence.into(), state]))));
-            if !cx.bug(PlantedBug::EventsAppliedTwice) {
+            if !cx.bug(bugs::EVENTS_APPLIED_TWICE) {
                 JOURNAL.clear(cx);
             }
         }

@@ -11,7 +11,7 @@ use stormglass_sim::hash::Mixer;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
-use crate::planted::PlantedBug;
+use crate::raft::bugs;
 use crate::raft::entry::EntryBody;
 use crate::raft::message::MessageKind;
 use crate::raft::output::{RaftOutput, RaftPoint};
@@ -55,7 +55,7 @@ impl Raft {
         self.disk.dirty = true;
         self.drop_deferred();
         self.discard_incoming();
-        if !self.bug(PlantedBug::RaftVoteKept, self.vote.is_some(), out) {
+        if !self.bug(bugs::RAFT_VOTE_KEPT, self.vote.is_some(), out) {
             self.vote = None;
         }
     }
@@ -116,7 +116,7 @@ impl Raft {
         self.electorate = self.membership.clone();
         let (committed_index, committed) = self.memberships.at(self.commit);
         let has_pending_change = transfer && *committed_index != self.membership_index;
-        if self.bug(PlantedBug::RaftTransferUnchecked, has_pending_change, out) {
+        if self.bug(bugs::RAFT_TRANSFER_UNCHECKED, has_pending_change, out) {
             self.electorate = committed.clone();
         }
         self.defer_own_vote(out);
@@ -131,7 +131,7 @@ impl Raft {
     /// Sends a message that reveals this replica's vote, once the vote is durable.
     fn send_vote(&mut self, to: ReplicaId, kind: MessageKind, out: &mut Vec<RaftOutput>) {
         self.write_hard_state(out);
-        if self.bug(PlantedBug::RaftVoteNotSynced, !self.is_hard_state_durable(), out) {
+        if self.bug(bugs::RAFT_VOTE_NOT_SYNCED, !self.is_hard_state_durable(), out) {
             return self.send(to, kind, out);
         }
         self.reply(to, kind, out);
@@ -141,7 +141,7 @@ impl Raft {
     /// (3.6.1): the later last term, or the same and the longer log.
     fn is_up_to_date(&self, last: Index, last_term: Term, out: &mut Vec<RaftOutput>) -> bool {
         let up_to_date = (last_term, last) >= (self.log.last_term(), self.log.last());
-        up_to_date || self.bug(PlantedBug::RaftVoteUnchecked, true, out)
+        up_to_date || self.bug(bugs::RAFT_VOTE_UNCHECKED, true, out)
     }
 
     pub(super) fn on_pre_vote(

@@ -31,7 +31,7 @@ pub(super) fn majority(voters: usize) -> usize {
     voters / 2 + 1
 }
 
-/// Returns the wrong quorum size that [`PlantedBug::RaftQuorumEven`] uses.
+/// Returns the wrong quorum size that the planted bug `raft-quorum-even` uses.
 pub(super) fn half(voters: usize) -> usize {
     voters.div_ceil(2)
 }

@@ -172,7 +172,7 @@ pub enum RaftPoint {
 /// behavior at this site. In that case the site is counted if the bug is planted or all sites are
 /// counted.
 pub(super) fn bug(
-    switches: BugSwitches,
+    switches: &BugSwitches,
     bug: PlantedBug,
     differs: bool,
     out: &mut Vec<RaftOutput>,

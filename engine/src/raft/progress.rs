@@ -10,7 +10,8 @@ use alloc::vec::Vec;
 
 use stormglass_sim::time::Instant;
 
-use crate::planted::{BugSwitches, PlantedBug};
+use crate::planted::BugSwitches;
+use crate::raft::bugs;
 use crate::raft::entry::RaftSnapshot;
 use crate::raft::output::{RaftOutput, bug};
 use crate::raft::types::Index;
@@ -131,12 +132,12 @@ impl Progress {
 
 /// Switches a follower to another replication state and clears its in-flight window.
 pub(super) fn reset_progress(
-    switches: BugSwitches,
+    switches: &BugSwitches,
     progress: &mut Progress,
     state: ProgressState,
     out: &mut Vec<RaftOutput>,
 ) {
-    let leaks = bug(switches, PlantedBug::RaftInflightLeak, progress.inflight.bytes > 0, out);
+    let leaks = bug(switches, bugs::RAFT_INFLIGHT_LEAK, progress.inflight.bytes > 0, out);
     progress.state = state;
     progress.inflight.messages.clear();
     if !leaks {

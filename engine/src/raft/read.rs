@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 
 use stormglass_sim::time::{Instant, Span};
 
-use crate::planted::PlantedBug;
+use crate::raft::bugs;
 use crate::raft::message::MessageKind;
 use crate::raft::output::{RaftOutput, bug};
 use crate::raft::replica::{PendingRead, Raft};
@@ -33,9 +33,8 @@ impl Raft {
             return Err(RaftRefusal::NotLeader(self.leader));
         }
         let is_unready = !self.is_ready_leader();
-        let can_serve = !is_unready || self.bug(PlantedBug::RaftReadBeforeOwnTerm, true, out);
+        let can_serve = !is_unready || self.bug(bugs::RAFT_READ_BEFORE_OWN_TERM, true, out);
         let commit = self.commit;
-        let switches = self.switches;
         let confirmed = can_serve && self.can_read_locally(now, out);
         let Some(leading) = &mut self.leader_state else { return Ok(()) };
         if confirmed {
@@ -45,7 +44,7 @@ impl Raft {
             return Ok(());
         }
         let is_pending = leading.reads.iter().any(|read| read.request == request);
-        if bug(switches, PlantedBug::RaftReadRetry, is_pending, out) {
+        if bug(&self.switches, bugs::RAFT_READ_RETRY, is_pending, out) {
             return Ok(());
         }
         leading.reads.retain(|read| read.request != request);
@@ -62,7 +61,7 @@ impl Raft {
     /// Whether this leader can serve a read without a heartbeat round.
     fn can_read_locally(&self, now: Instant, out: &mut Vec<RaftOutput>) -> bool {
         let alone = self.membership.voters == [self.id] && !self.membership.is_joint();
-        self.holds_lease(now, out) || self.bug(PlantedBug::RaftReadWithoutQuorum, !alone, out)
+        self.holds_lease(now, out) || self.bug(bugs::RAFT_READ_WITHOUT_QUORUM, !alone, out)
     }
 
     /// "Once the leader's heartbeats were acknowledged by a majority of the cluster, the leader
@@ -78,11 +77,11 @@ impl Raft {
         let holds = |lease: Span| now.since(start) < lease;
         // After a TimeoutNow, another replica may become leader at any time.
         if (leading.transfer.is_some() || leading.sent_timeout_now)
-            && !self.bug(PlantedBug::RaftLeaseOutlivesTransfer, holds(lease), out)
+            && !self.bug(bugs::RAFT_LEASE_OUTLIVES_TRANSFER, holds(lease), out)
         {
             return false;
         }
-        holds(lease) || self.bug(PlantedBug::RaftLeaseUnbounded, holds(min_timeout), out)
+        holds(lease) || self.bug(bugs::RAFT_LEASE_UNBOUNDED, holds(min_timeout), out)
     }
 
     /// Starts the reads that waited for the leader to commit an entry of its term, after which it
@@ -115,15 +114,14 @@ impl Raft {
 
     /// Sends every follower a heartbeat with a new round number.
     pub(super) fn begin_round(&mut self, now: Instant, out: &mut Vec<RaftOutput>) {
-        let (commit, switches) = (self.commit, self.switches);
+        let (commit, switches) = (self.commit, &self.switches);
         let Some(leading) = &mut self.leader_state else { return };
         leading.round += 1;
         let round = leading.round;
         leading.pending_rounds.push_back((round, now));
         // A follower's unmatched entries may be from another leader, so it must not commit them.
         let commit_for = |matched: Index, out: &mut Vec<RaftOutput>| {
-            let ignores_match =
-                bug(switches, PlantedBug::RaftCommitUnmatched, matched < commit, out);
+            let ignores_match = bug(switches, bugs::RAFT_COMMIT_UNMATCHED, matched < commit, out);
             if ignores_match { commit } else { commit.min(matched) }
         };
         let heartbeat = |(id, progress): (&ReplicaId, &super::progress::Progress)| {

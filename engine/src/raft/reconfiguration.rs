@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use stormglass_sim::time::Instant;
 
-use crate::planted::PlantedBug;
+use crate::raft::bugs;
 use crate::raft::entry::EntryBody;
 use crate::raft::membership::{Membership, half, majority};
 use crate::raft::output::{RaftOutput, RaftPoint};
@@ -22,9 +22,9 @@ impl Raft {
         out: &mut Vec<RaftOutput>,
     ) -> Option<T> {
         let correct = membership.quorum_value(&value_of, majority);
-        if self.switches.reports(PlantedBug::RaftQuorumEven) {
+        if self.switches.reports(bugs::RAFT_QUORUM_EVEN) {
             let wrong = membership.quorum_value(&value_of, half);
-            if self.bug(PlantedBug::RaftQuorumEven, wrong != correct, out) {
+            if self.bug(bugs::RAFT_QUORUM_EVEN, wrong != correct, out) {
                 return wrong;
             }
         }
@@ -42,7 +42,7 @@ impl Raft {
     pub(super) fn reconfigure(&mut self, now: Instant, out: &mut Vec<RaftOutput>) {
         let (mut index, mut newest) = self.memberships.newest().clone();
         let (committed_index, committed) = self.memberships.at(self.commit);
-        if self.bug(PlantedBug::RaftMembershipLate, *committed_index != index, out) {
+        if self.bug(bugs::RAFT_MEMBERSHIP_LATE, *committed_index != index, out) {
             (index, newest) = (*committed_index, committed.clone());
         }
         if self.membership_index == index && self.membership == newest {
@@ -93,7 +93,7 @@ impl Raft {
         }
         let (at, newest) = self.memberships.newest().clone();
         let pending = at > self.commit || newest.is_joint() || !self.is_ready_leader();
-        if pending && !self.bug(PlantedBug::RaftMembershipUnguarded, true, out) {
+        if pending && !self.bug(bugs::RAFT_MEMBERSHIP_UNGUARDED, true, out) {
             return Err(RaftRefusal::ChangePending);
         }
         if next.voters != newest.voters {
@@ -124,6 +124,6 @@ impl Raft {
     pub(super) fn has_pending_change(&self, out: &mut Vec<RaftOutput>) -> bool {
         let (at, newest) = self.memberships.newest();
         let is_pending = *at > self.commit || newest.is_joint();
-        is_pending && !self.bug(PlantedBug::RaftTransferUnchecked, true, out)
+        is_pending && !self.bug(bugs::RAFT_TRANSFER_UNCHECKED, true, out)
     }
 }

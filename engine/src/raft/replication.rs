@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use stormglass_sim::time::Instant;
 
-use crate::planted::PlantedBug;
+use crate::raft::bugs;
 use crate::raft::entry::{Entry, EntryBody, fingerprint};
 use crate::raft::message::MessageKind;
 use crate::raft::output::{RaftOutput, RaftPoint, RaftWrite};
@@ -169,7 +169,7 @@ impl Raft {
         self.merge_entries(entries, now, out);
         self.commit_to(commit.min(matched), now, out);
         let is_unsynced = !self.is_log_durable(matched);
-        if self.bug(PlantedBug::RaftAckBeforeSync, is_unsynced, out) {
+        if self.bug(bugs::RAFT_ACK_BEFORE_SYNC, is_unsynced, out) {
             return self.send(from, MessageKind::AppendReply { matched }, out);
         }
         self.send_when_durable(matched, from, MessageKind::AppendReply { matched }, out);
@@ -185,7 +185,7 @@ impl Raft {
             .take_while(|entry| self.log.term_at(entry.index) == Some(entry.term))
             .count();
         let would_truncate = matching == entries.len() && self.log.last() > last;
-        if !self.bug(PlantedBug::RaftTruncateAlways, would_truncate, out) {
+        if !self.bug(bugs::RAFT_TRUNCATE_ALWAYS, would_truncate, out) {
             entries.drain(..matching);
         }
         let Some(first) = entries.first().map(|entry| entry.index) else { return };
@@ -232,9 +232,9 @@ impl Raft {
     /// counting replicas" (3.6.2).
     pub(super) fn advance_commit(&mut self, now: Instant, out: &mut Vec<RaftOutput>) {
         let Some(mut index) = self.quorum_index(self.disk.durable_index(), out) else { return };
-        if self.switches.reports(PlantedBug::RaftSelfAck) {
+        if self.switches.reports(bugs::RAFT_SELF_ACK) {
             let unsynced_index = self.quorum_index(self.log.last(), out).unwrap_or(index);
-            if self.bug(PlantedBug::RaftSelfAck, unsynced_index > index.max(self.commit), out) {
+            if self.bug(bugs::RAFT_SELF_ACK, unsynced_index > index.max(self.commit), out) {
                 index = unsynced_index;
             }
         }
@@ -242,7 +242,7 @@ impl Raft {
             return;
         }
         let is_own_term = self.log.term_at(index) == Some(self.term);
-        if !is_own_term && !self.bug(PlantedBug::RaftCommitByCounting, true, out) {
+        if !is_own_term && !self.bug(bugs::RAFT_COMMIT_BY_COUNTING, true, out) {
             return;
         }
         self.commit_to(index, now, out);
@@ -300,7 +300,7 @@ impl Raft {
             ProgressState::Replicate => {}
             ProgressState::Probe { .. } | ProgressState::Snapshot(_) => {
                 progress.next = progress.matched.next();
-                reset_progress(self.switches, progress, ProgressState::Replicate, out);
+                reset_progress(&self.switches, progress, ProgressState::Replicate, out);
             }
         }
         if has_advanced {
@@ -335,7 +335,7 @@ impl Raft {
         let (possible_match, _) =
             self.log.last_possible_match(hint.min(Index(prev.0 - 1)), hint_term);
         progress.next = possible_match.max(progress.matched).next();
-        reset_progress(self.switches, progress, ProgressState::Probe { waiting: false }, out);
+        reset_progress(&self.switches, progress, ProgressState::Probe { waiting: false }, out);
         self.replicate(from, out);
     }
 

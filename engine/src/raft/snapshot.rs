@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use stormglass_sim::time::Instant;
 
-use crate::planted::PlantedBug;
+use crate::raft::bugs;
 use crate::raft::entry::RaftSnapshot;
 use crate::raft::log::Log;
 use crate::raft::membership::{Membership, MembershipHistory};
@@ -45,7 +45,7 @@ impl Raft {
         let Some(snapshot) = self.log.snapshot().cloned() else { return };
         out.push(RaftOutput::Point(RaftPoint::SnapshotSent { to, index: snapshot.index }));
         let sending = OutgoingSnapshot { snapshot, acked: 0, sent: 0, has_sent: false };
-        reset_progress(self.switches, progress, ProgressState::Snapshot(sending), out);
+        reset_progress(&self.switches, progress, ProgressState::Snapshot(sending), out);
         self.send_chunks(to, out);
     }
 
@@ -96,7 +96,7 @@ impl Raft {
         let SnapshotChunk { index, offset, total, .. } = chunk;
         let is_covered = self.log.term_at(index) == Some(chunk.term) || index <= self.log.base();
         let would_drop_tail = is_covered && index > self.commit && index < self.log.last();
-        if is_covered && !self.bug(PlantedBug::RaftSnapshotDropsTail, would_drop_tail, out) {
+        if is_covered && !self.bug(bugs::RAFT_SNAPSHOT_DROPS_TAIL, would_drop_tail, out) {
             // The log already covers the snapshot and may extend past it. The follower must "retain
             // log entries following it" (figure 5.3).
             let matched = index.max(self.log.base());

@@ -18,6 +18,7 @@ use core::fmt;
 use crate::model::codec::{Decode, Encode, Reader};
 use crate::model::frame::{FrameEncoder, read_frame};
 use crate::planted::{BugSwitches, PlantedBug};
+use crate::raft::bugs;
 use crate::raft::entry::{Entry, RaftDurableState};
 use crate::raft::output::RaftWrite;
 use crate::raft::types::Term;
@@ -51,12 +52,12 @@ impl FrameEncoder {
 /// planted bug is reached.
 pub fn rewrite(
     durable: &RaftDurableState,
-    switches: BugSwitches,
+    switches: &BugSwitches,
     mut on_bug: impl FnMut(PlantedBug),
 ) -> Vec<u8> {
     let RaftDurableState { mut term, mut vote, .. } = *durable;
     let fresh = (Term(1).min(term), None);
-    let bug = PlantedBug::RaftVoteLostOnCompaction;
+    let bug = bugs::RAFT_VOTE_LOST_ON_COMPACTION;
     if switches.reports(bug) && (term, vote) != fresh {
         on_bug(bug);
         (term, vote) = if switches.has(bug) { fresh } else { (term, vote) };

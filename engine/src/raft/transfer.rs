@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use stormglass_sim::time::Instant;
 
-use crate::planted::PlantedBug;
+use crate::raft::bugs;
 use crate::raft::message::MessageKind;
 use crate::raft::output::{RaftOutput, RaftPoint, bug};
 use crate::raft::replica::{Raft, Transfer};
@@ -60,7 +60,7 @@ impl Raft {
         let Some(expired) = leading.transfer.take_if(|transfer| now >= transfer.deadline) else {
             return;
         };
-        if bug(self.switches, PlantedBug::RaftTransferNeverEnds, true, out) {
+        if bug(&self.switches, bugs::RAFT_TRANSFER_NEVER_ENDS, true, out) {
             leading.transfer = Some(Transfer { deadline: Instant::FAR, ..expired });
         }
     }

@@ -11,7 +11,6 @@ use crate::message::acking::{Ack, Offsets, OffsetsRequest};
 use crate::message::fetch::Records;
 use crate::message::{Data, Deployment, Message, not_to};
 use crate::model::ids::{CheckpointId, Partition, Root, TaskId};
-use crate::planted::PlantedBug;
 use crate::recovery::interface::{TaskRecovery, Woken};
 use crate::state::snapshot::Snapshot;
 use crate::task::links::{Env, Failed};
@@ -19,6 +18,9 @@ use crate::task::restore::FileDownload;
 use crate::task::runtime::{RestoreStage, Role, TaskRuntime};
 use crate::task::timer_tokens;
 use crate::task::timer_tokens::Token;
+
+#[doc(hidden)]
+pub mod bugs;
 
 /// Acking and transaction state of one task.
 #[derive(Clone, Debug)]
@@ -76,7 +78,7 @@ impl AckingTask {
             let mut positions: Vec<Root> =
                 source.initial_positions(env).into_iter().map(committed_or).collect();
             for next in positions.iter_mut().filter(|next| next.offset() > 0) {
-                if !env.cluster.recovery.tracks_tuples() && env.cx.bug(PlantedBug::CommitOffByOne) {
+                if !env.cluster.recovery.tracks_tuples() && env.cx.bug(bugs::COMMIT_OFF_BY_ONE) {
                     *next = Root::new(next.partition(), next.offset() - 1);
                 }
             }
@@ -251,7 +253,7 @@ impl TaskRecovery for AckingTask {
         };
         let mut positions = source.next_offsets_after(records);
         let emits_early =
-            positions != source.next_offsets() && env.cx.bug(PlantedBug::EmittedBeforeCommit);
+            positions != source.next_offsets() && env.cx.bug(bugs::EMITTED_BEFORE_COMMIT);
         if emits_early {
             positions = source.next_offsets();
         }
@@ -281,7 +283,7 @@ impl TaskRecovery for AckingTask {
 /// Requests a source's start offsets from the broker.
 fn request_start_offsets(task: TaskId, env: &mut Env) {
     let window = env.cluster.recovery.replay_window();
-    let request = match window.is_zero() || env.cx.bug(PlantedBug::WindowNotReplayed) {
+    let request = match window.is_zero() || env.cx.bug(bugs::WINDOW_NOT_REPLAYED) {
         true => OffsetsRequest::Committed,
         false => OffsetsRequest::Before(window),
     };
@@ -311,7 +313,7 @@ fn commit_offsets(body: &TaskRuntime, env: &mut Env) {
     let (task, lane, generation) = (body.id, env.lane(body.id), env.generation);
     env.cx.set_timer(lane, acking.commit_interval, timer_tokens::commit(task, generation));
     let (mut positions, read) = (tracker.pending.positions(), source.next_offsets());
-    if positions != read && env.cx.bug(PlantedBug::OffsetsAheadOfAcks) {
+    if positions != read && env.cx.bug(bugs::OFFSETS_AHEAD_OF_ACKS) {
         positions = read;
     }
     if !tracker.is_committed(&positions) && env.is_running {
@@ -339,5 +341,5 @@ fn on_acks(acks: &[Ack], body: &mut TaskRuntime, env: &mut Env) {
 /// is Storm's: it delivered the tick to each task, and each delivery rotated the timeouts of all
 /// tasks.
 pub(crate) fn rotations_per_tick(sources: usize, env: &mut Env) -> usize {
-    if sources > 1 && env.cx.bug(PlantedBug::TickPerTask) { sources } else { 1 }
+    if sources > 1 && env.cx.bug(bugs::TICK_PER_TASK) { sources } else { 1 }
 }

@@ -25,7 +25,6 @@ use crate::model::ids::Root;
 use crate::names::Site;
 use crate::observation::Observation;
 use crate::observation::acking::AckingEvent;
-use crate::planted::PlantedBug;
 use crate::recovery::interface::{TaskRecovery, Woken};
 use crate::state::backend::Backend;
 use crate::state::snapshot::Snapshot;
@@ -34,6 +33,8 @@ use crate::task::runtime::{RestoreStage, Role, TaskRuntime};
 use crate::task::timer_tokens;
 use crate::task::timer_tokens::Token;
 
+#[doc(hidden)]
+pub mod bugs;
 mod local;
 
 use local::LocalChangelog;
@@ -202,8 +203,7 @@ impl TaskRecovery for ChangelogTask {
         let retained =
             body.progress.as_ref().filter(|_| can_reuse_state && !dirty).map(|progress| {
                 let (consumed, received) = (progress.consumed.batches, progress.next_batch);
-                let skips_prefetched =
-                    received > consumed && env.cx.bug(PlantedBug::PrefetchedConsumed);
+                let skips_prefetched = received > consumed && env.cx.bug(bugs::PREFETCHED_CONSUMED);
                 RetainedTaskState {
                     incarnation: progress.incarnation,
                     transactions: progress.transactions,
@@ -292,7 +292,7 @@ fn restore_state(durable: u64, state: &TopicState, body: &mut TaskRuntime, env: 
         Role::Bolt(bolt) => {
             let mut snapshot = state.snapshot.clone();
             if let [all_but_last @ .., _] = &state.snapshot.groups[..]
-                && env.cx.bug(PlantedBug::RestoreCutShort)
+                && env.cx.bug(bugs::RESTORE_CUT_SHORT)
             {
                 snapshot.groups = all_but_last.into();
             }
@@ -368,7 +368,7 @@ fn commit(body: &mut TaskRuntime, env: &mut Env) {
         }
     }
     let has_consumed = progress.consumed != progress.committed.0;
-    let offset = match has_consumed && env.cx.bug(PlantedBug::PositionBehindState) {
+    let offset = match has_consumed && env.cx.bug(bugs::POSITION_BEHIND_STATE) {
         true => progress.committed.0,
         false => progress.consumed,
     };
@@ -385,7 +385,7 @@ fn commit(body: &mut TaskRuntime, env: &mut Env) {
         key_weight,
     });
     progress.transactions += 1;
-    if progress.local.is_some() && env.cx.bug(PlantedBug::UncommittedKept) {
+    if progress.local.is_some() && env.cx.bug(bugs::UNCOMMITTED_KEPT) {
         append_local(progress, &transaction, env);
     }
     progress.unconfirmed.push_back(transaction.clone());

@@ -5,5 +5,7 @@
 //! `recovery::acking`.
 
 pub mod bolt_commit;
+#[doc(hidden)]
+pub mod bugs;
 pub mod checkpoint_spout;
 pub(crate) mod coordinator;

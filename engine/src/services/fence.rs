@@ -6,8 +6,8 @@ use crate::message::Message;
 use crate::model::ids::{Generation, TaskId};
 use crate::names::Probe;
 use crate::observation::{Observation, Resource};
-use crate::planted::PlantedBug;
 use crate::protocol::Cx;
+use crate::services::bugs;
 
 /// The newest generation that a resource knows.
 #[derive(Clone, Copy, Debug)]
@@ -54,7 +54,7 @@ impl Fence {
             cx.close(conn);
             return false;
         }
-        if generation >= self.newest || cx.bug(PlantedBug::ZombieAccepted) {
+        if generation >= self.newest || cx.bug(bugs::ZOMBIE_ACCEPTED) {
             cx.observe(Observation::Accepted { resource, generation, task });
             return true;
         }

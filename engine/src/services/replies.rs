@@ -9,8 +9,8 @@ use stormglass_sim::node::{ConnId, Event, WriteError};
 use stormglass_sim::sorted::SortedMap;
 
 use crate::message::Message;
-use crate::planted::PlantedBug;
 use crate::protocol::Cx;
+use crate::services::bugs;
 
 /// Queued messages, by connection.
 #[derive(Clone, Debug, Default)]
@@ -23,7 +23,7 @@ impl Replies {
             return waiting.push_back(message);
         }
         if let Err(WriteError::Full(message)) = cx.write(conn, message)
-            && !cx.bug(PlantedBug::AnswerDropped)
+            && !cx.bug(bugs::ANSWER_DROPPED)
         {
             self.0.entry(conn).or_default().push_back(message);
         }

@@ -17,7 +17,6 @@ use crate::message::Data;
 use crate::message::table::LookUpAnswer;
 use crate::model::ids::{Child, KeyGroup, Root, TaskId, Tree};
 use crate::observation::Observation;
-use crate::planted::PlantedBug;
 use crate::state::{Key, KeyedState};
 use crate::task::emitter::Emitter;
 use crate::task::foreign_state::ForeignReads;
@@ -25,7 +24,7 @@ use crate::task::inputs::Inputs;
 use crate::task::links::{Env, Failed};
 use crate::task::outbox::Outbox;
 use crate::task::states::States;
-use crate::task::timer_tokens;
+use crate::task::{bugs, timer_tokens};
 
 /// Runtime state of a bolt task.
 #[derive(Clone, Debug)]
@@ -218,7 +217,7 @@ fn on_time_mark(
     let (now, status) = clock.on_event(from, mark, |bug| cx.env.cx.bug(bug));
     cx.store_clock(clock);
     if let Some(now) = now {
-        let forwards_first = cx.env.cx.bug(PlantedBug::WatermarkOvertakesResults);
+        let forwards_first = cx.env.cx.bug(bugs::WATERMARK_OVERTAKES_RESULTS);
         if forwards_first {
             cx.emit_mark(WatermarkEvent::Watermark(now));
         }

@@ -29,6 +29,7 @@ use crate::operators::window::LATE;
 use crate::planted::PlantedBug;
 use crate::state::operator::OperatorState;
 use crate::state::{Key, KeyedState};
+use crate::task::bugs;
 
 /// Context in which a task executes its inputs, one at a time.
 pub(crate) struct Emitter<'a, 'b, 'c> {
@@ -197,7 +198,7 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
         if verdict.is_some() {
             return self.fail_tuple(head, edges);
         }
-        if self.env.cx.bug(PlantedBug::AckedOnReturn) {
+        if self.env.cx.bug(bugs::ACKED_ON_RETURN) {
             self.outbox.ack(head, Some(edges));
         }
         self.outbox
@@ -207,7 +208,7 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
 
     /// Reports a tuple that the bolt has failed to the acker.
     fn fail_tuple(&mut self, head: &Head, edges: u64) {
-        let acks = self.env.cx.bug(PlantedBug::FailTakenForAck);
+        let acks = self.env.cx.bug(bugs::FAIL_TAKEN_FOR_ACK);
         self.outbox.ack(head, Some(edges).filter(|_| acks));
     }
 
@@ -244,11 +245,11 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
     /// Pops the next event-time timer that is due at `now`, and makes its key current.
     pub(crate) fn next_event_timer(&mut self, now: i64) -> Option<(i64, Key)> {
         self.count_timer();
-        let too_late = self.env.cx.bug(PlantedBug::TimerTooLate);
+        let too_late = self.env.cx.bug(bugs::TIMER_TOO_LATE);
         let until = if too_late { now - 1 } else { now };
         let timer = self.keyed.as_mut()?.pop_timer(TimeDomain::Event, until);
         if let (Some((at, _)), Some(keyed)) = (&timer, &mut self.keyed)
-            && self.env.cx.bug(PlantedBug::CalledTimerKept)
+            && self.env.cx.bug(bugs::CALLED_TIMER_KEPT)
         {
             keyed.keep_timer(*at);
         }
@@ -271,7 +272,7 @@ impl<'a, 'b, 'c> Emitter<'a, 'b, 'c> {
 
     /// Updates the watermark from `clock`, and stores the clock in operator state.
     pub(crate) fn store_clock(&mut self, clock: &WatermarkValve) {
-        if self.watermark == clock.watermark() || !self.env.cx.bug(PlantedBug::StaleWatermarkSeen) {
+        if self.watermark == clock.watermark() || !self.env.cx.bug(bugs::STALE_WATERMARK_SEEN) {
             self.watermark = clock.watermark();
         }
         if let (Some(operator), Some(slot)) =
@@ -550,14 +551,14 @@ impl BoltContext for Emitter<'_, '_, '_> {
     }
     fn horizon(&mut self, ttl: Ttl) -> i64 {
         let now = self.stamp();
-        match self.env.cx.bug(PlantedBug::TtlIgnored) {
+        match self.env.cx.bug(bugs::TTL_IGNORED) {
             true => i64::MIN,
             false => now.saturating_sub_unsigned(ttl.after.as_nanos()),
         }
     }
     fn change_timer(&mut self, domain: TimeDomain, at: i64, sets: bool) {
         self.count_timer();
-        if !sets && self.env.cx.bug(PlantedBug::DeletedTimerKept) {
+        if !sets && self.env.cx.bug(bugs::DELETED_TIMER_KEPT) {
             return;
         }
         let (declared, declare) = match domain {
@@ -628,7 +629,7 @@ impl BoltContext for Emitter<'_, '_, '_> {
         let before = self.outbox.swap_tree((head.tree, edges));
         self.emit_to(stream, values);
         let (_, mut sent) = self.outbox.swap_tree(before);
-        if self.env.cx.bug(PlantedBug::LateAnchorIgnored) {
+        if self.env.cx.bug(bugs::LATE_ANCHOR_IGNORED) {
             sent = edges;
         }
         let Execution { next: (next, _), used_streams: used, .. } =

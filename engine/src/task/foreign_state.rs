@@ -19,8 +19,8 @@ use crate::clients::query::{Query, owner_of};
 use crate::message::{Data, Message};
 use crate::model::ids::{ComponentId, Generation, TaskId};
 use crate::observation::Observation;
-use crate::planted::PlantedBug;
 use crate::state::Key;
+use crate::task::bugs;
 
 /// Time after which an unanswered query is resent.
 const REPLY_TIMEOUT: Span = Span::millis(300);
@@ -144,7 +144,7 @@ impl ForeignReads {
     ) {
         let mut open = self.batch.iter_mut().flat_map(|batch| &mut batch.queries);
         let outdated = generation < env.generation;
-        if outdated && !env.cx.bug(PlantedBug::OldOwnerAnswers) {
+        if outdated && !env.cx.bug(bugs::OLD_OWNER_ANSWERS) {
             return;
         }
         let awaited = |of: &&mut RowQuery| of.row.is_none() && (of.number == number || outdated);

@@ -20,7 +20,7 @@ use crate::model::checkpoint::BarrierMode;
 use crate::model::ids::{CheckpointId, TaskId};
 use crate::names::{Probe, Site};
 use crate::observation::CheckpointStep;
-use crate::planted::PlantedBug;
+use crate::task::bugs;
 
 pub(crate) mod unaligned;
 
@@ -277,7 +277,7 @@ impl Inputs {
         }
         let at = self.channel_index(from);
         let passes =
-            self.channels[at].carries_state_writes && env.cx.bug(PlantedBug::WritesPassBarriers);
+            self.channels[at].carries_state_writes && env.cx.bug(bugs::WRITES_PASS_BARRIERS);
         self.channels[at].is_blocked = !passes;
         let aligning = self.aligning.get_or_insert(BarrierCount { checkpoint, arrived: 0 });
         aligning.arrived += 1;

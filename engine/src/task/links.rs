@@ -17,8 +17,8 @@ use crate::model::assignment::Assignment;
 use crate::model::ids::{Attempt, CheckpointId, Generation, TaskId};
 use crate::names::Site;
 use crate::observation::{CheckpointStep, Observation};
-use crate::planted::PlantedBug;
 use crate::protocol::Cx;
+use crate::task::bugs;
 
 /// An outgoing connection, with a backlog of messages that did not fit into its buffer.
 #[derive(Clone, Debug)]
@@ -60,7 +60,7 @@ impl Link {
     /// is dropped; the sender learns of that from the connection's close event.
     pub(crate) fn send(&mut self, message: Message, cx: &mut Cx) {
         let Some(conn) = self.conn else { return };
-        if !self.backlog.is_empty() && !cx.bug(PlantedBug::BacklogOvertaken) {
+        if !self.backlog.is_empty() && !cx.bug(bugs::BACKLOG_OVERTAKEN) {
             return self.backlog.push_back(message);
         }
         if let Err(WriteError::Full(message)) = cx.write(conn, message) {

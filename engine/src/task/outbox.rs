@@ -21,8 +21,8 @@ use crate::model::checkpoint::Barrier;
 use crate::model::ids::{Child, Generation, Root, StreamId, TaskId, Tree};
 use crate::names::Probe;
 use crate::observation::{CheckpointStep, Observation};
-use crate::planted::{PlantedBug, RareEvent};
-use crate::task::timer_tokens;
+use crate::planted::RareEvent;
+use crate::task::{bugs, timer_tokens};
 
 mod unaligned;
 
@@ -243,7 +243,7 @@ impl Outbox {
             let is_local = |to: TaskId| places[usize::from(to.0) - 1] == TaskLocation::Local;
             let ignores_local =
                 channels.iter().any(|channel| channel.has_stalled && is_local(channel.to))
-                    && env.cx.bug(PlantedBug::LocalLoadIgnored);
+                    && env.cx.bug(bugs::LOCAL_LOAD_IGNORED);
             let load = |to: TaskId| {
                 if ignores_local && is_local(to) {
                     return 0;
@@ -511,7 +511,7 @@ impl Outbox {
 /// Planted bug: credits for a peer are piggybacked on a batch that waits for credit.
 fn withholds_credits(peer: u16, env: &mut Env) -> bool {
     let has_credits = !env.links.peers[usize::from(peer)].pending_credits.is_empty();
-    has_credits && env.cx.bug(PlantedBug::CreditsHeldBack)
+    has_credits && env.cx.bug(bugs::CREDITS_HELD_BACK)
 }
 
 impl Channel {

@@ -18,10 +18,10 @@ use crate::message::{Get, Message};
 use crate::model::checkpoint::CompletedCheckpoint;
 use crate::model::files::{FileId, FileReadError, FileRef, Replicas, checksum};
 use crate::model::ids::{Partition, TaskId};
-use crate::planted::PlantedBug;
 use crate::state::insert_group;
 use crate::state::operator::repartition;
 use crate::state::snapshot::Snapshot;
+use crate::task::bugs;
 
 /// Download of a set of files.
 #[derive(Clone, Debug)]
@@ -107,7 +107,7 @@ impl FileDownload {
         }
         self.request_missing(env);
         let is_unrequested = |file: &File| file.contents.is_none() && file.requested_from.is_none();
-        self.files.iter().any(is_unrequested) && env.cx.bug(PlantedBug::UnreadableForgotten)
+        self.files.iter().any(is_unrequested) && env.cx.bug(bugs::UNREADABLE_FORGOTTEN)
     }
 
     /// Handles a packet of a file, or the store's error.
@@ -226,7 +226,7 @@ pub(crate) fn rescaled_snapshot(
         let mut positions = part.positions;
         positions.retain(|position| component.reader_of(position.partition()) == Some(index));
         let moved = old_index != index && !positions.is_empty();
-        if !moved || !env.cx.bug(PlantedBug::RestoredPartitionsLost) {
+        if !moved || !env.cx.bug(bugs::RESTORED_PARTITIONS_LOST) {
             snapshot.positions.extend(positions);
         }
         if component.inputs.is_empty() {

@@ -22,8 +22,8 @@ use crate::model::ids::{CheckpointId, TaskId};
 use crate::model::permit::CommitPermit;
 use crate::names::Probe;
 use crate::observation::Observation;
-use crate::planted::PlantedBug;
 use crate::state::snapshot::Snapshot;
+use crate::task::bugs;
 use crate::task::links::Failed;
 
 mod direct;
@@ -79,7 +79,7 @@ impl Sink {
         if full {
             env.cx.probe(Probe::SinkStalled);
         }
-        full && !env.cx.bug(PlantedBug::SinkWindowIgnored)
+        full && !env.cx.bug(bugs::SINK_WINDOW_IGNORED)
     }
 
     /// Handles the receiver's acknowledgement of `tuples` records.

@@ -26,10 +26,9 @@ use crate::names::Probe;
 use crate::observation::Observation;
 use crate::observation::acking::AckingEvent;
 use crate::observation::input::InputEvent;
-use crate::planted::PlantedBug;
 use crate::state::snapshot::Snapshot;
 use crate::task::links::Failed;
-use crate::task::timer_tokens;
+use crate::task::{bugs, timer_tokens};
 
 mod brokerless;
 pub(crate) mod state;
@@ -126,7 +125,7 @@ impl Source {
         };
         if env.cluster.medium.is_queue() {
             self.on_queue_lost(env);
-        } else if self.has_pending_records() && env.cx.bug(PlantedBug::PendingForgotten) {
+        } else if self.has_pending_records() && env.cx.bug(bugs::PENDING_FORGOTTEN) {
             self.seek(self.positions.clone());
         }
     }
@@ -173,7 +172,7 @@ impl Source {
         let cluster = env.cluster;
         let component = cluster.topology.component_of(self.task);
         let saved = SourceState::decode(component, &cluster.recovery, snapshot.operator.as_ref());
-        if snapshot.operator.is_some() && !env.cx.bug(PlantedBug::SourceTimeForgotten) {
+        if snapshot.operator.is_some() && !env.cx.bug(bugs::SOURCE_TIME_FORGOTTEN) {
             self.partition_states = saved.partitions;
             if let Some(time) = &mut self.time {
                 time.progress = match cluster.checkpoint.event_time {
@@ -192,11 +191,11 @@ impl Source {
         }
         self.positions.clone_from(&snapshot.positions);
         for position in &mut self.positions {
-            if env.cx.bug(PlantedBug::RestoreOneTooFar) {
+            if env.cx.bug(bugs::RESTORE_ONE_TOO_FAR) {
                 *position = Root::new(position.partition(), position.offset() + 1);
             }
         }
-        if cluster.recovery.repeats_batches() && !env.cx.bug(PlantedBug::BatchEndForgotten) {
+        if cluster.recovery.repeats_batches() && !env.cx.bug(bugs::BATCH_END_FORGOTTEN) {
             self.batch_ends = Some(Box::new(BatchEnds::new(&self.positions, &saved.batch_ends)));
         }
     }
@@ -379,7 +378,7 @@ impl Source {
                 self.read_cold(root, &log.records()[from as usize], &mut cx)?;
                 let next = Root::new(partition, from + 1);
                 let is_old = |at: &Root| at.partition() == partition && next < *at;
-                if self.positions.iter().any(is_old) && cx.env.cx.bug(PlantedBug::NextReadAgain) {
+                if self.positions.iter().any(is_old) && cx.env.cx.bug(bugs::NEXT_READ_AGAIN) {
                     self.read_cold(next, &log.records()[next.offset() as usize], &mut cx)?;
                 }
                 continue;
@@ -433,7 +432,7 @@ impl Source {
         if from == next {
             return Some((at, from));
         }
-        if env.cx.bug(PlantedBug::FetchedOffsetUnchecked) {
+        if env.cx.bug(bugs::FETCHED_OFFSET_UNCHECKED) {
             return Some((at, from));
         }
         env.cx.probe(Probe::OldRecordsSkipped);
@@ -444,7 +443,7 @@ impl Source {
     /// the partition, leaving the decision to the job's operator.
     fn on_offset_out_of_range(&mut self, requested: Root, start: u64, env: &mut Env) {
         let partition = requested.partition();
-        if env.cx.bug(PlantedBug::OffsetResetSilent) {
+        if env.cx.bug(bugs::OFFSET_RESET_SILENT) {
             let next = self.positions.iter_mut().find(|next| **next == requested);
             return next.into_iter().for_each(|next| *next = Root::new(partition, start));
         }
@@ -549,7 +548,7 @@ impl Source {
     /// Advances the message timeout by one tick, and fails the records that have timed out.
     pub(crate) fn on_timeout_tick(&mut self, env: &mut Env) {
         let Some(tracker) = &mut self.tracker else { return };
-        if !tracker.acker.has_expiring() || !env.cx.bug(PlantedBug::AckerWithoutTicks) {
+        if !tracker.acker.has_expiring() || !env.cx.bug(bugs::ACKER_WITHOUT_TICKS) {
             tracker.acker.rotate();
         }
         let timed_out = tracker.pending.rotate();

@@ -16,8 +16,8 @@ use crate::message::Data;
 use crate::message::lookup::LookupResponse;
 use crate::model::ids::{KeyGroup, TaskId};
 use crate::names::Probe;
-use crate::planted::PlantedBug;
 use crate::state::rows::GroupedKey;
+use crate::task::bugs;
 
 /// Returns the keys of a batch's tuples.
 pub(crate) fn batch_keys(
@@ -150,8 +150,7 @@ impl TaskRuntime {
     fn next_ready_index(&mut self, env: &mut Env) -> Option<usize> {
         let Role::Bolt(bolt) = &self.role else { return None };
         let ready = |overtakes| bolt.inputs.find_ready(|number| bolt.is_ready(number), overtakes);
-        ready(false)
-            .or_else(|| ready(true).filter(|_| env.cx.bug(PlantedBug::WaitingBatchOvertaken)))
+        ready(false).or_else(|| ready(true).filter(|_| env.cx.bug(bugs::WAITING_BATCH_OVERTAKEN)))
     }
 
     /// Whether a batch can be executed.

@@ -14,13 +14,13 @@ use crate::event_time::clock::WatermarkValve;
 use crate::model::checkpoint::{Barrier, CompletedCheckpoint};
 use crate::model::ids::{CheckpointId, TaskId};
 use crate::observation::Observation;
-use crate::planted::PlantedBug;
 use crate::state::KeyedState;
 use crate::state::backend::Backend;
 use crate::state::operator::OperatorState;
 use crate::state::rows::GroupedKey;
 use crate::state::schema::{Mapping, RestoreError, StateSchema};
 use crate::state::snapshot::{Increment, Snapshot};
+use crate::task::bugs;
 use crate::task::snapshot_upload::SnapshotUploads;
 use crate::task::states::backing::Backing;
 use crate::task::states::remote::RemoteState;
@@ -113,11 +113,11 @@ impl States {
         };
         if let Some(state) = self.keyed()
             && state.has_timers()
-            && env.cx.bug(PlantedBug::TimersNotRestored)
+            && env.cx.bug(bugs::TIMERS_NOT_RESTORED)
         {
             state.lose_timers();
         }
-        if !is_valid || env.cx.bug(PlantedBug::OperatorStateLost) {
+        if !is_valid || env.cx.bug(bugs::OPERATOR_STATE_LOST) {
             return is_valid;
         }
         let is_valid = match (&mut self.operator, &snapshot.operator) {
@@ -133,7 +133,7 @@ impl States {
         }
         let state = self.operator.as_ref().zip(slot).and_then(|(state, slot)| state.get(slot));
         if let (Some(clock), Some(state)) = (&mut self.clock, state)
-            && !env.cx.bug(PlantedBug::WatermarkForgotten)
+            && !env.cx.bug(bugs::WATERMARK_FORGOTTEN)
         {
             clock.restore(state);
         }

@@ -16,9 +16,8 @@ use crate::message::lookup::Lookup;
 use crate::message::{Get, Message};
 use crate::model::files::{FileId, FileRef, Replicas};
 use crate::model::ids::{CheckpointId, Generation, TaskId};
-use crate::planted::PlantedBug;
 use crate::protocol::Cx;
-use crate::task::timer_tokens;
+use crate::task::{bugs, timer_tokens};
 
 /// Minimum delay in milliseconds before a throttled request is resent. Doubles with each round.
 const BACKOFF_MS: u64 = 100;
@@ -131,7 +130,7 @@ impl Stores {
         upload.on_acked(pipeline, packets);
         send_packets(&mut self.links, upload, cx);
         if self.settings.objects.is_some() && upload.is_acked(pipeline) {
-            if cx.bug(PlantedBug::UploadNotCompleted) {
+            if cx.bug(bugs::UPLOAD_NOT_COMPLETED) {
                 self.uploads.remove(at);
                 return UploadStatus::Durable;
             }
@@ -143,7 +142,7 @@ impl Stores {
 
     /// Schedules the resend of a request that an object store throttled.
     pub(crate) fn on_throttled(&mut self, request: &Message, generation: Generation, cx: &mut Cx) {
-        if cx.bug(PlantedBug::RefusedRequestForgotten) {
+        if cx.bug(bugs::REFUSED_REQUEST_FORGOTTEN) {
             return;
         }
         if self.throttled.is_empty() {

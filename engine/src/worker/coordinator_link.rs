@@ -6,12 +6,12 @@ use stormglass_sim::node::NodeId;
 
 use crate::message::Message;
 use crate::observation::Observation;
-use crate::planted::{PlantedBug, RareEvent};
+use crate::planted::RareEvent;
 use crate::protocol::Cx;
 use crate::raft::Term;
 use crate::task::links::Link;
 use crate::task::timer_tokens;
-use crate::worker::{MAIN, RECONNECT_DELAY, Worker};
+use crate::worker::{MAIN, RECONNECT_DELAY, Worker, bugs};
 
 impl Worker {
     pub(crate) fn send_heartbeat(&self, cx: &mut Cx) {
@@ -58,7 +58,7 @@ impl Worker {
     /// Handles a coordinator's announcement that it leads. An existing connection to it may be half
     /// open, so a heartbeat is written to detect that.
     pub(crate) fn on_leader(&mut self, leader: NodeId, term: Term, cx: &mut Cx) {
-        if term < self.term && !cx.bug(PlantedBug::DeposedLeaderFollowed) {
+        if term < self.term && !cx.bug(bugs::DEPOSED_LEADER_FOLLOWED) {
             return;
         }
         let heartbeat = self.heartbeat_message(cx);
@@ -80,7 +80,7 @@ impl Worker {
         let running = self.job.as_ref().is_some_and(|job| {
             let stopped = job.tasks.iter().any(|task| task.runtime.has_stopped());
             let intact = job.links.is_intact(&self.cluster);
-            job.is_running && !stopped && (intact || cx.bug(PlantedBug::BrokenJobAdopted))
+            job.is_running && !stopped && (intact || cx.bug(bugs::BROKEN_JOB_ADOPTED))
         });
         if let Some(control) = &mut self.control {
             control.send(Message::Register { incarnation, generation, running }, cx);

@@ -11,11 +11,11 @@ use crate::message::Message;
 use crate::model::ids::TaskId;
 use crate::observation::Observation;
 use crate::observation::wire::WireEvent;
-use crate::planted::PlantedBug;
 use crate::protocol::Cx;
 use crate::task::links::Env;
 use crate::wire::frame::{self, FrameId};
 use crate::wire::settings::WireFault;
+use crate::worker::bugs;
 
 /// Receiver state of a connection that carries frames.
 #[derive(Clone, Debug, Default)]
@@ -56,7 +56,7 @@ impl Env<'_, '_> {
         self.flush_observations();
         let Cluster { wire, wire_key, .. } = &**self.cluster;
         let (from, mut incarnation) = (self.cx.me(), self.cx.incarnation());
-        if wire.encryption && incarnation > 1 && self.cx.bug(PlantedBug::NoncesStartAgain) {
+        if wire.encryption && incarnation > 1 && self.cx.bug(bugs::NONCES_START_AGAIN) {
             incarnation = 1;
         }
         *self.frames_sent += 1;
@@ -92,12 +92,12 @@ pub(crate) fn receive(
         frame::read(bytes.bytes(), wire, wire_key, peer).and_then(|(number, message, cpu)| {
             cx.spend(lane, cpu);
             let is_new =
-                connection.advance_if_new(lane, number) || cx.bug(PlantedBug::ReplayedFrameTaken);
+                connection.advance_if_new(lane, number) || cx.bug(bugs::REPLAYED_FRAME_TAKEN);
             if is_new { Ok(message) } else { Err(WireFault::Replayed) }
         });
     read.map_err(|fault| {
         cx.observe(Observation::Wire(WireEvent::FrameRefused { peer, fault }));
-        if fault == WireFault::Replayed || !cx.bug(PlantedBug::DamagedFrameSkipped) {
+        if fault == WireFault::Replayed || !cx.bug(bugs::DAMAGED_FRAME_SKIPPED) {
             connection.is_rejected = true;
             cx.close(conn);
         }

@@ -20,7 +20,6 @@ use crate::model::files::{FileId, FileReadError};
 use crate::model::ids::{Generation, TaskId};
 use crate::names::Site;
 use crate::observation::AbortReason;
-use crate::planted::PlantedBug;
 use crate::recovery::interface::{TaskRecovery, Woken};
 use crate::recovery::task_recovery;
 use crate::state::snapshot::Snapshot;
@@ -30,6 +29,7 @@ use crate::task::runtime::{RestoreStage, Role, TaskRuntime};
 use crate::task::state_prefetch::batch_keys;
 use crate::task::timer_tokens;
 use crate::task::timer_tokens::Token;
+use crate::worker::bugs;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Task {
@@ -222,7 +222,7 @@ impl Task {
     /// Abandons the fetch in flight after the connection to the broker is lost.
     pub(crate) fn on_broker_lost(&mut self, env: &mut Env) {
         let Role::Source(source) = &mut self.runtime.role else { return };
-        if source.is_fetching() && !env.cx.bug(PlantedBug::FetchAwaitedForever) {
+        if source.is_fetching() && !env.cx.bug(bugs::FETCH_AWAITED_FOREVER) {
             source.abandon_fetch();
         }
         if env.cluster.medium.is_queue() {
@@ -300,7 +300,7 @@ impl Task {
     fn misses_wakeup(&mut self, data: &Data, env: &mut Env) -> bool {
         let has_next =
             data.barrier.is_some() && self.runtime.inputs().is_some_and(|of| of.has_next());
-        has_next && env.cx.bug(PlantedBug::InputUnnoticed)
+        has_next && env.cx.bug(bugs::INPUT_UNNOTICED)
     }
 
     /// Whether the task is restored, has input as far as it knows, and is not under back-pressure.
@@ -374,7 +374,7 @@ impl Task {
         if resumed {
             self.wake(env);
             self.after_event(env);
-            if !self.runtime.may_poll() || !env.cx.bug(PlantedBug::SourceLeftThrottled) {
+            if !self.runtime.may_poll() || !env.cx.bug(bugs::SOURCE_LEFT_THROTTLED) {
                 self.runtime.poll(env);
             }
         }

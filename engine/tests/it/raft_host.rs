@@ -201,7 +201,7 @@ impl Replica {
         let has_snapshot = writes.iter().any(|write| matches!(write, RaftWrite::Snapshot(_)));
         let ticket = if has_snapshot || self.len == 0 {
             let durable = self.raft.as_ref().expect("it writes").state_to_persist();
-            let file = rewrite(&durable, BugSwitches::default(), |_| {});
+            let file = rewrite(&durable, &BugSwitches::NONE, |_| {});
             self.len = file.len();
             cx.disk(Lane(0), DiskOp::Write { file: TEMP_FILE.into(), data: Payload::new(file) });
             cx.disk(Lane(0), DiskOp::Sync { file: TEMP_FILE.into() });

@@ -213,11 +213,11 @@ impl Setup {
         let source = &self.scenario.input.source;
         let InputSource::Topic { compacted_until: Some(share), .. } = source else { return };
         let start = input::duration(&self.log).scale(share.0.into(), 1_000_000);
-        let planted = BugSwitches::from_fn(|bug| self.bugs.contains(&bug));
+        let planted = BugSwitches::new(self.bugs.iter().copied());
         let partitions = (0..).zip(self.log.partitions.iter()).map(|(at, log)| {
             // Higher partition numbers belong to other topics.
             match at < self.scenario.input.partitions {
-                true => compact_partition(log, Instant::ZERO + start, planted),
+                true => compact_partition(log, Instant::ZERO + start, planted.clone()),
                 false => Ok(log.records().to_vec()),
             }
         });

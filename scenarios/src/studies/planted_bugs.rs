@@ -1,6 +1,6 @@
 //! Planted bugs, and the invariants that must catch them.
 //!
-//! In reading order: `matrix` is the table of all planted bugs. [`worlds`] draws runs from the
+//! In reading order: `matrix` says how to catch each planted bug. [`worlds`] draws runs from the
 //! general catalog, [`search`] looks for all bugs in those runs, and [`canaries`] are searches with
 //! a known result. [`hunt`] runs the scenario that reaches one bug quickly
 //! ([`catalog::bug_scenarios`](crate::catalog::bug_scenarios)). [`fork`] compares a run with its
@@ -10,7 +10,6 @@ use stormglass_engine::api::topology::Topology;
 use stormglass_engine::planted::PlantedBug;
 use stormglass_format::problem::{Diagnostic, suggest};
 use stormglass_format::scenario::Scenario;
-use stormglass_sim::units::Text as _;
 
 use crate::checkers::finding::{Invariant, Violation};
 
@@ -92,16 +91,25 @@ pub fn find(name: &str) -> Result<&'static Bug, Diagnostic> {
     })
 }
 
+/// Returns the planted bugs that a run can switch on: all but those of topologies.
+pub fn engine_bugs() -> impl Iterator<Item = PlantedBug> + Clone {
+    ALL.iter().filter_map(|bug| match bug.site {
+        BugSite::Bug(planted) => Some(planted),
+        BugSite::Topology(_) | BugSite::Nothing => None,
+    })
+}
+
 /// Returns the engine bug with this name.
 ///
 /// # Errors
 /// If the name is unknown, or the bug is in a topology.
 pub fn find_engine_bug(name: &str) -> Result<PlantedBug, Diagnostic> {
-    PlantedBug::parse(name).map_err(|error| {
+    engine_bugs().find(|bug| bug.name() == name).ok_or_else(|| {
         if ALL.iter().any(|bug| bug.name == name) {
             let message = format!("`{name}` is a bug of a topology, not of the engine");
             return Diagnostic::new("--bug", message).help("check it with `stormglass bugs NAME`");
         }
-        Diagnostic::new("--bug", error.message).help(error.help)
+        let help = suggest(name, engine_bugs().map(PlantedBug::name), "planted bugs");
+        Diagnostic::new("--bug", format!("`{name}` is not a planted bug")).help(help)
     })
 }

@@ -16,7 +16,7 @@ use crate::machine::Machine;
 use crate::machine::memory::Memory;
 use crate::net::Net;
 use crate::node::{
-    ConnId, DiskTicket, Event, Exit, Lane, MachineId, MessageOf, NodeId, Process, TimerId,
+    BugOf, ConnId, DiskTicket, Event, Exit, Lane, MachineId, MessageOf, NodeId, Process, TimerId,
 };
 use crate::queue::{Handle, Queue};
 use crate::rng::{Draws, Purpose, RngRoot};
@@ -207,7 +207,7 @@ pub(crate) struct Kernel<P: Process> {
     pub(crate) crash_loops: Vec<CrashLoop>,
     /// Number of hits of each armed fault, by id. Disks count their own hits.
     pub(crate) armed_hits: Vec<u64>,
-    pub(crate) bugs: PlantedBugs,
+    pub(crate) bugs: PlantedBugs<BugOf<P>>,
     pub(crate) rare: RareEvents,
     /// Bytes that all processes have reserved.
     pub(crate) memory: u64,

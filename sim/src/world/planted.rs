@@ -4,13 +4,16 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use crate::hash::fingerprint;
-use crate::node::{Name, NodeId};
+use crate::node::{BugId, Name, NodeId};
 use crate::rng::{Draws, Purpose, RngRoot};
 
-/// The planted bugs of a world, by their index.
+/// The planted bugs that a world has enabled or reached.
 #[derive(Clone, Debug)]
-pub(crate) struct PlantedBugs {
-    all: Vec<BugState>,
+pub(crate) struct PlantedBugs<B> {
+    /// Hash table with linear probing, because bugs are looked up for every tuple and `alloc` has
+    /// only trees. The length is a power of two, and at least half of the slots are free.
+    slots: Vec<Option<(B, BugState)>>,
+    used: usize,
     /// Whether components without a context should also report occasions of disabled bugs.
     pub(crate) watched: bool,
 }
@@ -23,26 +26,58 @@ pub(crate) struct BugState {
     pub(crate) occasions: u64,
 }
 
-impl PlantedBugs {
+impl<B: BugId> PlantedBugs<B> {
     /// Creates the set with all bugs disabled.
-    pub(crate) fn new<T: Name>() -> Self {
-        PlantedBugs { all: vec![BugState::default(); T::ALL.len()], watched: false }
+    pub(crate) fn new() -> Self {
+        PlantedBugs { slots: vec![None; 256], used: 0, watched: false }
     }
 
-    pub(crate) fn get(&self, bug: impl Name) -> BugState {
-        self.all[bug.index()]
+    pub(crate) fn get(&self, bug: B) -> BugState {
+        self.slots[self.position(bug)].map_or_else(BugState::default, |(_, state)| state)
     }
 
-    pub(crate) fn enable(&mut self, bug: impl Name) {
-        self.all[bug.index()].enabled = true;
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (B, BugState)> {
+        self.slots.iter().flatten().copied()
+    }
+
+    pub(crate) fn enable(&mut self, bug: B) {
+        self.set(bug, BugState { enabled: true, ..self.get(bug) });
     }
 
     /// Counts an occasion and returns whether the bug is enabled.
     #[inline]
-    pub(crate) fn on_occasion(&mut self, bug: impl Name) -> bool {
-        let bug = &mut self.all[bug.index()];
-        bug.occasions += 1;
-        bug.enabled
+    pub(crate) fn on_occasion(&mut self, bug: B) -> bool {
+        let at = self.position(bug);
+        let Some((_, state)) = &mut self.slots[at] else {
+            self.set(bug, BugState { enabled: false, occasions: 1 });
+            return false;
+        };
+        state.occasions += 1;
+        state.enabled
+    }
+
+    /// Returns the slot of a bug, or the free slot where it belongs.
+    #[inline]
+    fn position(&self, bug: B) -> usize {
+        let mask = self.slots.len() - 1;
+        let mut at = bug.id() as usize & mask;
+        while matches!(&self.slots[at], Some((other, _)) if other.id() != bug.id()) {
+            at = (at + 1) & mask;
+        }
+        at
+    }
+
+    #[cold]
+    fn set(&mut self, bug: B, state: BugState) {
+        let at = self.position(bug);
+        self.used += usize::from(self.slots[at].replace((bug, state)).is_none());
+        if 2 * self.used > self.slots.len() {
+            let larger = vec![None; 2 * self.slots.len()];
+            for (bug, state) in core::mem::replace(&mut self.slots, larger).into_iter().flatten() {
+                let at = self.position(bug);
+                self.slots[at] = Some((bug, state));
+            }
+        }
     }
 }
 
@@ -114,5 +149,36 @@ impl RareEventState {
         let number = self.occasions[at].1;
         self.occasions[at].1 += 1;
         self.draws.ppm(number, node.word(), self.ppm)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{BugId, PlantedBugs};
+
+    #[derive(Clone, Copy, Debug)]
+    struct Colliding(u64);
+
+    impl BugId for Colliding {
+        fn id(self) -> u64 {
+            (self.0 << 8) | 0xff
+        }
+    }
+
+    #[test]
+    fn any_number_of_bugs_keep_their_own_switches_and_counts() {
+        let mut bugs = PlantedBugs::new();
+        for number in 0..1_000 {
+            assert!(!bugs.on_occasion(Colliding(number)));
+            if number % 3 == 0 {
+                bugs.enable(Colliding(number));
+            }
+        }
+        for number in 0..1_000 {
+            assert_eq!(bugs.on_occasion(Colliding(number)), number % 3 == 0);
+            assert_eq!(bugs.get(Colliding(number)).occasions, 2);
+        }
+        assert_eq!(bugs.get(Colliding(1_000)).occasions, 0);
+        assert_eq!(bugs.iter().count(), 1_000);
     }
 }

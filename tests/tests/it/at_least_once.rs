@@ -1,7 +1,7 @@
 //! At-least-once checkpoints, which block no channel. Runs report the duplicates that this weaker
 //! guarantee allows.
 
-use stormglass_engine::planted::PlantedBug;
+use stormglass_engine::task::bugs::RESTORE_ONE_TOO_FAR;
 use stormglass_format::catalog;
 use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
@@ -45,7 +45,7 @@ fn a_loss_is_noticed_though_nobody_expects_values() {
     let scenario = scenario("word-count", &SETTINGS);
     let lost = (0..3).any(|seed| {
         let mut setup = setup(&scenario, seed);
-        setup.bugs = vec![PlantedBug::RestoreOneTooFar];
+        setup.bugs = vec![RESTORE_ONE_TOO_FAR];
         setup.run().violations().iter().any(|violation| violation.invariant() == Invariant::NoLoss)
     });
     assert!(lost, "a record that a source left out after a restore");

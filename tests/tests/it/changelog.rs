@@ -1,7 +1,7 @@
 //! Changelogs and task replicas: after the loss of a machine only its tasks are restored, in the
 //! time that is expected of each mechanism.
 
-use stormglass_engine::planted::PlantedBug;
+use stormglass_engine::recovery::changelog::bugs::POSITION_BEHIND_STATE;
 use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_sim::time::Span;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
@@ -44,7 +44,7 @@ fn copies_are_faster_than_standby_replicas_and_these_than_a_restore() {
 #[test]
 fn a_position_that_lags_behind_the_state_is_noticed() {
     let mut setup = setup(&scenario("word-count", &["recovery=changelog"]), 1);
-    setup.bugs = vec![PlantedBug::PositionBehindState];
+    setup.bugs = vec![POSITION_BEHIND_STATE];
     let outcome = setup.run();
     let found: Vec<Invariant> = outcome.violations().iter().map(|of| of.invariant()).collect();
     assert!(found.contains(&Invariant::NoDuplicate), "{found:?}");

@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use stormglass_engine::planted::PlantedBug;
+use stormglass_engine::task::bugs::RESTORE_ONE_TOO_FAR;
 use stormglass_format::catalog;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::outcome::RunOutcome;
@@ -47,7 +47,7 @@ fn a_partition_is_named_with_its_topic() {
         "topics.payments={ rate = '20/s', partitions = 1, words.count = 100 }",
         "fault=[{ at = '70%', crash = { who = 'worker' } }]",
     ];
-    let bugs = vec![PlantedBug::RestoreOneTooFar];
+    let bugs = vec![RESTORE_ONE_TOO_FAR];
     let broken = run_and_check(Setup { bugs, ..case("two-topics.toml", &settings) });
     assert!(
         matches!(&broken, Err(JobFailure::Broken(text)) if text.contains(" of input/p0 ")),

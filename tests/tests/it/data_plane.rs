@@ -2,7 +2,11 @@
 
 use std::sync::Arc;
 
+use stormglass_engine::connectors::kafka::bugs::PUBLISHED_TWICE;
 use stormglass_engine::planted::PlantedBug;
+use stormglass_engine::task::bugs::{
+    FETCHED_OFFSET_UNCHECKED, OFFSET_RESET_SILENT, SINK_WINDOW_IGNORED,
+};
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::outcome::{RunOutcome, Verdict, Why};
@@ -89,7 +93,7 @@ fn what_is_published_again_is_appended_once() {
         assert_holds(&outcome);
         assert!(hits(&outcome, "repeat-recognised") > 10, "seed {seed}");
         assert_eq!(outcome.digest, run(&with_crash(&[]), seed, None).digest);
-        let outcome = run(&repeats, seed, Some(PlantedBug::PublishedTwice));
+        let outcome = run(&repeats, seed, Some(PUBLISHED_TWICE));
         let invariants =
             [Invariant::StateEqualsOracle, Invariant::OutputEqualsOracle, Invariant::LegalOrder];
         assert_breaks(&outcome, &invariants);
@@ -109,7 +113,7 @@ fn expired_records_are_reported() {
         let why = unjudged_reason(&outcome);
         let Why::RecordsGone { retention, .. } = why else { panic!("seed {seed}: {why:?}") };
         assert_eq!(*retention, Some(Span::secs(3)));
-        let outcome = run(&with_crash(&long), seed, Some(PlantedBug::OffsetResetSilent));
+        let outcome = run(&with_crash(&long), seed, Some(OFFSET_RESET_SILENT));
         assert_breaks(
             &outcome,
             &[Invariant::NoLoss, Invariant::LegalOrder, Invariant::ConsistentCut],
@@ -152,7 +156,7 @@ fn a_slow_receiver_slows_the_sources_down() {
     assert_holds(&outcome);
     assert!(hits(&outcome, "sink-stalled") > 0);
     let protected = outcome.flow.max_lag;
-    let unprotected = run(&scenario, 3, Some(PlantedBug::SinkWindowIgnored)).flow.max_lag;
+    let unprotected = run(&scenario, 3, Some(SINK_WINDOW_IGNORED)).flow.max_lag;
     assert!(protected > 5_000, "{protected} records wait at the broker");
     assert!(unprotected < 2_000, "{unprotected} records wait at the broker");
 }
@@ -172,7 +176,7 @@ rewind = { who = "broker", records = "5..800", for = "500ms..2s" }
         let outcome = run(&scenario, seed, None);
         assert_holds(&outcome);
         assert!(outcome.faults[0].took_effect && hits(&outcome, "old-records-skipped") > 0);
-        let outcome = run(&scenario, seed, Some(PlantedBug::FetchedOffsetUnchecked));
+        let outcome = run(&scenario, seed, Some(FETCHED_OFFSET_UNCHECKED));
         assert_breaks(
             &outcome,
             &[Invariant::LegalOrder, Invariant::ConsistentCut, Invariant::NoDuplicate],

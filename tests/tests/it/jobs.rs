@@ -1,6 +1,7 @@
 //! Topologies are deactivated, activated and killed while they run.
 
-use stormglass_engine::planted::PlantedBug;
+use stormglass_engine::coordinator::bugs::DEACTIVATION_FORGOTTEN;
+use stormglass_engine::supervisor::bugs::OTHER_WORKERS_KILLED;
 use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_scenarios::run::Setup;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
@@ -23,7 +24,7 @@ fn an_inactive_topology_reads_nothing_and_continues_later() {
     assert_eq!((outcome.published["publish"], outcome.failovers().len()), (12_000, 1));
     assert!(outcome.flow.max_lag > 5_000, "it has read all the time: {}", outcome.flow.max_lag);
 
-    let outcome = Setup { bugs: vec![PlantedBug::DeactivationForgotten], ..setup }.run();
+    let outcome = Setup { bugs: vec![DEACTIVATION_FORGOTTEN], ..setup }.run();
     assert_eq!(outcome.violations()[0].invariant(), Invariant::Inactive);
 }
 
@@ -48,6 +49,6 @@ fn submitted_topologies_keep_their_guarantees_on_shared_machines() {
     assert!(killed.killed.is_some() && killed.records < 30_000, "{killed:?}");
     assert!(views.restarts > 0, "a machine that they share has failed");
 
-    let outcome = Setup { bugs: vec![PlantedBug::OtherWorkersKilled], ..setup }.run();
+    let outcome = Setup { bugs: vec![OTHER_WORKERS_KILLED], ..setup }.run();
     assert_eq!(outcome.violations()[0].invariant(), Invariant::Progress);
 }

@@ -8,6 +8,7 @@ mod backends;
 mod bad_input;
 mod bans;
 mod budget;
+mod bug_declarations;
 mod changelog;
 mod checkpoint_storm;
 mod combinations;

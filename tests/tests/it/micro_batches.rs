@@ -3,7 +3,8 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::planted::PlantedBug;
+use stormglass_engine::micro_batches::bugs::BATCH_RENUMBERED;
+use stormglass_engine::task::bugs::BATCH_END_FORGOTTEN;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_tests::runs::{assert_holds, scenario, setup};
@@ -38,16 +39,15 @@ fn the_kinds_of_spout_and_state_decide_whether_records_count_again() {
 
 #[test]
 fn a_batch_that_is_not_the_same_again_is_noticed() {
-    for (bug, expected) in [
-        (PlantedBug::BatchRenumbered, Invariant::NoDuplicate),
-        (PlantedBug::BatchEndForgotten, Invariant::NoLoss),
-    ] {
+    for (bug, expected) in
+        [(BATCH_RENUMBERED, Invariant::NoDuplicate), (BATCH_END_FORGOTTEN, Invariant::NoLoss)]
+    {
         let caught = (0..10).any(|seed| {
             let mut setup = setup(&batches("transactional", "transactional", "exactly-once"), seed);
             setup.bugs = vec![bug];
             let outcome = setup.run();
             outcome.violations().iter().any(|violation| violation.invariant() == expected)
         });
-        assert!(caught, "{bug}");
+        assert!(caught, "{bug:?}");
     }
 }

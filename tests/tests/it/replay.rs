@@ -3,7 +3,7 @@
 
 use stormglass_engine::api::component::Record;
 use stormglass_engine::model::log::InputLog;
-use stormglass_engine::planted::PlantedBug;
+use stormglass_engine::recovery::acking::bugs::WINDOW_NOT_REPLAYED;
 use stormglass_format::catalog;
 use stormglass_scenarios::checkers::finding::Invariant;
 use stormglass_sim::time::{Instant, Span};
@@ -55,7 +55,7 @@ fn sources_that_begin_too_late_are_noticed() {
     let settings = settings("2s");
     let scenario = scenario("word-count", &settings.each_ref().map(String::as_str));
     let mut setup = setup(&scenario, 0);
-    setup.bugs = vec![PlantedBug::WindowNotReplayed];
+    setup.bugs = vec![WINDOW_NOT_REPLAYED];
     let outcome = setup.run();
     assert_eq!(outcome.violations()[0].invariant(), Invariant::RestoreLatest);
 }

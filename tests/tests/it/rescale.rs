@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::planted::PlantedBug;
+use stormglass_engine::task::bugs::OPERATOR_STATE_LOST;
 use stormglass_format::catalog;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::run::savepoint::{Savepoint, stop_halfway};
@@ -106,7 +106,7 @@ fn operator_lists_are_dealt_out_and_broadcast_maps_copied() {
                 &savepoint,
             );
             let setup = setup.unwrap();
-            let forgetful = Setup { bugs: vec![PlantedBug::OperatorStateLost], ..setup.clone() };
+            let forgetful = Setup { bugs: vec![OPERATOR_STATE_LOST], ..setup.clone() };
             let outcome = setup.run();
             assert_holds(&outcome);
             assert!(outcome.effective_faults() > 0 && outcome.checkpoints.restored > 1);

@@ -150,7 +150,7 @@ fn delays_grow_over_a_change_of_leaders() {
 
 #[test]
 fn a_failed_job_does_not_hide_a_broken_invariant() {
-    use stormglass_engine::planted::PlantedBug;
+    use stormglass_engine::connectors::receiver::bugs::VISIBLE_BEFORE_COMPLETE;
     let text = "name = \"restarts\"
          topology.name = \"word-count\"
          input = { rate = \"50/s\", words = { count = 3_000 } }
@@ -163,6 +163,6 @@ fn a_failed_job_does_not_hide_a_broken_invariant() {
     let scenario = Arc::new(Scenario::parse(text, "restarts.toml").unwrap());
     let mut setup = setup(&scenario, 0);
     assert_eq!(terminal_failure(&setup.clone().run()).0, 2);
-    setup.bugs = vec![PlantedBug::VisibleBeforeComplete];
+    setup.bugs = vec![VISIBLE_BEFORE_COMPLETE];
     assert_eq!(setup.run().verdict.name(), "broken");
 }

@@ -10,7 +10,7 @@ use stormglass_engine::api::state::ValueState;
 use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::tuple::Tuple;
 use stormglass_engine::api::value::Value;
-use stormglass_engine::planted::PlantedBug;
+use stormglass_engine::task::bugs::SOURCE_TIME_FORGOTTEN;
 use stormglass_format::catalog;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::run::Setup;
@@ -113,7 +113,7 @@ fn a_topology_reads_two_topics_and_its_spouts_remember() {
 /// The oracle numbers the records independently.
 #[test]
 fn a_spout_that_forgets_is_noticed() {
-    let bugs = vec![PlantedBug::SourceTimeForgotten];
+    let bugs = vec![SOURCE_TIME_FORGOTTEN];
     let broken = |seed| {
         Setup { bugs: bugs.clone(), ..orders_setup(&[], seed) }.run().verdict.name() == "broken"
     };

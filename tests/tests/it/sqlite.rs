@@ -207,8 +207,8 @@ fn random_queries_give_the_tables_of_sqlite() {
 
 #[test]
 fn planted_bugs_give_other_tables_than_sqlite() {
-    use PlantedBug::{LonelyRowKept, RankForgetsOthers, RetractionIgnored};
-    for bug in [RetractionIgnored, LonelyRowKept, RankForgetsOthers] {
+    use stormglass_sql::bugs::{LONELY_ROW_KEPT, RANK_FORGETS_OTHERS, RETRACTION_IGNORED};
+    for bug in [RETRACTION_IGNORED, LONELY_ROW_KEPT, RANK_FORGETS_OTHERS] {
         let differs = |seed: u64| {
             let case = Case::new(seed);
             let (_, published) = case.published(seed, vec![bug]).expect("it is a valid scenario");

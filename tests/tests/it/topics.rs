@@ -1,6 +1,6 @@
 //! A topology reads the topic to which another topology publishes.
 
-use stormglass_engine::planted::PlantedBug;
+use stormglass_engine::connectors::kafka::bugs::NEWEST_RECORD_COMPACTED;
 use stormglass_format::catalog;
 use stormglass_scenarios::failure::case::Case;
 use stormglass_scenarios::outcome::{RunOutcome, Verdict, Why};
@@ -55,7 +55,7 @@ fn a_view_is_built_from_what_compaction_has_left() {
     let case = Case::new(&setup.scenario, &outcome).unwrap();
     let again = case.setup(&Registry::default(), &catalog::file).unwrap().run();
     assert_eq!((again.digest, again.topic), (outcome.digest, outcome.topic));
-    let planted = Setup { bugs: vec![PlantedBug::NewestRecordCompacted], ..setup }.run();
+    let planted = Setup { bugs: vec![NEWEST_RECORD_COMPACTED], ..setup }.run();
     let found = planted.violations().first().map(|violation| violation.finding.name());
     assert_eq!(found, Some("table-differs"));
 }

@@ -11,12 +11,12 @@ use stormglass_engine::api::time::WatermarkStrategy;
 use stormglass_engine::api::topology::{ReadRecord, WholeInput};
 use stormglass_engine::api::value::Value;
 use stormglass_engine::operators::window::{COUNT, Window};
-use stormglass_engine::planted::PlantedBug;
 use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::checkers::finding::{Finding, Name};
 use stormglass_scenarios::outcome::{Cause, CheckKind, RunOutcome, Skipped, Warning, Why};
 use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Span;
+use stormglass_sql::bugs::{FIRST_ROW_BY_ARRIVAL, RANK_FORGETS_OTHERS};
 use stormglass_tests::runs::{assert_holds, draw, range_from_env};
 use stormglass_topologies::Registry;
 
@@ -77,7 +77,7 @@ fn a_wrong_table_is_found_under_every_mechanism() {
         let clean = setup.clone().run();
         assert_holds(&clean);
         assert!(clean.checked(CheckKind::WholeInput), "{settings:?}: {:?}", clean.checks);
-        setup.bugs.push(PlantedBug::RankForgetsOthers);
+        setup.bugs.push(RANK_FORGETS_OTHERS);
         let outcome = setup.run();
         let found = outcome.violations().first().map(|of| of.finding.name());
         // A state oracle, where one runs, finds the bug before the final comparison.
@@ -208,7 +208,7 @@ fn a_late_row_hides_no_wrong_result() {
     let at = |(k, second): (u32, u32)| format!("{k},{second},2026-01-01 00:00:{second}\n");
     let records = [(1, 22), (1, 21), (2, 40), (3, 10), (2, 41)].map(at).concat();
     let mut setup = query(sql, &records, &["input.rate=1/s", "recovery=changelog"], "", 0);
-    setup.bugs.push(PlantedBug::FirstRowByArrival);
+    setup.bugs.push(FIRST_ROW_BY_ARRIVAL);
     let outcome = setup.run();
     assert_eq!(outcome.flow.late, 1);
     let [violation] = outcome.violations() else { panic!("{:?}", outcome.verdict) };
@@ -357,7 +357,7 @@ fn a_check_of_the_user_passes_differs_abstains_or_panics() {
 #[test]
 fn a_run_that_holds_says_whether_its_planted_bug_was_reached() {
     let mut setup = query("CREATE TABLE t (k INT); SELECT k FROM t", "1\n", &[], "", 0);
-    setup.bugs.push(PlantedBug::RankForgetsOthers);
+    setup.bugs.push(RANK_FORGETS_OTHERS);
     let bug = Name("rank-forgets-others".into());
     assert_eq!(setup.run().warnings, [Warning::BugNotReached { bug }]);
 }

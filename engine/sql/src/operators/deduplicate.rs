@@ -4,9 +4,9 @@ use stormglass_engine::api::component::Outcome;
 use stormglass_engine::api::state::ValueState;
 use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::value::Value;
-use stormglass_engine::planted::PlantedBug;
 
 use super::{OperatorContext, RowKind, StreamOperator, pack_row, unpack_row};
+use crate::bugs;
 
 const ROW: ValueState = ValueState::new(0, "row");
 
@@ -95,7 +95,7 @@ impl StreamOperator for KeepFirstRow {
         let Some(time) = time else { return Ok(()) };
         if let Some(before) = before.as_ref().and_then(|before| unpack_row(before)[column].as_int())
         {
-            if before <= time || cx.bolt.bug(PlantedBug::FirstRowByArrival) {
+            if before <= time || cx.bolt.bug(bugs::FIRST_ROW_BY_ARRIVAL) {
                 return Ok(());
             }
             cx.delete_timer(before);

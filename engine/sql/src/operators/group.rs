@@ -4,10 +4,10 @@ use stormglass_engine::api::component::Outcome;
 use stormglass_engine::api::state::ValueState;
 use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::value::Value;
-use stormglass_engine::planted::PlantedBug;
 
 use super::{OperatorContext, RowKind, StreamOperator};
 use crate::aggregate::Accumulators;
+use crate::bugs;
 
 /// The row count, followed by the accumulator of each aggregate call.
 const GROUP: ValueState = ValueState::new(0, "group");
@@ -37,7 +37,7 @@ impl StreamOperator for GroupAggregate {
         row: &[Value],
         cx: &mut OperatorContext<'_>,
     ) -> Outcome {
-        if !change.adds() && cx.bolt.bug(PlantedBug::RetractionIgnored) {
+        if !change.adds() && cx.bolt.bug(bugs::RETRACTION_IGNORED) {
             return Ok(());
         }
         let end = self.window_end.map(|at| row[at].as_int().unwrap_or(i64::MAX) - 1);

@@ -4,9 +4,9 @@ use stormglass_engine::api::component::{ComponentError, Outcome};
 use stormglass_engine::api::state::{ListState, MapState};
 use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::value::Value;
-use stormglass_engine::planted::PlantedBug;
 
 use super::{OperatorContext, RowKind, StreamOperator, pack_row, unpack_row};
+use crate::bugs;
 use crate::expression::Expression;
 use crate::relation::JoinType;
 
@@ -173,7 +173,7 @@ impl StreamOperator for RegularJoin {
         };
         if self.outer[other] && change.adds() {
             for matched in &found {
-                if matched.match_count > 0 || !cx.bolt.bug(PlantedBug::LonelyRowKept) {
+                if matched.match_count > 0 || !cx.bolt.bug(bugs::LONELY_ROW_KEPT) {
                     matched.emit_if_count(
                         0,
                         RowKind::Delete,

@@ -6,9 +6,9 @@ use stormglass_engine::api::component::Outcome;
 use stormglass_engine::api::state::ListState;
 use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::value::Value;
-use stormglass_engine::planted::PlantedBug;
 
 use super::{OperatorContext, RowKind, StreamOperator, pack_row, unpack_row};
+use crate::bugs;
 use crate::relation::{Order, compare_rows};
 
 /// The stored rows of a key, sorted.
@@ -145,7 +145,7 @@ impl StreamOperator for TopN {
         if let Some(is) = new_index {
             after.insert(is, packed_row.clone());
         }
-        if !keeps_all || after.len() > to && cx.bolt.bug(PlantedBug::RankForgetsOthers) {
+        if !keeps_all || after.len() > to && cx.bolt.bug(bugs::RANK_FORGETS_OTHERS) {
             after.truncate(to);
         }
         cx.put_list(&ROWS, after.clone());

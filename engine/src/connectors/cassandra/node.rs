@@ -25,12 +25,12 @@ use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
 use crate::cluster::{Cluster, TableCluster};
+use crate::connectors::cassandra::bugs;
 use crate::connectors::cassandra::model::rows::{LatestRows, RowKey};
 use crate::message::table::{TableCall, TableReply, TableRequest, TableRequestId};
 use crate::message::{Message, not_to};
 use crate::model::files::Replicas;
 use crate::observation::detail::Detail;
-use crate::planted::PlantedBug;
 use crate::protocol::Cx;
 use crate::services::durable_value::DurableValue;
 
@@ -148,7 +148,7 @@ impl TableNode {
             let is_lost = cx.incarnation() > 1 && self.rows().is_empty();
             let at = table.nodes.iter().position(|(node, _)| *node == cx.me());
             let others = all_nodes(table).without(at.unwrap_or_default() as u16);
-            let lost = is_lost && !cx.bug(PlantedBug::EmptyReplicaAnswers);
+            let lost = is_lost && !cx.bug(bugs::EMPTY_REPLICA_ANSWERS);
             self.bootstrap_from = Some(if lost { others } else { Replicas::default() });
             self.is_bootstrapped = !lost;
         }
@@ -223,7 +223,7 @@ impl TableNode {
             None => TableRequest::Replicate(pending.rows.clone()),
         };
         let call = Arc::new(TableCall { request, operation: to_request(&pending) });
-        if pending.rows.iter().len() > 1 && cx.bug(PlantedBug::BatchInParts) {
+        if pending.rows.iter().len() > 1 && cx.bug(bugs::BATCH_IN_PARTS) {
             let to = (0..).zip(&table.nodes).filter(|(at, _)| pending.targets.contains(*at));
             for (_, (node, _)) in to {
                 for (key, _) in pending.rows.iter() {
@@ -287,7 +287,7 @@ impl TableNode {
             return reply(client, rows, cx);
         }
         let Some(read) = self.requests.remove(&number) else { return };
-        if read.has_mismatch && !cx.bug(PlantedBug::ReadRepairSkipped) {
+        if read.has_mismatch && !cx.bug(bugs::READ_REPAIR_SKIPPED) {
             let repair = ReplicaRequest::new(Some(client), read.rows, read.level);
             return self.send_to_replicas(
                 ReplicaRequest { returns_rows: true, ..repair },
@@ -313,7 +313,7 @@ impl TableNode {
                     hint.merge(&pending.rows);
                 }
             }
-            if let Some(client) = pending.client.filter(|_| cx.bug(PlantedBug::HintCounts)) {
+            if let Some(client) = pending.client.filter(|_| cx.bug(bugs::HINT_COUNTS)) {
                 reply(client, LatestRows::default(), cx);
             }
         }
@@ -321,7 +321,7 @@ impl TableNode {
         for at in 0..self.hints.len() {
             let mut rows = core::mem::take(&mut self.hints[at]);
             if !rows.is_empty() {
-                if cx.bug(PlantedBug::HintStampedAnew) {
+                if cx.bug(bugs::HINT_STAMPED_ANEW) {
                     rows.set_timestamps((cx.wall_clock().nanos() / 1_000) as i64);
                 }
                 let hint = ReplicaRequest::new(None, rows, table.settings.write);
@@ -362,7 +362,7 @@ impl TableNode {
         let (updates, waiters) = core::mem::take(&mut self.queued);
         self.writing = waiters;
         let mut rows = self.rows().clone();
-        let changed = match cx.bug(PlantedBug::LastToArriveWins) {
+        let changed = match cx.bug(bugs::LAST_TO_ARRIVE_WINS) {
             true => rows.overwrite(&updates),
             false => rows.merge(&updates),
         };

@@ -18,6 +18,7 @@ use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
 use crate::cluster::Cluster;
+use crate::connectors::hdfs::bugs;
 use crate::message::fetch::{FETCH_WAIT, Fetch, Records};
 use crate::message::files::{FileAnswer, FileBlocks, FileRequest};
 use crate::message::{Message, not_to};
@@ -27,7 +28,6 @@ use crate::model::log::InputLog;
 use crate::names::Probe;
 use crate::observation::hdfs::GrowingFileEvent;
 use crate::observation::{Observation, Resource};
-use crate::planted::PlantedBug;
 use crate::protocol::Cx;
 use crate::services::durable_value::DurableValue;
 use crate::services::fence::Fence;
@@ -193,8 +193,7 @@ impl NameNode {
             FileRequest::Append { folder, lease, block, closes } => {
                 let path = folder_path(folder);
                 let current = self.namespace.lease(&path).unwrap_or_default();
-                let checked_lease =
-                    if cx.bug(PlantedBug::LeaseUnchecked) { current } else { lease };
+                let checked_lease = if cx.bug(bugs::LEASE_UNCHECKED) { current } else { lease };
                 let (from, to) = (block.from, block.to);
                 let appended = self.namespace.append(&path, checked_lease, block, closes);
                 appended.then_some(FileAnswer::Appended { folder, lease, from, to })
@@ -207,9 +206,7 @@ impl NameNode {
             }
         };
         match (answer, request) {
-            (Some(answer @ FileAnswer::Completed { .. }), _)
-                if cx.bug(PlantedBug::RenameNotSynced) =>
-            {
+            (Some(answer @ FileAnswer::Completed { .. }), _) if cx.bug(bugs::RENAME_NOT_SYNCED) => {
                 self.reply(conn, answer, cx);
             }
             (Some(answer), _) => self.queued_replies.push((conn, answer)),
@@ -294,7 +291,7 @@ impl NameNode {
     /// partition.
     fn serve_fetches(&mut self, cx: &mut Cx) {
         let now = cx.elapsed();
-        let namespace = match cx.bug(PlantedBug::UnflushedRead) {
+        let namespace = match cx.bug(bugs::UNFLUSHED_READ) {
             true => &self.namespace,
             false => self.durable.get(),
         };

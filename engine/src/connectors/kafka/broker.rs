@@ -15,6 +15,7 @@ use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::{Instant, Span};
 
 use crate::cluster::Cluster;
+use crate::connectors::kafka::bugs;
 use crate::connectors::postgres::change_capture::ChangeCapture;
 use crate::message::console::{ConsoleMessage, ConsoleRequest};
 use crate::message::fetch::{FETCH_WAIT, Fetch, Records};
@@ -24,7 +25,7 @@ use crate::model::log::InputLog;
 use crate::names::Probe;
 use crate::observation::input::InputEvent;
 use crate::observation::{Observation, Resource};
-use crate::planted::{PlantedBug, RareEvent};
+use crate::planted::RareEvent;
 use crate::protocol::Cx;
 use crate::services::fence::Fence;
 use crate::services::replies::Replies;
@@ -144,7 +145,7 @@ impl Broker {
         }
         if let Event::Start = event
             && !self.log.repeats.is_empty()
-            && cx.bug(PlantedBug::PublishedTwice)
+            && cx.bug(bugs::PUBLISHED_TWICE)
         {
             self.log = self.log.with_duplicates();
         }

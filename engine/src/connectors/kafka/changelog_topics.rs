@@ -12,6 +12,7 @@ use alloc::vec::Vec;
 use stormglass_sim::node::{ConnId, Lane};
 use stormglass_sim::sorted::SortedMap;
 
+use crate::connectors::kafka::bugs;
 use crate::connectors::receiver::log::{Frame, SinkOutput};
 use crate::message::topics::{
     InboxOffset, RetainedTaskState, STATE_CHUNK_SIZE, TaskIncarnation, TaskTransaction, TopicRead,
@@ -21,7 +22,6 @@ use crate::message::{Data, Message};
 use crate::model::ids::{Generation, TaskId};
 use crate::observation::Observation;
 use crate::observation::acking::AckingEvent;
-use crate::planted::PlantedBug;
 use crate::protocol::Cx;
 use crate::services::replies::Replies;
 use crate::state::changelog::Changelog;
@@ -97,7 +97,7 @@ impl Topics {
         let topics = self.tasks.entry(transaction.task).or_default();
         let TaskTransaction { number, incarnation: life, .. } = *transaction;
         let follows = life.can_continue(number, topics.incarnation);
-        let is_next = number == topics.accepted && (follows || cx.bug(PlantedBug::CopyCountsToo));
+        let is_next = number == topics.accepted && (follows || cx.bug(bugs::COPY_COUNTS_TOO));
         if is_next {
             (topics.accepted, topics.incarnation) = (number + 1, life);
         }

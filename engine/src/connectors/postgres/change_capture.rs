@@ -19,6 +19,7 @@ use stormglass_sim::node::{DiskError, DiskReply, DiskTicket, Lane, TimerId};
 use stormglass_sim::time::{Instant, Span};
 
 use crate::api::component::Record;
+use crate::connectors::postgres::bugs;
 use crate::connectors::postgres::model::changes::{ChangeEvent, ChangeReader, OldRow, RowChange};
 use crate::connectors::postgres::model::log::ChangeLog;
 use crate::connectors::postgres::model::publication::{ChangeKind, Publication, PublishedTable};
@@ -30,7 +31,6 @@ use crate::model::ids::Partition;
 use crate::model::log::{InputLog, PartitionLog};
 use crate::observation::Observation;
 use crate::observation::input::InputEvent;
-use crate::planted::PlantedBug;
 use crate::protocol::Cx;
 use crate::services::durable_value::{DurableValue, UnknownDiskState};
 
@@ -181,7 +181,7 @@ impl ChangeCapture {
         let mut durable = self.durable.get().get(at).copied().unwrap_or_default();
         let has_unsynced =
             table.pending_commits.back().is_some_and(|(committed, _)| *committed > durable);
-        if has_unsynced && self.has_reported && cx.bug(PlantedBug::ReadBeforeCommit) {
+        if has_unsynced && self.has_reported && cx.bug(bugs::READ_BEFORE_COMMIT) {
             durable = u64::MAX;
         }
         let before = table.readable;
@@ -214,7 +214,7 @@ impl ChangeCapture {
             if number % ROLLBACK_EVERY == 0 {
                 let txn = self.database.begin();
                 let result = self.execute_statements(at, txn, changes);
-                if result.is_ok() && cx.bug(PlantedBug::UndoneChangesRead) {
+                if result.is_ok() && cx.bug(bugs::UNDONE_CHANGES_READ) {
                     let mut copy = self.database.clone();
                     if copy.commit(txn).is_ok() {
                         let mut reader = self.tables[at].reader.clone();
@@ -320,7 +320,7 @@ fn read_changes(
         let mut old_key = old.and_then(|old| match old {
             OldRow::Key(values) | OldRow::Whole(values) => values.into_iter().next(),
         });
-        if kind == ChangeKind::Update && old_key.is_some() && cx.bug(PlantedBug::OldKeyMissing) {
+        if kind == ChangeKind::Update && old_key.is_some() && cx.bug(bugs::OLD_KEY_MISSING) {
             old_key = None;
         }
         let row = new.into_iter().flatten().collect();

@@ -24,6 +24,7 @@ use crate::api::topology::{ComponentKind, Topology};
 use crate::api::value::{Value, fingerprint};
 use crate::connectors::cassandra::model::cell::{StoredCell, WriteTime};
 use crate::connectors::cassandra::model::rows::{LatestRows, RowKey};
+use crate::connectors::postgres::bugs;
 use crate::connectors::postgres::model::rows::DatabaseTransaction;
 use crate::connectors::postgres::model::table::{ColumnSchema, TableId, TableSchema};
 use crate::connectors::postgres::model::transactions::Database;
@@ -32,7 +33,6 @@ use crate::message::Data;
 use crate::model::files::TransactionId;
 use crate::model::ids::{ComponentId, Generation, TaskId};
 use crate::observation::Observation;
-use crate::planted::PlantedBug;
 use crate::protocol::Cx;
 
 #[cfg(test)]
@@ -210,10 +210,10 @@ impl SinkDatabase {
     /// Writes rows and commits them immediately.
     pub(crate) fn store(&mut self, rows: &Arc<Vec<SinkRow>>, cx: &mut Cx) {
         let mut rows = Arc::clone(rows);
-        if cx.bug(PlantedBug::StandbyAnswers) {
+        if cx.bug(bugs::STANDBY_ANSWERS) {
             core::mem::swap(&mut rows, &mut self.standby_lag);
         }
-        if rows.iter().any(|row| self.has_key(row)) && cx.bug(PlantedBug::ConflictIgnored) {
+        if rows.iter().any(|row| self.has_key(row)) && cx.bug(bugs::CONFLICT_IGNORED) {
             rows = Arc::new(rows.iter().filter(|row| !self.has_key(row)).cloned().collect());
         }
         let txn = self.database.begin();

@@ -4,10 +4,10 @@
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 
+use crate::connectors::rabbitmq::bugs;
 use crate::message::{Message, ReceiverRequest};
 use crate::model::ids::CheckpointId;
 use crate::names::Probe;
-use crate::planted::PlantedBug;
 use crate::task::links::Env;
 
 /// Unconfirmed messages of one sink task in one attempt.
@@ -40,7 +40,7 @@ impl Publisher {
     pub(crate) fn republish(&mut self, env: &mut Env) -> u32 {
         if let Some(ReceiverRequest::Flush { writer, checkpoint }) =
             self.0.back().map(|last| &**last)
-            && env.cx.bug(PlantedBug::UnconfirmedForgotten)
+            && env.cx.bug(bugs::UNCONFIRMED_FORGOTTEN)
         {
             let confirmed = Message::PreCommitted { id: *writer, checkpoint: *checkpoint };
             env.cx.post(env.lane(writer.task), confirmed);

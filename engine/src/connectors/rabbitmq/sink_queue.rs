@@ -9,12 +9,12 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::api::topology::Topology;
+use crate::connectors::rabbitmq::bugs;
 use crate::connectors::receiver::log::{Frame, SinkOutput};
 use crate::message::Data;
 use crate::model::ids::{Child, ComponentId, Generation, Root, TaskId};
 use crate::observation::Observation;
 use crate::observation::queue::QueueBrokerEvent;
-use crate::planted::PlantedBug;
 use crate::protocol::Cx;
 
 stormglass_sim::settings! {
@@ -83,7 +83,7 @@ impl OutputQueue {
         outputs: Vec<SinkOutput>,
         cx: &mut Cx,
     ) {
-        if self.settings.remove_duplicates && !cx.bug(PlantedBug::MessageIdsForgotten) {
+        if self.settings.remove_duplicates && !cx.bug(bugs::MESSAGE_IDS_FORGOTTEN) {
             for output in &outputs {
                 self.insert_id(sink, output);
             }

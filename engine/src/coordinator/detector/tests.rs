@@ -4,7 +4,7 @@ use proptest::prelude::*;
 use stormglass_sim::time::{Instant, Span};
 
 use super::{Detector, Heartbeats};
-use crate::planted::{BugSwitches, PlantedBug};
+use crate::coordinator::bugs;
 
 const FIXED: Detector = Detector::Fixed { timeout: Span::secs(30) };
 const PHI: Detector = Detector::Phi {
@@ -21,9 +21,7 @@ const fn ms(millis: u64) -> Instant {
 
 /// Records a heartbeat, with no planted bug active.
 fn beat(beats: &mut Heartbeats, detector: &Detector, now: Instant) {
-    let reached =
-        beats.on_heartbeat(detector, now, now.nanos() / 1_000_000_000, BugSwitches::default());
-    assert_eq!(reached, None);
+    beats.on_heartbeat(detector, now, now.nanos() / 1_000_000_000, |_| false);
 }
 
 /// Returns a history that starts at 0 and has heartbeats at these milliseconds.
@@ -147,20 +145,18 @@ fn a_reset_clears_the_history() {
 
 #[test]
 fn any_heartbeat_counts_whatever_its_second_but_not_with_the_bug() {
-    let bug = BugSwitches::from_fn(|bug| bug == PlantedBug::HeartbeatBySecond);
-    for (switches, second, reached, last) in [
-        (BugSwitches::default(), 7, None, 2_000),
-        (BugSwitches::default(), 8, None, 2_000),
-        (bug, 7, Some(PlantedBug::HeartbeatBySecond), 1_000),
-        (bug, 8, None, 2_000),
-        (bug, 6, None, 2_000),
-    ] {
+    for (is_on, second, last) in
+        [(false, 7, 2_000), (false, 8, 2_000), (true, 7, 1_000), (true, 8, 2_000), (true, 6, 2_000)]
+    {
+        let bug = |bug| is_on && bug == bugs::HEARTBEAT_BY_SECOND;
         let mut beats = Heartbeats::new(Instant::ZERO);
-        assert_eq!(beats.on_heartbeat(&FIXED, ms(1_000), 7, switches), None, "the first is news");
-        assert_eq!(beats.on_heartbeat(&FIXED, ms(2_000), second, switches), reached, "{second}");
+        beats.on_heartbeat(&FIXED, ms(1_000), 7, bug);
+        assert_eq!(beats.last_heartbeat(), ms(1_000), "the first always counts");
+        beats.on_heartbeat(&FIXED, ms(2_000), second, bug);
         assert_eq!(beats.last_heartbeat(), ms(last), "{second}");
         beats.reset(ms(3_000));
-        assert_eq!(beats.on_heartbeat(&FIXED, ms(4_000), second, switches), None, "a new life");
+        beats.on_heartbeat(&FIXED, ms(4_000), second, bug);
+        assert_eq!(beats.last_heartbeat(), ms(4_000), "so does the first after a reset");
     }
 }
 

@@ -6,6 +6,7 @@ use stormglass_sim::node::{Lane, NodeId};
 use stormglass_sim::payload::Payload;
 use stormglass_sim::time::Span;
 
+use crate::coordinator::bugs;
 use crate::coordinator::metadata::{ApplyResult, Metadata};
 use crate::model::checkpoint::{CheckpointKind, CompletedCheckpoint};
 use crate::model::codec::Decode;
@@ -14,7 +15,7 @@ use crate::model::files::{FileId, FileRef, Replicas, SnapshotHandle};
 use crate::model::ids::{Attempt, CheckpointId, ComponentId, Generation, TaskId, Txid};
 use crate::model::state_transaction::{TransactionPhase, TxState};
 use crate::observation::RegisterOp;
-use crate::planted::{BugSwitches, PlantedBug};
+use crate::planted::BugSwitches;
 
 const A: NodeId = NodeId::new(4, 1);
 const B: NodeId = NodeId::new(5, 1);
@@ -28,7 +29,7 @@ fn grant(generation: u32) -> Command {
 }
 
 /// No planted bugs.
-const NO_BUGS: BugSwitches = BugSwitches::NONE;
+const NO_BUGS: &BugSwitches = &BugSwitches::NONE;
 
 /// Applies a command as the next request of a client that never retries.
 fn apply(metadata: &mut Metadata, command: Command, retained: u16) -> ApplyResult {
@@ -125,7 +126,7 @@ fn kind_of(letter: char) -> CheckpointKind {
     }
 }
 
-fn after_completions(completions: &str, retained: u16, switches: BugSwitches) -> Metadata {
+fn after_completions(completions: &str, retained: u16, switches: &BugSwitches) -> Metadata {
     let mut metadata = at_generation(1);
     for (id, letter) in (1..).zip(completions.chars()) {
         let completed = CompletedCheckpoint { kind: kind_of(letter), ..completed(id, 1) };
@@ -159,7 +160,7 @@ fn neither_the_newest_nor_the_base_of_the_next_is_dropped() {
 
 #[test]
 fn what_the_planted_bug_does() {
-    let not_restored = BugSwitches::from_fn(|bug| bug == PlantedBug::SavepointNotRestored);
+    let not_restored = &BugSwitches::new([bugs::SAVEPOINT_NOT_RESTORED]);
     let unused = after_completions("ccs", 1, not_restored);
     assert_eq!(retained(&unused), [2], "it is not restored from");
 }
@@ -443,7 +444,7 @@ proptest! {
 
 #[test]
 fn a_killed_topology_keeps_nothing_and_starts_nothing() {
-    let mut metadata = after_completions("cs", 1, BugSwitches::NONE);
+    let mut metadata = after_completions("cs", 1, NO_BUGS);
     assert_eq!(metadata.active(), None);
     assert_eq!(
         apply(&mut metadata, Command::Activate { active: false }, 1),

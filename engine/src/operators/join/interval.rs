@@ -12,8 +12,8 @@ use crate::api::stream::Declarer;
 use crate::api::time::Timer;
 use crate::api::tuple::Tuple;
 use crate::api::value::Value;
+use crate::operators::bugs;
 use crate::operators::window::LATE;
-use crate::planted::PlantedBug;
 
 /// Joins tuples whose times are within an interval of each other, see [`Join::between`].
 #[derive(Clone, Debug)]
@@ -85,7 +85,7 @@ impl Bolt for IntervalJoin {
                 .filter(|of| in_interval(of))
                 .map(|of| [of[0].clone(), of[1].clone()])
                 .collect();
-            if !partners.is_empty() && !cx.bug(PlantedBug::PartnerNotNoted) {
+            if !partners.is_empty() && !cx.bug(bugs::PARTNER_NOT_NOTED) {
                 cx.update(&BUFFERS[1 - side], &mut |cell| {
                     let Value::List(all) = cell else { return };
                     let all = Arc::make_mut(all).chunks_mut(3);
@@ -95,7 +95,7 @@ impl Bolt for IntervalJoin {
             let matched = Value::Bool(!partners.is_empty());
             let entry = [Value::Int(input.time), input.fields.clone(), matched];
             cx.update(&BUFFERS[side], &mut |cell| insert_sorted(cell, entry.clone()));
-            let drop_early = cx.bug(PlantedBug::PartnerDroppedEarly);
+            let drop_early = cx.bug(bugs::PARTNER_DROPPED_EARLY);
             cx.set_timer(if drop_early { input.time } else { self.cleanup_time(side, input.time) });
             for [time, other] in &partners {
                 let sides = if side == 0 { [&input.fields, other] } else { [other, &input.fields] };
@@ -108,7 +108,7 @@ impl Bolt for IntervalJoin {
     }
 
     fn timer(&mut self, timer: &Timer<'_>, cx: &mut dyn BoltContext) -> Outcome {
-        let drop_early = cx.bug(PlantedBug::PartnerDroppedEarly);
+        let drop_early = cx.bug(bugs::PARTNER_DROPPED_EARLY);
         for (side, tuples) in BUFFERS.iter().enumerate() {
             let is_expired = |entry: &[Value]| {
                 let time = entry[0].as_int().unwrap_or(0);

@@ -11,8 +11,8 @@ use crate::api::stream::Declarer;
 use crate::api::time::Timer;
 use crate::api::tuple::Tuple;
 use crate::api::value::Value;
+use crate::operators::bugs;
 use crate::operators::window::LATE;
-use crate::planted::PlantedBug;
 
 /// Joins with the version of a row at a time, see [`Join::as_of`].
 #[derive(Clone, Debug)]
@@ -62,7 +62,7 @@ impl Bolt for VersionJoin {
         let is_due = |of: &[Value]| of[0] <= Value::Int(timer.at);
         let (mut due, mut version) = (Vec::new(), None);
         cx.update(&BUFFERS[0], &mut |cell| due = drain_while::<2>(cell, is_due));
-        let use_newest = cx.bug(PlantedBug::NewestVersionJoined);
+        let use_newest = cx.bug(bugs::NEWEST_VERSION_JOINED);
         cx.update(&BUFFERS[1], &mut |cell| {
             let last = list_items(cell)
                 .chunks(2)

@@ -14,8 +14,8 @@ use crate::api::stream::Declarer;
 use crate::api::time::Timer;
 use crate::api::tuple::Tuple;
 use crate::api::value::Value;
+use crate::operators::bugs;
 use crate::operators::window::{LATE, event_time, field_position};
-use crate::planted::PlantedBug;
 
 /// A bolt that detects a pattern, see [`Pattern::detect`](super::Pattern::detect).
 #[derive(Clone, Debug)]
@@ -111,7 +111,7 @@ impl Bolt for PatternBolt {
             return Ok(());
         }
         let row = Value::List(Arc::new(places[1..].iter().map(value).collect()));
-        let unsorted = cx.bug(PlantedBug::PatternByArrival);
+        let unsorted = cx.bug(bugs::PATTERN_BY_ARRIVAL);
         cx.update(&WAITING, &mut |cell| {
             if *cell == Value::Null {
                 *cell = Value::List(Arc::default());
@@ -146,7 +146,7 @@ impl Bolt for PatternBolt {
         let (mut last_time, mut any_started) = (None, false);
         for event in due.chunks(2) {
             let time = event[0].as_int().unwrap_or(now);
-            if last_time != Some(time) && !cx.bug(PlantedBug::PatternOutlivesItsTime) {
+            if last_time != Some(time) && !cx.bug(bugs::PATTERN_OUTLIVES_ITS_TIME) {
                 self.emit(matcher.advance_time(&plan, time), time, timer.key, cx);
             }
             last_time = Some(time);

@@ -32,7 +32,7 @@ fn what_arrived_makes_room() {
 fn nothing_is_under_way_in_a_new_state() {
     let (mut progress, mut out) = (replicating(), Vec::new());
     reset_progress(
-        BugSwitches::default(),
+        &BugSwitches::NONE,
         &mut progress,
         ProgressState::Probe { waiting: false },
         &mut out,
@@ -42,11 +42,11 @@ fn nothing_is_under_way_in_a_new_state() {
 
 #[test]
 fn the_planted_leak_keeps_the_bytes_and_says_so() {
-    let planted = BugSwitches::from_fn(|bug| bug == PlantedBug::RaftInflightLeak);
+    let planted = &BugSwitches::new([bugs::RAFT_INFLIGHT_LEAK]);
     let (mut progress, mut out) = (replicating(), Vec::new());
     reset_progress(planted, &mut progress, ProgressState::Replicate, &mut out);
     assert!(progress.is_full(300) && !progress.has_inflight());
-    assert!(matches!(out[..], [RaftOutput::BugReached(PlantedBug::RaftInflightLeak)]));
+    assert!(matches!(out[..], [RaftOutput::BugReached(bugs::RAFT_INFLIGHT_LEAK)]));
     let mut empty = Progress::new(Index(1), Instant(0));
     reset_progress(planted, &mut empty, ProgressState::Replicate, &mut out);
     assert_eq!(out.len(), 1, "where nothing leaks, nothing is counted");

@@ -179,7 +179,7 @@ fn a_snapshot_keeps_what_follows_on_it_and_drops_what_does_not() {
 fn a_rewritten_file_keeps_the_state_and_accepts_appends() {
     let durable = replayed(&frames());
     let on_bug = |_| panic!("nothing is planted");
-    let mut bytes = rewrite(&durable, BugSwitches::default(), on_bug);
+    let mut bytes = rewrite(&durable, &BugSwitches::NONE, on_bug);
     assert_eq!(recover(&bytes), Ok((durable.clone(), bytes.len())));
     let more = FrameEncoder::after(bytes.len()).encode(&[RaftWrite::Entries(vec![command(6, 2)])]);
     bytes.extend(more);
@@ -189,14 +189,14 @@ fn a_rewritten_file_keeps_the_state_and_accepts_appends() {
 
 #[test]
 fn the_planted_bug_forgets_term_and_vote_and_says_so() {
-    let switches = BugSwitches::from_fn(|bug| bug == PlantedBug::RaftVoteLostOnCompaction);
+    let switches = &BugSwitches::new([bugs::RAFT_VOTE_LOST_ON_COMPACTION]);
     let mut reported = Vec::new();
     let durable =
         RaftDurableState { term: Term(7), vote: Some(ReplicaId(2)), ..RaftDurableState::default() };
     let bytes = rewrite(&durable, switches, |bug| reported.push(bug));
     let (durable, _) = recover(&bytes).expect("it is sound");
     assert_eq!((durable.term, durable.vote), (Term(1), None));
-    assert_eq!(reported, [PlantedBug::RaftVoteLostOnCompaction]);
+    assert_eq!(reported, [bugs::RAFT_VOTE_LOST_ON_COMPACTION]);
     rewrite(&RaftDurableState::default(), switches, |_| panic!("nothing to forget"));
 }
 
@@ -210,7 +210,7 @@ fn a_rewritten_file_that_rots_is_not_an_empty_one() {
     let mut durable =
         RaftDurableState { term: Term(4), vote: Some(ReplicaId(1)), ..RaftDurableState::default() };
     durable.snapshot = Some(Arc::new(snapshot));
-    let bytes = rewrite(&durable, BugSwitches::default(), |_| {});
+    let bytes = rewrite(&durable, &BugSwitches::NONE, |_| {});
     assert_eq!(recover(&bytes), Ok((durable, bytes.len())));
     let rotten = Err(CorruptRaftLog { offset: 0 });
     for at in 0..bytes.len() {

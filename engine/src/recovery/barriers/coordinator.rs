@@ -10,6 +10,7 @@ use super::checkpoints::{
     AbortedCheckpoint, AcknowledgeResult, CheckpointAck, CheckpointRegistry, failures,
 };
 use crate::api::topology::ComponentKind;
+use crate::coordinator::bugs::SAVEPOINT_NOT_RESTORED;
 use crate::coordinator::env::{Env, TimerKind};
 use crate::coordinator::metadata::{ApplyResult, Metadata};
 use crate::message::{Message, not_to};
@@ -21,7 +22,8 @@ use crate::model::ids::{Attempt, CheckpointId, Generation, TaskId};
 use crate::model::permit::CommitPermit;
 use crate::names::Probe;
 use crate::observation::{AbortReason, Observation, Resource};
-use crate::planted::{PlantedBug, RareEvent};
+use crate::planted::RareEvent;
+use crate::recovery::barriers::bugs;
 use crate::recovery::interface::{CoordinatorAction, CoordinatorRecovery};
 
 const TRIGGER_TIMER: u64 = TimerKind::CheckpointDue.token();
@@ -41,7 +43,7 @@ impl CoordinatorRecovery for CheckpointCoordinator {
     }
 
     fn on_generation_replaced(&mut self, assignment: &Assignment, env: &mut Env) {
-        if env.cx.bug(PlantedBug::AcknowledgedByAnyAttempt) {
+        if env.cx.bug(bugs::ACKNOWLEDGED_BY_ANY_ATTEMPT) {
             self.checkpoints.carry_over(assignment);
         } else {
             self.discard_late(env);
@@ -169,7 +171,7 @@ impl CoordinatorRecovery for CheckpointCoordinator {
     /// treats it as a failure.
     fn on_leadership_lost(&mut self, env: &mut Env) {
         if let Some(checkpoint) = self.checkpoints.completing()
-            && env.cx.bug(PlantedBug::UnknownOutcomeDeleted)
+            && env.cx.bug(bugs::UNKNOWN_OUTCOME_DELETED)
         {
             let retained = env.metadata().retained().iter();
             let known = retained.flat_map(|completed| completed.files()).collect();
@@ -232,8 +234,8 @@ impl CheckpointCoordinator {
         let current = env.metadata().assignment().map(|a| (a.generation, a.attempt));
         let stale = self.checkpoints.pending_kind(checkpoint).is_some()
             && current != Some((generation, attempt));
-        let any_attempt = stale && env.cx.bug(PlantedBug::AcknowledgedByAnyAttempt);
-        if ack.part.files.len() > 1 && env.cx.bug(PlantedBug::FileNameReused) {
+        let any_attempt = stale && env.cx.bug(bugs::ACKNOWLEDGED_BY_ANY_ATTEMPT);
+        if ack.part.files.len() > 1 && env.cx.bug(bugs::FILE_NAME_REUSED) {
             self.checkpoints.reuse_names();
         }
         let result = self.checkpoints.acknowledge(ack, env.metadata().retained(), any_attempt);
@@ -274,7 +276,7 @@ impl CheckpointCoordinator {
     ) -> CoordinatorAction {
         let subsumed = self.checkpoints.complete(completed.checkpoint, env.cx.now());
         env.adapt_interval();
-        if completed.kind.notifies_tasks() || env.cx.bug(PlantedBug::SavepointNotRestored) {
+        if completed.kind.notifies_tasks() || env.cx.bug(SAVEPOINT_NOT_RESTORED) {
             notify_complete(completed, env);
         }
         for aborted in subsumed {
@@ -294,17 +296,16 @@ impl CheckpointCoordinator {
     fn discard_unreferenced(&self, up_to: CheckpointId, env: &mut Env) {
         let newest = env.metadata().latest().map(|latest| latest.kind);
         let after_savepoint = newest.is_some_and(CheckpointKind::is_savepoint);
-        let mut keep = if after_savepoint && env.cx.bug(PlantedBug::SavepointSubsumes) {
+        let mut keep = if after_savepoint && env.cx.bug(bugs::SAVEPOINT_SUBSUMES) {
             env.metadata().savepoints().iter().flat_map(|savepoint| savepoint.files()).collect()
         } else {
             self.referenced_files(env.metadata())
         };
         // Only the planted bug needs the base files.
-        let needs_bases =
-            env.cx.bugs_are_watched() || env.cx.bug_is_on(PlantedBug::PendingBaseDeleted);
+        let needs_bases = env.cx.bugs_are_watched() || env.cx.bug_is_on(bugs::PENDING_BASE_DELETED);
         if needs_bases && env.cluster().state.incremental {
             let bases = self.checkpoints.base_only_files(env.metadata().retained());
-            if !bases.is_empty() && env.cx.bug(PlantedBug::PendingBaseDeleted) {
+            if !bases.is_empty() && env.cx.bug(bugs::PENDING_BASE_DELETED) {
                 keep.retain(|file| !bases.contains(file));
             }
         }
@@ -318,7 +319,7 @@ impl CheckpointCoordinator {
         let latest = env.metadata().latest().map(|latest| latest.checkpoint);
         if let Some(latest) = latest
             && !referred.is_empty()
-            && env.cx.bug(PlantedBug::DiscardOutlivesRestart)
+            && env.cx.bug(bugs::DISCARD_OUTLIVES_RESTART)
         {
             let mut keep = self.referenced_files(env.metadata());
             keep.retain(|file| !referred.contains(file));
@@ -358,10 +359,10 @@ impl CheckpointCoordinator {
             return (false, CoordinatorAction::Nothing);
         };
         let any_reason =
-            !failures::counts_as_failure(reason, kind) && env.cx.bug(PlantedBug::AnyReasonCounts);
+            !failures::counts_as_failure(reason, kind) && env.cx.bug(bugs::ANY_REASON_COUNTS);
         let aborted = self.checkpoints.abort(checkpoint, reason, tolerated, any_reason);
         let Some(mut given_up) = aborted else { return (false, CoordinatorAction::Nothing) };
-        if kind.stops_job() && env.cx.bug(PlantedBug::StopFailureIgnored) {
+        if kind.stops_job() && env.cx.bug(bugs::STOP_FAILURE_IGNORED) {
             given_up.fails_job = false;
         }
         let action = notify_aborted(given_up, env);
@@ -403,7 +404,7 @@ fn clean_up_early(env: &mut Env) {
     let in_batches = env.cluster().recovery.micro_batches().is_some();
     let Some(latest) = env.metadata().latest().filter(|_| in_batches) else { return };
     let latest = latest.checkpoint;
-    if env.cx.bug(PlantedBug::CleanedBeforeBatch) {
+    if env.cx.bug(bugs::CLEANED_BEFORE_BATCH) {
         let savepoints = env.metadata().savepoints().iter();
         let keep = savepoints.flat_map(|savepoint| savepoint.files()).collect();
         env.discard_files_except(keep, latest);

@@ -27,7 +27,7 @@ use crate::model::state_transaction::{CheckpointAction, TxState};
 use crate::names::Probe;
 use crate::observation::Observation;
 use crate::observation::acking::{AckingEvent, StateVersionChange};
-use crate::planted::PlantedBug;
+use crate::recovery::stateful_bolts::bugs;
 use crate::state::snapshot::Snapshot;
 use crate::task::links::{Env, TaskLocation};
 use crate::task::outbox::Outbox;
@@ -201,7 +201,7 @@ impl StepExecutor {
             Some(states) => self.execute_step(step, states, parts, outbox, env),
         }
         self.last_txid = match step.action {
-            CheckpointAction::Rollback if !env.cx.bug(PlantedBug::RollbackKeepsTxid) => {
+            CheckpointAction::Rollback if !env.cx.bug(bugs::ROLLBACK_KEEPS_TXID) => {
                 Txid(step.txid.0 - 1)
             }
             _ => step.txid,
@@ -227,7 +227,7 @@ impl StepExecutor {
                 if !versions.prepare(txid, version, states) {
                     return self.report(&step, false, env);
                 }
-                if env.cx.bug(PlantedBug::AckOnPrepare) {
+                if env.cx.bug(bugs::ACK_ON_PREPARE) {
                     let acks = versions.take_prepared();
                     acks.into_iter().for_each(|ack| self.outgoing.push(ack));
                     self.schedule_flush(env);
@@ -254,12 +254,12 @@ impl StepExecutor {
             }
             CheckpointAction::Rollback => {
                 let keeps_prepared =
-                    versions.has_prepared() && env.cx.bug(PlantedBug::RollbackKeepsPrepared);
+                    versions.has_prepared() && env.cx.bug(bugs::ROLLBACK_KEEPS_PREPARED);
                 // The rollback also undoes the updates of held tuples.
                 outbox.fail_held();
                 outbox.take_acks().for_each(|ack| self.outgoing.push(ack));
                 let (restored, lost) = versions.roll_back(states, keeps_prepared);
-                let acks_lost = !lost.is_empty() && env.cx.bug(PlantedBug::RollbackAcksInputs);
+                let acks_lost = !lost.is_empty() && env.cx.bug(bugs::ROLLBACK_ACKS_INPUTS);
                 for ack in lost {
                     self.outgoing.push(if acks_lost { ack } else { Ack { edges: None, ..ack } });
                 }

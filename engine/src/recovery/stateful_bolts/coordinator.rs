@@ -24,8 +24,8 @@ use crate::model::ids::{Attempt, CheckpointId, Generation, TaskId};
 use crate::model::state_transaction::TransactionPhase;
 use crate::names::Probe;
 use crate::observation::{AbortReason, Observation};
-use crate::planted::PlantedBug;
 use crate::recovery::interface::{CoordinatorAction, CoordinatorRecovery};
+use crate::recovery::stateful_bolts::bugs;
 
 const STEP_TIMER: u64 = TimerKind::StepDue.token();
 const TIMEOUT_TIMER: u64 = TimerKind::StepTimeout.token();
@@ -185,8 +185,7 @@ impl CommitCoordinator {
         let (checkpoint, bytes) = (version, part.state_size);
         env.cx.observe(Observation::CheckpointAcked { checkpoint, task, attempt, bytes });
         let all_prepared = self.spout.on_prepared(progress.state, part);
-        if all_prepared || self.spout.is_partly_prepared() && env.cx.bug(PlantedBug::PreparedByOne)
-        {
+        if all_prepared || self.spout.is_partly_prepared() && env.cx.bug(bugs::PREPARED_BY_ONE) {
             self.spout.force_acked();
             self.advance(env);
         }

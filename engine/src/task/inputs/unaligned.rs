@@ -18,8 +18,8 @@ use crate::model::checkpoint::{Barrier, BarrierAlignment};
 use crate::model::ids::{CheckpointId, Generation};
 use crate::names::Probe;
 use crate::observation::CheckpointStep;
-use crate::planted::PlantedBug;
 use crate::state::snapshot::in_flight::InFlight;
+use crate::task::bugs;
 use crate::task::links::Env;
 
 /// Generation that marks in-flight data restored from a checkpoint.
@@ -146,7 +146,7 @@ impl Inputs {
     fn on_late_barrier(&mut self, at: usize, newest: Option<CheckpointId>, env: &mut Env) {
         let Some(newest) = newest else { return };
         let awaited = self.channels[at].barrier.is_none_or(|(of, _)| of != newest);
-        if awaited && env.cx.bug(PlantedBug::LateBarrierEndsPersisting) {
+        if awaited && env.cx.bug(bugs::LATE_BARRIER_ENDS_PERSISTING) {
             self.channels[at].barrier = Some((newest, self.next_sequence));
         }
     }
@@ -199,7 +199,7 @@ impl Inputs {
         };
         let mut pieces = Vec::new();
         for (_, data) in self.queue.iter().filter(precedes_barrier) {
-            if !env.cx.bug(PlantedBug::InFlightNotPersisted) {
+            if !env.cx.bug(bugs::IN_FLIGHT_NOT_PERSISTED) {
                 let (from, to, batch) = (data.from, data.to, data.batch.clone());
                 pieces.push(InFlight { from, to, batch });
             }
@@ -240,7 +240,7 @@ impl Inputs {
         let at = self.queue.iter().position(ready)?;
         let is_new_data = |entry: &(u64, Arc<Data>)| entry.1.generation != RESTORED && ready(entry);
         let newer = self.queue.iter().position(is_new_data).filter(|newer| *newer > at);
-        let at = newer.filter(|_| env.cx.bug(PlantedBug::InFlightBehind)).unwrap_or(at);
+        let at = newer.filter(|_| env.cx.bug(bugs::IN_FLIGHT_BEHIND)).unwrap_or(at);
         self.remove(at, env)
     }
 

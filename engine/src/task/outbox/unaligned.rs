@@ -15,8 +15,8 @@ use crate::model::checkpoint::{Barrier, BarrierAlignment};
 use crate::model::ids::{CheckpointId, TaskId};
 use crate::names::Probe;
 use crate::observation::CheckpointStep;
-use crate::planted::PlantedBug;
 use crate::state::snapshot::in_flight::InFlight;
+use crate::task::bugs;
 use crate::task::links::{Env, TaskLocation};
 
 impl Outbox {
@@ -25,7 +25,7 @@ impl Outbox {
         let mut overtaken = Vec::new();
         for at in 0..self.channels.len() {
             let has_open_batch = !self.channels[at].open.is_empty();
-            if has_open_batch && !env.cx.bug(PlantedBug::OpenBatchLeftBehind) {
+            if has_open_batch && !env.cx.bug(bugs::OPEN_BATCH_LEFT_BEHIND) {
                 self.dispatch(at, None, env);
             }
             let channel = &mut self.channels[at];

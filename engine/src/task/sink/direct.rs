@@ -24,7 +24,7 @@ use crate::micro_batches::aggregating_sink::Sums;
 use crate::model::checkpoint::Barrier;
 use crate::model::files::TransactionId;
 use crate::model::ids::{CheckpointId, TaskId};
-use crate::planted::PlantedBug;
+use crate::task::bugs;
 use crate::task::links::Env;
 
 /// The writes of one sink task in one attempt.
@@ -127,7 +127,7 @@ impl DirectWriter {
             }
         }
         let is_outstanding =
-            self.flush_requested > self.confirmed && !env.cx.bug(PlantedBug::FlushNotAwaited);
+            self.flush_requested > self.confirmed && !env.cx.bug(bugs::FLUSH_NOT_AWAITED);
         is_outstanding.then_some(self.flush_requested)
     }
 

@@ -18,10 +18,9 @@ use crate::model::ids::{CheckpointId, TaskId};
 use crate::model::permit::CommitPermit;
 use crate::names::Probe;
 use crate::observation::Observation;
-use crate::planted::PlantedBug;
 use crate::state::snapshot::Snapshot;
 use crate::task::links::{Env, Failed};
-use crate::task::timer_tokens;
+use crate::task::{bugs, timer_tokens};
 
 /// Number of buffered tuples at which the current transaction's records are sent before its
 /// pre-commit.
@@ -59,7 +58,7 @@ pub(crate) fn recover(
 ) {
     let generation = env.generation;
     let mut ids: Vec<TransactionId> = snapshot.transactions.iter().map(|(id, _)| *id).collect();
-    if ids.len() > 1 && env.cx.bug(PlantedBug::NewestTransactionRecovered) {
+    if ids.len() > 1 && env.cx.bug(bugs::NEWEST_TRANSACTION_RECOVERED) {
         ids.drain(..ids.len() - 1);
     }
     send(ReceiverRequest::Recover { task, generation, ids, permit }, env);
@@ -138,7 +137,7 @@ impl TwoPhaseWriter {
     pub(crate) fn commit(&mut self, permit: CommitPermit, env: &mut Env) -> Result<(), Failed> {
         let newer = |known: &CommitPermit| known.checkpoint() > permit.checkpoint();
         self.permit = self.permit.filter(newer).or(Some(permit));
-        if !self.commit_covered(permit, env) && env.cx.bug(PlantedBug::NotifyPrecondition) {
+        if !self.commit_covered(permit, env) && env.cx.bug(bugs::NOTIFY_PRECONDITION) {
             let (task, generation) = (self.task, env.generation);
             env.cx.observe(Observation::TaskFailed { task, generation });
             return Err(Failed);
@@ -171,7 +170,7 @@ impl TwoPhaseWriter {
     /// Handles an aborted checkpoint, whose transaction must stay pending.
     pub(crate) fn on_checkpoint_aborted(&mut self, checkpoint: CheckpointId, env: &mut Env) {
         let is_aborted = |(_, ends): &(TransactionId, CheckpointId)| *ends == checkpoint;
-        if self.pending.iter().any(is_aborted) && env.cx.bug(PlantedBug::AbortedWithCheckpoint) {
+        if self.pending.iter().any(is_aborted) && env.cx.bug(bugs::ABORTED_WITH_CHECKPOINT) {
             self.pending.retain(|pending| !is_aborted(pending));
         }
     }
@@ -180,7 +179,7 @@ impl TwoPhaseWriter {
     pub(crate) fn on_busy(&mut self, env: &mut Env) {
         env.cx.probe(Probe::CommitRetried);
         let Some(permit) = self.permit else { return };
-        if env.cx.bug(PlantedBug::CommittableForgotten) {
+        if env.cx.bug(bugs::COMMITTABLE_FORGOTTEN) {
             return self.on_committed(permit.checkpoint());
         }
         if !self.is_retry_scheduled {
@@ -210,7 +209,7 @@ impl TwoPhaseWriter {
     /// cover this one.
     pub(crate) fn on_transaction_expired(&mut self, gone: &ExpiredTransaction, env: &mut Env) {
         let Some(checkpoint) = gone.checkpoint else {
-            if env.cx.bug(PlantedBug::FencedSinkContinues) {
+            if env.cx.bug(bugs::FENCED_SINK_CONTINUES) {
                 return;
             }
             env.links.receiver.close(env.cx);

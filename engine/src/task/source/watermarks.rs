@@ -13,7 +13,7 @@ use crate::message::fetch::Records;
 use crate::model::ids::{Child, Partition, Root, TaskId, Tree};
 use crate::model::log::InputLog;
 use crate::observation::Observation;
-use crate::planted::PlantedBug;
+use crate::task::bugs;
 use crate::task::emitter::Emitter;
 use crate::task::links::Env;
 
@@ -152,7 +152,7 @@ impl SourceTime {
     /// Advances event time after a record, and emits the resulting marks.
     pub(super) fn after_record(&mut self, record: Root, cx: &mut Emitter) {
         let next = Root::new(record.partition(), record.offset() + 1);
-        let is_last = self.is_end(next) && !cx.env.cx.bug(PlantedBug::EndOfInputMissed);
+        let is_last = self.is_end(next) && !cx.env.cx.bug(bugs::END_OF_INPUT_MISSED);
         self.progress.on_record(record.partition(), cx.take_max_time(), is_last);
         self.emit_marks(cx);
     }

@@ -20,12 +20,12 @@ use crate::model::checkpoint::CompletedCheckpoint;
 use crate::model::files::FileRef;
 use crate::model::ids::{CheckpointId, TaskId};
 use crate::names::Probe;
-use crate::planted::PlantedBug;
 use crate::state::KeyedState;
 use crate::state::backend::{Backend, CheckpointMarker};
 use crate::state::delta::Keys;
 use crate::state::rows::GroupedKey;
 use crate::state::snapshot::{Increment, Snapshot};
+use crate::task::bugs;
 use crate::task::links::Env;
 
 /// Maximum number of files in a chain of increments, all of which a restore must read.
@@ -157,7 +157,7 @@ impl Backing {
         if self.has_diverged || files.is_empty() || files.len() >= MAX_CHAIN_FILES {
             return;
         }
-        if changed.len() > 1 && env.cx.bug(PlantedBug::IncrementAfterFailure) {
+        if changed.len() > 1 && env.cx.bug(bugs::INCREMENT_AFTER_FAILURE) {
             changed.drain(..changed.len() - 1);
         }
         let size = snapshot.groups.iter().map(|group| group.data.size()).sum();

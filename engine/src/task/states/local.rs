@@ -12,7 +12,7 @@ use crate::model::checkpoint::CompletedCheckpoint;
 use crate::model::codec::Decode;
 use crate::model::ids::{Generation, KeyGroup, TaskId};
 use crate::names::Probe;
-use crate::planted::{PlantedBug, RareEvent};
+use crate::planted::RareEvent;
 use crate::state::backend::log::{Log, ReplayTarget, recover};
 use crate::state::backend::{
     Backend, CheckpointMarker, EntryChange, KeyRange, StorageError, StoredEntry,
@@ -20,6 +20,7 @@ use crate::state::backend::{
 use crate::state::delta::{GroupMerger, Keys, range_of};
 use crate::state::snapshot::Snapshot;
 use crate::state::{GroupSnapshot, KeyedState, insert_group};
+use crate::task::bugs;
 use crate::task::links::Env;
 
 /// Key under which the embedded store keeps its checkpoint marker and the rest of the snapshot.
@@ -50,7 +51,7 @@ enum Kind {
 fn file_name(task: TaskId, generation: Generation, env: &mut Env) -> FileName {
     let component = env.cluster.topology.component_of(task).id;
     let directory = &env.cluster.directory;
-    if env.cx.bug(PlantedBug::LocalPathShared) {
+    if env.cx.bug(bugs::LOCAL_PATH_SHARED) {
         return format!("{directory}state/{component}/{generation}").into();
     }
     format!("{directory}state/{component}-{task}/{generation}").into()
@@ -121,7 +122,7 @@ fn read_store(
     wanted: CheckpointMarker,
     env: &mut Env,
 ) -> Result<Option<Snapshot>, StorageError> {
-    let unchecked = env.cx.bug(PlantedBug::LocalStateUnchecked);
+    let unchecked = env.cx.bug(bugs::LOCAL_STATE_UNCHECKED);
     let lane = env.lane(task);
     let found = match env.cluster.state.backend.clone() {
         Backend::Embedded(engine) => {

@@ -24,11 +24,11 @@ use crate::model::files::FileRef;
 use crate::model::ids::{CheckpointId, TaskId};
 use crate::names::Probe;
 use crate::observation::Observation;
-use crate::planted::PlantedBug;
 use crate::state::KeyedState;
 use crate::state::delta::Keys;
 use crate::state::rows::GroupedKey;
 use crate::state::snapshot::{Increment, Snapshot};
+use crate::task::bugs;
 use crate::task::links::Env;
 use crate::task::snapshot_upload::SnapshotUploads;
 use crate::task::states::backing::MAX_CHAIN_FILES;
@@ -258,7 +258,7 @@ impl RemoteState {
         let excess = self.cached.len().saturating_sub(cache as usize);
         for _ in 0..excess.min(MAX_EVICTIONS) {
             let Some((_, key)) = self.evictable.pop_first() else {
-                if env.cx.bug(PlantedBug::ChangedRowsDropped) {
+                if env.cx.bug(bugs::CHANGED_ROWS_DROPPED) {
                     self.evict_dirty(state);
                 }
                 return;

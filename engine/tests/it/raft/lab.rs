@@ -78,7 +78,7 @@ impl Lab {
         lab
     }
     pub(crate) fn plant(&mut self, bug: PlantedBug) {
-        self.switches = BugSwitches::from_fn(|other| other == bug);
+        self.switches = BugSwitches::new([bug]);
     }
 
     fn replica_mut(&mut self, id: u16) -> &mut TestReplica {
@@ -100,7 +100,7 @@ impl Lab {
     }
     /// Initializes the disk of a stopped replica.
     pub(crate) fn format(&mut self, id: u16, durable: &RaftDurableState) {
-        let file = rewrite(durable, BugSwitches::default(), |_| ());
+        let file = rewrite(durable, &BugSwitches::NONE, |_| ());
         self.replica_mut(id).file = file;
     }
     pub(crate) fn on_disk(&self, id: u16) -> RaftDurableState {
@@ -108,7 +108,7 @@ impl Lab {
     }
 
     pub(crate) fn start(&mut self, id: u16) {
-        let (now, settings, switches) = (self.now, self.settings, self.switches);
+        let (now, settings, switches) = (self.now, self.settings, self.switches.clone());
         let bootstrap = self.bootstrap.clone();
         let replica = self.replica_mut(id);
         let (durable, valid_len) = recover(&replica.file).expect("the file is sound");

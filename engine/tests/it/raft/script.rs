@@ -31,7 +31,7 @@
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use stormglass_engine::planted::PlantedBug;
+use stormglass_engine::raft::bugs;
 use stormglass_engine::raft::{
     ClockBound, Entry, EntryBody, MessageKind, Raft, RaftMessage, RaftOutput, RaftPoint,
     RaftRefusal, RaftWrite, ReplicaId,
@@ -147,7 +147,7 @@ fn prepare(lab: &mut Lab, verb: &str, rest: &[&str]) {
             }
         }
         "plant" => {
-            let bug = PlantedBug::ALL.iter().find(|bug| bug.name() == rest[0]);
+            let bug = bugs::ALL.iter().find(|bug| bug.name() == rest[0]);
             lab.plant(*bug.expect("a planted bug"));
         }
         _ => {

@@ -173,7 +173,7 @@ impl Cluster {
             checker: RaftChecker::new(plan.replicas, plan.bootstrap.clone(), scope),
             rng: TestRng::new(plan.seed, 1),
             plan: plan.clone(),
-            switches: BugSwitches::from_fn(|one| Some(one) == bug),
+            switches: BugSwitches::new(bug),
             requests: 0,
             stats: RunStats::default(),
             trace: trace.then(Vec::new),
@@ -321,7 +321,7 @@ impl Cluster {
         self.log(|| format!("{replica} starts with {durable:?}"));
         self.checker.on_start(replica, &durable)?;
         let (bootstrap, settings) = (self.plan.bootstrap.clone(), self.plan.settings);
-        let (random, switches) = (self.rng.next_u64(), self.switches);
+        let (random, switches) = (self.rng.next_u64(), self.switches.clone());
         let now = self.now;
         let machine = self.machine(replica);
         machine.incarnation += 1;
@@ -453,7 +453,7 @@ impl Cluster {
     }
 
     fn begin_write(&mut self, replica: ReplicaId) {
-        let (now, switches) = (self.now, self.switches);
+        let (now, switches) = (self.now, &self.switches);
         let machine = &mut self.machines[usize::from(replica.0)];
         let Some(raft) = &machine.raft else { return };
         let mut reached = 0;

@@ -49,7 +49,7 @@ impl Disk {
     pub(crate) fn begin(
         &mut self,
         raft: &Raft,
-        switches: BugSwitches,
+        switches: &BugSwitches,
         reached: impl FnMut(PlantedBug),
     ) -> bool {
         let Some((through, _)) = self.waiting.last().filter(|_| self.in_flight.is_none()) else {

@@ -2,6 +2,7 @@
 //! implementation passes the same plans.
 
 use stormglass_engine::planted::PlantedBug;
+use stormglass_engine::raft::bugs;
 
 use super::cluster::{RunStats, run_harm_only};
 use super::laws::{RaftInvariant, Violation};
@@ -28,27 +29,27 @@ use Profile::{Flow, Isolation, Lease, Membership, Points, Reads, Snapshots, Swar
 use RaftInvariant::*;
 
 const PLANTED: &[Planted] = &[
-    row(PlantedBug::RaftVoteUnchecked, &[LeaderCompleteness], &[Points, Isolation]),
-    row(PlantedBug::RaftVoteNotSynced, &[OneVote, ElectionQuorum], &[Votes]),
-    row(PlantedBug::RaftVoteKept, &[Progress], &[Votes, Points]),
-    row(PlantedBug::RaftTruncateAlways, &[DurableQuorum, StateMachineSafety], &[Flow, Swarm]),
-    row(PlantedBug::RaftAckBeforeSync, &[DurableQuorum], &[Points, Swarm]),
-    row(PlantedBug::RaftSelfAck, &[DurableQuorum], &[Points, Swarm]),
-    row(PlantedBug::RaftCommitByCounting, &[LeaderCompleteness], &[Points]),
-    row(PlantedBug::RaftCommitUnmatched, &[StateMachineSafety], &[Isolation, Points]),
-    row(PlantedBug::RaftQuorumEven, &[ElectionQuorum, DurableQuorum], &[Swarm, Isolation]),
-    row(PlantedBug::RaftMembershipLate, &[ElectionQuorum, DurableQuorum], &[Membership]),
-    row(PlantedBug::RaftMembershipUnguarded, &[OneChange], &[Membership]),
-    row(PlantedBug::RaftTransferUnchecked, &[ElectionQuorum, LeaderCompleteness], &[Membership]),
-    row(PlantedBug::RaftReadBeforeOwnTerm, &[LinearizableReads], &[Reads]),
-    row(PlantedBug::RaftReadWithoutQuorum, &[LinearizableReads], &[Reads]),
-    row(PlantedBug::RaftReadRetry, &[LinearizableReads], &[Reads]),
-    row(PlantedBug::RaftLeaseUnbounded, &[LinearizableReads], &[Lease]),
-    row(PlantedBug::RaftInflightLeak, &[Progress], &[Flow]),
-    row(PlantedBug::RaftVoteLostOnCompaction, &[Recovery, OneVote], &[Snapshots, Votes]),
-    row(PlantedBug::RaftSnapshotDropsTail, &[DurableQuorum], &[Snapshots, Swarm]),
-    row(PlantedBug::RaftLeaseOutlivesTransfer, &[LinearizableReads], &[Lease]),
-    row(PlantedBug::RaftTransferNeverEnds, &[Progress], &[Reads]),
+    row(bugs::RAFT_VOTE_UNCHECKED, &[LeaderCompleteness], &[Points, Isolation]),
+    row(bugs::RAFT_VOTE_NOT_SYNCED, &[OneVote, ElectionQuorum], &[Votes]),
+    row(bugs::RAFT_VOTE_KEPT, &[Progress], &[Votes, Points]),
+    row(bugs::RAFT_TRUNCATE_ALWAYS, &[DurableQuorum, StateMachineSafety], &[Flow, Swarm]),
+    row(bugs::RAFT_ACK_BEFORE_SYNC, &[DurableQuorum], &[Points, Swarm]),
+    row(bugs::RAFT_SELF_ACK, &[DurableQuorum], &[Points, Swarm]),
+    row(bugs::RAFT_COMMIT_BY_COUNTING, &[LeaderCompleteness], &[Points]),
+    row(bugs::RAFT_COMMIT_UNMATCHED, &[StateMachineSafety], &[Isolation, Points]),
+    row(bugs::RAFT_QUORUM_EVEN, &[ElectionQuorum, DurableQuorum], &[Swarm, Isolation]),
+    row(bugs::RAFT_MEMBERSHIP_LATE, &[ElectionQuorum, DurableQuorum], &[Membership]),
+    row(bugs::RAFT_MEMBERSHIP_UNGUARDED, &[OneChange], &[Membership]),
+    row(bugs::RAFT_TRANSFER_UNCHECKED, &[ElectionQuorum, LeaderCompleteness], &[Membership]),
+    row(bugs::RAFT_READ_BEFORE_OWN_TERM, &[LinearizableReads], &[Reads]),
+    row(bugs::RAFT_READ_WITHOUT_QUORUM, &[LinearizableReads], &[Reads]),
+    row(bugs::RAFT_READ_RETRY, &[LinearizableReads], &[Reads]),
+    row(bugs::RAFT_LEASE_UNBOUNDED, &[LinearizableReads], &[Lease]),
+    row(bugs::RAFT_INFLIGHT_LEAK, &[Progress], &[Flow]),
+    row(bugs::RAFT_VOTE_LOST_ON_COMPACTION, &[Recovery, OneVote], &[Snapshots, Votes]),
+    row(bugs::RAFT_SNAPSHOT_DROPS_TAIL, &[DurableQuorum], &[Snapshots, Swarm]),
+    row(bugs::RAFT_LEASE_OUTLIVES_TRANSFER, &[LinearizableReads], &[Lease]),
+    row(bugs::RAFT_TRANSFER_NEVER_ENDS, &[Progress], &[Reads]),
 ];
 
 /// Searches for a plan that violates one of the bug's invariants. Returns the invariant, the
@@ -97,22 +98,22 @@ fn every_planted_bug_breaks_its_invariant() {
 /// bugs that only stop progress, and those that use a membership late or only in a candidate: joint
 /// consensus tolerates both while only one change is pending.
 const HARM: &[Planted] = &[
-    row(PlantedBug::RaftVoteUnchecked, &[LeaderCompleteness, StateMachineSafety], &[Points]),
-    row(PlantedBug::RaftVoteNotSynced, &[ElectionSafety], &[Votes]),
-    row(PlantedBug::RaftTruncateAlways, &[LeaderCompleteness, StateMachineSafety], &[Swarm]),
-    row(PlantedBug::RaftAckBeforeSync, &[LeaderCompleteness, StateMachineSafety], &[Points]),
-    row(PlantedBug::RaftSelfAck, &[LeaderCompleteness, StateMachineSafety], &[Points]),
+    row(bugs::RAFT_VOTE_UNCHECKED, &[LeaderCompleteness, StateMachineSafety], &[Points]),
+    row(bugs::RAFT_VOTE_NOT_SYNCED, &[ElectionSafety], &[Votes]),
+    row(bugs::RAFT_TRUNCATE_ALWAYS, &[LeaderCompleteness, StateMachineSafety], &[Swarm]),
+    row(bugs::RAFT_ACK_BEFORE_SYNC, &[LeaderCompleteness, StateMachineSafety], &[Points]),
+    row(bugs::RAFT_SELF_ACK, &[LeaderCompleteness, StateMachineSafety], &[Points]),
     row(
-        PlantedBug::RaftQuorumEven,
+        bugs::RAFT_QUORUM_EVEN,
         &[ElectionSafety, LeaderCompleteness, StateMachineSafety],
         &[Swarm],
     ),
     row(
-        PlantedBug::RaftMembershipUnguarded,
+        bugs::RAFT_MEMBERSHIP_UNGUARDED,
         &[ElectionSafety, LeaderCompleteness, StateMachineSafety],
         &[Membership],
     ),
-    row(PlantedBug::RaftVoteLostOnCompaction, &[ElectionSafety], &[Votes]),
+    row(bugs::RAFT_VOTE_LOST_ON_COMPACTION, &[ElectionSafety], &[Votes]),
 ];
 
 #[test]
@@ -130,7 +131,7 @@ fn bugs_that_are_caught_where_they_begin_do_harm_in_the_end() {
 
 #[test]
 fn no_planted_bug_is_forgotten() {
-    for bug in PlantedBug::ALL.iter().filter(|bug| bug.name().starts_with("raft-")) {
+    for bug in bugs::ALL {
         assert!(PLANTED.iter().any(|planted| planted.bug == *bug), "{}", bug.name());
     }
 }

@@ -1,7 +1,7 @@
 //! Canaries: searches that must not catch a bug. If one ends differently than expected, the results
 //! for the real bugs cannot be trusted.
 
-use stormglass_engine::planted::PlantedBug;
+use stormglass_engine::connectors::receiver::bugs::VISIBLE_BEFORE_COMPLETE;
 
 use super::search::BugProgress;
 use super::{Bug, BugSite, ExpectedCheck};
@@ -65,7 +65,7 @@ pub static ALL: &[Canary] = &[
     canary(
         "wrong-judge",
         "a bug that every world shows, and a judge that has nothing to do with it",
-        BugSite::Bug(PlantedBug::VisibleBeforeComplete),
+        BugSite::Bug(VISIBLE_BEFORE_COMPLETE),
         SearchVerdict::CaughtByAnother,
     ),
 ];

@@ -1,16 +1,15 @@
-use stormglass_engine::planted::PlantedBug;
+use std::collections::BTreeSet;
+
 use stormglass_format::{catalog, generate, input};
+use stormglass_sim::node::BugId;
 use stormglass_topologies::Registry;
 
-use super::{ALL, Bug, BugSite, ExpectedCheck};
+use super::{ALL, ExpectedCheck, engine_bugs};
 
 #[test]
-fn every_engine_bug_is_in_the_matrix_once() {
-    for &planted in PlantedBug::ALL {
-        let rows = ALL.iter().filter(|bug| bug.site == BugSite::Bug(planted));
-        let rows: Vec<&Bug> = rows.collect();
-        assert!(matches!(rows[..], [bug] if bug.name == planted.name()), "{planted}: {rows:?}");
-    }
+fn no_two_bugs_have_the_same_id() {
+    let ids: BTreeSet<u64> = engine_bugs().map(BugId::id).collect();
+    assert_eq!(ids.len(), engine_bugs().count());
 }
 
 #[test]

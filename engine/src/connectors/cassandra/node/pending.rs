@@ -3,10 +3,10 @@
 use stormglass_sim::time::Instant;
 
 use super::{ReplyTo, RowKey};
+use crate::connectors::cassandra::bugs;
 use crate::connectors::cassandra::model::quorum::Consistency;
 use crate::connectors::cassandra::model::rows::LatestRows;
 use crate::model::files::Replicas;
-use crate::planted::PlantedBug;
 use crate::protocol::Cx;
 
 /// A read or write that this node coordinates.
@@ -53,7 +53,7 @@ impl ReplicaRequest {
     pub(super) fn merge_reply(&mut self, rows: &LatestRows, cx: &mut Cx) {
         if self.replied == Replicas::default() {
             self.rows = rows.clone();
-        } else if self.rows != *rows && !cx.bug(PlantedBug::FirstAnswerCounts) {
+        } else if self.rows != *rows && !cx.bug(bugs::FIRST_ANSWER_COUNTS) {
             self.has_mismatch = true;
             self.rows.merge(rows);
         }

@@ -20,13 +20,13 @@ use stormglass_sim::time::{Instant, Span};
 use super::pending::ReplicaRequest;
 use super::{ReplyTo, TableNode, reply};
 use crate::cluster::TableCluster;
+use crate::connectors::cassandra::bugs;
 use crate::connectors::cassandra::model::cell::{StoredCell, WriteTime};
 use crate::connectors::cassandra::model::quorum::Consistency;
 use crate::connectors::cassandra::model::rows::{LatestRows, RowKey};
 use crate::message::Message;
 use crate::message::table::{TableCall, TableRequest, TableRequestId};
 use crate::model::files::Replicas;
-use crate::planted::PlantedBug;
 use crate::protocol::Cx;
 
 /// Number of ballots per microsecond; each node has its own.
@@ -104,7 +104,7 @@ impl TableNode {
     ) {
         let me = own_index(table, cx);
         let shard = counter.shard(me);
-        let last = match cx.bug(PlantedBug::CounterUnlocked) {
+        let last = match cx.bug(bugs::COUNTER_UNLOCKED) {
             true => self.rows().get(&shard),
             false => self.latest(&shard),
         };
@@ -219,7 +219,7 @@ impl TableNode {
             && let Some(accepted) = rows.get(&write.row.vote())
         {
             let known = write.newest.as_ref().map(|newest| newest.written.timestamp);
-            let ignores = known.is_some() && cx.bug(PlantedBug::FirstBallotCounts);
+            let ignores = known.is_some() && cx.bug(bugs::FIRST_BALLOT_COUNTS);
             if known < Some(accepted.written.timestamp) && !ignores {
                 write.newest = Some(accepted.clone());
             }

@@ -21,6 +21,7 @@ use stormglass_sim::time::{Instant, Span};
 
 use crate::clients::pending_request::{PendingRequest, TimerOutcome};
 use crate::cluster::Cluster;
+use crate::connectors::kafka::bugs;
 use crate::message::fetch::{ReplicatedRange, ReplicationBatch};
 use crate::message::{ClientOperation, ClientRequest, Message};
 use crate::model::ids::Partition;
@@ -28,7 +29,6 @@ use crate::model::log::{InputLog, PartitionLog};
 use crate::names::Probe;
 use crate::observation::input::InputEvent;
 use crate::observation::{Observation, RegisterOp};
-use crate::planted::PlantedBug;
 use crate::protocol::Cx;
 use crate::services::durable_value::{DurableValue, UnknownDiskState};
 
@@ -374,7 +374,7 @@ impl ReplicaManager {
                 followers.filter(|(n, _)| *n != self.broker_index && maximal_isr.is_in_sync(*n));
             let min_end = waits_for.map(|(_, follower)| follower.durable_end.unwrap_or(0)).min();
             let mut end = replica.durable_end.min(min_end.unwrap_or(u64::MAX));
-            if end < replica.durable_end && cx.bug(PlantedBug::CommittedByLeaderAlone) {
+            if end < replica.durable_end && cx.bug(bugs::COMMITTED_BY_LEADER_ALONE) {
                 end = replica.durable_end;
             }
             if end > replica.committed {
@@ -417,7 +417,7 @@ impl ReplicaManager {
                     }
                 }
             } else if now.since(replica.leader_seen_at) > SESSION_TIMEOUT
-                && (leadership.is_in_sync(self.broker_index) || cx.bug(PlantedBug::UncleanElection))
+                && (leadership.is_in_sync(self.broker_index) || cx.bug(bugs::UNCLEAN_ELECTION))
             {
                 next.epoch += 1;
                 next.leader = self.broker_index as u16;

@@ -5,13 +5,14 @@ use alloc::vec::Vec;
 use smol_str::SmolStr;
 use stormglass_sim::sorted::{SortedMap, SortedSet};
 
+use crate::connectors::kafka::bugs;
 use crate::connectors::kafka::model::error::{TopicError, TopicResult};
 use crate::connectors::kafka::model::groups::{ConsumerGroup, GroupMember, GroupProtocol};
 use crate::connectors::kafka::model::log::{BatchError, ProducerBatch, TopicLog};
 use crate::connectors::kafka::model::record::{Marker, ProducerIdentity, TopicPartition};
 use crate::connectors::kafka::model::settings::{BrokerSettings, TimestampType, TopicSettings};
 use crate::connectors::kafka::model::transactions::{Participant, TransactionState, Transactions};
-use crate::planted::{BugSwitches, PlantedBug};
+use crate::planted::BugSwitches;
 
 /// All topics of a broker, with its producers, transactions and consumer groups.
 ///
@@ -278,7 +279,7 @@ impl Topics {
     /// Compacts partitions that have enough dirty records. Kafka checks every
     /// `log.cleaner.backoff.ms` (15 seconds).
     pub fn compact(&mut self, now: i64) {
-        let keeps_newest = !self.planted.has(PlantedBug::NewestRecordCompacted);
+        let keeps_newest = !self.planted.has(bugs::NEWEST_RECORD_COMPACTED);
         let compacted = self.topics.values_mut().filter(|topic| topic.settings.cleanup.compact);
         for Topic { partitions, settings, .. } in compacted {
             partitions.iter_mut().for_each(|log| log.compact(settings, keeps_newest, now));

@@ -27,7 +27,7 @@ struct Cleaner<'a> {
 
 impl TopicLog {
     /// Compacts the partition if enough of it is dirty. `keeps_newest` is false only under the
-    /// planted bug `NewestRecordCompacted`.
+    /// planted bug `newest-record-compacted`.
     pub(super) fn compact(&mut self, settings: &TopicSettings, keeps_newest: bool, now: i64) {
         let count = self.cleanable_segments(settings, now);
         let (from, until) = (self.first_dirty, self.segments[count].base);

@@ -11,6 +11,7 @@ use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Instant;
 
 use super::done_records::DoneRecords;
+use crate::connectors::rabbitmq::bugs;
 use crate::connectors::rabbitmq::model::messages::{
     ConsumerId, DeliveryTag, MessageProperties, Queue, QueueEvent,
 };
@@ -21,7 +22,6 @@ use crate::model::ids::{ComponentId, Generation, Partition, Root, TaskId};
 use crate::model::log::InputLog;
 use crate::observation::Observation;
 use crate::observation::queue::QueueBrokerEvent;
-use crate::planted::PlantedBug;
 use crate::protocol::Cx;
 
 /// The queue of a component.
@@ -116,7 +116,7 @@ impl InputQueue {
         let (mut done, returned) = (take(&settlement.acknowledged), take(&settlement.returned));
         if let Some(last) = done.iter().map(|(_, tag)| *tag).max()
             && reader.unacked.values().any(|tag| *tag < last)
-            && cx.bug(PlantedBug::AcknowledgedUpTo)
+            && cx.bug(bugs::ACKNOWLEDGED_UP_TO)
         {
             done.extend(
                 reader.unacked.iter().filter(|(_, tag)| **tag < last).map(|(r, t)| (*r, *t)),
@@ -153,13 +153,13 @@ impl InputQueue {
             gone.iter().filter(|reader| !reader.unacked.is_empty())
         {
             let tags: Vec<DeliveryTag> = held.values().copied().collect();
-            if cx.bug(PlantedBug::HeldRecordsDropped) {
+            if cx.bug(bugs::HELD_RECORDS_DROPPED) {
                 self.queue.acknowledge(*id, &tags, now);
                 self.newly_done.extend(held.keys().copied());
                 continue;
             }
             self.report_requeued(held.keys().copied(), cx);
-            if cx.bug(PlantedBug::ReturnedBehindOthers) {
+            if cx.bug(bugs::RETURNED_BEHIND_OTHERS) {
                 self.queue.acknowledge(*id, &tags, now);
                 to_republish.extend(held.keys().copied());
             }
@@ -194,7 +194,7 @@ impl InputQueue {
         while let Some((arrival, at)) = self.next_arrival(log).filter(|(next, _)| *next <= now) {
             let root = self.next[at];
             let is_done = done.contains(self.component, root)
-                && !(redelivered_until.is_some() && cx.bug(PlantedBug::AcknowledgementForgotten));
+                && !(redelivered_until.is_some() && cx.bug(bugs::ACKNOWLEDGEMENT_FORGOTTEN));
             let record = &log.partitions[usize::from(root.partition().0)].records();
             let size = record[root.offset() as usize].text.len() as u64;
             let requeues = u32::from(redelivered_until.is_some_and(|until| arrival <= until));

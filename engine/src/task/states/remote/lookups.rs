@@ -15,10 +15,9 @@ use crate::message::Message;
 use crate::message::lookup::{Lookup, LookupOutcome, LookupResponse};
 use crate::model::files::{FileReadError, FileRef, Replicas};
 use crate::model::ids::TaskId;
-use crate::planted::PlantedBug;
 use crate::state::rows::{GroupedKey, decode_row};
 use crate::task::links::Env;
-use crate::task::timer_tokens;
+use crate::task::{bugs, timer_tokens};
 
 /// Delay before retrying a lookup that no store could answer.
 const RETRY_DELAY: Span = Span::millis(100);
@@ -78,7 +77,7 @@ impl RowLookups {
     /// Directs new lookups to the files of the task's newest durable snapshot.
     pub(super) fn update_files(&mut self, newest: Option<&[FileRef]>, env: &mut Env) {
         let Some(newest) = newest.filter(|newest| !self.uses_files(newest)) else { return };
-        if self.files.is_empty() || !env.cx.bug(PlantedBug::OutdatedRowsRead) {
+        if self.files.is_empty() || !env.cx.bug(bugs::OUTDATED_ROWS_READ) {
             self.files = newest.iter().rev().copied().collect();
         }
     }

@@ -27,7 +27,7 @@ fn a_bug_without_an_occasion_changes_nothing_and_one_with_an_occasion_acts() {
         assert_eq!(watched.digest, clean.digest, "{name}: who counts occasions changes nothing");
         assert!(clean.occasions.is_empty() && watched.occasions.len() > 10, "{name}");
         let (reached, unreached): (Vec<PlantedBug>, Vec<PlantedBug>) =
-            PlantedBug::ALL.iter().partition(|bug| is_reached(&watched, **bug));
+            planted_bugs::engine_bugs().partition(|bug| is_reached(&watched, *bug));
         // If any of these bugs took effect, the digest would differ.
         let planted = Setup { bugs: unreached, ..setup.clone() }.run();
         assert!(planted.reached.iter().all(|(_, times)| *times == 0), "{name}: {planted:#?}");

@@ -1,0 +1,8 @@
+//! Planted bugs of the clients.
+
+crate::planted_bugs! {
+    QUERY_UNCONFIRMED = "query-unconfirmed" from "a cached owner":
+        "a query client does not check that the worker that answers still owns the key",
+    LATE_ANSWER_TAKEN = "late-answer-taken" from "ARTEMIS-4936":
+        "a query client accepts a late answer to an earlier query as the awaited one",
+}

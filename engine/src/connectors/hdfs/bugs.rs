@@ -1,0 +1,10 @@
+//! Planted bugs of the HDFS connector.
+
+crate::planted_bugs! {
+    LEASE_UNCHECKED = "lease-unchecked" from "HDFS without `recoverLease`":
+        "a name node lets a writer append whose lease is over",
+    UNFLUSHED_READ = "unflushed-read" from "a read past `hflush`":
+        "a name node tells readers of blocks that it would forget in a crash",
+    RENAME_NOT_SYNCED = "rename-not-synced" from "a rename without `fsync` of the directory":
+        "a name node tells a writer that a file is renamed before that is durable",
+}

@@ -1,0 +1,15 @@
+//! Planted bugs of the Kafka connector.
+
+crate::planted_bugs! {
+    PUBLISHED_TWICE = "published-twice" from "KIP-98: a producer without sequence numbers":
+        "the broker appends a record again when its producer retries",
+    COMMITTED_BY_LEADER_ALONE = "committed-by-leader-alone" from "Kafka's acks=1":
+        "the leader of a partition counts records as committed that only it has",
+    UNCLEAN_ELECTION = "unclean-election" from "Kafka's unclean.leader.election.enable":
+        "a broker that is not in sync takes a partition over",
+    COPY_COUNTS_TOO = "copy-counts-too" from "a race between two leaders":
+        "with active replication, the records of a source's copy count although another copy was \
+         first",
+    NEWEST_RECORD_COMPACTED = "newest-record-compacted" from "an off-by-one error":
+        "compaction of a topic removes the newest record of a key, too",
+}

@@ -1,0 +1,20 @@
+//! Planted bugs of the receiver.
+
+crate::planted_bugs! {
+    VISIBLE_BEFORE_COMPLETE = "visible-before-complete"
+        from "a two-phase commit without its second phase":
+        "the receiver publishes a transaction when it is pre-committed",
+    EXPIRED_UNFENCED = "expired-unfenced" from "KAFKA-6119":
+        "a sink can still write to a transaction that has expired",
+    PRE_COMMITS_COMPACTED = "pre-commits-compacted" from "like redpanda#5163":
+        "the receiver loses pre-committed transactions when it compacts its log",
+    CONFIRMED_BEFORE_DURABLE = "confirmed-before-durable" from "a confirmation without `fsync`":
+        "a queue confirms what a sink has published before that is durable",
+    PREPARED_FORGOTTEN = "prepared-forgotten" from "MySQL bug 12161":
+        "a database forgets prepared transactions in a crash, and reports their commit as \
+         successful",
+    PREPARED_COMMITTED_AT_START = "prepared-committed-at-start"
+        from "a \"heuristic decision\" of XA":
+        "a database that starts again commits what is prepared, also for a checkpoint that never \
+         completes",
+}

@@ -1,0 +1,12 @@
+//! Planted bugs of recovery from changelogs.
+
+crate::planted_bugs! {
+    RESTORE_CUT_SHORT = "restore-cut-short" from "a restore that ends too early":
+        "with changelogs, a task begins to work before its last key group is restored",
+    PREFETCHED_CONSUMED = "prefetched-consumed" from "like KAFKA-16017":
+        "a task that survives a failure counts batches as consumed that it has only received",
+    POSITION_BEHIND_STATE = "position-behind-state" from "a commit in two steps":
+        "a transaction commits the state of a task, but not its input offsets",
+    UNCOMMITTED_KEPT = "uncommitted-kept" from "what KIP-892 is about":
+        "with changelogs, a task writes uncommitted state to its local disk",
+}

@@ -1,0 +1,115 @@
+//! Planted bugs of tasks.
+
+crate::planted_bugs! {
+    RESTORE_ONE_TOO_FAR = "restore-one-too-far" from "an off-by-one error":
+        "after a restore, a source skips one record",
+    LOCAL_STATE_UNCHECKED = "local-state-unchecked" from "KAFKA-7192":
+        "a task restores files from its local disk without checking that they belong to the \
+         checkpoint",
+    LOCAL_PATH_SHARED = "local-path-shared" from "FLINK-12296":
+        "the tasks of a component use the same directory on the local disk, and overwrite each \
+         other's state",
+    IN_FLIGHT_NOT_PERSISTED = "in-flight-not-persisted"
+        from "an unaligned checkpoint without its channels":
+        "an unaligned checkpoint leaves out the tuples that its barrier overtook",
+    IN_FLIGHT_BEHIND = "in-flight-behind" from "a restore that does not wait for its channels":
+        "after a restore, tuples that were in flight are executed after newer ones",
+    LATE_BARRIER_ENDS_PERSISTING = "late-barrier-ends-persisting" from "FLINK-20654, FLINK-20645":
+        "a late barrier of an aborted checkpoint ends the recording of in-flight data for the next \
+         one",
+    UNREADABLE_FORGOTTEN = "unreadable-forgotten" from "FLINK-7783":
+        "a checkpoint that cannot be read while the store is unreachable is given up for good",
+    OPERATOR_STATE_LOST = "operator-state-lost" from "an operator that restores only keyed state":
+        "a restore ignores operator state and broadcast state",
+    TTL_IGNORED = "ttl-ignored" from "a time-to-live that only the cleanup checks":
+        "state is still returned after its time-to-live",
+    COMMITTABLE_FORGOTTEN = "committable-forgotten" from "FLINK-23896":
+        "a sink forgets a transaction after any answer to its commit, even an error",
+    NOTIFY_PRECONDITION = "notify-precondition" from "FLINK-10377":
+        "a sink fails when a checkpoint completes and there is nothing to commit",
+    ABORTED_WITH_CHECKPOINT = "aborted-with-checkpoint"
+        from "TwoPhaseCommitSinkFunction: an aborted checkpoint must not abort the transaction":
+        "a sink drops its transaction when the checkpoint is aborted",
+    FLUSH_NOT_AWAITED = "flush-not-awaited" from "FlinkKafkaProducer: setFlushOnCheckpoint(false)":
+        "a sink acknowledges a checkpoint before the receiver has confirmed its earlier records",
+    FETCHED_OFFSET_UNCHECKED = "fetched-offset-unchecked"
+        from "Kafka's fetch protocol: an answer starts with the batch that contains the offset":
+        "a source does not check the offsets of the records that it receives",
+    OFFSET_RESET_SILENT = "offset-reset-silent" from "Kafka's auto.offset.reset=earliest":
+        "a source whose next record was deleted silently continues with the earliest one left",
+    SINK_WINDOW_IGNORED = "sink-window-ignored" from "a sink without back-pressure":
+        "a sink ignores back-pressure from the receiver",
+    CREDITS_HELD_BACK = "credits-held-back" from "like FLINK-16641":
+        "credits for a worker wait with a batch that itself waits for credit",
+    BACKLOG_OVERTAKEN = "backlog-overtaken" from "STORM-996":
+        "a small message overtakes larger ones that wait for a connection with a full buffer",
+    OPEN_BATCH_LEFT_BEHIND = "open-batch-left-behind"
+        from "an unaligned checkpoint without the buffer that is being filled":
+        "a barrier overtakes the batch that is being filled, whose tuples are neither before the \
+         barrier nor in the checkpoint",
+    INCREMENT_AFTER_FAILURE = "increment-after-failure" from "like FLINK-30863":
+        "an increment holds only the changes since the last snapshot, even if its checkpoint \
+         failed",
+    RESTORED_PARTITIONS_LOST = "restored-partitions-lost" from "like FLINK-6006":
+        "after a change of its parallelism, a source drops the partitions that other tasks had \
+         read",
+    NEWEST_TRANSACTION_RECOVERED = "newest-transaction-recovered" from "like FLINK-29627":
+        "a restored sink commits only the newest of several pre-committed transactions",
+    NEXT_READ_AGAIN = "next-read-again" from "storm-contrib#36":
+        "a source that reads a failed record again reads the next one again, too",
+    FENCED_SINK_CONTINUES = "fenced-sink-continues" from "FLINK-8086":
+        "a sink whose transaction has timed out ignores that it is fenced off",
+    LOCAL_LOAD_IGNORED = "local-load-ignored" from "STORM-3602":
+        "a load-aware grouping treats all tasks of its own worker as idle",
+    PENDING_FORGOTTEN = "pending-forgotten" from "a spout that is opened anew":
+        "a source that survives a failure forgets which of its records are pending",
+    WATERMARK_FORGOTTEN = "watermark-forgotten" from "FLINK-5601":
+        "event time starts again after a restore, and closed windows open again",
+    WATERMARK_OVERTAKES_RESULTS = "watermark-overtakes-results"
+        from "a watermark that is forwarded first":
+        "a bolt forwards a watermark before it calls the timers up to it",
+    TIMER_TOO_LATE = "timer-too-late" from "an off-by-one error":
+        "a timer is called when event time has passed it, not when it has reached it",
+    TIMERS_NOT_RESTORED = "timers-not-restored" from "a timer service without its snapshot":
+        "restored timers are never called",
+    DELETED_TIMER_KEPT = "deleted-timer-kept" from "a timer that cannot be cancelled":
+        "a deleted timer is called",
+    CALLED_TIMER_KEPT = "called-timer-kept" from "a timer that only memory forgets":
+        "a timer that was called stays in the state, and is called again after a restore",
+    STALE_WATERMARK_SEEN = "stale-watermark-seen" from "a watermark that is cached per batch":
+        "a bolt sees a new watermark only with the next batch, and counts late tuples",
+    SOURCE_TIME_FORGOTTEN = "source-time-forgotten" from "FLINK-5601, for sources":
+        "a restored source has forgotten the highest event time of its partitions",
+    END_OF_INPUT_MISSED = "end-of-input-missed" from "a bounded input without a last watermark":
+        "a source does not report the end of its input, and the last windows stay open",
+    UPLOAD_NOT_COMPLETED = "upload-not-completed" from "a writer that never closes its stream":
+        "a task acknowledges a checkpoint when an object store has all parts of its file, and does \
+         not complete the upload",
+    REFUSED_REQUEST_FORGOTTEN = "refused-request-forgotten"
+        from "a `503 Slow Down` without a retry":
+        "a task forgets a request that an object store refused because there were too many",
+    OUTDATED_ROWS_READ = "outdated-rows-read" from "an LSM tree with an old list of files":
+        "with remote state, a task reads rows from the files that it has read first, though newer \
+         ones have other versions",
+    WAITING_BATCH_OVERTAKEN = "waiting-batch-overtaken" from "asynchronous state without order":
+        "with remote state, a batch overtakes one of its channel that waits for rows",
+    CHANGED_ROWS_DROPPED = "changed-rows-dropped" from "a cache that drops what it has not written":
+        "with remote state, rows that no checkpoint has are dropped when there are too many",
+    ACKER_WITHOUT_TICKS = "acker-without-ticks" from "STORM-2786":
+        "an acker gets no ticks, and never forgets incomplete trees",
+    FAIL_TAKEN_FOR_ACK = "fail-taken-for-ack" from "a bolt wrapper that swallows FailedException":
+        "a tuple that a bolt has failed is acked",
+    LATE_ANCHOR_IGNORED = "late-anchor-ignored" from "Storm's guarantee of message processing":
+        "a tuple that is anchored to an earlier one is not part of its tree",
+    ACKED_ON_RETURN = "acked-on-return" from "Storm's BasicBoltExecutor around a rich bolt":
+        "the tuples of a bolt that acks by itself are acked when `execute` returns",
+    BATCH_END_FORGOTTEN = "batch-end-forgotten" from "a transactional spout without its metadata":
+        "a restored transactional spout does not know where its batch ends, and replays it with \
+         other records",
+    OLD_OWNER_ANSWERS = "old-owner-answers" from "a request without its generation":
+        "a task that reads state of another component takes the answer of an owner of an older \
+         generation",
+    WRITES_PASS_BARRIERS = "writes-pass-barriers" from "a write beside the flow of tuples":
+        "a task executes what others write to its state even if the channel waits for a barrier, \
+         so that it counts again after a restart",
+}
