@@ -23,9 +23,10 @@ use stormglass_sim::node::{
 use stormglass_sim::payload::Payload;
 use stormglass_sim::sorted::SortedMap;
 
-use crate::checkpoint_store::pipeline::CopyRequest;
+use crate::checkpoint_store::pipeline::{CopyRequest, Upload};
 use crate::cluster::Cluster;
 use crate::connectors::s3::ObjectStore;
+use crate::message::lookup::Lookup;
 use crate::message::{Get, GetDone, Message, not_to};
 use crate::model::files::{Discard, FileId, FileReadError, checksum};
 use crate::model::ids::{Attempt, CheckpointId, Generation, TaskId};
@@ -46,7 +47,7 @@ mod re_replication;
 
 use lookups::Lookups;
 use pipeline_stage::PipelineWrites;
-use re_replication::Copies;
+use re_replication::{Copies, OutgoingCopy};
 
 pub(crate) const MAIN: Lane = Lane(0);
 /// Directory of incomplete files.
@@ -279,6 +280,12 @@ impl Store {
         self.reading.insert(cx.disk(MAIN, DiskOp::Read { file }), (purpose, before));
     }
 
+    fn look_up(&mut self, conn: ConnId, lookup: Arc<Lookup>, cx: &mut Cx) {
+        if let Some((id, checksum)) = self.lookups.look_up(conn, lookup, &mut self.replies, cx) {
+            self.read(ReadPurpose::Rows(id, checksum), None, cx);
+        }
+    }
+
     fn list(&mut self, prefix: &str, listing: ListPurpose, cx: &mut Cx) {
         let prefix = FileName::from(prefix);
         self.listing.insert(cx.disk(MAIN, DiskOp::List { prefix }), listing);
@@ -289,7 +296,7 @@ impl Store {
         if self.fence.raise(generation, cx) {
             self.abort_writes_before(generation, cx);
         }
-        self.abort_copies_before(generation, cx);
+        self.copies.abort_before(generation, &mut self.replies, cx);
     }
 
     fn on_closed(&mut self, conn: ConnId, cx: &mut Cx) {
@@ -336,11 +343,11 @@ impl Store {
                 ReadPurpose::Rows(id, expected) => {
                     let refused =
                         cx.rare(RareEvent::ReadRefused).then_some(Err(FileReadError::Unknown));
-                    self.on_rows_read(
-                        id,
-                        refused.unwrap_or_else(|| verify_read(result, expected)),
-                        cx,
-                    );
+                    let data = refused.unwrap_or_else(|| verify_read(result, expected));
+                    for (conn, lookup) in self.lookups.on_file_read(id, data, &mut self.replies, cx)
+                    {
+                        self.look_up(conn, lookup, cx);
+                    }
                 }
                 ReadPurpose::Copy(conn, copy) => {
                     self.on_copy_read(conn, &copy, verify_read(result, copy.file.checksum), cx);
@@ -363,6 +370,46 @@ impl Store {
         } else if !self.on_upload_step(ticket, result.is_ok(), cx) {
             self.on_write_step(ticket, result.is_ok(), cx);
         }
+    }
+
+    /// Starts a copy once the source file is read, or reports the result of a verification or
+    /// failed read.
+    fn on_copy_read(
+        &mut self,
+        requester: ConnId,
+        copy: &CopyRequest,
+        data: Result<Payload, FileReadError>,
+        cx: &mut Cx,
+    ) {
+        let CopyRequest { file, to, generation, pipeline } = *copy;
+        let is_corrupt = matches!(data, Err(FileReadError::Rotten));
+        if to == self.own_index(cx) && (data.is_ok() || is_corrupt && cx.bug(bugs::ROT_OVERLOOKED))
+        {
+            let done = Message::Copied { id: file.id, to, durable: true };
+            return self.replies.write(requester, done, cx);
+        }
+        let data = match data {
+            Ok(data) => data,
+            Err(flaw) => {
+                if flaw != FileReadError::Unknown {
+                    let store = self.own_index(cx);
+                    self.replies.write(
+                        requester,
+                        Message::ReplicaDamaged { id: file.id, store },
+                        cx,
+                    );
+                }
+                let done = Message::Copied { id: file.id, to, durable: false };
+                return self.replies.write(requester, done, cx);
+            }
+        };
+        let packet = self.cluster.store.packet.0;
+        let mut upload =
+            Upload::new(file.id, generation, data, packet).with_first_pipeline(pipeline);
+        upload.begin(Vec::from([to]));
+        let to = (to, self.peer(to, cx));
+        let copy = OutgoingCopy { requester, to, generation, upload };
+        self.copies.start((file.id, pipeline), copy, &mut self.replies, cx);
     }
 
     /// Sends a worker a file packet by packet, or the read error.

@@ -3,8 +3,8 @@
 //! [`ids`] name things. [`log`](mod@log) and [`input_files`] are the input. A [`checkpoint`]
 //! consists of [`files`] and grants a [`permit`] to commit; stateful bolts have a
 //! [`state_transaction`] instead. A [`command`] changes the metadata, for example the
-//! [`assignment`] of tasks. Micro-batches add to [`sums`]. [`codec`] and [`frame`] turn all of
-//! these into bytes.
+//! [`assignment`] of tasks. Sinks write [`sink_output`], and micro-batches add to [`sums`].
+//! [`codec`] and [`frame`] turn all of these into bytes.
 
 pub mod assignment;
 pub mod checkpoint;
@@ -16,5 +16,6 @@ pub mod ids;
 pub mod input_files;
 pub mod log;
 pub mod permit;
+pub mod sink_output;
 pub mod state_transaction;
 pub mod sums;

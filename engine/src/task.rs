@@ -10,15 +10,18 @@
 //! * State: `states` holds it, `state_prefetch` fetches remote rows, and `foreign_state` reads
 //!   those of other components. `snapshot_upload` and `restore` reach the stores through
 //!   `store_client`.
+//! * Changelogs: `changelog_progress` and `local_changelog` outlive a generation with the task.
 //! * `timer_tokens` encodes the purpose of each timer.
 
 pub(crate) mod bolt;
 #[doc(hidden)]
 pub mod bugs;
+pub(crate) mod changelog_progress;
 pub(crate) mod emitter;
 pub(crate) mod foreign_state;
 pub(crate) mod inputs;
 pub(crate) mod links;
+pub(crate) mod local_changelog;
 pub(crate) mod manual_acks;
 pub(crate) mod meter;
 pub(crate) mod outbox;

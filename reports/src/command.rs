@@ -10,11 +10,13 @@ pub mod compare;
 pub mod explain;
 mod folder;
 pub mod new;
+pub(crate) mod panics;
 pub mod pin;
 pub mod plan;
 pub(crate) mod progress;
 pub mod replay;
 mod rescale;
+pub mod result;
 pub mod run;
 pub mod shrink;
 mod signals;
@@ -27,7 +29,7 @@ use stormglass_engine::planted::PlantedBug;
 use stormglass_format::problem::Diagnostic;
 use stormglass_scenarios::studies::planted_bugs as planted;
 
-use crate::cli::Error;
+use crate::command::result::Error;
 use crate::files;
 
 /// Looks up planted bugs by name and removes duplicates.

@@ -16,8 +16,9 @@ use stormglass_scenarios::run::{Run, Setup};
 use stormglass_sim::time::Instant;
 use stormglass_sim::watch::Stamp;
 
-use crate::cli::{CommandResult, values};
+use crate::cli::values;
 use crate::command::progress::VirtualTimeDisplay;
+use crate::command::result::CommandResult;
 use crate::files::{Output, STDOUT};
 use crate::summary::Report;
 use crate::words::Names;

@@ -6,7 +6,7 @@ use stormglass_scenarios::failure::shrink::{PlanSize, Shrinkage};
 
 use crate::page::{Style, labelled};
 use crate::rows;
-use crate::summary::Report;
+use crate::summary::report::Report;
 use crate::words::{self, count, plural};
 
 /// Maximum number of events shown; earlier ones are omitted.

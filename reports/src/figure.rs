@@ -13,22 +13,25 @@ use serde::{Deserialize, Serialize};
 use stormglass_format::problem::{Diagnostic, suggest};
 use stormglass_format::scenario::{CalibrationFacts, Scenario};
 use stormglass_format::units::Text;
-use stormglass_scenarios::studies::sweep::SweepResults;
 use stormglass_scenarios::studies::sweep::facts::Measure;
 use stormglass_scenarios::studies::sweep::grid::{Grid, GridAxis, GridPoint, Unit};
 
 use crate::plot::Plot;
 use crate::words::plural;
 
+mod input;
 pub mod lines;
 pub mod page;
 pub mod phases;
+pub mod series;
 pub mod shape;
 pub mod table;
 #[cfg(test)]
 mod tests;
 pub mod titles;
 pub mod work;
+
+pub use input::FigureInput;
 
 /// Returns a footnote on whether the cluster's costs are calibrated against a real cluster.
 pub fn calibration_note(scenario: &Scenario) -> String {
@@ -111,16 +114,6 @@ pub enum Drawing {
     },
 }
 
-#[derive(Clone, Copy, Debug)]
-pub struct FigureInput<'a> {
-    /// Results of the sweep.
-    pub swept: &'a SweepResults,
-    /// Scenario of the first cell.
-    pub scenario: &'a Scenario,
-    /// Footnotes below the plot.
-    pub notes: &'a [String],
-}
-
 const PRESET_FILES: &[&str] = &[
     include_str!("../figures/work-by-interval.toml"),
     include_str!("../figures/recovery-by-interval.toml"),
@@ -180,17 +173,6 @@ impl Preset {
         }
         Ok(Grid { axes })
     }
-}
-
-/// Returns the axis with a readable name, e.g. `checkpoint interval` for `checkpoint.interval`. An
-/// axis with joined keys is named after the first key.
-fn with_readable_name(axis: &GridAxis) -> GridAxis {
-    let key = axis.name.split('+').next().unwrap_or_default();
-    let name = match key.contains('.') {
-        true => key.trim_start_matches("cluster.").replace(['.', '-'], " "),
-        false => key.to_string(),
-    };
-    GridAxis { name, ..axis.clone() }
 }
 
 impl PresetAxis {

@@ -10,7 +10,7 @@ use stormglass_scenarios::outcome::rows::{
 use stormglass_sim::time::Instant;
 
 use crate::page::{self, Align, Table, Terminal};
-use crate::summary::Report;
+use crate::summary::report::Report;
 use crate::words::{self, count, plural};
 
 /// Maximum width of a value in the report of a run, in columns.

@@ -11,7 +11,7 @@ use stormglass_scenarios::outcome::recording::{Bucket, RunHistory, TimeSeries};
 use stormglass_sim::time::{Instant, Span};
 
 use crate::page::Style;
-use crate::summary::Report;
+use crate::summary::report::Report;
 use crate::words::{self, count};
 
 #[cfg(test)]

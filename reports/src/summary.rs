@@ -2,28 +2,26 @@
 //! command that repeats the run.
 
 use stormglass_engine::api::time::END;
-use stormglass_engine::api::topology::Topology;
 use stormglass_format::plan::PlannedOperation;
-use stormglass_format::scenario::{Guarantee, Scenario};
-use stormglass_scenarios::checkers::finding::Invariant;
-use stormglass_scenarios::failure::shrink::Shrinkage;
+use stormglass_format::scenario::Guarantee;
 use stormglass_scenarios::outcome::{
     BOTTLENECK_PPM, Cause, CheckKind, ComponentFacts, DEAD_LETTERS, DuplicateFacts, ErrorFacts,
     FaultOutcome, LateRecord, Quantiles, ReopenedWindow, RunOutcome, Skipped, Unjudged, Verdict,
     abort_name,
 };
-use stormglass_scenarios::run::placement::ClusterLayout;
 use stormglass_sim::time::Span;
 
 use crate::page::{Align, Style, Table, Terminal, labelled, wrap};
-use crate::words::{self, Names, count, plural};
+use crate::words::{self, count, plural};
 use crate::{failure, rows, spark, text, timeline};
 
 mod recovery;
+pub(crate) mod report;
 #[cfg(test)]
 mod tests;
 
 pub use recovery::PHASES;
+pub use report::Report;
 
 pub(crate) const COMPONENT_COLUMNS: [(&str, Align); 7] = [
     ("name", Align::Left),
@@ -39,26 +37,7 @@ const MAX_LATE_LISTED: usize = 3;
 /// Largest number of milliseconds that a `Span` can hold.
 const MAX_SPAN_MILLIS: u64 = u64::MAX / 1_000_000;
 
-/// A finished run, with the options for rendering it.
-#[derive(Clone, Copy, Debug)]
-pub struct Report<'a> {
-    pub scenario: &'a Scenario,
-    pub topology: &'a Topology,
-    pub outcome: &'a RunOutcome,
-    /// Command that repeats the run.
-    pub rerun_command: &'a str,
-    pub show_timeline: bool,
-    pub terminal: Terminal,
-    /// Shrink statistics, if the run was shrunk.
-    pub shrunk: Option<Shrinkage>,
-}
-
 impl Report<'_> {
-    /// Returns the name resolver for the run's processes and tasks.
-    pub fn names(&self) -> Names<'_> {
-        Names { places: ClusterLayout::new(self.scenario), topology: self.topology }
-    }
-
     /// Renders the full report.
     pub fn page(&self) -> String {
         let parts = [
@@ -193,14 +172,6 @@ impl Report<'_> {
         let lines = self.check_lines();
         let lines = lines.iter().map(|(label, text)| labelled(label, text, 2, 14, self.terminal));
         self.heading("Checks") + &lines.collect::<String>()
-    }
-
-    /// Whether the run fails only because it misses thresholds.
-    pub fn misses_thresholds(&self) -> bool {
-        self.outcome
-            .violations()
-            .first()
-            .is_some_and(|first| first.invariant() == Invariant::Threshold)
     }
 
     pub fn verdict_label(&self) -> &'static str {
@@ -572,11 +543,6 @@ impl Report<'_> {
             self.terminal.styled(Style::Dim, &format!("{label:<8}")),
             self.rerun_command
         )
-    }
-
-    /// Renders a section heading.
-    pub fn heading(&self, text: &str) -> String {
-        self.terminal.styled(Style::Bold, text) + "\n"
     }
 }
 

@@ -36,7 +36,7 @@ use stormglass_scenarios::run::Setup;
 use stormglass_scenarios::studies::planted_bugs;
 use stormglass_topologies::Registry;
 
-use crate::cli::{CommandResult, ExitStatus};
+use crate::command::result::{CommandResult, ExitStatus};
 use crate::export::OutputArgs;
 use crate::files::{self, Files};
 use crate::page::Terminal;

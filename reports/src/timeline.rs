@@ -38,7 +38,7 @@ use stormglass_sim::node::NodeId;
 use stormglass_sim::time::Instant;
 
 use crate::page::Style;
-use crate::summary::Report;
+use crate::summary::report::Report;
 use crate::words::{self, Names, count, plural};
 
 #[cfg(test)]

@@ -10,10 +10,12 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::disk::content::Content;
-use crate::disk::failure::{ArmedFailure, FileDraws, Injection, MatchedFailure};
-use crate::disk::files::{Action, Files, Losses};
+use crate::disk::draws::FileDraws;
+use crate::disk::failure::{ArmedFailure, Injection, MatchedFailure};
+use crate::disk::files::{Action, DiskResult, Files, Losses};
 use crate::fault::{ArmedId, PowerLoss};
-use crate::machine::{DiskSpec, Slowdown, slowest};
+use crate::machine::slowdown::{Slowdown, slowest};
+use crate::machine::spec::DiskSpec;
 use crate::node::{DiskError, DiskOp, DiskReply, FileName};
 use crate::payload::Payload;
 use crate::rng::Draws;
@@ -21,12 +23,11 @@ use crate::time::{Instant, Span};
 
 pub(crate) mod content;
 pub(crate) mod damage;
+pub(crate) mod draws;
 pub(crate) mod failure;
 pub(crate) mod files;
 #[cfg(test)]
 mod tests;
-
-pub(crate) type DiskResult = Result<DiskReply, DiskError>;
 
 /// Identifies one incarnation of a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -9,7 +9,7 @@
 
 use core::fmt;
 
-use crate::machine::Domain;
+use crate::machine::spec::Domain;
 use crate::node::{FileName, MachineId, NodeId};
 use crate::time::{Instant, Span};
 
@@ -204,7 +204,7 @@ pub enum Fault {
         /// Index of the bit, modulo the file's length.
         bit: u64,
     },
-    /// Overrides the [`DiskSpec`](crate::machine::DiskSpec)'s mode for a machine's next power loss.
+    /// Overrides the [`DiskSpec`](crate::machine::spec::DiskSpec)'s mode for a machine's next power loss.
     /// The latest override wins. Armed: the power loss is a hit if there was unsynced data.
     NextPowerLoss { machine: MachineId, mode: PowerLoss },
 }

@@ -2,108 +2,25 @@
 
 use alloc::vec;
 use alloc::vec::Vec;
-use core::fmt;
 
 use crate::disk::Disk;
-use crate::fault::PowerLoss;
+use crate::machine::slowdown::{Slowdown, slowest};
 use crate::net::card::Card;
 use crate::queue::Handle;
 use crate::time::{Instant, Span};
 
 pub(crate) mod clock;
 pub(crate) mod memory;
+pub(crate) mod slowdown;
+pub(crate) mod spec;
 
 use clock::Clock;
+pub use spec::{DiskSpec, Domain, MachineSpec};
 
 /// Maximum wait for a core for short work of a thread that has been idle. The model runs work on a
 /// core to completion, whereas real schedulers use time slices. To approximate them, work of at
 /// most this duration starts within this time if its thread has been idle for longer.
 const TIME_SLICE: Span = Span::millis(100);
-
-/// Hardware and location of a machine.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MachineSpec {
-    /// Number of cores that [`spend`](crate::node::Context::spend) occupies; at least one.
-    pub cores: u16,
-    /// The failure domain above racks.
-    pub zone: u16,
-    /// The failure domain above machines. Rack numbers are unique across zones.
-    pub rack: u16,
-    pub disk: DiskSpec,
-    /// Bandwidth of the network card in each direction, in bytes per second; `None` is unlimited.
-    pub nic: Option<u64>,
-    /// Rate of the clocks relative to true time, in parts per million; above -1,000,000.
-    pub clock_ppm: i32,
-    /// Reading of the wall clock at time zero.
-    pub wall_offset: Span,
-}
-
-/// A failure domain: machines that share a power supply.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Domain {
-    Rack(u16),
-    Zone(u16),
-}
-
-impl Domain {
-    pub fn contains(self, machine: &MachineSpec) -> bool {
-        match self {
-            Domain::Rack(rack) => machine.rack == rack,
-            Domain::Zone(zone) => machine.zone == zone,
-        }
-    }
-}
-impl fmt::Display for Domain {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Domain::Rack(rack) => write!(f, "rack {rack}"),
-            Domain::Zone(zone) => write!(f, "zone {zone}"),
-        }
-    }
-}
-
-/// Performance, capacity and crash behaviour of a disk.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct DiskSpec {
-    /// Latency of every operation except syncs.
-    pub latency: Span,
-    /// Latency of a file or directory sync.
-    pub sync_latency: Span,
-    /// Throughput of reads and writes, by logical size.
-    pub bytes_per_second: u64,
-    /// Capacity in bytes, by logical size.
-    pub capacity: u64,
-    /// Effect of a power loss on unsynced data.
-    pub power_loss: PowerLoss,
-}
-
-impl Default for DiskSpec {
-    /// A typical SSD: 20 us per operation, 500 us per sync, 500 MB/s, 10 TB.
-    fn default() -> Self {
-        DiskSpec {
-            latency: Span::micros(20),
-            sync_latency: Span::micros(500),
-            bytes_per_second: 500_000_000,
-            capacity: 10_000_000_000_000,
-            power_loss: PowerLoss::Scattered,
-        }
-    }
-}
-
-impl Default for MachineSpec {
-    /// Four cores, the default disk, an unlimited network card, and exact clocks.
-    fn default() -> Self {
-        MachineSpec {
-            cores: 4,
-            zone: 0,
-            rack: 0,
-            disk: DiskSpec::default(),
-            nic: None,
-            clock_ppm: 0,
-            wall_offset: Span::ZERO,
-        }
-    }
-}
 
 /// Resource usage of a machine since the start of the run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -128,20 +45,6 @@ pub enum Device {
 
 impl Device {
     pub const ALL: [Device; 3] = [Device::Cpu, Device::Disk, Device::Network];
-}
-
-/// Scales durations to `percent` percent until a given time.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Slowdown {
-    pub(crate) until: Instant,
-    pub(crate) percent: u64,
-}
-
-/// Returns the highest percentage that is active at `at`, or 100 if none is. Slowdowns do not
-/// multiply.
-pub(crate) fn slowest(slowdowns: &[Slowdown], at: Instant) -> u64 {
-    let active = slowdowns.iter().filter(|slow| slow.until > at);
-    active.map(|slow| slow.percent).max().unwrap_or(100)
 }
 
 /// Runtime state of a machine.

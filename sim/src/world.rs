@@ -24,7 +24,7 @@ use crate::machine::{Device, Domain, Machine, MachineSpec, Usage};
 use crate::net::{CorruptionStats, Net, NetworkSpec};
 use crate::node::{
     BugOf, Event, Exit, FileName, Lane, MachineId, MessageOf, Name, NodeId, ProbeOf, Process,
-    RareEventOf,
+    RareEventOf, Work,
 };
 use crate::payload::Payload;
 use crate::queue::{Handle, Queue};
@@ -424,6 +424,27 @@ impl<P: Process, W: Watcher<P>> World<P, W> {
             None => {}
         }
         if yielded { WorldStep::Yielded } else { WorldStep::Handled }
+    }
+
+    /// Kernel events so far, plus the work that handlers have charged.
+    pub fn work(&self) -> Work {
+        self.kernel.work()
+    }
+
+    /// Sets the maximum of [`World::work`]. A step beyond it panics: at once if a handler charges
+    /// the work, and otherwise at the next of [`World::marks`]. The world must not be used to
+    /// continue the run afterwards. [`World::exceeded`] distinguishes this panic from others.
+    ///
+    /// # Panics
+    /// If the work so far exceeds the limit.
+    pub fn limit_work(&mut self, limit: Work) {
+        self.kernel.meter.limit = limit;
+        self.kernel.enforce_limits(None);
+    }
+
+    /// The limit that has ended the run, if one has.
+    pub fn exceeded(&self) -> Option<ExceededLimit> {
+        self.kernel.meter.exceeded
     }
 }
 

@@ -14,7 +14,6 @@ use smol_str::SmolStr;
 use stormglass_sim::time::Instant;
 
 use crate::api::cell::{Cell, Ttl};
-use crate::api::foreign::StateWrite;
 use crate::api::state::ValueState;
 use crate::api::stream::{DEFAULT_STREAM, Declarer, Fields, write_stream_name};
 use crate::api::time::{LateKind, TimeDomain, Timer};
@@ -347,6 +346,15 @@ pub enum TableUpdate {
     /// Writes `(key, values)` rows atomically: eventually all or none are applied, unless a later
     /// write overwrites one. Writes are ordered by the worker's clock.
     Batch(Vec<(Vec<Value>, Vec<Value>)>),
+}
+
+/// A write by another component to a state of this bolt; see [`Bolt::written`].
+#[derive(Clone, Copy, Debug)]
+pub struct StateWrite<'a> {
+    /// Written key, which is also the current key.
+    pub key: &'a [Value],
+    pub state: &'a Cell,
+    pub value: &'a Value,
 }
 
 /// Result of a table lookup or update.

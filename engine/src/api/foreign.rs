@@ -28,21 +28,11 @@ use alloc::vec::Vec;
 use smol_str::SmolStr;
 
 use crate::api::cell::Cell;
-use crate::api::component::{Bolt, BoltContext, ComponentError, FoundRow, Outcome};
+use crate::api::component::{Bolt, BoltContext, ComponentError, FoundRow, Outcome, StateWrite};
 use crate::api::stream::{Declarer, WRITE_STREAM_PREFIX};
 use crate::api::time::Timer;
 use crate::api::tuple::Tuple;
-use crate::api::value::Value;
 use crate::model::ids::{ComponentId, TaskId};
-
-/// A write by another component to a state of this bolt; see [`Bolt::written`].
-#[derive(Clone, Copy, Debug)]
-pub struct StateWrite<'a> {
-    /// Written key, which is also the current key.
-    pub key: &'a [Value],
-    pub state: &'a Cell,
-    pub value: &'a Value,
-}
 
 /// State of another component that a bolt reads.
 #[derive(Clone, Debug)]

@@ -6,18 +6,19 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use stormglass_sim::node::ConnId;
+use stormglass_sim::node::{ConnId, Lane};
 use stormglass_sim::payload::Payload;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Span;
 
-use super::{MAIN, ReadPurpose, Store};
 use crate::message::Message;
 use crate::message::lookup::{Lookup, LookupOutcome, LookupResponse};
 use crate::model::files::{FileId, FileReadError};
 use crate::protocol::Cx;
+use crate::services::replies::Replies;
 use crate::state::rows::FileRows;
 
+const MAIN: Lane = Lane(0);
 /// CPU time to serve a lookup.
 const LOOKUP_CPU: Span = Span::micros(5);
 
@@ -34,57 +35,58 @@ impl Lookups {
     pub(super) fn forget(&mut self, removed: impl Fn(&FileId) -> bool) {
         self.files.retain(|id, _| !removed(id));
     }
-}
 
-impl Store {
-    /// Looks up a key in the request's files in order, loading them as needed.
-    pub(super) fn look_up(&mut self, conn: ConnId, lookup: Arc<Lookup>, cx: &mut Cx) {
+    /// Looks up a key in the request's files in order, and replies. If a file is not cached, the
+    /// lookup waits for it. Returns the id and checksum of that file if the store must read it.
+    #[must_use]
+    pub(super) fn look_up(
+        &mut self,
+        conn: ConnId,
+        lookup: Arc<Lookup>,
+        replies: &mut Replies,
+        cx: &mut Cx,
+    ) -> Option<(FileId, u64)> {
+        let mut outcome = LookupOutcome::NotFound;
         for &(id, checksum) in &lookup.files {
-            let Some(rows) = self.lookups.files.get(&id) else {
-                let waiting = self.lookups.waiting.entry(id).or_default();
+            let Some(rows) = self.files.get(&id) else {
+                let waiting = self.waiting.entry(id).or_default();
                 waiting.push((conn, lookup.clone()));
-                if waiting.len() == 1 {
-                    self.read(ReadPurpose::Rows(id, checksum), None, cx);
-                }
-                return;
+                return (waiting.len() == 1).then_some((id, checksum));
             };
             if let Some(row) = rows.find(&lookup.key) {
-                let found =
-                    row.map_or(LookupOutcome::Deleted, |row| LookupOutcome::Row(row.clone()));
-                return self.reply_lookup(conn, &lookup, found, cx);
+                outcome = row.map_or(LookupOutcome::Deleted, |row| LookupOutcome::Row(row.clone()));
+                break;
             }
         }
-        self.reply_lookup(conn, &lookup, LookupOutcome::NotFound, cx);
+        reply(conn, &lookup, outcome, replies, cx);
+        None
     }
 
-    /// Resumes or fails the lookups that waited for a file to be read.
-    pub(super) fn on_rows_read(
+    /// Caches a file and returns the lookups that waited for it, or fails them if it is unreadable.
+    #[must_use]
+    pub(super) fn on_file_read(
         &mut self,
         id: FileId,
         data: Result<Payload, FileReadError>,
+        replies: &mut Replies,
         cx: &mut Cx,
-    ) {
-        let waiting = self.lookups.waiting.remove(&id).unwrap_or_default();
+    ) -> Vec<(ConnId, Arc<Lookup>)> {
+        let mut waiting = self.waiting.remove(&id).unwrap_or_default();
         match data.and_then(|data| FileRows::parse(&data).ok_or(FileReadError::Rotten)) {
-            Ok(rows) => {
-                self.lookups.files.insert(id, Arc::new(rows));
-                waiting.into_iter().for_each(|(conn, lookup)| self.look_up(conn, lookup, cx));
-            }
-            Err(flaw) => {
-                let reply_error = |(conn, lookup): (ConnId, Arc<Lookup>)| {
-                    self.reply_lookup(conn, &lookup, LookupOutcome::Unreadable(id, flaw), cx);
-                };
-                waiting.into_iter().for_each(reply_error);
+            Ok(rows) => _ = self.files.insert(id, Arc::new(rows)),
+            Err(error) => {
+                for (conn, lookup) in waiting.drain(..) {
+                    reply(conn, &lookup, LookupOutcome::Unreadable(id, error), replies, cx);
+                }
             }
         }
+        waiting
     }
+}
 
-    fn reply_lookup(&mut self, conn: ConnId, lookup: &Lookup, found: LookupOutcome, cx: &mut Cx) {
-        cx.spend(MAIN, LOOKUP_CPU);
-        let Lookup { task, generation, key: name, files } = lookup;
-        let (task, generation, name, first) = (*task, *generation, name.clone(), files[0].0);
-        let reply =
-            LookupResponse { task, generation, key: name, first_file: first, result: found };
-        self.replies.write(conn, Message::LookupReply(reply.into()), cx);
-    }
+fn reply(conn: ConnId, lookup: &Lookup, result: LookupOutcome, replies: &mut Replies, cx: &mut Cx) {
+    cx.spend(MAIN, LOOKUP_CPU);
+    let (task, generation, key) = (lookup.task, lookup.generation, lookup.key.clone());
+    let reply = LookupResponse { task, generation, key, first_file: lookup.files[0].0, result };
+    replies.write(conn, Message::LookupReply(reply.into()), cx);
 }

@@ -19,6 +19,9 @@ use crate::model::ids::Generation;
 /// Maximum number of unacknowledged packets in a pipeline.
 const WINDOW: u32 = 16;
 
+/// A file and a pipeline number, which together identify one attempt to write the file.
+pub(crate) type WriteId = (FileId, u32);
+
 /// A packet of a file for the durable store.
 #[derive(Debug, Encode)]
 pub struct PutPacket {

@@ -11,15 +11,12 @@ use stormglass_sim::sorted::SortedMap;
 
 use super::{MAIN, PARTIAL_DIR, Store, path_of};
 use crate::checkpoint_store::bugs;
-use crate::checkpoint_store::pipeline::PutPacket;
+use crate::checkpoint_store::pipeline::{PutPacket, WriteId};
 use crate::message::Message;
-use crate::model::files::{FileId, Replicas};
+use crate::model::files::Replicas;
 use crate::model::ids::Generation;
 use crate::names::Site;
 use crate::protocol::Cx;
-
-/// A file and a pipeline number, which together identify one attempt to write the file.
-pub(crate) type WriteId = (FileId, u32);
 
 /// Files that are being written.
 #[derive(Clone, Debug, Default)]
@@ -216,7 +213,7 @@ impl Store {
 
     /// Handles the number of packets that have reached the end of a pipeline.
     pub(crate) fn on_packets_acked(&mut self, name: WriteId, packets: u32, cx: &mut Cx) {
-        if self.on_copy_acked(name, packets, cx) {
+        if self.copies.on_acked(name, packets, &mut self.replies, cx) {
             return;
         }
         if let Some(write) = self.writes.active.get_mut(&name) {
@@ -233,7 +230,7 @@ impl Store {
         stores: Replicas,
         cx: &mut Cx,
     ) {
-        if self.on_copy_done(name, durable, cx) {
+        if self.copies.on_done(name, durable, &mut self.replies, cx) {
             return;
         }
         let Some(write) = self.writes.active.get_mut(&name) else { return };
@@ -278,7 +275,7 @@ impl Store {
                 false => self.fail_write(name, Replicas::one(index), cx),
             }
         }
-        self.fail_copies_on(conn, cx);
+        self.copies.on_closed(conn, &mut self.replies, cx);
     }
 
     /// Aborts the writes that arrived through a closed connection.

@@ -19,9 +19,9 @@ use crate::clients::bugs;
 use crate::cluster::Cluster;
 use crate::grouping;
 use crate::grouping::java;
+use crate::message::query::Query;
 use crate::message::{ClientOperation, ClientRequest, Message, not_to};
 use crate::model::assignment::Assignment;
-use crate::model::codec::Encode;
 use crate::model::ids::{ComponentId, Generation, TaskId};
 use crate::names::Probe;
 use crate::observation::{Observation, OperationId};
@@ -35,18 +35,6 @@ const RETRY_TIMEOUT: Span = Span::millis(300);
 const RETRY_BACKOFF: Span = Span::millis(50);
 /// Time after which a query is reported as refused.
 const QUERY_TIMEOUT: Span = Span::secs(10);
-
-/// Request to the owner of a key for its state.
-#[derive(Debug, Encode)]
-pub struct Query {
-    /// Request number, assigned by the client.
-    pub number: u32,
-    /// The task that owns the key.
-    pub task: TaskId,
-    /// Generation in which the task owns the key.
-    pub generation: Generation,
-    pub key: Key,
-}
 
 /// Workload of a query client.
 #[derive(Clone, Debug)]
@@ -334,10 +322,4 @@ pub(crate) fn owner_of(topology: &Topology, component: ComponentId, key: &[Value
     let (component, groups) = (topology.component(component), topology.groups());
     let group = groups.group_of(java::deep_hash_code(key.iter()));
     TaskId(component.first_task.0 + grouping::owner(group, component.parallelism, groups.count))
-}
-
-impl Query {
-    pub(crate) fn wire_size(&self) -> u64 {
-        12 + self.key.iter().map(Value::size).sum::<u64>()
-    }
 }

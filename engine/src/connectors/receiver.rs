@@ -46,8 +46,10 @@ pub mod log;
 mod log_writer;
 
 use direct_writes::{PendingWrite, SinkTables};
-use log::{EncodedFrames, Frame, SinkOutput, TransactionExpiry};
+use log::{EncodedFrames, Frame, TransactionExpiry};
 use log_writer::{LogIoResult, LogWriter};
+
+use crate::model::sink_output::SinkOutput;
 
 const MAIN: Lane = Lane(0);
 /// CPU time to look up a row.

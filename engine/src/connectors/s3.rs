@@ -14,8 +14,8 @@ use stormglass_sim::payload::Payload;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Instant;
 
-use crate::checkpoint_store::pipeline::PutPacket;
-use crate::checkpoint_store::pipeline_stage::{WriteId, partial_path};
+use crate::checkpoint_store::pipeline::{PutPacket, WriteId};
+use crate::checkpoint_store::pipeline_stage::partial_path;
 use crate::checkpoint_store::{MAIN, Store, path_of};
 use crate::cluster::ObjectSettings;
 use crate::message::Message;

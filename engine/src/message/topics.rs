@@ -6,9 +6,9 @@ use alloc::vec::Vec;
 use stormglass_sim::node::{Lane, NodeId};
 
 use super::Data;
-use crate::connectors::receiver::log::TransactionRecords;
 use crate::model::codec::{Decode, Encode};
 use crate::model::ids::{ComponentId, Generation, TaskId};
+use crate::model::sink_output::TransactionRecords;
 use crate::state::snapshot::Snapshot;
 
 /// A task's results for some inputs. All of them become durable and visible atomically.

@@ -9,13 +9,13 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::api::value::Value;
-use crate::connectors::receiver::log::SinkOutput;
 use crate::message::{Data, ReceiverRequest};
 use crate::micro_batches::bugs;
 use crate::micro_batches::spouts::SpoutKind;
 use crate::model::checkpoint::Barrier;
 use crate::model::files::TransactionId;
 use crate::model::ids::{CheckpointId, Txid};
+use crate::model::sink_output::SinkOutput;
 use crate::model::sums::{BatchUpdate, Sum};
 use crate::task::links::Env;
 

@@ -16,61 +16,29 @@ use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::connectors::receiver::log::TransactionRecords;
 use crate::message::topics::{
-    InboxOffset, RetainedTaskState, TaskIncarnation, TaskTransaction, TopicRead, TopicState,
+    RetainedTaskState, TaskIncarnation, TaskTransaction, TopicRead, TopicState,
 };
 use crate::message::{Data, Deployment, Message, ReceiverRequest, not_to};
-use crate::model::ids::Root;
+use crate::model::sink_output::TransactionRecords;
 use crate::names::Site;
 use crate::observation::Observation;
 use crate::observation::acking::AckingEvent;
 use crate::recovery::interface::{TaskRecovery, Woken};
 use crate::state::backend::Backend;
 use crate::state::snapshot::Snapshot;
+use crate::task::changelog_progress::ChangelogProgress;
 use crate::task::links::{Env, Failed};
+use crate::task::local_changelog::{self, LocalChangelog};
 use crate::task::runtime::{RestoreStage, Role, TaskRuntime};
 use crate::task::timer_tokens;
 use crate::task::timer_tokens::Token;
 
 #[doc(hidden)]
 pub mod bugs;
-mod local;
-
-use local::LocalChangelog;
 
 /// Number of unconfirmed transactions at which a task stops taking input.
 const MAX_UNCONFIRMED: usize = 64;
-
-/// Transactional progress of a task. Survives a change of generation together with the task.
-#[derive(Clone, Debug)]
-pub(crate) struct ChangelogProgress {
-    incarnation: TaskIncarnation,
-    /// Number of transactions so far, over all incarnations of the task.
-    transactions: u64,
-    /// Inbox offset up to which the task has consumed.
-    consumed: InboxOffset,
-    /// Number of the next batch expected from the inbox.
-    next_batch: u64,
-    /// Batches emitted since the last transaction.
-    emitted: Vec<Arc<Data>>,
-    records: TransactionRecords,
-    /// Inbox offset and source positions in the last transaction.
-    committed: (InboxOffset, Vec<Root>),
-    /// Transactions that are not known to be durable, in order.
-    unconfirmed: VecDeque<Arc<TaskTransaction>>,
-    /// Estimated memory per key, in bytes.
-    bytes_per_key: u64,
-    /// Copy of the changelog on the local disk, if any.
-    local: Option<LocalChangelog>,
-}
-
-impl ChangelogProgress {
-    /// Whether the state has changes that are not known to be durable.
-    fn is_dirty(&self) -> bool {
-        self.consumed != self.committed.0 || !self.unconfirmed.is_empty()
-    }
-}
 
 /// Task half of changelog-based recovery, for one generation.
 #[derive(Clone, Debug, Default)]
@@ -192,7 +160,7 @@ impl TaskRecovery for ChangelogTask {
         }
         if body.progress.is_none()
             && matches!(&body.role, Role::Bolt(bolt) if !bolt.states.is_empty())
-            && let Some((transactions, state)) = local::load(task, env)
+            && let Some((transactions, state)) = local_changelog::load(task, env)
         {
             restore_state(transactions, &state, body, env);
         }

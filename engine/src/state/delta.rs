@@ -11,11 +11,12 @@ use alloc::vec::Vec;
 use stormglass_sim::payload::Payload;
 use stormglass_sim::sorted::SortedMap;
 
-use super::{GroupSnapshot, Key, KeyedState, RowSizes, decode_values, encode_values};
+use super::{GroupSnapshot, Key, KeyedState, RowSizes};
 use crate::api::value::Value;
 use crate::grouping::java;
 use crate::model::ids::KeyGroup;
 use crate::state::backend::{EntryChange, KeyRange, StoredEntry};
+use crate::state::values::{decode_values, encode_values};
 
 #[cfg(test)]
 mod tests;

@@ -10,9 +10,9 @@ use alloc::vec::Vec;
 use core::cmp::Ordering;
 
 use super::schema::Mapping;
-use super::{decode_onto, encode_values};
 use crate::api::value::{Value, compare_keys, rank};
 use crate::grouping::java;
+use crate::state::values::{decode_onto, encode_values};
 
 /// Marks an unused bucket of the index.
 const EMPTY: u32 = 0;

@@ -10,9 +10,9 @@ use alloc::vec::Vec;
 use stormglass_sim::payload::Payload;
 
 use super::schema::{Mapping, StateSchema};
-use super::{decode_values, encode_values};
 use crate::api::cell::{Cell, CellKind};
 use crate::api::value::Value;
+use crate::state::values::{decode_values, encode_values};
 
 #[cfg(test)]
 mod tests;

@@ -7,10 +7,11 @@ use stormglass_sim::payload::Payload;
 
 use super::delta::for_each_row;
 use super::snapshot::Snapshot;
-use super::{Key, KeyedState, decode_values};
+use super::{Key, KeyedState};
 use crate::api::value::Value;
 use crate::grouping::java;
 use crate::model::ids::KeyGroup;
+use crate::state::values::decode_values;
 
 /// A key and its group.
 pub type GroupedKey = (KeyGroup, Key);

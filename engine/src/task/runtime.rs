@@ -23,9 +23,9 @@ use crate::model::ids::{CheckpointId, TaskId};
 use crate::names::Probe;
 use crate::observation::acking::AckingEvent;
 use crate::observation::{AbortReason, Observation};
-use crate::recovery::changelog::ChangelogProgress;
 use crate::state::Key;
 use crate::state::snapshot::Snapshot;
+use crate::task::changelog_progress::ChangelogProgress;
 
 /// The part of a task on which a recovery mechanism operates.
 #[derive(Clone, Debug)]

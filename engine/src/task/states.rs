@@ -23,9 +23,11 @@ use crate::state::snapshot::{Increment, Snapshot};
 use crate::task::bugs;
 use crate::task::snapshot_upload::SnapshotUploads;
 use crate::task::states::backing::Backing;
+use crate::task::states::key_groups::{empty_keyed_state, observe_groups};
 use crate::task::states::remote::RemoteState;
 
 pub(crate) mod backing;
+mod key_groups;
 pub(crate) mod local;
 pub(crate) mod remote;
 mod row_cache;
@@ -46,15 +48,7 @@ impl States {
     /// Creates the empty state of a task.
     pub(crate) fn new(cluster: &Cluster, component: &Component, task: TaskId) -> Self {
         let topology = &cluster.topology;
-        let keyed = component.is_keyed().then(|| {
-            let index = task.0 - component.first_task.0;
-            let groups = topology.key_groups(index, component.parallelism);
-            let (all, cells) = (topology.groups(), &component.cells);
-            let state = KeyedState::new(groups, all, cells.len() as u16)
-                .with_sizes(topology.bytes_per_key(), cells)
-                .with_timers(component.timing.timer_slot);
-            Arc::new(state)
-        });
+        let keyed = empty_keyed_state(topology, component, task).map(Arc::new);
         let cells = &component.operator_cells;
         let operator = (!cells.is_empty()).then(|| OperatorState::new(cells));
         let clock = component.timing.watermark_slot;
@@ -288,15 +282,6 @@ impl States {
             _ => snapshot.state_size(),
         }
     }
-}
-
-/// Reports the fingerprint of each key group in a snapshot to the checkers.
-fn observe_groups(task: TaskId, checkpoint: CheckpointId, snapshot: &Snapshot, env: &mut Env) {
-    let generation = env.generation;
-    env.observe_batch(snapshot.groups.iter().map(|part| {
-        let (group, keys, print) = (part.group, part.keys, part.data.fingerprint());
-        Observation::GroupCut { task, generation, checkpoint, group, keys, print }
-    }));
 }
 
 /// Returns the schemas of the states that a component declares, keyed ones first.

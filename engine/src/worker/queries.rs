@@ -12,9 +12,9 @@ use stormglass_sim::time::Span;
 
 use super::{MAIN, Worker};
 use crate::api::value::{self, Value};
-use crate::clients::query::Query;
 use crate::grouping::java;
 use crate::message::Message;
+use crate::message::query::Query;
 use crate::observation::{Observation, OperationId};
 use crate::protocol::Cx;
 

@@ -15,7 +15,8 @@ use stormglass_sim::time::Span;
 use stormglass_topologies::Registry;
 
 use super::progress::Progress;
-use crate::cli::{CommandResult, Error, ExitStatus, values};
+use crate::cli::values;
+use crate::command::result::{CommandResult, Error, ExitStatus};
 use crate::page::Terminal;
 use crate::plot::{png, svg};
 

@@ -3,7 +3,7 @@
 use stormglass_format::budget::{BudgetCell, BudgetGuarantee, Harm, Service, cell};
 use stormglass_format::scenario::ActionKind;
 
-use crate::cli::{CommandResult, ExitStatus};
+use crate::command::result::{CommandResult, ExitStatus};
 use crate::page::{Align, Style, Table, Terminal, labelled};
 
 /// Width of the label column below the table.

@@ -13,7 +13,8 @@ use stormglass_sim::time::Span;
 use stormglass_topologies::Registry;
 
 use super::progress::Progress;
-use crate::cli::{CommandResult, Error, ExitStatus, values};
+use crate::cli::values;
+use crate::command::result::{CommandResult, Error, ExitStatus};
 use crate::files;
 use crate::page::{Align, Style, Table, Terminal, wrap};
 use crate::plot::quantity;

@@ -17,12 +17,14 @@ use stormglass_topologies::Registry;
 
 use crate::cli::{CampaignArgs, CommandResult, Error, ExitStatus};
 use crate::command::folder::{self, Folder};
+use crate::command::panics;
 use crate::command::progress::Progress;
 use crate::files::{self, Files};
 use crate::page::Terminal;
 use crate::shell;
 use crate::stderr::note;
 
+pub mod args;
 mod failures;
 mod junit;
 mod limits;
@@ -115,7 +117,7 @@ pub fn campaign(args: &CampaignArgs, registry: &Registry) -> Result<CommandResul
         limits.record_write_error(folder.write_end(end));
     }
     // Panics of the engine or of user code are verdicts, and reported as such.
-    let _ = crate::cli::take_last_panic();
+    let _ = panics::take_last();
     for results in &mut scenarios {
         explainer.explain(results, &|| limits.is_interrupted());
     }

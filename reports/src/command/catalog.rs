@@ -10,7 +10,8 @@ use stormglass_scenarios::studies::planted_bugs::{ALL, Bug, BugSite};
 use stormglass_scenarios::studies::sweep::facts::Measure;
 use stormglass_topologies::Registry;
 
-use crate::cli::{Cli, CommandResult, ExitStatus};
+use crate::cli::Cli;
+use crate::command::result::{CommandResult, ExitStatus};
 use crate::page::{Style, Terminal, labelled};
 use crate::{facts, figure, shell};
 

@@ -4,23 +4,23 @@
 //! the runs of each variant, `page` renders the table for the terminal, and `figure` plots it.
 
 use std::ops::Range;
-use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::path::Path;
+use std::time::Instant;
 
-use clap::Args;
 use stormglass_format::problem::Diagnostic;
-use stormglass_format::units::Share;
 use stormglass_scenarios::campaign::{self, Next};
 use stormglass_topologies::Registry;
 
 use super::progress::Progress;
 use super::signals::Signals;
-use crate::cli::{self, CommandResult, Error, values};
+use crate::command::panics;
+use crate::command::result::{CommandResult, Error};
 use crate::figure::table;
 use crate::page::Terminal;
 use crate::plot::{png, svg};
 use crate::{files, shell};
 
+mod args;
 mod figure;
 mod page;
 mod results;
@@ -28,50 +28,11 @@ mod results;
 mod tests;
 mod variants;
 
+pub use args::CompareArgs;
 use results::Results;
 use variants::Variants;
 
 const DEFAULT_SEEDS: u64 = 50;
-
-/// Arguments of `compare`.
-#[derive(Clone, Debug, Args)]
-pub struct CompareArgs {
-    /// A shipped scenario (see `list`), or the path of a .toml file; several are compared with each
-    /// other
-    #[arg(required = true, value_name = "SCENARIO")]
-    pub scenarios: Vec<String>,
-    /// Compare recovery mechanisms, e.g. checkpoints,stateful-bolts, or all
-    #[arg(long, value_name = "NAMES", value_delimiter = ',', conflicts_with = "against")]
-    pub recovery: Vec<String>,
-    /// Compare with the same scenario after this change, e.g. checkpoint.interval=10s; several
-    /// changes are made together
-    #[arg(long, value_name = "KEY=VALUE")]
-    pub against: Vec<String>,
-    /// Seeds of each variant: N, A..B, A..=B or commit:HASH+N [default: 50]
-    #[arg(short, long, value_name = "SEEDS", value_parser = values::seeds)]
-    pub seeds: Option<Range<u64>>,
-    /// Seeds that run in parallel [default: number of CPUs]
-    #[arg(short, long, value_name = "N", value_parser = values::jobs)]
-    pub jobs: Option<usize>,
-    /// Write a figure, the table and each run into a new folder
-    #[arg(short, long, value_name = "DIR")]
-    pub out: Option<PathBuf>,
-    /// Start no new seeds after this long, e.g. 10m
-    #[arg(long, value_name = "TIME", value_parser = values::wall)]
-    pub time_limit: Option<Duration>,
-    /// Exit with 0 although at most this share of a variant's runs could not be judged
-    #[arg(long, value_name = "SHARE", default_value = "5%", value_parser = values::share)]
-    pub max_unjudged: Share,
-    /// Change a key of each variant, e.g. input.rate=5k/s; may be repeated
-    #[arg(long = "set", value_name = "KEY=VALUE")]
-    pub settings: Vec<String>,
-    /// Plant a bug in every run (see `list --bugs`); may be repeated
-    #[arg(long = "bug", value_name = "NAME")]
-    pub bugs: Vec<String>,
-    /// Print the results as JSON
-    #[arg(long)]
-    pub json: bool,
-}
 
 /// Compares variants.
 ///
@@ -85,7 +46,7 @@ pub fn compare(args: &CompareArgs, registry: &Registry) -> Result<CommandResult,
     }
     let signals = Signals::listen();
     let results = run(args, registry, &variants, &signals)?;
-    let _ = cli::take_last_panic();
+    let _ = panics::take_last();
     let text = match args.json {
         true => results.json(),
         false => page::page(&results, Terminal::of_stdout()),

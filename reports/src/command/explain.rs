@@ -15,7 +15,8 @@ use stormglass_sim::time::Instant;
 use stormglass_topologies::Registry;
 
 use super::progress::StatusLine;
-use crate::cli::{CommandResult, ExitStatus, values};
+use crate::cli::values;
+use crate::command::result::{CommandResult, ExitStatus};
 use crate::files::{self, Files};
 use crate::page::{Align, Style, Table, Terminal};
 use crate::summary::Report;

@@ -16,7 +16,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use stormglass_format::problem::Diagnostic;
 
-use crate::cli::Error;
+use crate::command::result::Error;
 use crate::files;
 
 /// Version of the folder format that this program writes and reads.

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use stormglass_format::problem::Diagnostic;
 
-use crate::cli::{CommandResult, Error, ExitStatus};
+use crate::command::result::{CommandResult, Error, ExitStatus};
 use crate::files::describe_io_error;
 use crate::shell;
 

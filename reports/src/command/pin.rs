@@ -8,7 +8,8 @@ use stormglass_scenarios::failure::regression;
 use stormglass_scenarios::failure::regression::RegressionResult;
 use stormglass_topologies::Registry;
 
-use crate::cli::{self, CommandResult, Error, ExitStatus};
+use crate::command::panics;
+use crate::command::result::{CommandResult, Error, ExitStatus};
 use crate::page::{Terminal, labelled};
 use crate::{files, pinned};
 
@@ -49,7 +50,7 @@ pub fn pin(args: &PinArgs, registry: &Registry) -> Result<CommandResult, Error> 
     }
     let result = pinned::run_case(&case, registry)
         .map_err(|problem| files::with_source(problem, &source))?;
-    let _ = cli::take_last_panic();
+    let _ = panics::take_last();
     if !matches!(result, RegressionResult::Passed | RegressionResult::Regressed { .. }) {
         let reason = pinned::describe_result(&case, &result, registry);
         let message = format!("it would not work as a regression test: {reason}");

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use clap::Args;
 use stormglass_engine::planted::RareEvent;
 use stormglass_format::plan::{Plan, Trigger};
 use stormglass_format::problem::Diagnostic;
@@ -11,9 +12,27 @@ use stormglass_scenarios::run::Setup;
 use stormglass_sim::time::Instant;
 use stormglass_topologies::Registry;
 
-use crate::cli::{CommandResult, ExitStatus, PlanArgs};
+use crate::cli::values;
+use crate::command::result::{CommandResult, ExitStatus};
 use crate::files;
 use crate::page::{Align, Table, Terminal};
+
+/// Arguments of `plan`.
+#[derive(Clone, Debug, Args)]
+pub struct PlanArgs {
+    /// A shipped scenario (see `list`), or the path of a .toml file
+    pub scenario: String,
+    /// Seed of all random choices: decimal, or hexadecimal after 0x
+    #[arg(short, long, value_name = "N", default_value = "0", value_parser = values::seed)]
+    #[arg(allow_negative_numbers = true)]
+    pub seed: u64,
+    /// Change a key of the scenario, e.g. input.rate=5k/s; may be repeated
+    #[arg(long = "set", value_name = "KEY=VALUE")]
+    pub settings: Vec<String>,
+    /// Print the plan as JSON, to edit it and give it to `run --plan`
+    #[arg(long)]
+    pub json: bool,
+}
 
 /// Prints the fault plan of a seed.
 ///

@@ -1,18 +1,37 @@
 //! `replay`: runs a case again and compares the result with the recorded one.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
+use clap::Args;
 use stormglass_scenarios::failure::case::Case;
 use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_topologies::Registry;
 
 use super::run;
-use crate::cli::{CommandResult, Error, ExitStatus, ReplayArgs};
+use crate::command::result::{CommandResult, Error, ExitStatus};
+use crate::export::OutputArgs;
 use crate::files::{self, Files};
 use crate::summary::Report;
 use crate::text::json::OutcomeJson;
 use crate::words::plural;
 use crate::{shell, version};
+
+/// Arguments of `replay`.
+#[derive(Clone, Debug, Args)]
+pub struct ReplayArgs {
+    /// A case file
+    pub case: PathBuf,
+    /// Print the result as JSON
+    #[arg(long)]
+    pub json: bool,
+    /// Print what the control plane did, event by event
+    #[arg(long, conflicts_with = "json")]
+    pub timeline: bool,
+    /// Other outputs.
+    #[command(flatten)]
+    pub outputs: OutputArgs,
+}
 
 #[derive(serde::Serialize)]
 struct ReplayJson<'a> {

@@ -11,7 +11,8 @@ use stormglass_scenarios::run::{Run, Setup};
 use stormglass_topologies::Registry;
 
 use super::run::{command_result, print_panic_location, rerun_args, stdout_report};
-use crate::cli::{CommandResult, ExitStatus, RunArgs};
+use crate::command::result::{CommandResult, ExitStatus};
+use crate::command::run::RunArgs;
 use crate::summary::Report;
 use crate::{files, shell};
 

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use clap::Args;
 use stormglass_engine::api::topology::Topology;
 use stormglass_format::plan::Plan;
 use stormglass_format::problem::Diagnostic;
@@ -12,12 +13,53 @@ use stormglass_scenarios::outcome::RunOutcome;
 use stormglass_scenarios::run::Setup;
 use stormglass_topologies::Registry;
 
-use crate::cli::{CommandResult, Error, ExitStatus, RunArgs, take_last_panic};
+use crate::cli::values;
+use crate::command::panics;
+use crate::command::result::{CommandResult, Error, ExitStatus};
+use crate::export::OutputArgs;
 use crate::page::Terminal;
 use crate::stderr::note;
 use crate::summary::Report;
 use crate::text::json::OutcomeJson;
 use crate::{files, shell};
+
+/// Arguments of `run`.
+#[derive(Clone, Debug, Args)]
+pub struct RunArgs {
+    /// A shipped scenario (see `list`), or the path of a .toml file
+    pub scenario: String,
+    /// Seed of all random choices: decimal, or hexadecimal after 0x
+    #[arg(short, long, value_name = "N", default_value = "0", value_parser = values::seed)]
+    #[arg(allow_negative_numbers = true)]
+    pub seed: u64,
+    /// Change a key of the scenario, e.g. input.rate=5k/s; entries of lists have numbers, e.g.
+    /// fault.1.at=20s; may be repeated
+    #[arg(long = "set", value_name = "KEY=VALUE")]
+    pub settings: Vec<String>,
+    /// Plant a bug (see `list --bugs`); may be repeated
+    #[arg(long = "bug", value_name = "NAME")]
+    pub bugs: Vec<String>,
+    /// Take the seed and the faults from a plan file (see `plan --json`)
+    #[arg(long, value_name = "FILE", conflicts_with = "seed")]
+    pub plan: Option<PathBuf>,
+    /// Write the run as a case file for `replay`
+    #[arg(long, value_name = "FILE")]
+    pub case: Option<PathBuf>,
+    /// Stop with a savepoint halfway through the input and resume with a different parallelism;
+    /// may be repeated
+    #[arg(long, value_name = "COMPONENT=TASKS", conflicts_with_all = ["plan", "case", "json"])]
+    #[arg(conflicts_with_all = ["exports", "html"])]
+    pub rescale: Vec<String>,
+    /// Print the result as JSON
+    #[arg(long)]
+    pub json: bool,
+    /// Print what the control plane did, event by event
+    #[arg(long, conflicts_with = "json")]
+    pub timeline: bool,
+    /// Other outputs.
+    #[command(flatten)]
+    pub outputs: OutputArgs,
+}
 
 /// Runs a scenario.
 ///
@@ -75,7 +117,7 @@ fn save_case(
 /// Prints the location of a panic in the engine or in user code. The outcome has only the message.
 pub(super) fn print_panic_location(outcome: &RunOutcome) {
     let panicked = outcome.violations().iter().any(|v| v.invariant().name() == "no-panic");
-    if let Some(panic) = take_last_panic().filter(|_| panicked) {
+    if let Some(panic) = panics::take_last().filter(|_| panicked) {
         note!("note: {panic}\nnote: RUST_BACKTRACE=1 shows a backtrace");
     }
 }

@@ -9,8 +9,10 @@ use stormglass_scenarios::failure::shrink;
 use stormglass_scenarios::failure::shrink::{ShrinkBudget, ShrinkProgress, ShrunkCase};
 use stormglass_topologies::Registry;
 
-use crate::cli::{self, CommandResult, Error, ExitStatus, values};
+use crate::cli::values;
+use crate::command::panics;
 use crate::command::progress::StatusLine;
+use crate::command::result::{CommandResult, Error, ExitStatus};
 use crate::command::signals::Signals;
 use crate::files::{self, Files};
 use crate::page::{Style, Terminal};
@@ -78,7 +80,7 @@ pub(super) fn shrink_with_progress(
         });
     drop(status);
     // Panics in the engine or in user code are already reported as verdicts.
-    let _ = cli::take_last_panic();
+    let _ = panics::take_last();
     if let Ok(shrunk) = &mut shrunk {
         shrunk.case.program = version::program();
     }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::{flag, low_level};
 
-use crate::cli::ExitStatus;
+use crate::command::result::ExitStatus;
 
 /// Time for the runs in progress to finish, and for the results to be written.
 const GRACE_PERIOD: Duration = Duration::from_millis(1_200);

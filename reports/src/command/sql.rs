@@ -2,19 +2,43 @@
 
 use std::sync::Arc;
 
+use clap::Args;
 use serde_json::json;
 use stormglass_engine::api::value::Value;
 use stormglass_format::problem::{Diagnostic, SourceLocation};
 use stormglass_scenarios::outcome::rows::{PublishedRow, RowField, RowRecording, SinkRows};
 use stormglass_scenarios::outcome::{Cause, RunOutcome, Verdict};
 use stormglass_scenarios::run::{ComponentTable, Run, Setup};
-use stormglass_sim::time::Instant;
+use stormglass_sim::time::{Instant, Span};
 use stormglass_sql::{StaticTable, select};
 use stormglass_topologies::Registry;
 
-use crate::cli::{CommandResult, ExitStatus, SqlArgs};
+use crate::cli::values;
+use crate::command::result::{CommandResult, ExitStatus};
 use crate::page::{Align, Table, Terminal};
 use crate::{files, rows, shell};
+
+/// Arguments of `sql`.
+#[derive(Clone, Debug, Args)]
+pub struct SqlArgs {
+    /// A shipped scenario (see `list`), or the path of a .toml file
+    pub scenario: String,
+    /// SELECT ... FROM ...
+    pub query: Option<String>,
+    /// Virtual time at which the state is read, e.g. 10s [default: the end]
+    #[arg(long, value_name = "TIME", value_parser = values::span)]
+    pub at: Option<Span>,
+    /// Print each row as a JSON object on a line of its own
+    #[arg(long)]
+    pub json: bool,
+    /// Seed of all random choices: decimal, or hexadecimal after 0x
+    #[arg(short, long, value_name = "N", default_value = "0", value_parser = values::seed)]
+    #[arg(allow_negative_numbers = true)]
+    pub seed: u64,
+    /// Change a key of the scenario, e.g. input.rate=5k/s; may be repeated
+    #[arg(long = "set", value_name = "KEY=VALUE")]
+    pub settings: Vec<String>,
+}
 
 /// Runs a scenario, and queries its tables as of one point in time. The whole run is checked.
 ///

@@ -17,7 +17,9 @@ use stormglass_topologies::Registry;
 use super::folder::{Folder, FolderRow};
 use super::progress::Progress;
 use super::signals::Signals;
-use crate::cli::{self, CommandResult, Error, ExitStatus, values};
+use crate::cli::values;
+use crate::command::panics;
+use crate::command::result::{CommandResult, Error, ExitStatus};
 use crate::figure::{self, Drawing};
 use crate::files::{self, Files};
 use crate::shell;
@@ -128,7 +130,7 @@ pub fn sweep(args: &SweepArgs, registry: &Registry) -> Result<CommandResult, Err
         check_reproducible(last, &sweep, &request.files, registry)?;
     }
     let signal_status = run_missing(args, registry, &sweep, &request, &mut rows, &mut folder)?;
-    let _ = cli::take_last_panic();
+    let _ = panics::take_last();
     let mut result = show::write_results(&manifest, &request.scenario, rows, &path, args.json)?;
     result.exit = signal_status.unwrap_or(result.exit);
     Ok(result)

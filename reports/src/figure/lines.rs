@@ -5,44 +5,15 @@ use stormglass_scenarios::studies::sweep::facts::Measure;
 use stormglass_scenarios::studies::sweep::grid::GridAxis;
 use stormglass_scenarios::studies::sweep::statistics::Summary;
 
-use super::FigureInput;
 use super::titles::{self, TitleSubject};
+use crate::figure::input::{FigureInput, with_readable_name};
+use crate::figure::series::{PanelData, Series, centre_and_band};
 use crate::plot::{Axis, Layer, Panel, Plot, SeriesStyle};
-
-/// One line of a plot.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Series {
-    /// Name of the line; empty if it is the only one.
-    pub label: String,
-    /// Sample statistics at each x value. Values without samples are omitted.
-    pub points: Vec<(f64, Summary)>,
-}
-
-/// Returns a point's centre and the low and high end of its band: mean ± 2 standard errors for
-/// averaged measures, otherwise p50, p5 and p95.
-pub(super) fn centre_and_band(measure: Measure, summary: &Summary) -> (f64, f64, f64) {
-    match measure.is_averaged() {
-        true => (
-            summary.mean,
-            (summary.mean - 2.0 * summary.error).max(0.0),
-            summary.mean + 2.0 * summary.error,
-        ),
-        false => (summary.p50, summary.p5, summary.p95),
-    }
-}
-
-#[derive(Clone, Debug, PartialEq)]
-pub struct PanelData {
-    pub measure: Measure,
-    /// Labels of the panel's points on the third and later axes; may be empty.
-    pub facet: String,
-    pub series: Vec<Series>,
-}
 
 /// Builds the line plot. `subject` selects how the title is phrased.
 pub fn plot(input: &FigureInput<'_>, measures: &[Measure], subject: Option<TitleSubject>) -> Plot {
     let data = collect_panels(input, measures);
-    let axis = &super::with_readable_name(&input.swept.grid.axes[0]);
+    let axis = &with_readable_name(&input.swept.grid.axes[0]);
     let mut panels: Vec<Panel> = data.iter().map(|one| panel(axis, one, &data)).collect();
     let mut legend = Vec::new();
     // Panels with the same lines share a legend.
@@ -127,7 +98,7 @@ fn collect_panels(input: &FigureInput<'_>, measures: &[Measure]) -> Vec<PanelDat
 fn subtitle(input: &FigureInput<'_>, measures: &[Measure]) -> String {
     let axes = &input.swept.grid.axes;
     let runs = input.swept.points.iter().map(|point| point.runs.len()).max().unwrap_or(0);
-    let axes: Vec<String> = axes.iter().map(|axis| super::with_readable_name(axis).name).collect();
+    let axes: Vec<String> = axes.iter().map(|axis| with_readable_name(axis).name).collect();
     let mut out = format!("Scenario {}, by {}. ", input.scenario.name, axes.join(" and "));
     out += &match runs {
         1 => "One run per point.".to_string(),

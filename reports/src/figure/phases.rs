@@ -4,9 +4,9 @@ use stormglass_scenarios::studies::sweep::facts::Measure;
 use stormglass_scenarios::studies::sweep::grid::GridAxis;
 use stormglass_scenarios::studies::sweep::statistics::Summary;
 
-use super::FigureInput;
 use super::shape::{describe_line, to_point};
 use super::titles::capitalize;
+use crate::figure::input::{FigureInput, with_readable_name};
 use crate::plot::{Axis, Colour, Dash, Hatch, Layer, Mark, Panel, Plot, SeriesStyle, quantity};
 
 #[cfg(test)]
@@ -40,7 +40,7 @@ impl RecoveryBreakdown {
 }
 
 pub fn plot(input: &FigureInput<'_>) -> Plot {
-    let axis = &super::with_readable_name(&input.swept.grid.axes[0]);
+    let axis = &with_readable_name(&input.swept.grid.axes[0]);
     let other_indices = vec![0; input.swept.grid.axes.len() - 1];
     let breakdown =
         |(x, point): (f64, &stormglass_scenarios::studies::sweep::CellResults)| RecoveryBreakdown {

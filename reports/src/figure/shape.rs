@@ -5,7 +5,7 @@ use stormglass_scenarios::studies::sweep::facts::Measure;
 use stormglass_scenarios::studies::sweep::grid::{GridAxis, Unit};
 use stormglass_scenarios::studies::sweep::statistics::{DataPoint, Summary};
 
-use super::lines::centre_and_band;
+use crate::figure::series::centre_and_band;
 use crate::plot::quantity;
 
 #[cfg(test)]

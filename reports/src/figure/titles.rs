@@ -5,8 +5,8 @@ use stormglass_scenarios::studies::sweep::facts::Measure;
 use stormglass_scenarios::studies::sweep::grid::{GridAxis, Unit};
 use stormglass_scenarios::studies::sweep::statistics::DataPoint;
 
-use super::lines::{PanelData, Series, centre_and_band};
 use super::shape::{describe_line, differ, to_point};
+use crate::figure::series::{PanelData, Series, centre_and_band};
 use crate::plot::quantity;
 
 #[cfg(test)]

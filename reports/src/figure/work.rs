@@ -10,8 +10,8 @@ use stormglass_scenarios::studies::sweep::useful_work::{
     FormulaParameters, UsefulWorkComparison, compare, fit_optimum,
 };
 
-use super::FigureInput;
 use super::shape::LineShape;
+use crate::figure::input::{FigureInput, with_readable_name};
 use crate::plot::{Axis, Colour, Dash, Hatch, Layer, Mark, Panel, Plot, SeriesStyle, quantity};
 
 #[cfg(test)]
@@ -193,7 +193,7 @@ fn percent(share: f64) -> String {
 
 /// Builds the plot. Falls back to a line plot if the formulas do not apply.
 pub fn plot(input: &FigureInput<'_>) -> Plot {
-    let axis = &super::with_readable_name(&input.swept.grid.axes[0]);
+    let axis = &with_readable_name(&input.swept.grid.axes[0]);
     let Some(analysis) = analyse(input) else {
         return super::lines::plot(input, &[Measure::UsefulWork], None);
     };

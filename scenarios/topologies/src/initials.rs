@@ -4,8 +4,7 @@
 //! `count`. It also writes to `initials`, which counts words by their first letter.
 
 use stormglass_engine::api::builder::TopologyBuilder;
-use stormglass_engine::api::component::{Bolt, BoltContext, ComponentError, Outcome};
-use stormglass_engine::api::foreign::StateWrite;
+use stormglass_engine::api::component::{Bolt, BoltContext, ComponentError, Outcome, StateWrite};
 use stormglass_engine::api::state::ValueState;
 use stormglass_engine::api::stream::Declarer;
 use stormglass_engine::api::tuple::Tuple;

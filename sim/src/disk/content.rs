@@ -6,7 +6,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 use core::ops::Range;
 
-use crate::disk::failure::FileDraws;
+use crate::disk::draws::FileDraws;
 use crate::fault::PowerLoss;
 use crate::node::DiskError;
 use crate::payload::Payload;

@@ -3,36 +3,13 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::disk::DiskResult;
 use crate::disk::content::{Content, SECTOR};
-use crate::disk::files::{Action, Files};
+use crate::disk::draws::FileDraws;
+use crate::disk::files::{Action, DiskResult, Files};
 use crate::fault::{ArmedId, DiskFailure};
-use crate::hash::Mixer;
 use crate::node::{DiskError, DiskOp, DiskReply, FileName};
 use crate::payload::Payload;
-use crate::rng::Draws;
 use crate::time::Instant;
-
-/// Random draws keyed by a file name and a time, and therefore independent of all other events.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct FileDraws {
-    draws: Draws,
-    number: u64,
-}
-
-impl FileDraws {
-    pub(crate) fn new(draws: Draws, at: Instant, file: &str) -> Self {
-        let mut key = Mixer::new();
-        key.word(at.0);
-        key.bytes(file.as_bytes());
-        FileDraws { draws, number: key.finish64() }
-    }
-
-    /// Returns a random number in `0..n`. `aspect` distinguishes several draws with the same key.
-    pub(crate) fn below(&self, aspect: u64, n: u64) -> u64 {
-        self.draws.below(self.number, aspect, n)
-    }
-}
 
 /// An armed failure that has matched an operation.
 #[derive(Clone, Debug)]

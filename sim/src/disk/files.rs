@@ -3,16 +3,18 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use crate::disk::DiskResult;
 use crate::disk::content::{Content, claim_survived};
 use crate::disk::damage::DamageLog;
-use crate::disk::failure::{FileDraws, MatchedFailure};
+use crate::disk::draws::FileDraws;
+use crate::disk::failure::MatchedFailure;
 use crate::fault::{Damage, DamageKind, PowerLoss};
 use crate::node::{DiskError, DiskOp, DiskReply, FileName};
 use crate::payload::Payload;
 use crate::rng::Draws;
 use crate::sorted::{SortedMap, SortedSet};
 use crate::time::Instant;
+
+pub(crate) type DiskResult = Result<DiskReply, DiskError>;
 
 /// An operation on a disk, from the asynchronous or the blocking API.
 #[derive(Clone, Debug)]

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use crate::disk::ProcessId;
 use crate::fault::{ArmedId, Damage, Effect, Fault, FaultError};
-use crate::machine::Slowdown;
+use crate::machine::slowdown::Slowdown;
 use crate::node::{Event, MachineId, Message, MessageOf, NodeId, Process};
 use crate::time::Span;
 use crate::world::World;

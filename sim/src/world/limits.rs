@@ -1,6 +1,5 @@
 //! Limits on the work of a world, which end a run that would exhaust the real machine.
 
-use super::World;
 use super::kernel::Kernel;
 use crate::node::{Process, Work};
 
@@ -18,8 +17,8 @@ pub struct ExceededLimit {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct WorkMeter {
     charged: Work,
-    limit: Work,
-    exceeded: Option<ExceededLimit>,
+    pub(super) limit: Work,
+    pub(super) exceeded: Option<ExceededLimit>,
 }
 
 impl WorkMeter {
@@ -31,7 +30,7 @@ impl WorkMeter {
 }
 
 impl<P: Process> Kernel<P> {
-    fn work(&self) -> Work {
+    pub(super) fn work(&self) -> Work {
         Work { events: self.events + self.meter.charged.events, ..self.meter.charged }
     }
 
@@ -53,28 +52,5 @@ impl<P: Process> Kernel<P> {
                 if is_memory { "memory" } else { "events" }
             );
         }
-    }
-}
-
-impl<P: Process, W> World<P, W> {
-    /// Kernel events so far, plus the work that handlers have charged.
-    pub fn work(&self) -> Work {
-        self.kernel.work()
-    }
-
-    /// Sets the maximum of [`World::work`]. A step beyond it panics: at once if a handler charges
-    /// the work, and otherwise at the next of [`World::marks`]. The world must not be used to
-    /// continue the run afterwards. [`World::exceeded`] distinguishes this panic from others.
-    ///
-    /// # Panics
-    /// If the work so far exceeds the limit.
-    pub fn limit_work(&mut self, limit: Work) {
-        self.kernel.meter.limit = limit;
-        self.kernel.enforce_limits(None);
-    }
-
-    /// The limit that has ended the run, if one has.
-    pub fn exceeded(&self) -> Option<ExceededLimit> {
-        self.kernel.meter.exceeded
     }
 }

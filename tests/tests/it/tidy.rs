@@ -31,6 +31,17 @@ const RULES: &[Rule] = &[
         ],
     },
     Rule {
+        name: "engine layers",
+        why: "a recovery mechanism acts on a task, and a worker drives both",
+        check: engine_layers,
+        counterexamples: &[
+            &[("engine/src/task/a.rs", "use crate::recovery::changelog::ChangelogTask;")],
+            &[("engine/src/task.rs", "fn f(_: &crate::worker::Worker) {}")],
+            &[("engine/src/task/a.rs", "use crate::{model, recovery};")],
+            &[("engine/src/recovery/a/b.rs", "use super::super::super::worker::Worker;")],
+        ],
+    },
+    Rule {
         name: "vocabulary",
         why: "the engine can be hosted by anyone who implements the vocabulary of nodes",
         check: vocabulary,
@@ -126,14 +137,29 @@ const RULES: &[Rule] = &[
         name: "rings",
         why: "a part can be read without the rest: few files import each other in a ring",
         check: import_cycles::find_cycles,
-        counterexamples: &[&[
-            ("engine/src/a.rs", "use crate::b::B;"),
-            ("engine/src/b.rs", "use super::{c::C, d::D};"),
-            ("engine/src/c.rs", "fn f() { crate::d::f() }"),
-            ("engine/src/d.rs", "mod e;\nuse e::E;"),
-            ("engine/src/d/e.rs", "use crate::f::F;"),
-            ("engine/src/f.rs", "use crate::a;"),
-        ]],
+        counterexamples: &[
+            &[
+                ("engine/src/a.rs", "use super::{b::B, c::C};"),
+                ("engine/src/b.rs", "fn f() { crate::c::f() }"),
+                (
+                    "engine/src/c.rs",
+                    "mod d;
+use d::D;",
+                ),
+                ("engine/src/c/d.rs", "use crate::a;"),
+            ],
+            &[
+                (
+                    "reports/src/a.rs",
+                    "use crate::m;
+fn f() { m::b::f() }",
+                ),
+                ("reports/src/m.rs", "pub mod b;"),
+                ("reports/src/m/b.rs", "use crate::c::*;"),
+                ("reports/src/c.rs", "use crate::d::D;"),
+                ("reports/src/d.rs", "use crate::a::A;"),
+            ],
+        ],
     },
     Rule {
         name: "finished",
@@ -263,6 +289,27 @@ fn layers(tree: &[Source]) -> Vec<String> {
             let key = line.split(['.', '=', ' ']).next().unwrap_or_default();
             if let Some((room, _)) = above(source).iter().find(|(_, package)| key == *package) {
                 complaints.push(format!("{}:{number}: depends on `{room}`", source.path));
+            }
+        }
+    }
+    complaints
+}
+
+/// Modules of the engine from the lowest layer to the highest.
+const ENGINE_LAYERS: [&str; 3] = ["task", "recovery", "worker"];
+
+fn engine_layers(tree: &[Source]) -> Vec<String> {
+    let mut complaints = Vec::new();
+    for source in tree.iter().filter(|source| source.is_product()) {
+        let Some(path) = source.path.strip_prefix("engine/src/") else { continue };
+        let top = path.split(['/', '.']).next().unwrap_or_default();
+        let Some(layer) = ENGINE_LAYERS.iter().position(|name| *name == top) else { continue };
+        let code = stormglass_tests::sources::code(&source.text);
+        for path in import_cycles::paths(&code) {
+            let module = path.iter().position(|part| part != "crate" && part != "super");
+            let Some(module) = module.filter(|at| *at > 0).map(|at| &*path[at]) else { continue };
+            if ENGINE_LAYERS[layer + 1..].contains(&module) {
+                complaints.push(format!("{}: `{top}` imports `{module}`", source.path));
             }
         }
     }

@@ -13,13 +13,14 @@ use stormglass_sim::node::{ConnId, Lane};
 use stormglass_sim::sorted::SortedMap;
 
 use crate::connectors::kafka::bugs;
-use crate::connectors::receiver::log::{Frame, SinkOutput};
+use crate::connectors::receiver::log::Frame;
 use crate::message::topics::{
     InboxOffset, RetainedTaskState, STATE_CHUNK_SIZE, TaskIncarnation, TaskTransaction, TopicRead,
     TopicState,
 };
 use crate::message::{Data, Message};
 use crate::model::ids::{Generation, TaskId};
+use crate::model::sink_output::SinkOutput;
 use crate::observation::Observation;
 use crate::observation::acking::AckingEvent;
 use crate::protocol::Cx;

@@ -10,11 +10,12 @@ use alloc::vec::Vec;
 use stormglass_sim::sorted::SortedMap;
 use stormglass_sim::time::Instant;
 
-use crate::connectors::receiver::log::{Frame, SinkOutput, TransactionExpiry, TransactionRecords};
+use crate::connectors::receiver::log::{Frame, TransactionExpiry};
 use crate::message::Data;
 use crate::model::files::TransactionId;
 use crate::model::ids::{CheckpointId, Generation, TaskId};
 use crate::model::permit::CommitPermit;
+use crate::model::sink_output::{SinkOutput, TransactionRecords};
 
 /// Open and timed-out transactions, by id.
 #[derive(Clone, Debug, Default)]

@@ -10,9 +10,10 @@ use alloc::vec::Vec;
 
 use crate::api::topology::Topology;
 use crate::connectors::rabbitmq::bugs;
-use crate::connectors::receiver::log::{Frame, SinkOutput};
+use crate::connectors::receiver::log::Frame;
 use crate::message::Data;
 use crate::model::ids::{Child, ComponentId, Generation, Root, TaskId};
+use crate::model::sink_output::SinkOutput;
 use crate::observation::Observation;
 use crate::observation::queue::QueueBrokerEvent;
 use crate::protocol::Cx;

@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 
 use stormglass_sim::node::ConnId;
 
-use super::log::{EncodedFrames, Frame, SinkOutput, SinkRow, TableRow};
+use super::log::{EncodedFrames, Frame, SinkRow, TableRow};
 use crate::connectors::kafka::changelog_topics::Subscriber;
 use crate::connectors::postgres::sink_tables::SinkDatabase;
 use crate::message::Data;
@@ -18,6 +18,7 @@ use crate::message::topics::TaskTransaction;
 use crate::micro_batches::sum_tables::SumTables;
 use crate::model::files::TransactionId;
 use crate::model::ids::{CheckpointId, ComponentId, Generation, TaskId};
+use crate::model::sink_output::SinkOutput;
 use crate::model::sums::BatchUpdate;
 use crate::observation::Observation;
 use crate::protocol::Cx;

@@ -14,13 +14,13 @@ use alloc::vec::Vec;
 use stormglass_sim::hash::Mixer;
 use stormglass_sim::time::Instant;
 
-use crate::api::tuple::Head;
 use crate::api::value::Value;
 use crate::message::Data;
 use crate::message::topics::{TaskIncarnation, TaskTransaction, TopicState};
 use crate::model::codec::{Decode, Encode, Reader};
 use crate::model::files::TransactionId;
-use crate::model::ids::{CheckpointId, Child, ComponentId, Generation, Root, TaskId};
+use crate::model::ids::{CheckpointId, ComponentId, Generation, TaskId};
+use crate::model::sink_output::{SinkOutput, TransactionRecords};
 use crate::model::sums::BatchUpdate;
 
 /// Size of a frame's header in bytes.
@@ -31,34 +31,6 @@ const HEADER: usize = 12;
 pub struct CorruptFrame {
     /// Byte offset of the frame in the file.
     pub offset: usize,
-}
-
-/// Identity and fingerprint of a tuple that a sink writes.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
-pub struct SinkOutput {
-    /// Input record at the root of the tuple's tree.
-    pub root: Root,
-    /// Position of the tuple in the tree.
-    pub child: Child,
-    /// Fingerprint of the tuple's values.
-    pub fingerprint: u64,
-}
-
-impl SinkOutput {
-    /// Creates the output for a tuple from its head and the fingerprint of its values.
-    pub fn new(&(head, print): &(Head, u64)) -> Self {
-        SinkOutput { root: head.root, child: head.child, fingerprint: print }
-    }
-}
-
-/// The records of a transaction.
-#[derive(Clone, PartialEq, Eq, Default, Debug, Encode, Decode)]
-pub struct TransactionRecords {
-    /// Outputs in write order.
-    pub outputs: Vec<SinkOutput>,
-    /// Total size of the values in bytes. The log is charged for this size, but stores only
-    /// fingerprints.
-    pub value_bytes: u64,
 }
 
 /// A row of an idempotent sink's table.

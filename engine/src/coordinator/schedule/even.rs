@@ -4,7 +4,9 @@ use alloc::vec::Vec;
 
 use stormglass_sim::node::NodeId;
 
-use super::{ScheduleRequest, executors_per_slot, integer_divided, interleaved};
+use crate::coordinator::schedule::request::{
+    ScheduleRequest, executors_per_slot, integer_divided, interleaved,
+};
 
 /// Keeps executors on live slots in place. Assigns the others round-robin, in task order, to one
 /// free slot per missing worker.

@@ -17,7 +17,7 @@ use core::cmp::Reverse;
 
 use stormglass_sim::node::NodeId;
 
-use super::{ScheduleRequest, heaviest_first, interleaved};
+use crate::coordinator::schedule::request::{ScheduleRequest, heaviest_first, interleaved};
 
 /// Peak load above which executors are moved, in per mille of the mean.
 pub const TRIGGER_PERMILLE: u64 = 1_200;

@@ -12,7 +12,8 @@ use core::cmp::Reverse;
 
 use stormglass_sim::node::{MachineId, NodeId};
 
-use super::{Executor, ScheduleRequest, even};
+use super::even;
+use crate::coordinator::schedule::request::{Executor, ScheduleRequest};
 use crate::model::ids::TaskId;
 
 /// Traffic that stays within workers, and within machines.

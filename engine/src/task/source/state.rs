@@ -11,7 +11,7 @@ use crate::cluster::Recovery;
 use crate::event_time::progress::SourceProgress;
 use crate::model::codec::{Decode, Encode, Reader};
 use crate::model::ids::{Partition, Root};
-use crate::state::{decode_values, encode_values};
+use crate::state::values::{decode_values, encode_values};
 
 /// Spout state, event-time progress and batch ends. All are per partition, and move with their
 /// partition on a rescale.

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use stormglass_engine::connectors::receiver::log::{SinkOutput, TransactionRecords};
 use stormglass_engine::message::topics::{
     InboxOffset, RetainedTaskState, TaskIncarnation, TaskTransaction, TopicRead,
 };
 use stormglass_engine::message::{Message, ReceiverRequest};
 use stormglass_engine::model::ids::ComponentId;
+use stormglass_engine::model::sink_output::{SinkOutput, TransactionRecords};
 use stormglass_engine::state::snapshot::{Increment, Snapshot};
 use stormglass_sim::node::Lane;
 

@@ -7,8 +7,8 @@ use stormglass_scenarios::studies::planted_bugs::hunt::{CleanRuns, Hunt, HuntRes
 use stormglass_scenarios::studies::planted_bugs::{Bug, ExpectedCheck};
 
 use super::super::progress::StatusLine;
-use super::{BugsArgs, select_bugs};
-use crate::cli::{CommandResult, ExitStatus};
+use crate::command::bugs::args::{BugsArgs, select_bugs};
+use crate::command::result::{CommandResult, ExitStatus};
 use crate::page::{Align, Style, Table, Terminal, labelled};
 use crate::text;
 use crate::words::plural;

@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use stormglass_format::problem::Diagnostic;
 
-use crate::cli::Error;
+use crate::command::result::Error;
 use crate::files;
 
 /// Version of the folder format that this program reads and writes.

@@ -13,9 +13,11 @@ use stormglass_scenarios::studies::planted_bugs::{canaries, search};
 
 use super::folder::{Manifest, ResultLog};
 use super::page::{self, SearchResults};
-use super::{BugsArgs, prove, select_bugs};
-use crate::cli::{CommandResult, Error, ExitStatus};
+use super::prove;
+use crate::command::bugs::args::{BugsArgs, select_bugs};
+use crate::command::panics;
 use crate::command::progress::is_quiet;
+use crate::command::result::{CommandResult, Error, ExitStatus};
 use crate::page::Terminal;
 use crate::stderr::note;
 use crate::text;
@@ -91,7 +93,7 @@ pub(super) fn general(args: &BugsArgs) -> Result<CommandResult, Error> {
             ShrinkBudget { runs: MAX_SHRINK_RUNS, jobs: super::super::job_count(args.jobs) };
         results.proofs = Some(prove::prove(&results, [&random, &aimed], budget, out)?);
     }
-    let _ = crate::cli::take_last_panic();
+    let _ = panics::take_last();
     let exit = if results.is_success() { ExitStatus::Holds } else { ExitStatus::Broken };
     let text = match args.json {
         true => super::super::to_json(&page::json_report(&results)),

@@ -14,7 +14,7 @@ use stormglass_scenarios::studies::planted_bugs::{Bug, BugSite};
 use stormglass_topologies::Registry;
 
 use super::page::SearchResults;
-use crate::cli::Error;
+use crate::command::result::Error;
 use crate::stderr::note;
 use crate::{files, shell};
 

@@ -15,6 +15,7 @@ use stormglass_topologies::Registry;
 use super::row::RunRow;
 use super::tally::FailureGroup;
 use super::{RunContext, ScenarioResults};
+use crate::command::panics;
 use crate::files::{self, Files};
 use crate::shell;
 use crate::stderr::note;
@@ -104,7 +105,7 @@ impl Explainer<'_> {
                 Err(problem) => note!("{problem}"),
             }
         }
-        let _ = crate::cli::take_last_panic();
+        let _ = panics::take_last();
         results.tally.failures = merge_by_name(failures);
     }
 

@@ -18,7 +18,7 @@ use stormglass_scenarios::studies::sweep::statistics::{PairedDifference, Summary
 use stormglass_scenarios::studies::sweep::{SweepResults, SweepRow};
 
 use super::variants::Variants;
-use crate::cli::ExitStatus;
+use crate::command::result::ExitStatus;
 use crate::figure::calibration_note;
 use crate::figure::table::csv_line;
 use crate::words::Names;

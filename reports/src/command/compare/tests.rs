@@ -1,4 +1,5 @@
 use super::*;
+use crate::cli;
 
 fn args(words: &[&str]) -> CompareArgs {
     use clap::Parser;

@@ -9,7 +9,7 @@ use stormglass_scenarios::studies::compare::{ScenarioComparison, Variant};
 use stormglass_sim::settings::SettingsValue;
 use stormglass_topologies::Registry;
 
-use super::CompareArgs;
+use crate::command::compare::args::CompareArgs;
 use crate::files::{self, Files};
 
 /// Validated variants, ready to run.

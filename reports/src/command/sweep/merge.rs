@@ -7,8 +7,9 @@ use stormglass_format::scenario::Scenario;
 use stormglass_scenarios::studies::sweep::SweepRow;
 
 use super::{Manifest, show};
-use crate::cli::{CommandResult, Error, MergeArgs};
+use crate::command::campaign::args::MergeArgs;
 use crate::command::folder::{self, Folder, Manifest as _};
+use crate::command::result::{CommandResult, Error};
 
 /// Whether the first folder belongs to a sweep.
 pub(in crate::command) fn is_sweep(args: &MergeArgs) -> bool {

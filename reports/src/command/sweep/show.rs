@@ -10,7 +10,7 @@ use stormglass_scenarios::studies::sweep::statistics::Summary;
 use stormglass_scenarios::studies::sweep::{SweepResults, SweepRow};
 
 use super::{Manifest, group_rows};
-use crate::cli::{CommandResult, Error, ExitStatus};
+use crate::command::result::{CommandResult, Error, ExitStatus};
 use crate::figure::{self, Drawing, FigureInput, page, table, work};
 use crate::page::{self as text_page, Style, Terminal};
 use crate::plot::{Plot, png, quantity, svg};

@@ -1,6 +1,7 @@
 use stormglass_scenarios::campaign::Shard;
 
 use super::*;
+use crate::cli;
 use crate::command::folder::Manifest as _;
 
 fn args(words: &[&str]) -> SweepArgs {

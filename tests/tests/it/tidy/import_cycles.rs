@@ -5,17 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use stormglass_tests::sources::Source;
 
 /// Maximum number of files in an import cycle.
-const MAX_CYCLE_SIZE: usize = 5;
+const MAX_CYCLE_SIZE: usize = 3;
 
 /// Imported modules of each module. Modules are identified by their path within the crate.
 type Imports = BTreeMap<Vec<String>, BTreeSet<Vec<String>>>;
 
-/// Reports oversized import cycles in the engine and the scenario crates.
+/// Reports oversized import cycles in all crates but the tests.
 pub(super) fn find_cycles(tree: &[Source]) -> Vec<String> {
     let mut crates: BTreeMap<&str, Vec<&Source>> = BTreeMap::new();
     for source in tree.iter().filter(|source| source.is_product()) {
         let Some((root, _)) = source.path.split_once("/src/") else { continue };
-        if matches!(source.top_folder(), "engine" | "scenarios") {
+        if source.top_folder() != "tests" {
             crates.entry(root).or_default().push(source);
         }
     }
@@ -57,7 +57,10 @@ fn imports(root: &str, files: &[&Source]) -> Imports {
     let (mut used_paths, mut reexports) = (BTreeMap::new(), BTreeMap::new());
     for source in files {
         let lines: Vec<String> = source.code().into_iter().map(|(_, line)| line).collect();
-        let code = lines.join(" ");
+        // Unit tests at the end of a file are no part of the cycle.
+        let lines: Vec<String> = lines.into_iter().take_while(|l| l != "mod tests {").collect();
+        let code = lines.join(" ").replace("pub(crate) use ", "pub use ");
+        let code = code.replace("::*", "::all").replace("(in super::super)", "");
         let mut parts = code.split("pub use ");
         let mut needed = parts.next().unwrap_or_default().to_string();
         // A re-export does not count as an import.
@@ -108,14 +111,26 @@ fn imports(root: &str, files: &[&Source]) -> Imports {
         Some(at)
     };
     let all = used_paths.iter().map(|(from, paths)| {
-        let to = paths.iter().filter_map(|path| resolve(from, path));
+        // After `use crate::a;`, the path `a::b` means `crate::a::b`.
+        let modules = paths.iter().filter_map(|path| {
+            let module = resolve(from, path)?;
+            let name = path.iter().rfind(|part| *part != "self")?;
+            (module.last() == Some(name)).then_some((name, module))
+        });
+        let modules: BTreeMap<_, _> = modules.collect();
+        let to = paths.iter().filter_map(|path| match modules.get(&path[0]) {
+            Some(module) if path.len() > 1 => {
+                resolve(from, &[&["crate".to_string()], &module[..], &path[1..]].concat())
+            }
+            _ => resolve(from, path),
+        });
         (from.clone(), to.filter(|to| to != from).collect())
     });
     all.collect()
 }
 
 /// Returns all paths in `code`, with `use` trees flattened.
-fn paths(code: &str) -> Vec<Vec<String>> {
+pub(super) fn paths(code: &str) -> Vec<Vec<String>> {
     let (mut found, mut path, mut outer) = (Vec::new(), Vec::<String>::new(), Vec::new());
     let mut rest = code;
     while let Some(first) = rest.chars().next() {

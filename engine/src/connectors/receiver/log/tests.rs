@@ -4,15 +4,14 @@ use alloc::vec::Vec;
 use proptest::prelude::*;
 use stormglass_sim::time::Instant;
 
-use super::{
-    CorruptFrame, Frame, SinkOutput, SinkRow, TableRow, TransactionExpiry, TransactionRecords, seal,
-};
+use super::{CorruptFrame, Frame, SinkRow, TableRow, TransactionExpiry, seal};
 use crate::api::value::Value;
 use crate::micro_batches::batch_table::TableKind;
 use crate::model::files::TransactionId;
 use crate::model::ids::{
     Attempt, CheckpointId, Child, ComponentId, Generation, Root, TaskId, Txid,
 };
+use crate::model::sink_output::{SinkOutput, TransactionRecords};
 use crate::model::sums::{BatchUpdate, Sum};
 
 prop_compose! {

@@ -3,7 +3,6 @@
 //! background, for one snapshot at a time.
 
 use alloc::collections::VecDeque;
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use stormglass_sim::payload::Payload;
@@ -14,7 +13,7 @@ use crate::model::ids::{CheckpointId, TaskId};
 use crate::state::snapshot::Snapshot;
 use crate::task::links::Env;
 use crate::task::restore::{DownloadStatus, FileDownload};
-use crate::task::states::{States, observe_groups};
+use crate::task::states::key_groups::{empty_keyed_state, observe_groups};
 
 /// Queue of increments to merge with their base files.
 #[derive(Clone, Debug)]
@@ -93,9 +92,8 @@ fn merge(task: TaskId, files: &[Payload], changes: Snapshot, env: &mut Env) -> O
     all.push(changes);
     let mut merged = Snapshot::merge(all)?;
     // Restore the groups into a temporary state to recompute their logical sizes.
-    let cluster = env.cluster;
-    let mut state = States::new(cluster, cluster.topology.component_of(task), task).keyed?;
-    let state = Arc::make_mut(&mut state);
+    let topology = &env.cluster.topology;
+    let mut state = empty_keyed_state(topology, topology.component_of(task), task)?;
     merged.groups.iter().all(|group| state.restore(group)).then(|| {
         merged.groups = state.snapshot();
         merged

@@ -1,0 +1,24 @@
+//! Requests of queryable state.
+
+use crate::api::value::Value;
+use crate::model::codec::Encode;
+use crate::model::ids::{Generation, TaskId};
+use crate::state::Key;
+
+/// Request to the owner of a key for its state.
+#[derive(Debug, Encode)]
+pub struct Query {
+    /// Request number, assigned by the client.
+    pub number: u32,
+    /// The task that owns the key.
+    pub task: TaskId,
+    /// Generation in which the task owns the key.
+    pub generation: Generation,
+    pub key: Key,
+}
+
+impl Query {
+    pub(crate) fn wire_size(&self) -> u64 {
+        12 + self.key.iter().map(Value::size).sum::<u64>()
+    }
+}

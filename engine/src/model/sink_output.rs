@@ -1,0 +1,35 @@
+//! The output of sinks, as messages carry it and the receiver stores it.
+
+use alloc::vec::Vec;
+
+use crate::api::tuple::Head;
+use crate::model::codec::{Decode, Encode};
+use crate::model::ids::{Child, Root};
+
+/// Identity and fingerprint of a tuple that a sink writes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
+pub struct SinkOutput {
+    /// Input record at the root of the tuple's tree.
+    pub root: Root,
+    /// Position of the tuple in the tree.
+    pub child: Child,
+    /// Fingerprint of the tuple's values.
+    pub fingerprint: u64,
+}
+
+impl SinkOutput {
+    /// Creates the output for a tuple from its head and the fingerprint of its values.
+    pub fn new(&(head, print): &(Head, u64)) -> Self {
+        SinkOutput { root: head.root, child: head.child, fingerprint: print }
+    }
+}
+
+/// The records of a transaction.
+#[derive(Clone, PartialEq, Eq, Default, Debug, Encode, Decode)]
+pub struct TransactionRecords {
+    /// Outputs in write order.
+    pub outputs: Vec<SinkOutput>,
+    /// Total size of the values in bytes. The log is charged for this size, but stores only
+    /// fingerprints.
+    pub value_bytes: u64,
+}

@@ -1,0 +1,41 @@
+//! Progress of a task through its inbox and its transactions, under changelog-based recovery.
+
+use alloc::collections::VecDeque;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use crate::message::Data;
+use crate::message::topics::{InboxOffset, TaskIncarnation, TaskTransaction};
+use crate::model::ids::Root;
+use crate::model::sink_output::TransactionRecords;
+use crate::task::local_changelog::LocalChangelog;
+
+/// Transactional progress of a task. Survives a change of generation together with the task.
+#[derive(Clone, Debug)]
+pub(crate) struct ChangelogProgress {
+    pub(crate) incarnation: TaskIncarnation,
+    /// Number of transactions so far, over all incarnations of the task.
+    pub(crate) transactions: u64,
+    /// Inbox offset up to which the task has consumed.
+    pub(crate) consumed: InboxOffset,
+    /// Number of the next batch expected from the inbox.
+    pub(crate) next_batch: u64,
+    /// Batches emitted since the last transaction.
+    pub(crate) emitted: Vec<Arc<Data>>,
+    pub(crate) records: TransactionRecords,
+    /// Inbox offset and source positions in the last transaction.
+    pub(crate) committed: (InboxOffset, Vec<Root>),
+    /// Transactions that are not known to be durable, in order.
+    pub(crate) unconfirmed: VecDeque<Arc<TaskTransaction>>,
+    /// Estimated memory per key, in bytes.
+    pub(crate) bytes_per_key: u64,
+    /// Copy of the changelog on the local disk, if any.
+    pub(crate) local: Option<LocalChangelog>,
+}
+
+impl ChangelogProgress {
+    /// Whether the state has changes that are not known to be durable.
+    pub(crate) fn is_dirty(&self) -> bool {
+        self.consumed != self.committed.0 || !self.unconfirmed.is_empty()
+    }
+}

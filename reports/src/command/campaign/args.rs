@@ -1,0 +1,90 @@
+//! Arguments of `campaign` and `merge`.
+
+use std::ops::Range;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use stormglass_format::units::Share;
+use stormglass_scenarios::campaign::Shard;
+
+use crate::cli::values;
+
+/// Arguments of `campaign`.
+#[derive(Clone, Debug, Args)]
+pub struct CampaignArgs {
+    /// Shipped scenarios (see `list`), or paths of .toml files [default: the general catalog]
+    #[arg(value_name = "SCENARIO")]
+    pub scenarios: Vec<String>,
+    /// Seeds of each scenario: N, A..B, A..=B, or commit:HASH+N and day:2026-12-31+N for N seeds
+    /// derived from a commit or a date [default: 100, or 10 for the general catalog]
+    #[arg(short, long, value_name = "SEEDS", value_parser = values::seeds)]
+    pub seeds: Option<Range<u64>>,
+    /// Parallel runs [default: number of CPUs]
+    #[arg(short, long, value_name = "N", value_parser = values::jobs)]
+    pub jobs: Option<usize>,
+    /// Write each verdict into a new run folder
+    #[arg(short, long, value_name = "DIR", conflicts_with = "resume")]
+    pub out: Option<PathBuf>,
+    /// Resume the campaign in this run folder, or start it there
+    #[arg(long, value_name = "DIR")]
+    pub resume: Option<PathBuf>,
+    /// Run shard K of N, to spread a campaign over machines (see `merge`)
+    #[arg(long, value_name = "K/N", default_value = "1/1", hide_default_value = true)]
+    #[arg(value_parser = values::shard)]
+    pub shard: Shard,
+    /// Start no new runs after this long, e.g. 10m
+    #[arg(long, value_name = "TIME", alias = "until", value_parser = values::wall)]
+    pub time_limit: Option<Duration>,
+    /// Stop after this many broken runs
+    #[arg(long, value_name = "N", visible_alias = "fail-fast")]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..))]
+    pub max_fail: Option<u64>,
+    /// Exit with 0 although at most this share of runs could not be judged
+    #[arg(long, value_name = "SHARE", default_value = "5%", value_parser = values::share)]
+    pub max_unjudged: Share,
+    /// Do not shrink failures
+    #[arg(long)]
+    pub no_shrink: bool,
+    /// Also write the results as JUnit XML
+    #[arg(long, value_name = "FILE")]
+    pub junit: Option<PathBuf>,
+    /// Change a key of each scenario, e.g. input.rate=5k/s; may be repeated
+    #[arg(long = "set", value_name = "KEY=VALUE")]
+    pub settings: Vec<String>,
+    /// Plant a bug in every run (see `list --bugs`); may be repeated
+    #[arg(long = "bug", value_name = "NAME")]
+    pub bugs: Vec<String>,
+    /// Show how often each fault hit each protocol phase, and which rare events occurred
+    #[arg(long, conflicts_with = "json")]
+    pub coverage: bool,
+    /// Print the results as JSON
+    #[arg(long)]
+    pub json: bool,
+}
+
+/// Arguments of `merge`.
+#[derive(Clone, Debug, Args)]
+pub struct MergeArgs {
+    /// Run folders of one campaign or sweep
+    #[arg(required = true, value_name = "DIR")]
+    pub folders: Vec<PathBuf>,
+    /// Write the merged results into a new run folder
+    #[arg(short, long, value_name = "DIR")]
+    pub out: PathBuf,
+    /// Exit with 0 although at most this share of runs could not be judged
+    #[arg(long, value_name = "SHARE", default_value = "5%", value_parser = values::share)]
+    pub max_unjudged: Share,
+    /// Do not shrink failures
+    #[arg(long)]
+    pub no_shrink: bool,
+    /// Also write the results as JUnit XML
+    #[arg(long, value_name = "FILE")]
+    pub junit: Option<PathBuf>,
+    /// Show how often each fault hit each protocol phase, and which rare events occurred
+    #[arg(long, conflicts_with = "json")]
+    pub coverage: bool,
+    /// Print the results as JSON
+    #[arg(long)]
+    pub json: bool,
+}

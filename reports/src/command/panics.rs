@@ -1,0 +1,30 @@
+//! Capture of panic messages, which commands print in their own words.
+
+use std::collections::BTreeSet;
+use std::sync::Mutex;
+
+static LAST_PANIC: Mutex<Option<String>> = Mutex::new(None);
+
+/// A panic in the engine or in a user's component is reported as a verdict. With
+/// RUST_BACKTRACE=1 its backtrace is also printed, once per location, even if the run is
+/// repeated.
+pub(crate) fn install_hook() {
+    let (default_hook, printed) = (std::panic::take_hook(), Mutex::new(BTreeSet::new()));
+    let backtrace = std::env::var_os("RUST_BACKTRACE").is_some_and(|value| value != "0");
+    std::panic::set_hook(Box::new(move |info| {
+        if !backtrace {
+            *LAST_PANIC.lock().unwrap_or_else(|e| e.into_inner()) = Some(info.to_string());
+        } else if printed
+            .lock()
+            .unwrap_or_else(|e| e.into_inner())
+            .insert(info.location().map(ToString::to_string))
+        {
+            default_hook(info);
+        }
+    }));
+}
+
+/// Takes the message and location of the last panic.
+pub(crate) fn take_last() -> Option<String> {
+    LAST_PANIC.lock().unwrap_or_else(|e| e.into_inner()).take()
+}

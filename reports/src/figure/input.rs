@@ -1,0 +1,26 @@
+//! The input of a figure.
+
+use stormglass_format::scenario::Scenario;
+use stormglass_scenarios::studies::sweep::SweepResults;
+use stormglass_scenarios::studies::sweep::grid::GridAxis;
+
+#[derive(Clone, Copy, Debug)]
+pub struct FigureInput<'a> {
+    /// Results of the sweep.
+    pub swept: &'a SweepResults,
+    /// Scenario of the first cell.
+    pub scenario: &'a Scenario,
+    /// Footnotes below the plot.
+    pub notes: &'a [String],
+}
+
+/// Returns the axis with a readable name, e.g. `checkpoint interval` for `checkpoint.interval`. An
+/// axis with joined keys is named after the first key.
+pub(super) fn with_readable_name(axis: &GridAxis) -> GridAxis {
+    let key = axis.name.split('+').next().unwrap_or_default();
+    let name = match key.contains('.') {
+        true => key.trim_start_matches("cluster.").replace(['.', '-'], " "),
+        false => key.to_string(),
+    };
+    GridAxis { name, ..axis.clone() }
+}
